@@ -177,8 +177,14 @@ impl Index {
 
     /// The keys of all spaces in their order, and where their records are.
     pub fn all(&self) -> impl Iterator<Item = (u32, &[u8], Place)> {
-        self.spaces.iter().flat_map(|(space, places)| {
-            places.iter().map(move |(key, place)| (*space, &**key, *place))
+        self.all_from(0, &[])
+    }
+
+    /// The same from a key of a space on.
+    pub fn all_from(&self, first: u32, key: &[u8]) -> impl Iterator<Item = (u32, &[u8], Place)> {
+        self.spaces.range(first..).flat_map(move |(space, places)| {
+            let from = IndexKey::from(if *space == first { key } else { &[] });
+            places.range(from..).map(move |(key, place)| (*space, &**key, *place))
         })
     }
 
@@ -210,7 +216,7 @@ impl Index {
         if let Some(before) = before.and_then(|before| before.get(key)) {
             return *before;
         }
-        now.and_then(|places| places.get(key)).copied()
+        now?.get(&IndexKey::from(key)).copied()
     }
 
     /// The places of a range of keys in their order, now or for a view.

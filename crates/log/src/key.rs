@@ -49,8 +49,20 @@ impl Borrow<[u8]> for IndexKey {
     }
 }
 
+/// The order of their bytes.
 impl Ord for IndexKey {
+    #[inline]
     fn cmp(&self, other: &Self) -> Ordering {
+        use IndexKey::Short;
+        // Most short ones differ early, which numbers tell without a call of `memcmp`. The
+        // zeros behind a key are less than all that a longer one can differ in.
+        if let (Short { bytes: one, .. }, Short { bytes: two, .. }) = (self, other) {
+            let [one, two] =
+                [one, two].map(|bytes| bytes.first_chunk().map(|it| u128::from_be_bytes(*it)));
+            if one != two {
+                return one.cmp(&two);
+            }
+        }
         (**self).cmp(&**other)
     }
 }
@@ -72,6 +84,19 @@ impl Eq for IndexKey {}
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn keys_are_in_the_order_of_their_bytes() {
+        let key = |length, fill, last| [vec![fill; length], vec![last]].concat();
+        let ends = [(0, 0), (0, 1), (1, 0), (1, 255), (255, 1)];
+        let keys: Vec<_> =
+            (0..25).flat_map(|length| ends.map(|(fill, last)| key(length, fill, last))).collect();
+        for one in &keys {
+            for two in &keys {
+                assert_eq!(IndexKey::from(&one[..]).cmp(&two[..].into()), one.cmp(two));
+            }
+        }
+    }
 
     #[test]
     fn keys_of_all_lengths_are_what_they_were() {

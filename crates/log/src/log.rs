@@ -66,6 +66,8 @@ impl Log {
             durable_segment: if offset > 0 { last } else { last - 1 },
             mean_frame_bytes: 0,
             is_writing: false,
+            waiting: 0,
+            buffer: Vec::new(),
             failure: None,
         };
         let shared = Shared {

@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 
 use crate::error::{Damage, Error};
 use crate::files::{Directory, File};
-use crate::frame::{HEADER_BYTES, Header, frame_bytes};
+use crate::frame::{HEADER_BYTES, Header, SECTOR, frame_bytes};
 use crate::index::{Index, Place, ViewId};
 use crate::planted::Bug;
 use crate::record::{Change, RECORD_BYTES};
@@ -36,6 +36,9 @@ const PAIR_BYTES: usize = 64;
 
 /// The bytes of changes in memory beyond which they are written, whoever waits.
 const MAX_UNWRITTEN_BYTES: usize = 16 << 20;
+
+/// The memory of a larger frame is given back once it is written.
+const MAX_BUFFER_BYTES: usize = 8 << 20;
 
 /// What all handles of a log share.
 pub struct Shared {
@@ -86,6 +89,10 @@ pub struct State {
     /// About how long the last frames were.
     pub mean_frame_bytes: usize,
     pub is_writing: bool,
+    /// How many threads wait for that. Waking none would cost a system call too.
+    pub waiting: usize,
+    /// The memory of a frame that was written, for the next one.
+    pub buffer: Vec<u8>,
     /// The error after which nothing is served.
     pub failure: Option<Error>,
 }
@@ -95,7 +102,7 @@ pub struct Frame {
     segment: u32,
     offset: u32,
     sequence: u64,
-    /// The header, which is empty until it is closed, and the records.
+    /// The header, which means nothing until it is closed, and the records.
     bytes: Arc<Vec<u8>>,
     is_closed: bool,
 }
@@ -135,17 +142,19 @@ impl State {
             if segment > self.segment {
                 (self.segment, self.offset) = (segment, 0);
             }
+            let mut bytes = std::mem::take(&mut self.buffer);
+            bytes.resize(HEADER_BYTES, 0);
             self.frames.push_back(Frame {
                 segment: self.segment,
                 offset: self.offset,
                 sequence: self.link.sequence + 1,
-                bytes: Arc::new(vec![0; HEADER_BYTES]),
+                bytes: Arc::new(bytes),
                 is_closed: false,
             });
         }
         let frame = self.frames.back_mut().expect("there is one now");
         let bytes = Arc::get_mut(&mut frame.bytes).expect("an open frame is not shared");
-        bytes.reserve(size_bytes);
+        bytes.reserve(size_bytes + SECTOR);
         for change in changes {
             let begin = bytes.len();
             let offset = frame.offset + begin as u32;
@@ -242,7 +251,9 @@ impl Shared {
                 return Ok(());
             }
             if state.is_writing {
+                state.waiting += 1;
                 state = self.written.wait(state).expect("nothing panics in a change");
+                state.waiting -= 1;
                 continue;
             }
             state.is_writing = true;
@@ -264,14 +275,15 @@ impl Shared {
             if let Some((observer, began)) = observed {
                 observer(Work::Sync, began.elapsed());
             }
-            let frame_bytes = bytes.len();
-            drop(bytes);
             state = self.lock();
             state.is_writing = false;
-            state.mean_frame_bytes = (7 * state.mean_frame_bytes + frame_bytes) / 8;
+            state.mean_frame_bytes = (7 * state.mean_frame_bytes + bytes.len()) / 8;
             match written {
                 Ok(()) => {
                     state.frames.pop_front();
+                    if bytes.capacity() <= MAX_BUFFER_BYTES {
+                        state.buffer = Arc::into_inner(bytes).unwrap_or_default();
+                    }
                     (state.durable, state.durable_segment) = (sequence, segment);
                 }
                 Err(error) => {
@@ -279,7 +291,9 @@ impl Shared {
                     state.failure = Some(Error::io(path, "a write or fsync", &error));
                 }
             }
-            self.written.notify_all();
+            if state.waiting > 0 {
+                self.written.notify_all();
+            }
         }
     }
 

@@ -16,6 +16,7 @@ use std::time::Duration;
 use crate::error::{Damage, Error};
 use crate::files::{Directory, File};
 use crate::index::{Place, ViewId};
+use crate::key::IndexKey;
 use crate::manifest::{self, Manifest};
 use crate::newest::Newest;
 use crate::planted::Bug;
@@ -28,9 +29,13 @@ use crate::shared::{Shared, Work};
 /// for records that are moved to clean a segment, and for a start.
 pub const RESERVE_BYTES: u64 = 32 << 20;
 
-/// The zeros that are written at once: a sync of what others write to the same file waits
+/// The zeros that are synced at once: a sync of what others write to the same file waits
 /// for them too.
 const ROOM_BYTES: u32 = 512 << 10;
+
+/// The zeros of one write. Linux caches a file in pieces (folios) as large as the writes that
+/// made them, and each later write and sync looks at all blocks of its piece.
+static ZEROS: [u8; 32 << 10] = [0; _];
 
 /// What is cleared at once when frames are large.
 const CLEARED_BYTES: u32 = 8 << 20;
@@ -65,6 +70,8 @@ struct Spare {
 
 /// How far the oldest segment is emptied.
 pub enum Cleaning {
+    /// The index is searched for what counts in it: from this space and key on.
+    Searching { from: (u32, IndexKey), found: Vec<Put> },
     /// These puts in it are left to look at.
     Moving(std::vec::IntoIter<Put>),
     /// Nothing in it counts, but views that are not newer than this one may see it.
@@ -72,7 +79,7 @@ pub enum Cleaning {
 }
 
 /// The space and key of a record, and where it is.
-type Put = (u32, Box<[u8]>, Place);
+type Put = (u32, IndexKey, Place);
 
 /// What upkeep did, and so whether there may be more.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -199,7 +206,10 @@ impl Upkeep {
         let end = |bytes| self.shared.segment_bytes.min(offset + bytes);
         if self.shared.lock().mean_frame_bytes < LARGE_FRAME_BYTES {
             let end = end(ROOM_BYTES);
-            file.write_at(&vec![0; (end - offset) as usize], offset.into()).map(|()| end)
+            for at in (offset..end).step_by(ZEROS.len()) {
+                file.write_at(&ZEROS[..ZEROS.len().min((end - at) as usize)], at.into())?;
+            }
+            Ok(end)
         } else {
             let end = end(CLEARED_BYTES);
             file.clear(offset.into(), (end - offset).into()).map(|()| end)
@@ -273,6 +283,9 @@ impl Upkeep {
         }
         let file = state.segments[&number].clone();
         drop(state);
+        if number == self.manifest.first && self.is_first_about_to_go() {
+            return Ok(Done::Nothing);
+        }
         // It only spares time, and must not take what is kept or promised.
         let promised_bytes = self.shared.promised_bytes.load(Ordering::Relaxed);
         let least_bytes = promised_bytes.saturating_add(RESERVE_BYTES + self.cleaning_bytes());

@@ -23,34 +23,47 @@ const MOVED_BYTES: u64 = 128 << 10;
 /// How many records are looked up at once: all others wait for that.
 const MAX_LOOKED_AT: usize = 1_000;
 
+/// How many keys of the index are passed at once, which takes about as long.
+const MAX_SEARCHED: u32 = 16_000;
+
 impl Upkeep {
-    /// Goes on with emptying the oldest segment, if the log takes more than twice what
-    /// counts in it; on a disk that is nearly full, if there is a segment to be won.
+    /// Whether the log takes more than twice what counts in it; on a disk that is nearly full,
+    /// whether there is a segment to be won.
+    fn is_cleaning_due(&self) -> bool {
+        let segment_bytes = u64::from(self.shared.segment_bytes);
+        let wanted_bytes = self.shared.wanted_bytes.load(Ordering::Relaxed);
+        let is_short = self.free_bytes() < (RESERVE_BYTES + 2 * segment_bytes).max(wanted_bytes);
+        let state = self.shared.lock();
+        let sealed = u64::from(state.durable_segment.saturating_sub(self.manifest.first));
+        let live_bytes = state.index.live_bytes();
+        // Frames do not fill their last sectors, nor segments their ends: a sixteenth
+        // is more than that.
+        let least_bytes = segment_bytes + live_bytes / 16;
+        let spare_bytes = if is_short { live_bytes.min(least_bytes) } else { live_bytes };
+        sealed * segment_bytes > live_bytes + spare_bytes
+    }
+
+    /// Whether the next steps remove the oldest segment, so that it needs no index file.
+    pub fn is_first_about_to_go(&self) -> bool {
+        match self.cleaning {
+            None => self.is_cleaning_due(),
+            Some(Cleaning::Searching { .. } | Cleaning::Moving(_)) => true,
+            Some(Cleaning::Emptied(view)) => self.shared.lock().index.oldest_view() > view,
+        }
+    }
+
+    /// Goes on with emptying the oldest segment, or begins if that is due.
     pub fn clean(&mut self) -> Result<Done, Error> {
-        let first = self.manifest.first;
         match self.cleaning.take() {
-            None => {
-                let segment_bytes = u64::from(self.shared.segment_bytes);
-                let wanted_bytes = self.shared.wanted_bytes.load(Ordering::Relaxed);
-                let least_bytes = (RESERVE_BYTES + 2 * segment_bytes).max(wanted_bytes);
-                let is_short = self.free_bytes() < least_bytes;
-                let state = self.shared.lock();
-                let sealed = u64::from(state.durable_segment.saturating_sub(first));
-                let live_bytes = state.index.live_bytes();
-                // Frames do not fill their last sectors, nor segments their ends: a sixteenth
-                // is more than that.
-                let least_bytes = segment_bytes + live_bytes / 16;
-                let spare_bytes = if is_short { live_bytes.min(least_bytes) } else { live_bytes };
-                if sealed == 0 || sealed * segment_bytes <= live_bytes + spare_bytes {
-                    // Who still needs it asks again.
-                    self.shared.wanted_bytes.store(0, Ordering::Relaxed);
-                    return Ok(Done::Nothing);
-                }
-                drop(state);
-                if self.free_bytes() < self.cleaning_bytes() {
-                    return Ok(Done::Nothing);
-                }
-                self.cleaning = Some(Cleaning::Moving(self.puts_in(first)?.into_iter()));
+            None if !self.is_cleaning_due() => {
+                // Who still needs it asks again.
+                self.shared.wanted_bytes.store(0, Ordering::Relaxed);
+                return Ok(Done::Nothing);
+            }
+            None if self.free_bytes() < self.cleaning_bytes() => return Ok(Done::Nothing),
+            None => self.cleaning = Some(self.search(0, &[], Vec::new())),
+            Some(Cleaning::Searching { from: (space, key), found }) => {
+                self.cleaning = Some(self.search(space, &key, found));
             }
             Some(Cleaning::Moving(mut puts)) => {
                 if self.move_some(&mut puts)? {
@@ -86,27 +99,25 @@ impl Upkeep {
         (live_bytes + ahead_bytes).saturating_sub(state.room_bytes(&self.shared))
     }
 
-    /// Where the values are that were written to a segment.
-    fn puts_in(&self, number: u32) -> Result<Vec<Put>, Error> {
-        let mut puts = Vec::new();
-        let visit = |change: &Change<'_>, place| {
-            if let Change::Put { space, key, .. } = *change {
-                puts.push((space, key.into(), place));
-            }
-        };
-        match segment_index::read(&*self.shared.directory, self.shared.log_id, number) {
-            Some(indexed) => {
-                let mut visit = visit;
-                indexed.records().for_each(|(change, place)| visit(&change, place));
-            }
-            None => {
-                let file = self.shared.lock().segments[&number].clone();
-                self.scan_segment(number, &*file, visit)?;
+    /// Looks through the next part of the index for records in the oldest segment. Nothing is
+    /// written there any more, so none can turn up in a part that was passed.
+    fn search(&self, space: u32, key: &[u8], mut found: Vec<Put>) -> Cleaning {
+        let (state, first) = (self.shared.lock(), self.manifest.first);
+        if state.index.live_bytes_in(first) > 0 {
+            // The small segments of tests take several steps too.
+            let most = MAX_SEARCHED.min(self.shared.segment_bytes >> 10);
+            for (count, (space, key, place)) in (0..).zip(state.index.all_from(space, key)) {
+                if count > most {
+                    return Cleaning::Searching { from: (space, key.into()), found };
+                } else if place.segment == first {
+                    found.push((space, key.into(), place));
+                }
             }
         }
+        drop(state);
         // As they lie on the disk.
-        puts.sort_unstable_by_key(|(.., place)| place.offset);
-        Ok(puts)
+        found.sort_unstable_by_key(|(.., place)| place.offset);
+        Cleaning::Moving(found.into_iter())
     }
 
     /// Writes the next records that still count again. False when there are no more.
