@@ -51,11 +51,15 @@ impl Acceptor {
         if self.group.is_empty() {
             return;
         }
-        let mut calls = Vec::with_capacity(std::mem::take(&mut self.group_calls));
+        self.group_calls = 0;
+        let mut calls = Vec::new();
         let mut waiting = Vec::with_capacity(self.group.len());
         for mut message in self.group.drain(..) {
             waiting.push((message.calls.len(), message.answer, message.held));
-            calls.append(&mut message.calls);
+            match calls.is_empty() {
+                true => calls = message.calls,
+                false => calls.append(&mut message.calls),
+            }
         }
         match self.store.serve(&calls) {
             Ok(replies) => {

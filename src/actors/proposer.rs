@@ -67,9 +67,11 @@ pub struct Proposer {
     /// One of them keeps the configuration for all.
     keeper: Option<ConfigurationKeeper>,
     view: Arc<ProposerView>,
-    clients: HashMap<CommandId, Client>,
+    clients: foldhash::HashMap<CommandId, Client>,
     /// Commands that came since the mailbox was empty.
     submitted: Vec<Event>,
+    /// Empty between events; it keeps its memory.
+    effects: Vec<Effect>,
     listings: HashMap<u64, ListingUnderWay>,
     /// The last number that was given to a command, a listing, an inquiry or an operator's
     /// request.
@@ -118,8 +120,9 @@ impl Proposer {
                 siblings: Vec::new(),
                 keeper,
                 view,
-                clients: HashMap::new(),
+                clients: HashMap::default(),
                 submitted: Vec::new(),
+                effects: Vec::new(),
                 listings: HashMap::new(),
                 serial: 0,
                 origin: Instant::now(),
@@ -172,14 +175,20 @@ impl Proposer {
     /// Feeds events to the core and runs the effects of all of them.
     fn handle_events(&mut self, events: impl IntoIterator<Item = Event>, ctx: &mut Context<Self>) {
         let now = self.now();
-        let (mut effects, mut calls) = (Vec::new(), Vec::new());
+        let mut effects = std::mem::take(&mut self.effects);
         for event in events {
             self.core.handle(now, event, &mut effects);
         }
-        for effect in effects {
+        // A call may stand before the effect that tells of its acceptor.
+        for effect in &effects {
+            if let Effect::Seeks(configuration) | Effect::Configured(configuration) = effect {
+                self.link(configuration, ctx);
+            }
+        }
+        for effect in effects.drain(..) {
             match effect {
                 Effect::Send { to, token, call, may_wait } => {
-                    calls.push((to, CallId::Round(token), call, may_wait));
+                    self.links[&to].send(CallId::Round(token), call, may_wait);
                 }
                 Effect::SetTimer { token, after } => {
                     self.set_timer(now + after, CallId::Round(token), ctx);
@@ -187,8 +196,8 @@ impl Proposer {
                 Effect::Identified(cluster) => self.identified(cluster),
                 Effect::Unidentified(why) => self.not_identified(why),
                 Effect::FoundOldCopy(old) => self.found_old_copy(&old),
-                Effect::Seeks(configuration) => self.link(&configuration, ctx),
-                Effect::Configured(configuration) => self.configured(configuration, ctx),
+                Effect::Seeks(_) => {}
+                Effect::Configured(configuration) => self.configured(configuration),
                 Effect::Reconfigured { id, result } => self.reconfigured(id, result),
                 Effect::Collected { id, collected } => self.collected(id, collected),
                 Effect::Answer { id, result } => {
@@ -199,10 +208,11 @@ impl Proposer {
                 }
             }
         }
-        // Other effects make the links to new acceptors.
-        for (to, call_id, call, may_wait) in calls {
-            self.links[&to].send(call_id, call, may_wait);
-        }
+        self.effects = effects;
+        // Nearly all rounds end long before their timers, which would wake the node for nothing.
+        self.timers.drop_while(
+            |call_id| matches!(call_id, CallId::Round(token) if !self.core.is_under_way(token)),
+        );
     }
 
     /// Keys are ordered each by itself: an answer stands where its key does.
@@ -273,8 +283,9 @@ impl Handler<Submit> for Proposer {
             // It runs when the mailbox is empty, so that all that has come is one group:
             // an actor goes on with its futures only then.
             ctx.spawn(fut::ready(()).map(|(), proposer: &mut Self, ctx| {
-                let submitted = std::mem::take(&mut proposer.submitted);
-                proposer.handle_events(submitted, ctx);
+                let mut submitted = std::mem::take(&mut proposer.submitted);
+                proposer.handle_events(submitted.drain(..), ctx);
+                proposer.submitted = submitted;
             }));
         }
         self.submitted.push(Event::Submitted { id, key, submission, deadline });
@@ -311,7 +322,8 @@ impl Handler<Replies> for Proposer {
                 }
             }
         }
-        self.handle_events(events, ctx);
+        self.handle_events(events.drain(..), ctx);
+        self.submitted = events;
         for id in fenced {
             if !self.restart_listing(id, ctx) {
                 self.on_listed(id, &from, None, ctx);

@@ -28,6 +28,13 @@ impl<T> Timers<T> {
         self.timers.first_key_value().map(|((at, _), _)| *at)
     }
 
+    /// Drops the first ones for as long as nobody waits for them.
+    pub fn drop_while(&mut self, is_spent: impl Fn(&T) -> bool) {
+        while let Some(first) = self.timers.first_entry().filter(|first| is_spent(first.get())) {
+            first.remove();
+        }
+    }
+
     /// Takes out the first one that is due at `now`.
     pub fn take_due(&mut self, now: Duration) -> Option<T> {
         self.timers.first_entry().filter(|first| first.key().0 <= now).map(|first| first.remove())

@@ -201,7 +201,7 @@ fn announce_ballots(calls: &[Call], proposers: &[Recipient<Preempted>]) {
     if proposers.is_empty() {
         return;
     }
-    let mut parts = vec![Vec::new(); proposers.len()];
+    let mut parts: Vec<_> = proposers.iter().map(|_| Vec::with_capacity(calls.len())).collect();
     for (key, ballot) in calls.iter().filter_map(|call| call.request.promise()) {
         parts[shard_of(key, proposers.len())].push((key.clone(), ballot));
     }

@@ -26,6 +26,7 @@ use xxhash_rust::xxh3::xxh3_64;
 use self::numbers::Numbers;
 use crate::caspaxos::{self, AcceptorId};
 use crate::raft::{self, ReplicaId};
+use crate::store::encode_behind;
 
 /// The version of the format.
 pub const WIRE_VERSION: u8 = 10;
@@ -153,8 +154,7 @@ pub fn encode(message: &impl Serialize) -> Vec<u8> {
 
 /// Encodes a message in this version or the one before.
 pub fn encode_in(version: u8, message: &impl Serialize) -> Vec<u8> {
-    let body = postcard::to_extend(message, vec![version]);
-    let mut body = body.expect("wire messages have no unserializable parts");
+    let mut body = encode_behind(version, message, size_of::<u64>());
     if version >= CHECKSUMS {
         body.extend(xxh3_64(&body).to_le_bytes());
     }
@@ -226,7 +226,7 @@ where
         }
 
         fn visit_seq<A: SeqAccess<'de>>(self, mut list: A) -> Result<Vec<Item>, A::Error> {
-            let mut items = Vec::new();
+            let mut items = Vec::with_capacity(list.size_hint().unwrap_or(0));
             while let Some(item) = list.next_element()? {
                 if items.len() == MAX_BATCH_CALLS {
                     return Err(A::Error::invalid_length(MAX_BATCH_CALLS + 1, &self));

@@ -260,16 +260,19 @@ impl<D: Destination> Link<D> {
     /// The calls that go next, if some have to go now.
     fn next_batch(&self) -> Option<Next<D>> {
         let mut state = self.0.state.borrow_mut();
-        let is_due = state.due.is_some_and(|due| due <= Instant::now());
+        let now = Instant::now();
+        let is_due = state.due.is_some_and(|due| due <= now);
         let is_full = state.queue.len() >= MAX_BATCH_CALLS;
         if state.batches_under_way >= MAX_BATCHES || !(is_due || is_full) {
             return None;
         }
-        let (call_ids, calls, too_old) = (Vec::new(), Vec::new(), Vec::new());
+        let count = state.queue.len().min(MAX_BATCH_CALLS);
+        let (call_ids, calls, too_old) =
+            (Vec::with_capacity(count), Vec::with_capacity(count), Vec::new());
         let mut next = Next { call_ids, calls, bytes: 0, timeout: Duration::ZERO, too_old };
         while next.calls.len() < MAX_BATCH_CALLS && next.bytes < BATCH_BYTES {
             let Some((since, call_id, call)) = state.queue.pop_front() else { break };
-            let Some(timeout) = D::timeout(&call_id, since.elapsed()) else {
+            let Some(timeout) = D::timeout(&call_id, now - since) else {
                 next.too_old.push(call_id);
                 continue;
             };

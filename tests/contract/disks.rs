@@ -15,8 +15,8 @@ fn writes(changes: &[(Space, &str, Option<&str>)]) -> Writes {
     let mut writes = Writes::default();
     for &(space, key, value) in changes {
         match value {
-            Some(value) => writes.put(space, key.to_owned(), value.to_owned()),
-            None => writes.remove(space, key.to_owned()),
+            Some(value) => writes.put(space, key, value.to_owned()),
+            None => writes.remove(space, key),
         }
     }
     writes
@@ -62,7 +62,7 @@ fn the_last_change_of_a_key_counts() {
     let there = ("k", Some("new"));
     for (first, second) in [(Some("old"), there.1), (None, there.1), (Some("old"), None)] {
         let writes = writes(&[(Space::Log, "k", first), (Space::Log, "k", second)]);
-        assert_eq!(writes.size_bytes(), 1 + second.map_or(0, str::len));
+        assert_eq!(writes.size_bytes(), 2 + first.map_or(0, str::len) + second.map_or(0, str::len));
         assert!(!writes.is_empty());
         disk.commit(writes, Durability::Later).unwrap();
         let value = disk.view().get(Space::Log, b"k").unwrap();

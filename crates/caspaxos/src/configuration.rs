@@ -5,10 +5,11 @@ use std::fmt;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
+use smol_str::SmolStr;
 
 /// The name of an acceptor in the deployment.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-pub struct AcceptorId(pub Arc<str>);
+pub struct AcceptorId(pub SmolStr);
 
 impl From<&str> for AcceptorId {
     fn from(name: &str) -> Self {

@@ -23,6 +23,7 @@
 //! change as a further attempt of the same command.
 
 use serde::{Deserialize, Serialize};
+use smallvec::SmallVec;
 
 use super::Ballot;
 
@@ -51,8 +52,8 @@ pub enum Fate {
 pub struct Lineage {
     /// Changes up to this version are no longer told apart.
     forgotten: u64,
-    /// The last change of each proposer, oldest first.
-    last_changes: Vec<Change>,
+    /// The last change of each proposer, oldest first. Most keys have met one.
+    last_changes: SmallVec<[Change; 1]>,
 }
 
 impl Lineage {

@@ -39,9 +39,10 @@ mod thrifty;
 mod waiting;
 mod work;
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::BTreeMap;
 use std::fmt;
 
+use foldhash::HashMap;
 use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
 
@@ -67,7 +68,7 @@ pub use settings::{Counts, Load, Settings};
 #[derive(Clone)]
 pub struct Proposer {
     context: Context,
-    works: HashMap<Key, Work>,
+    works: HashMap<Key, Box<Work>>,
     /// The cluster that it was of before: it takes no other.
     previous_cluster: Option<ClusterId>,
     identification: Option<Identification>,
@@ -131,7 +132,7 @@ impl Proposer {
         };
         Proposer {
             context,
-            works: HashMap::new(),
+            works: HashMap::default(),
             previous_cluster: cluster,
             identification: None,
             confirmations: BTreeMap::new(),
@@ -187,16 +188,26 @@ impl Proposer {
 
     /// How busy it is. Counts all keys that are worked on.
     pub fn load(&self) -> Load {
-        let is_backing_off = |work: &&Work| matches!(work.phase, Phase::BackingOff);
+        let is_backing_off = |work: &Work| matches!(work.phase, Phase::BackingOff);
         Load {
             cached: self.context.cached.len(),
             cached_bytes: self.context.cached.bytes(),
             keys: self.works.len(),
             commands: self.works.values().map(|work| work.waiting.len()).sum(),
-            backing_off: self.works.values().filter(is_backing_off).count(),
+            backing_off: self.works.values().filter(|work| is_backing_off(work)).count(),
             round_trip: self.context.round_trip,
             counts: self.context.counts,
         }
+    }
+
+    /// Whether the round or task of a token is under way. If not, it never is again, and its
+    /// timers may be dropped.
+    pub fn is_under_way(&self, token: &Token) -> bool {
+        self.is_round(token) || self.task_of(token).is_some()
+    }
+
+    fn is_round(&self, token: &Token) -> bool {
+        self.works.get(&token.key).is_some_and(|work| work.round == token.round)
     }
 
     /// Takes one event in and appends what is to be done, in this order. `now`
@@ -251,7 +262,7 @@ impl Proposer {
 
     /// Has a round do something; nothing when it is over.
     fn in_round(&mut self, token: &Token, step: impl FnOnce(&mut Round<'_>)) {
-        if self.works.get(&token.key).is_some_and(|work| work.round == token.round) {
+        if self.is_round(token) {
             self.at_work(&token.key, step);
         }
     }

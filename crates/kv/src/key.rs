@@ -1,15 +1,15 @@
 //! Keys: non-empty UTF-8 of bounded length.
 
 use std::fmt;
-use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
+use smol_str::SmolStr;
 
 /// The name of a record. Slashes inside it make the implicit directories of
 /// the v2 API; there is none at the front.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-#[serde(try_from = "Arc<str>", into = "Arc<str>")]
-pub struct Key(Arc<str>);
+#[serde(try_from = "SmolStr")]
+pub struct Key(SmolStr);
 
 /// Why a text is not a key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -28,7 +28,7 @@ impl Key {
 
     /// The cluster's own: where CASPaxos decides its configurations.
     pub fn configuration() -> Key {
-        Key(Arc::from("\0configuration"))
+        Key(SmolStr::new("\0configuration"))
     }
 
     /// True for a key that is the cluster's own; clients cannot use it.
@@ -42,10 +42,10 @@ impl Key {
     }
 }
 
-impl TryFrom<Arc<str>> for Key {
+impl TryFrom<SmolStr> for Key {
     type Error = BadKey;
 
-    fn try_from(text: Arc<str>) -> Result<Self, BadKey> {
+    fn try_from(text: SmolStr) -> Result<Self, BadKey> {
         match text.len() {
             0 => Err(BadKey::Empty),
             length if length > Key::MAX_BYTES => Err(BadKey::TooLong),
@@ -61,13 +61,7 @@ impl TryFrom<&str> for Key {
         if text.len() > Key::MAX_BYTES {
             return Err(BadKey::TooLong);
         }
-        Key::try_from(Arc::from(text))
-    }
-}
-
-impl From<Key> for Arc<str> {
-    fn from(key: Key) -> Self {
-        key.0
+        Key::try_from(SmolStr::new(text))
     }
 }
 

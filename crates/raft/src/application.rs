@@ -1,18 +1,18 @@
 //! What committed entries do to records and members.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use foldhash::fast::RandomState;
+use indexmap::IndexMap;
 use openraft::EntryPayload;
 use openraft::entry::RaftEntry;
 
 use super::planted::{Bug, is_planted};
 use super::request_tables::{ABSENT_KEYS, RequestTables};
-use super::rows::Row;
 use super::state::{Applied, Members, Summary, record};
 use super::types::{Entry, Published, Request, Response};
 use ::store::{Disk, Space, StoreError, Writes, encode};
-use kv::{Cache, Key, Outcome, Record, RequestTable, Submission, Weighed, apply_once};
+use kv::{Cache, Command, Key, Outcome, Record, RequestTable, Submission, Weighed, apply_once};
 
 /// Entries being applied, before what they change is written.
 pub struct Application<'a> {
@@ -27,11 +27,19 @@ pub struct Application<'a> {
     /// About how much is to be written.
     pub size_bytes: usize,
     /// The records that changed; later entries see them.
-    records: BTreeMap<Key, Record>,
+    records: IndexMap<Key, Changed, RandomState>,
     /// Records as they were before.
     known: &'a mut Cache<Record>,
     request_tables: RequestTables<'a>,
     bug: Option<Bug>,
+}
+
+/// A record that is to be written.
+struct Changed {
+    record: Record,
+    /// Whether the one before it was read. If not, this one will hardly be, and is not kept
+    /// in memory.
+    was_read: bool,
 }
 
 impl<'a> Application<'a> {
@@ -49,15 +57,15 @@ impl<'a> Application<'a> {
             members: summary.members,
             are_members_changed: false,
             size_bytes: 0,
-            records: BTreeMap::new(),
+            records: IndexMap::default(),
             known,
             request_tables: RequestTables::new(disk, summary.state_number, ABSENT_KEYS),
             bug,
         }
     }
 
-    /// Applies the next entry.
-    pub fn apply(&mut self, entry: Entry) -> Result<Response, StoreError> {
+    /// Applies the next entry. Commands have outcomes only where the entry `is_awaited`.
+    pub fn apply(&mut self, entry: Entry, is_awaited: bool) -> Result<Response, StoreError> {
         let log_id = entry.log_id();
         debug_assert!(self.applied.last < Some(log_id), "rule 1: {log_id} is applied twice");
         self.applied.last = Some(log_id);
@@ -74,17 +82,27 @@ impl<'a> Application<'a> {
                 Ok(Response::Published(published))
             }
             EntryPayload::Normal(Request::Submit(commands)) => {
-                let commands = commands.into_iter();
-                let applied = commands.map(|(key, submission)| self.submit(&key, submission));
-                Ok(Response::Applied(applied.collect::<Result<_, _>>()?))
+                self.records.reserve(commands.len());
+                let mut outcomes = Vec::with_capacity(if is_awaited { commands.len() } else { 0 });
+                for (key, submission) in commands {
+                    outcomes.extend(self.submit(&key, submission, is_awaited)?);
+                }
+                Ok(Response::Applied(outcomes))
             }
         }
     }
 
-    /// Applies a command; gives its outcome and the number of changes so far.
-    fn submit(&mut self, key: &Key, submission: Submission) -> Result<(Outcome, u64), StoreError> {
-        let before = self.record(key)?;
+    /// Applies a command. If it `is_awaited`, gives its outcome and the number of changes so far.
+    fn submit(
+        &mut self,
+        key: &Key,
+        submission: Submission,
+        is_awaited: bool,
+    ) -> Result<Option<(Outcome, u64)>, StoreError> {
         let is_named = submission.id_to_remember().is_some();
+        // A blind write leaves the same whatever it finds, so followers do not look.
+        let was_read = is_awaited || is_named || !matches!(submission.command, Command::Set(_));
+        let before = if was_read { self.record(key)? } else { Record::default() };
         let mut requests = RequestTable::default();
         if is_named && !is_planted(self.bug, Bug::ForgetsRequests) {
             requests = self.request_tables.get(key)?;
@@ -98,7 +116,7 @@ impl<'a> Application<'a> {
             let is_live = outcome.after.is_live();
             let record = if is_live { outcome.after.clone() } else { Record::default() };
             self.size_bytes += key.as_str().len() + record.size_bytes();
-            self.records.insert(key.clone(), record);
+            self.records.insert(key.clone(), Changed { record, was_read });
         }
         let is_remembered = !once.is_duplicate && is_named;
         if is_remembered {
@@ -108,16 +126,16 @@ impl<'a> Application<'a> {
         if (is_changed || is_remembered) && !outcome.after.is_live() {
             let Application { disk, state_number, records, request_tables, .. } = self;
             let more_bytes = request_tables.give_slot(key, |other| match records.get(other) {
-                Some(found) => Ok(found.is_live()),
+                Some(found) => Ok(found.record.is_live()),
                 None => Ok(record(disk, *state_number, other)?.is_live()),
             })?;
             self.size_bytes += more_bytes;
         }
-        Ok((outcome, self.applied.changes))
+        Ok(is_awaited.then_some((outcome, self.applied.changes)))
     }
 
     fn record(&mut self, key: &Key) -> Result<Record, StoreError> {
-        match self.records.get(key).or_else(|| self.known.get(key)) {
+        match self.records.get(key).map(|changed| &changed.record).or_else(|| self.known.get(key)) {
             Some(record) => Ok(record.clone()),
             None => record(self.disk, self.state_number, key),
         }
@@ -126,18 +144,22 @@ impl<'a> Application<'a> {
     /// Takes note of what changed, once it is written.
     pub fn note_written(self) {
         let Application { records, known, .. } = self;
-        records.into_iter().for_each(|(key, record)| known.insert(key, record));
+        for (key, Changed { record, was_read }) in records {
+            match was_read {
+                true => known.insert(key, record),
+                false => drop(known.take(&key)),
+            }
+        }
     }
 
     /// What changed.
     pub fn writes(&self) -> Writes {
         let mut writes = Writes::default();
         let space = Space::State(self.state_number);
-        for (key, record) in &self.records {
-            let row = Row::Record(key.clone()).to_bytes();
+        for (key, Changed { record, .. }) in &self.records {
             match record.is_live() {
-                true => writes.put(space, row, encode(record)),
-                false => writes.remove(space, row),
+                true => writes.put(space, key.as_str(), encode(record)),
+                false => writes.remove(space, key.as_str()),
             }
         }
         self.request_tables.write_to(&mut writes);
@@ -151,13 +173,14 @@ mod tests {
     use crate::state::{State, records, rows};
     use crate::types::LogId;
     use ::store::{Disk, Durability, SimulatedDirectory};
-    use kv::{Command, RequestId, Scope, Verdict};
+    use kv::{RequestId, Scope, Verdict};
 
     /// A state to which requests come, each in a batch of its own.
     struct Replica {
         disk: Disk,
         summary: Summary,
         entries: u64,
+        leads: bool,
         known: Cache<Record>,
     }
 
@@ -165,7 +188,13 @@ mod tests {
         fn new() -> Replica {
             let disk = Disk::simulated(&SimulatedDirectory::default(), 64 << 10);
             disk.create_state(0).unwrap();
-            Replica { disk, summary: Summary::default(), entries: 0, known: Cache::new(1 << 20) }
+            Replica {
+                disk,
+                summary: Summary::default(),
+                entries: 0,
+                leads: true,
+                known: Cache::new(1 << 20),
+            }
         }
 
         fn ask(&mut self, id: &str, command: Command) -> Outcome {
@@ -179,7 +208,7 @@ mod tests {
             let mut application =
                 Application::new(&self.disk, self.summary.clone(), &mut self.known, None);
             let entry = Entry { log_id, payload: EntryPayload::Normal(request) };
-            let Response::Applied(applied) = application.apply(entry).unwrap() else {
+            let Response::Applied(applied) = application.apply(entry, self.leads).unwrap() else {
                 panic!("a command has an outcome");
             };
             self.disk.commit(application.writes(), Durability::Now).unwrap();
@@ -196,6 +225,24 @@ mod tests {
     fn named(key: &str, id: &str, command: Command) -> (Key, Submission) {
         let request_id = RequestId::try_from(id).ok();
         (Key::try_from(key).unwrap(), Submission { command, request_id })
+    }
+
+    #[test]
+    fn who_follows_now_and_then_has_the_state_of_who_leads() {
+        let commands = [Command::Set("7".into()), Command::Add(1), Command::Delete];
+        // All runs of three commands: each with a name or without, awaited or not.
+        for run in 0..12_usize.pow(3) {
+            let (mut leader, mut other) = (Replica::new(), Replica::new());
+            for step in 0..3 {
+                let choice = run / 12_usize.pow(step) % 12;
+                let id = if choice & 1 == 0 { String::new() } else { format!("r{step}") };
+                let request = Request::Submit(vec![named("k", &id, commands[choice / 4].clone())]);
+                other.leads = choice & 2 == 0;
+                let outcomes = leader.apply(request.clone());
+                assert_eq!(other.apply(request), if other.leads { outcomes } else { Vec::new() });
+            }
+            assert_eq!(other.state().hash().unwrap(), leader.state().hash().unwrap(), "{run}");
+        }
     }
 
     #[test]

@@ -37,11 +37,17 @@ impl Replica {
                 return self.state.get(&key);
             }
             self.wait_until_confirmed(deadline).await?;
+            // Most commands come to the leader, which has nobody to look for.
+            if self.leader() == Some(self.settings.id)
+                && let Ok(result) = self.write(key.clone(), submission.clone(), deadline).await
+            {
+                return result;
+            }
             let call = |timeout_ms| {
                 let (key, submission) = (key.clone(), submission.clone());
                 Call::Submit { key, submission, timeout_ms }
             };
-            match self.at_leader(deadline, Lane::Forward, call).await? {
+            match Box::pin(self.at_leader(deadline, Lane::Forward, call)).await? {
                 Reply::Submitted(result) => result,
                 other => Err(unexpected(&other)),
             }

@@ -4,11 +4,13 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::{Stream, StreamExt, stream};
+use openraft::base::{BoxFuture, BoxStream};
 use openraft::error::{NetworkError, RPCError, ReplicationClosed, StreamingError, Unreachable};
-use openraft::network::{Backoff, RPCOption, RaftNetworkV2};
+use openraft::network::{Backoff, RPCOption, RaftNetworkV2, stream_append_sequential};
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, TransferLeaderRequest,
-    TransferLeaderResponse, VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendResult,
+    TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use openraft::type_config::alias::SnapshotOf;
 use openraft::{OptionalSend, RaftNetworkFactory};
@@ -123,9 +125,11 @@ impl Way {
             return Err(unreachable(why));
         }
         let mut append = Append::new(self.to, &rpc);
+        // One without entries has waited already.
+        let has_entries = !rpc.entries.is_empty();
         let call = Call::Append(rpc);
         let bytes = call.size_bytes();
-        if bytes < MAX_WAITING_BYTES && thrifty.may_wait(Instant::now(), &append) {
+        if has_entries && bytes < MAX_WAITING_BYTES && thrifty.may_wait(Instant::now(), &append) {
             sleep(MAX_DELAY).await;
         }
         thrifty.note_sent(Instant::now(), &mut append);
@@ -174,6 +178,9 @@ pub fn other_cluster(to: ReplicaId, held: Option<ClusterId>, own: Option<Cluster
     )
 }
 
+/// What a replica answers to a stream of messages with entries.
+type Answers<'s> = BoxStream<'s, Result<StreamAppendResult<Types>, RPCError<Types>>>;
+
 impl RaftNetworkV2<Types> for Way {
     type SnapshotData = SnapshotRows;
 
@@ -188,6 +195,24 @@ impl RaftNetworkV2<Types> for Way {
                 self.append(Call::Append(rpc), option.hard_ttl()).await
             }
         }
+    }
+
+    fn stream_append<'s, S>(
+        &'s mut self,
+        input: S,
+        option: RPCOption,
+    ) -> BoxFuture<'s, Result<Answers<'s>, RPCError<Types>>>
+    where
+        S: Stream<Item = AppendEntriesRequest<Types>> + OptionalSend + Unpin + 'static,
+    {
+        if self.lane != Lane::Log {
+            return stream_append_sequential(self, input, option);
+        }
+        let (to, state) = (self.to, (self.network.thrifty.clone(), input.fuse()));
+        let messages = stream::unfold(state, move |(thrifty, mut input)| async move {
+            Some((thrifty.next_message(to, &mut input).await?, (thrifty, input)))
+        });
+        stream_append_sequential(self, Box::pin(messages), option)
     }
 
     async fn vote(

@@ -135,7 +135,7 @@ impl<'a> RequestTables<'a> {
     }
 
     fn read<T: serde::de::DeserializeOwned>(&self, row: &Row) -> Result<Option<T>, StoreError> {
-        let bytes = self.disk.view().get(self.space, &row.to_bytes())?;
+        let bytes = self.disk.get(self.space, &row.to_bytes())?;
         let value = bytes.map(|bytes| decode(&bytes)).transpose();
         value.map_err(|why| row.damaged(&why))
     }

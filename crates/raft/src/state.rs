@@ -300,7 +300,7 @@ pub struct StateHash {
 
 /// The record of a key; the default one where there is none.
 pub fn record(disk: &Disk, state_number: u32, key: &Key) -> Result<Record, StoreError> {
-    match disk.view().get(Space::State(state_number), key.as_str().as_bytes())? {
+    match disk.get(Space::State(state_number), key.as_str().as_bytes())? {
         None => Ok(Record::default()),
         Some(bytes) => decode(&bytes).map_err(|why| Row::Record(key.clone()).damaged(&why)),
     }

@@ -78,7 +78,7 @@ pub struct Store {
 const MAX_APPLIED_BYTES: usize = 4 << 20;
 
 /// What the records take that are kept in memory too, in bytes.
-const KNOWN_BYTES: usize = 16 << 20;
+const KNOWN_BYTES: usize = 32 << 20;
 
 impl Store {
     /// Reads what the disk holds. It comes to its next generation, which is durable
@@ -347,7 +347,7 @@ impl Store {
         while batch.size_bytes < MAX_APPLIED_BYTES
             && let Some((entry, responder)) = entries.next()
         {
-            let response = batch.apply(entry)?;
+            let response = batch.apply(entry, responder.is_some())?;
             answers.extend(responder.map(|responder| (responder, response)));
         }
         let mut writes = batch.writes();
@@ -438,8 +438,8 @@ fn damaged_file(error: SnapshotError) -> StoreError {
     StoreError::Broken { path: "snapshot".into(), why: error.to_string() }
 }
 
-fn key_of(index: u64) -> Vec<u8> {
-    index.to_be_bytes().into()
+fn key_of(index: u64) -> [u8; 8] {
+    index.to_be_bytes()
 }
 
 fn index_of(key: &[u8]) -> u64 {

@@ -11,8 +11,9 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use futures::stream::{FusedStream, StreamExt};
 use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse};
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout_at};
 
 use super::lock::lock;
 use super::state::Members;
@@ -82,10 +83,8 @@ impl Thrifty {
         let [voters] = &members.membership.membership().get_joint_config()[..] else {
             return false;
         };
+        let serves_reads = self.serves_reads(now, append.to);
         let followers = lock(&self.followers);
-        let serves_reads = followers.get(&append.to).is_some_and(|follower| {
-            follower.reads_at.is_some_and(|at| now.duration_since(at) < READS_LATELY)
-        });
         let is_prompt = |id: &&ReplicaId| {
             followers.get(id).is_some_and(|follower| {
                 let owes_for = follower.owes_since.map(|since| now.duration_since(since));
@@ -97,6 +96,30 @@ impl Thrifty {
         let before = voters.iter().filter(|id| **id != self.own && **id < append.to);
         // With the leader itself they are a majority.
         !serves_reads && before.filter(is_prompt).count() >= voters.len() / 2
+    }
+
+    fn serves_reads(&self, now: Instant, id: ReplicaId) -> bool {
+        let reads_at = lock(&self.followers).get(&id).and_then(|follower| follower.reads_at);
+        reads_at.is_some_and(|at| now.duration_since(at) < READS_LATELY)
+    }
+
+    /// The next message for a follower. One without entries only tells what is committed, and
+    /// the entries behind it would wait for its answer. So it waits for them instead, and
+    /// they go in its place: each message tells what is committed.
+    pub async fn next_message(
+        &self,
+        to: ReplicaId,
+        messages: &mut (impl FusedStream<Item = AppendEntriesRequest<Types>> + Unpin),
+    ) -> Option<AppendEntriesRequest<Types>> {
+        let mut message = messages.next().await?;
+        let now = Instant::now();
+        while message.entries.is_empty()
+            && !self.serves_reads(now, to)
+            && let Ok(Some(next)) = timeout_at(now + MAX_DELAY, messages.next()).await
+        {
+            message = next;
+        }
+        Some(message)
     }
 
     /// Entries go to their follower.

@@ -31,20 +31,22 @@ const MAX_COMMANDS: usize = 256;
 /// An entry takes no more commands once they reach this many bytes.
 const ENTRY_BYTES: usize = 256 << 10;
 
-/// Waits for a command, and gives the commands of the next entry. Those whose clients
-/// have left are dropped: they were never appended. `None` when no more will come.
+/// Waits for a command, and gives the commands of the next entry, and whether it is full.
+/// Those whose clients have left are dropped: they were never appended. `None` when no more
+/// will come.
 pub async fn next_group(
     queue: &mut mpsc::UnboundedReceiver<WaitingWrite>,
-) -> Option<Vec<WaitingWrite>> {
+) -> Option<(Vec<WaitingWrite>, bool)> {
     let mut next = Some(queue.recv().await?);
-    let (mut group, mut bytes) = (Vec::new(), 0);
+    let mut group = Vec::with_capacity(MAX_COMMANDS.min(1 + queue.len()));
+    let (mut bytes, mut is_full) = (0, false);
     while let Some(waiting) = next {
         if !waiting.written.is_closed() {
             bytes += waiting.key.as_str().len() + waiting.submission.size_bytes();
             group.push(waiting);
         }
-        let is_full = group.len() >= MAX_COMMANDS || bytes >= ENTRY_BYTES;
+        is_full = group.len() >= MAX_COMMANDS || bytes >= ENTRY_BYTES;
         next = if is_full { None } else { queue.try_recv().ok() };
     }
-    Some(group)
+    Some((group, is_full))
 }

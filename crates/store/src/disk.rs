@@ -89,6 +89,19 @@ impl Disk {
         DiskView(self.0.view())
     }
 
+    /// The value of a key now, as a [view](Disk::view) would give it.
+    pub fn get(&self, space: Space, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
+        let value = self.0.get(space.number(), key).map_err(broken)?;
+        if value.is_none() {
+            self.check_state(space);
+        }
+        Ok(value.map(Bytes::from))
+    }
+
+    fn check_state(&self, space: Space) {
+        check_state(space, |state| self.0.contains(STATES, state));
+    }
+
     /// Writes all of it or none, behind the earlier commits: when this one
     /// survives a crash, so do they. [`Durability::Now`] makes them durable
     /// even when there is nothing to write.
@@ -97,12 +110,13 @@ impl Disk {
     ///
     /// When it writes to a state that does not exist.
     pub fn commit(&self, writes: Writes, durability: Durability) -> Result<(), StoreError> {
-        let writes: Vec<_> = writes.into_changes().collect();
-        let spaces = writes.chunk_by(|((one, _), _), ((other, _), _)| one == other);
-        spaces.for_each(|changes| {
-            check_state(changes[0].0.0, |state| self.0.contains(STATES, state));
-        });
-        let changes = writes.iter().map(|((space, key), value)| match value {
+        let mut checked = None;
+        for (space, ..) in writes.changes() {
+            if checked.replace(space) != Some(space) {
+                self.check_state(space);
+            }
+        }
+        let changes = writes.changes().map(|(space, key, value)| match value {
             Some(value) => Change::Put { space: space.number(), key, value },
             None => Change::Remove { space: space.number(), key },
         });

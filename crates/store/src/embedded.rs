@@ -59,7 +59,7 @@ impl EmbeddedStore {
         let id = Some(identity.acceptor.clone());
         claim(&disk, directory, identity.into())?;
         let failed = |why| OpenError::Failed { directory: directory.display().to_string(), why };
-        let stored = disk.view().get(Space::Acceptor, MEMBERSHIP.as_bytes());
+        let stored = disk.get(Space::Acceptor, MEMBERSHIP.as_bytes());
         let mut membership = match stored.map_err(|error| failed(error.to_string()))? {
             Some(stored) => decode(&stored)
                 .map_err(|why| failed(format!("its membership is damaged: {why}")))?,
@@ -148,7 +148,7 @@ impl DiskRegisters {
         let name = key.as_str().as_bytes();
         let stored = match self.writes.get(Space::Registers, name) {
             Some(written) => written.cloned(),
-            None => self.disk.view().get(Space::Registers, name)?,
+            None => self.disk.get(Space::Registers, name)?,
         };
         stored.map_or(Ok(Register::default()), |bytes| self.decode(key.as_str(), &bytes))
     }
@@ -193,12 +193,12 @@ impl Registers for DiskRegisters {
         };
         let name = key.as_str();
         match changed.is_new() {
-            true => self.writes.remove(Space::Registers, name.to_owned()),
-            false => self.writes.put(Space::Registers, name.to_owned(), encode(&changed)),
+            true => self.writes.remove(Space::Registers, name),
+            false => self.writes.put(Space::Registers, name, encode(&changed)),
         }
         match (was_dead, changed.is_dead()) {
-            (false, true) => self.writes.put(Space::Dead, name.to_owned(), ""),
-            (true, false) => self.writes.remove(Space::Dead, name.to_owned()),
+            (false, true) => self.writes.put(Space::Dead, name, ""),
+            (true, false) => self.writes.remove(Space::Dead, name),
             _ => {}
         }
         self.known.insert(key.clone(), changed);

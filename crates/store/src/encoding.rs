@@ -1,5 +1,6 @@
 //! Bytes at rest: a version byte, then postcard.
 
+use postcard::ser_flavors::Size;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -9,7 +10,19 @@ pub const VERSION: u8 = 3;
 
 /// Encodes a value for the disk.
 pub fn encode<T: Serialize + ?Sized>(value: &T) -> Vec<u8> {
-    postcard::to_extend(value, vec![VERSION]).expect("encoding into memory cannot fail")
+    encode_behind(VERSION, value, 0)
+}
+
+/// A version byte and the postcard of a value, with room for `more_bytes` behind them. The
+/// value is measured first: a buffer that grows copies large values several times.
+pub fn encode_behind<T: Serialize + ?Sized>(version: u8, value: &T, more_bytes: usize) -> Vec<u8> {
+    let encoded =
+        postcard::serialize_with_flavor(value, Size::default()).and_then(|size: usize| {
+            let mut bytes = Vec::with_capacity(1 + size + more_bytes);
+            bytes.push(version);
+            postcard::to_io(value, bytes)
+        });
+    encoded.expect("encoding into memory cannot fail")
 }
 
 /// Reads [`encode`] back; the error says what is wrong with the bytes.

@@ -39,7 +39,7 @@ pub use configuration_file::{
 pub use disk::{Disk, DiskView, Durability, Pair, Pairs, Usage, Work};
 pub use durable_log::{Contents, RESERVE_BYTES, SimulatedDirectory, TornTail};
 pub use embedded::EmbeddedStore;
-pub use encoding::{decode, encode};
+pub use encoding::{decode, encode, encode_behind};
 pub use files::sync_directory;
 pub use open_error::{OpenError, STORE_FORMAT};
 pub use owner::{AcceptorIdentity, ReplicaIdentity, claim};

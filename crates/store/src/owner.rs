@@ -88,6 +88,6 @@ pub fn claim(disk: &Disk, directory: &Path, wanted: Owner) -> Result<(), OpenErr
     }
     let mut writes = Writes::default();
     writes.put(Space::Owner, FORMAT, STORE_FORMAT);
-    writes.put(Space::Owner, wanted.role.clone(), encode(&wanted));
+    writes.put(Space::Owner, &wanted.role, encode(&wanted));
     disk.commit(writes, Durability::Now).map_err(|error| failed(error.to_string()))
 }

@@ -1,6 +1,6 @@
 //! The maps on a disk, and changes of them.
 
-use std::collections::BTreeMap;
+use std::ops::Range;
 
 use bytes::Bytes;
 
@@ -52,11 +52,13 @@ impl Space {
     }
 }
 
-/// Changes that are committed together. A later one of the same key in the
-/// same space replaces the earlier one.
+/// Changes that are committed together, in their order: of those of one key in one
+/// space the last one counts.
 #[derive(Clone, Default, Debug)]
 pub struct Writes {
-    changes: BTreeMap<(Space, Bytes), Option<Bytes>>,
+    /// Where each key is in `keys`, and its value; `None` removes.
+    changes: Vec<(Space, Range<usize>, Option<Bytes>)>,
+    keys: Vec<u8>,
     size_bytes: usize,
 }
 
@@ -69,8 +71,8 @@ impl Writes {
     /// # Panics
     ///
     /// When the key is empty or longer than [`Writes::MAX_KEY_BYTES`].
-    pub fn put(&mut self, space: Space, key: impl Into<Bytes>, value: impl Into<Bytes>) {
-        self.change(space, key.into(), Some(value.into()));
+    pub fn put(&mut self, space: Space, key: impl AsRef<[u8]>, value: impl Into<Bytes>) {
+        self.change(space, key.as_ref(), Some(value.into()));
     }
 
     /// Removes a key, whether it is there or not.
@@ -78,18 +80,15 @@ impl Writes {
     /// # Panics
     ///
     /// As [`Writes::put`].
-    pub fn remove(&mut self, space: Space, key: impl Into<Bytes>) {
-        self.change(space, key.into(), None);
+    pub fn remove(&mut self, space: Space, key: impl AsRef<[u8]>) {
+        self.change(space, key.as_ref(), None);
     }
 
-    fn change(&mut self, space: Space, key: Bytes, value: Option<Bytes>) {
+    fn change(&mut self, space: Space, key: &[u8], value: Option<Bytes>) {
         assert!(!key.is_empty() && key.len() <= Self::MAX_KEY_BYTES, "a key of {}", key.len());
-        let length = |value: &Option<Bytes>| value.as_ref().map_or(0, Bytes::len);
-        let key_bytes = key.len();
-        self.size_bytes += key_bytes + length(&value);
-        if let Some(replaced) = self.changes.insert((space, key), value) {
-            self.size_bytes -= key_bytes + length(&replaced);
-        }
+        self.size_bytes += key.len() + value.as_ref().map_or(0, Bytes::len);
+        self.changes.push((space, self.keys.len()..self.keys.len() + key.len(), value));
+        self.keys.extend_from_slice(key);
     }
 
     /// Whether nothing changes.
@@ -102,14 +101,17 @@ impl Writes {
         self.size_bytes
     }
 
-    /// What it sets a key to, if it changes that; `None` removes.
-    pub fn get(&self, space: Space, key: &[u8]) -> Option<Option<&Bytes>> {
-        let key = Bytes::copy_from_slice(key);
-        self.changes.get(&(space, key)).map(Option::as_ref)
+    /// What it sets a key to, if it changes that; `None` removes. Looks at each change.
+    pub(super) fn get(&self, space: Space, key: &[u8]) -> Option<Option<&Bytes>> {
+        self.changes().rfind(|change| (change.0, change.1) == (space, key)).map(|change| change.2)
     }
 
-    /// The changes, ordered by space and key; `None` removes.
-    pub(super) fn into_changes(self) -> impl Iterator<Item = ((Space, Bytes), Option<Bytes>)> {
-        self.changes.into_iter()
+    /// The changes in their order; `None` removes.
+    pub(super) fn changes(
+        &self,
+    ) -> impl DoubleEndedIterator<Item = (Space, &[u8], Option<&Bytes>)> {
+        self.changes
+            .iter()
+            .map(|(space, key, value)| (*space, &self.keys[key.clone()], value.as_ref()))
     }
 }

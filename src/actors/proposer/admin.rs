@@ -18,8 +18,7 @@ use crate::rpc::CallId;
 const ANEW: &str = "take it out and add it anew: gryadkactl acceptors shrink";
 
 impl Proposer {
-    pub(super) fn configured(&mut self, configuration: Configuration, ctx: &Context<Self>) {
-        self.link(&configuration, ctx);
+    pub(super) fn configured(&mut self, configuration: Configuration) {
         for sibling in &self.siblings {
             sibling.do_send(Follow(configuration.clone()));
         }

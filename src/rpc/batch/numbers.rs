@@ -3,6 +3,8 @@
 use postcard::de_flavors::{Flavor, Slice};
 use postcard::{Error, Result};
 
+use super::MAX_BATCH_CALLS;
+
 /// The bytes of a message that may hold so many numbers. All that is neither a text
 /// nor a value is one, lengths and kinds too. Three of them, a byte each, can be an
 /// item that takes some hundred bytes in memory; a text or a value takes what it is.
@@ -31,9 +33,10 @@ impl<'de> Flavor<'de> for Numbers<'de> {
         Ok(byte)
     }
 
+    /// A list that claims more items than this gets its memory as they come.
     #[inline]
     fn size_hint(&self) -> Option<usize> {
-        self.bytes.size_hint()
+        self.bytes.size_hint().map(|bytes| bytes.min(MAX_BATCH_CALLS))
     }
 
     #[inline]

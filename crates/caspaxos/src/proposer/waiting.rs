@@ -4,6 +4,8 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
+use smallvec::SmallVec;
+
 use super::super::planted::Bug;
 use super::super::{Ballot, Change, CommandId, Effect, Failure, Fate, Instant, RegisterValue};
 use super::context::Context;
@@ -26,7 +28,7 @@ pub struct Pending {
     deadline: Instant,
     /// Where the command changed the record in a value that was sent to
     /// acceptors and not settled, and what it answered there.
-    attempts: Vec<(Change, Outcome)>,
+    attempts: SmallVec<[(Change, Outcome); 1]>,
     /// A value was met that remembers the request: an earlier try of it took
     /// effect, or may do so.
     is_remembered: bool,
@@ -45,7 +47,7 @@ impl Pending {
             asker,
             submission,
             deadline,
-            attempts: Vec::new(),
+            attempts: SmallVec::new(),
             is_remembered: false,
             is_answered: false,
         }
@@ -92,6 +94,10 @@ pub struct Waiting(VecDeque<Pending>);
 impl Waiting {
     /// Adds a command behind the others.
     pub fn push(&mut self, pending: Pending) {
+        if self.0.is_empty() {
+            // Mostly it stays alone.
+            self.0.reserve_exact(1);
+        }
         self.0.push_back(pending);
     }
 
@@ -191,7 +197,7 @@ impl Waiting {
         let ignores_lineage = context.is_planted(Bug::ReappliesUnknown);
         let ignores_requests = context.is_planted(Bug::ForgetsRequests);
         let limit = context.settings.commands_per_round;
-        let mut outcomes = Vec::new();
+        let mut outcomes = Vec::with_capacity(limit.min(self.0.len()));
         while outcomes.len() < limit.min(self.0.len()) {
             let pending = &mut self.0[outcomes.len()];
             let submission = &pending.submission;
