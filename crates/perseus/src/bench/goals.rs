@@ -96,20 +96,20 @@ enum Beside {
 }
 
 #[derive(Clone, Copy)]
-enum Goal {
+pub(super) enum Goal {
     AtLeast(f64),
     AtMost(f64),
 }
 
 impl Goal {
-    fn is_met(self, figure: f64) -> bool {
+    pub(super) fn is_met(self, figure: f64) -> bool {
         match self {
             Goal::AtLeast(least) => figure >= least,
             Goal::AtMost(most) => figure <= most,
         }
     }
 
-    fn text(self, is_absolute: bool) -> String {
+    pub(super) fn text(self, is_absolute: bool) -> String {
         let unit = if is_absolute { "" } else { "x" };
         match self {
             Goal::AtLeast(least) => format!(">= {least}{unit}"),

@@ -1,18 +1,25 @@
 //! How the cost of a write grows: with the connections, the keys, the size of
 //! the values and the nodes; one of them at a time, the others as in the table.
 
+mod goals;
+
 use std::fmt;
 use std::str::FromStr;
 use std::time::Duration;
 
 use indicatif::ProgressBar;
 use serde::{Deserialize, Serialize};
+use tokio::time::sleep;
 
 use super::fill::fill;
 use super::picture::{self, Panel};
 use super::table::{CONNECTIONS, KEYS, VALUE_BYTES};
 use super::{BenchError, ClusterSize, Figure, Load, Place, RunningCluster, Subject, Work};
 use crate::numbers::{median, short};
+
+/// The requests that a load leaves behind are over by then. They would count against those of
+/// the next one, as if there were twice the connections.
+const SETTLING: Duration = Duration::from_millis(250);
 
 /// What grows.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -120,7 +127,7 @@ struct Point {
 /// Measures durable writes of one node along each dimension. A curve that breaks
 /// off leaves the others alone: each is minutes of work.
 ///
-/// The clusters of a point are there at the same time and take turns: one runs, and the others
+/// The clusters of a dimension are there at once and take turns: one runs, and the others
 /// are stopped where they are. So a machine that becomes slower does so for all of them, and
 /// each is filled once.
 pub async fn measure_growth(options: &GrowthOptions) -> Growth {
@@ -131,25 +138,24 @@ pub async fn measure_growth(options: &GrowthOptions) -> Growth {
     let steps = curves.sum::<usize>() * options.rounds;
     let progress = ProgressBar::new(steps as u64).with_message("figures");
     for dimension in &options.dimensions {
-        for at in dimension.points() {
-            let point = (*dimension, *at);
-            let mut clusters = Vec::new();
-            for (subject, number) in on(*dimension).zip(1..) {
-                if !growth.has_broken_off(*dimension, *subject) {
-                    let started = start(point, *subject, options, number).await;
-                    let started = started.map(|cluster| clusters.push((*subject, cluster)));
-                    growth.note_error(*dimension, *subject, started, &progress);
-                }
+        let mut clusters = Vec::new();
+        let all = dimension.points().iter().flat_map(|at| on(*dimension).map(|it| (*at, *it)));
+        for ((at, subject), number) in all.zip(1..) {
+            if !growth.has_broken_off(*dimension, subject) {
+                let started = start((*dimension, at), subject, options, number).await;
+                let started = started.map(|cluster| clusters.push((at, subject, cluster)));
+                growth.note_error(*dimension, subject, started, &progress);
             }
-            for _ in 0..options.rounds {
-                for (subject, cluster) in &mut clusters {
-                    if !growth.has_broken_off(*dimension, *subject) {
-                        let measured = growth.measure(point, *subject, cluster, options, &progress);
-                        let measured = measured.await;
-                        growth.note_error(*dimension, *subject, measured, &progress);
-                    }
-                    progress.inc(1);
+        }
+        for _ in 0..options.rounds {
+            for (at, subject, cluster) in &mut clusters {
+                if !growth.has_broken_off(*dimension, *subject) {
+                    let point = (*dimension, *at);
+                    let measured = growth.measure(point, *subject, cluster, options, &progress);
+                    let measured = measured.await;
+                    growth.note_error(*dimension, *subject, measured, &progress);
                 }
+                progress.inc(1);
             }
         }
     }
@@ -211,6 +217,9 @@ impl Growth {
             Ok(_) | Err(BenchError::NoSuccess(_)) => {}
             Err(error) => return Err(error),
         }
+        sleep(SETTLING).await;
+        let leader = cluster.leader();
+        load.urls = &cluster.urls[leader..=leader];
         let written_before = cluster.written_bytes();
         let figure = load.run(subject, &cluster.directory).await?;
         let value_bytes = figure.requests * load.value_bytes as u64;
@@ -218,6 +227,7 @@ impl Growth {
             let copies = cluster.urls.len() as u64;
             (after - before) as f64 / (value_bytes * copies).max(1) as f64
         });
+        sleep(SETTLING).await;
         cluster.pause();
         let per_second = short(figure.per_second());
         progress.suspend(|| log::info!("{subject}, {at} {dimension}: {per_second} PUT/s"));
@@ -316,6 +326,7 @@ impl Growth {
             }
             text += "\n";
         }
+        text += &self.goals();
         for BrokenOff { dimension, subject, why } in &self.broken_off {
             text += &format!("{subject} by {dimension} broke off: {why}\n\n");
         }
@@ -367,19 +378,28 @@ impl Growth {
 mod tests {
     use super::*;
 
+    fn figure(requests: u64) -> Figure {
+        Figure { requests, duration_us: 1_000_000, p50_us: 1, p99_us: 1_500, p999_us: 1, errors: 0 }
+    }
+
+    #[test]
+    fn goals_are_judged_round_by_round() {
+        let mut growth = Growth::default();
+        for (few, many, etcd) in [(1_000, 800, 200), (500, 400, 100), (900, 300, 300)] {
+            growth.note(Dimension::Keys, 1_000, Subject::Raft, figure(few), None);
+            growth.note(Dimension::Keys, 100_000, Subject::Raft, figure(many), None);
+            growth.note(Dimension::Keys, 100_000, Subject::EtcdV2, figure(etcd), None);
+        }
+        let table = growth.markdown();
+        assert!(table.contains("| Raft | etcd v2 | 4.00x | >= 2.5x | yes |"), "{table}");
+        assert!(table.contains("1,000 keys | 0.80x | >= 0.9x | no |"), "{table}");
+    }
+
     #[test]
     fn each_dimension_has_a_table_and_a_panel() {
         let mut growth = Growth::default();
         for (at, requests) in [(3, 1_000), (3, 3_000), (3, 2_000), (5, 500)] {
-            let figure = Figure {
-                requests,
-                duration_us: 1_000_000,
-                p50_us: 1,
-                p99_us: 1_500,
-                p999_us: 1,
-                errors: 0,
-            };
-            growth.note(Dimension::Nodes, at, Subject::Raft, figure, Some(1.5));
+            growth.note(Dimension::Nodes, at, Subject::Raft, figure(requests), Some(1.5));
         }
         let table = growth.markdown();
         assert!(table.contains("| 3 | 2,000 | 1.50 | 1.5x | 0 |"), "{table}");

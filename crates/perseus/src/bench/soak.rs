@@ -88,21 +88,22 @@ impl Soak {
     /// with the second.
     pub fn markdown(&self) -> String {
         let mut text = format!(
-            "{}:\n\n| window | PUT/s | p50 ms | p99 ms | p99.9 ms | errors | MiB of the \
-             largest node | MiB on disk, all nodes |\n|{}\n",
+            "{}:\n\n| window | PUT/s | p50 ms | p99 ms | p99.9 ms | of p50 (goal 5x) | errors | \
+             MiB of the largest node | MiB on disk, all nodes |\n|{}\n",
             self.subject,
-            "---|".repeat(8),
+            "---|".repeat(9),
         );
         for (number, window) in (1..).zip(&self.windows) {
             let Window { figure, memory_bytes, disk_bytes } = window;
             let milliseconds = |us: u64| short(us as f64 / 1e3);
             let mib = |bytes: u64| short(bytes as f64 / f64::from(1 << 20));
             text += &format!(
-                "| {number} | {} | {} | {} | {} | {} | {} | {} |\n",
+                "| {number} | {} | {} | {} | {} | {:.1}x | {} | {} | {} |\n",
                 short(figure.per_second()),
                 milliseconds(figure.p50_us),
                 milliseconds(figure.p99_us),
                 milliseconds(figure.p999_us),
+                figure.p999_us as f64 / figure.p50_us.max(1) as f64,
                 figure.errors,
                 mib(*memory_bytes),
                 mib(*disk_bytes),

@@ -122,7 +122,7 @@ function setup(thread)
   thread:set("number", threads)
 end
 local value = string.rep("v", {value_bytes})
-function init(args) math.randomseed(number) end
+function init(args) math.randomseed({seed} + number) end
 {BASE64}
 local function message(method, path, kind, body)
   return method .. " " .. path .. " HTTP/1.1\r\nHost: localhost\r\n" .. kind ..
@@ -145,6 +145,8 @@ end
             addresses = addresses.join(", "),
             value_bytes = self.value_bytes,
             keys = self.keys,
+            // Else each run would ask for the same few of many keys, and find them cached.
+            seed = rand::random::<u32>(),
             request = self.request(subject),
         )
     }
