@@ -26,10 +26,18 @@ const MAX_LOOKED_AT: usize = 1_000;
 /// How many keys of the index are passed at once, which takes about as long.
 const MAX_SEARCHED: u32 = 16_000;
 
+#[derive(PartialEq)]
+enum Due {
+    No,
+    /// It was sealed a moment ago, and most of what counts in it is about to be replaced.
+    Soon,
+    Now,
+}
+
 impl Upkeep {
-    /// Whether the log takes more than twice what counts in it; on a disk that is nearly full,
-    /// whether there is a segment to be won.
-    fn is_cleaning_due(&self) -> bool {
+    /// When the oldest segment is to be emptied: if the sealed ones take more than twice what
+    /// counts in the log; on a disk that is nearly full, if there is a segment to be won.
+    fn cleaning_due(&self) -> Due {
         let segment_bytes = u64::from(self.shared.segment_bytes);
         let wanted_bytes = self.shared.wanted_bytes.load(Ordering::Relaxed);
         let is_short = self.free_bytes() < (RESERVE_BYTES + 2 * segment_bytes).max(wanted_bytes);
@@ -40,13 +48,19 @@ impl Upkeep {
         // is more than that.
         let least_bytes = segment_bytes + live_bytes / 16;
         let spare_bytes = if is_short { live_bytes.min(least_bytes) } else { live_bytes };
-        sealed * segment_bytes > live_bytes + spare_bytes
+        if sealed * segment_bytes <= live_bytes + spare_bytes {
+            Due::No
+        } else if !is_short && sealed == 1 && u64::from(state.offset) < 2 * live_bytes {
+            Due::Soon
+        } else {
+            Due::Now
+        }
     }
 
-    /// Whether the next steps remove the oldest segment, so that it needs no index file.
+    /// Whether the oldest segment is removed soon, so that it needs no index file.
     pub fn is_first_about_to_go(&self) -> bool {
         match self.cleaning {
-            None => self.is_cleaning_due(),
+            None => self.cleaning_due() != Due::No,
             Some(Cleaning::Searching { .. } | Cleaning::Moving(_)) => true,
             Some(Cleaning::Emptied(view)) => self.shared.lock().index.oldest_view() > view,
         }
@@ -55,7 +69,7 @@ impl Upkeep {
     /// Goes on with emptying the oldest segment, or begins if that is due.
     pub fn clean(&mut self) -> Result<Done, Error> {
         match self.cleaning.take() {
-            None if !self.is_cleaning_due() => {
+            None if self.cleaning_due() != Due::Now => {
                 // Who still needs it asks again.
                 self.shared.wanted_bytes.store(0, Ordering::Relaxed);
                 return Ok(Done::Nothing);
