@@ -120,6 +120,10 @@ impl Destination for AcceptorDestination {
         }
     }
 
+    fn gathers(&self) -> bool {
+        true
+    }
+
     fn size_bytes(call: &Call) -> usize {
         call.request.size_bytes()
     }

@@ -17,7 +17,7 @@ use tokio::time::sleep;
 use super::batch::{BATCH_BYTES, MAX_BATCH_CALLS};
 use super::warning::RepeatedWarning;
 use crate::chaos::{Chaos, Delivery};
-use crate::raft::RpcError;
+use crate::raft::{RpcError, gather};
 
 /// What became of a call.
 pub type Ended<CallId, Reply> = (CallId, Result<Reply, RpcError>);
@@ -33,6 +33,9 @@ pub trait Destination: 'static {
 
     /// The base URL of its node's peer listener; none when it is on this node.
     fn url(&self) -> Option<&str>;
+
+    /// Whether each call is that of a client, so that more are worth waiting for.
+    fn gathers(&self) -> bool;
 
     /// No less than what the call takes in a batch, in bytes.
     fn size_bytes(call: &Self::Call) -> usize;
@@ -111,7 +114,7 @@ struct State<D: Destination> {
     /// How many calls are held back, on their way to the queue.
     delayed: usize,
     batches_under_way: usize,
-    /// Batches are sent at the end of this turn of the event loop.
+    /// Batches are sent once calls are gathered.
     sends_soon: bool,
     round_trip: Duration,
     /// When the first call came that it owes an answer to, unless another was answered
@@ -200,8 +203,7 @@ impl<D: Destination> Link<D> {
         }
     }
 
-    /// Sends the queue at the end of this turn of the event loop, with all that
-    /// comes until then; if it may wait and is not full, within [`LONGEST_WAIT`].
+    /// Sends the queue soon; if it may wait and is not full, within [`LONGEST_WAIT`].
     fn send_soon(&self, state: &mut State<D>, now: Instant, may_wait: bool) {
         if !may_wait {
             state.due = Some(now);
@@ -209,10 +211,19 @@ impl<D: Destination> Link<D> {
             state.due = Some(now + LONGEST_WAIT);
             self.later(LONGEST_WAIT, |link| link.send_batches());
         }
-        let is_ready = !may_wait || state.queue.len() >= MAX_BATCH_CALLS;
-        if is_ready && !std::mem::replace(&mut state.sends_soon, true) {
+        if !may_wait || state.queue.len() >= MAX_BATCH_CALLS {
+            self.send_gathered(state);
+        }
+    }
+
+    /// Sends what is due, with the calls that the event loop has at hand.
+    fn send_gathered(&self, state: &mut State<D>) {
+        if !state.queue.is_empty() && !std::mem::replace(&mut state.sends_soon, true) {
             let link = self.clone();
             actix::spawn(async move {
+                if link.0.destination.gathers() {
+                    gather(|| link.0.state.borrow().queue.len() >= MAX_BATCH_CALLS).await;
+                }
                 link.0.state.borrow_mut().sends_soon = false;
                 link.send_batches();
             });
@@ -252,7 +263,7 @@ impl<D: Destination> Link<D> {
                     Ok(replies) => link.take_in(call_ids, replies),
                     Err(why) => link.fail(call_ids, why),
                 }
-                link.send_batches();
+                link.send_gathered(&mut link.0.state.borrow_mut());
             });
         }
     }

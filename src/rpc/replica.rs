@@ -37,6 +37,7 @@ struct CallId {
 
 /// The replica behind a link.
 struct ReplicaDestination {
+    lane: Lane,
     cluster: String,
     node: String,
     from: ReplicaId,
@@ -51,6 +52,10 @@ impl Destination for ReplicaDestination {
 
     fn url(&self) -> Option<&str> {
         Some(self.client.url())
+    }
+
+    fn gathers(&self) -> bool {
+        self.lane == Lane::Forward
     }
 
     fn size_bytes(message: &Message) -> usize {
@@ -130,6 +135,7 @@ impl ReplicaLinks {
 
     fn make(&self, to: ReplicaId, url: String, lane: Lane) -> ReplicaLink {
         let destination = ReplicaDestination {
+            lane,
             cluster: self.cluster.clone(),
             node: self.node.clone(),
             from: self.replica,

@@ -15,6 +15,7 @@ use futures::future::LocalBoxFuture;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, timeout_at};
 
+use super::gathering::gather;
 use super::message::{Call, ChangeError, Changed, Lane, MemberChange, Reply};
 use super::replica::{Replica, WaitingRead};
 use super::serve::unexpected;
@@ -112,6 +113,7 @@ impl Replica {
     /// come since it was asked last: that answer is too old for them.
     pub(super) async fn ask_for_reads(self, mut reads: mpsc::UnboundedReceiver<WaitingRead>) {
         while let Some(first) = reads.recv().await {
+            gather(|| false).await;
             let mut waiting = vec![first];
             waiting.extend(std::iter::from_fn(|| reads.try_recv().ok()));
             let deadline = Instant::now() + ROUND_TIMEOUT;

@@ -23,8 +23,6 @@ use kv::{Answer, Key, LogPosition, Refusal, Submission};
 
 /// How many entries with commands are under way at once.
 const MAX_ENTRIES: usize = 12;
-/// How many of them may have had room for more commands. Few, so that commands collect.
-const MAX_SHORT_ENTRIES: usize = 2;
 /// How long to wait before somebody else is asked who leads.
 const PAUSE: Duration = Duration::from_millis(20);
 
@@ -121,7 +119,9 @@ impl Replica {
     /// Appends the commands that wait, entry after entry.
     pub(super) async fn append_waiting(self, mut queue: mpsc::UnboundedReceiver<WaitingWrite>) {
         let entries = Arc::new(Semaphore::new(MAX_ENTRIES));
-        let short_entries = Arc::new(Semaphore::new(MAX_SHORT_ENTRIES));
+        // Behind an entry that had room for more, commands collect until it is applied: a
+        // follower gets one message at a time anyway.
+        let short_entries = Arc::new(Semaphore::new(1));
         while let Ok(entry) = entries.clone().acquire_owned().await
             && let Ok(short) = short_entries.clone().acquire_owned().await
             && let Some((group, is_full)) = next_group(&mut queue).await

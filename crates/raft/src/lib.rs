@@ -21,7 +21,7 @@
 //! | `compaction` | when a snapshot is due, and what of the log stays behind it |
 //! | `thrifty` | which followers get their entries in larger batches |
 //! | `log_store`, `state_machine`, `network` | log, state and messages as openraft wants them |
-//! | `writes` | one entry for all commands that wait |
+//! | `gathering`, `writes` | one entry for all commands that wait |
 //! | `replica` | what the parts below share |
 //! | `leader` | what a leader does for the others: entries, read indices, hand-over |
 //! | `members` | members come, catch up, and go for good |
@@ -77,6 +77,7 @@ mod callers;
 mod check_quorum;
 mod clients;
 mod compaction;
+mod gathering;
 mod generations;
 mod job;
 mod leader;
@@ -109,6 +110,7 @@ mod types;
 mod watch;
 mod writes;
 
+pub use gathering::gather;
 pub use generations::{KnownGenerations, ReplicaGenerations};
 pub use job::{Job, Jobs};
 pub use log::{Belonging, SharedLog};

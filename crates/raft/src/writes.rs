@@ -8,6 +8,7 @@
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
 
+use super::gathering::gather;
 use super::message::NotLeader;
 use kv::{Answer, Key, Refusal, Submission};
 
@@ -38,6 +39,7 @@ pub async fn next_group(
     queue: &mut mpsc::UnboundedReceiver<WaitingWrite>,
 ) -> Option<(Vec<WaitingWrite>, bool)> {
     let mut next = Some(queue.recv().await?);
+    gather(|| 1 + queue.len() >= MAX_COMMANDS).await;
     let mut group = Vec::with_capacity(MAX_COMMANDS.min(1 + queue.len()));
     let (mut bytes, mut is_full) = (0, false);
     while let Some(waiting) = next {
