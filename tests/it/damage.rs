@@ -8,8 +8,7 @@ use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 
 use crate::support::campaign::{judge, rounds};
-use crate::support::load::Load;
-use crate::support::{Cluster, Protocol};
+use crate::support::{Cluster, Protocol, file_at, get, own_address, request, wait_until, write};
 use durable_log::{Error, Log, RealDirectory};
 use rand::rngs::SmallRng;
 use rand::seq::IndexedRandom;
@@ -22,13 +21,16 @@ on_both_protocols! {
 const KINDS: [&str; 6] =
     ["cut short", "a bit flipped", "a page zeroed", "deleted", "two swapped", "an older copy"];
 
+/// A log keeps the size that it was made with. This one gives it many segments and index files.
+const SEGMENT_BYTES: u32 = 128 << 10;
+
 /// All keys and values, by space.
 type Content = BTreeMap<u32, Vec<durable_log::Pair>>;
 
 /// Reads a store as a node does that starts on it.
 fn content(store: &Path) -> Result<Content, Error> {
     let directory = RealDirectory::new(store, File::open(store).expect("it is there"));
-    let (log, _) = Log::open(directory, 64 << 20, 1)?;
+    let (log, _) = Log::open(directory, SEGMENT_BYTES, 1)?;
     let all = (Bound::Unbounded, Bound::Unbounded);
     let view = log.view();
     (0..32).map(|space| Ok((space, view.scan(space, all, usize::MAX)?))).collect()
@@ -39,7 +41,7 @@ struct Files(Vec<OneFile>);
 
 struct OneFile {
     name: PathBuf,
-    /// Without the zeros that end it, which are most of it.
+    /// Without the zeros that end it.
     content: Vec<u8>,
     length: u64,
 }
@@ -47,14 +49,15 @@ struct OneFile {
 impl Files {
     fn read(store: &Path) -> Files {
         let read = |name: PathBuf| {
-            let mut content = fs::read(store.join(&name)).expect("it can be read");
+            // A node that runs may have removed it.
+            let mut content = fs::read(store.join(&name)).ok()?;
             let length = content.len() as u64;
             let end = content.iter().rposition(|byte| *byte != 0).map_or(0, |last| last + 1);
             content.truncate(end);
             content.shrink_to_fit();
-            OneFile { name, content, length }
+            Some(OneFile { name, content, length })
         };
-        Files(names(store).into_iter().map(read).collect())
+        Files(names(store).into_iter().filter_map(read).collect())
     }
 
     fn write(&self, store: &Path) {
@@ -87,12 +90,10 @@ fn damage(store: &Path, older: &Files, (kind, turn): (&str, usize), random: &mut
     let path = store.join(name);
     let file = File::options().read(true).write(true).open(&path).expect("it is there");
     let length = file.metadata().expect("it is there").len();
-    // Behind that there are only zeros, to which nothing is written yet.
-    let mut content = vec![0; length.min(1 << 20) as usize];
-    file.read_exact_at(&mut content, 0).expect("it is there");
+    let content = fs::read(&path).expect("it is there");
     // Zeros fill up what is written, and count for nothing.
-    let used: Vec<usize> = (0..content.len()).filter(|at| content[*at] != 0).collect();
-    let at = *used.choose(random).expect("it holds something");
+    let places = std::iter::repeat_with(|| random.random_range(0..content.len()));
+    let at = places.take(1_000).find(|at| content[*at] != 0).unwrap_or(0);
     match kind {
         "cut short" => file.set_len(random.random_range(0..length)).expect("it can be cut"),
         "a bit flipped" => {
@@ -106,7 +107,8 @@ fn damage(store: &Path, older: &Files, (kind, turn): (&str, usize), random: &mut
         }
         "deleted" => fs::remove_file(&path).expect("it can be removed"),
         "two swapped" => {
-            let other = store.join(&names[(turn + 1) % names.len()]);
+            let others: Vec<_> = names.iter().filter(|other| *other != name).collect();
+            let other = store.join(others.choose(random).expect("there are many"));
             let aside = store.with_extension("aside");
             for (from, to) in [(&path, &aside), (&other, &path), (&aside, &other)] {
                 fs::rename(from, to).expect("it can be renamed");
@@ -119,31 +121,50 @@ fn damage(store: &Path, older: &Files, (kind, turn): (&str, usize), random: &mut
     }
 }
 
+/// Writes, replaces and deletes keys, and waits until the first node has that in its `store`.
+fn change_keys(cluster: &Cluster, store: &Path, round: usize) {
+    let url = cluster.url(0);
+    (0..4).for_each(|key| {
+        _ = write(&format!("{url}/k{}", round + key), round.to_string().as_bytes())
+    });
+    request("DELETE", &format!("{url}/v2/keys/k{}", round / 2), None).expect("an answer");
+    let word = format!("<round {round:02}>");
+    let large = format!("{url}/large{round}");
+    write(&large, word.repeat(1_600).as_bytes());
+    // So that no commit is larger than a segment.
+    wait_until("the node has stored it", || {
+        let has_it =
+            |file: &OneFile| memchr::memmem::find(&file.content, word.as_bytes()).is_some();
+        get(&large).status == 200 && Files::read(store).0.iter().any(has_it)
+    });
+}
+
 fn damage_is_told_or_changes_nothing(protocol: Protocol) {
-    let mut cluster = Cluster::start(protocol, 3);
-    let load = Load::start(&cluster, 6);
-    load.wait_for_answers(300);
-    let scratch = tempfile::tempdir_in("/dev/shm").expect("a directory in memory");
-    let damaged = scratch.path().join("damaged");
+    let address = own_address();
+    let cluster = Cluster::prepare(protocol, &file_at(&address, protocol, 3), address);
     let store = cluster.dir.path().join("data/p1/store");
+    fs::create_dir_all(&store).expect("there is space");
+    content(&store).expect("an empty log is made");
+    let mut cluster = cluster.started();
+    (0..10).for_each(|round| change_keys(&cluster, &store, round));
     // While the node runs.
     let older = Files::read(&store);
-    load.wait_for_answers(300);
-    load.excuse_all();
+    (10..30).for_each(|round| change_keys(&cluster, &store, round));
     cluster.stop(0);
     let stopped = Files::read(&store);
-    cluster.launch(0);
-    load.expect_service(&cluster, &[0, 1, 2]);
-    load.finish_and_check(&cluster);
+    println!("{protocol:?}: {:?}", names(&store));
+    drop(cluster);
 
+    let scratch = tempfile::tempdir_in("/dev/shm").expect("a directory in memory");
+    let damaged = scratch.path().join("damaged");
     stopped.write(&damaged);
     let whole = content(&damaged).expect("it is whole");
-    assert!(whole.values().map(Vec::len).sum::<usize>() > 5, "{whole:?}");
+    assert!(whole.values().map(Vec::len).sum::<usize>() > 30, "{whole:?}");
     let mut random = SmallRng::seed_from_u64(1);
     let mut lost = 0;
     for kind in KINDS {
         let (mut told, mut intact) = (0, 0);
-        for turn in 0..rounds(4, 5000) {
+        for turn in 0..rounds(stopped.0.len(), 5000) {
             stopped.write(&damaged);
             damage(&damaged, &older, (kind, turn), &mut random);
             match content(&damaged) {

@@ -14,6 +14,7 @@ on_both_protocols! {
     kill_9_of_one_node_after_the_other_loses_nothing
     kill_9_of_all_nodes_at_once_loses_nothing
     a_failed_fsync_ends_the_node_and_the_cluster_serves_on
+    an_fsync_without_space_ends_the_node_too
     without_a_quorum_writes_fail_and_never_succeed
 }
 
@@ -72,13 +73,22 @@ fn kill_9_of_all_nodes_at_once_loses_nothing(protocol: Protocol) {
 }
 
 fn a_failed_fsync_ends_the_node_and_the_cluster_serves_on(protocol: Protocol) {
+    fail_syncs(protocol, "EIO");
+}
+
+/// As on a disk that promised more space than it has. Nobody knows what it has written.
+fn an_fsync_without_space_ends_the_node_too(protocol: Protocol) {
+    fail_syncs(protocol, "ENOSPC");
+}
+
+fn fail_syncs(protocol: Protocol, error: &str) {
     let mut cluster = Cluster::start(protocol, 3);
     let load = Load::start(&cluster, 3);
     load.wait_for_answers(100);
     let leader = cluster.leader();
     let node = leader.unwrap_or(0);
     load.excuse_death(node, leader);
-    let mut strace = cluster.inject_into_syncs(node, "error=EIO");
+    let mut strace = cluster.inject_into_syncs(node, &format!("error={error}"));
     let status = wait_for_end(cluster.node(node));
     wait_for_end(&mut strace);
     let said = cluster.node(node).log();
@@ -86,6 +96,7 @@ fn a_failed_fsync_ends_the_node_and_the_cluster_serves_on(protocol: Protocol) {
     let last = said.lines().rfind(|line| line.contains("ERROR")).expect("an error");
     let store = format!("data/{}/store", cluster.name(node));
     assert!(last.contains(&store) && last.contains("fsync"), "{last}");
+    println!("{last}");
     let injected = strace.log().lines().filter(|line| line.contains("INJECTED")).count();
     assert!(injected > 0, "{}", strace.log());
     load.expect_service(&cluster, &[(node + 1) % 3, (node + 2) % 3]);

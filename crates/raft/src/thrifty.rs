@@ -158,9 +158,9 @@ impl Thrifty {
 mod tests {
     use std::collections::BTreeSet;
 
-    use openraft::{Membership, StoredMembership};
+    use openraft::{EntryPayload, Membership, StoredMembership};
 
-    use super::super::types::Member;
+    use super::super::types::{Entry, LogId, Member, Vote};
     use super::*;
 
     const MOMENT: Duration = Duration::from_millis(1);
@@ -186,6 +186,29 @@ mod tests {
         let (now, mut entries) = (Instant::now(), append(from));
         thrifty.note_sent(now, &mut entries);
         thrifty.note_end(now + took, &entries, Some(&AppendEntriesResponse::Success));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_commit_index_goes_with_the_next_entries_or_soon_alone() {
+        let thrifty = thrifty(1, &[1, 2, 3]);
+        let (sender, mut messages) = futures::channel::mpsc::unbounded();
+        // Sends messages of so many entries; how many the next one has, and how long it took.
+        let mut next = async |counts: &[usize]| {
+            let entry = Entry { log_id: LogId::new_term_index(1, 0), payload: EntryPayload::Blank };
+            for count in counts {
+                let (vote, entries) = (Vote::new(1, 1), vec![entry.clone(); *count]);
+                let message =
+                    AppendEntriesRequest { vote, prev_log_id: None, entries, leader_commit: None };
+                sender.unbounded_send(message).unwrap();
+            }
+            let began = Instant::now();
+            (thrifty.next_message(2, &mut messages).await.unwrap().entries.len(), began.elapsed())
+        };
+        assert_eq!(next(&[0, 0, 1, 2]).await, (1, Duration::ZERO));
+        assert_eq!(next(&[]).await, (2, Duration::ZERO));
+        assert_eq!(next(&[0]).await, (0, MAX_DELAY));
+        thrifty.note_reader(Instant::now(), 2);
+        assert_eq!(next(&[0]).await, (0, Duration::ZERO), "its reads wait for it");
     }
 
     #[test]

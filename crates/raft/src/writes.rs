@@ -52,3 +52,29 @@ pub async fn next_group(
     }
     Some((group, is_full))
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use kv::Command;
+
+    #[tokio::test]
+    async fn commands_that_come_turn_by_turn_share_an_entry() {
+        let (sender, mut queue) = mpsc::unbounded_channel();
+        let clients = async {
+            let mut results = Vec::new();
+            for _ in 0..3 {
+                let (key, submission) = (Key::try_from("k").unwrap(), Command::Add(1).into());
+                let (written, result) = oneshot::channel();
+                sender
+                    .send(WaitingWrite { key, submission, deadline: Instant::now(), written })
+                    .unwrap();
+                results.push(result);
+                tokio::task::yield_now().await;
+            }
+            results
+        };
+        let (_results, next) = tokio::join!(clients, next_group(&mut queue));
+        assert_eq!(next.map(|(group, is_full)| (group.len(), is_full)), Some((3, false)));
+    }
+}

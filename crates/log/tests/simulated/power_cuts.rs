@@ -1,10 +1,11 @@
 //! What was durable survives every power cut, and no commit is there by half.
 
-use durable_log::Bug;
-use rand::Rng;
+use durable_log::{Bug, Log, SimulatedDirectory};
+use rand::rngs::SmallRng;
+use rand::{Rng, SeedableRng};
 
 use crate::seeds;
-use crate::world::World;
+use crate::world::{SEGMENT_BYTES, World};
 
 /// A log that lives some times; each life ends where it may.
 fn run(seed: u64, bug: Option<Bug>) -> Result<(), String> {
@@ -29,6 +30,20 @@ fn run(seed: u64, bug: Option<Bug>) -> Result<(), String> {
 fn what_was_durable_survives_every_power_cut() {
     for seed in seeds(2000) {
         run(seed, None).unwrap_or_else(|why| panic!("SEED={seed}: {why}"));
+    }
+}
+
+#[test]
+fn a_log_whose_creation_was_cut_off_is_not_refused() {
+    for seed in seeds(2000) {
+        let (mut directory, mut random) =
+            (SimulatedDirectory::default(), SmallRng::seed_from_u64(seed));
+        for id in 1..3 {
+            directory.fail_after(random.random_range(0..18), random.random());
+            let _ = Log::open(directory.clone(), SEGMENT_BYTES, id);
+            directory = directory.cut_power(&mut |below| random.random_range(0..below));
+        }
+        assert_eq!(Log::open(directory, SEGMENT_BYTES, 3).err(), None, "SEED={seed}");
     }
 }
 
