@@ -197,6 +197,9 @@ impl<D: Destination> Link<D> {
         {
             too_old.extend(state.queue.pop_front().map(|(_, call_id, _)| call_id));
         }
+        if state.queue.is_empty() {
+            state.due = None;
+        }
         drop(state);
         if !too_old.is_empty() {
             self.fail(too_old, RpcError::NotSent(TOO_OLD.into()));

@@ -89,7 +89,7 @@ pub struct State {
     /// About how long the last frames were.
     pub mean_frame_bytes: usize,
     pub is_writing: bool,
-    /// How many threads wait for that. Waking none would cost a system call too.
+    /// How many threads wait for a write to end. Waking none would cost a system call too.
     pub waiting: usize,
     /// The memory of a frame that was written, for the next one.
     pub buffer: Vec<u8>,

@@ -282,8 +282,10 @@ impl Upkeep {
             return Ok(Done::Nothing);
         }
         let file = state.segments[&number].clone();
+        let is_sealed_alone = state.durable_segment == self.manifest.first + 1;
         drop(state);
-        if number == self.manifest.first && self.is_first_about_to_go() {
+        // It would go with its segment. A start before that reads one segment more.
+        if is_sealed_alone && self.is_first_to_be_emptied() {
             return Ok(Done::Nothing);
         }
         // It only spares time, and must not take what is kept or promised.

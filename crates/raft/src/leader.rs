@@ -1,6 +1,7 @@
 //! What only a leader does.
 
 use std::collections::BTreeSet;
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -9,7 +10,7 @@ use openraft::async_runtime::watch::WatchReceiver;
 use openraft::error::{ClientWriteError, ForwardToLeader, LinearizableReadError, RaftError};
 use openraft::raft::{ClientWriteResponse, ReadPolicy};
 use tokio::sync::{Semaphore, mpsc, oneshot};
-use tokio::time::{Instant, timeout_at};
+use tokio::time::{Instant, timeout, timeout_at};
 
 use super::message::NotLeader;
 use super::planted::{Bug, is_planted};
@@ -129,8 +130,14 @@ impl Replica {
             let short = (!is_full).then_some(short);
             let replica = self.clone();
             tokio::task::spawn_local(async move {
-                replica.append(group).await;
-                drop((entry, short));
+                let mut appended = pin!(replica.append(group));
+                // Behind one that is stuck, commands must find out who leads now.
+                let is_stuck = timeout(replica.settings.election.1, &mut appended).await.is_err();
+                drop(short);
+                if is_stuck {
+                    appended.await;
+                }
+                drop(entry);
             });
         }
     }

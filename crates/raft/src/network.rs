@@ -125,7 +125,7 @@ impl Way {
             return Err(unreachable(why));
         }
         let mut append = Append::new(self.to, &rpc);
-        // One without entries has waited already.
+        // One without entries has waited in `stream_append`, if it may.
         let has_entries = !rpc.entries.is_empty();
         let call = Call::Append(rpc);
         let bytes = call.size_bytes();

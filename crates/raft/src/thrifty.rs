@@ -6,6 +6,9 @@
 //! protocol. A follower is relied on only as long as it acknowledges what is committed,
 //! at once. One that serves reads gets its entries at once: they wait for what is
 //! committed to be applied there.
+//!
+//! A new commit index waits as long for entries to go with, to any follower that serves no
+//! reads.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -106,6 +109,9 @@ impl Thrifty {
     /// The next message for a follower. One without entries only tells what is committed, and
     /// the entries behind it would wait for its answer. So it waits for them instead, and
     /// they go in its place: each message tells what is committed.
+    ///
+    /// It must never take a message beyond the one that it gives: openraft would count the
+    /// answer as one to that later message too, and trust its leadership for too long.
     pub async fn next_message(
         &self,
         to: ReplicaId,

@@ -3,7 +3,8 @@
 use postcard::de_flavors::{Flavor, Slice};
 use postcard::{Error, Result};
 
-use super::MAX_BATCH_CALLS;
+/// A list that claims more items gets its memory as they come.
+const MAX_RESERVED_ITEMS: usize = 256;
 
 /// The bytes of a message that may hold so many numbers. All that is neither a text
 /// nor a value is one, lengths and kinds too. Three of them, a byte each, can be an
@@ -33,10 +34,9 @@ impl<'de> Flavor<'de> for Numbers<'de> {
         Ok(byte)
     }
 
-    /// A list that claims more items than this gets its memory as they come.
     #[inline]
     fn size_hint(&self) -> Option<usize> {
-        self.bytes.size_hint().map(|bytes| bytes.min(MAX_BATCH_CALLS))
+        self.bytes.size_hint().map(|bytes| bytes.min(MAX_RESERVED_ITEMS))
     }
 
     #[inline]

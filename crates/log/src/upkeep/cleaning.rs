@@ -29,8 +29,8 @@ const MAX_SEARCHED: u32 = 16_000;
 #[derive(PartialEq)]
 enum Due {
     No,
-    /// It was sealed a moment ago, and most of what counts in it is about to be replaced.
-    Soon,
+    /// Little was written behind it: the next writes may replace most of what counts in it.
+    AfterMoreWrites,
     Now,
 }
 
@@ -51,19 +51,15 @@ impl Upkeep {
         if sealed * segment_bytes <= live_bytes + spare_bytes {
             Due::No
         } else if !is_short && sealed == 1 && u64::from(state.offset) < 2 * live_bytes {
-            Due::Soon
+            Due::AfterMoreWrites
         } else {
             Due::Now
         }
     }
 
-    /// Whether the oldest segment is removed soon, so that it needs no index file.
-    pub fn is_first_about_to_go(&self) -> bool {
-        match self.cleaning {
-            None => self.cleaning_due() != Due::No,
-            Some(Cleaning::Searching { .. } | Cleaning::Moving(_)) => true,
-            Some(Cleaning::Emptied(view)) => self.shared.lock().index.oldest_view() > view,
-        }
+    /// Whether the oldest segment is emptied, now or after some more writes.
+    pub fn is_first_to_be_emptied(&self) -> bool {
+        self.cleaning_due() != Due::No
     }
 
     /// Goes on with emptying the oldest segment, or begins if that is due.
