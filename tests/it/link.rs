@@ -190,6 +190,9 @@ async fn a_node_that_comes_back_is_heard_at_once() {
     let peers = peers();
     assert!(hello(&peers, address, LONG).await.is_ok());
     server.stop(false).await;
+    // Its worker closes the connection that stands a moment later, on a thread of its own.
+    let closed = async { while hello(&peers, address, LONG).await.is_ok() {} };
+    tokio::time::timeout(3 * LONG, closed).await.expect("the node stops");
     for _ in 0..10 {
         assert!(hello(&peers, address, SHORT).await.is_err());
     }
