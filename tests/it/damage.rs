@@ -92,9 +92,11 @@ fn damage(store: &Path, older: &Files, (kind, turn): (&str, usize), random: &mut
     let length = file.metadata().expect("it is there").len();
     let content = fs::read(&path).expect("it is there");
     // Zeros fill up what is written, and count for nothing.
-    let places = std::iter::repeat_with(|| random.random_range(0..content.len()));
-    let at = places.take(1_000).find(|at| content[*at] != 0).unwrap_or(0);
+    let places = std::iter::repeat_with(|| random.random_range(0..content.len().max(1)));
+    let at = places.take(1_000).find(|at| content.get(*at) != Some(&0)).unwrap_or(0);
     match kind {
+        // An index file that was begun when the node stopped.
+        "cut short" | "a bit flipped" if length == 0 => {}
         "cut short" => file.set_len(random.random_range(0..length)).expect("it can be cut"),
         "a bit flipped" => {
             let flipped = content[at] ^ (1 << random.random_range(0..8));

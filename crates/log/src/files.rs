@@ -6,7 +6,7 @@ use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use rustix::fs::FallocateFlags;
+use rustix::fs::{Advice, FallocateFlags};
 
 use crate::planted::Bug;
 
@@ -50,6 +50,9 @@ pub trait File: Send + Sync + 'static {
 
     /// Fills a buffer from the bytes at an offset.
     fn read_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<()>;
+
+    /// Tells that a range will be read soon. It does not wait, and may do nothing.
+    fn prefetch(&self, _offset: u64, _bytes: u64) {}
 
     /// Writes bytes at an offset. Until the file is synced, each sector of them may be
     /// lost by itself.
@@ -121,6 +124,11 @@ impl File for fs::File {
 
     fn read_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<()> {
         self.read_exact_at(buffer, offset)
+    }
+
+    fn prefetch(&self, offset: u64, bytes: u64) {
+        // What is wrong shows by reading.
+        let _ = rustix::fs::fadvise(self, offset, bytes.try_into().ok(), Advice::WillNeed);
     }
 
     fn write_at(&self, bytes: &[u8], offset: u64) -> io::Result<()> {

@@ -71,46 +71,11 @@ impl Index {
         }
     }
 
-    /// Takes in the newest changes of some keys, in the order of spaces and keys, or one that
-    /// is of no single key ([`Newest`](crate::newest::Newest)), while a log is opened. Call
-    /// [`Index::count_live_bytes`] after the last one.
-    pub fn merge(&mut self, changes: &[(Change<'_>, Place)]) {
-        let space_of = |change: &Change<'_>| change.changed_key().map(|(space, _)| space);
-        for newer in changes.chunk_by(|one, next| space_of(&one.0) == space_of(&next.0)) {
-            let Some(space) = space_of(&newer[0].0) else {
-                newer.iter().for_each(|(change, place)| self.apply(change, *place));
-                continue;
-            };
-            let places = self.spaces.entry(space).or_default();
-            let mut put = Vec::with_capacity(newer.len());
-            for (change, place) in newer {
-                match *change {
-                    Change::Put { key, .. } => put.push((key.into(), *place)),
-                    Change::Remove { key, .. } => drop(places.remove(key)),
-                    Change::RemoveBefore { .. } | Change::Drop { .. } => {}
-                }
-            }
-            match newer.len() > places.len() / 8 {
-                true => places.append(&mut put.into_iter().collect()),
-                false => places.extend(put),
-            }
-        }
-    }
-
-    /// Counts what the records take that count, in each segment.
-    pub fn count_live_bytes(&mut self) {
-        self.live_bytes.clear();
-        for place in self.spaces.values().flat_map(BTreeMap::values) {
-            *self.live_bytes.entry(place.segment).or_default() += u64::from(place.bytes);
-        }
-    }
-
     fn replace(&mut self, space: u32, key: &[u8], place: Option<Place>) {
         let places = self.spaces.entry(space).or_default();
         let before = match place {
             Some(place) => {
                 *self.live_bytes.entry(place.segment).or_default() += u64::from(place.bytes);
-                // One search of the tree: a start with many keys is little else.
                 places.insert(key.into(), place)
             }
             None => places.remove(key),
@@ -147,7 +112,8 @@ impl Index {
     /// Notes that the record of a key was written again, as it was.
     pub fn relocate(&mut self, change: &Change<'_>, place: Place) {
         let Change::Put { space, key, .. } = *change else { return };
-        let stored = self.spaces.get_mut(&space).and_then(|places| places.get_mut(key));
+        let key = IndexKey::from(key);
+        let stored = self.spaces.get_mut(&space).and_then(|places| places.get_mut(&key));
         let stored = stored.expect("only records that count are written again");
         let before = std::mem::replace(stored, place);
         *self.live_bytes.entry(place.segment).or_default() += u64::from(place.bytes);
@@ -272,13 +238,78 @@ impl Index {
     }
 }
 
+/// Builds the index while a log is opened. A start with many keys does little else. So changes
+/// are sorted and merged, many at once; to search for each would take three times as long.
+#[derive(Default)]
+pub struct Builder {
+    /// Its live bytes are counted at the end.
+    index: Index,
+    /// What is not in the index yet, by space and in the order of the log; `None` removes.
+    pending: BTreeMap<u32, Vec<(IndexKey, Option<Place>)>>,
+}
+
+impl Builder {
+    /// How many changes of a space are sorted at once: with short keys they take some 20 MB.
+    const MAX_PENDING: usize = 1 << 18;
+
+    /// Takes the next change of the log.
+    pub fn push(&mut self, change: &Change<'_>, place: Place) {
+        let (space, key, place) = match *change {
+            Change::Put { space, key, .. } => (space, key, Some(place)),
+            Change::Remove { space, key } => (space, key, None),
+            Change::RemoveBefore { space, .. } | Change::Drop { space } => {
+                self.merge(space);
+                return self.index.apply(change, place);
+            }
+        };
+        let pending = self.pending.entry(space).or_default();
+        pending.push((key.into(), place));
+        if pending.len() == Self::MAX_PENDING {
+            self.merge(space);
+        }
+    }
+
+    /// Takes in all that is pending. Called behind each segment, it bounds what long keys take.
+    pub fn merge_all(&mut self) {
+        while let Some(space) = self.pending.keys().next() {
+            self.merge(*space);
+        }
+    }
+
+    fn merge(&mut self, space: u32) {
+        let Some(mut changes) = self.pending.remove(&space) else { return };
+        // Of each key the newest comes first, and stays.
+        changes.reverse();
+        changes.sort_by(|one, other| one.0.cmp(&other.0));
+        changes.dedup_by(|one, other| one.0 == other.0);
+        let places = self.index.spaces.entry(space).or_default();
+        for (key, _) in changes.iter().filter(|(_, place)| place.is_none()) {
+            places.remove(key);
+        }
+        let are_many = changes.len() > places.len() / 8;
+        let puts = changes.into_iter().filter_map(|(key, place)| Some((key, place?)));
+        match are_many {
+            true => places.append(&mut puts.collect()),
+            false => places.extend(puts),
+        }
+    }
+
+    /// The index after all changes.
+    pub fn finish(mut self) -> Index {
+        self.merge_all();
+        for place in self.index.spaces.values().flat_map(BTreeMap::values) {
+            *self.index.live_bytes.entry(place.segment).or_default() += u64::from(place.bytes);
+        }
+        self.index
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use rand::rngs::SmallRng;
     use rand::{Rng, SeedableRng};
 
     use super::*;
-    use crate::newest::Newest;
 
     /// Keys that begin alike, some another one, some with zeros.
     fn draw_key(random: &mut SmallRng) -> Vec<u8> {
@@ -291,10 +322,9 @@ mod tests {
     fn changes_that_are_merged_come_to_the_same_as_one_by_one() {
         let mut random = SmallRng::seed_from_u64(1);
         for _ in 0..200 {
-            let (mut merged, mut applied) = (Index::default(), Index::default());
+            let (mut merged, mut applied) = (Builder::default(), Index::default());
             for segment in 0..4 {
                 let keys: Vec<_> = (0..400).map(|_| draw_key(&mut random)).collect();
-                let mut newest = Newest::new(|changes: &_| merged.merge(changes));
                 for (offset, key) in (0..).zip(&keys[..random.random_range(0..400)]) {
                     let space = random.random_range(0..3);
                     let change = match random.random_range(0..200) {
@@ -305,11 +335,10 @@ mod tests {
                     };
                     let place = Place { segment, offset, bytes: 10 + offset };
                     applied.apply(&change, place);
-                    newest.push(&change, place);
+                    merged.push(&change, place);
                 }
-                newest.finish();
             }
-            merged.count_live_bytes();
+            let merged = merged.finish();
             assert!(merged.all().eq(applied.all()));
             for segment in 0..4 {
                 assert_eq!(merged.live_bytes_in(segment), applied.live_bytes_in(segment));

@@ -17,7 +17,8 @@
 //!
 //! An index in memory knows where the newest record of each key is (Sheehy and Smith,
 //! *Bitcask: A Log-Structured Hash Table for Fast Key/Value Data*, which calls it keydir).
-//! Values are read from their segment, with a checksum for each. Keys lie in *spaces*, ordered maps by number.
+//! Values are read from their segment, with a checksum for each. Keys lie in *spaces*, ordered
+//! maps by number.
 //!
 //! # Recovery
 //!
@@ -48,7 +49,6 @@ mod index;
 mod key;
 mod log;
 mod manifest;
-mod newest;
 mod planted;
 mod record;
 mod recovery;

@@ -49,14 +49,14 @@ impl Log {
             None => create(&directory, segment_bytes, new_id)?,
         };
         let torn = found.mend(&directory)?;
-        let Recovered { manifest, manifest_file, index, segments, last, link, .. } = found;
-        let indexed = segments.iter().take_while(|(_, segment)| segment.is_indexed).last();
-        let indexed = indexed.map_or(manifest.first - 1, |(number, _)| *number);
+        let Recovered { manifest, manifest_file, index, segments, unindexed, last, link, .. } =
+            found;
         let offset = segments[&last].scan.end;
         let state = State {
             index,
             offset,
             segments: segments.into_iter().map(|(number, found)| (number, found.file)).collect(),
+            unindexed,
             frames: VecDeque::new(),
             segment: last,
             room: (last, offset),
@@ -83,7 +83,7 @@ impl Log {
             observer: OnceLock::new(),
         };
         let shared = Arc::new(shared);
-        let upkeep = Upkeep::new(shared.clone(), manifest, manifest_file, indexed);
+        let upkeep = Upkeep::new(shared.clone(), manifest, manifest_file);
         Ok((Log { shared, upkeep: Arc::new(Mutex::new(upkeep)), worker: None }, torn))
     }
 
@@ -160,6 +160,18 @@ impl Log {
     /// The value of a key.
     pub fn get(&self, space: u32, key: &[u8]) -> Result<Option<Vec<u8>>, Error> {
         self.shared.get(None, space, key)
+    }
+
+    /// Has the disk begin to read the values of these keys, all at once. Who gets them one by
+    /// one then waits for it once, and not for each.
+    pub fn prefetch<'a>(&self, space: u32, keys: impl Iterator<Item = &'a [u8]>) {
+        for key in keys {
+            let state = self.shared.lock();
+            let Some(place) = state.index.get(None, space, key) else { continue };
+            let file = state.segments[&place.segment].clone();
+            drop(state);
+            file.prefetch(place.offset.into(), place.bytes.into());
+        }
     }
 
     /// Whether a key is there.

@@ -10,6 +10,8 @@ pub enum Bug {
     NextFrameTooEarly,
     /// A segment is removed before what was moved out of it is durable.
     RemovedTooEarly,
+    /// An index file is complete before the changes are durable that replaced what it lacks.
+    IndexedTooEarly,
     /// A spare segment takes its place before its zeros are durable.
     SpareNotSynced,
     /// The directory is not synced when a segment is made.

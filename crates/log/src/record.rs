@@ -58,14 +58,6 @@ impl<'a> Change<'a> {
         }
     }
 
-    /// The space and key, if it changes one key alone.
-    pub(crate) fn changed_key(&self) -> Option<(u32, &'a [u8])> {
-        match *self {
-            Change::Put { space, key, .. } | Change::Remove { space, key } => Some((space, key)),
-            Change::RemoveBefore { .. } | Change::Drop { .. } => None,
-        }
-    }
-
     /// The bytes that it takes in a frame.
     pub fn size_bytes(&self) -> usize {
         let (_, _, key, value) = self.parts();

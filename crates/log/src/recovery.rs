@@ -16,12 +16,11 @@ use std::sync::Arc;
 
 use crate::error::{Damage, Error};
 use crate::files::{Directory, File};
-use crate::index::Index;
+use crate::index::{Builder, Index};
 use crate::manifest::{self, Manifest};
-use crate::newest::Newest;
 use crate::planted::Bug;
 use crate::segment::{self, Expected, FrameLink, Scan};
-use crate::segment_index;
+use crate::segment_index::{self, Unindexed};
 use crate::upkeep::SPARE;
 
 /// A log as it was found.
@@ -34,6 +33,8 @@ pub struct Recovered {
     pub index: Index,
     /// The segments by number.
     pub segments: BTreeMap<u32, Segment>,
+    /// Those that are to get an index file.
+    pub unindexed: BTreeMap<u32, Unindexed>,
     /// The segment in which the log ends.
     pub last: u32,
     /// Its last frame.
@@ -48,8 +49,6 @@ pub struct Segment {
     pub file: Arc<dyn File>,
     /// What it holds.
     pub scan: Scan,
-    /// Whether it has an index file.
-    pub is_indexed: bool,
 }
 
 /// A write that the power cut: it was never acknowledged, and is gone.
@@ -104,6 +103,7 @@ pub fn recover(directory: &dyn Directory, reading: Reading) -> Result<Option<Rec
         manifest_file,
         index: Index::default(),
         segments: BTreeMap::new(),
+        unindexed: BTreeMap::new(),
         last: manifest.first,
         link: FrameLink::default(),
         leftovers: Vec::new(),
@@ -138,7 +138,7 @@ impl Recovered {
     /// left is on the disk on return, whatever the program that wrote it waited for.
     pub fn mend(&mut self, directory: &dyn Directory) -> Result<Option<TornTail>, Error> {
         let name = segment::name(self.last);
-        let Segment { file, scan, .. } = &self.segments[&self.last];
+        let Segment { file, scan } = &self.segments[&self.last];
         let failed = |name: &str, error| Error::io(directory.path(name), "mending it", &error);
         // After a sync that failed, reads show what the disk does not have, and another
         // sync would not write it. So the last frame is written again.
@@ -181,6 +181,7 @@ impl Recovered {
         // Of the oldest segment nobody knows what came before.
         let mut before = (self.manifest.first == 1).then(FrameLink::default);
         let mut end: Option<u32> = None;
+        let mut index = Builder::default();
         for number in self.manifest.segments() {
             let name = segment::name(number);
             let sequence = before.map(|link| link.sequence + 1);
@@ -204,22 +205,17 @@ impl Recovered {
                     if before.is_some_and(|before| before != indexed.scan.before) {
                         return Err(damaged(0, "its frames do not follow those before".into()));
                     }
-                    let mut newest = Newest::new(|changes: &_| self.index.merge(changes));
-                    indexed.records().for_each(|(change, place)| newest.push(&change, place));
-                    newest.finish();
+                    indexed.records().for_each(|(change, place)| index.push(&change, place));
                     indexed.scan
                 }
                 None => {
-                    let mut newest = Newest::new(|changes: &_| self.index.merge(changes));
                     let bug = directory.bug();
                     let expected = Expected { log_id, segment: number, before, bug };
-                    let scan = segment::scan(&*file, segment_bytes, expected, |change, place| {
-                        newest.push(change, place);
-                    });
-                    newest.finish();
-                    scan.map_err(|(offset, why)| damaged(offset, why))?
+                    self.scan_segment(&*file, directory.path(&name), expected, &mut index)?
                 }
             };
+            index.merge_all();
+            segment_index::limit_memory(&mut self.unindexed, segment_bytes);
             if !scan.is_empty() {
                 if let Some(end) = end {
                     let why = format!("frames are missing: {} holds more", segment::name(number));
@@ -234,18 +230,41 @@ impl Recovered {
             if scan.is_empty() || scan.torn_bytes > 0 {
                 end = end.or(Some(number));
             }
-            let (file, is_indexed) = (file, indexed.is_some());
-            self.segments.insert(number, Segment { file, scan, is_indexed });
+            self.segments.insert(number, Segment { file, scan });
         }
-        self.index.count_live_bytes();
+        self.index = index.finish();
         let last = &self.segments[&self.last];
-        if last.is_indexed {
+        if !self.unindexed.contains_key(&self.last) {
             let why = "frames followed in the next segment, which is empty".into();
             let (path, offset) = (directory.path(&segment::name(self.last)), last.scan.end.into());
             let sequence = Some(self.link.sequence + 1);
             return Err(Error::Damaged(Damage { path, offset, sequence, why }));
         }
         Ok(())
+    }
+
+    /// Reads every frame of a segment.
+    fn scan_segment(
+        &mut self,
+        file: &dyn File,
+        path: PathBuf,
+        mut expected: Expected,
+        index: &mut Builder,
+    ) -> Result<Scan, Error> {
+        let unindexed = self.unindexed.entry(expected.segment).or_default();
+        let size_bytes = self.manifest.segment_bytes;
+        let scan = segment::scan(file, size_bytes, &mut expected, |change, place| {
+            index.push(change, place);
+            unindexed.push(change, place);
+        });
+        unindexed.scan = scan.map_err(|(offset, mut why)| {
+            if offset > 0 {
+                why += "; the frames before it in this file are whole";
+            }
+            let sequence = expected.before.map(|link| link.sequence + 1);
+            Error::Damaged(Damage { path, offset: offset.into(), sequence, why })
+        })?;
+        Ok(unindexed.scan)
     }
 }
 

@@ -28,7 +28,7 @@ pub struct FrameLink {
 }
 
 /// What was found in a segment.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Scan {
     /// The frame before its first one.
     pub before: FrameLink,
@@ -59,23 +59,24 @@ pub struct Expected {
     pub log_id: u64,
     /// Its number.
     pub segment: u32,
-    /// The frame before its first one, if that is known.
+    /// The frame before the next one that is read, if that is known.
     pub before: Option<FrameLink>,
     /// What is not looked at.
     pub bug: Option<Bug>,
 }
 
-/// Reads all frames of a segment and gives their records in order.
+/// Reads all frames of a segment and gives their records in order. `expected` moves on with
+/// each whole frame, so that after a flaw it tells which one was due.
 pub fn scan(
     file: &dyn File,
     size_bytes: u32,
-    expected: Expected,
+    expected: &mut Expected,
     mut visit: impl FnMut(&Change<'_>, Place),
 ) -> Result<Scan, Flaw> {
-    let Expected { log_id, segment, before, bug } = expected;
+    let Expected { log_id, segment, before, bug } = *expected;
     let size_bytes = size_bytes as usize;
     let mut reader = Reader { file, size_bytes, begin: 0, bytes: Vec::new() };
-    let mut link = before;
+    let link = &mut expected.before;
     let (mut at, mut last_begin) = (0, 0);
     let (mut first, mut rest) = (before, Rest::None);
     while at < size_bytes {
@@ -126,7 +127,7 @@ pub fn scan(
             return Err((at as u32, "the frame holds what this program does not know".into()));
         }
         first.get_or_insert(previous);
-        link = Some(FrameLink { sequence: header.sequence, sum });
+        *link = Some(FrameLink { sequence: header.sequence, sum });
         last_begin = at as u32;
         at += header.frame_bytes();
     }

@@ -1,9 +1,10 @@
-//! Index files: the newest record of each key in a sealed segment, without its value, so
-//! that a start need not read these. They are in the order that
-//! [`Newest`](crate::newest::Newest) gives them.
+//! Index files: what a start must know of a sealed segment, so that it need not read that.
+//! First come all its removals, in the order of the log. Then come its puts that still counted
+//! when the file was made, in the order of spaces and keys, without their values. A start
+//! applies them in the order of the file, whatever that is: older programs mixed the two.
 //!
 //! A segment gets its file once a frame of a later segment is durable. One that is
-//! missing or damaged is made again.
+//! missing or damaged is made again after the next start.
 //!
 //! | bytes | field |
 //! |---|---|
@@ -16,7 +17,10 @@
 //! | 36..48 | its last frame: the same |
 //! | 48.. | for each record: offset, length, and the record with an empty value |
 
-use crate::files::Directory;
+use std::collections::BTreeMap;
+use std::io;
+
+use crate::files::{Directory, File};
 use crate::index::Place;
 use crate::record::Change;
 use crate::segment::{FrameLink, Scan};
@@ -34,24 +38,55 @@ pub fn number(name: &str) -> Option<u32> {
     name.strip_suffix(".index")?.parse().ok()
 }
 
-/// Collects the records for an index file.
-pub struct Writer(Vec<u8>);
+/// What is remembered of a segment for its index file. Its puts are in the index.
+#[derive(Default)]
+pub struct Unindexed {
+    /// Its frames so far.
+    pub scan: Scan,
+    removals: Vec<u8>,
+}
+
+impl Unindexed {
+    /// Notes the next change in the segment.
+    pub fn push(&mut self, change: &Change<'_>, place: Place) {
+        if !matches!(change, Change::Put { .. }) {
+            write_record(&mut self.removals, change, place);
+        }
+    }
+}
+
+/// Forgets the oldest segments while the removals of all take more than two segments, which
+/// those of one never do. They get no index files before the next start.
+pub fn limit_memory(unindexed: &mut BTreeMap<u32, Unindexed>, segment_bytes: u32) {
+    let mut bytes: usize = unindexed.values().map(|segment| segment.removals.len()).sum();
+    while bytes > 2 * segment_bytes as usize
+        && let Some((_, oldest)) = unindexed.pop_first()
+    {
+        bytes -= oldest.removals.len();
+    }
+}
+
+fn write_record(to: &mut Vec<u8>, change: &Change<'_>, place: Place) {
+    to.extend_from_slice(&place.offset.to_le_bytes());
+    to.extend_from_slice(&place.bytes.to_le_bytes());
+    change.write(to, 0, 0);
+}
+
+/// Writes an index file piece by piece. The header is last: until then the file does not count.
+pub struct Writer {
+    /// Without its sum.
+    header: Vec<u8>,
+    /// The first `written` bytes of them are in the file.
+    records: Vec<u8>,
+    written: usize,
+    /// Where the rest goes, and the sum of what is before it.
+    offset: u64,
+    sum: u32,
+}
 
 impl Writer {
-    /// Without a record.
-    pub fn new() -> Writer {
-        Writer(vec![0; HEADER_BYTES])
-    }
-
-    /// Adds the next record, which is without its value.
-    pub fn push(&mut self, change: &Change<'_>, place: Place) {
-        self.0.extend_from_slice(&place.offset.to_le_bytes());
-        self.0.extend_from_slice(&place.bytes.to_le_bytes());
-        change.write(&mut self.0, 0, 0);
-    }
-
-    /// The bytes of the file.
-    pub fn finish(mut self, log_id: u64, segment: u32, scan: &Scan) -> Vec<u8> {
+    /// Begins with the removals.
+    pub fn new(log_id: u64, segment: u32, Unindexed { scan, removals }: Unindexed) -> Writer {
         let fields = [
             &MAGIC[..],
             &log_id.to_le_bytes(),
@@ -62,10 +97,37 @@ impl Writer {
             &scan.last.sequence.to_le_bytes(),
             &scan.last.sum.to_le_bytes(),
         ];
-        self.0[4..HEADER_BYTES].copy_from_slice(&fields.concat());
-        let sum = crc32c::crc32c(&self.0[4..]);
-        self.0[..4].copy_from_slice(&sum.to_le_bytes());
-        self.0
+        let header = fields.concat();
+        let sum = crc32c::crc32c(&header);
+        Writer { header, records: removals, written: 0, offset: HEADER_BYTES as u64, sum }
+    }
+
+    /// Adds the next put, which is without its value.
+    pub fn push(&mut self, change: &Change<'_>, place: Place) {
+        self.records.drain(..std::mem::take(&mut self.written));
+        write_record(&mut self.records, change, place);
+    }
+
+    /// What is in memory alone.
+    pub fn unwritten_bytes(&self) -> usize {
+        self.records.len() - self.written
+    }
+
+    /// Writes so many of those bytes.
+    pub fn write(&mut self, file: &dyn File, bytes: usize) -> io::Result<()> {
+        let piece = &self.records[self.written..][..bytes];
+        file.write_at(piece, self.offset)?;
+        self.sum = crc32c::crc32c_append(self.sum, piece);
+        self.written += bytes;
+        self.offset += bytes as u64;
+        Ok(())
+    }
+
+    /// Completes the file.
+    pub fn finish(mut self, file: &dyn File) -> io::Result<()> {
+        self.write(file, self.unwritten_bytes())?;
+        file.write_at(&[&self.sum.to_le_bytes()[..], &self.header].concat(), 0)?;
+        file.sync()
     }
 }
 

@@ -17,6 +17,7 @@ use crate::index::{Index, Place, ViewId};
 use crate::planted::Bug;
 use crate::record::{Change, RECORD_BYTES};
 use crate::segment::{self, FrameLink};
+use crate::segment_index::Unindexed;
 
 /// When changes survive a power failure.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -37,7 +38,7 @@ const PAIR_BYTES: usize = 64;
 /// The bytes of changes in memory beyond which they are written, whoever waits.
 const MAX_UNWRITTEN_BYTES: usize = 16 << 20;
 
-/// The memory of a larger frame is given back once it is written.
+/// The memory of a larger frame is given back once it is written, unless most are large.
 const MAX_BUFFER_BYTES: usize = 8 << 20;
 
 /// What all handles of a log share.
@@ -73,6 +74,8 @@ pub enum Work {
 pub struct State {
     pub index: Index,
     pub segments: BTreeMap<u32, Arc<dyn File>>,
+    /// Those that wait for their index files.
+    pub unindexed: BTreeMap<u32, Unindexed>,
     /// Those that are not durable yet, oldest first. Only the last one may be open.
     pub frames: VecDeque<Frame>,
     /// The segment of the next frame, and where in it that begins unless the last one is
@@ -155,6 +158,7 @@ impl State {
         let frame = self.frames.back_mut().expect("there is one now");
         let bytes = Arc::get_mut(&mut frame.bytes).expect("an open frame is not shared");
         bytes.reserve(size_bytes + SECTOR);
+        let unindexed = self.unindexed.entry(frame.segment).or_default();
         for change in changes {
             let begin = bytes.len();
             let offset = frame.offset + begin as u32;
@@ -162,6 +166,7 @@ impl State {
             let place =
                 Place { segment: frame.segment, offset, bytes: (bytes.len() - begin) as u32 };
             note(&mut self.index, change, place);
+            unindexed.push(change, place);
         }
         Ok(frame.sequence)
     }
@@ -181,8 +186,13 @@ impl State {
             previous: self.link.sum,
             body_sum: crc32c::crc32c(&bytes[HEADER_BYTES..HEADER_BYTES + body_bytes]),
         };
+        let scan = &mut self.unindexed.entry(frame.segment).or_default().scan;
+        if frame.offset == 0 {
+            scan.before = self.link;
+        }
         self.link = FrameLink { sequence: frame.sequence, sum: header.write(bytes) };
         self.offset = frame.offset + bytes.len() as u32;
+        (scan.last, scan.end) = (self.link, self.offset);
         frame.is_closed = true;
     }
 
@@ -281,7 +291,7 @@ impl Shared {
             match written {
                 Ok(()) => {
                     state.frames.pop_front();
-                    if bytes.capacity() <= MAX_BUFFER_BYTES {
+                    if bytes.capacity() <= MAX_BUFFER_BYTES.max(8 * state.mean_frame_bytes) {
                         state.buffer = Arc::into_inner(bytes).unwrap_or_default();
                     }
                     (state.durable, state.durable_segment) = (sequence, segment);

@@ -7,22 +7,22 @@
 //! segment.
 
 mod cleaning;
+mod indexing;
+mod search;
 
 use std::io;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
-use crate::error::{Damage, Error};
+use self::search::{Put, Search};
+use crate::error::Error;
 use crate::files::{Directory, File};
-use crate::index::{Place, ViewId};
-use crate::key::IndexKey;
+use crate::index::ViewId;
 use crate::manifest::{self, Manifest};
-use crate::newest::Newest;
 use crate::planted::Bug;
-use crate::record::Change;
 use crate::segment;
-use crate::segment_index;
+use crate::segment_index::{Writer, limit_memory};
 use crate::shared::{Shared, Work};
 
 /// The space that is to be left free on a disk: for what is under way when it gets full,
@@ -56,8 +56,7 @@ pub struct Upkeep {
     shared: Arc<Shared>,
     manifest: Manifest,
     manifest_file: Arc<dyn File>,
-    /// The newest segment that has an index file, or should have none.
-    indexed: u32,
+    indexing: Option<Indexing>,
     cleaning: Option<Cleaning>,
     spare: Option<Spare>,
 }
@@ -69,17 +68,21 @@ struct Spare {
 }
 
 /// How far the oldest segment is emptied.
-pub enum Cleaning {
-    /// The index is searched for what counts in it: from this space and key on.
-    Searching { from: (u32, IndexKey), found: Vec<Put> },
+enum Cleaning {
+    /// The index is searched for what counts in it, and this was found so far.
+    Searching(Search, Vec<Put>),
     /// These puts in it are left to look at.
     Moving(std::vec::IntoIter<Put>),
     /// Nothing in it counts, but views that are not newer than this one may see it.
     Emptied(ViewId),
 }
 
-/// The space and key of a record, and where it is.
-type Put = (u32, IndexKey, Place);
+/// An index file that is being made.
+struct Indexing {
+    search: Search,
+    writer: Writer,
+    file: Arc<dyn File>,
+}
 
 /// What upkeep did, and so whether there may be more.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -93,20 +96,18 @@ pub enum Done {
     UrgentStep,
 }
 
+/// Does one step of one kind of work, if that is due.
+type Task = fn(&mut Upkeep) -> Result<Done, Error>;
+
 /// Nobody else does anything while the lock is held.
 pub fn lock(upkeep: &Mutex<Upkeep>) -> MutexGuard<'_, Upkeep> {
     upkeep.lock().expect("nothing panics in the middle of a step")
 }
 
 impl Upkeep {
-    /// For a log that was opened. Up to the segment `indexed` all have index files.
-    pub fn new(
-        shared: Arc<Shared>,
-        manifest: Manifest,
-        manifest_file: Arc<dyn File>,
-        indexed: u32,
-    ) -> Upkeep {
-        Upkeep { shared, manifest, manifest_file, indexed, cleaning: None, spare: None }
+    /// For a log that was opened.
+    pub fn new(shared: Arc<Shared>, manifest: Manifest, manifest_file: Arc<dyn File>) -> Upkeep {
+        Upkeep { shared, manifest, manifest_file, indexing: None, cleaning: None, spare: None }
     }
 
     /// Does one step of what is due.
@@ -127,14 +128,13 @@ impl Upkeep {
             return room;
         }
         let is_urgent = is_full || self.is_too_large();
-        let mut done = self.index_segment()?;
-        if done == Done::Nothing && !is_urgent {
-            done = self.fill_spare()?;
-        }
-        if done == Done::Nothing {
-            done = self.clean()?;
-        }
-        match done {
+        limit_memory(&mut self.shared.lock().unindexed, self.shared.segment_bytes);
+        let tasks: &[Task] = match is_urgent {
+            true => &[Self::clean, Self::make_index_file],
+            false => &[Self::make_index_file, Self::fill_spare, Self::clean],
+        };
+        let done = tasks.iter().map(|task| task(self)).find(|done| *done != Ok(Done::Nothing));
+        match done.unwrap_or(Ok(Done::Nothing))? {
             Done::Nothing => room,
             // Cleaning makes space, if that is what lacks.
             Done::Step | Done::UrgentStep if is_urgent => Ok(Done::UrgentStep),
@@ -271,77 +271,6 @@ impl Upkeep {
             let path = self.shared.directory.path(manifest::FILE);
             let error = Error::io(path, "a write or fsync", &error);
             self.shared.lock().failure.get_or_insert(error).clone()
-        })
-    }
-
-    /// Writes the index file of the next segment behind which the log went on.
-    pub fn index_segment(&mut self) -> Result<Done, Error> {
-        let number = (self.indexed + 1).max(self.manifest.first);
-        let state = self.shared.lock();
-        if number >= state.durable_segment {
-            return Ok(Done::Nothing);
-        }
-        let file = state.segments[&number].clone();
-        let is_sealed_alone = state.durable_segment == self.manifest.first + 1;
-        drop(state);
-        // It would go with its segment. A start before that reads one segment more.
-        if is_sealed_alone && self.is_first_to_be_emptied() {
-            return Ok(Done::Nothing);
-        }
-        // It only spares time, and must not take what is kept or promised.
-        let promised_bytes = self.shared.promised_bytes.load(Ordering::Relaxed);
-        let least_bytes = promised_bytes.saturating_add(RESERVE_BYTES + self.cleaning_bytes());
-        let is_short = |bytes| self.free_bytes() < least_bytes.saturating_add(bytes);
-        let is_there = || segment_index::read(&*self.shared.directory, self.shared.log_id, number);
-        if is_short(0) {
-            return Ok(Done::Nothing);
-        }
-        if is_there().is_some() {
-            self.indexed = number;
-            return Ok(Done::Step);
-        }
-        let mut writer = segment_index::Writer::new();
-        let mut newest = Newest::new(|changes: &[_]| {
-            changes.iter().for_each(|(change, place)| writer.push(change, *place));
-        });
-        let scan = self.scan_segment(number, &*file, |change, place| newest.push(change, place));
-        newest.finish();
-        let scan = scan?;
-        let bytes = writer.finish(self.shared.log_id, number, &scan);
-        if is_short(bytes.len() as u64) {
-            self.indexed = number;
-            return Ok(Done::Step);
-        }
-        let name = segment_index::name(number);
-        let written = self.shared.directory.create(&name).and_then(|file| {
-            file.write_at(&bytes, 0)?;
-            file.sync()
-        });
-        if let Err(error) = written {
-            // It only spares time; without it the segment is read.
-            let _ = self.shared.directory.remove(&name);
-            if !is_full(&error) {
-                return Err(Error::io(self.shared.directory.path(&name), "writing it", &error));
-            }
-        }
-        self.indexed = number;
-        Ok(Done::Step)
-    }
-
-    fn scan_segment(
-        &self,
-        number: u32,
-        file: &dyn File,
-        visit: impl FnMut(&Change<'_>, Place),
-    ) -> Result<segment::Scan, Error> {
-        let (log_id, bug) = (self.shared.log_id, self.shared.directory.bug());
-        let expected = segment::Expected { log_id, segment: number, before: None, bug };
-        let scan = segment::scan(file, self.shared.segment_bytes, expected, visit);
-        scan.map_err(|(offset, why)| {
-            let path = self.shared.directory.path(&segment::name(number));
-            let offset = offset.into();
-            let damage = Damage { path, offset, sequence: None, why };
-            self.shared.lock().failure.get_or_insert(Error::Damaged(damage)).clone()
         })
     }
 }

@@ -8,7 +8,7 @@ use std::io;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use super::{Cleaning, Done, Put, RESERVE_BYTES, SPARE, Spare, Upkeep};
+use super::{Cleaning, Done, Put, RESERVE_BYTES, SPARE, Search, Spare, Upkeep};
 use crate::error::Error;
 use crate::index::{Index, Place};
 use crate::planted::Bug;
@@ -22,9 +22,6 @@ const MOVED_BYTES: u64 = 128 << 10;
 
 /// How many records are looked up at once: all others wait for that.
 const MAX_LOOKED_AT: usize = 1_000;
-
-/// How many keys of the index are passed at once, which takes about as long.
-const MAX_SEARCHED: u32 = 16_000;
 
 #[derive(PartialEq)]
 enum Due {
@@ -71,9 +68,9 @@ impl Upkeep {
                 return Ok(Done::Nothing);
             }
             None if self.free_bytes() < self.cleaning_bytes() => return Ok(Done::Nothing),
-            None => self.cleaning = Some(self.search(0, &[], Vec::new())),
-            Some(Cleaning::Searching { from: (space, key), found }) => {
-                self.cleaning = Some(self.search(space, &key, found));
+            None => self.cleaning = Some(self.search(Search::new(self.manifest.first), Vec::new())),
+            Some(Cleaning::Searching(search, found)) => {
+                self.cleaning = Some(self.search(search, found));
             }
             Some(Cleaning::Moving(mut puts)) => {
                 if self.move_some(&mut puts)? {
@@ -109,22 +106,11 @@ impl Upkeep {
         (live_bytes + ahead_bytes).saturating_sub(state.room_bytes(&self.shared))
     }
 
-    /// Looks through the next part of the index for records in the oldest segment. Nothing is
-    /// written there any more, so none can turn up in a part that was passed.
-    fn search(&self, space: u32, key: &[u8], mut found: Vec<Put>) -> Cleaning {
-        let (state, first) = (self.shared.lock(), self.manifest.first);
-        if state.index.live_bytes_in(first) > 0 {
-            // The small segments of tests take several steps too.
-            let most = MAX_SEARCHED.min(self.shared.segment_bytes >> 10);
-            for (count, (space, key, place)) in (0..).zip(state.index.all_from(space, key)) {
-                if count > most {
-                    return Cleaning::Searching { from: (space, key.into()), found };
-                } else if place.segment == first {
-                    found.push((space, key.into(), place));
-                }
-            }
+    fn search(&self, mut search: Search, mut found: Vec<Put>) -> Cleaning {
+        found.extend(search.advance(&self.shared));
+        if !search.is_over() {
+            return Cleaning::Searching(search, found);
         }
-        drop(state);
         // As they lie on the disk.
         found.sort_unstable_by_key(|(.., place)| place.offset);
         Cleaning::Moving(found.into_iter())
@@ -184,7 +170,9 @@ impl Upkeep {
         let mut state = self.shared.lock();
         let file = state.segments.remove(&number).expect("the first one is there");
         state.index.forget_segment(number);
+        state.unindexed.remove(&number);
         drop(state);
+        self.indexing.take_if(|indexing| indexing.search.segment == number);
         let directory = &*self.shared.directory;
         let (index, segment) = (segment_index::name(number), segment::name(number));
         let failed = |name: &str, error| Error::io(directory.path(name), "removing it", &error);

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use durable_log::{Bug, Error, Log, SimulatedDirectory, verify};
+use durable_log::{Bug, Change, Durability, Error, Log, SimulatedDirectory, verify};
 use rand::Rng;
 use rand::seq::IndexedRandom;
 
@@ -34,6 +34,8 @@ fn damage(kind: &str, world: &mut World, files: &mut Files, older: &Files) {
     let name = names.choose(random).unwrap();
     let file = files.get_mut(name).unwrap();
     match kind {
+        // An index file that was begun a moment ago.
+        "truncated" | "bit flipped" | "zeroed" if file.is_empty() => {}
         "truncated" => file.truncate(random.random_range(0..file.len())),
         "bit flipped" => {
             let at = random.random_range(0..file.len());
@@ -64,8 +66,8 @@ fn read(files: Files, bug: Option<Bug>) -> Result<Content, Error> {
     let verified = verify(&directory);
     let (log, _) = Log::open(directory, SEGMENT_BYTES, 1)?;
     let content = content(&log);
-    // Who reads every byte finds whatever a reader of records would.
-    assert!(content.is_ok() || verified.is_err());
+    // Who reads every byte finds whatever a reader of records would, unless it has a bug.
+    assert!(content.is_ok() || verified.is_err() || bug.is_some());
     content
 }
 
@@ -81,7 +83,7 @@ fn run(seed: u64, kind: &str, bug: Option<Bug>) -> Outcome {
         }
     }
     // As a node does when it is stopped.
-    world.log.commit(&[], durable_log::Durability::Now).unwrap();
+    world.log.commit(&[], Durability::Now).unwrap();
     let is_marked = world.random.random_bool(0.8);
     if is_marked {
         world.log.mark().unwrap();
@@ -116,4 +118,18 @@ fn no_damage_goes_unnoticed() {
 fn a_chain_that_is_not_checked_is_found() {
     let bug = Some(Bug::ChainNotChecked);
     assert!((0..500).any(|seed| run(seed, "zeroed", bug) == Outcome::LostInSilence));
+}
+
+#[test]
+fn the_frame_that_is_damaged_is_named() {
+    let World { log, directory, .. } = World::new(0, None);
+    for _ in 0..5 {
+        let change = Change::Put { space: 0, key: b"key", value: b"value" };
+        log.commit(&[change], Durability::Now).unwrap();
+    }
+    let mut files = directory.files();
+    files.get_mut("0000000001.log").unwrap()[2 * 512 + 50] ^= 1;
+    let told = read(files, None).unwrap_err().to_string();
+    assert!(told.contains("at offset 1024, where frame 3 is expected"), "{told}");
+    assert!(told.ends_with("the frames before it in this file are whole"), "{told}");
 }

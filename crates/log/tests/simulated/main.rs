@@ -3,6 +3,7 @@
 //! `SEEDS=100000 cargo test --release -p durable-log` runs more, `SEED=n` one alone.
 
 mod damage;
+mod index_files;
 mod large_values;
 mod nearly_full;
 mod power_cuts;

@@ -53,6 +53,7 @@ fn planted_bugs_are_found() {
         Bug::SyncBeforeWrite,
         Bug::NextFrameTooEarly,
         Bug::RemovedTooEarly,
+        Bug::IndexedTooEarly,
         Bug::SpareNotSynced,
         Bug::DirectoryNotSynced,
         Bug::TornRuleInverted,

@@ -100,7 +100,11 @@ impl World {
     /// Does anything that one does with a log.
     pub fn step(&mut self) -> Result<(), Error> {
         match self.random.random_range(0..12) {
-            0..3 => drop(self.log.tidy()?),
+            0..3 => {
+                for _ in 0..self.random.random_range(1..5) {
+                    self.log.tidy()?;
+                }
+            }
             3 => self.log.mark()?,
             4 => assert_eq!(content(&self.log)?, *self.now()),
             _ => self.commit()?,
