@@ -17,6 +17,7 @@ mod acceptor;
 mod model;
 mod part;
 mod promises;
+mod stored;
 
 use std::collections::{BTreeMap, HashSet};
 use std::time::Instant;
