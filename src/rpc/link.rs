@@ -345,3 +345,62 @@ impl<D: Destination> Clone for Link<D> {
         Link(self.0.clone())
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use tokio::sync::mpsc;
+
+    use super::*;
+
+    /// Tells whether each call was answered. A call's id says whether it is still wanted.
+    struct Answering(mpsc::UnboundedSender<bool>);
+
+    impl Destination for Answering {
+        type CallId = bool;
+        type Call = ();
+        type Reply = ();
+
+        fn url(&self) -> Option<&str> {
+            None
+        }
+
+        fn gathers(&self) -> bool {
+            false
+        }
+
+        fn size_bytes((): &()) -> usize {
+            1
+        }
+
+        fn timeout(is_wanted: &bool, _: Duration) -> Option<Duration> {
+            is_wanted.then_some(Duration::MAX)
+        }
+
+        async fn exchange(
+            &self,
+            calls: Vec<()>,
+            _: usize,
+            _: Duration,
+        ) -> Result<Vec<()>, RpcError> {
+            Ok(calls)
+        }
+
+        fn end(&self, ended: Vec<Ended<bool, ()>>) {
+            ended.iter().for_each(|(_, reply)| self.0.send(reply.is_ok()).unwrap());
+        }
+
+        fn forget(&self, _: bool) {}
+    }
+
+    #[actix::test]
+    async fn a_call_that_may_wait_goes_after_all_before_it_were_given_up() {
+        let (sender, mut answered) = mpsc::unbounded_channel();
+        let link = Link::new(None, Answering(sender), Chaos::default());
+        // One became due while no batch could go.
+        link.0.state.borrow_mut().queue.push_back((Instant::now(), false, ()));
+        link.0.state.borrow_mut().due = Some(Instant::now());
+        link.send(true, (), true);
+        drop(link);
+        assert_eq!([answered.recv().await, answered.recv().await], [Some(false), Some(true)]);
+    }
+}

@@ -18,7 +18,7 @@ on_both_protocols! {
 
 /// The data of each node is on a disk of its own: one in memory, gone with its process.
 fn on_small_disks(protocol: Protocol) -> Cluster {
-    const MOUNT: &str = "mkdir -p data && mount -t tmpfs -o size=96m none data && exec \"$@\"";
+    const MOUNT: &str = "mkdir -p data && mount -t tmpfs -o size=64m none data && exec \"$@\"";
     let address = own_address();
     let file = file_at(&address, protocol, 3);
     Cluster::with_command(protocol, &file, address, || {

@@ -1,16 +1,14 @@
 //! What only a leader does.
 
 use std::collections::BTreeSet;
-use std::pin::pin;
-use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::LocalBoxFuture;
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::error::{ClientWriteError, ForwardToLeader, LinearizableReadError, RaftError};
 use openraft::raft::{ClientWriteResponse, ReadPolicy};
-use tokio::sync::{Semaphore, mpsc, oneshot};
-use tokio::time::{Instant, timeout, timeout_at};
+use tokio::sync::{mpsc, oneshot};
+use tokio::time::{Instant, timeout_at};
 
 use super::message::NotLeader;
 use super::planted::{Bug, is_planted};
@@ -18,12 +16,10 @@ use super::reachability::is_quorum;
 use super::replica::Replica;
 use super::state::position;
 use super::types::{Request, Response, Types};
-use super::writes::{WaitingWrite, Written, next_group};
+use super::writes::{WaitingWrite, Written, append_groups};
 use identity::ReplicaId;
 use kv::{Answer, Key, LogPosition, Refusal, Submission};
 
-/// How many entries with commands are under way at once.
-const MAX_ENTRIES: usize = 12;
 /// How long to wait before somebody else is asked who leads.
 const PAUSE: Duration = Duration::from_millis(20);
 
@@ -118,31 +114,11 @@ impl Replica {
     }
 
     /// Appends the commands that wait, entry after entry.
-    pub(super) async fn append_waiting(self, mut queue: mpsc::UnboundedReceiver<WaitingWrite>) {
-        let entries = Arc::new(Semaphore::new(MAX_ENTRIES));
-        // Behind an entry that had room for more, commands collect until it is applied: a
-        // follower gets one message at a time anyway.
-        let short_entries = Arc::new(Semaphore::new(1));
-        while let Ok(entry) = entries.clone().acquire_owned().await
-            && let Ok(short) = short_entries.clone().acquire_owned().await
-            && let Some((group, is_full)) = next_group(&mut queue).await
-        {
-            let short = (!is_full).then_some(short);
-            let replica = self.clone();
-            tokio::task::spawn_local(async move {
-                let mut appended = pin!(replica.append(group));
-                // Behind one that is stuck, commands must find out who leads now.
-                let is_stuck = timeout(replica.settings.election.1, &mut appended).await.is_err();
-                drop(short);
-                if is_stuck {
-                    appended.await;
-                }
-                drop(entry);
-            });
-        }
+    pub(super) async fn append_waiting(self, queue: mpsc::UnboundedReceiver<WaitingWrite>) {
+        append_groups(queue, self.settings.election.1, |group| self.clone().append(group)).await;
     }
 
-    async fn append(&self, group: Vec<WaitingWrite>) {
+    async fn append(self, group: Vec<WaitingWrite>) {
         let Some(deadline) = group.iter().map(|waiting| waiting.deadline).max() else { return };
         let split = |waiting: WaitingWrite| ((waiting.key, waiting.submission), waiting.written);
         let (commands, writers): (Vec<_>, Vec<_>) = group.into_iter().map(split).unzip();

@@ -5,8 +5,12 @@
 //! come while entries are under way go into the next one together; a lone command
 //! does not wait.
 
-use tokio::sync::{mpsc, oneshot};
-use tokio::time::Instant;
+use std::pin::pin;
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::sync::{Semaphore, mpsc, oneshot};
+use tokio::time::{Instant, timeout};
 
 use super::gathering::gather;
 use super::message::NotLeader;
@@ -31,11 +35,42 @@ pub struct WaitingWrite {
 const MAX_COMMANDS: usize = 256;
 /// An entry takes no more commands once they reach this many bytes.
 const ENTRY_BYTES: usize = 256 << 10;
+/// How many entries with commands are under way at once.
+const MAX_ENTRIES: usize = 12;
+
+/// Gives the commands that wait to `append`, entry after entry, until no more will come.
+pub async fn append_groups<Appended: Future<Output = ()> + 'static>(
+    mut queue: mpsc::UnboundedReceiver<WaitingWrite>,
+    stuck_after: Duration,
+    append: impl Fn(Vec<WaitingWrite>) -> Appended,
+) {
+    let entries = Arc::new(Semaphore::new(MAX_ENTRIES));
+    // Behind an entry that had room for more, commands collect until it is applied: a
+    // follower gets one message at a time anyway.
+    let short_entries = Arc::new(Semaphore::new(1));
+    while let Ok(entry) = entries.clone().acquire_owned().await
+        && let Ok(short) = short_entries.clone().acquire_owned().await
+        && let Some((group, is_full)) = next_group(&mut queue).await
+    {
+        let short = (!is_full).then_some(short);
+        let appended = append(group);
+        tokio::task::spawn_local(async move {
+            let mut appended = pin!(appended);
+            // Behind one that is stuck, commands must find out who leads now.
+            let is_stuck = timeout(stuck_after, &mut appended).await.is_err();
+            drop(short);
+            if is_stuck {
+                appended.await;
+            }
+            drop(entry);
+        });
+    }
+}
 
 /// Waits for a command, and gives the commands of the next entry, and whether it is full.
 /// Those whose clients have left are dropped: they were never appended. `None` when no more
 /// will come.
-pub async fn next_group(
+async fn next_group(
     queue: &mut mpsc::UnboundedReceiver<WaitingWrite>,
 ) -> Option<(Vec<WaitingWrite>, bool)> {
     let mut next = Some(queue.recv().await?);
@@ -58,18 +93,35 @@ mod tests {
     use super::*;
     use kv::Command;
 
+    /// Sends a command, whose client waits for as long as the result is kept.
+    fn send(queue: &mpsc::UnboundedSender<WaitingWrite>) -> oneshot::Receiver<Written> {
+        let (key, submission) = (Key::try_from("k").unwrap(), Command::Add(1).into());
+        let (written, result) = oneshot::channel();
+        queue.send(WaitingWrite { key, submission, deadline: Instant::now(), written }).unwrap();
+        result
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn commands_wait_behind_an_entry_until_that_is_stuck() {
+        const STUCK_AFTER: Duration = Duration::from_secs(1);
+        let (sender, queue) = mpsc::unbounded_channel();
+        let tasks = tokio::task::LocalSet::new();
+        // A client hears of it when its command is taken. No entry is ever applied.
+        tasks.spawn_local(append_groups(queue, STUCK_AFTER, |_| std::future::pending()));
+        let began = Instant::now();
+        for waited in [Duration::ZERO, STUCK_AFTER] {
+            assert!(tasks.run_until(timeout(2 * STUCK_AFTER, send(&sender))).await.is_ok());
+            assert_eq!(began.elapsed(), waited);
+        }
+    }
+
     #[tokio::test]
     async fn commands_that_come_turn_by_turn_share_an_entry() {
         let (sender, mut queue) = mpsc::unbounded_channel();
         let clients = async {
             let mut results = Vec::new();
             for _ in 0..3 {
-                let (key, submission) = (Key::try_from("k").unwrap(), Command::Add(1).into());
-                let (written, result) = oneshot::channel();
-                sender
-                    .send(WaitingWrite { key, submission, deadline: Instant::now(), written })
-                    .unwrap();
-                results.push(result);
+                results.push(send(&sender));
                 tokio::task::yield_now().await;
             }
             results
