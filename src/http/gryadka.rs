@@ -82,7 +82,7 @@ pub async fn change(
     let submission = match change.name.as_str() {
         "read" | "id" => Command::Get.into(),
         "write" => match write_command(change.params)? {
-            Ok(command) => Submission { command, request_id: request_id(&request)? },
+            Ok(command) => Submission::new(command, request_id(&request)?),
             Err(why) => return Ok(refuse(StatusCode::BAD_REQUEST, "UpdateError", why)),
         },
         other => {

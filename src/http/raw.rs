@@ -32,7 +32,8 @@ pub async fn key(
             let key = body::key(&name)?;
             let request_id = request_id(&request)?;
             let value = body::read(payload, MAX_VALUE_BYTES).await?;
-            let submission = Submission { command: Command::Set(value), request_id };
+            let submission =
+                Submission { command: Command::Set(value), request_id, ignores_before: true };
             let answer = state.service.submit(key, submission).await?;
             let mut response = HttpResponse::NoContent();
             Indices::from(&answer).put_on(&mut response);

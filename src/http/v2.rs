@@ -74,7 +74,7 @@ async fn handle(
         parameters.delete_command()
     };
     let key = body::key(&name)?;
-    let submission = Submission { command: command.clone(), request_id: request_id(request)? };
+    let submission = Submission::new(command.clone(), request_id(request)?);
     let answer = state.service.submit(key, submission).await.map_err(ApiError::from)?;
     if answer.outcome.verdict == Verdict::Done {
         return Ok(answerer.event(action, &name, &answer, parameters.no_value_on_success)?);

@@ -46,7 +46,7 @@ mod tests {
     impl Register {
         fn ask(&mut self, id: &str, command: Command) -> Applied {
             let request_id = (!id.is_empty()).then(|| RequestId::try_from(id).unwrap());
-            let submission = Submission { command, request_id };
+            let submission = Submission::new(command, request_id);
             let index = self.record.modified_index + 1;
             let applied = apply_once(&self.record, &mut self.requests, &submission, index);
             if !applied.is_duplicate {

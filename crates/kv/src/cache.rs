@@ -42,6 +42,11 @@ impl<V: Weighed> Cache<V> {
         self.by_key.get(key)
     }
 
+    /// Whether something is there. That is no use of it.
+    pub fn contains(&self, key: &Key) -> bool {
+        self.by_key.contains(key)
+    }
+
     /// How many there are.
     pub fn len(&self) -> usize {
         self.by_key.len()

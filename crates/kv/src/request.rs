@@ -14,9 +14,18 @@ pub struct Submission {
     pub command: Command,
     /// What names the request; the same in every try.
     pub request_id: Option<RequestId>,
+    /// Whether its client is told nothing of the record before, so that the outcome may leave
+    /// that out. It spares a read and changes no state, so it is neither sent nor stored.
+    #[serde(skip)]
+    pub ignores_before: bool,
 }
 
 impl Submission {
+    /// One whose whole outcome is wanted.
+    pub fn new(command: Command, request_id: Option<RequestId>) -> Self {
+        Submission { command, request_id, ignores_before: false }
+    }
+
     /// True when the command never changes the record.
     pub fn is_read(&self) -> bool {
         self.command.is_read()
@@ -36,7 +45,7 @@ impl Submission {
 
 impl From<Command> for Submission {
     fn from(command: Command) -> Self {
-        Submission { command, request_id: None }
+        Submission::new(command, None)
     }
 }
 

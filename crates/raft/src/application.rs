@@ -82,6 +82,7 @@ impl<'a> Application<'a> {
                 Ok(Response::Published(published))
             }
             EntryPayload::Normal(Request::Submit(commands)) => {
+                self.prefetch(&commands, is_awaited);
                 self.records.reserve(commands.len());
                 let mut outcomes = Vec::with_capacity(if is_awaited { commands.len() } else { 0 });
                 for (key, submission) in commands {
@@ -92,6 +93,13 @@ impl<'a> Application<'a> {
         }
     }
 
+    /// Has the disk begin to read the records that these commands need from it.
+    fn prefetch(&self, commands: &[(Key, Submission)], is_awaited: bool) {
+        let reading = commands.iter().filter(|(_, submission)| !is_blind(submission, is_awaited));
+        let keys = reading.map(|(key, _)| key).filter(|key| !self.known.contains(key));
+        self.disk.prefetch(Space::State(self.state_number), keys);
+    }
+
     /// Applies a command. If it `is_awaited`, gives its outcome and the number of changes so far.
     fn submit(
         &mut self,
@@ -100,8 +108,7 @@ impl<'a> Application<'a> {
         is_awaited: bool,
     ) -> Result<Option<(Outcome, u64)>, StoreError> {
         let is_named = submission.id_to_remember().is_some();
-        // A blind write leaves the same whatever it finds, so followers do not look.
-        let was_read = is_awaited || is_named || !matches!(submission.command, Command::Set(_));
+        let was_read = !is_blind(&submission, is_awaited);
         let before = if was_read { self.record(key)? } else { Record::default() };
         let mut requests = RequestTable::default();
         if is_named && !is_planted(self.bug, Bug::ForgetsRequests) {
@@ -167,6 +174,14 @@ impl<'a> Application<'a> {
     }
 }
 
+/// Whether it is a blind write: it leaves the same whatever it finds, and nobody is told what
+/// that was, now or when the request comes again.
+fn is_blind(submission: &Submission, is_awaited: bool) -> bool {
+    matches!(submission.command, Command::Set(_))
+        && submission.id_to_remember().is_none()
+        && (!is_awaited || submission.ignores_before)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -224,7 +239,7 @@ mod tests {
 
     fn named(key: &str, id: &str, command: Command) -> (Key, Submission) {
         let request_id = RequestId::try_from(id).ok();
-        (Key::try_from(key).unwrap(), Submission { command, request_id })
+        (Key::try_from(key).unwrap(), Submission::new(command, request_id))
     }
 
     #[test]
@@ -242,6 +257,24 @@ mod tests {
                 assert_eq!(other.apply(request), if other.leads { outcomes } else { Vec::new() });
             }
             assert_eq!(other.state().hash().unwrap(), leader.state().hash().unwrap(), "{run}");
+        }
+    }
+
+    #[test]
+    fn a_client_that_ignores_the_record_before_leaves_the_same_state() {
+        let (mut ignoring, mut other) = (Replica::new(), Replica::new());
+        let set = || Command::Set("7".into());
+        let add = || Command::Add(1);
+        let commands = [("", add()), ("", set()), ("", add()), ("a", set()), ("", set())];
+        for (id, command) in commands {
+            let mut outcome = other.ask(id, command.clone());
+            if id.is_empty() && command == set() {
+                outcome.before = Record::default();
+            }
+            let (key, submission) = named("k", id, command);
+            let submission = Submission { ignores_before: true, ..submission };
+            assert_eq!(ignoring.apply(Request::Submit(vec![(key, submission)])), [outcome]);
+            assert_eq!(ignoring.state().hash().unwrap(), other.state().hash().unwrap());
         }
     }
 

@@ -154,7 +154,7 @@ mod tests {
     fn one_request() -> RequestTable {
         let mut requests = RequestTable::default();
         let request_id = Some(RequestId::try_from("id").unwrap());
-        let submission = Submission { command: Command::Delete, request_id };
+        let submission = Submission::new(Command::Delete, request_id);
         apply_once(&Record::default(), &mut requests, &submission, 1);
         requests
     }
@@ -237,7 +237,7 @@ mod tests {
             let record = Record { value: Some(vec![0; 1_000].into()), ..Record::default() };
             for number in 0..10 {
                 let request_id = RequestId::try_from(format!("large{number}").as_str()).ok();
-                let submission = Submission { command: Command::Set("v".into()), request_id };
+                let submission = Submission::new(Command::Set("v".into()), request_id);
                 apply_once(&record, &mut requests, &submission, 2);
             }
             tables.put(&key("a"), requests).unwrap();

@@ -133,7 +133,7 @@ mod tests {
         let request_id = RequestId::try_from("c:1").ok();
         let commands = vec![
             (key.clone(), Command::Set("v".into()).into()),
-            (key, Submission { command: Command::Delete, request_id }),
+            (key, Submission::new(Command::Delete, request_id)),
         ];
         let payload = EntryPayload::Normal(Request::Submit(commands));
         let entry = Entry { log_id: LogId::new_term_index(3, 300), payload };

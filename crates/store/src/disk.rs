@@ -17,6 +17,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use durable_log::{Change, Damage, Error, Log, RealDirectory, SimulatedDirectory, View};
+use kv::Key;
 
 pub use durable_log::{Durability, Usage, Work};
 
@@ -96,6 +97,11 @@ impl Disk {
             self.check_state(space);
         }
         Ok(value.map(Bytes::from))
+    }
+
+    /// Has the disk begin to read the values of keys that will be asked for next.
+    pub fn prefetch<'a>(&self, space: Space, keys: impl Iterator<Item = &'a Key>) {
+        self.0.prefetch(space.number(), keys.map(|key| key.as_str().as_bytes()));
     }
 
     fn check_state(&self, space: Space) {

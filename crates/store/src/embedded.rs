@@ -104,6 +104,7 @@ impl EmbeddedStore {
     }
 
     fn serve_calls(&mut self, calls: &[Call]) -> Result<Vec<Reply>, StoreError> {
+        self.acceptor.registers().prefetch(calls);
         let mut replies = Vec::with_capacity(calls.len());
         for call in calls {
             let served = self.acceptor.serve(call)?;
@@ -143,6 +144,15 @@ struct DiskRegisters {
 }
 
 impl DiskRegisters {
+    /// Has the disk begin to read the registers of these calls that are not in memory.
+    fn prefetch(&self, calls: &[Call]) {
+        let keys = calls.iter().filter_map(|call| match &call.request {
+            Request::Register(key, _) if !self.known.contains(key) => Some(key),
+            _ => None,
+        });
+        self.disk.prefetch(Space::Registers, keys);
+    }
+
     /// The register as the group has left it so far.
     fn read(&self, key: &Key) -> Result<Register, StoreError> {
         let name = key.as_str().as_bytes();

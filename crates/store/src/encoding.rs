@@ -78,7 +78,7 @@ mod tests {
         let mut remembering = full.clone();
         let RegisterValue { record, requests, .. } = &mut remembering.value;
         let request_id = Some(RequestId::try_from("c:1").unwrap());
-        let submission = Submission { command: Command::Set("v".into()), request_id };
+        let submission = Submission::new(Command::Set("v".into()), request_id);
         *record = apply_once(record, requests, &submission, 1001).outcome.after;
         [Register::default(), full, remembering]
     }

@@ -20,7 +20,7 @@ fn ballot(counter: u64) -> Ballot {
 fn to_acceptor() -> Batch {
     let key = Key::try_from("k").unwrap();
     let request_id = Some(RequestId::try_from("c:1").unwrap());
-    let submission = Submission { command: Command::Set("v".into()), request_id };
+    let submission = Submission::new(Command::Set("v".into()), request_id);
     let mut requests = RequestTable::default();
     let mut record = Record { value: None, created_index: 1, modified_index: 1 };
     record = apply_once(&record, &mut requests, &submission, 2).outcome.after;
@@ -58,7 +58,7 @@ fn raft_calls() -> Vec<raft::Call> {
     let key = Key::try_from("k").unwrap();
     let command = Command::Set("v".into());
     let request_id = RequestId::try_from("c:1").unwrap();
-    let named = Submission { command: Command::Delete, request_id: Some(request_id.clone()) };
+    let named = Submission::new(Command::Delete, Some(request_id.clone()));
     let commands = vec![(key.clone(), command.clone().into()), (key.clone(), named)];
     let request = raft::Request::Submit(commands);
     let entries = vec![
@@ -78,7 +78,7 @@ fn raft_calls() -> Vec<raft::Call> {
         raft::Call::Submit { key: key.clone(), submission: command.into(), timeout_ms: 2500 },
         raft::Call::Submit {
             key,
-            submission: Submission { command: Command::Add(-2), request_id: Some(request_id) },
+            submission: Submission::new(Command::Add(-2), Some(request_id)),
             timeout_ms: 2500,
         },
         raft::Call::Hello,
@@ -202,7 +202,7 @@ fn the_numbers_in_a_batch_are_bounded() {
         let ballot = Ballot { incarnation: Incarnation(u64::MAX - number), ..ballot(1 << 60) };
         value.lineage = value.lineage.extended(ballot);
         let request_id = Some(RequestId::try_from(format!("{number}:1").as_str()).unwrap());
-        let submission = Submission { command: Command::Delete, request_id };
+        let submission = Submission::new(Command::Delete, request_id);
         apply_once(&value.record, &mut value.requests, &submission, 1 << 60);
     }
     let last = ballot(u64::MAX);
@@ -243,12 +243,16 @@ fn widest_id() -> RequestId {
 fn widest_submit() -> raft::Call {
     let (key, command) = widest_command();
     let request_id = Some(widest_id());
-    raft::Call::Submit { key, submission: Submission { command, request_id }, timeout_ms: u32::MAX }
+    raft::Call::Submit {
+        key,
+        submission: Submission::new(command, request_id),
+        timeout_ms: u32::MAX,
+    }
 }
 
 fn widest_append() -> raft::Call {
     let (key, command) = widest_command();
-    let submission = Submission { command, request_id: Some(widest_id()) };
+    let submission = Submission::new(command, Some(widest_id()));
     let payload = EntryPayload::Normal(raft::Request::Submit(vec![(key, submission)]));
     let vote = raft::Vote::new_committed(u64::MAX, u64::MAX);
     let last = LogId::new_term_index(u64::MAX, u64::MAX);

@@ -195,7 +195,7 @@ pub fn value(bytes: impl Into<Vec<u8>>, ballot: Ballot) -> RegisterValue {
     };
     let mut requests = RequestTable::default();
     let request_id = RequestId::numbered("c", ballot.counter).ok();
-    let submission = Submission { command: Command::Delete, request_id };
+    let submission = Submission::new(Command::Delete, request_id);
     apply_once(&record, &mut requests, &submission, ballot.counter + 1);
     RegisterValue { record, lineage: Lineage::default().extended(ballot), requests }
 }

@@ -43,7 +43,7 @@ pub async fn ask(world: Rc<World>, client: u64) {
         );
         let is_named = world.random().random_bool(world.parameters.named);
         let name = RequestId::numbered(&format!("c{client}"), number).ok();
-        let submission = Submission { command, request_id: name.filter(|_| is_named) };
+        let submission = Submission::new(command, name.filter(|_| is_named));
         let timeout = world.parameters.timeout.draw(&mut world.random());
         let id = any_machine(&world);
         if let Some(record) = submit(&world, client, id, key, submission, timeout).await {

@@ -43,7 +43,7 @@ pub fn submission(words: &[&str]) -> Option<(Key, Submission)> {
         ["delete", name] => (name, Command::Delete),
         _ => return None,
     };
-    Some((key(name), Submission { command, request_id }))
+    Some((key(name), Submission::new(command, request_id)))
 }
 
 /// `prepare 2 of a1 a2 a3, accept 3 of a1 a2 a3 a4`, and perhaps `, rescanned`.

@@ -41,7 +41,7 @@ impl World {
         let command = draw_command(&mut self.random, weights, seen, number, draw_compare);
         let is_named = self.random.random_bool(self.parameters.named);
         let name = RequestId::numbered(&format!("c{client}"), number).ok();
-        let submission = Submission { command, request_id: name.filter(|_| is_named) };
+        let submission = Submission::new(command, name.filter(|_| is_named));
         self.submit(client, home, key, submission, timeout)
     }
 
