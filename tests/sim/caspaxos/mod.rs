@@ -72,6 +72,12 @@ fn every_seed_is_linearizable_and_goes_on_after_faults() {
     assert!(seen.done * 2 > seen.operations, "most operations should be done:\n{seen}");
 }
 
+/// In this seed an acceptor is wiped after a collection has raised its age.
+#[test]
+fn an_acceptor_that_is_wiped_drops_its_age() {
+    assert_eq!(run_quietly(9231, Flaw::Nothing).1, Ok(()));
+}
+
 /// The flaw that `SIM_FLAW` names, as the tests print it.
 fn flaw_from_environment() -> Flaw {
     let Ok(name) = std::env::var("SIM_FLAW") else { return Flaw::Nothing };

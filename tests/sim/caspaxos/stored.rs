@@ -30,7 +30,10 @@ impl Stored {
     /// accepted or fenced off goes back.
     pub fn check_change(&self, new: &Stored, is_wiped: bool) -> Result<(), String> {
         let (old, now) = (&self.membership, &new.membership);
+        // A wipe drops the age with the cluster: see `Membership::serve`.
+        let has_left = is_wiped && now.cluster.is_none();
         if goes_back(&old.fence, &now.fence)
+            || (now.fence.age < old.fence.age && !has_left)
             || (old.cluster.is_some() && now.cluster != old.cluster && !is_wiped)
             || now.counter < old.counter
             || !now.claim().continues(old.claim().store_version())
@@ -60,7 +63,6 @@ impl Stored {
 fn goes_back(old: &Fence, new: &Fence) -> bool {
     let told = |fence: &Fence| fence.configuration.as_ref().map(|told| told.epoch);
     new.epoch < old.epoch
-        || new.age < old.age
         || new.floor.counter < old.floor.counter
         || new.floor.index < old.floor.index
         || told(new) < told(old)
