@@ -1,0 +1,1 @@
+//! Conditions and parameters of the raw API are honoured or rejected.

@@ -1,0 +1,1 @@
+//! Commands and flags of earlier releases.

@@ -1,0 +1,1 @@
+//! Routes and JSON fields of earlier releases.

@@ -1,0 +1,1 @@
+//! Data directories and backups that earlier releases wrote.

@@ -1,0 +1,1 @@
+//! Tools reject endpoints that belong to different clusters.
