@@ -19,14 +19,14 @@ use crate::tls::{Files, Tls};
 
 /// When its certificate ends, in seconds since 1970. There is none without a certificate.
 static CERTIFICATE_END: LazyLock<IntGauge> = LazyLock::new(|| {
-    let help = "When the certificate of the node is good no more, in seconds since 1970.";
+    let help = "Expiry time of the node certificate, as a Unix timestamp.";
     register_int_gauge!("gryadka_certificate_end_timestamp_seconds", help)
         .expect("it is registered once")
 });
 
 /// How many of its listeners everybody on other machines may use.
 static OPEN_LISTENERS: LazyLock<IntGauge> = LazyLock::new(|| {
-    let help = "How many listeners everybody on other machines may use.";
+    let help = "Listeners that other machines can use without authentication.";
     register_int_gauge!("gryadka_open_listeners", help).expect("it is registered once")
 });
 
@@ -43,6 +43,8 @@ pub fn tls_files(deployment: &Deployment) -> Option<Files> {
 #[derive(Clone)]
 pub struct Security {
     node: String,
+    /// The nodes that the deployment names, this one included.
+    nodes: Vec<String>,
     /// Its certificates, if its listeners speak TLS.
     pub tls: Option<Tls>,
     users: Option<(PathBuf, Rc<RefCell<Users>>)>,
@@ -61,13 +63,25 @@ impl Security {
     /// Reads what the deployment names. All connections of the process use it from now on.
     pub fn load(deployment: &Deployment) -> Result<Security, StartError> {
         let tls = secure_connections(deployment)?;
+        if let Some(Err(error)) = tls.as_ref().map(Tls::check_node_certificate) {
+            let listen = &deployment.listen;
+            if listen.peer.is_some() {
+                return Err(StartError::Security(error.to_string()));
+            }
+            // Third-party clients still accept it.
+            if listen.client.or(listen.admin).is_some() {
+                log::error!("{}: {error}", deployment.node);
+            }
+        }
         let users = deployment.users.as_ref().map(|path| {
             let users = Users::load(path)?;
             Ok((path.clone(), Rc::new(RefCell::new(users))))
         });
         let users = users.transpose();
         let users = users.map_err(|error: ConfigError| StartError::Security(error.to_string()))?;
-        let security = Security { node: deployment.node.clone(), tls, users };
+        let nodes = deployment.peers.keys().chain([&deployment.node]).cloned().collect();
+        let security = Security { node: deployment.node.clone(), nodes, tls, users };
+        security.share_names();
         security.tell();
         let open = deployment.open_listeners();
         OPEN_LISTENERS.set(open.len() as i64);
@@ -94,7 +108,7 @@ impl Security {
         let node = &self.node;
         match self.tls.as_ref().map(Tls::reload) {
             Some(Ok(())) => self.tell(),
-            Some(Err(error)) => log::error!("{node}: the certificates stay as they were: {error}"),
+            Some(Err(error)) => log::error!("{node}: keeping the previous certificates: {error}"),
             None => {}
         }
         let Some((path, users)) = &self.users else { return };
@@ -102,8 +116,16 @@ impl Security {
             Ok(read) => {
                 log::info!("{node}: {} users in {}", read.0.len(), path.display());
                 users.replace(read);
+                self.share_names();
             }
-            Err(error) => log::error!("{node}: the users stay as they were: {error}"),
+            Err(error) => log::error!("{node}: keeping the previous users: {error}"),
+        }
+    }
+
+    /// Lets the TLS layer recognise the certificates of users.
+    fn share_names(&self) {
+        if let (Some(tls), Some((_, users))) = (&self.tls, &self.users) {
+            tls.set_names(users.borrow().0.keys().cloned().collect(), self.nodes.clone());
         }
     }
 
@@ -115,10 +137,10 @@ impl Security {
         let (node, date) = (&self.node, humantime::format_rfc3339_seconds(end));
         match end.duration_since(SystemTime::now()) {
             Ok(left) if left > WARNING_TIME => {
-                log::info!("{node}: its certificate is good until {date}");
+                log::info!("{node}: the certificate is valid until {date}");
             }
-            Ok(_) => log::warn!("{node}: its certificate is good until {date} only: renew it"),
-            Err(_) => log::error!("{node}: its certificate was good until {date}: renew it"),
+            Ok(_) => log::warn!("{node}: the certificate expires soon, at {date}: renew it"),
+            Err(_) => log::error!("{node}: the certificate expired at {date}: renew it"),
         }
     }
 }

@@ -5,6 +5,7 @@ use std::net::{Shutdown, TcpStream};
 use std::path::Path;
 use std::process::{Command, Output};
 
+use gryadka::rpc::{BATCH_CONTENT_TYPE, BATCH_PATH};
 use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
 use serde_json::json;
@@ -14,7 +15,8 @@ use tokio_rustls::rustls::ClientConnection;
 use crate::support::campaign::{judge, rounds};
 use crate::support::redis_server::RedisServer;
 use crate::support::{
-    Cluster, Protocol, file_at, move_to_redis, own_address, program, wait_until, write,
+    Cluster, Protocol, file_at, move_to_redis, own_address, program, wait_for_end, wait_until,
+    write,
 };
 
 on_both_protocols! {
@@ -194,7 +196,7 @@ fn nodes_and_users_are_known_by_certificates_and_tokens(protocol: Protocol) {
     assert_eq!(ask(&eve_asks, 0, "/k").0, "200");
     cluster.node(0).signal("HUP");
     wait_until("it has read them", || cluster.log(0).contains("2 users in users.json"));
-    assert!(cluster.log(0).contains(" only: renew it"), "{}", cluster.log(0));
+    assert!(cluster.log(0).contains("the certificate expires soon"), "{}", cluster.log(0));
     let ask = |who: &str, index: usize, path: &str| {
         curl(directory, &format!("{TRUST} {who}"), &format!("{}{path}", cluster.url(index)))
     };
@@ -255,4 +257,109 @@ fn malformed_handshakes_do_no_harm(cluster: &mut Cluster, index: usize) {
     let grown_bytes = cluster.node(index).memory_bytes().saturating_sub(before_bytes);
     judge(&format!("MiB more after {count} malformed handshakes"), grown_bytes >> 20, 8);
     assert!(!cluster.log(index).contains("panicked"), "{}", cluster.log(index));
+}
+
+/// Has openssl issue `certs/FILE.pem` with these extensions, as a third-party CA would.
+fn issue(directory: &Path, file: &str, issuer: &str, extensions: &str) {
+    let arguments = format!(
+        "req -x509 -config /dev/null -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes \
+         -subj /CN={file} -keyout {file}.key -out {file}.pem -CA {issuer}.pem -CAkey {issuer}.key"
+    );
+    let mut openssl = Command::new("openssl");
+    openssl.args(arguments.split(' '));
+    openssl.args(extensions.split_whitespace().flat_map(|extension| ["-addext", extension]));
+    let directory = directory.join("certs");
+    let output = run(&directory, &mut openssl);
+    assert!(output.status.success(), "{output:?}");
+    let paths = [file, issuer].map(|name| directory.join(format!("{name}.pem")));
+    let chain = paths.each_ref().map(|path| std::fs::read(path).unwrap()).concat();
+    std::fs::write(&paths[0], chain).unwrap();
+}
+
+/// One node with certificates and the user ann, not yet started.
+fn secure_node(edit: impl FnOnce(&mut serde_json::Value)) -> Cluster {
+    let address = own_address();
+    let mut file = file_at(&address, Protocol::Caspaxos, 1);
+    file["tls"] = json!({ "directory": "certs" });
+    file["users"] = "users.json".into();
+    edit(&mut file);
+    let cluster = Cluster::prepare(Protocol::Caspaxos, &file, address);
+    std::fs::create_dir(cluster.dir.path().join("certs")).unwrap();
+    operate(cluster.dir.path(), "certs cluster.json", &[]);
+    operate(cluster.dir.path(), "user ann users.json --role read --keys ann", &[]);
+    cluster
+}
+
+#[test]
+fn a_user_certificate_is_not_a_node_on_any_listener() {
+    let mut cluster = secure_node(|_| {});
+    let directory = &cluster.dir.path().to_owned();
+    cluster.launch(0);
+    wait_until("it listens", || cluster.log(0).contains("clients at"));
+    for user in ["bob", "p1", "localhost"] {
+        operate(directory, &format!("user {user} users.json --role read"), &[]);
+    }
+    cluster.node(0).signal("HUP");
+    wait_until("it reloads the users", || cluster.log(0).contains("4 users in"));
+    issue(directory, "intermediate", "ca", "basicConstraints=CA:TRUE");
+    let peer = format!("https://{}:8101{BATCH_PATH}", cluster.address);
+    let both = "extendedKeyUsage=serverAuth,clientAuth";
+    // A node gets 400 from the peer listener, which has read its malformed batch.
+    for (names, usages, issuer, batch, metrics) in [
+        ("ann", "", "ca", "403", "403"),
+        ("ann", both, "ca", "403", "403"),
+        ("bob", "", "ca", "403", "200"),
+        ("bob", both, "ca", "403", "200"),
+        ("p2", "", "ca", "403", "401"),
+        ("p2", "", "intermediate", "403", "401"),
+        ("p2", "extendedKeyUsage=clientAuth,anyExtendedKeyUsage", "ca", "403", "401"),
+        ("p2", both, "intermediate", "400", "200"),
+        // Nodes that share a name with a user.
+        ("p1", both, "ca", "400", "200"),
+        ("p2,DNS:localhost,IP:127.0.0.1,IP:::1", both, "ca", "400", "200"),
+    ] {
+        issue(directory, "caller", issuer, &format!("subjectAltName=DNS:{names} {usages}"));
+        let caller = "--cacert certs/ca.pem --cert certs/caller.pem --key certs/caller.key";
+        let post = format!("{caller} --header Content-Type:{BATCH_CONTENT_TYPE} --data x");
+        assert_eq!(curl(directory, &post, &peer).0, batch, "{names} {usages}");
+        for url in [cluster.url(0), cluster.admin_url(0)] {
+            let (status, _) = curl(directory, caller, &format!("{url}/metrics"));
+            assert_eq!(status, metrics, "{url} {names} {usages}");
+        }
+    }
+
+    issue(directory, "p1", "ca", "subjectAltName=DNS:p1");
+    cluster.node(0).signal("HUP");
+    wait_until("it keeps its own", || cluster.log(0).contains("p1.pem: not a node certificate"));
+    let live = format!("{}/livez", cluster.url(0));
+    assert_eq!(curl(directory, "--cacert certs/ca.pem", &live).0, "200");
+    cluster.kill(0);
+    cluster.launch(0);
+    assert!(!wait_for_end(cluster.node(0)).success());
+    let log = cluster.log(0);
+    assert!(log.lines().last().unwrap().contains("not a node certificate"), "{log}");
+}
+
+#[test]
+fn a_server_with_a_user_certificate_is_not_a_node() {
+    let mut cluster = secure_node(|file| {
+        file["nodes"]["p1"]["listen"].as_object_mut().unwrap().remove("peer");
+    });
+    let directory = &cluster.dir.path().to_owned();
+    let tls = Tls::load(Files { authorities: directory.join("certs/ca.pem"), own: None }).unwrap();
+    tls.set_names(vec!["ann".into()], Vec::new());
+    let host = cluster.url(0).replace("https://", "");
+    let server = "extendedKeyUsage=serverAuth";
+    for (name, usages, is_node) in [("p1", "", false), ("ann", server, false), ("p1", server, true)]
+    {
+        issue(directory, "p1", "ca", &format!("subjectAltName=DNS:{name} {usages}"));
+        cluster.launch(0);
+        let live = format!("https://{name}/livez");
+        let options = format!("--cacert certs/ca.pem --noproxy * --connect-to ::{host}");
+        wait_until("curl accepts it", || curl(directory, &options, &live).0 == "200");
+        let mut client = ClientConnection::new(tls.client(), name.try_into().unwrap()).unwrap();
+        let handshake = client.complete_io(&mut TcpStream::connect(&host).unwrap());
+        assert_eq!(handshake.is_ok(), is_node, "{name} {usages}: {handshake:?}");
+        cluster.kill(0);
+    }
 }

@@ -12,6 +12,7 @@ use rcgen::{
 };
 
 use super::TlsError;
+use super::nodes::LOOPBACK_NAMES;
 
 /// What it is called. Its key can sign on another day, since nothing else was drawn.
 const NAME: &str = "gryadka";
@@ -53,11 +54,13 @@ impl Authority {
                 KeyPair::from_pem(&text).map_err(failed)?
             }
             (true, false) => {
-                let why = "is not there, and who has it must sign; or use another directory";
+                let why =
+                    "not found; issue certificates where the CA key is, or use another directory";
                 return Err(TlsError::new(&key, why));
             }
             (false, true) => {
-                let why = "is there without its certificate; bring that back, or remove the key";
+                let why =
+                    "the CA certificate for this key is missing; restore it or remove the key";
                 return Err(TlsError::new(&key, why));
             }
             (false, false) => {
@@ -87,7 +90,7 @@ impl Authority {
         let failed = |error: rcgen::Error| TlsError::new(certificate, error);
         let mut names = vec![name.to_string()];
         if let Holder::Node { .. } = holder {
-            names.extend(["localhost", "127.0.0.1", "::1"].map(str::to_owned));
+            names.extend(LOOPBACK_NAMES.map(str::to_owned));
         }
         names
             .extend(hosts.iter().filter(|host| !names.contains(host)).cloned().collect::<Vec<_>>());

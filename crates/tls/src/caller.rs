@@ -3,17 +3,19 @@
 use std::cell::{OnceCell, RefCell};
 use std::sync::Arc;
 
+use rustls::client::WebPkiServerVerifier;
 use rustls::client::danger::ServerCertVerifier;
-use rustls::client::{WebPkiServerVerifier, verify_server_name};
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
-use rustls::server::ParsedCertificate;
 use rustls::{CertificateError, Error};
+
+use super::nodes::{self, Names};
 
 /// Who has shown a certificate of the authority.
 pub struct Caller {
     certificate: CertificateDer<'static>,
     others: Vec<CertificateDer<'static>>,
     verifier: Arc<WebPkiServerVerifier>,
+    names: Arc<Names>,
     /// Whether it is a node, and which, once that was asked.
     is_any_node: OnceCell<bool>,
     node: RefCell<String>,
@@ -23,22 +25,18 @@ impl Caller {
     pub(crate) fn new(
         certificates: &[CertificateDer<'_>],
         verifier: Arc<WebPkiServerVerifier>,
+        names: Arc<Names>,
     ) -> Option<Caller> {
         let (first, others) = certificates.split_first()?;
         let certificate = first.clone().into_owned();
         let others = others.iter().map(|other| other.clone().into_owned()).collect();
         let (is_any_node, node) = (OnceCell::new(), RefCell::default());
-        Some(Caller { certificate, others, verifier, is_any_node, node })
+        Some(Caller { certificate, others, verifier, names, is_any_node, node })
     }
 
     /// Whether the certificate has this name.
     pub fn has_name(&self, name: &str) -> bool {
-        let (Ok(name), Ok(certificate)) =
-            (ServerName::try_from(name), ParsedCertificate::try_from(&self.certificate))
-        else {
-            return false;
-        };
-        verify_server_name(&certificate, &name).is_ok()
+        nodes::has_name(&self.certificate, name)
     }
 
     /// Whether this is the node of that name: it could serve under it. What was true stays
@@ -69,6 +67,7 @@ impl Caller {
     fn verify(&self, name: &str) -> Result<(), Error> {
         let name = ServerName::try_from(name).map_err(|error| Error::General(error.to_string()))?;
         let (certificate, others, now) = (&self.certificate, &self.others, UnixTime::now());
+        self.names.require_node(certificate, now)?;
         self.verifier.verify_server_cert(certificate, others, &name, &[], now).map(|_| ())
     }
 }

@@ -3,11 +3,12 @@
 //!
 //! One authority signs for a cluster. It signs two kinds of certificates: with that of a
 //! *node* a process can serve under the node's name, and with that of a *client* it can
-//! only ask. So a caller is a node if its certificate would do for a server of that name
-//! ([`Caller::is_node`]).
+//! only ask. On both ends of a connection, a certificate belongs to a node only if it
+//! explicitly lists `serverAuth` and does not identify a user ([`Caller::is_node`]).
 
 mod authority;
 mod caller;
+mod nodes;
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -29,6 +30,7 @@ use rustls::{
 
 pub use authority::{Authority, Holder};
 pub use caller::Caller;
+use nodes::Names;
 
 /// Where a process has its certificates: files in PEM.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -63,6 +65,7 @@ pub struct Tls(Arc<Shared>);
 struct Shared {
     files: Files,
     loaded: RwLock<Arc<Loaded>>,
+    names: RwLock<Arc<Names>>,
 }
 
 /// What connections use that begin now.
@@ -93,14 +96,30 @@ impl Tls {
     /// Reads the files.
     pub fn load(files: Files) -> Result<Tls, TlsError> {
         let loaded = RwLock::new(Arc::new(Loaded::read(&files)?));
-        Ok(Tls(Arc::new(Shared { files, loaded })))
+        Ok(Tls(Arc::new(Shared { files, loaded, names: RwLock::default() })))
     }
 
     /// Reads them again. Connections that are there go on; after an error, so does all.
     pub fn reload(&self) -> Result<(), TlsError> {
         let loaded = Arc::new(Loaded::read(&self.0.files)?);
+        if self.check_node_certificate().is_ok() {
+            loaded.check_node_certificate(&self.0.files)?;
+        }
         *self.0.loaded.write().expect(UNPOISONED) = loaded;
         Ok(())
+    }
+
+    /// Fails if this process has a certificate without `serverAuth`, which nodes and tools
+    /// would reject as a user's. Expiry and the issuer are not checked.
+    pub fn check_node_certificate(&self) -> Result<(), TlsError> {
+        self.0.loaded().check_node_certificate(&self.0.files)
+    }
+
+    /// Sets the known users and nodes for new connections. A certificate that names a user
+    /// and no node does not pass as a node, even if it lists `serverAuth`. Node certificates
+    /// issued by [`Authority`] always pass.
+    pub fn set_names(&self, users: Vec<String>, nodes: Vec<String>) {
+        *self.0.names.write().expect(UNPOISONED) = Arc::new(Names { users, nodes });
     }
 
     /// For connections to others, those after a [reload](Tls::reload) too.
@@ -125,7 +144,7 @@ impl Tls {
 
     /// Who has shown these certificates on a connection that was accepted.
     pub fn caller(&self, certificates: &[CertificateDer<'_>]) -> Option<Caller> {
-        Caller::new(certificates, self.0.loaded().verifier.clone())
+        Caller::new(certificates, self.0.loaded().verifier.clone(), self.0.names())
     }
 
     /// Until when its own certificate is good. None if it has none, or one that its
@@ -157,6 +176,18 @@ fn provider() -> Arc<CryptoProvider> {
 }
 
 impl Loaded {
+    fn check_node_certificate(&self, files: &Files) -> Result<(), TlsError> {
+        let (Some(own), Some((path, _))) = (&self.own, &files.own) else { return Ok(()) };
+        match own.cert.first().and_then(|leaf| nodes::lists_server_auth(leaf, UnixTime::now())) {
+            Some(false) => Err(TlsError::new(
+                path,
+                "not a node certificate; reissue it with gryadkactl certs, or with \
+                 extendedKeyUsage=serverAuth,clientAuth",
+            )),
+            Some(true) | None => Ok(()),
+        }
+    }
+
     fn read(files: &Files) -> Result<Loaded, TlsError> {
         let path = &files.authorities;
         let failed = |error: Error| TlsError::new(path, error);
@@ -216,15 +247,21 @@ fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, TlsError> {
 fn unreadable(path: &Path, error: pem::Error) -> TlsError {
     match error {
         pem::Error::Io(error) if error.kind() == io::ErrorKind::NotFound => {
-            TlsError::new(path, "is not there; gryadkactl certs makes certificates to begin with")
+            TlsError::new(path, "not found; create certificates with gryadkactl certs")
         }
         pem::Error::Io(error) => TlsError::new(path, format!("cannot be read: {error}")),
-        pem::Error::NoItemsFound => TlsError::new(path, "has not what is looked for, in PEM"),
+        pem::Error::NoItemsFound => {
+            TlsError::new(path, "lacks the expected PEM certificate or key")
+        }
         error => TlsError::new(path, format!("is not PEM: {error}")),
     }
 }
 
 impl Shared {
+    fn names(&self) -> Arc<Names> {
+        self.names.read().expect(UNPOISONED).clone()
+    }
+
     fn loaded(&self) -> Arc<Loaded> {
         self.loaded.read().expect(UNPOISONED).clone()
     }
@@ -250,7 +287,9 @@ impl ServerCertVerifier for Shared {
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
         let verifier = &self.loaded().verifier;
-        verifier.verify_server_cert(end_entity, intermediates, server_name, ocsp_response, now)
+        verifier
+            .verify_server_cert(end_entity, intermediates, server_name, ocsp_response, now)
+            .and_then(|verified| self.names().require_node(end_entity, now).map(|()| verified))
     }
 
     fn verify_tls12_signature(
@@ -393,10 +432,13 @@ mod tests {
             error.to_string().replace(&format!("{}/", directory.path().display()), "")
         };
         for (files, expected) in [
-            (["no.pem", "p1.pem", "p1.key"], "no.pem: is not there; gryadkactl certs makes"),
-            (["empty.pem", "p1.pem", "p1.key"], "empty.pem: has not what is looked for, in PEM"),
-            (["ca.pem", "p1.key", "p1.key"], "p1.key: has not what is looked for, in PEM"),
-            (["ca.pem", "p1.pem", "p1.pem"], "p1.pem: has not what is looked for, in PEM"),
+            (["no.pem", "p1.pem", "p1.key"], "no.pem: not found; create certificates"),
+            (
+                ["empty.pem", "p1.pem", "p1.key"],
+                "empty.pem: lacks the expected PEM certificate or key",
+            ),
+            (["ca.pem", "p1.key", "p1.key"], "p1.key: lacks the expected PEM certificate or key"),
+            (["ca.pem", "p1.pem", "p1.pem"], "p1.pem: lacks the expected PEM certificate or key"),
             (["ca.pem", "p1.pem", "ann.key"], "ann.key: is not the key of p1.pem"),
         ] {
             let found = failure(files[0], files[1], files[2]);
