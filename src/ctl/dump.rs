@@ -53,6 +53,7 @@ impl AcceptorControl {
                 tables.iter().flat_map(|table| aligned(table)).for_each(|line| say(&line));
             }
         }
+        survey.require_one_cluster()?;
         match survey.newest() {
             Some(_) => Ok(()),
             None => Err(ControlError::NotNow("no proposer answers; start one".into())),

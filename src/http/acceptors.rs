@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use super::configuration::{PostedNode, check_known, node};
 use super::gryadka::{Refused, refuse};
-use super::{ApiError, ClientState, Configurations, body};
+use super::{ApiError, ClientState, Configurations, body, field_aliases};
 use crate::actors::{AcceptorAdmin, RescanError, WipeError};
 use crate::caspaxos::{AcceptorAddress, AcceptorId, AcceptorStatus, ListKind};
 use crate::config::parse_acceptor_id;
@@ -43,7 +43,7 @@ pub async fn all(state: web::Data<ClientState>) -> Result<HttpResponse, ApiError
 fn describe(status: Option<AcceptorStatus>, ours: Option<ClusterId>) -> Value {
     match status {
         None => Value::Null,
-        Some(status) => json!({
+        Some(status) => field_aliases::acceptor(json!({
             "epoch": status.fence.epoch,
             "age": status.fence.age,
             "isMember": status.cluster.is_some_and(|held| ours.is_none_or(|ours| ours == held)),
@@ -55,7 +55,7 @@ fn describe(status: Option<AcceptorStatus>, ours: Option<ClusterId>) -> Value {
                 .collect::<serde_json::Map<_, _>>(),
             "registers": status.registers,
             "deleted": status.dead,
-        }),
+        })),
     }
 }
 
@@ -101,7 +101,7 @@ pub async fn status(
 pub async fn collector(state: web::Data<ClientState>) -> Result<HttpResponse, ApiError> {
     match &state.configuration {
         Configurations::Acceptors { collector, .. } => {
-            Ok(HttpResponse::Ok().json(collector.status()))
+            Ok(HttpResponse::Ok().json(field_aliases::collector(collector)))
         }
         Configurations::Fixed(_) => Err(no_acceptors()),
     }

@@ -6,8 +6,8 @@ use std::time::Duration;
 use actix_web::{HttpResponse, web};
 use serde_json::{Map, Value, json};
 
-use super::configuration;
 use super::{ApiError, ClientState, Configurations};
+use super::{configuration, field_aliases};
 use crate::actors::MemberView;
 use crate::kv::{Consistency, Listed};
 use crate::store::Usage;
@@ -107,8 +107,8 @@ pub(super) async fn variables(state: &ClientState) -> Map<String, Value> {
     let told = match &state.configuration {
         Configurations::Acceptors { acceptors, collector } => {
             all.insert("configuration".into(), configuration::describe(acceptors));
-            all.insert("collector".into(), json!(collector.status()));
-            acceptors.describe().await
+            all.insert("collector".into(), field_aliases::collector(collector));
+            acceptors.describe().await.map(field_aliases::proposer)
         }
         Configurations::Fixed(configuration) => {
             all.insert("configuration".into(), configuration.clone());

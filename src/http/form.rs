@@ -13,7 +13,7 @@ const MAX_PARAMETERS: usize = 100;
 /// clients of it: its own Go client and `etcdctl`, go-etcd, python-etcd, node-etcd.
 /// All others are refused, where etcd ignores them: a condition with a misspelt name
 /// would become a write without one.
-const KNOWN: [&str; 18] = [
+const KNOWN: [&str; 19] = [
     "value",
     "prevExist",
     "prevIndex",
@@ -34,6 +34,8 @@ const KNOWN: [&str; 18] = [
     "consistency",
     "hidden",
     "limit",
+    // The cache buster of jQuery and others; ignored.
+    "_",
 ];
 
 /// The parameters of a request. Those of the body come first, and the first
@@ -67,13 +69,33 @@ impl Form {
         self.0.iter().find(|(given, _)| given == name).map(|(_, value)| value)
     }
 
+    /// Whether a parameter is repeated with different values.
+    pub fn is_ambiguous(&self, name: &str) -> bool {
+        self.0.iter().any(|(given, value)| given == name && Some(value) != self.get(name))
+    }
+
     /// The value of a parameter as text; empty when it is not given.
     pub fn text(&self, name: &str) -> &str {
         self.get(name).and_then(|value| std::str::from_utf8(value).ok()).unwrap_or("")
     }
 }
 
-fn parse_pair(pair: &str) -> Result<(String, Bytes), ApiError> {
+/// Go's `strconv.ParseBool`.
+pub fn parse_flag(text: &str) -> Option<bool> {
+    match text {
+        "1" | "t" | "T" | "true" | "TRUE" | "True" => Some(true),
+        "0" | "f" | "F" | "false" | "FALSE" | "False" => Some(false),
+        _ => None,
+    }
+}
+
+/// A decimal number without a sign.
+pub fn parse_number(text: &str) -> Option<u64> {
+    text.parse().ok().filter(|_| text.bytes().all(|byte| byte.is_ascii_digit()))
+}
+
+/// Decodes `name=value`.
+pub fn parse_pair(pair: &str) -> Result<(String, Bytes), ApiError> {
     let (name, value) = pair.split_once('=').unwrap_or((pair, ""));
     let decode = |text: &str| percent_decode(&text.replace('+', " "));
     Ok((String::from_utf8_lossy(&decode(name)?).into_owned(), decode(value)?.into()))

@@ -5,6 +5,8 @@
 //! evaluates a function that the client sends, this server runs no code from
 //! clients.
 
+use std::collections::BTreeMap;
+
 use actix_web::http::StatusCode;
 use actix_web::{HttpRequest, HttpResponse, web};
 use serde::Deserialize;
@@ -14,7 +16,7 @@ use serde_json::value::RawValue;
 use super::body::MAX_JSON_BYTES;
 use super::idempotency::request_id;
 use super::sending::Sending;
-use super::{ApiError, ClientState, body};
+use super::{ApiError, ClientState, body, write_options};
 use crate::kv::Refusal;
 use crate::kv::{Command, Record, Submission, VersionedJson};
 
@@ -82,7 +84,10 @@ pub async fn change(
     let submission = match change.name.as_str() {
         "read" | "id" => Command::Get.into(),
         "write" => match write_command(change.params)? {
-            Ok(command) => Submission::new(command, request_id(&request)?),
+            Ok(command) => {
+                check_extra_fields(&body, &["name", "key", "params"])?;
+                Submission::new(command, request_id(&request)?)
+            }
             Err(why) => return Ok(refuse(StatusCode::BAD_REQUEST, "UpdateError", why)),
         },
         other => {
@@ -116,7 +121,7 @@ pub async fn change(
 }
 
 fn malformed(error: &serde_json::Error) -> HttpResponse {
-    let why = format!("the body is not the JSON that is asked for: {error}");
+    let why = format!("invalid JSON body: {error}");
     refuse(StatusCode::BAD_REQUEST, "BadRequest", why)
 }
 
@@ -129,8 +134,17 @@ fn write_command(params: Option<&RawValue>) -> Result<Result<Command, String>, A
             return Ok(Err(format!("the params of write are {form}: {error}")));
         }
     };
+    check_extra_fields(params.as_bytes(), &["ver", "val"])?;
     body::check_value(val.get().as_bytes())?;
     Ok(Ok(Command::WriteVersion(VersionedJson { ver, val: val.get().to_string() })))
+}
+
+/// Rejects unsupported write options, such as `ttl`, among the other fields of an object.
+fn check_extra_fields(json: &[u8], known: &[&str]) -> Result<(), ApiError> {
+    // serde also reads a struct from an array, which has no field names.
+    let fields: BTreeMap<String, &RawValue> = serde_json::from_slice(json).unwrap_or_default();
+    let mut extra = fields.iter().filter(|(name, _)| !known.contains(&name.as_str()));
+    extra.try_for_each(|(name, value)| write_options::check_parameter(name, value.get()))
 }
 
 /// The value as JSON; one that was stored by another API and is not JSON is

@@ -28,9 +28,12 @@ use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use actix_web::dev::RequestHead;
 use actix_web::guard::GuardContext;
 use actix_web::http::Method;
-use actix_web::http::header::{CONTENT_TYPE, HOST, HeaderMap, HeaderName, ORIGIN};
+use actix_web::http::header::{
+    CONTENT_TYPE, HOST, HeaderMap, HeaderName, ORIGIN, REFERER, USER_AGENT,
+};
 
 use super::ApiError;
+use super::resources::JSON;
 use crate::rpc::BATCH_CONTENT_TYPE;
 
 const SEC_FETCH_SITE: HeaderName = HeaderName::from_static("sec-fetch-site");
@@ -121,19 +124,29 @@ fn is_port(text: &str) -> bool {
     text.is_empty() || text.parse::<u16>().is_ok()
 }
 
-/// Whether a body is said to be JSON. A page cannot say so of a body that it sends
-/// to another origin, unless the node permits it first.
-pub fn is_json(context: &GuardContext<'_>) -> bool {
-    is_said_to_be("application/json", context)
+/// Requires browsers to declare a body as JSON, which a page cannot do across origins
+/// without the node's permission. Other clients may send any content type, as `curl -d` does.
+pub fn check_json(headers: &HeaderMap) -> Result<(), ApiError> {
+    match is_said_to_be(JSON, headers) || !is_from_browser(headers) {
+        true => Ok(()),
+        false => Err(ApiError::MediaType(JSON)),
+    }
+}
+
+/// Old browsers submit forms without `Origin`, but a form cannot change `User-Agent`.
+fn is_from_browser(headers: &HeaderMap) -> bool {
+    [ORIGIN, SEC_FETCH_SITE, REFERER].iter().any(|name| headers.contains_key(name))
+        || texts(headers, USER_AGENT)
+            .any(|agent| agent.starts_with("Mozilla/") || agent.starts_with("Opera/"))
 }
 
 /// Whether a body is said to be a batch of calls from another node.
 pub fn is_batch(context: &GuardContext<'_>) -> bool {
-    is_said_to_be(BATCH_CONTENT_TYPE, context)
+    is_said_to_be(BATCH_CONTENT_TYPE, context.head().headers())
 }
 
-fn is_said_to_be(wanted: &str, context: &GuardContext<'_>) -> bool {
-    let given = context.head().headers().get(CONTENT_TYPE);
+fn is_said_to_be(wanted: &str, headers: &HeaderMap) -> bool {
+    let given = headers.get(CONTENT_TYPE);
     let given = given.and_then(|given| given.to_str().ok()).unwrap_or_default();
     given.split(';').next().is_some_and(|given| given.trim().eq_ignore_ascii_case(wanted))
 }

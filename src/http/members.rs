@@ -10,7 +10,7 @@ use serde_json::json;
 
 use super::resources::not_here;
 use super::v2_answer::{Answerer, EtcdError, put_cluster};
-use super::{ApiError, ClientState, body};
+use super::{ApiError, ClientState, body, write_options};
 use crate::actors::MemberView;
 use crate::client;
 use crate::config::HttpUrl;
@@ -54,19 +54,28 @@ impl From<MemberView> for Member {
 
 /// `POST /{id}` with a peer URL as body, on a node that can change members.
 pub async fn add(
+    request: &HttpRequest,
     name: &str,
     payload: web::Payload,
     state: &ClientState,
 ) -> Result<HttpResponse, ApiError> {
     let id = member_id(name)?;
     let body = body::read(payload, MAX_URL_BYTES).await?;
+    write_options::check_unconditional(request)?;
     let peer_url = client::peer_url(&peer_url(&body)?);
     change(MemberChange::Add { id, peer_url }, id, state).await
 }
 
 /// `DELETE /{id}` on a node that can change members.
-pub async fn remove(name: &str, state: &ClientState) -> Result<HttpResponse, ApiError> {
+pub async fn remove(
+    request: &HttpRequest,
+    name: &str,
+    payload: web::Payload,
+    state: &ClientState,
+) -> Result<HttpResponse, ApiError> {
     let id = member_id(name)?;
+    write_options::check_form(&body::read(payload, MAX_URL_BYTES).await?)?;
+    write_options::check_unconditional(request)?;
     change(MemberChange::Remove { id }, id, state).await
 }
 

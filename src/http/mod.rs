@@ -8,11 +8,14 @@ mod activity;
 mod backup;
 mod body;
 mod chaos;
+mod condition;
 mod configuration;
 mod connections;
 mod copies;
 mod debug;
 mod error;
+mod etag;
+mod field_aliases;
 mod figures;
 mod form;
 mod gryadka;
@@ -33,6 +36,7 @@ mod state;
 mod turns;
 mod v2;
 mod v2_answer;
+mod write_options;
 
 use std::time::Duration;
 
@@ -47,6 +51,8 @@ pub use portions::{Portions, Stream};
 pub use routes::{ADMIN_ROUTES, CLIENT_ROUTES, Route, add_all as add_routes, peer_routes};
 pub use state::{ClientState, Configurations, Protocol};
 pub use v2_answer::refuse;
+
+pub use crate::aliases::http::*;
 
 /// How long a client may take nothing of an answer before its connection ends.
 pub const SEND_TIMEOUT: Duration = Duration::from_secs(30);

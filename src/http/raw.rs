@@ -1,13 +1,15 @@
 //! The raw API, as in raftexample: the key is the path, the value the body.
 
-use actix_web::http::Method;
-use actix_web::{HttpRequest, HttpResponse, web};
+use actix_web::http::{Method, StatusCode};
+use actix_web::{HttpRequest, HttpResponse, HttpResponseBuilder, web};
+use serde_json::json;
 
+use super::condition::Condition;
 use super::idempotency::request_id;
 use super::indices::Indices;
 use super::sending::Sending;
-use super::{ApiError, ClientState, body, members};
-use crate::kv::{Command, Consistency, Key, MAX_VALUE_BYTES, Submission};
+use super::{ApiError, ClientState, body, etag, members};
+use crate::kv::{Answer, Command, Consistency, Key, MAX_VALUE_BYTES, Submission, Verdict};
 
 /// What someone finds who only has the address.
 const GUIDE: &str = "a gryadka node: PUT and GET /KEY, etcd's v2 API at /v2/keys/, \
@@ -24,47 +26,68 @@ pub async fn key(
     let can_change_members = state.service.can_change_members();
     match *request.method() {
         Method::GET | Method::HEAD if name.is_empty() => Err(ApiError::NotFound(GUIDE.into())),
-        Method::GET | Method::HEAD => {
-            let consistency = consistency(request.query_string())?;
-            get(&state, body::key(&name)?, consistency).await
+        Method::GET | Method::HEAD => get(&request, &state, body::key(&name)?).await,
+        Method::PUT => put(&request, payload, &state, body::key(&name)?).await,
+        Method::POST if can_change_members => members::add(&request, &name, payload, &state).await,
+        Method::DELETE if can_change_members => {
+            members::remove(&request, &name, payload, &state).await
         }
-        Method::PUT => {
-            let key = body::key(&name)?;
-            let request_id = request_id(&request)?;
-            let value = body::read(payload, MAX_VALUE_BYTES).await?;
-            let submission =
-                Submission { command: Command::Set(value), request_id, ignores_before: true };
-            let answer = state.service.submit(key, submission).await?;
-            let mut response = HttpResponse::NoContent();
-            Indices::from(&answer).put_on(&mut response);
-            Ok(response.finish())
-        }
-        Method::POST if can_change_members => members::add(&name, payload, &state).await,
-        Method::DELETE if can_change_members => members::remove(&name, &state).await,
         _ if can_change_members => Err(ApiError::MethodNotAllowed("GET, HEAD, PUT, POST, DELETE")),
         _ => Err(ApiError::MethodNotAllowed("GET, HEAD, PUT")),
     }
 }
 
-async fn get(
+async fn put(
+    request: &HttpRequest,
+    payload: web::Payload,
     state: &ClientState,
     key: Key,
-    consistency: Consistency,
 ) -> Result<HttpResponse, ApiError> {
-    let answer = state.service.get(key, consistency).await?;
-    let indices = Indices::from(&answer);
-    Ok(match answer.outcome.after.value {
-        Some(value) => {
-            let mut response = HttpResponse::Ok();
-            indices.put_on(&mut response);
-            response.content_type("application/octet-stream").body(Sending::new(value)?)
-        }
-        None => {
-            let mut response = HttpResponse::NotFound();
-            indices.put_on(&mut response);
-            response.content_type("text/plain; charset=utf-8").body("Key not found\n")
-        }
+    let request_id = request_id(request)?;
+    let value = body::read(payload, MAX_VALUE_BYTES).await?;
+    let condition = Condition::from_query(request.query_string())?.with_headers(request)?;
+    let (command, _) = condition.put(value)?;
+    let ignores_before = matches!(command, Command::Set(_));
+    let submission = Submission { command, request_id, ignores_before };
+    let answer = state.service.submit(key, submission).await?;
+    Ok(match answer.outcome.verdict {
+        Verdict::Done => response(StatusCode::NO_CONTENT, &answer).finish(),
+        Verdict::NotFound => precondition_failed(&answer, "the key does not exist"),
+        Verdict::AlreadyExists => precondition_failed(&answer, "the key already exists"),
+        _ => precondition_failed(&answer, "the key has a different value or ETag"),
     })
+}
+
+async fn get(
+    request: &HttpRequest,
+    state: &ClientState,
+    key: Key,
+) -> Result<HttpResponse, ApiError> {
+    let answer = state.service.get(key, consistency(request.query_string())?).await?;
+    if !answer.outcome.after.is_live() {
+        let mut response = response(StatusCode::NOT_FOUND, &answer);
+        return Ok(response.content_type("text/plain; charset=utf-8").body("Key not found\n"));
+    }
+    Ok(match etag::read_status(request.headers(), answer.outcome.after.modified_index) {
+        StatusCode::OK => response(StatusCode::OK, &answer)
+            .content_type("application/octet-stream")
+            .body(Sending::new(answer.outcome.after.value.unwrap_or_default())?),
+        StatusCode::NOT_MODIFIED => response(StatusCode::NOT_MODIFIED, &answer).finish(),
+        _ => precondition_failed(&answer, "the key has a different ETag"),
+    })
+}
+
+/// Starts a response with the indices and the entity tag.
+fn response(status: StatusCode, answer: &Answer) -> HttpResponseBuilder {
+    let mut response = HttpResponse::build(status);
+    Indices::from(answer).put_on(&mut response);
+    etag::put_on(&mut response, &answer.outcome.after);
+    response
+}
+
+fn precondition_failed(answer: &Answer, why: &str) -> HttpResponse {
+    let message = format!("precondition failed: {why}");
+    response(StatusCode::PRECONDITION_FAILED, answer).json(json!({ "message": message }))
 }
 
 /// What the query says of the consistency; the first one counts.

@@ -1,9 +1,11 @@
 //! What resources have in common: which methods they take, and what they say to others.
 
-use actix_web::guard::fn_guard;
+use actix_web::body::BoxBody;
+use actix_web::dev::ServiceRequest;
+use actix_web::middleware::{Next, from_fn};
 use actix_web::{FromRequest, Handler, HttpRequest, Resource, Responder, web};
 
-use super::{ApiError, guard};
+use super::{ApiError, guard, write_options};
 
 /// The media type of most bodies.
 pub const JSON: &str = "application/json";
@@ -29,8 +31,20 @@ where
     F::Output: Responder + 'static,
 {
     web::resource(path)
-        .route(web::post().guard(fn_guard(guard::is_json)).to(handler))
+        .route(json(web::post().to(handler)))
         .default_service(otherwise("POST", JSON))
+}
+
+/// Adds the checks that every JSON write must pass to a route that has its handler.
+pub fn json(route: actix_web::Route) -> actix_web::Route {
+    route.wrap(from_fn(|request: ServiceRequest, next: Next<BoxBody>| async move {
+        let checked = guard::check_json(request.headers())
+            .and_then(|()| write_options::check_unconditional(request.request()));
+        match checked {
+            Ok(()) => next.call(request).await,
+            Err(error) => Ok(request.error_response(error)),
+        }
+    }))
 }
 
 /// What a resource says to a request that none of its routes takes: of another

@@ -9,7 +9,7 @@ use actix_web::http::Method;
 use actix_web::middleware::DefaultHeaders;
 use actix_web::{FromRequest, Handler, Resource, Responder, web};
 
-use super::resources::{JSON, otherwise, readable, writable};
+use super::resources::{JSON, json, otherwise, readable, writable};
 use super::{
     acceptors, backup, chaos, configuration, copies, debug, figures, gryadka, guard, health,
     members, page, peer, raw, v2,
@@ -105,13 +105,13 @@ pub const ADMIN_ROUTES: &[Route] = &[
     route("/chaos", Read, Admin, |config, path| {
         let chaos = web::resource(path)
             .route(web::get().to(chaos::read))
-            .route(web::put().guard(fn_guard(guard::is_json)).to(chaos::install));
+            .route(json(web::put().to(chaos::install)));
         add(config, chaos.default_service(otherwise("GET, PUT", JSON)));
     }),
     route("/chaos/cluster", Read, Admin, |config, path| {
         let cluster = web::resource(path)
             .route(web::get().to(chaos::of_cluster))
-            .route(web::post().guard(fn_guard(guard::is_json)).to(chaos::order));
+            .route(json(web::post().to(chaos::order)));
         add(config, cluster.default_service(otherwise("GET, POST", JSON)));
     }),
     route("/chaos/kill", Admin, Admin, |config, path| add(config, writable(path, chaos::kill))),
@@ -206,7 +206,7 @@ where
     web::resource(path)
         .route(web::get().to(configuration::read))
         .route(web::head().to(configuration::read))
-        .route(web::post().guard(fn_guard(guard::is_json)).to(change))
+        .route(json(web::post().to(change)))
         .default_service(otherwise("GET, HEAD, POST", JSON))
 }
 

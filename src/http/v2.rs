@@ -16,7 +16,8 @@ use actix_web::http::header::{ACCEPT, CONTENT_TYPE};
 use actix_web::{HttpRequest, HttpResponse, web};
 
 use super::body::{self, MAX_FORM_BYTES};
-use super::form::Form;
+use super::condition::{self, Condition};
+use super::form::{Form, parse_flag, parse_number};
 use super::idempotency::request_id;
 use super::resources::not_here;
 use super::v2_answer::{Answerer, BYTES, EtcdError, Listing, MAX_LISTING_DEPTH};
@@ -68,10 +69,16 @@ async fn handle(
     if name.is_empty() {
         return Err(EtcdError::RootIsReadOnly);
     }
+    if condition::PARAMETERS.iter().any(|name| form.is_ambiguous(name)) {
+        return Err(condition::contradiction().into());
+    }
+    let condition = parameters.condition.with_headers(request)?;
     let (command, action) = if *method == Method::PUT {
-        parameters.put_command(&form)?
+        let value = form.get("value").cloned().unwrap_or_default();
+        body::check_value(&value)?;
+        condition.put(value)?
     } else {
-        parameters.delete_command()
+        condition.delete()?
     };
     let key = body::key(&name)?;
     let submission = Submission::new(command.clone(), request_id(request)?);
@@ -164,8 +171,7 @@ async fn read_form(request: &HttpRequest, payload: web::Payload) -> Result<Form,
 }
 
 struct Parameters {
-    compare: Compare,
-    prev_exist: Option<bool>,
+    condition: Condition,
     recursive: bool,
     dir: bool,
     hidden: bool,
@@ -221,8 +227,7 @@ impl Parameters {
         }
         let compare = Compare { value, index };
         Ok(Parameters {
-            compare,
-            prev_exist,
+            condition: Condition { exists: prev_exist, compare },
             recursive,
             dir,
             hidden,
@@ -247,31 +252,6 @@ impl Parameters {
             (None, None) => default,
         }
     }
-
-    fn is_comparing(&self) -> bool {
-        self.compare != Compare::default()
-    }
-
-    fn put_command(&self, form: &Form) -> Result<(Command, &'static str), EtcdError> {
-        let value = form.get("value").cloned().unwrap_or_default();
-        body::check_value(&value)?;
-        Ok(match self.prev_exist {
-            Some(false) => (Command::Create(value), "create"),
-            Some(true) | None if self.is_comparing() => {
-                (Command::CompareAndSwap(self.compare.clone(), value), "compareAndSwap")
-            }
-            Some(true) => (Command::Update(value), "update"),
-            None => (Command::Set(value), "set"),
-        })
-    }
-
-    fn delete_command(&self) -> (Command, &'static str) {
-        if self.is_comparing() {
-            (Command::CompareAndDelete(self.compare.clone()), "compareAndDelete")
-        } else {
-            (Command::Delete, "delete")
-        }
-    }
 }
 
 fn invalid(code: u16, cause: &str) -> EtcdError {
@@ -284,9 +264,7 @@ fn number(form: &Form, name: &str, code: u16) -> Result<Option<u64>, EtcdError> 
     if form.get(name).is_none() {
         return Ok(None);
     }
-    let text = form.text(name);
-    let digits = text.bytes().all(|byte| byte.is_ascii_digit());
-    let number = text.parse().ok().filter(|_| digits);
+    let number = parse_number(form.text(name));
     number.map(Some).ok_or_else(|| invalid(code, &format!("invalid value for {name:?}")))
 }
 
@@ -296,15 +274,6 @@ fn flag(form: &Form, name: &str) -> Result<Option<bool>, EtcdError> {
     }
     let flag = parse_flag(form.text(name));
     flag.map(Some).ok_or_else(|| invalid(209, &format!("invalid value for {name:?}")))
-}
-
-/// Go's `strconv.ParseBool`.
-fn parse_flag(text: &str) -> Option<bool> {
-    match text {
-        "1" | "t" | "T" | "true" | "TRUE" | "True" => Some(true),
-        "0" | "f" | "F" | "false" | "FALSE" | "False" => Some(false),
-        _ => None,
-    }
 }
 
 #[cfg(test)]

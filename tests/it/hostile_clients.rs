@@ -193,10 +193,18 @@ fn web_pages_change_and_see_nothing(protocol: Protocol) {
         let wanted = std::mem::replace(content_type, "text/plain");
         for sent in ["text/plain", FORM, "multipart/form-data; boundary=b", ""] {
             route.body.as_mut().expect("a body").0 = sent;
-            let answer = route.send(&cluster, &[]);
-            let what = format!("{} {} as {sent:?}", route.method, route.path);
-            assert_eq!(answer.status, 415, "{what}: {answer:?}");
-            assert!(answer.text().contains(wanted), "{what}: {answer:?}");
+            for sign in [
+                ("user-agent", "Mozilla/5.0"),
+                ("referer", "http://evil.example/"),
+                ("sec-fetch-site", "same-origin"),
+            ] {
+                // The peer listener requires its content type from every caller.
+                let headers = if wanted == JSON { &[sign][..] } else { &[] };
+                let answer = route.send(&cluster, headers);
+                let what = format!("{} {} as {sent:?} with {headers:?}", route.method, route.path);
+                assert_eq!(answer.status, 415, "{what}: {answer:?}");
+                assert!(answer.text().contains(wanted), "{what}: {answer:?}");
+            }
         }
     }
     for (headers, _) in &signs[..6] {
