@@ -92,7 +92,7 @@ impl fmt::Display for Violation {
         let Record { value, created_index, modified_index } = &self.state;
         writeln!(
             f,
-            "  then the record is {value:?}, created {created_index}, modified {modified_index}, and none of these leads on:"
+            "  then the record is {value:?}, created {created_index}, modified {modified_index}, and none of these can be next:"
         )?;
         self.stuck.iter().try_for_each(|line| writeln!(f, "    {line}"))
     }
@@ -106,7 +106,7 @@ pub enum CheckError {
     NotLinearizable(Box<Violation>),
     /// It is not, as the modified indices in two answers already show.
     #[error(
-        "key {key}: not linearizable; an index is of one record and one change:\n    {one}\n    {other}"
+        "key {key}: not linearizable; two operations conflict at the same index:\n    {one}\n    {other}"
     )]
     Clash {
         /// The key.
@@ -119,7 +119,7 @@ pub enum CheckError {
         at: u64,
     },
     /// The search was given up.
-    #[error("key {key}: no answer after {positions} positions; too many operations at once")]
+    #[error("key {key}: gave up after {positions} positions; too many concurrent operations")]
     GaveUp {
         /// The key.
         key: Key,

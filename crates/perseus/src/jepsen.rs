@@ -11,15 +11,19 @@
 //! `:f` is `:read`, `:write` or `:cas`; `nil` is the value of a key that is not there. The
 //! value is a pair with the key in front, or stands alone where there is one key. `:type` of
 //! an end is `:ok`, `:fail` (it had no effect) or `:info` (it may have one at any time).
-//! The same as JSON, one map on a line, has texts for keywords.
+//! The same as JSON, one map on a line, has texts for keywords. The key may also be given
+//! in a field `:key`.
 
-use std::collections::{BTreeMap, HashMap};
+mod events;
+mod syntax;
+
+use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use clojure_reader::edn::{self, Edn};
-use kv::{Command, Compare, Key, Verdict};
+use clojure_reader::edn::Edn;
+use kv::{Command, Compare, Verdict};
 
-use linearizability::{End, History, Observation, OperationId, Seen};
+use linearizability::{End, History};
 
 /// Why a text is no history.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
@@ -115,167 +119,19 @@ fn scalar(value: &Bytes) -> Edn<'static> {
     }
 }
 
-/// Reads a history. Its order is that of its lines.
+/// Reads a history in file order. Only the faults of the process `nemesis` are skipped;
+/// any other event that cannot be interpreted is an error.
 pub fn read(text: &str) -> Result<History, HistoryError> {
-    let mut reading = Reading::default();
-    let is_json =
-        text.trim_start().strip_prefix('{').is_some_and(|it| it.trim_start().starts_with('"'));
-    if is_json {
-        for (line, text) in (1..).zip(text.lines()).filter(|(_, text)| !text.trim().is_empty()) {
-            let unreadable =
-                |why: serde_json::Error| HistoryError::Unreadable { line, why: why.to_string() };
-            let map: serde_json::Value = serde_json::from_str(text).map_err(unreadable)?;
-            reading.take(&from_json(&map))?;
-        }
-        return Ok(reading.history);
-    }
-    let mut rest = text;
-    while !rest.trim().is_empty() {
-        let unreadable = |error: clojure_reader::error::Error| {
-            let line = text[..text.len() - rest.len()].lines().count().max(1);
-            let (line, why) = (line + error.line.unwrap_or(1) - 1, format!("{:?}", error.code));
-            HistoryError::Unreadable { line, why }
-        };
-        let (form, behind) = edn::read(rest).map_err(unreadable)?;
-        match &form {
-            Edn::Vector(maps) | Edn::List(maps) => {
-                maps.iter().try_for_each(|map| reading.take(map))?;
-            }
-            map => reading.take(map)?,
-        }
-        rest = behind;
-    }
+    let mut reading = events::Reading::default();
+    syntax::for_each_event(text, |event| reading.take(event))?;
     Ok(reading.history)
-}
-
-/// The same map in EDN: its keys and words as keywords.
-fn from_json(json: &serde_json::Value) -> Edn<'_> {
-    use serde_json::Value;
-    match json {
-        Value::Object(map) => {
-            let entry = |(name, value): (&'_ String, &'_ Value)| {
-                let value = match (name.as_str(), value.as_str()) {
-                    ("type" | "f", Some(word)) => Edn::key(word.to_owned()),
-                    _ => from_json(value).into_owned(),
-                };
-                (Edn::key(name.clone()), value)
-            };
-            Edn::Map(map.iter().map(entry).collect())
-        }
-        Value::Array(values) => Edn::Vector(values.iter().map(from_json).collect()),
-        Value::String(text) => Edn::string(text.as_str()),
-        Value::Number(number) => match number.as_i64() {
-            Some(number) => Edn::Int(number),
-            None => Edn::string(number.to_string()),
-        },
-        Value::Bool(it) => Edn::Bool(*it),
-        Value::Null => Edn::Nil,
-    }
-}
-
-/// A history that is being read.
-#[derive(Default)]
-struct Reading {
-    history: History,
-    /// What each process waits for.
-    open: HashMap<String, OperationId>,
-    /// How many maps there were.
-    number: usize,
-}
-
-impl Reading {
-    fn take(&mut self, map: &Edn<'_>) -> Result<(), HistoryError> {
-        self.number += 1;
-        let number = self.number;
-        let unknown = |why| HistoryError::Unknown { number, why, shown: map.to_string() };
-        let field = |name: &'static str| map.get(&Edn::key(name));
-        let word = |name| match field(name) {
-            Some(Edn::Key(word)) => Some(word.as_ref()),
-            _ => None,
-        };
-        let process = field("process").ok_or_else(|| unknown("it has no :process"))?;
-        // What befalls the nodes is in there too.
-        if !matches!(process, Edn::Int(_)) {
-            return Ok(());
-        }
-        let nil = Edn::Nil;
-        let value = field("value").unwrap_or(&nil);
-        let f = word("f").ok_or_else(|| unknown("it has no :f"))?;
-        let (key, value) = match value {
-            Edn::Vector(pair) if pair.len() == 2 => match &pair[1] {
-                Edn::Nil | Edn::Int(_) | Edn::Str(_) if f == "cas" => (None, value),
-                behind => (Some(&pair[0]), behind),
-            },
-            value => (None, value),
-        };
-        let key = key.and_then(text).unwrap_or_else(|| Bytes::from_static(b"register"));
-        let key = std::str::from_utf8(&key).ok().and_then(|it| Key::try_from(it).ok());
-        let key = key.ok_or_else(|| unknown("its key is none"))?;
-        let (who, at) = (process.to_string(), number as u64);
-        let observation = match word("type") {
-            Some("invoke") => {
-                let command = match (f, value) {
-                    ("read", _) => Command::Get,
-                    ("write", value) => text(value).map_or(Command::Delete, Command::Set),
-                    ("cas", Edn::Vector(pair)) if pair.len() == 2 => {
-                        match (text(&pair[0]), text(&pair[1])) {
-                            (None, Some(new)) => Command::Create(new),
-                            (old, Some(new)) => {
-                                Command::CompareAndSwap(Compare { value: old, index: None }, new)
-                            }
-                            (_, None) => return Err(unknown("it swaps for nothing")),
-                        }
-                    }
-                    _ => return Err(unknown("only :read, :write and :cas are known")),
-                };
-                let client = who.parse().unwrap_or_default();
-                let id = self.history.call(client, key, command, at);
-                return match self.open.insert(who, id) {
-                    None => Ok(()),
-                    Some(_) => Err(unknown("its process still waits for an answer")),
-                };
-            }
-            Some("ok") if f == "read" => {
-                let value = text(value);
-                let verdict = Some(if value.is_some() { Verdict::Done } else { Verdict::NotFound });
-                let seen = Seen { value: Some(value), ..Seen::default() };
-                Some(Observation { verdict, before: seen.clone(), after: seen })
-            }
-            Some("ok") => {
-                // Who writes nothing may have found nothing.
-                let is_done = f != "write" || text(value).is_some();
-                let verdict = is_done.then_some(Verdict::Done);
-                Some(Observation { verdict, ..Observation::default() })
-            }
-            Some("fail" | "info") => None,
-            _ => return Err(unknown("its :type is unknown")),
-        };
-        let id = self.open.remove(&who).ok_or_else(|| unknown("its process asked for nothing"))?;
-        let end = match (observation, word("type")) {
-            (Some(observation), _) => End::Returned { at, observation },
-            (None, Some("fail")) => End::Failed,
-            (None, _) => End::Unknown,
-        };
-        self.history.end(id, end);
-        Ok(())
-    }
-}
-
-/// A value as bytes; `None` for nothing.
-fn text(value: &Edn<'_>) -> Option<Bytes> {
-    match value {
-        Edn::Nil => None,
-        Edn::Str(text) | Edn::Key(text) | Edn::Symbol(text) => {
-            Some(Bytes::copy_from_slice(text.as_bytes()))
-        }
-        other => Some(other.to_string().into()),
-    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use linearizability::check;
+    use kv::Key;
+    use linearizability::{Observation, Seen, check};
 
     fn key() -> Key {
         Key::try_from("x").unwrap()
@@ -346,9 +202,9 @@ mod tests {
         let error = |text: &str| read(text).unwrap_err().to_string();
         assert!(error("{:process 0, :type :invoke, :f :read}\n{:process").starts_with("line 2: "));
         assert!(error("{\"process\": 0,").starts_with("line 1: "));
-        assert!(error("{:process 0, :type :ok, :f :read}").contains("asked for nothing"));
+        assert!(error("{:process 0, :type :ok, :f :read}").contains("without an invocation"));
         assert!(error("{:process 0, :type :invoke, :f :append, :value [1 2]}").contains(":append"));
-        assert!(error("3").contains("it has no :process"));
+        assert!(error("3").contains("expected a map"));
         // However deep it is.
         assert!(read(&"[".repeat(1_000_000)).is_err());
     }

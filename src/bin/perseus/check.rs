@@ -1,17 +1,33 @@
 //! `perseus check`: whether a history is linearizable that somebody brings.
 
-use std::fs;
+use std::error::Error;
+use std::fs::File;
+use std::io::Read;
 use std::path::Path;
 use std::process::ExitCode;
 
-use gryadka::linearizability::{CheckError, IndexOrder, check_numbered};
+use gryadka::linearizability::{CheckError, End, History, IndexOrder, check_numbered};
 use gryadka::perseus::jepsen;
+
+const MAX_FILE_BYTES: u64 = 1 << 30;
+
+fn read(file: &Path) -> Result<History, Box<dyn Error>> {
+    let mut bytes = Vec::new();
+    File::open(file)?.take(MAX_FILE_BYTES + 1).read_to_end(&mut bytes)?;
+    if bytes.len() as u64 > MAX_FILE_BYTES {
+        return Err("the file is larger than 1 GiB; split it by key".into());
+    }
+    let text = String::from_utf8(bytes).map_err(|error| format!("{error}; save it as UTF-8"))?;
+    let history = jepsen::read(&text)?;
+    if !history.operations().iter().any(|it| matches!(it.end, End::Returned { .. })) {
+        return Err("nothing to check: no operation completed with :ok".into());
+    }
+    Ok(history)
+}
 
 /// Judges the history in a file.
 pub fn run(file: &Path) -> ExitCode {
-    let text = fs::read_to_string(file).map_err(|error| error.to_string());
-    let history = text.and_then(|text| jepsen::read(&text).map_err(|error| error.to_string()));
-    let history = match history {
+    let history = match read(file) {
         Ok(history) => history,
         Err(error) => return super::bad_arguments(&format!("error: {}: {error}", file.display())),
     };

@@ -1,6 +1,8 @@
 //! The laboratory is tried itself: a store that answers wrongly is called so, and one that
 //! is right is not.
 
+mod histories;
+
 use std::path::Path;
 use std::process::{Command, Output};
 
