@@ -73,23 +73,26 @@ impl Manifest {
 
     /// Reads the newer slot. The error says what is wrong with the file, and where.
     pub fn read(file: &dyn File) -> Result<Manifest, (u64, String)> {
-        let failed = |error: io::Error| (0, format!("reading it failed: {error}"));
+        let failed = |error: io::Error| (0, format!("read failed: {error}"));
         let size_bytes = file.size_bytes().map_err(failed)?;
         if size_bytes != FILE_BYTES as u64 {
-            return Err((size_bytes, format!("it has {size_bytes} bytes, not {FILE_BYTES}")));
+            return Err((
+                size_bytes,
+                format!("file size is {size_bytes} bytes, expected {FILE_BYTES}"),
+            ));
         }
         let mut bytes = vec![0; FILE_BYTES];
         file.read_at(&mut bytes, 0).map_err(failed)?;
         let slot = |number: usize| {
             let slot = Manifest::read_slot(&bytes[number * SECTOR..][..SECTOR]);
             let slot = slot.filter(|slot| slot.turn % 2 == number as u64);
-            slot.ok_or((number as u64 * SECTOR as u64, "its sum is not that of its content".into()))
+            slot.ok_or((number as u64 * SECTOR as u64, "manifest checksum mismatch".into()))
         };
         let (even, odd) = (slot(0)?, slot(1)?);
         match even.turn.abs_diff(odd.turn) {
             1 if even.turn > odd.turn => Ok(even),
             1 => Ok(odd),
-            _ => Err((0, "its halves are of different times".into())),
+            _ => Err((0, "manifest slots have non-consecutive sequence numbers".into())),
         }
     }
 

@@ -83,7 +83,7 @@ pub fn recover(directory: &dyn Directory, reading: Reading) -> Result<Option<Rec
     };
     let found = match directory.open(manifest::FILE) {
         Ok(file) => Manifest::read(&*file).map(|manifest| (file, manifest)),
-        Err(error) => Err((0, format!("it cannot be opened: {error}"))),
+        Err(error) => Err((0, format!("open failed: {error}"))),
     };
     let (manifest_file, manifest) = match found {
         Ok(found) => found,
@@ -118,7 +118,7 @@ pub fn recover(directory: &dyn Directory, reading: Reading) -> Result<Option<Rec
             continue;
         };
         if number > manifest.last && first_used(directory, [number].into_iter())?.is_some() {
-            let why = "the manifest does not know this segment, which holds frames".into();
+            let why = "the segment contains frames but is not in the manifest".into();
             return Err(damaged(&name, 0, None, why));
         }
         recovered.leftovers.push(name);
@@ -189,11 +189,11 @@ impl Recovered {
                 let (path, offset) = (directory.path(&name), offset.into());
                 Error::Damaged(Damage { path, offset, sequence, why })
             };
-            let failed = |error| damaged(0, format!("it cannot be read: {error}"));
+            let failed = |error| damaged(0, format!("read failed: {error}"));
             let file = directory.open(&name).map_err(failed)?;
             let size_bytes = file.size_bytes().map_err(failed)?;
             if size_bytes != u64::from(segment_bytes) {
-                let why = format!("it has {size_bytes} bytes and was made with {segment_bytes}");
+                let why = format!("file size is {size_bytes} bytes, expected {segment_bytes}");
                 return Err(damaged(size_bytes.min(segment_bytes.into()) as u32, why));
             }
             let indexed = match reading {
@@ -203,7 +203,7 @@ impl Recovered {
             let scan = match &indexed {
                 Some(indexed) => {
                     if before.is_some_and(|before| before != indexed.scan.before) {
-                        return Err(damaged(0, "its frames do not follow those before".into()));
+                        return Err(damaged(0, "the segment is out of sequence".into()));
                     }
                     indexed.records().for_each(|(change, place)| index.push(&change, place));
                     indexed.scan
@@ -218,7 +218,7 @@ impl Recovered {
             segment_index::limit_memory(&mut self.unindexed, segment_bytes);
             if !scan.is_empty() {
                 if let Some(end) = end {
-                    let why = format!("frames are missing: {} holds more", segment::name(number));
+                    let why = format!("frames are missing before {}", segment::name(number));
                     let (path, offset) = (directory.path(&segment::name(end)), 0);
                     return Err(Error::Damaged(Damage { path, offset, sequence, why }));
                 }
@@ -235,7 +235,7 @@ impl Recovered {
         self.index = index.finish();
         let last = &self.segments[&self.last];
         if !self.unindexed.contains_key(&self.last) {
-            let why = "frames followed in the next segment, which is empty".into();
+            let why = "the next segment should contain frames but is empty".into();
             let (path, offset) = (directory.path(&segment::name(self.last)), last.scan.end.into());
             let sequence = Some(self.link.sequence + 1);
             return Err(Error::Damaged(Damage { path, offset, sequence, why }));
@@ -259,7 +259,7 @@ impl Recovered {
         });
         unindexed.scan = scan.map_err(|(offset, mut why)| {
             if offset > 0 {
-                why += "; the frames before it in this file are whole";
+                why += "; earlier frames in this file are intact";
             }
             let sequence = expected.before.map(|link| link.sequence + 1);
             Error::Damaged(Damage { path, offset: offset.into(), sequence, why })

@@ -86,16 +86,19 @@ pub fn scan(
                 rest = Rest::Zeros;
                 break;
             }
-            FirstSector::Damaged => return Err((at as u32, "it is no frame".into())),
+            FirstSector::Damaged => return Err((at as u32, "invalid frame header".into())),
         };
         let previous =
             FrameLink { sequence: header.sequence.wrapping_sub(1), sum: header.previous };
         if (header.log_id, header.segment) != (log_id, segment) {
-            let why = format!("a frame of segment {} of log {:x}", header.segment, header.log_id);
+            let why = format!(
+                "misplaced frame from segment {} of log {:x}",
+                header.segment, header.log_id
+            );
             return Err((at as u32, why));
         }
         if link.is_some_and(|link| link != previous) && bug != Some(Bug::ChainNotChecked) {
-            return Err((at as u32, format!("frame {} does not follow", header.sequence)));
+            return Err((at as u32, format!("frame {} is out of sequence", header.sequence)));
         }
         if at + header.frame_bytes() > size_bytes {
             return Err((at as u32, "the frame is longer than its segment".into()));
@@ -113,8 +116,7 @@ pub fn scan(
                 break;
             }
             Content::Damaged => {
-                let why =
-                    format!("the sum of frame {} is not that of its content", header.sequence);
+                let why = format!("checksum mismatch in frame {}", header.sequence);
                 return Err((at as u32, why));
             }
         }
@@ -124,7 +126,7 @@ pub fn scan(
             visit(&change, Place { segment, offset, bytes: length as u32 });
         });
         if !is_known {
-            return Err((at as u32, "the frame holds what this program does not know".into()));
+            return Err((at as u32, "the frame contains an unknown record format".into()));
         }
         first.get_or_insert(previous);
         *link = Some(FrameLink { sequence: header.sequence, sum });
@@ -183,7 +185,7 @@ impl Reader<'_> {
             self.bytes.resize(length.max(Self::PIECE_BYTES).min(self.size_bytes - offset), 0);
             self.begin = offset;
             let read = self.file.read_at(&mut self.bytes, offset as u64);
-            read.map_err(|error| (offset as u32, format!("it cannot be read: {error}")))?;
+            read.map_err(|error| (offset as u32, format!("read failed: {error}")))?;
         }
         Ok(&self.bytes[offset - self.begin..][..length])
     }
@@ -208,7 +210,7 @@ impl Reader<'_> {
                         {
                             let sequence = header.sequence;
                             let why = format!(
-                                "it is not all there, and frame {sequence} follows at {offset}"
+                                "incomplete frame, followed by frame {sequence} at {offset}"
                             );
                             return Err((from as u32, why));
                         }

@@ -386,7 +386,7 @@ impl Shared {
         let begin = match file.read_at(&mut bytes, place.offset.into()) {
             Ok(()) => match Change::read_checked(&bytes, place.segment, place.offset) {
                 Some(Change::Put { value, .. }) => Ok(bytes.len() - value.len()),
-                _ => Err("the sum of the record is not that of its content".to_owned()),
+                _ => Err("record checksum mismatch".to_owned()),
             },
             Err(error) => Err(format!("reading a record failed: {error}")),
         };

@@ -131,5 +131,5 @@ fn the_frame_that_is_damaged_is_named() {
     files.get_mut("0000000001.log").unwrap()[2 * 512 + 50] ^= 1;
     let told = read(files, None).unwrap_err().to_string();
     assert!(told.contains("at offset 1024, where frame 3 is expected"), "{told}");
-    assert!(told.ends_with("the frames before it in this file are whole"), "{told}");
+    assert!(told.ends_with("earlier frames in this file are intact"), "{told}");
 }
