@@ -7,9 +7,11 @@
 use std::time::{Duration, Instant};
 
 use crate::support::campaign::{judge, rounds};
+use crate::support::elections::Elections;
+use crate::support::fake::{Behaviour, Fake};
 use crate::support::hosts::with_hosts;
 use crate::support::load::Load;
-use crate::support::{Cluster, wait_for_end, wait_until, wrk};
+use crate::support::{Cluster, Protocol, wait_for_end, wait_until, wrk};
 use gryadka::perseus::lab::Host;
 use serde_json::json;
 
@@ -30,11 +32,12 @@ fn wait_for_the_others(writers: &Load, gone: usize) {
 #[test]
 fn the_leader_is_killed_again_and_again() {
     let mut cluster = Cluster::replicas(json!({}));
-    let mut writers = Load::writers(&cluster);
+    let writers = Load::writers(&cluster).measuring_faults();
     let mut gaps = Vec::new();
     for _ in 0..rounds(2, 20) {
         (0..3).for_each(|node| writers.wait_for(node, 50));
         let leader = cluster.leader().expect("one leads");
+        writers.excuse_death(leader, Some(leader));
         let killed = Instant::now();
         cluster.kill(leader);
         wait_for_the_others(&writers, leader);
@@ -42,16 +45,16 @@ fn the_leader_is_killed_again_and_again() {
         let gap = others.map(|node| writers.gap(node, killed));
         gaps.push(gap.max().expect("two others"));
         cluster.launch(leader);
-        cluster.wait_ready(leader);
+        writers.expect_service(&cluster, &[0, 1, 2]);
     }
-    writers.finish();
+    writers.finish_and_check(&cluster);
     judge_longest("leader killed: gap of the others' connections", &gaps, 1000);
 }
 
 #[test]
 fn a_rolling_restart_fails_no_request() {
     let mut cluster = Cluster::replicas(json!({}));
-    let mut writers = Load::retrying_writers(&cluster);
+    let writers = Load::retrying_writers(&cluster).measuring_faults();
     let mut gaps = Vec::new();
     for _ in 0..rounds(1, 10) {
         let began = Instant::now();
@@ -64,10 +67,34 @@ fn a_rolling_restart_fails_no_request() {
         (0..3).for_each(|writer| writers.wait_for(writer, 50));
         gaps.extend((0..3).map(|writer| writers.gap(writer, began)));
     }
-    let (count, failures) = writers.finish();
+    writers.finish_and_check(&cluster);
     judge_longest("rolling restart: gap of each connection", &gaps, 500);
-    println!("{count} writes, {} failed", failures.len());
-    assert!(failures.is_empty(), "{failures:#?}");
+}
+
+/// A single replica keeps its term however slow the machine is.
+#[test]
+fn errors_without_a_fault_or_an_election_are_not_excused() {
+    let cluster = Cluster::start(Protocol::Raft, 1);
+    for status in [503, 504] {
+        let failing = Fake::on_a_thread(move |_| Behaviour::Answer(status, String::new()));
+        let mut load = Load::writers(&cluster);
+        load.add_writer(0, vec![failing.url().to_owned()]);
+        wait_until("a write fails", || !failing.writes().is_empty());
+        let (_, errors) = load.finish();
+        let reported = errors.iter().filter(|error| error.contains(failing.url()));
+        assert_eq!(reported.count(), failing.writes().len(), "{errors:?}");
+    }
+}
+
+#[test]
+fn an_election_is_observed_only_around_it() {
+    let mut cluster = Cluster::replicas(json!({}));
+    let (elections, before) = (Elections::watch(&cluster), Instant::now());
+    let leader = cluster.leader().expect("one leads");
+    cluster.kill(leader);
+    let url = cluster.url(cluster.leader().expect("another one leads"));
+    assert!(elections.any_since(before, &url));
+    wait_until("the election is over", || !elections.any_since(Instant::now(), &url));
 }
 
 #[test]
@@ -127,7 +154,7 @@ fn cut(host: &Host) {
 
 fn cut_hosts_off(hosts: [Host; 3]) {
     let cluster = Cluster::on_hosts(&hosts);
-    let mut writers = Load::writers(&cluster);
+    let writers = Load::writers(&cluster).measuring_faults();
     for is_leader in [true, false] {
         let who = if is_leader { "leader" } else { "follower" };
         let (mut at_cut, mut at_return, mut back) = (Vec::new(), Vec::new(), Vec::new());
@@ -135,8 +162,10 @@ fn cut_hosts_off(hosts: [Host; 3]) {
             (0..3).for_each(|node| writers.wait_for(node, 20));
             let leader = cluster.leader().expect("one leads");
             let gone = if is_leader { leader } else { (leader + 1) % 3 };
+            writers.excuse_death(gone, Some(leader));
             let [cut_gap, return_gap, own] =
                 cut_off_for_a_while(&cluster, &hosts[gone], &writers, gone);
+            writers.expect_service(&cluster, &[0, 1, 2]);
             at_cut.push(cut_gap);
             at_return.push(return_gap);
             back.push(own);
@@ -147,7 +176,7 @@ fn cut_hosts_off(hosts: [Host; 3]) {
         // they try again.
         judge_longest(&format!("{who} back: until its own connection goes on"), &back, 3000);
     }
-    writers.finish();
+    writers.finish_and_check(&cluster);
 }
 
 /// The gap of the other nodes' connections at the cut and at the return, and

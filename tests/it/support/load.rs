@@ -15,6 +15,7 @@ use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
 
 use super::campaign::is_campaign;
+use super::elections::Elections;
 use super::{Cluster, Protocol, TIMEOUT, get, wait_until};
 
 /// Why errors are no surprise to a client.
@@ -24,8 +25,9 @@ pub enum Excuse {
     Killed,
     /// The leader is killed, and until there is another one nothing goes on.
     Leaderless,
-    /// Replicas that a busy machine holds up elect another leader, or answer too late. A
-    /// campaign excuses nothing for that.
+    /// An election was observed while the request was in flight. Never in a campaign.
+    Election,
+    /// CASPaxos on an overloaded machine. Never in a campaign.
     Busy,
 }
 
@@ -49,14 +51,21 @@ struct Shared {
     errors: Mutex<Vec<String>>,
     /// How many errors were excused, by how they ended.
     excused: Mutex<BTreeMap<(Excuse, &'static str), usize>>,
+    /// On Raft, outside campaigns.
+    elections: Option<Elections>,
+    measures_faults: AtomicBool,
 }
 
 impl Shared {
-    fn excuse(&self, error: &ClientError) -> Option<Excuse> {
-        let is_held_up = matches!(error.kind, ErrorKind::Status { status: 503 | 504, .. });
-        let has_leader = self.order == IndexOrder::Global;
-        let may_be_busy = || has_leader || is_overloaded();
-        (is_held_up && !is_campaign() && may_be_busy()).then_some(Excuse::Busy)
+    /// Why a request sent at `sent` may fail although the test injected no fault.
+    fn excuse(&self, error: &ClientError, sent: Instant) -> Option<Excuse> {
+        if is_campaign() || !matches!(error.kind, ErrorKind::Status { status: 503 | 504, .. }) {
+            return None;
+        }
+        match &self.elections {
+            Some(seen) => seen.any_since(sent, &error.endpoint).then_some(Excuse::Election),
+            None => is_overloaded().then_some(Excuse::Busy),
+        }
     }
 }
 
@@ -105,7 +114,7 @@ impl Load {
     pub fn writers(cluster: &Cluster) -> Load {
         let mut load = Load::new(cluster);
         for (node, url) in cluster.urls().into_iter().enumerate() {
-            load.spawn(node, vec![url], Worker::next_write);
+            load.add_writer(node, vec![url]);
         }
         load
     }
@@ -116,10 +125,23 @@ impl Load {
         let mut load = Load::new(cluster);
         let mut urls = cluster.urls();
         for node in 0..urls.len() {
-            load.spawn(node, urls.clone(), Worker::next_write);
+            load.add_writer(node, urls.clone());
             urls.rotate_left(1);
         }
         load
+    }
+
+    /// Counts gaps during excused faults too, to measure failover.
+    pub fn measuring_faults(self) -> Load {
+        self.shared.measures_faults.store(true, Ordering::Relaxed);
+        self
+    }
+
+    /// Adds a client that writes a key of its own through these URLs.
+    pub fn add_writer(&mut self, node: usize, urls: Vec<String>) {
+        let key = key(format!("writer{}", self.clients.len()));
+        self.keys.push(key.clone());
+        self.spawn(node, urls, move |worker| (key.clone(), worker.next_write()));
     }
 
     fn new(cluster: &Cluster) -> Load {
@@ -130,6 +152,9 @@ impl Load {
             history: Mutex::default(),
             errors: Mutex::default(),
             excused: Mutex::default(),
+            elections: (cluster.protocol == Protocol::Raft && !is_campaign())
+                .then(|| Elections::watch(cluster)),
+            measures_faults: AtomicBool::new(false),
         };
         let (clients, threads, keys, cold_keys) = Default::default();
         Load { shared: Arc::new(shared), clients, threads, keys, cold_keys }
@@ -316,9 +341,9 @@ impl Worker {
         Worker { shared, client, number, connection, tries, random, writes, seen, was_excused }
     }
 
-    fn next_write(&mut self) -> (Key, Command) {
+    fn next_write(&mut self) -> Command {
         self.writes += 1;
-        (key(format!("writer{}", self.number)), Command::Set(self.writes.to_string().into()))
+        Command::Set(self.writes.to_string().into())
     }
 
     fn next_command(&mut self, keys: &[Key]) -> (Key, Command) {
@@ -351,7 +376,7 @@ impl Worker {
         let client = self.number as u64;
         let id =
             shared.history.lock().unwrap().call(client, key.clone(), command.clone(), now_us());
-        let mut tried = 0;
+        let (sent, mut tried) = (Instant::now(), 0);
         let result = loop {
             let result = perform(&mut self.connection, key, &command, shared.order).await;
             tried += 1;
@@ -362,12 +387,13 @@ impl Worker {
         };
         let is_answered = result.is_ok();
         let excuse = *self.client.excuse.lock().unwrap();
-        let excuse = excuse.or(result.as_ref().err().and_then(|error| shared.excuse(error)));
-        self.was_excused |= excuse.is_some();
+        let excuse = excuse.or_else(|| shared.excuse(result.as_ref().err()?, sent));
+        let skips_gap = excuse.is_some() && !shared.measures_faults.load(Ordering::Relaxed);
+        self.was_excused |= skips_gap;
         let end = match result {
             Ok(observation) => {
                 self.seen.insert(key.clone(), observation.after.clone());
-                let is_measured = !std::mem::replace(&mut self.was_excused, excuse.is_some());
+                let is_measured = !std::mem::replace(&mut self.was_excused, skips_gap);
                 self.client.answers.lock().unwrap().push((Instant::now(), is_measured));
                 End::Returned { at: now_us(), observation }
             }
@@ -385,7 +411,7 @@ impl Worker {
                     }
                 }
                 // Many operations of unknown outcome are hard to judge.
-                let pause = Duration::from_millis(if excuse.is_some() { 50 } else { 5 });
+                let pause = Duration::from_millis(if skips_gap { 50 } else { 5 });
                 tokio::time::sleep(pause).await;
                 if is_unknown { End::Unknown } else { End::Failed }
             }

@@ -6,6 +6,7 @@
 
 pub mod browser;
 pub mod campaign;
+pub mod elections;
 pub mod fake;
 pub mod hosts;
 pub mod load;
