@@ -12,11 +12,11 @@ use indicatif::{ProgressBar, ProgressStyle};
 use tempfile::NamedTempFile;
 
 use super::output::say;
-use super::{ControlError, listing};
+use super::{ControlError, listing, require_one_cluster};
 use crate::backup::{BackupError, Reader, Writer};
 use crate::client::{
-    ClientError, Connection, Endpoint, ErrorKind, KeyNode, Operator, OperatorError, Retries,
-    Written,
+    ClientError, ClusterPin, Connection, Endpoint, ErrorKind, KeyNode, Operator, OperatorError,
+    Retries, Written,
 };
 use crate::kv::{Key, Record};
 use crate::store::sync_directory;
@@ -45,8 +45,8 @@ pub enum Merge {
 /// How to go on with a restore that was broken off.
 pub fn how_to_go_on(merge: Option<Merge>) -> &'static str {
     match merge {
-        Some(Merge::Replace) => "what was written stays: run the same again",
-        Some(Merge::Keep) | None => "what was written stays: go on with --merge keep",
+        Some(Merge::Replace) => "restored keys are kept: rerun the command to resume",
+        Some(Merge::Keep) | None => "restored keys are kept: resume with --merge keep",
     }
 }
 
@@ -57,7 +57,7 @@ impl FromStr for Merge {
         match text {
             "keep" => Ok(Merge::Keep),
             "replace" => Ok(Merge::Replace),
-            _ => Err(format!("\"{text}\" is no way to merge; choose keep or replace")),
+            _ => Err(format!("\"{text}\" is not a merge mode; choose keep or replace")),
         }
     }
 }
@@ -115,8 +115,14 @@ pub async fn back_up(admins: &[String], path: &Path) -> Result<u64, ControlError
     let progress = ProgressBar::new_spinner()
         .with_style(ProgressStyle::with_template("{spinner} {bytes} {elapsed}").expect("sound"));
     let mut last = ControlError::Arguments("the cluster file has no admin listener".into());
+    let pin = require_one_cluster(admins).await?;
     for admin in admins {
         let mut backup = Unfinished::new(path)?;
+        let admin = Operator::new(admin).with_pin(&pin);
+        if let Err(error) = admin.cluster_id(TIMEOUT).await {
+            last = error.into();
+            continue;
+        }
         let mut is_kept = Ok(());
         let take = |bytes: &[u8]| {
             progress.inc(bytes.len() as u64);
@@ -125,7 +131,7 @@ pub async fn back_up(admins: &[String], path: &Path) -> Result<u64, ControlError
                 io::ErrorKind::Other.into()
             })
         };
-        let sent = Operator::new(admin).download("/backup", TIMEOUT, take).await;
+        let sent = admin.download("/backup", TIMEOUT, take).await;
         // Another node would not help.
         is_kept?;
         match sent {
@@ -217,15 +223,16 @@ pub async fn restore(
     // It is read twice.
     check_is_file(path)?;
     let keys = count(path, are_lines)?;
+    let pin = require_one_cluster(endpoints.iter().map(Endpoint::url)).await?;
     if merge.is_none() {
-        check_empty(endpoints).await?;
+        check_empty(endpoints, &pin).await?;
     }
     let reader = RefCell::new(open(path, are_lines)?);
     let style = ProgressStyle::with_template("{bar:30} {pos}/{len} keys, {eta} left");
     let progress = ProgressBar::new(keys).with_style(style.expect("sound"));
     let skipped = Cell::new(0);
     let writers = (0..WRITERS).map(async |number: usize| {
-        let mut connection = connect(endpoints, number);
+        let mut connection = connect(endpoints, number).with_pin(&pin);
         let mut written = 0;
         loop {
             let next = reader.borrow_mut().next_key().map_err(bad(path))?;
@@ -255,7 +262,7 @@ pub async fn restore(
                 Ok(Written::Conflict(_) | Written::NotFound { .. }) => {
                     let there = connection.get(key).await.err().filter(is_misfit);
                     if there.is_none() && merge.is_none() {
-                        let why = format!("somebody else has written {key:?} meanwhile");
+                        let why = format!("another client wrote {key:?} during the restore");
                         return Err(ControlError::Refused(why));
                     }
                     there
@@ -275,7 +282,7 @@ pub async fn restore(
     match skipped.get() {
         0 => Ok(written.into_iter().sum()),
         skipped => {
-            let why = format!("{skipped} keys were not restored: the cluster refuses them");
+            let why = format!("{skipped} keys were not restored: the cluster rejected them");
             Err(ControlError::NotNow(why))
         }
     }
@@ -310,14 +317,14 @@ fn connect(endpoints: &[Endpoint], number: usize) -> Connection {
     })
 }
 
-async fn check_empty(endpoints: &[Endpoint]) -> Result<(), ControlError> {
+async fn check_empty(endpoints: &[Endpoint], pin: &ClusterPin) -> Result<(), ControlError> {
     let all = "/v2/keys/?recursive=true&hidden=true&quorum=true&limit=1";
     let (began, mut tries) = (Instant::now(), 0);
     let has_keys = loop {
         let node = &endpoints[tries % endpoints.len()];
         tries += 1;
         let is_last = tries >= endpoints.len() && began.elapsed() >= START_TIMEOUT;
-        match Operator::new(node.url()).get(all, TIMEOUT).await {
+        match Operator::new(node.url()).with_pin(pin).get(all, TIMEOUT).await {
             Ok(answer) => {
                 break answer["node"]["nodes"].as_array().is_some_and(|nodes| !nodes.is_empty());
             }
@@ -333,7 +340,7 @@ async fn check_empty(endpoints: &[Endpoint]) -> Result<(), ControlError> {
     match has_keys {
         false => Ok(()),
         true => Err(ControlError::Refused(
-            "the cluster has keys already; say what becomes of those: --merge keep or --merge \
+            "the cluster is not empty; to handle existing keys, pass --merge keep or --merge \
              replace"
                 .into(),
         )),

@@ -10,7 +10,7 @@ use std::time::Duration;
 use futures::future::join_all;
 use serde_json::{Value, json};
 
-use super::ControlError;
+use super::{ControlError, require_one_cluster};
 use crate::chaos::{BadMatrix, ConnectionMatrix, Delay, MatrixNode, Probability, Square};
 use crate::client::{Operator, OperatorError};
 use crate::config::{ChaosNode, Cluster};
@@ -42,8 +42,8 @@ impl ChaosControl {
                     continue;
                 }
                 return Err(ControlError::Arguments(format!(
-                    "{}: nodes.{name}.listen.admin is missing; this tool speaks to the node \
-                     there; add \"admin\": \"IP:PORT\" and start the node anew",
+                    "{}: nodes.{name}.listen.admin is missing; it is needed to reach the \
+                     node; add \"admin\": \"IP:PORT\" and restart the node",
                     file.display()
                 )));
             };
@@ -90,13 +90,16 @@ impl ChaosControl {
         let matrix = serde_json::from_value(shown["matrix"].clone());
         matrix.map_err(|error| OperatorError::Silent {
             url: admin.url().to_owned(),
-            why: format!("GET /chaos answers with something else: {error}"),
+            why: format!("unexpected response to GET /chaos: {error}"),
         })
     }
 
     /// The newest matrix that any node has.
     pub async fn newest(&self) -> Result<ConnectionMatrix, ControlError> {
-        let answers = join_all((0..self.size()).map(|place| self.matrix_of(place))).await;
+        let answers = join_all((0..self.size()).map(|place| self.matrix_of(place)));
+        let one_cluster = require_one_cluster(self.admins.iter().map(Operator::url));
+        let (answers, one_cluster) = futures::join!(answers, one_cluster);
+        one_cluster?;
         let mut newest = self.healthy(0)?;
         let (mut silent, mut silence) = (0, None);
         for answer in answers {
@@ -133,7 +136,7 @@ impl ChaosControl {
                 return Ok(format!("version {} at {} nodes", matrix.version, self.size()));
             }
         }
-        Err(ControlError::NotNow("somebody else changes the matrix all the time".into()))
+        Err(ControlError::NotNow("concurrent changes to the matrix; try again".into()))
     }
 
     /// Sends a matrix to all nodes; false when one of them has a newer one.
@@ -152,7 +155,7 @@ impl ChaosControl {
         match silent[..] {
             [] => Ok(true),
             _ => Err(ControlError::NotNow(format!(
-                "version {} is not at {}, which does not answer; the other nodes have it",
+                "version {} was not installed at {} (no response); the other nodes have it",
                 matrix.version,
                 silent.join(", ")
             ))),

@@ -11,8 +11,8 @@ use std::time::Duration;
 use serde::Deserialize;
 use serde_json::value::RawValue;
 
-use super::ControlError;
 use super::output::say;
+use super::{ControlError, require_one_cluster};
 use crate::client::{ClientError, Connection, Endpoint, Written};
 use crate::config::RedisAddress;
 use crate::kv::{Key, MAX_VALUE_BYTES};
@@ -35,17 +35,17 @@ enum Skipped {
     Empty,
     #[error("its value is null, which is what an absent key has")]
     Null,
-    #[error("its name is no key here: {0}")]
+    #[error("invalid key name: {0}")]
     Name(String),
-    #[error("its value is not as the original writes it: {0}")]
+    #[error("the value is not in the format of Gryadka JS: {0}")]
     Value(String),
-    #[error("its value has {0} bytes; {MAX_VALUE_BYTES} are the most")]
+    #[error("value is {0} bytes; the limit is {MAX_VALUE_BYTES}")]
     TooLarge(usize),
-    #[error("its ballot is not one of the original's")]
+    #[error("the ballot is not in the format of Gryadka JS")]
     Ballot,
-    #[error("the acceptors hold two values under its highest ballot; the original did that")]
+    #[error("the source acceptors hold two values under the highest ballot")]
     TwoValues,
-    #[error("it has another value in the cluster, which stays")]
+    #[error("the key exists with a different value, which is kept")]
     Differs,
 }
 
@@ -75,12 +75,14 @@ impl Import {
         endpoints: &[Endpoint],
         timeout: Duration,
     ) -> Result<(), ControlError> {
+        let pin = require_one_cluster(endpoints.iter().map(Endpoint::url)).await?;
         let is_dry = self.is_dry;
         let found = tokio::task::spawn_blocking(move || self.read());
         let found = found.await.expect("reading does not panic")?;
         let mut urls = endpoints.iter().map(Endpoint::url);
         let first = urls.next().expect("a cluster file has a node that serves clients");
-        let mut nodes = urls.fold(Connection::new(first, timeout), Connection::with_other);
+        let mut nodes =
+            urls.fold(Connection::new(first, timeout).with_pin(&pin), Connection::with_other);
         let count = found.len();
         let mut tally = Tally::default();
         for (name, value) in found {
@@ -108,7 +110,7 @@ impl Import {
         match lost {
             0 => Ok(()),
             lost => Err(ControlError::Refused(format!(
-                "{lost} keys of the original are not in the cluster as they are there"
+                "{lost} source keys are missing from the cluster or have a different value"
             ))),
         }
     }
@@ -140,7 +142,7 @@ impl Import {
         }
         let silent = |answering: usize| {
             ControlError::NotNow(format!(
-                "{answering} of {count} acceptors answer, and {quorum} must; start them"
+                "{answering} of {count} acceptors responded, but {quorum} are required; start them"
             ))
         };
         if answering.len() < quorum {
@@ -186,7 +188,7 @@ async fn write(
 ) -> Result<Result<bool, Skipped>, ControlError> {
     let failed = |error: ClientError| {
         ControlError::NotNow(format!(
-            "key {name:?}: {error}; what was imported before it stays: run the same again"
+            "key {name:?}: {error}; imported keys are kept: rerun the command to resume"
         ))
     };
     if let Written::Done { .. } = nodes.create(name, value).await.map_err(failed)? {

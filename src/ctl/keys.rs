@@ -10,10 +10,11 @@ use serde_json::json;
 use tokio::time::Instant;
 
 use super::dump::{aligned, row};
-use super::listing;
 use super::output::{print, say};
+use super::{listing, one_cluster};
 use crate::client::{
-    ClientError, Connection, Endpoint, Expected, KeyNode, Operator, OperatorError, Retries, Written,
+    ClientError, ClusterPin, Connection, Endpoint, Expected, KeyNode, Operator, OperatorError,
+    Retries, Written,
 };
 
 /// How an answer is printed.
@@ -115,13 +116,14 @@ pub enum KeyCommand {
 }
 
 /// A connection to the first node that answers, until a time.
-fn connect(urls: &[String], timeout: Duration) -> (Connection, Instant) {
+fn connect(urls: &[String], timeout: Duration, pin: &ClusterPin) -> (Connection, Instant) {
     let deadline = Instant::now() + timeout;
     let connection = Connection::new(&urls[0], timeout.min(Keys::NODE_TIMEOUT))
         .with_retries(Some(Retries { tries: u32::MAX, within: timeout }))
         .with_deadline(deadline);
-    let connection =
-        urls[1..].iter().fold(connection, |connection, url| connection.with_other(url));
+    let connection = urls[1..]
+        .iter()
+        .fold(connection, |connection, url| connection.with_other(url).with_pin(pin));
     (connection, deadline)
 }
 
@@ -129,6 +131,7 @@ fn connect(urls: &[String], timeout: Duration) -> (Connection, Instant) {
 pub struct Keys {
     connection: Connection,
     urls: Vec<String>,
+    pin: ClusterPin,
     timeout: Duration,
     deadline: Instant,
     format: KeyFormat,
@@ -143,8 +146,9 @@ impl Keys {
     /// tried no more. It belongs to an actix system.
     pub fn new(endpoints: &[Endpoint], timeout: Duration, format: KeyFormat) -> Keys {
         let urls: Vec<String> = endpoints.iter().map(|each| each.url().to_owned()).collect();
-        let (connection, deadline) = connect(&urls, timeout);
-        Keys { connection, urls, timeout, deadline, format }
+        let pin = ClusterPin::default();
+        let (connection, deadline) = connect(&urls, timeout, &pin);
+        Keys { connection, urls, pin, timeout, deadline, format }
     }
 
     fn time_left(&self) -> Duration {
@@ -155,6 +159,9 @@ impl Keys {
 
     /// Does it, and prints the answer.
     pub async fn perform(&mut self, command: KeyCommand) -> Result<(), KeyError> {
+        // An unresponsive node must leave most of the time to the command.
+        let timeout = (self.time_left() / 10).min(one_cluster::TIMEOUT);
+        one_cluster::check(&self.pin, &self.urls, timeout).await.map_err(KeyError::Failed)?;
         match command {
             KeyCommand::DeleteAll { directory, is_confirmed } => {
                 self.delete_all(&directory, is_confirmed).await
@@ -232,7 +239,7 @@ impl Keys {
         keys.retain(|(key, _)| key != name);
         if !is_confirmed {
             confirm(format!("delete {} keys in {directory:?}?", keys.len())).await?;
-            (self.connection, self.deadline) = connect(&self.urls, self.timeout);
+            (self.connection, self.deadline) = connect(&self.urls, self.timeout, &self.pin);
         }
         let mut deleted = 0;
         for (key, _) in &keys {
@@ -261,7 +268,10 @@ impl Keys {
                 Some(node) => {
                     let next = node.value.parse::<i64>().ok().and_then(|now| now.checked_add(1));
                     let next = next.ok_or_else(|| {
-                        KeyError::Unexpected(format!("{:?} is no number", node.value))
+                        KeyError::Unexpected(format!(
+                            "{:?} is not an integer that can be incremented",
+                            node.value
+                        ))
                     })?;
                     let read = Expected::Index(node.modified_index);
                     self.connection.compare_and_swap(key, read, &next.to_string()).await?
@@ -294,13 +304,16 @@ impl Keys {
         let mut last = String::new();
         for url in &self.urls {
             let timeout = self.time_left().min(Self::NODE_TIMEOUT);
-            match Operator::new(url).get(&path, timeout).await {
+            match Operator::new(url).with_pin(&self.pin).get(&path, timeout).await {
                 Ok(answer) => {
                     let keys = listing::keys(&answer["node"]);
                     return Ok(keys.map_err(KeyError::Arguments)?);
                 }
                 Err(OperatorError::Refused { status: 404, .. }) => {
                     return Err(KeyError::Absent(directory.to_owned()).into());
+                }
+                Err(OperatorError::Refused { code, message, .. }) if code == "OtherCluster" => {
+                    last = message;
                 }
                 Err(error @ OperatorError::Refused { status: 400..429, .. }) => {
                     return Err(KeyError::Arguments(error.to_string()).into());
@@ -355,7 +368,7 @@ impl Keys {
 async fn confirm(question: String) -> Result<(), KeyError> {
     let refused = |why: &str| Err(KeyError::Arguments(format!("{question} {why}")));
     if !stdin().is_terminal() {
-        return refused("nobody can be asked; give --yes");
+        return refused("stdin is not a terminal; pass --yes to confirm");
     }
     let asked = question.clone();
     // Not here, where it would keep Ctrl-C from being noticed.
@@ -366,7 +379,7 @@ async fn confirm(question: String) -> Result<(), KeyError> {
     });
     match answer.await {
         Ok(Ok(answer)) if ["y", "Y", "yes"].contains(&answer.trim()) => Ok(()),
-        _ => refused("no; nothing was changed"),
+        _ => refused("cancelled; nothing was changed"),
     }
 }
 

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use super::ControlError;
 use crate::caspaxos::AcceptorId;
-use crate::client::Operator;
+use crate::client::{ClusterPin, Operator};
 use crate::config::{AcceptorPlace, Cluster};
 
 /// A proposer, as an operator reaches it.
@@ -37,19 +37,19 @@ impl Layout {
         for (id, place) in cluster.acceptors() {
             acceptors.insert(id.clone(), place_of(&cluster, id, place).map_err(bad)?);
         }
-        let mut proposers = Vec::new();
+        let (mut proposers, pin) = (Vec::new(), ClusterPin::default());
         for (name, node) in cluster.proposers() {
             let url = cluster.deployments()[node].admin_url().ok_or_else(|| {
                 bad(format!(
-                    "nodes.{node}.listen.admin is missing; this tool speaks to proposer {name} \
-                     there; add \"admin\": \"IP:PORT\" and start the node anew"
+                    "nodes.{node}.listen.admin is missing; it is needed to reach proposer \
+                     {name}; add \"admin\": \"IP:PORT\" and restart the node"
                 ))
             })?;
-            let admin = Operator::new(&url.to_string());
+            let admin = Operator::new(&url.to_string()).with_pin(&pin);
             proposers.push(ProposerAt { name: name.clone(), admin });
         }
         if proposers.is_empty() {
-            let why = "proposers: there is none; acceptors are changed through proposers";
+            let why = "proposers: none defined; acceptors are changed through proposers";
             return Err(bad(why.into()));
         }
         Ok(Layout { file: file.to_path_buf(), acceptors, proposers })
@@ -84,7 +84,7 @@ impl Layout {
         self.proposers.iter().find(|proposer| proposer.name == name).ok_or_else(|| {
             let known: Vec<&str> = self.proposers.iter().map(|each| each.name.as_str()).collect();
             ControlError::Arguments(format!(
-                "{}: proposers: there is no {name:?}; there are {}; or say all",
+                "{}: proposers: there is no {name:?}; there are {}; or use all",
                 self.file.display(),
                 known.join(", ")
             ))

@@ -26,7 +26,7 @@ fn collect(node: &Value, depth: usize, keys: &mut Vec<(String, KeyNode)>) -> Res
         // In an etcd there are empty ones.
         return match depth < MAX_DEPTH {
             true => Ok(()),
-            false => Err(format!("{name:?} is too deep to be listed from here")),
+            false => Err(format!("{name:?} is too deep to list; list a subdirectory instead")),
         };
     }
     let node = KeyNode {

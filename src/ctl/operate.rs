@@ -100,7 +100,7 @@ impl AcceptorControl {
                 }
                 Err(ControlError::NotNow(why)) => {
                     return Err(ControlError::NotNow(format!(
-                        "{why}; no step is half done: run the same command again to go on"
+                        "{why}; no step is half done: run the same command again to resume"
                     )));
                 }
                 Err(error) => return Err(error),
@@ -142,7 +142,7 @@ impl AcceptorControl {
                     // The step does not say where it looked.
                     (ControlError::NotNow(why), Some(new)) => {
                         let place = at(&self.layout.describe(new));
-                        ControlError::NotNow(format!("{why}; {new} is said to be at {place}"))
+                        ControlError::NotNow(format!("{why}; {new} is configured at {place}"))
                     }
                     (error, _) => error,
                 })?;
@@ -170,6 +170,8 @@ impl AcceptorControl {
             At::Proposer(name) => self.layout.proposer(name)?,
             At::All => &self.proposers()[survey.up().next().expect("one answered").0],
         };
+        // A proposer chosen by name may have missed the survey.
+        proposer.admin.cluster_id(Self::STATUS_TIMEOUT).await?;
         match single.apply(lists, &id, quorum) {
             None => {
                 say(&format!("done already at version {}: {}", lists.epoch.0, shown(lists)));
@@ -210,7 +212,7 @@ impl AcceptorControl {
         if !lists.has(&acceptor.into()) {
             self.layout.acceptor(acceptor)?;
             return Err(ControlError::Refused(format!(
-                "acceptor {acceptor} is in neither list, so it tells its keys to nobody; see how \
+                "acceptor {acceptor} is in neither list, so its keys cannot be listed; see how \
                  many it holds with `gryadkactl acceptors dump`"
             )));
         }
@@ -280,8 +282,8 @@ impl AcceptorControl {
         match is_founded && all.iter().any(is_lost) {
             false => Ok(()),
             true => Err(ControlError::Refused(format!(
-                "acceptor {id} has lost its data, or has that of another cluster, and is refused; \
-                 take it out first: gryadkactl acceptors shrink {id}"
+                "acceptor {id} has lost its data, or belongs to another cluster; remove it \
+                 first: gryadkactl acceptors shrink {id}"
             ))),
         }
     }
@@ -338,7 +340,7 @@ impl AcceptorControl {
         for (proposer, why) in survey.down(self.proposers()) {
             if !told.contains(&proposer.name) {
                 eprintln!(
-                    "proposer {} is down and will find out when it is back: {why}",
+                    "proposer {} is down and will catch up when it returns: {why}",
                     proposer.name
                 );
                 told.push(proposer.name.clone());

@@ -24,7 +24,7 @@ const MAX_IDS: u64 = 64;
 #[derive(Debug, thiserror::Error)]
 pub enum RebuildError {
     /// The cluster refuses, or nobody can tell what came of it.
-    #[error("{0}; the same command goes on from here")]
+    #[error("{0}; rerunning the command resumes here")]
     Refused(#[from] OperatorError),
     /// It was another one that was asked, or this member is elsewhere.
     #[error(
@@ -49,7 +49,7 @@ pub enum RebuildError {
         answer: Value,
     },
     /// What it had stored is still there.
-    #[error("{0}; the cluster has removed the member, and the same command goes on from here")]
+    #[error("{0}; the cluster has removed the member, and rerunning the command resumes here")]
     DataRemains(#[from] io::Error),
 }
 

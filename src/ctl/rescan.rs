@@ -75,7 +75,7 @@ impl AcceptorControl {
             if page.config_version != lists.epoch.0 {
                 return Err(ControlError::NotNow(format!(
                     "the configuration changed from version {} to {} during the rescan, which \
-                     begins anew",
+                     must restart",
                     lists.epoch.0, page.config_version
                 )));
             }
@@ -115,7 +115,7 @@ impl AcceptorControl {
                     let page = Page::deserialize(&answer);
                     return page.map_err(|error| {
                         let name = &proposer.name;
-                        ControlError::NotNow(format!("{name}: unusable answer: {error}"))
+                        ControlError::NotNow(format!("{name}: invalid response: {error}"))
                     });
                 }
                 Err(error) if is_changed(&error) || started.elapsed() > Self::PAGE_RETRIES => {

@@ -22,7 +22,7 @@ const POLL: Duration = Duration::from_millis(200);
 /// ready or `within` is over; with `watch` again and again, after so long each. It belongs
 /// to an actix system.
 ///
-/// Fails when one of them is not ready.
+/// Fails when one of them is not ready, or when they belong to different clusters.
 pub async fn show_status(
     file: &Path,
     within: Duration,
@@ -42,21 +42,44 @@ pub async fn show_status(
             tokio::time::sleep(POLL).await;
             continue;
         }
-        let lines = match format {
+        let mismatch = cluster_mismatch(&statuses);
+        let mut lines = match format {
             Format::Json => vec![serde_json::to_string_pretty(&statuses).expect("plain values")],
             Format::Table => [aligned(&table(&statuses)), troubles(&statuses)].concat(),
         };
         if let Some(pause) = watch {
+            lines.extend(mismatch.filter(|_| matches!(format, Format::Table)));
             say_anew(&lines);
             tokio::time::sleep(pause).await;
             continue;
         }
         say(&lines.join("\n"));
+        if let Some(mismatch) = mismatch {
+            return Err(ControlError::NotNow(mismatch));
+        }
         return match waits_for[..] {
             [] => Ok(()),
             _ => Err(ControlError::NotNow(format!("not ready: {}", waits_for.join(", ")))),
         };
     }
+}
+
+/// Names every cluster and its nodes, if there is more than one.
+fn cluster_mismatch(statuses: &[Value]) -> Option<String> {
+    let mut clusters: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
+    for status in statuses {
+        if let Some(id) = status["clusterId"].as_str() {
+            clusters.entry(id).or_default().extend(status["node"].as_str());
+        }
+    }
+    let each = clusters.iter().map(|(id, nodes)| format!("{id} ({})", nodes.join(", ")));
+    (clusters.len() > 1).then(|| {
+        format!(
+            "cluster ID mismatch: the nodes belong to clusters {}; stop the nodes of the \
+             obsolete cluster",
+            each.collect::<Vec<_>>().join(" and ")
+        )
+    })
 }
 
 /// A node whose acceptor does not serve is not ready, though its proposer may be. All
@@ -84,7 +107,7 @@ async fn note_acceptors(nodes: &[&Deployment], statuses: &mut [Value]) {
         let trouble = match (standing.is_null(), &standing["isMember"], &standing["isConfirmed"]) {
             (true, ..) => "does not answer",
             (_, Value::Bool(false), _) => {
-                "is refused: it has lost its data, or has that of another cluster"
+                "is rejected: it has lost its data or belongs to another cluster"
             }
             (.., Value::Bool(false)) => "does not serve yet: the others have not confirmed it",
             _ => "",
@@ -121,8 +144,11 @@ async fn status(node: &Deployment) -> Value {
         Some(Err(error @ OperatorError::Refused { .. })) => (Value::Null, Some(error.to_string())),
         Some(Err(OperatorError::Silent { .. })) | None => (Value::Null, None),
     };
+    // Without its cluster ID a node cannot be called ready.
+    let health = health.and_then(|health| version.clone().map(|_| health));
     let version = version.unwrap_or_default();
     (shown["protocol"], shown["pid"]) = (version["protocol"].clone(), version["pid"].clone());
+    shown["clusterId"] = version["clusterId"].clone();
     shown["release"] = version["gryadka"].clone();
     shown["ready"] = health.is_ok().into();
     match health {

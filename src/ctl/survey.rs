@@ -68,10 +68,11 @@ impl Survey {
             if let Err(silent @ OperatorError::Silent { .. }) = read {
                 return Err(silent);
             }
+            proposer.admin.cluster_id(TIMEOUT).await?;
             let answer = proposer.admin.get("/configuration", TIMEOUT).await?;
             let lists = parse(&answer).ok_or_else(|| OperatorError::Silent {
                 url: proposer.admin.url().to_owned(),
-                why: "GET /configuration answers with something else; is it CASPaxos?".into(),
+                why: "unexpected response to GET /configuration; is this a CASPaxos node?".into(),
             })?;
             Ok((lists, answer))
         });
@@ -84,6 +85,7 @@ impl Survey {
         let started = Instant::now();
         loop {
             let survey = Survey::of(proposers).await;
+            survey.require_one_cluster()?;
             let mut versions: Vec<Epoch> = survey.up().map(|(_, lists)| lists.epoch).collect();
             versions.dedup();
             match versions[..] {
@@ -95,6 +97,16 @@ impl Survey {
                 _ => tokio::time::sleep(POLL).await,
             }
         }
+    }
+
+    /// Fails if a proposer belongs to another cluster than the rest.
+    pub fn require_one_cluster(&self) -> Result<(), ControlError> {
+        self.answers.iter().try_for_each(|answer| match answer {
+            Err(OperatorError::Refused { code, message, .. }) if code == "OtherCluster" => {
+                Err(ControlError::Refused(message.clone()))
+            }
+            Ok(_) | Err(_) => Ok(()),
+        })
     }
 
     /// The proposers that answered, by their places in the layout.
@@ -132,7 +144,7 @@ impl Survey {
         });
         let each: Vec<String> = each.collect();
         ControlError::NotNow(format!(
-            "the proposers do not agree: {}; those behind reach no quorum of their acceptors: \
+            "the proposers do not agree: {}; lagging proposers cannot reach a quorum: \
              check their nodes' networks and logs",
             each.join(", ")
         ))

@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use super::ControlError;
 use super::dump::{aligned, row};
 use super::output::say_anew;
+use super::{ControlError, require_one_cluster};
 use crate::client::Operator;
 use crate::config::Cluster;
 
@@ -40,6 +40,7 @@ pub async fn show_top(
     let cluster = Cluster::load(file)?;
     let urls = cluster.in_order().filter_map(|node| node.admin_url());
     let nodes: Vec<Operator> = urls.map(|url| Operator::new(&url.to_string())).collect();
+    require_one_cluster(nodes.iter().map(Operator::url)).await?;
     let (mut before, mut since) = (ask(&nodes).await?, Instant::now());
     let mut left = count.unwrap_or(u64::MAX);
     while left > 0 {
@@ -78,7 +79,7 @@ async fn ask(nodes: &[Operator]) -> Result<Told, ControlError> {
                 let each = answer.as_array().into_iter().flatten().map(|told| {
                     let text = |field: &str| told[field].as_str();
                     let figures = text("metrics").map(Figures::read);
-                    let why = || text("error").unwrap_or("it tells nothing").to_owned();
+                    let why = || text("error").unwrap_or("no metrics reported").to_owned();
                     (text("node").unwrap_or_default().to_owned(), figures.ok_or_else(why))
                 });
                 return Ok(each.collect());

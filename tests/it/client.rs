@@ -215,7 +215,11 @@ async fn a_definite_answer_to_the_first_try_is_the_answer() {
 fn a_lost_answer_is_asked_for_elsewhere(protocol: Protocol) {
     let cluster = Cluster::start(protocol, 2);
     actix::System::new().block_on(async {
-        let deaf = Fake::start(Behaviour::CloseInsteadOfAnswer);
+        let version = serde_json::json!({ "clusterId": cluster.id() }).to_string();
+        let deaf = Fake::on_a_thread(move |request| match request.starts_with("GET /version") {
+            true => Behaviour::Answer(200, version.clone()),
+            false => Behaviour::CloseInsteadOfAnswer,
+        });
         let mut connection = Connection::new(deaf.url(), TIMEOUT)
             .with_other(&cluster.url(0))
             .with_other(&cluster.url(1));

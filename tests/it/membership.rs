@@ -248,7 +248,7 @@ fn a_proposer_that_sleeps_through_two_steps_serves_rightly() {
     let said = members.run(&["shrink", "a4", "--timeout", "5s"]);
     let complaint = String::from_utf8_lossy(&said.stderr).into_owned();
     assert!(said.status.success(), "{complaint}");
-    assert!(complaint.contains("proposer p3 is down and will find out"), "{complaint}");
+    assert!(complaint.contains("proposer p3 is down and will catch up"), "{complaint}");
     write(&first, b"meanwhile");
     members.cluster.node(2).signal("CONT");
     assert_eq!(get(&third).text(), "meanwhile");
@@ -322,7 +322,7 @@ fn what_is_unsafe_is_refused_with_the_remedy() {
     refused(&members, &["rescan", "--rate", "0"], 2, "use 1 or more");
     refused(&members, &["add-accept", "all", "a4", "2"], 3, "need not meet");
     refused(&members, &["replace", "a5", "a6"], 3, "a5 is in neither list");
-    refused(&members, &["wipe", "a1"], 3, "take it out first");
+    refused(&members, &["wipe", "a1"], 3, "remove it first");
     refused(&members, &["ls", "a4"], 3, "is in neither list");
     write(&format!("{}/k", members.cluster.url(0)), b"v");
     assert!(members.must(&["ls", "a1"]).contains("k\t1\t"));
@@ -349,6 +349,6 @@ fn refused_slowly(members: &Members) {
     assert_eq!(output.status.code(), Some(1), "{said}");
     let last = said.lines().last().unwrap_or_default();
     assert!(last.contains("acceptor a4 does not answer"), "{said}");
-    assert!(last.contains("a4 is said to be at") && last.contains(":8199"), "{said}");
+    assert!(last.contains("a4 is configured at") && last.contains(":8199"), "{said}");
     assert!(last.contains("no step is half done: run the same command again"), "{said}");
 }

@@ -354,11 +354,11 @@ fn keys_of_the_original_are_imported_once_and_no_node_starts_beside_them() {
     for line in [
         format!("{address}:6381: 5 keys"),
         format!("{address}:6383 is left out: "),
-        r#"skipped "//odd": its name is no key here"#.to_owned(),
+        r#"skipped "//odd": invalid key name"#.to_owned(),
         r#"skipped "null": its value is null"#.to_owned(),
         r#"skipped "promised": no value was ever accepted for it"#.to_owned(),
         "5 keys: 2 imported, 0 there already, 3 skipped".to_owned(),
-        "1 keys of the original are not in the cluster".to_owned(),
+        "1 source keys are missing from the cluster".to_owned(),
     ] {
         assert!(said.contains(&line), "{line}: {said}");
     }
@@ -371,10 +371,10 @@ fn keys_of_the_original_are_imported_once_and_no_node_starts_beside_them() {
     assert_eq!(change(write), written);
     let said = import(&[], 3);
     assert!(said.contains("5 keys: 0 imported, 1 there already, 4 skipped"), "{said}");
-    assert!(said.contains(r#"skipped "key1": it has another value in the cluster"#), "{said}");
+    assert!(said.contains(r#"skipped "key1": the key exists with a different value"#), "{said}");
     assert_eq!(change(read), written);
     servers[1].kill();
-    assert!(import(&[], 1).contains("1 of 3 acceptors answer, and 2 must"));
+    assert!(import(&[], 1).contains("1 of 3 acceptors responded, but 2 are required"));
 
     // And a node whose acceptor is to be one of those servers does not start.
     let mut file = json!({ "cluster": "new", "nodes": { "p1": { "listen": {

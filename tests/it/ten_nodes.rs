@@ -142,7 +142,7 @@ fn ten_nodes_run_are_upset_and_stop(config: &str) {
     assert_eq!(scripts.must("bin/chaos-client.sh CONFIG revive s3"), "s3 lives\n");
     assert_eq!(scripts.must("bin/chaos-client.sh CONFIG kill --process s5"), "s5 is killed\n");
     scripts.refused("bin/chaos-client.sh CONFIG revive s5", 1, "if its process is gone, start it");
-    scripts.refused("bin/chaos-client.sh CONFIG edit s1 s2 0.1", 1, "is not at s5");
+    scripts.refused("bin/chaos-client.sh CONFIG edit s1 s2 0.1", 1, "was not installed at s5");
     let said = scripts.must("bin/start_server.sh CONFIG");
     assert!(said.contains("s5    yes"), "{said}");
     assert_eq!(scripts.must("bin/client.sh CONFIG get color"), "blue\n");

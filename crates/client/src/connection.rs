@@ -11,6 +11,7 @@ use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use tokio::time::Instant;
 
 use super::answer::{HttpAnswer, KeyNode, Written};
+use super::cluster::{self, ClusterPin};
 use super::retries::Numbering;
 use super::security::{Bounds, authorization, http_client};
 use super::{ClientError, ErrorKind, MAX_ANSWER_BYTES, Retries};
@@ -39,6 +40,9 @@ pub struct Connection {
     numbering: Numbering,
     /// Whether the nodes heed the names of requests, once that is known.
     heeds_names: Option<bool>,
+    pin: Option<ClusterPin>,
+    /// Whether the current node has passed the pin since the last error.
+    is_verified: bool,
 }
 
 /// The header that names a request.
@@ -97,13 +101,26 @@ impl Connection {
             retries: Some(Retries::default()),
             numbering: Numbering::new(),
             heeds_names: None,
+            pin: None,
+            is_verified: false,
         }
     }
 
     /// Goes on at this node of the same cluster too, when another one cannot
     /// be reached.
+    ///
+    /// The connection stays on the first cluster that it identifies. Before writing to a
+    /// node it asks for the cluster ID, in a separate request with its own timeout. A node
+    /// of another cluster counts as unreachable ([`ErrorKind::Connect`]).
     pub fn with_other(mut self, url: &str) -> Connection {
         self.urls.push(url.to_owned());
+        self.pin.get_or_insert_default();
+        self
+    }
+
+    /// Stays on the same cluster as all other clients that share `pin`.
+    pub fn with_pin(mut self, pin: &ClusterPin) -> Connection {
+        (self.pin, self.is_verified) = (Some(pin.clone()), false);
         self
     }
 
@@ -246,8 +263,48 @@ impl Connection {
     }
 
     async fn try_to(&mut self, request: &Request) -> Result<Written, ClientError> {
+        self.find_verified_node(&request.method).await?;
         let response = self.exchange(request).await?;
         response.answer().written().map_err(|kind| self.error(&request.method, kind))
+    }
+
+    /// Advances to a node of the pinned cluster, trying each node once.
+    async fn find_verified_node(&mut self, method: &Method) -> Result<(), ClientError> {
+        let Some(pin) = self.pin.clone().filter(|_| !self.is_verified) else { return Ok(()) };
+        let (mut mismatch, mut unreachable) = (None, None);
+        for _ in 0..self.urls.len() {
+            let url = &self.urls[self.current];
+            let timeout = self.request_timeout.min(self.time_left());
+            let id =
+                cluster::probe(&self.client, url, authorization(url).as_deref(), timeout).await;
+            let (slot, checked) = match id {
+                Ok(Some(id)) => (&mut mismatch, pin.check(url, &id)),
+                // Some servers of the v2 API have no ID.
+                Ok(None) if !pin.is_set() => (&mut mismatch, Ok(())),
+                Ok(None) => (&mut unreachable, Err("the node reports no cluster ID".into())),
+                Err(ErrorKind::Connect(why)) => (&mut unreachable, Err(why)),
+                Err(kind) => (&mut unreachable, Err(format!("cluster ID request failed: {kind}"))),
+            };
+            let Err(why) = checked else {
+                self.is_verified = true;
+                return Ok(());
+            };
+            slot.get_or_insert(self.error(method, ErrorKind::Connect(why)));
+        }
+        Err(mismatch.or(unreachable).expect("there is at least one node"))
+    }
+
+    /// Rejects a response from another cluster.
+    fn check_cluster(&mut self, method: &Method, headers: &HeaderMap) -> Result<(), ErrorKind> {
+        let (Some(pin), Some(id)) = (&self.pin, cluster::id_in(headers)) else { return Ok(()) };
+        pin.check(&self.urls[self.current], id).map_err(|why| match *method {
+            Method::GET => ErrorKind::Connect(why),
+            // The node was replaced after it was verified. The write may have been applied
+            // there, so its outcome is unknown and it must not be retried.
+            _ => ErrorKind::BadBody(why),
+        })?;
+        self.is_verified = true;
+        Ok(())
     }
 
     /// Whether the nodes heed the names of requests: those of gryadka do.
@@ -271,7 +328,7 @@ impl Connection {
     async fn exchange(&mut self, request: &Request) -> Result<Response, ClientError> {
         let timeout = self.request_timeout.min(self.time_left());
         if timeout.is_zero() {
-            let kind = ErrorKind::Connect("there is no time left".to_owned());
+            let kind = ErrorKind::Connect("deadline exceeded".to_owned());
             return Err(self.error(&request.method, kind));
         }
         if timeout < self.request_timeout {
@@ -296,9 +353,10 @@ impl Connection {
                 None => sending.send(),
             };
             let mut response = sent.await.map_err(ErrorKind::from)?;
+            self.check_cluster(&request.method, response.headers())?;
             let body = response.body().limit(MAX_ANSWER_BYTES).await.map_err(body_error)?;
             if announced_length(response.headers()).is_some_and(|length| length > body.len()) {
-                return Err(ErrorKind::Closed("inside the answer".to_owned()));
+                return Err(ErrorKind::Closed("incomplete response".to_owned()));
             }
             let content_type = response.headers().get(header::CONTENT_TYPE);
             let is_bytes = content_type.is_some_and(|content_type| content_type == BYTES);
@@ -314,6 +372,7 @@ impl Connection {
     /// An error, after which the connection is a new one.
     fn error(&mut self, method: &Method, kind: ErrorKind) -> ClientError {
         self.client = new_client(self.request_timeout);
+        self.is_verified = false;
         let endpoint = self.urls[self.current].clone();
         let error = ClientError { endpoint, kind, mutation: *method != Method::GET };
         if error.may_pass() {
@@ -401,7 +460,7 @@ fn announced_length(headers: &HeaderMap) -> Option<usize> {
 fn body_error(error: PayloadError) -> ErrorKind {
     match error {
         PayloadError::Overflow => {
-            ErrorKind::BadBody(format!("the answer is longer than {MAX_ANSWER_BYTES} bytes"))
+            ErrorKind::BadBody(format!("the response exceeds {MAX_ANSWER_BYTES} bytes"))
         }
         error => ErrorKind::Closed(error.to_string()),
     }

@@ -26,7 +26,7 @@ pub enum ErrorKind {
     #[error("cannot connect: {0}")]
     Connect(String),
     /// Connected, but no whole answer within the request time-out.
-    #[error("no answer within {}", humantime::format_duration(*.0))]
+    #[error("no response within {}", humantime::format_duration(*.0))]
     Timeout(Duration),
     /// Connected, but the connection broke before the whole answer came.
     #[error("the connection broke: {0}")]
@@ -47,7 +47,7 @@ pub enum ErrorKind {
     #[error("the key is a directory")]
     IsDirectory,
     /// Answered with success, but in a form that is not the API's.
-    #[error("unusable answer: {0}")]
+    #[error("invalid response: {0}")]
     BadBody(String),
 }
 
@@ -66,7 +66,7 @@ impl From<SendRequestError> for ErrorKind {
         match error {
             // awc's word for an end of the stream where the answer should be.
             SendRequestError::Connect(ConnectError::Disconnected) => {
-                ErrorKind::Closed("no answer came".to_owned())
+                ErrorKind::Closed("no response received".to_owned())
             }
             SendRequestError::Connect(error) => ErrorKind::Connect(described(&error)),
             SendRequestError::Url(error) => ErrorKind::Connect(error.to_string()),
@@ -80,11 +80,11 @@ fn described(error: &ConnectError) -> String {
     let variable = AUTHORITIES_VARIABLE;
     match error {
         ConnectError::SslIsNotSupported => format!(
-            "https needs the certificate of the authority that the nodes have theirs from: set \
+            "https needs the CA certificate that signed the node certificates: set \
              {variable}"
         ),
         ConnectError::Io(error) if error.kind() == io::ErrorKind::InvalidData => {
-            format!("{error}; is {variable} that of the node's authority?")
+            format!("{error}; check that {variable} is the node's CA certificate")
         }
         error => error.to_string(),
     }

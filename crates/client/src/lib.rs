@@ -16,6 +16,7 @@
 //! listener of our own nodes.
 
 mod answer;
+mod cluster;
 mod connection;
 mod endpoint;
 mod error;
@@ -24,6 +25,7 @@ mod retries;
 mod security;
 
 pub use answer::{Conflict, ConflictReason, KeyNode, Written};
+pub use cluster::ClusterPin;
 pub use connection::{Connection, Expected};
 pub use endpoint::{BadEndpoint, Endpoint};
 pub use error::{ClientError, ErrorKind, StatedOutcome};

@@ -7,6 +7,7 @@ use awc::http::header::AUTHORIZATION;
 use futures::StreamExt;
 use serde_json::Value;
 
+use super::cluster::{self, ClusterPin};
 use super::error::ErrorKind;
 use super::security::{Bounds, authorization, http_client};
 
@@ -21,6 +22,7 @@ pub struct Operator {
     client: awc::Client,
     /// What says who asks.
     authorization: Option<String>,
+    pin: Option<ClusterPin>,
 }
 
 /// A request that was not done.
@@ -53,7 +55,35 @@ impl Operator {
     pub fn new(url: &str) -> Operator {
         let (connect, idle) = (Duration::from_secs(5), Duration::from_secs(15));
         let client = http_client(Bounds { connections: 100, connect, handshake: connect, idle });
-        Operator { url: url.to_owned(), client, authorization: authorization(url) }
+        Operator { url: url.to_owned(), client, authorization: authorization(url), pin: None }
+    }
+
+    /// Checks [`Operator::cluster_id`] and responses of the v2 API against `pin`. A mismatch
+    /// is [`OperatorError::Refused`] with the code `OtherCluster`.
+    pub fn with_pin(mut self, pin: &ClusterPin) -> Operator {
+        self.pin = Some(pin.clone());
+        self
+    }
+
+    /// The cluster ID of a gryadka or etcd node; `None` if it has none yet.
+    pub async fn cluster_id(&self, timeout: Duration) -> Result<Option<String>, OperatorError> {
+        let id = cluster::probe(&self.client, &self.url, self.authorization.as_deref(), timeout);
+        let id = id.await.map_err(|kind| OperatorError::Silent {
+            url: self.url.clone(),
+            why: kind.to_string(),
+        })?;
+        self.check_cluster(id.as_deref())?;
+        Ok(id)
+    }
+
+    fn check_cluster(&self, id: Option<&str>) -> Result<(), OperatorError> {
+        let (Some(pin), Some(id)) = (&self.pin, id) else { return Ok(()) };
+        pin.check(&self.url, id).map_err(|message| OperatorError::Refused {
+            url: self.url.clone(),
+            status: 409,
+            code: "OtherCluster".into(),
+            message,
+        })
     }
 
     /// Asks on behalf of somebody who has sent this.
@@ -129,7 +159,7 @@ impl Operator {
         mut take: impl FnMut(&[u8]) -> std::io::Result<()>,
     ) -> Result<(), OperatorError> {
         let silent = |why: String| OperatorError::Silent { url: self.url.clone(), why };
-        let late = |_| silent(format!("nothing came for {timeout:?}"));
+        let late = |_| silent(format!("no data received for {timeout:?}"));
         let sent = self.request(Method::GET, path).send();
         let sent = tokio::time::timeout(timeout, sent).await.map_err(late)?;
         let mut response = sent.map_err(|error| silent(ErrorKind::from(error).to_string()))?;
@@ -140,8 +170,8 @@ impl Operator {
         while let Some(piece) =
             tokio::time::timeout(timeout, response.next()).await.map_err(late)?
         {
-            let piece = piece.map_err(|error| silent(format!("it broke off: {error}")))?;
-            take(&piece).map_err(|error| silent(format!("it cannot be kept: {error}")))?;
+            let piece = piece.map_err(|error| silent(format!("download interrupted: {error}")))?;
+            take(&piece).map_err(|error| silent(format!("cannot save the download: {error}")))?;
         }
         Ok(())
     }
@@ -155,19 +185,20 @@ impl Operator {
         let answer = async {
             let sent = sent.await.map_err(ErrorKind::from);
             let mut response = sent.map_err(|kind| silent(kind.to_string()))?;
+            self.check_cluster(cluster::id_in(response.headers()))?;
             let body = response.body().limit(MAX_BYTES).await;
             Ok((response.status(), body.map_err(|error| silent(error.to_string()))?))
         };
         let (status, body) = match tokio::time::timeout(timeout, answer).await {
             Ok(answer) => answer?,
-            Err(_) => return Err(silent(format!("no answer within {timeout:?}"))),
+            Err(_) => return Err(silent(format!("no response within {timeout:?}"))),
         };
         if body.is_empty() && status.is_success() {
             return Ok(Value::Null);
         }
         let parsed: Result<Value, _> = serde_json::from_slice(&body);
         if status.is_success() {
-            return parsed.map_err(|error| silent(format!("unusable answer: {error}")));
+            return parsed.map_err(|error| silent(format!("invalid response: {error}")));
         }
         Err(self.refused(status.as_u16(), &body))
     }
