@@ -89,6 +89,9 @@ impl Node {
     ) -> Result<Node, StartError> {
         // A terminal that is closed ends no node: who has a handler goes on.
         let hangup = signal(SignalKind::hangup()).expect("a handler for SIGHUP");
+        if let Some(old) = deployment.old_data() {
+            return Err(StartError::OldData(old));
+        }
         try_addresses(deployment)?;
         let security = Security::load(deployment)?;
         let actors = &deployment.actors;
@@ -169,7 +172,7 @@ impl Node {
                         refused = end_if_broken(end, &self.name, &replica);
                         match &refused {
                             Ok(()) => farewell,
-                            Err(_) => "the replica can be of no cluster".into(),
+                            Err(_) => "the replica cannot join or bootstrap a cluster".into(),
                         }
                     }
                 },

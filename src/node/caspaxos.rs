@@ -152,10 +152,10 @@ fn check_redis(deployment: &Deployment, configuration: &Configuration) -> Result
         let Ok(Location::Redis { address, is_transient }) = address.0.parse() else { continue };
         match RedisStore::new(address, &deployment.cluster, acceptor, is_transient).check() {
             Ok(()) => {}
-            Err(error @ RedisError::Unreachable { .. }) => {
+            Err(error @ RedisError::Unreachable { .. }) if !error.needs_migration() => {
                 log::warn!("acceptor {acceptor} is away and will be tried again: {error}");
             }
-            Err(error @ (RedisError::Unsafe { .. } | RedisError::Original { .. })) => {
+            Err(error) => {
                 log::warn!("acceptor {acceptor} is not used: {error}");
                 usable.retain(|id| id != acceptor);
                 first.get_or_insert_with(|| (acceptor.clone(), error));

@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 use std::ops::RangeInclusive;
 
 use crate::caspaxos::AcceptorId;
+use crate::config::OldData;
 use crate::raft::{self, ReplicaId};
 use crate::store::{ConfigurationFileError, OpenError, RedisError, SnapshotError, StoreError};
 
@@ -75,7 +76,7 @@ pub enum StartError {
     #[error("actors.raft.snapshot_dir: {0}")]
     Snapshots(SnapshotError),
     /// A replica can be of no cluster.
-    #[error("the replica can be of no cluster: {0}")]
+    #[error("the replica cannot join or bootstrap a cluster: {0}")]
     Stranger(String),
     /// A replica does not start.
     #[error("replica {id}: {error}")]
@@ -85,6 +86,9 @@ pub enum StartError {
         /// What keeps it from it.
         error: raft::StartError,
     },
+    /// Data of release 900dea8 has to be migrated first.
+    #[error(transparent)]
+    OldData(OldData),
 }
 
 /// The ports that Linux gives to outgoing connections unless it is told otherwise.

@@ -42,6 +42,7 @@ mod deployment;
 mod error;
 mod expand;
 mod json;
+mod legacy;
 mod listen;
 mod load;
 mod names;
@@ -67,6 +68,7 @@ pub use deployment::{
 };
 pub use error::{ConfigError, EXIT_BAD_CONFIG};
 pub use json::wrong_beginning;
+pub use legacy::OldData;
 pub use listen::Listen;
 pub use load::Described;
 pub use names::parse_acceptor_id;

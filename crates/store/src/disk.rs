@@ -23,7 +23,7 @@ pub use durable_log::{Durability, Usage, Work};
 
 use super::acceptor_store::StoreError;
 use super::files::{create_directory, lock_file};
-use super::open_error::{OpenError, failed, unusable};
+use super::open_error::{OpenError, PRE_LOG_FORMAT, failed, unusable};
 use super::writes::{STATES, Space, Writes};
 
 /// The size of the files of a log. A node reads the newest one when it starts.
@@ -51,8 +51,7 @@ impl Disk {
         let (log, torn) = opened.map_err(|error| not_opened(path, error))?;
         if let Some(torn) = torn {
             log::warn!(
-                "{}: cut off at byte {}: {} bytes of a write that was interrupted before it was \
-                 acknowledged (frame {})",
+                "{}: cut off at byte {}: discarded {} bytes of an incomplete final frame (frame {})",
                 torn.path.display(),
                 torn.offset,
                 torn.bytes,
@@ -327,7 +326,7 @@ pub(super) fn refuse_former_store(path: &Path) -> Result<(), OpenError> {
     if !path.join("keyspaces").exists() {
         return Ok(());
     }
-    Err(OpenError::Format { directory: path.display().to_string(), found: "4 or older".into() })
+    Err(OpenError::Format { directory: path.display().to_string(), found: PRE_LOG_FORMAT.into() })
 }
 
 fn broken(error: Error) -> StoreError {

@@ -30,8 +30,8 @@ pub enum OpenError {
     },
     /// It was written by a program of another format.
     #[error(
-        "{directory} is in format {found}, and this program reads format {STORE_FORMAT} only; run the \
-         release that wrote it, or move the data (docs/upgrade.md)"
+        "{directory} is in format {found}, and this release reads formats 5 and 6; {}",
+        format_remedy(.directory, .found)
     )]
     Format {
         /// The data directory.
@@ -78,6 +78,21 @@ pub fn failed(directory: &Path, what: &str, error: &io::Error) -> OpenError {
             OpenError::Failed { directory: directory.display().to_string(), why }
         }
     }
+}
+
+/// How [`OpenError::Format`] names the formats that were kept in fjall.
+pub(super) const PRE_LOG_FORMAT: &str = "4 or older";
+
+fn format_remedy(directory: &str, found: &str) -> String {
+    if found != PRE_LOG_FORMAT {
+        return "run the release that wrote it (docs/upgrade.md)".into();
+    }
+    let parent = Path::new(directory).parent().filter(|path| !path.as_os_str().is_empty());
+    format!(
+        "stop all nodes and run `gryadka-migrate --cluster-id ID {}` (docs/migrate.md, \
+         docs/upgrade.md)",
+        parent.unwrap_or(Path::new(".")).display()
+    )
 }
 
 /// The error of an operation that has nothing to do with data.

@@ -37,6 +37,17 @@ const FAREWELL_BYTES: u64 = 1024;
 const LEAST_PAUSE: Duration = Duration::from_millis(100);
 const GREATEST_PAUSE: Duration = Duration::from_secs(2);
 
+/// The reason given for a server that has not been migrated.
+const NEEDS_MIGRATION: &str = "it holds data of release 900dea8; stop all nodes and run \
+    `gryadka-migrate --cluster-id ID DEPLOYMENT.json` (docs/migrate.md)";
+
+impl RedisError {
+    /// Whether the server is unusable until its data of release 900dea8 is migrated.
+    pub fn needs_migration(&self) -> bool {
+        matches!(self, RedisError::Unreachable { why, .. } if why == NEEDS_MIGRATION)
+    }
+}
+
 /// An acceptor's memory in a Redis server. Every call blocks.
 pub struct RedisStore {
     address: RedisAddress,
@@ -86,6 +97,31 @@ impl RedisStore {
         Ok(())
     }
 
+    /// Fails when the server is unreachable or [needs migration](RedisError::needs_migration).
+    /// Unlike [`RedisStore::check`], it writes nothing.
+    pub fn check_format(&self) -> Result<(), RedisError> {
+        self.reject_old_format(&mut connect(&self.address)?)
+    }
+
+    /// A connection with the node's credentials and no checks, for `gryadka-migrate`.
+    #[doc(hidden)]
+    pub fn raw_connection(&self) -> Result<Connection, RedisError> {
+        connect(&self.address)
+    }
+
+    /// Release 900dea8 stored an epoch without a cluster id, and `enrolled` as a flag. Later
+    /// releases store the admission epoch in `enrolled` and keep it through a wipe.
+    fn reject_old_format(&self, connection: &mut Connection) -> Result<(), RedisError> {
+        let mut read = redis::cmd("HMGET");
+        read.arg(self.names.membership()).arg(&["cluster", "epoch", "enrolled"]);
+        let [cluster, epoch, enrolled]: [Option<String>; 3] =
+            read.query(connection).map_err(|error| unreachable(&self.address, reason(&error)))?;
+        if cluster.is_none() && epoch.is_some() && enrolled.is_none_or(|flag| flag == "1") {
+            return Err(unreachable(&self.address, NEEDS_MIGRATION.into()));
+        }
+        Ok(())
+    }
+
     fn connect(&self) -> Result<Connection, RedisError> {
         let began = Instant::now();
         self.try_connect().map_err(|error| match error {
@@ -120,6 +156,7 @@ impl RedisStore {
             settings::check(&mut connection, &self.address)?;
         }
         let run = settings::run_id(&mut connection, &self.address)?;
+        self.reject_old_format(&mut connection)?;
         if let Some(key) =
             original::find(&mut connection, self.names.membership()).map_err(failed)?
         {

@@ -1,26 +1,32 @@
 //! `gryadkactl check`: what a start would find wrong with files, without a start.
 
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 
-use gryadka::config::{ConfigError, Deployment, Described, EXIT_BAD_CONFIG, Users, check_together};
+use gryadka::config::{
+    AcceptorPlace, ConfigError, Deployment, Described, EXIT_BAD_CONFIG, RedisAddress, Users,
+    check_together,
+};
 use gryadka::ctl::say;
 use gryadka::node::tls_files;
 use gryadka::process::fail;
+use gryadka::store::RedisStore;
 use gryadka::tls::Tls;
 use structopt::StructOpt;
 
-/// Checks cluster files and deployment files, and changes nothing.
+/// Validate cluster and deployment files without changing anything
 ///
-/// The certificates and users that they name are read too. Deployment files of one cluster
-/// are held against each other.
+/// Also reads the certificates and users files that they name, compares the deployment files
+/// of a cluster, and looks for data that needs gryadka-migrate in their data directories and
+/// Redis servers.
 #[derive(StructOpt)]
 #[structopt(after_help = "EXAMPLES:
     gryadkactl check cluster.json
     gryadkactl check deployment/*.json
 
 EXIT CODES:
-    0  all is well
-    2  a file is wrong: the message says where")]
+    0  no problems found
+    2  a file is invalid, or data needs migration")]
 pub struct Arguments {
     /// Cluster files and deployment files
     #[structopt(name = "FILE", required = true, parse(from_os_str))]
@@ -30,16 +36,19 @@ pub struct Arguments {
 /// Checks them, and ends the process.
 pub fn run(Arguments { files }: Arguments) -> ! {
     let (mut errors, mut nodes) = (Vec::new(), Vec::new());
+    let mut servers = BTreeSet::new();
     for file in files {
         match Described::load(&file) {
             Ok(Described::Cluster(cluster)) => {
                 let named = cluster.in_order().find_map(|node| named_files(node).err());
                 errors.extend(named.map(|why| format!("{}: {why}", file.display())));
+                errors.extend(cluster.in_order().flat_map(|node| old_data(node, &mut servers)));
             }
             Ok(Described::Node(node)) => {
                 errors.extend(
                     named_files(&node).err().map(|why| format!("{}: {why}", file.display())),
                 );
+                errors.extend(old_data(&node, &mut servers));
                 nodes.push((file, *node));
             }
             Err(error) => errors.push(error.to_string()),
@@ -53,10 +62,32 @@ pub fn run(Arguments { files }: Arguments) -> ! {
     fail(EXIT_BAD_CONFIG, errors.join("\n"))
 }
 
+/// Reports a node's data that needs migration. Each Redis server is asked once per cluster.
+fn old_data(node: &Deployment, asked: &mut BTreeSet<(String, RedisAddress)>) -> Vec<String> {
+    let mut found = Vec::from_iter(node.old_data().map(|old| format!("{}: {old}", node.node)));
+    for acceptor in node.actors.proposer.iter().flat_map(|proposer| &proposer.acceptors) {
+        let AcceptorPlace::Redis { storage, is_transient } = &acceptor.place else { continue };
+        if !asked.insert((node.cluster.clone(), storage.clone())) {
+            continue;
+        }
+        let id = &acceptor.id;
+        match RedisStore::new(storage.clone(), &node.cluster, id, *is_transient).check_format() {
+            Ok(()) => {}
+            Err(error) if error.needs_migration() => found.push(format!("acceptor {id}: {error}")),
+            // Files are often checked before their servers exist.
+            Err(error) => eprintln!("warning: the data of acceptor {id} was not checked: {error}"),
+        }
+    }
+    found
+}
+
 /// Reads what a deployment names.
 fn named_files(node: &Deployment) -> Result<(), String> {
     if let Some(files) = tls_files(node) {
-        Tls::load(files).map_err(|error| error.to_string())?;
+        let tls = Tls::load(files).map_err(|error| error.to_string())?;
+        if node.listen.peer.is_some() {
+            tls.check_node_certificate().map_err(|error| error.to_string())?;
+        }
     }
     node.users
         .as_ref()
