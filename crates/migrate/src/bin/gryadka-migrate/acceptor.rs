@@ -1,0 +1,107 @@
+//! Translates a CASPaxos acceptor. Registers keep their ballots, so a value that was not
+//! chosen is settled by the next proposer that reads it, as after any restart.
+
+use caspaxos::acceptor::Register;
+use caspaxos::{Age, Configuration, Epoch, Fence, Membership, RegisterValue, TombstoneFloor};
+use identity::Nonce;
+use kv::Key;
+use serde::Deserialize;
+use store::Space;
+
+use crate::configuration::{KnownCluster, OldConfiguration};
+use crate::encoding::{decode, decode_register, encode};
+use crate::error::{Context, Result};
+use crate::source::Source;
+use crate::target::Target;
+
+/// Added to every member's age, which preserves their order. It locks out proposers of
+/// 900dea8, which write to Redis directly: their age is too low, and they cannot decode the
+/// fence that would update it.
+const AGE_OFFSET: u64 = 1 << 20;
+
+/// An acceptor's metadata in release 900dea8.
+#[derive(Default, Deserialize)]
+pub struct Standing {
+    pub epoch: Epoch,
+    pub configuration: Option<OldConfiguration>,
+    pub age: Age,
+    pub floor: TombstoneFloor,
+    /// Only of use to proposers with requests in flight.
+    pub _collected: Vec<u64>,
+    pub is_enrolled: bool,
+}
+
+impl Standing {
+    /// `counter` is the highest ballot counter in the acceptor's registers.
+    pub fn into_membership(self, cluster: &KnownCluster, counter: u64) -> Membership {
+        // 900dea8 enrolled acceptors at the first membership change. After that, one that is
+        // not enrolled has lost its data or was removed, and must not count toward a quorum.
+        let is_initial = self.epoch == Epoch::FOUNDING && cluster.epoch() == Epoch::FOUNDING;
+        let mut membership = Membership::new(Nonce(rand::random()));
+        if !self.is_enrolled && !is_initial {
+            return membership;
+        }
+        let configuration = self.configuration.map(Configuration::from);
+        let configuration = configuration.or_else(|| cluster.initial.clone());
+        // In epoch 0 the acceptor asks the first proposer for the configuration.
+        let lacks_initial = configuration.is_none() && self.epoch == Epoch::FOUNDING;
+        membership.fence = Fence {
+            epoch: if lacks_initial { Epoch(0) } else { self.epoch },
+            configuration,
+            age: Age(self.age.0.saturating_add(AGE_OFFSET)),
+            floor: self.floor,
+            ..Fence::default()
+        };
+        membership.cluster = Some(cluster.id);
+        membership.admitted = self.epoch;
+        membership.counter = counter.max(self.floor.counter);
+        membership
+    }
+}
+
+/// Rewrites the configuration register, which the next membership change compares byte for
+/// byte with the active configuration. Other values stay as they are.
+pub fn convert_value(key: &[u8], value: &mut RegisterValue) -> Result<()> {
+    if key == Key::configuration().as_str().as_bytes()
+        && let Some(text) = &mut value.record.value
+    {
+        let old: OldConfiguration = serde_json::from_slice(text)?;
+        *text = serde_json::to_vec(&Configuration::from(old))?.into();
+    }
+    Ok(())
+}
+
+/// Describes a migrated acceptor to the operator.
+pub fn summary(id: &str, registers: u64, membership: &Membership) -> String {
+    let note = if membership.cluster.is_some() { "" } else { ", not a cluster member" };
+    format!("acceptor {id} ({registers} registers{note})")
+}
+
+/// Converts the store's embedded acceptor, if it has one, and returns a summary.
+pub fn convert(
+    source: &Source,
+    target: &mut Target,
+    cluster: &KnownCluster,
+) -> Result<Option<String>> {
+    if !source.has_keyspace("meta") {
+        return Ok(None);
+    }
+    let (name, id) = source.owner("meta", "acceptor")?;
+    target.set_owner(&name, "acceptor", &id)?;
+    let (mut registers, mut counter) = (0, 0);
+    source.scan("registers", |key, bytes| {
+        let mut register: Register = decode_register(bytes)?;
+        convert_value(key, &mut register.value)?;
+        registers += 1;
+        counter = register.seen().counter.max(counter);
+        if register.is_dead() {
+            target.put(Space::Dead, key, Vec::new())?;
+        }
+        target.put(Space::Registers, key, encode(&register))
+    })?;
+    let standing = source.get("meta", "standing")?.map(|bytes| decode::<Standing>(&bytes));
+    let standing = standing.transpose().context("acceptor metadata")?.unwrap_or_default();
+    let membership = standing.into_membership(cluster, counter);
+    target.put(Space::Acceptor, b"membership", encode(&membership))?;
+    Ok(Some(summary(&id, registers, &membership)))
+}

@@ -1,0 +1,133 @@
+//! CASPaxos configurations of release 900dea8, and what they reveal about the cluster.
+
+use std::collections::BTreeMap;
+
+use caspaxos::{AcceptorAddress, AcceptorId, Configuration, Epoch, Quorum};
+use config::{AcceptorPlace, Deployment, RedisAddress};
+use identity::ClusterId;
+use serde::Deserialize;
+
+/// Stored as JSON by proposers, in Redis and in the configuration register, and as postcard
+/// by embedded acceptors.
+#[derive(Clone, Deserialize)]
+pub struct OldConfiguration {
+    epoch: Epoch,
+    prepare: Quorum,
+    accept: Quorum,
+    held: Vec<Quorum>,
+    places: BTreeMap<AcceptorId, Place>,
+}
+
+#[derive(Clone, Deserialize)]
+enum Place {
+    Peer { url: String },
+    Redis { host: String, port: u16, is_transient: bool },
+}
+
+impl From<OldConfiguration> for Configuration {
+    fn from(old: OldConfiguration) -> Self {
+        let OldConfiguration { epoch, prepare, accept, held, places } = old;
+        let address = |place| match place {
+            Place::Peer { url } => AcceptorAddress(url.into()),
+            Place::Redis { host, port, is_transient } => {
+                redis_url(&RedisAddress { host, port }, is_transient)
+            }
+        };
+        let addresses = places.into_iter().map(|(id, place)| (id, address(place))).collect();
+        Configuration { epoch, prepare, accept, held, addresses }
+    }
+}
+
+fn redis_url(address: &RedisAddress, is_transient: bool) -> AcceptorAddress {
+    let query = if is_transient { "?isTransient=true" } else { "" };
+    AcceptorAddress(format!("redis://{address}{query}").into())
+}
+
+/// Acceptors as a cluster or deployment file declares them.
+pub type Declared = Vec<(AcceptorId, AcceptorPlace)>;
+
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub struct RedisAcceptor {
+    pub id: AcceptorId,
+    pub address: RedisAddress,
+}
+
+/// What one host can find out about its cluster.
+pub struct KnownCluster {
+    pub id: ClusterId,
+    /// The configuration of epoch 1, which 900dea8 did not store.
+    pub initial: Option<Configuration>,
+    newest: Option<Configuration>,
+    /// As for a running proposer, declared addresses override stored ones.
+    declared: BTreeMap<AcceptorId, RedisAddress>,
+    stored: BTreeMap<AcceptorId, RedisAddress>,
+}
+
+impl KnownCluster {
+    pub fn new(id: ClusterId, node: Option<&Deployment>) -> Self {
+        let initial = node.and_then(initial_configuration);
+        let (declared, stored) = Default::default();
+        let mut cluster = KnownCluster { id, newest: initial.clone(), initial, declared, stored };
+        if let Some(proposer) = node.and_then(|node| node.actors.proposer.as_ref()) {
+            let acceptors = proposer.acceptors.iter().cloned();
+            cluster.declare(acceptors.map(|acceptor| (acceptor.id, acceptor.place)).collect());
+        }
+        cluster
+    }
+
+    pub fn declare(&mut self, acceptors: Declared) {
+        for (id, place) in acceptors {
+            if let AcceptorPlace::Redis { storage, .. } = place {
+                self.declared.insert(id, storage);
+            }
+        }
+    }
+
+    /// Adopts a stored configuration if it is newer than all seen so far.
+    pub fn learn(&mut self, configuration: OldConfiguration) {
+        if configuration.epoch <= self.epoch() {
+            return;
+        }
+        for (id, place) in configuration.places.clone() {
+            if let Place::Redis { host, port, .. } = place {
+                self.stored.insert(id, RedisAddress { host, port });
+            }
+        }
+        self.newest = Some(configuration.into());
+    }
+
+    /// A lower bound of the cluster's epoch.
+    pub fn epoch(&self) -> Epoch {
+        self.newest.as_ref().map_or(Epoch::FOUNDING, |newest| newest.epoch)
+    }
+
+    pub fn has_member(&self, id: &AcceptorId) -> bool {
+        self.newest.iter().flat_map(Configuration::acceptors).any(|member| member == id)
+    }
+
+    /// Members come first: a removed acceptor's server may have been reused under a new name,
+    /// and the first name that it is migrated under is permanent.
+    pub fn redis_acceptors(&self) -> Vec<RedisAcceptor> {
+        let mut all = self.stored.clone();
+        all.extend(self.declared.clone());
+        let mut all =
+            Vec::from_iter(all.into_iter().map(|(id, address)| RedisAcceptor { id, address }));
+        all.sort_by_key(|acceptor| !self.has_member(&acceptor.id));
+        all
+    }
+}
+
+fn initial_configuration(node: &Deployment) -> Option<Configuration> {
+    let proposer = node.actors.proposer.as_ref()?;
+    let addresses = proposer.acceptors.iter().filter_map(|acceptor| {
+        let address = match &acceptor.place {
+            AcceptorPlace::Redis { storage, is_transient } => redis_url(storage, *is_transient),
+            AcceptorPlace::Node { node: name } => {
+                let url = node.peers.get(name).cloned().or_else(|| node.peer_url())?;
+                AcceptorAddress(url.to_string().into())
+            }
+        };
+        Some((acceptor.id.clone(), address))
+    });
+    Some(Configuration { addresses: addresses.collect(), ..proposer.configuration() })
+}
