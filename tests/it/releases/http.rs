@@ -1,1 +1,211 @@
-//! Routes and JSON fields of earlier releases.
+//! Routes, JSON fields and metrics of earlier releases.
+//!
+//! Each line of `http/*.jsonl` is a request and the shape of the response that f643916 gave.
+//! A response may gain parts, but must not lose any. To record the shapes, set
+//! `GRYADKA_RECORD_FROM` to a directory with the binaries of that release.
+
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::time::Instant;
+
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use crate::support::{
+    Answer, Cluster, FORM, Protocol, TIMEOUT, file_at, get, own_address, program, put, request,
+    wait_until, write,
+};
+
+on_both_protocols! {
+    routes_and_fields_of_f643916_remain
+    metrics_and_peer_fields_of_f643916_remain
+    request_forms_of_900dea8_are_accepted
+}
+
+/// The status, header names, JSON fields with their types, and metrics with their labels.
+type Shape = BTreeSet<String>;
+
+#[derive(Serialize, Deserialize)]
+struct Exchange {
+    /// `LISTENER METHOD PATH [BODY]`. `HOST` stands for the address of the cluster.
+    request: String,
+    response: Shape,
+}
+
+fn recording_from() -> Option<PathBuf> {
+    std::env::var_os("GRYADKA_RECORD_FROM").map(PathBuf::from)
+}
+
+fn start(protocol: Protocol, count: usize) -> Cluster {
+    let address = own_address();
+    let mut file = file_at(&address, protocol, count);
+    (1..=count).for_each(|i| file["nodes"][format!("p{i}")]["chaos"] = true.into());
+    let binary = recording_from().map_or_else(|| program("gryadka"), |dir| dir.join("gryadka"));
+    Cluster::with_command(protocol, &file, address, || Command::new(&binary)).started()
+}
+
+fn send(cluster: &Cluster, node: usize, line: &str) -> Answer {
+    let line = line.replace("HOST", &cluster.address);
+    let words: Vec<&str> = line.splitn(4, ' ').collect();
+    let base = if words[0] == "admin" { cluster.admin_url(node) } else { cluster.url(node) };
+    let content_type = |body: &str| if body.starts_with('{') { "application/json" } else { FORM };
+    let body = words.get(3).map(|body| (content_type(body), body.as_bytes()));
+    request(words[1], &format!("{base}{}", words[2]), body).unwrap()
+}
+
+fn shape(answer: &Answer) -> Shape {
+    let mut shape = Shape::from([format!("status {}", answer.status)]);
+    for (name, value) in &answer.headers {
+        match name.as_str() {
+            "date" | "connection" | "content-length" | "transfer-encoding" => continue,
+            "content-type" => shape.insert(format!("content-type {value}")),
+            _ => shape.insert(format!("header {name}")),
+        };
+    }
+    if answer.header("content-type").is_some_and(|media| media.contains("json")) {
+        for json in serde_json::Deserializer::from_slice(&answer.body).into_iter() {
+            add_fields(&mut shape, "", &json.unwrap());
+        }
+    } else if answer.text().starts_with("# HELP") {
+        shape.extend(answer.text().lines().filter_map(metric));
+    }
+    shape
+}
+
+/// The type of a metric, or the name of a sample with the names of its labels.
+fn metric(line: &str) -> Option<String> {
+    if line.starts_with('#') {
+        return line.strip_prefix("# TYPE ").map(str::to_owned);
+    }
+    let (series, _) = line.rsplit_once(' ')?;
+    series.contains('{').then(|| series.split('"').step_by(2).collect())
+}
+
+fn add_fields(shape: &mut Shape, path: &str, json: &Value) {
+    let kind = match json {
+        Value::Object(fields) => {
+            for (name, field) in fields {
+                // Which members appear depends on who leads.
+                let is_id = name.ends_with(|last: char| last.is_ascii_digit());
+                add_fields(shape, &format!("{path}.{}", if is_id { "*" } else { name }), field);
+            }
+            "object".into()
+        }
+        Value::Array(items) => {
+            items.iter().for_each(|item| add_fields(shape, &format!("{path}[]"), item));
+            "array".into()
+        }
+        _ if [".action", ".code", ".errorCode"].contains(&path) => json.to_string(),
+        // Null or a string, depending on background work.
+        _ if path.ends_with(".waitsFor") => "any".into(),
+        Value::Null => "any".into(),
+        Value::Bool(_) => "boolean".into(),
+        Value::Number(_) => "number".into(),
+        Value::String(_) => "string".into(),
+    };
+    shape.insert(format!("{path}: {kind}"));
+}
+
+fn missing(expected: &Shape, found: &Shape) -> Shape {
+    let has_any = |field: &str| found.iter().any(|part| part.starts_with(field));
+    let missing = expected.difference(found);
+    missing.filter(|part| !part.strip_suffix(" any").is_some_and(has_any)).cloned().collect()
+}
+
+/// Sends each request of a fixture to every node, and checks the union of the responses.
+fn replay(cluster: &Cluster, fixture: &str) {
+    let name = format!("tests/it/releases/http/{:?}-{fixture}.jsonl", cluster.protocol);
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join(name.to_lowercase());
+    let mut recorded = String::new();
+    for line in std::fs::read_to_string(&path).unwrap().lines() {
+        let Exchange { request, response } = serde_json::from_str(line).unwrap();
+        let observe = || -> Shape {
+            (0..cluster.size()).flat_map(|node| shape(&send(cluster, node, &request))).collect()
+        };
+        if recording_from().is_some() {
+            let exchange = Exchange { response: observe(), request };
+            recorded += &(serde_json::to_string(&exchange).unwrap() + "\n");
+            continue;
+        }
+        assert!(!response.is_empty(), "{request} was never recorded");
+        // Some fields appear only after background work, so reads are repeated.
+        let started = Instant::now();
+        wait_until(&request, || {
+            let missing = missing(&response, &observe());
+            let may_retry = request.contains(" GET ") && started.elapsed() < TIMEOUT / 2;
+            assert!(missing.is_empty() || may_retry, "{request} lacks {missing:#?}");
+            missing.is_empty()
+        });
+    }
+    if recording_from().is_some() {
+        std::fs::write(path, recorded).unwrap();
+    }
+}
+
+fn routes_and_fields_of_f643916_remain(protocol: Protocol) {
+    replay(&start(protocol, 1), "one-node");
+}
+
+fn metrics_and_peer_fields_of_f643916_remain(protocol: Protocol) {
+    let cluster = start(protocol, 3);
+    for url in cluster.urls() {
+        write(&format!("{url}/k"), b"v");
+    }
+    replay(&cluster, "three-nodes");
+}
+
+fn request_forms_of_900dea8_are_accepted(protocol: Protocol) {
+    let cluster = Cluster::start_with_chaos(protocol, 1);
+    let (client, admin) = (&cluster.url(0), &cluster.admin_url(0));
+    put(&format!("{client}/k"), b"1");
+    assert_eq!(get(&format!("{client}/v2/keys/k?_=123")).json()["node"]["value"], "1");
+    for (version, content_type) in [(1, FORM), (2, "text/plain")] {
+        let matrix = format!(r#"{{"version":{version},"nodes":[{{"name":"p1"}}],"drop":[[0]]}}"#);
+        let mut cases = vec![
+            ("POST", client, "/change", r#"{"name":"read","key":"k"}"#, 200),
+            ("POST", client, "/register-change", r#"{"name":"read","body":"x"}"#, 200),
+            ("POST", client, "/configuration", "{}", 400),
+            ("POST", admin, "/configuration", "{}", 400),
+            ("PUT", admin, "/chaos", &matrix, 204),
+            ("POST", admin, "/chaos/kill", "", 204),
+            ("POST", admin, "/chaos/revive", "", 204),
+        ];
+        if protocol == Protocol::Caspaxos {
+            cases.push(("POST", admin, "/rescan", "", 200));
+            cases.push(("POST", admin, "/acceptors/status", r#"{"id":"a1"}"#, 200));
+            cases.push(("POST", admin, "/acceptors/wipe", r#"{"id":"a1"}"#, 409));
+        }
+        for (method, base, path, body, status) in cases {
+            let body = (!body.is_empty()).then_some((content_type, body.as_bytes()));
+            let answer = request(method, &format!("{base}{path}"), body).unwrap();
+            assert_eq!(answer.status, status, "{path} as {content_type}: {}", answer.text());
+        }
+    }
+}
+
+#[test]
+fn fields_of_900dea8_equal_their_successors() {
+    let address = own_address();
+    let mut file = file_at(&address, Protocol::Caspaxos, 1);
+    file["proposers"]["p1"]["shards"] = 2.into();
+    let cluster = Cluster::of_file(Protocol::Caspaxos, &file, address);
+    write(&format!("{}/k", cluster.url(0)), b"v");
+    let ask = |path| cluster.ask(0, path).unwrap();
+    let mut dump = Command::new(program("gryadkactl"));
+    dump.args(["acceptors", "dump", "-w", "json", "--cluster", "cluster.json"]);
+    let dump = dump.current_dir(cluster.dir.path()).output().unwrap();
+    let dump: Value = serde_json::from_slice(&dump.stdout).unwrap();
+    let debug = ask("/debug");
+    for (object, old, new) in [
+        (&ask("/acceptors")[0]["status"], "isEnrolled", "isMember"),
+        (&dump["acceptors"][0]["status"], "isEnrolled", "isMember"),
+        (&ask("/collector"), "batches", "collections"),
+        (&debug["collector"], "batches", "collections"),
+        (&debug, "kept", "cachedPromises"),
+        (&debug["shards"][1], "kept", "cachedPromises"),
+    ] {
+        assert!(!object[old].is_null() && object[old] == object[new], "{old} in {object}");
+    }
+    assert!(ask("/debug/kept")["keys"].is_u64());
+}
