@@ -24,11 +24,15 @@
 //! | [`http`] | one file per API: parse, send one message, answer | protocols |
 //! | [`node`], [`demo`] | the composition roots: files in, running processes out | |
 //! | [`process`] | what the programs share: arguments, the log, signals, exit codes | what a node does |
+//!
+//! Deprecated names of earlier releases are all defined in `src/aliases.rs`.
 
-pub use ::{caspaxos, client, config, identity, kv, linearizability, perseus, raft, store, tls};
+pub use ::{config, identity, linearizability, tls};
 pub use ::identity::generation;
+pub use aliases::{bench, caspaxos, client, control, kv, perseus, raft, store, transport};
 
 pub mod actors;
+mod aliases;
 pub mod backup;
 pub mod chaos;
 pub mod ctl;

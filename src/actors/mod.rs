@@ -43,3 +43,5 @@ pub use location::Location;
 pub use proposer::{LinkTo, Preempted, Proposer};
 pub use replica::{Replica, start_replica_storage};
 pub use service::{ChangeMembers, List, LocalView, MemberView, Permit, Service, Submit, shard_of};
+
+pub use crate::aliases::actors::*;

@@ -31,9 +31,9 @@ pub use acceptor::{
     AcceptorDestination, AcceptorLink, AcceptorRoute, CallId, Replies, ServeAcceptor,
 };
 pub use batch::{
-    BATCH_CONTENT_TYPE, BATCH_PATH, Batch, BatchCalls, BatchReplies, FORMER_WIRE_VERSION, Held,
-    MAX_BATCH_CALLS, MAX_REQUEST_BYTES, WIRE_HEADER, WIRE_VERSION, WireError, decode, decode_batch,
-    encode, encode_in, encode_replies,
+    BATCH_BYTES, BATCH_CONTENT_TYPE, BATCH_PATH, Batch, BatchCalls, BatchReplies,
+    FORMER_WIRE_VERSION, Held, MAX_BATCH_CALLS, MAX_REPLY_BYTES, MAX_REQUEST_BYTES, WIRE_HEADER,
+    WIRE_VERSION, WireError, decode, decode_batch, encode, encode_in, encode_replies,
 };
 pub use client::PeerClient;
 pub use link::{Link, LinkLoad};

@@ -6,5 +6,6 @@ mod layers;
 mod openraft_suite;
 #[path = "../it/support/redis_server.rs"]
 mod redis_server;
+mod rust_api;
 mod snapshot_files;
 mod stores;
