@@ -1,16 +1,15 @@
 #!/usr/bin/env bash
-# Does what bin/start_server.sh does on other machines, over ssh: copies the
-# program and each node's deployment file to the node's host, starts what does not
-# run there yet, waits until all are ready, and uploads the connection matrix.
+# Deploy a cluster over SSH: copy the binary and each deployment file to the
+# node's host, start the nodes that are not running, wait until all are ready,
+# and upload the connection matrix.
 #
 #   bin/autoconfig_remote_servers.sh [--dry-run | --stop] [CONFIG [MATRIX]]
 #
-# CONFIG is the cluster file, configs/ten-nodes.json unless given; a node's host
-# is the address of its listeners. It can be run again at any time. From the
-# environment:
+# CONFIG is the cluster file (default: configs/ten-nodes.json). Each node is
+# deployed to its "host", or else its listen address. Safe to repeat. Environment:
 #
 #   SSH_CONFIG   a file for `ssh -F`: users, ports, keys
-#   REMOTE_DIR   where the nodes live, from the remote home directory: gryadka
+#   REMOTE_DIR   install directory, relative to the remote home (default: gryadka)
 #
 # Examples:
 #
@@ -25,7 +24,7 @@ case ${!given[*]} in
   "") mode=start ;;
   --dry-run) mode=dry-run ;;
   --stop) mode=stop ;;
-  *) refuse "--dry-run and --stop are two things; give one of them" ;;
+  *) refuse "--dry-run and --stop are mutually exclusive; give one of them" ;;
 esac
 config=$(absolute "${words[0]:-$root/configs/ten-nodes.json}")
 matrix=${words[1]:+$(absolute "${words[1]}")}
@@ -46,7 +45,7 @@ host_of() {
   address=$(sed -n 's/^  "host": "\(.*\)",$/\1/p' "$1")
   [[ -z $address ]] || { printf '%s\n' "$address"; return; }
   address=$(grep -oE '"(client|peer|admin)": *"[^"]+"' "$1" | head -n 1 | cut -d '"' -f 4)
-  [[ -n $address ]] || { echo "$1: the node listens nowhere, so its host is unknown" >&2; return 1; }
+  [[ -n $address ]] || { echo "$1: the node has no listen address, so its host is unknown" >&2; return 1; }
   address=${address%:*}
   address=${address#[}
   printf '%s\n' "${address%]}"

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Makes a running cluster misbehave, and well again:
+# Inject faults into a running cluster, or remove them:
 #
 #   bin/chaos-client.sh CONFIG upload [--delay] FILE
 #   bin/chaos-client.sh CONFIG edit [--delay] ROW COL VALUE
@@ -10,7 +10,7 @@
 #   bin/chaos-client.sh CONFIG isolate NODE
 #   bin/chaos-client.sh CONFIG heal
 #
-# CONFIG is the cluster file; nodes are named as there, or by their index from 0.
+# CONFIG is the cluster file. Identify nodes by name or zero-based index.
 #
 # Examples:
 #

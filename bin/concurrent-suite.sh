@@ -1,12 +1,11 @@
 #!/usr/bin/env bash
-# Puts and gets random keys of a running cluster, several clients at once, and
-# checks the answers (docs/suites.md):
+# Put and get random keys on a running cluster with concurrent clients, and
+# verify the responses (docs/suites.md):
 #
 #   bin/concurrent-suite.sh static|dynamic [CLUSTER.json] [options of perseus suite]
 #
-# There are five clients unless --clients says otherwise, and each of the four
-# types has its turn unless --type names one; --plot and --ratio are of one type.
-# The cluster file is configs/ten-nodes.json unless given.
+# Defaults: five clients, all four workloads in turn, and configs/ten-nodes.json.
+# --plot and --ratio require --type.
 #
 # Examples:
 #
@@ -17,7 +16,7 @@ source "$(dirname "${BASH_SOURCE[0]}")/lib.sh"
 
 help_if_asked "$@"
 read_load "$root/configs/ten-nodes.json" "$@"
-[[ -n $suite ]] || refuse "say static or dynamic"
+[[ -n $suite ]] || refuse "specify static or dynamic"
 set -- "${rest[@]}"
 
 clients=(--clients 5)
@@ -31,7 +30,7 @@ for argument in "$@"; do
   esac
 done
 [[ -z $of_one_type || ${#types[@]} == 0 ]] ||
-  refuse "--plot and --ratio are of one type; give --type with them"
+  refuse "--plot and --ratio apply to one workload; give --type with them"
 program=$(binary perseus)
 
 if ((${#types[@]} == 0)); then

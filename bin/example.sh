@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
-# Runs the servers of the example (docs/example.md) until Ctrl-C: three full
+# Run the example cluster (docs/example.md) until Ctrl-C: three full
 # nodes p1 to p3, each with an acceptor and a proposer, and a stand-by acceptor
-# a4. Their data stays.
+# a4. Data is kept between runs.
 #
 #   bin/example.sh [--redis]
 #
@@ -54,9 +54,9 @@ done
 
 echo "three full nodes p1, p2, p3 and the stand-by acceptor a4; logs in $logs"
 echo "start the clients in another terminal: bin/gryadka $deployment/c1.json"
-echo "Ctrl-C stops all of it"
+echo "Ctrl-C stops all servers"
 # Ends with the first of them that ends: the others would run on as half of it.
 status=0
 wait -n "${running[@]}" || status=$?
-echo "one of them ended with status $status; see $logs" >&2
+echo "a server exited with status $status; see $logs" >&2
 exit 1

@@ -1,13 +1,12 @@
 #!/usr/bin/env bash
-# Copies the keys of the original Gryadka into a running cluster:
+# Import keys from the JavaScript Gryadka into a running cluster:
 #
 #   bin/import-gryadka.sh CONFIG HOST:PORT... [--quorum N] [--dry-run]
 #
-# CONFIG is the cluster file; each HOST:PORT is the Redis of one of the
-# original's acceptors. Name all of them, and stop the original's proposers
-# first. Of each key the value of the highest ballot among a majority is taken.
-# Keys that the cluster has are not overwritten, so the import can be repeated.
-# More of it: --help.
+# CONFIG is the cluster file; each HOST:PORT is the Redis server of a source
+# acceptor. List all of them, and stop the source proposers first. Each key gets
+# the value with the highest ballot in a majority. Existing keys are never
+# overwritten, so the import is safe to repeat. See --help for details.
 set -euo pipefail
 source "$(dirname "${BASH_SOURCE[0]}")/lib.sh"
 

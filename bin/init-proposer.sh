@@ -1,10 +1,10 @@
 #!/usr/bin/env bash
-# Writes the deployment file of a proposer's node:
+# Generate the deployment file of a proposer's node:
 #
 #   bin/init-proposer.sh NODE [CLUSTER.json]
 #
-# It goes to deployment/NODE.json in the repository; bin/gryadka runs it. The
-# cluster file is configs/gryadka-redis-cluster.json unless given.
+# Writes deployment/NODE.json in the repository; run it with bin/gryadka.
+# The default cluster file is configs/gryadka-redis-cluster.json.
 #
 # Examples:
 #

@@ -1,10 +1,10 @@
 #!/usr/bin/env bash
-# Writes the settings of the Redis server that keeps an acceptor:
+# Generate the configuration of an acceptor's Redis server:
 #
 #   bin/init-redis.sh ACCEPTOR [CLUSTER.json]
 #
-# They go to deployment/ACCEPTOR/redis.conf in the repository. The cluster file
-# is configs/gryadka-redis-cluster.json unless given.
+# Writes deployment/ACCEPTOR/redis.conf in the repository.
+# The default cluster file is configs/gryadka-redis-cluster.json.
 #
 # Examples:
 #
@@ -22,7 +22,7 @@ cd "$root"
 written=$("$program" deploy "$cluster" "$acceptor")
 printf '%s\n' "$written"
 if [[ $written != *redis.conf ]]; then
-  echo "$acceptor is not an acceptor in Redis; what was written is a node's file" >&2
+  echo "$acceptor is not an acceptor in Redis; wrote a node's deployment file instead" >&2
   exit 2
 fi
 echo "start it with: redis-server $root/deployment/$acceptor/redis.conf"

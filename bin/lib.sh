@@ -92,15 +92,15 @@ read_arguments() {
         ;;
       --* | -[a-zA-Z]*)
         [[ $known == *" $1 "* ]] ||
-          refuse "there is no option \"$1\"; words that begin with a dash come after --"
+          refuse "unknown option \"$1\"; write -- before an argument that starts with a dash"
         given[$1]=yes
         ;;
       *) words+=("$1") ;;
     esac
     shift
   done
-  ((${#words[@]} >= least)) || refuse "something is missing"
-  ((${#words[@]} <= most)) || refuse "\"${words[most]}\" is too much"
+  ((${#words[@]} >= least)) || refuse "missing argument"
+  ((${#words[@]} <= most)) || refuse "unexpected argument \"${words[most]}\""
 }
 
 # wait_and_upload CONFIG MATRIX: waits until all nodes are ready, then puts the
@@ -110,7 +110,7 @@ read_arguments() {
 wait_and_upload() {
   local control matrix=$2
   control=$(binary gryadkactl)
-  "$control" status --cluster "$1" --wait "${START_TIMEOUT:-60s}" || return 1
+  "$control" status --cluster "$1" --wait "${START_TIMEOUT:-${START_PATIENCE:-60s}}" || return 1
   if [[ -z $matrix ]]; then
     grep -Eq '"chaos": *(true|"anywhere")' "$1" || return 0
     # A line of a matrix per node.

@@ -1,13 +1,13 @@
 #!/usr/bin/env bash
-# The control node of the example (docs/example.md): makes a4 the fourth
-# acceptor, step by step.
+# Add a4 to the example cluster (docs/example.md) as its fourth acceptor, one
+# step at a time.
 #
 #   bin/node-control.sh [--redis] STEP
 #
-#   accept     a4 accepts; the accept quorum goes from 2 to 3
-#   rescan     every key is read anew, so that three acceptors hold it
-#   prepare    a4 promises; the prepare quorum goes from 2 to 3
-#   dump       shows the acceptors of every proposer
+#   accept     add a4 to the accept list and raise its quorum from 2 to 3
+#   rescan     re-replicate every key to at least three acceptors
+#   prepare    add a4 to the prepare list and raise its quorum from 2 to 3
+#   dump       show each proposer's acceptors
 #
 # Examples:
 #

@@ -1,13 +1,13 @@
 #!/usr/bin/env bash
-# Starts all nodes of a cluster on this machine, in the background, waits until
-# they are ready, uploads the connection matrix, and prints what runs where:
+# Start all nodes of a cluster locally in the background, wait until they are
+# ready, print their status, and upload the connection matrix:
 #
 #   bin/start_server.sh [CONFIG [MATRIX]]
 #
-# CONFIG is the cluster file, configs/ten-nodes.json unless given. MATRIX is
-# uploaded where the cluster allows chaos; unless given, the file `matrix` of this
-# repository, which is for ten nodes. Other clusters begin healthy.
-# Nodes that run already stay as they are. bin/stop_server.sh stops them.
+# CONFIG is the cluster file (default: configs/ten-nodes.json). MATRIX requires
+# chaos to be enabled. Ten-node clusters default to the repository's `matrix`
+# file; others start without faults. START_TIMEOUT limits the wait (default: 60s).
+# Running nodes are not restarted. Stop the cluster with bin/stop_server.sh.
 #
 # Examples:
 #

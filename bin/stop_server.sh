@@ -1,9 +1,9 @@
 #!/usr/bin/env bash
-# Stops the nodes that bin/start_server.sh has started, and no others:
+# Stop the nodes started by bin/start_server.sh:
 #
 #   bin/stop_server.sh [CONFIG]
 #
-# CONFIG is the cluster file, configs/ten-nodes.json unless given.
+# CONFIG is the cluster file (default: configs/ten-nodes.json).
 #
 # Examples:
 #
@@ -38,7 +38,7 @@ for one in ${stopping[@]+"${stopping[@]}"}; do
     sleep 0.1
   done
   if runs "$pid" "$deployment/$one.json"; then
-    echo "$one does not end; it is killed" >&2
+    echo "$one did not exit; sending SIGKILL" >&2
     kill -KILL "$(<"$pid")"
   fi
   rm "$pid"

@@ -1,10 +1,10 @@
 #!/usr/bin/env bash
-# Puts and gets random keys of a running cluster, one request after the other,
-# and checks the answers (docs/suites.md):
+# Put and get random keys on a running cluster, one request at a time, and
+# verify the responses (docs/suites.md):
 #
 #   bin/suite.sh static|dynamic [CLUSTER.json] [options of perseus suite]
 #
-# The cluster file is configs/ten-nodes.json unless given.
+# The default cluster file is configs/ten-nodes.json.
 #
 # Examples:
 #
@@ -16,6 +16,6 @@ source "$(dirname "${BASH_SOURCE[0]}")/lib.sh"
 
 help_if_asked "$@"
 read_load "$root/configs/ten-nodes.json" "$@"
-[[ -n $suite ]] || refuse "say static or dynamic"
+[[ -n $suite ]] || refuse "specify static or dynamic"
 program=$(binary perseus)
 exec "$program" suite "$suite" "$cluster" "${rest[@]}"

@@ -1,10 +1,10 @@
 #!/usr/bin/env bash
-# Puts load on a running cluster and prints, each second, the successful
-# increments of the cluster and of each node:
+# Generate load on a running cluster and print successful increments per second,
+# in total and per node:
 #
 #   bin/test.sh [CLUSTER.json] [options of perseus run]
 #
-# The cluster file is configs/gryadka-redis-cluster.json unless given.
+# The default cluster file is configs/gryadka-redis-cluster.json.
 #
 # Examples:
 #

@@ -71,11 +71,17 @@ pub fn start_log(format: LogFormat) {
 
 /// The program's arguments. Ends the process when they ask for help, or are bad.
 pub fn arguments<Arguments: StructOpt>() -> Arguments {
+    arguments_from(env::args_os().collect())
+}
+
+/// Like [`arguments`], for a binary that rewrites its command line first.
+#[doc(hidden)]
+pub fn arguments_from<Arguments: StructOpt>(words: Vec<OsString>) -> Arguments {
     // clap would panic.
-    if let Some(bad) = env::args_os().skip(1).find(|argument| argument.to_str().is_none()) {
-        fail(EXIT_BAD_CONFIG, format!("error: the argument {bad:?} is not UTF-8; write it so"));
+    if let Some(bad) = words.iter().skip(1).find(|argument| argument.to_str().is_none()) {
+        fail(EXIT_BAD_CONFIG, format!("error: the argument {bad:?} is not UTF-8"));
     }
-    parse(env::args_os()).unwrap_or_else(|error| match error.kind {
+    parse(words).unwrap_or_else(|error| match error.kind {
         ErrorKind::HelpDisplayed | ErrorKind::VersionDisplayed => show(&error.message),
         // It prints its version by itself, and does not say why it could not.
         ErrorKind::Io => fail(1, "error: the output cannot be written"),
@@ -105,7 +111,7 @@ fn version() -> String {
 pub fn parse_duration(text: &str) -> Result<Duration, String> {
     match humantime::parse_duration(text) {
         Ok(duration) if !duration.is_zero() => Ok(duration),
-        Ok(_) => Err(format!("\"{text}\" is no time at all; give more than zero, as 10s")),
+        Ok(_) => Err(format!("\"{text}\" is too short; use more than zero, such as 10s")),
         Err(error) => Err(format!("\"{text}\" is not a time ({error}); write 10s, 2m or 500ms")),
     }
 }
@@ -166,7 +172,7 @@ pub fn run_node(source: impl Display, deployment: Deployment, exits_with_stdin: 
 /// for what uses select(2).
 fn allow_descriptors() {
     if let Err(error) = rlimit::increase_nofile_limit(u64::MAX) {
-        log::warn!("the limit of open files stays as it is: {error}");
+        log::warn!("could not raise the open file limit: {error}");
     }
 }
 

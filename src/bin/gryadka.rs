@@ -8,35 +8,37 @@ use gryadka::config::{Deployment, EXIT_BAD_CONFIG, LoadFormat};
 use gryadka::{demo, process};
 use structopt::StructOpt;
 
-/// Runs a node, or without a deployment file a demonstration: three nodes on
-/// loopback and a load that counts up, with the successes of each second.
+/// Run a node of the gryadka replicated key-value store. Without a deployment file, run a demo:
+/// three local nodes under an increment workload, with throughput printed every second.
 #[derive(StructOpt)]
 #[structopt(
     name = "gryadka",
     after_help = "EXAMPLES:
     gryadka
-        three nodes on ports 8001 to 8003 and a load on them, until Ctrl-C
+        runs the demo on ports 8001 to 8003 until Ctrl-C
     gryadka --duration 15s --base-port 9000
-        fifteen seconds of it, on ports 9001 to 9003
+        runs the demo for 15 seconds on ports 9001 to 9003
     gryadka deployment/p1.json
-        the node of a deployment file (see gryadkactl deploy --help)
+        runs one node (see gryadkactl deploy --help)
 
 EXIT CODES:
-    0  stopped as asked        1   could not run
-    2  bad arguments or files  74  the disk failed
-    70 a rule of Raft was broken"
+    0   clean shutdown
+    1   failed to run
+    2   invalid arguments or files
+    70  a Raft invariant was violated
+    74  disk failure"
 )]
 struct Arguments {
     /// The node's deployment file
     #[structopt(name = "DEPLOYMENT.json", parse(from_os_str))]
     deployment: Option<PathBuf>,
-    /// Stops the node when its standard input is closed
+    /// Shut down when standard input is closed
     #[structopt(long, requires = "DEPLOYMENT.json")]
     exit_with_stdin: bool,
-    /// How the node writes its log: text (unless given) or json
+    /// Log format: text or json (default: text)
     #[structopt(long, value_name = "FORMAT", requires = "DEPLOYMENT.json")]
     log_format: Option<process::LogFormat>,
-    /// How long the demonstration runs: 15s, 2m; without it, until Ctrl-C
+    /// Demo duration, such as 15s or 2m (default: until Ctrl-C)
     #[structopt(
         long,
         value_name = "TIME",
@@ -44,8 +46,7 @@ struct Arguments {
         parse(try_from_str = gryadka::process::parse_duration)
     )]
     duration: Option<Duration>,
-    /// The demonstration's nodes listen to clients at this port + 1, + 2, + 3;
-    /// 8000 unless given
+    /// Demo nodes serve clients on PORT+1, PORT+2 and PORT+3 (default: 8000)
     #[structopt(
         long,
         value_name = "PORT",
@@ -53,11 +54,10 @@ struct Arguments {
         parse(try_from_str = base_port)
     )]
     base_port: Option<u16>,
-    /// What the demonstration prints each second: totals (unless given),
-    /// perseus or counters
+    /// Demo output format: totals, perseus or counters (default: totals)
     #[structopt(long, conflicts_with = "DEPLOYMENT.json")]
     format: Option<LoadFormat>,
-    /// The demonstration prints its summary alone
+    /// Print only the demo's final summary
     #[structopt(long, conflicts_with = "DEPLOYMENT.json")]
     quiet: bool,
 }

@@ -17,90 +17,86 @@ use gryadka::process;
 use gryadka::store::StoppedStore;
 use structopt::StructOpt;
 
-/// Runs a member of a Raft cluster.
+/// Run a member of a Raft cluster.
 ///
-/// It keeps its log in raftkvd-ID and its snapshots in raftkvd-ID-snap, in the
-/// working directory, and goes on from there when it is started again. What
-/// --cluster and --join say counts only as long as there is nothing there.
+/// Data is stored in raftkvd-ID and snapshots in raftkvd-ID-snap, under the working directory.
+/// --cluster and --join set the initial membership; after a restart the stored membership
+/// applies.
 ///
-/// Other machines reach it when it has certificates and users, or with --insecure.
+/// Listening on a non-loopback address requires TLS and --users, or --insecure.
 #[derive(StructOpt)]
 #[structopt(
     name = "raftkvd",
     after_help = "EXAMPLES:
     raftkvd
-        a cluster of one, with its clients at http://127.0.0.1:9121
+        runs a single-node cluster that serves clients at http://127.0.0.1:9121
     raftkvd --id 2 --port 22380 --cluster \\
       http://127.0.0.1:12379,http://127.0.0.1:22379,http://127.0.0.1:32379
-        the second of three members on this machine
+        runs the second of three members on this machine
     curl -d http://127.0.0.1:42379 http://127.0.0.1:12380/4
     raftkvd --id 4 --join --port 42380 --cluster \\
       1=http://127.0.0.1:12379,4=http://127.0.0.1:42379
-        adds a fourth member to it and starts that
+        adds a fourth member and starts it
     raftkvd --id 2 --port 22380 --rebuild http://127.0.0.1:12380 --cluster \\
       http://127.0.0.1:12379,http://127.0.0.1:22379,http://127.0.0.1:32379
-        member 2, whose data is damaged, is replaced by a new one
+        replaces member 2, whose data is corrupt, with a new member
 
 EXIT CODES:
-    0  stopped as asked, or removed from the cluster
-    1  could not run
-    2  bad arguments, or they cannot be used
-    70 a rule of Raft was broken
-    74 the disk failed"
+    0   clean shutdown, or removed from the cluster
+    1   failed to run
+    2   invalid or unusable arguments
+    70  a Raft invariant was violated
+    74  disk failure"
 )]
 struct Arguments {
-    /// Which member this is, from 1; 1 unless given
+    /// Member ID, 1 or greater (default: 1)
     #[structopt(long, value_name = "ID", parse(try_from_str = raftkv::parse_id))]
     id: Option<u64>,
-    /// Where the members listen to each other, separated by commas: the first
-    /// is member 1 and so on, or each is written ID=URL. This member listens at
-    /// its own URL; if the host there is a name other than localhost, on every
-    /// interface. http://127.0.0.1:9021 unless given
+    /// Comma-separated peer URLs, in member ID order or as ID=URL. This member listens at its
+    /// own URL, or on all interfaces if that URL has a hostname other than localhost (default:
+    /// http://127.0.0.1:9021)
     #[structopt(long, value_name = "URLS")]
     cluster: Option<String>,
-    /// The IP address that clients are served at, 0.0.0.0 for every interface;
-    /// 127.0.0.1 unless given
+    /// Client listen address; 0.0.0.0 means all interfaces (default: 127.0.0.1)
     #[structopt(long, value_name = "IP", parse(try_from_str = raftkv::parse_host))]
     host: Option<IpAddr>,
-    /// The port that clients are served at; 9121 unless given
+    /// Client port (default: 9121)
     #[structopt(long, value_name = "PORT", parse(try_from_str = raftkv::parse_port))]
     port: Option<NonZeroU16>,
-    /// Joins a running cluster that has added this member or is about to,
-    /// instead of founding one
+    /// Join an existing cluster instead of bootstrapping one. Add the member to that cluster
+    /// before or after starting it
     #[structopt(long)]
     join: bool,
-    /// Removes what this member has stored, and replaces it in the cluster by a
-    /// new member with a new id, which is started. URL is where another member
-    /// serves clients
+    /// Delete this member's data, replace it in the cluster with a new member ID, and start as
+    /// that member. URL is another member's client URL
     #[structopt(long, value_name = "URL")]
     rebuild: Option<HttpUrl>,
-    /// Makes a new cluster of what this member has stored, with this member alone, when
-    /// most others are lost for good, and ends. Start it without this afterwards
+    /// After permanent quorum loss, create a single-member cluster from this member's data and
+    /// exit. Then restart without this flag
     #[structopt(long, requires = "yes-i-lose", conflicts_with_all = &["join", "rebuild"])]
     force_new_cluster: bool,
-    /// Confirms that what only the others had is lost
+    /// Confirm that writes stored only on other members are lost
     #[structopt(long, requires = "force-new-cluster")]
     yes_i_lose: bool,
-    /// How the log is written that is for people: text (unless given) or json
+    /// Log format: text or json (default: text)
     #[structopt(long, value_name = "FORMAT")]
     log_format: Option<process::LogFormat>,
-    /// This member's certificate. With it all listeners speak TLS, and the URLs of
-    /// --cluster begin with https://
+    /// TLS certificate. Enables TLS on all listeners; --cluster URLs must use https
     #[structopt(long, value_name = "FILE", requires_all = &["key-file", "trusted-ca-file"], parse(from_os_str))]
     cert_file: Option<PathBuf>,
-    /// Its private key
+    /// TLS private key
     #[structopt(long, value_name = "FILE", requires = "cert-file", parse(from_os_str))]
     key_file: Option<PathBuf>,
-    /// The certificate of the authority that all members have theirs from
+    /// Trusted CA certificate
     #[structopt(long, value_name = "FILE", requires = "cert-file", parse(from_os_str))]
     trusted_ca_file: Option<PathBuf>,
-    /// The file that says who may use this member, which gryadkactl user writes
+    /// Users file, written by `gryadkactl user`; enables authentication
     #[structopt(long, value_name = "FILE", parse(from_os_str))]
     users: Option<PathBuf>,
-    /// Serves everybody who can reach this member from another machine
+    /// Allow non-loopback addresses without TLS or authentication
     #[structopt(long)]
     insecure: bool,
-    /// Keeps the log in DIR and the snapshots in DIR-snap
+    /// Store data in DIR and snapshots in DIR-snap (default: raftkvd-ID)
     #[structopt(long, value_name = "DIR", parse(from_os_str))]
     data_dir: Option<PathBuf>,
 }

@@ -321,7 +321,7 @@ fn every_script_helps_and_refuses_what_it_does_not_know() {
     for (name, args, expected) in [
         ("suite.sh", &["c.json"][..], "static or dynamic"),
         ("node-control.sh", &["jump"], "\"jump\""),
-        ("start_server.sh", &["a", "b", "c"], "\"c\" is too much"),
+        ("start_server.sh", &["a", "b", "c"], "unexpected argument \"c\""),
         ("stop_server.sh", &["c.json"], "c.json: there is no such file"),
         ("autoconfig_remote_servers.sh", &["--stop", "--dry-run"], "give one of them"),
         ("campaign", &["jump"], "\"jump\""),

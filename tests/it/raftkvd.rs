@@ -388,7 +388,7 @@ fn a_torn_tail_is_cut_and_damage_is_refused() {
     };
     let verify = || log(&["verify", store]);
     let (status, said) = verify();
-    let line = format!("bytes at {end} were never acknowledged");
+    let line = format!("bytes at {end} are an incomplete final frame");
     assert!(status == Some(0) && said.contains(&line), "{said}");
     // What the last change did is in the log, and not in the state yet.
     let shown = "state 0\tk0\t#1 \"some text\"\n";

@@ -16,22 +16,23 @@ use structopt::clap::AppSettings;
 
 const EXAMPLES: &str = "EXAMPLES:
     bin/bench
-        the table of goals, five rounds in alternation: about 15 minutes
+        runs the main benchmarks in five interleaved rounds: about 15 minutes
     bin/bench --rounds 1 --duration 2s --keys 0
-        a first impression, in two minutes
+        runs a short version: about two minutes
     bin/bench growth --svg growth.svg
-        writes by connections, keys, size of values and nodes: about 25 minutes
+        measures how write throughput scales: about 25 minutes
     bin/bench soak raft
-        ten minutes of full load
+        runs at full load for ten minutes
     bin/bench --before ../old/target/release
-        the table with the same of an earlier build beside it
+        compares this build with an earlier one
 
 EXIT CODES:
-    0  measured          1  something could not be measured
-    2  bad arguments";
+    0  success
+    1  a measurement failed
+    2  invalid arguments";
 
-/// Measures the server beside a real etcd, on this machine, and prints Markdown.
-/// It starts whole clusters, one after the other, at ports 28001 to 28407.
+/// Benchmark gryadka against etcd on this machine and print Markdown. Starts one cluster at a
+/// time on ports 28001 to 28407.
 #[derive(StructOpt)]
 #[structopt(
     name = "gryadka-bench",
@@ -40,17 +41,17 @@ EXIT CODES:
     setting = AppSettings::ArgsNegateSubcommands,
 )]
 struct Arguments {
-    /// How often each work is done on each subject
+    /// Runs of each workload on each system
     #[structopt(long, default_value = "5", value_name = "N")]
     rounds: usize,
-    /// How long each work lasts
+    /// Duration of each run
     #[structopt(long, default_value = "5s", parse(try_from_str = parse_duration), value_name = "TIME")]
     duration: Duration,
-    /// Keys with which memory and start are measured; 0: they are not
+    /// Number of keys for measuring memory use and startup time; 0 skips both
     #[structopt(long, default_value = "1000000", value_name = "N")]
     keys: u64,
-    /// What is measured, separated by commas, of: caspaxos, raft,
-    /// caspaxos-on-redis, etcd-v2, etcd-v3, limits
+    /// Comma-separated systems to benchmark: caspaxos, raft, caspaxos-on-redis, etcd-v2,
+    /// etcd-v3, limits
     #[structopt(
         long,
         use_delimiter = true,
@@ -68,18 +69,18 @@ struct Arguments {
 
 #[derive(StructOpt)]
 struct Compared {
-    /// Programs of an earlier build, such as ../old/target/release: ours are measured with
-    /// them too, in turn with those of today
+    /// Also benchmark the binaries in DIR, such as ../old/target/release, alternating with this
+    /// build
     #[structopt(long, parse(from_os_str), value_name = "DIR")]
     before: Option<PathBuf>,
 }
 
 #[derive(StructOpt)]
 struct Files {
-    /// Where the clusters keep their files while they run
+    /// Working directory for cluster data
     #[structopt(long, default_value = "data/bench", parse(from_os_str), value_name = "DIR")]
     directory: PathBuf,
-    /// Writes all figures there
+    /// Write all results to FILE as JSON
     #[structopt(long, parse(from_os_str), value_name = "FILE")]
     json: Option<PathBuf>,
 }
@@ -87,21 +88,19 @@ struct Files {
 // What is measured instead of the table.
 #[derive(StructOpt)]
 enum Instead {
-    /// How writes depend on connections, keys, size of values and nodes, on both
-    /// protocols and etcd
+    /// Measure how writes scale with connections, keys, value size, nodes and shards
     Growth {
-        /// How often each point is measured
+        /// Runs per data point
         #[structopt(long, default_value = "3", value_name = "N")]
         rounds: usize,
-        /// How long a point is measured
+        /// Duration of each run
         #[structopt(long, default_value = "4s", parse(try_from_str = parse_duration), value_name = "TIME")]
         duration: Duration,
-        /// What grows, separated by commas, of: connections, keys, value-bytes,
-        /// nodes, shards; all of them when it is not given
+        /// Comma-separated dimensions to vary: connections, keys, value-bytes, nodes, shards
+        /// (default: all)
         #[structopt(long, use_delimiter = true, value_name = "DIMENSIONS")]
         dimensions: Vec<Dimension>,
-        /// On what it is measured, separated by commas, of: caspaxos, raft,
-        /// caspaxos-on-redis, etcd-v2
+        /// Comma-separated systems to benchmark: caspaxos, raft, caspaxos-on-redis, etcd-v2
         #[structopt(
             long,
             use_delimiter = true,
@@ -110,7 +109,7 @@ enum Instead {
             value_name = "SUBJECTS"
         )]
         subjects: Vec<Subject>,
-        /// Draws the curves there
+        /// Write an SVG plot to FILE
         #[structopt(long, parse(from_os_str), value_name = "FILE")]
         svg: Option<PathBuf>,
         #[structopt(flatten)]
@@ -118,18 +117,18 @@ enum Instead {
         #[structopt(flatten)]
         files: Files,
     },
-    /// Full load for long: whether throughput, memory and disk hold
+    /// Track throughput, memory and disk use under sustained load
     Soak {
-        /// What is loaded: caspaxos, raft, caspaxos-on-redis, etcd-v2
+        /// System to test: caspaxos, raft, caspaxos-on-redis or etcd-v2
         #[structopt(parse(try_from_str = parse_filled))]
         subject: Subject,
-        /// How many windows are measured, one after the other
+        /// Number of consecutive measurement windows
         #[structopt(long, default_value = "10", value_name = "N")]
         windows: u32,
-        /// How long a window lasts
+        /// Duration of each window
         #[structopt(long, default_value = "1m", parse(try_from_str = parse_duration), value_name = "TIME")]
         window: Duration,
-        /// How many keys there are
+        /// Number of keys
         #[structopt(long, default_value = "100000", value_name = "N")]
         keys: u64,
         #[structopt(flatten)]
@@ -141,7 +140,7 @@ enum Instead {
 fn parse_filled(text: &str) -> Result<Subject, String> {
     match text.parse()? {
         Subject::EtcdV3 | Subject::Limits => {
-            Err("one of caspaxos, raft, caspaxos-on-redis, etcd-v2 can be filled".into())
+            Err("this benchmark supports caspaxos, raft, caspaxos-on-redis and etcd-v2".into())
         }
         subject => Ok(subject),
     }

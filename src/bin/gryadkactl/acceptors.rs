@@ -9,98 +9,99 @@ use structopt::StructOpt;
 
 use super::ClusterFile;
 
-/// Shows and changes the acceptors of a running cluster.
+/// Show or change the membership of a running CASPaxos cluster
 ///
-/// Acceptors and proposers are named as in the cluster file, which --cluster or
-/// GRYADKA_CLUSTER names. Each command can be repeated: what is done already is said to be
-/// done.
+/// Acceptor and proposer names come from the cluster file (--cluster or GRYADKA_CLUSTER). Every
+/// command is idempotent: completed steps are reported and skipped.
 #[derive(StructOpt)]
 #[structopt(after_help = "EXAMPLES:
     export GRYADKA_CLUSTER=cluster.json
     gryadkactl acceptors dump
-        the configuration of every proposer, and how every acceptor stands
+        shows each proposer's configuration and each acceptor's status
     gryadkactl acceptors grow a4
-        adds a4, with all steps and rescans that it takes
+        adds a4, including all configuration steps and rescans
     gryadkactl acceptors replace a2 a5
-        a5 comes, a2 goes
+        adds a5, then removes a2
     gryadkactl acceptors add-accept all a4 3
-        a single step: a4 accepts, and three of them must
+        single step: adds a4 to the accept list and sets its quorum to 3
 
-Ctrl-C is safe at any time: run the same command again to go on.
+Ctrl-C is safe at any time: run the same command again to resume.
 
 EXIT CODES:
-    0  done, or done already     2  bad arguments or files
-    1  not done: somebody does   3  refused: it would be unsafe
-       not answer; run it again  130  interrupted; run it again")]
+    0    success, or nothing to do
+    1    incomplete: a node did not respond; run the command again
+    2    invalid arguments or files
+    3    rejected as unsafe
+    130  interrupted; run the command again")]
 pub enum Acceptors {
-    /// Adds an acceptor, in as many steps as it takes
+    /// Add an acceptor to the cluster
     Grow {
         #[structopt(flatten)]
         options: Options,
         #[structopt(flatten)]
         rescans: Rescans,
-        /// The acceptor; it must be empty
+        /// The acceptor to add; it must be empty
         #[structopt(name = "ACCEPTOR")]
         acceptor: String,
     },
-    /// Takes an acceptor out, in as many steps as it takes
+    /// Remove an acceptor from the cluster
     Shrink {
         #[structopt(flatten)]
         options: Options,
         #[structopt(flatten)]
         rescans: Rescans,
-        /// The acceptor; it need not answer
+        /// The acceptor to remove; it may be down
         #[structopt(name = "ACCEPTOR")]
         acceptor: String,
     },
-    /// Puts one acceptor in the place of another: grow, then shrink
+    /// Replace an acceptor: grow, then shrink
     Replace {
         #[structopt(flatten)]
         options: Options,
         #[structopt(flatten)]
         rescans: Rescans,
-        /// The one that goes; it need not answer
+        /// The acceptor to remove; it may be down
         #[structopt(name = "OLD")]
         old: String,
-        /// The one that comes; it must be empty
+        /// The acceptor to add; it must be empty
         #[structopt(name = "NEW")]
         new: String,
     },
-    /// Single step: adds to the acceptors that accept, and sets their quorum
+    /// Single step: add to the accept list and set its quorum
     AddAccept(Single),
-    /// Single step: adds to the acceptors that promise, and sets their quorum
+    /// Single step: add to the prepare list and set its quorum
     AddPrepare(Single),
-    /// Single step: removes from the acceptors that accept, and sets their quorum
+    /// Single step: remove from the accept list and set its quorum
     RmAccept(Single),
-    /// Single step: removes from the acceptors that promise, and sets their quorum
+    /// Single step: remove from the prepare list and set its quorum
     RmPrepare(Single),
-    /// Reads every key anew, so that the acceptors of now hold all of them
+    /// Re-replicate every key to the current acceptors
     Rescan {
         #[structopt(flatten)]
         options: Options,
         #[structopt(flatten)]
         rescans: Rescans,
     },
-    /// Shows the configuration of every proposer and how every acceptor stands
+    /// Show proposer configurations and acceptor status
     Dump {
         #[structopt(flatten)]
         options: Options,
-        /// table, unless given, or json
+        /// Output format: table or json (default: table)
         #[structopt(short = "w", long, value_name = "FORMAT")]
         write: Option<Format>,
     },
-    /// Prints the keys that an acceptor holds: key, modified index, ballot
+    /// List an acceptor's keys with modified index and ballot
     Ls {
         #[structopt(flatten)]
         options: Options,
-        /// The acceptor; one that is in a list
+        /// The acceptor; it must be in the accept or prepare list
         #[structopt(name = "ACCEPTOR")]
         acceptor: String,
-        /// Those whose keys are deleted instead
+        /// List tombstones (deleted keys) instead
         #[structopt(long)]
         deleted: bool,
     },
-    /// Empties an acceptor that is in no list, so that it can be added
+    /// Erase a non-member acceptor's data so that it can be added
     Wipe {
         #[structopt(flatten)]
         options: Options,
@@ -117,14 +118,19 @@ const TIMEOUT: Duration = Duration::from_secs(30);
 pub struct Options {
     #[structopt(flatten)]
     cluster: ClusterFile,
-    /// How long a node that does not answer is asked again; 30s unless given
-    #[structopt(long, value_name = "TIME", parse(try_from_str = gryadka::process::parse_duration))]
+    /// How long to retry an unresponsive node (default: 30s)
+    #[structopt(
+        long,
+        alias = "patience",
+        value_name = "TIME",
+        parse(try_from_str = gryadka::process::parse_duration)
+    )]
     timeout: Option<Duration>,
 }
 
 #[derive(StructOpt)]
 pub struct Rescans {
-    /// Rescans no more keys a second than this
+    /// Rescan at most N keys per second (default: unlimited)
     #[structopt(long, value_name = "N", parse(try_from_str = rate))]
     rate: Option<u32>,
 }
@@ -143,13 +149,13 @@ impl Rescans {
 pub struct Single {
     #[structopt(flatten)]
     options: Options,
-    /// The proposer that makes the step, or all; either way all follow
+    /// The proposer that performs the step, or `all`; every proposer adopts the result
     #[structopt(name = "PROPOSER")]
     at: At,
     /// The acceptor
     #[structopt(name = "ACCEPTOR")]
     acceptor: String,
-    /// How many of the list must agree after the step
+    /// The list's quorum size after the step
     #[structopt(name = "QUORUM")]
     quorum: usize,
 }
@@ -157,13 +163,13 @@ pub struct Single {
 fn rate(text: &str) -> Result<u32, String> {
     match text.parse() {
         Ok(rate) if rate > 0 => Ok(rate),
-        _ => Err(format!("\"{text}\" is not a number of keys a second; use 1 or more")),
+        _ => Err(format!("\"{text}\" is not a number of keys per second; use 1 or more")),
     }
 }
 
 /// Runs a command, and ends the process.
 pub fn run(command: Acceptors) -> ! {
-    let interrupted = "interrupted; no step is half done: run the same command again to go on";
+    let interrupted = "interrupted; no step is half done: run the same command again to resume";
     super::run(perform(command), ControlError::exit_status, interrupted)
 }
 

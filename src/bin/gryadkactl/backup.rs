@@ -10,69 +10,70 @@ use gryadka::ctl::{
 use gryadka::process::fail;
 use structopt::StructOpt;
 
-/// Saves all keys of a running cluster to a file
+/// Back up all keys of a running cluster to a file
 ///
-/// On Raft the keys are of one moment. On CASPaxos each key is as it was at some moment
-/// while this ran. The file has a line of JSON for each key.
+/// On Raft the backup is a point-in-time snapshot. On CASPaxos each key has a value it held at
+/// some time during the backup. The file is zstd-compressed, with one JSON line per key.
 #[derive(StructOpt)]
 #[structopt(after_help = "EXAMPLES:
     gryadkactl backup --cluster cluster.json monday.backup
     gryadkactl backup --verify monday.backup
-        reads it to its end
+        checks the file for corruption
     gryadkactl backup --etcd 127.0.0.1:2379 old.backup
 
 EXIT CODES:
-    0  the file is whole
-    1  no node tells its keys, or the file cannot be written
-    2  bad arguments, or a damaged file")]
+    0  the backup is complete and intact
+    1  no node could list its keys, or the file could not be written
+    2  invalid arguments, or a corrupt file
+    3  the nodes belong to different clusters")]
 pub struct Backup {
     /// The cluster file
     #[structopt(long, env = "GRYADKA_CLUSTER", value_name = "CLUSTER.json", parse(from_os_str))]
     cluster: Option<PathBuf>,
-    /// A real etcd instead, whose keys are listed over its v2 API
+    /// Back up an etcd server through its v2 API instead
     #[structopt(long, value_name = "HOST:PORT", conflicts_with = "verify")]
     etcd: Option<Endpoint>,
-    /// Only checks a file
+    /// Verify an existing backup instead of creating one
     #[structopt(long)]
     verify: bool,
-    /// The backup
+    /// The backup file
     #[structopt(name = "FILE", parse(from_os_str))]
     file: PathBuf,
 }
 
-/// Writes all keys of a backup to a running cluster
+/// Restore a backup into a running cluster
 ///
-/// It may be one of the other protocol, and of other nodes.
+/// The target cluster may have different nodes and use either protocol.
 #[derive(StructOpt)]
 #[structopt(after_help = "EXAMPLES:
     gryadkactl restore --cluster new.json monday.backup
     gryadkactl restore --cluster cluster.json monday.backup --merge keep
-        only the keys that the cluster does not have
+        restores only keys that are missing from the cluster
     zstdcat monday.backup | grep '^{\"key\":\"shop/' > shop
     gryadkactl restore --cluster cluster.json --lines shop --merge replace
-        only what is below shop/
+        restores only the keys under shop/
 
 EXIT CODES:
-    0  all keys are there
-    1  not all: the message says which, or how to go on
-    2  bad arguments, or a damaged file; nothing was written
-    3  the cluster has keys already")]
+    0  all keys were restored
+    1  incomplete: the message names the missing keys or says how to resume
+    2  invalid arguments, or a corrupt file; nothing was written
+    3  the cluster is not empty (see --merge), or the nodes belong to
+       different clusters")]
 pub struct Restore {
     /// The cluster file
     #[structopt(long, env = "GRYADKA_CLUSTER", value_name = "CLUSTER.json", parse(from_os_str))]
     cluster: Option<PathBuf>,
-    /// A real etcd instead, or one node of a cluster
+    /// Restore to this etcd server or gryadka node instead
     #[structopt(long, value_name = "HOST:PORT")]
     etcd: Option<Endpoint>,
-    /// What becomes of keys that the cluster has already: they stay, or get the value of
-    /// the backup
+    /// Allow a non-empty cluster, and keep or replace the keys that already exist
     #[structopt(long, value_name = "keep|replace")]
     merge: Option<Merge>,
-    /// The file has lines of a backup, or such as {"key": "color", "value": "green"}, and
-    /// no checksums
+    /// Read plain JSON lines without checksums: lines from a backup, or lines such as {"key":
+    /// "color", "value": "green"}
     #[structopt(long)]
     lines: bool,
-    /// The backup
+    /// The backup file
     #[structopt(name = "FILE", parse(from_os_str))]
     file: PathBuf,
 }
@@ -88,7 +89,9 @@ pub fn run(Backup { cluster, etcd, verify, file }: Backup) -> ! {
                 let admins = cluster.in_order().filter_map(|node| node.admin_url());
                 back_up(&admins.map(|url| url.to_string()).collect::<Vec<_>>(), &file).await?
             }
-            (None, None) => fail(EXIT_BAD_CONFIG, "which cluster? give --cluster CLUSTER.json"),
+            (None, None) => {
+                fail(EXIT_BAD_CONFIG, "no cluster specified; use --cluster CLUSTER.json")
+            }
         };
         say(&format!("{keys} keys"));
         Ok(())

@@ -9,35 +9,35 @@ use gryadka::process::fail;
 use gryadka::tls::{Authority, Holder, TlsError};
 use structopt::StructOpt;
 
-/// Makes certificates for the nodes of a cluster, and for its users.
+/// Generate TLS certificates for nodes and users
 ///
-/// They go where the cluster file has them ("tls": {"directory": "certs"}), and are signed
-/// by a certificate authority of this cluster alone, which is made with the first of them.
-/// No node needs its key, ca.key.
+/// Certificates are written to the directory set in the cluster file ("tls": {"directory":
+/// "certs"}). They are signed by the cluster's own certificate authority (CA), which is created
+/// on first use. Nodes do not need the CA's private key, ca.key.
 #[derive(StructOpt)]
 #[structopt(after_help = "EXAMPLES:
     gryadkactl certs cluster.json
-        for each node that has none
+        issues a certificate for each node that has none
     gryadkactl certs cluster.json p2 --days 90
-        a new one for p2, which uses it after kill -HUP
+        renews p2's certificate; p2 reloads it on SIGHUP
     gryadkactl certs cluster.json --client ann
-        one for a user: ann.pem and ann.key
+        issues a client certificate: ann.pem and ann.key
 
 EXIT CODES:
-    0  they are there
+    0  success
     1  a file cannot be read or written
-    2  bad arguments or files")]
+    2  invalid arguments or files")]
 pub struct Certificates {
     /// The cluster file
     #[structopt(name = "CLUSTER.json", parse(from_os_str))]
     cluster: PathBuf,
-    /// The nodes that get new ones; those that have none unless given
+    /// Nodes to issue new certificates for (default: nodes without one)
     #[structopt(name = "NODE")]
     nodes: Vec<String>,
-    /// Makes one for this user, and none for nodes
+    /// Issue a client certificate for this user instead
     #[structopt(long, value_name = "NAME", conflicts_with = "NODE")]
     client: Option<String>,
-    /// For how long they are good, in days; 365 unless given
+    /// Validity period in days (default: 365)
     #[structopt(long, value_name = "DAYS")]
     days: Option<u16>,
 }
@@ -58,7 +58,7 @@ pub fn run(arguments: Certificates) -> ! {
     if let Some(name) = &arguments.client
         && (name == "ca" || cluster.deployments().contains_key(name))
     {
-        refuse(format!("{name:?} is not the name of a user; its files are others'"));
+        refuse(format!("{name:?} cannot be a user name: the CA or a node already uses it"));
     }
     let life = Duration::from_secs(86_400) * arguments.days.unwrap_or(365).into();
     match make(&arguments, &cluster, first, life) {

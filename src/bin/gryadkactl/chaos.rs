@@ -8,80 +8,82 @@ use structopt::StructOpt;
 
 use super::ClusterFile;
 
-/// Makes a running cluster misbehave: drops messages, kills nodes.
+/// Inject faults: message loss, delays, partitions and crashes
 ///
-/// Nodes are named as in the cluster file, which --cluster or GRYADKA_CLUSTER names, or by
-/// their index there, from 0. Row i, column j of the matrix is for messages from node i to
-/// node j. Each node must have "chaos": true in the cluster file.
+/// Identify nodes by name or zero-based index in the cluster file (--cluster or
+/// GRYADKA_CLUSTER). Row i, column j of the connection matrix applies to messages from node i
+/// to node j. Every node needs "chaos": true in the cluster file.
 #[derive(StructOpt)]
 #[structopt(after_help = "EXAMPLES:
     export GRYADKA_CLUSTER=cluster.json
     gryadkactl chaos upload matrix
-        a file of n lines of n probabilities from 0 to 1
+        loads n rows of n drop probabilities, each from 0 to 1
     gryadkactl chaos edit p1 p2 0.5
-        half of the messages from p1 to p2 are dropped
+        drops half of the messages from p1 to p2
     gryadkactl chaos edit 0 1 20~5 --delay
-        each takes 15 to 25 ms
+        delays each message from node 0 to node 1 by 15 to 25 ms
     gryadkactl chaos partition p1,p2 / p3,p4,p5
-        two groups that hear nothing of each other
+        partitions the network into two groups
     gryadkactl chaos heal
-        everything gets through again
+        removes all injected network faults
 
 EXIT CODES:
-    0  done, at every node       2  bad arguments or files
-    1  a node does not answer    3  refused: chaos is off there")]
+    0  success on every node
+    1  a node did not respond
+    2  invalid arguments or files
+    3  rejected: chaos is disabled, or the nodes belong to different clusters")]
 pub enum Chaos {
-    /// Replaces the whole matrix
+    /// Replace the connection matrix
     Upload {
         #[structopt(flatten)]
         cluster: ClusterFile,
         /// n lines of n numbers, or a JSON list of lists
         #[structopt(name = "FILE", parse(from_os_str))]
         file: PathBuf,
-        /// Delays in milliseconds instead, as 20 or 20~5
+        /// The file holds delays in milliseconds: 20, or 20~5 with jitter
         #[structopt(long)]
         delay: bool,
     },
-    /// Changes one value of the matrix
+    /// Set one entry of the connection matrix
     Edit {
         #[structopt(flatten)]
         cluster: ClusterFile,
-        /// The node that sends
+        /// The sending node
         #[structopt(name = "ROW")]
         row: String,
-        /// The node that receives
+        /// The receiving node
         #[structopt(name = "COL")]
         column: String,
         /// The probability that a message is dropped
         #[structopt(name = "VALUE", allow_hyphen_values = true)]
         value: String,
-        /// A delay in milliseconds instead, as 20 or 20~5
+        /// VALUE is a delay in milliseconds: 20, or 20~5 with jitter
         #[structopt(long)]
         delay: bool,
     },
-    /// Prints the matrix, a row a line
+    /// Print the connection matrix, one row per line
     Get {
         #[structopt(flatten)]
         cluster: ClusterFile,
-        /// The node whose matrix is printed; the newest of all unless given
+        /// The node to read (default: the node with the newest matrix)
         #[structopt(name = "NODE")]
         node: Option<String>,
-        /// The delays instead
+        /// Print delays instead of drop probabilities
         #[structopt(long)]
         delay: bool,
     },
-    /// Cuts a node off from the others and from its clients
+    /// Simulate a crash: disconnect a node from peers and clients
     Kill {
         #[structopt(flatten)]
         cluster: ClusterFile,
         /// The node
         #[structopt(name = "NODE")]
         node: String,
-        /// Makes its process abort at once instead
+        /// Abort the node's process instead
         #[structopt(long)]
         process: bool,
     },
-    /// Ends that, unless the process is gone
+    /// Undo `kill` (does not restart a dead process)
     Revive {
         #[structopt(flatten)]
         cluster: ClusterFile,
@@ -89,7 +91,7 @@ pub enum Chaos {
         #[structopt(name = "NODE")]
         node: String,
     },
-    /// Splits the nodes into groups that hear nothing of each other
+    /// Partition the network into groups of nodes
     Partition {
         #[structopt(flatten)]
         cluster: ClusterFile,
@@ -97,7 +99,7 @@ pub enum Chaos {
         #[structopt(name = "GROUPS", required = true)]
         groups: Vec<String>,
     },
-    /// Cuts a node off from the others
+    /// Disconnect a node from its peers, but not from clients
     Isolate {
         #[structopt(flatten)]
         cluster: ClusterFile,
@@ -105,7 +107,7 @@ pub enum Chaos {
         #[structopt(name = "NODE")]
         node: String,
     },
-    /// Lets everything through at once, and revives all nodes
+    /// Remove all message loss and delays, and revive all nodes
     Heal {
         #[structopt(flatten)]
         cluster: ClusterFile,
@@ -114,7 +116,7 @@ pub enum Chaos {
 
 /// Runs a command, and ends the process.
 pub fn run(command: Chaos) -> ! {
-    let interrupted = "interrupted; some nodes may have the change, and some not";
+    let interrupted = "interrupted; the change may have reached only some nodes";
     let told = async { perform(command).await.map(|done| say(&done)) };
     super::run(told, ControlError::exit_status, interrupted)
 }

@@ -9,37 +9,37 @@ use structopt::StructOpt;
 
 use super::ClusterFile;
 
-/// Copies the keys of the original Gryadka into a running cluster
+/// Import keys from the JavaScript Gryadka into a running cluster
 ///
-/// Stop the original's proposers first; its acceptors are read and stay as they are. A
-/// key that the cluster has is not overwritten, so the command can be repeated. Values
-/// become what /change shows; those of the original's etcd-like server, what /v2/keys
-/// shows.
+/// Stop the source cluster's proposers first. Its acceptors are only read. Existing keys are
+/// never overwritten, so the command is safe to repeat. Read imported values through /change,
+/// or through /v2/keys if they came from Gryadka's etcd-like server.
 #[derive(StructOpt)]
 #[structopt(after_help = "EXAMPLES:
     export GRYADKA_CLUSTER=cluster.json
     gryadkactl import 10.0.0.1:6379 10.0.0.2:6379 10.0.0.3:6379
     gryadkactl import 10.0.0.1:6379 --dry-run
-        tells what would be imported
+        shows what would be imported
 
 EXIT CODES:
     0  all keys that have a value are in the cluster
-    1  not done: somebody does not answer; run it again
-    2  bad arguments or files
-    3  some keys are not in the cluster as they are in the original; it says why")]
+    1  incomplete: a server did not respond; run the command again
+    2  invalid arguments or files
+    3  some keys were skipped or differ from the source, or the nodes belong
+       to different clusters; the output says why")]
 pub struct Arguments {
     #[structopt(flatten)]
     cluster: ClusterFile,
-    /// The Redis servers of all acceptors of the original, as HOST:PORT
+    /// The Redis address (HOST:PORT) of every source acceptor
     #[structopt(name = "ACCEPTOR", required = true, parse(try_from_str = address))]
     acceptors: Vec<RedisAddress>,
-    /// How many of them must answer; a majority unless given
+    /// Number of source acceptors that must respond (default: a majority)
     #[structopt(long, value_name = "N")]
     quorum: Option<usize>,
-    /// Reads the acceptors and writes nothing
+    /// Read the source but write nothing
     #[structopt(long)]
     dry_run: bool,
-    /// How long a node may take to answer; 10s unless given
+    /// Request timeout (default: 10s)
     #[structopt(long, value_name = "TIME", parse(try_from_str = parse_duration))]
     timeout: Option<Duration>,
 }
@@ -59,7 +59,7 @@ pub fn run(arguments: Arguments) -> ! {
     let Arguments { cluster, acceptors, quorum, dry_run, timeout } = arguments;
     let endpoints = super::keys::endpoints_of(Some(&cluster.path));
     let import = Import { acceptors, quorum, is_dry: dry_run };
-    let interrupted = "interrupted; what was imported stays: run the same again to go on";
+    let interrupted = "interrupted; imported keys are kept; run the same command again to resume";
     let perform = import.perform(&endpoints, timeout.unwrap_or(TIMEOUT));
     super::run(perform, ControlError::exit_status, interrupted)
 }

@@ -10,7 +10,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use gryadka::client::{Endpoint, Operator, OperatorError};
 use gryadka::config::{Cluster, EXIT_BAD_CONFIG};
-use gryadka::ctl::{KeyCommand, KeyError, KeyFormat, Keys, say};
+use gryadka::ctl::{KeyCommand, KeyError, KeyFormat, Keys, require_one_cluster, say};
 use gryadka::kv::MAX_VALUE_BYTES;
 use gryadka::process::{fail, parse_duration};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
@@ -22,14 +22,14 @@ pub struct KeyOptions {
     /// The cluster file
     #[structopt(long, env = "GRYADKA_CLUSTER", value_name = "CLUSTER.json", parse(from_os_str))]
     cluster: Option<PathBuf>,
-    /// The nodes instead, separated by commas: HOST:PORT of their client listeners
+    /// Comma-separated client addresses (HOST:PORT); overrides --cluster
     #[structopt(long, env = "GRYADKA_ENDPOINTS", require_delimiter = true, value_name = "NODES")]
     endpoints: Vec<Endpoint>,
-    /// How long it is tried, at one node after the other; 10s unless given
+    /// Total timeout, including retries on other nodes (default: 10s)
     #[structopt(long, env = "GRYADKA_TIMEOUT", value_name = "TIME", parse(try_from_str = parse_duration))]
     timeout: Option<Duration>,
-    /// simple, unless given: the value, and a line break if it is a text; raw: the
-    /// value alone; or json or table, which show what is not UTF-8 as U+FFFD
+    /// Output format: simple (default; adds a newline to text values), raw (exact bytes), json
+    /// or table (both replace invalid UTF-8 with U+FFFD)
     #[structopt(short = "w", long, value_name = "FORMAT")]
     write: Option<KeyFormat>,
 }
@@ -39,8 +39,8 @@ pub struct DebugOptions {
     /// The cluster file
     #[structopt(long, env = "GRYADKA_CLUSTER", value_name = "CLUSTER.json", parse(from_os_str))]
     cluster: Option<PathBuf>,
-    /// The key, after `key`; then the admin listener that is asked: IP PORT. Unless that
-    /// is given, the first node of the cluster file that answers
+    /// For `debug key`, the key. Then, optionally, the admin address as IP PORT (default: the
+    /// nodes in the cluster file)
     #[structopt(name = "ADDRESS")]
     address: Vec<String>,
 }
@@ -71,8 +71,7 @@ fn endpoints(cluster: &Cluster) -> Vec<Endpoint> {
 }
 
 fn cluster(file: Option<&PathBuf>) -> Cluster {
-    let missing = "no nodes; give --cluster CLUSTER.json or set GRYADKA_CLUSTER; --help tells \
-                   of other ways";
+    let missing = "no nodes; give --cluster CLUSTER.json or set GRYADKA_CLUSTER (see --help)";
     let file = file.unwrap_or_else(|| fail(EXIT_BAD_CONFIG, missing));
     Cluster::load(file).unwrap_or_else(|error| fail(EXIT_BAD_CONFIG, error))
 }
@@ -135,6 +134,7 @@ pub fn debug(options: &DebugOptions, variable: &str) -> ! {
         _ => fail(EXIT_BAD_CONFIG, "give the admin listener as IP PORT"),
     };
     let shown = async {
+        require_one_cluster(&urls).await.map_err(|error| KeyError::Silent(error.to_string()))?;
         let answer = match variable {
             // On Raft each node knows its own copy alone.
             "key" => ask_all(&urls, &path).await?,

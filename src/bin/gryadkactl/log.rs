@@ -8,33 +8,33 @@ use gryadka::process::fail;
 use gryadka::store::{Contents, OpenError, StoppedStore, TornTail};
 use structopt::StructOpt;
 
-/// Reads what a node has stored, while the node is stopped; changes nothing.
+/// Verify or dump a stopped node's store (read-only)
 ///
-/// The store is the directory `store` in the data directory of the node.
+/// The store is the `store` subdirectory of the node's data directory.
 #[derive(StructOpt)]
 #[structopt(after_help = "EXAMPLES:
     gryadkactl log verify data/p1/store
-        reads every byte, and says where it is damaged
+        verifies every checksum and reports the location of any corruption
     gryadkactl log dump data/p1/store --key color
-        what the node has of one key
+        prints the node's stored state for one key
 
 EXIT CODES:
-    0  all is as it was written
-    1  it is damaged: the message says where
-    2  there is nothing stored, or the node runs")]
+    0  the store is intact
+    1  the store is corrupt; the message gives the location
+    2  no usable store was found, or the node is running")]
 pub enum Log {
-    /// Checks a store
+    /// Check a store for corruption
     Verify {
-        /// The store, as data/p1/store
+        /// The store directory, such as data/p1/store
         #[structopt(name = "DIR", parse(from_os_str))]
         directory: PathBuf,
     },
-    /// Checks a store, and prints a line for each thing that is stored
+    /// Verify a store and print one line per record
     Dump {
-        /// The store, as data/p1/store
+        /// The store directory, such as data/p1/store
         #[structopt(name = "DIR", parse(from_os_str))]
         directory: PathBuf,
-        /// One key alone, with its whole value
+        /// Print only this key, with its full value
         #[structopt(long)]
         key: Option<String>,
     },
@@ -48,11 +48,11 @@ pub fn run(command: Log) -> ! {
             let contents = contents.unwrap_or_else(|error| unreadable(&error));
             let contents = contents.unwrap_or_else(|| missing(&directory));
             let Contents { last_frame, segments, keys, live_bytes, torn } = contents;
-            say(&format!("whole up to frame {last_frame}, in {segments} segments"));
+            say(&format!("OK: verified through frame {last_frame} (segments: {segments})"));
             say(&format!("{keys} keys, {live_bytes} bytes with their values"));
             if let Some(TornTail { path, offset, bytes, .. }) = torn {
                 let path = path.display();
-                say(&format!("{path}: {bytes} bytes at {offset} were never acknowledged"));
+                say(&format!("{path}: {bytes} bytes at {offset} are an incomplete final frame"));
             }
         }
         Log::Dump { directory, key } => match show_store(&directory, key.as_deref()) {

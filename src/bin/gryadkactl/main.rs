@@ -7,6 +7,7 @@ mod chaos;
 mod check;
 mod import;
 mod keys;
+mod legacy;
 mod log;
 mod recover;
 mod user;
@@ -22,7 +23,7 @@ use gryadka::process::{self, fail, parse_duration};
 use structopt::StructOpt;
 use structopt::clap::{AppSettings, Shell};
 
-/// Operates gryadka clusters.
+/// Command-line client and administration tool for gryadka clusters.
 #[derive(StructOpt)]
 #[structopt(
     name = "gryadkactl",
@@ -33,21 +34,20 @@ use structopt::clap::{AppSettings, Shell};
     gryadkactl status
 
 EXIT CODES:
-    0  done
-    1  not done: a file could not be written, or no node answers;
-       or the output could not be written
-    2  bad arguments or files
-    3  the key does not exist; acceptors, chaos: refused, it would be unsafe
-    4  the key is not as expected
-    5  the outcome is unknown: it may have been done
+    0  success
+    1  failure: no node responded, or a file or the output could not be written
+    2  invalid arguments or files
+    3  key not found; for administrative commands: the operation was rejected
+    4  compare failed, or incr found a value it cannot increment
+    5  unknown outcome: the write may or may not take effect
 
 ENVIRONMENT:
-    GRYADKA_CACERT             for https: the authority of the nodes, as certs/ca.pem
-    GRYADKA_TOKEN              the token of the user who asks, or
-    GRYADKA_CERT, GRYADKA_KEY  its certificate"
+    GRYADKA_CACERT             trusted CA certificate, such as certs/ca.pem
+    GRYADKA_TOKEN              authentication token
+    GRYADKA_CERT, GRYADKA_KEY  client certificate and key, instead of a token"
 )]
 enum Command {
-    /// Writes the nodes' deployment files from a cluster file
+    /// Generate each node's deployment file from a cluster file
     #[structopt(after_help = "EXAMPLES:
     gryadkactl deploy configs/gryadka-cluster.json
         writes deployment/p1.json, deployment/p2.json and deployment/p3.json
@@ -59,63 +59,64 @@ enum Command {
         /// The cluster file
         #[structopt(name = "CLUSTER.json", parse(from_os_str))]
         cluster: PathBuf,
-        /// The nodes and acceptors whose files are written; all unless given
+        /// Nodes and acceptors to generate files for (default: all)
         #[structopt(name = "NAME")]
         names: Vec<String>,
-        /// The directory they are written to; deployment unless given
+        /// Output directory (default: deployment)
         #[structopt(long, name = "DIR", parse(from_os_str))]
         out: Option<PathBuf>,
     },
     Check(check::Arguments),
     Certs(certificates::Certificates),
     User(user::Arguments),
-    /// Shows how the nodes are
+    /// Show node status and health
     #[structopt(after_help = "EXAMPLES:
     gryadkactl status --cluster configs/gryadka-cluster.json
     gryadkactl status --cluster configs/ten-nodes.json --wait 30s
-        waits until all are ready
+        waits until all nodes are ready
     gryadkactl status --cluster configs/ten-nodes.json --watch 1s
-        shows it anew each second, until Ctrl-C
+        refreshes every second until Ctrl-C
 
 EXIT CODES:
     0  all nodes are ready
-    1  one of them is not
-    2  bad arguments or files")]
+    1  a node is not ready, or the nodes belong to different clusters
+    2  invalid arguments or files")]
     Status {
         #[structopt(flatten)]
         cluster: ClusterFile,
-        /// How long to wait until all are ready
+        /// Wait up to this long for all nodes to be ready
         #[structopt(long, value_name = "TIME", parse(try_from_str = parse_duration))]
         wait: Option<Duration>,
-        /// Shows it again and again, after so long each
+        /// Refresh at this interval
         #[structopt(long, value_name = "TIME", parse(try_from_str = parse_duration))]
         watch: Option<Duration>,
-        /// table, unless given, or json
+        /// Output format: table or json (default: table)
         #[structopt(short = "w", long, value_name = "FORMAT")]
         write: Option<Format>,
     },
-    /// Shows what clients ask, again and again: how much a second, and how long it takes
+    /// Show live request rate and latency
     #[structopt(after_help = "EXAMPLES:
     gryadkactl top --cluster configs/gryadka-cluster.json
     gryadkactl top --cluster configs/gryadka-cluster.json --every 10s --count 6
-        six lines for each node, in a minute")]
+        prints six samples per node over one minute")]
     Top {
         #[structopt(flatten)]
         cluster: ClusterFile,
-        /// How long to count for each line; 1s unless given
+        /// Sampling interval (default: 1s)
         #[structopt(long, value_name = "TIME", parse(try_from_str = parse_duration))]
         every: Option<Duration>,
-        /// Ends after so many times
+        /// Exit after N samples
         #[structopt(long, value_name = "N")]
         count: Option<u64>,
     },
-    /// Prints the value of a key
+    /// Get the value of a key
     Get {
         #[structopt(flatten)]
         options: keys::KeyOptions,
+        /// The key
         #[structopt(name = "KEY")]
         key: String,
-        /// Writes the value to a file instead, byte for byte
+        /// Write the exact bytes of the value to FILE instead of printing it
         #[structopt(
             short,
             long,
@@ -125,7 +126,7 @@ EXIT CODES:
         )]
         output: Option<PathBuf>,
     },
-    /// Gives a key a value
+    /// Set the value of a key
     #[structopt(setting = AppSettings::AllowNegativeNumbers, after_help = "EXAMPLES:
     gryadkactl put color green
     gryadkactl put photo @cat.jpg
@@ -133,69 +134,73 @@ EXIT CODES:
     Put {
         #[structopt(flatten)]
         options: keys::KeyOptions,
+        /// The key
         #[structopt(name = "KEY")]
         key: String,
-        /// The value; @FILE is the content of a file, and - what comes on standard input
+        /// The value; @FILE reads it from a file, and - from standard input
         #[structopt(name = "VALUE", parse(try_from_str = keys::value))]
         value: Bytes,
     },
-    /// Gives a key a value if it has another one
+    /// Compare-and-swap: set KEY to NEW if its current value is OLD
     #[structopt(setting = AppSettings::AllowNegativeNumbers)]
     Cas {
         #[structopt(flatten)]
         options: keys::KeyOptions,
+        /// The key
         #[structopt(name = "KEY")]
         key: String,
-        /// The value that it must have; @FILE and - as for put
+        /// The expected current value; @FILE reads it from a file, and - from standard input
         #[structopt(name = "OLD", parse(try_from_str = keys::value))]
         old: Bytes,
+        /// The new value; also accepts @FILE and -
         #[structopt(name = "NEW", parse(try_from_str = keys::value))]
         new: Bytes,
     },
-    /// Deletes a key
+    /// Delete a key
     Del {
         #[structopt(flatten)]
         options: keys::KeyOptions,
+        /// The key
         #[structopt(name = "KEY")]
         key: String,
-        /// Deletes all keys in this directory and in those in it instead
+        /// Treat KEY as a directory and delete every key under it, one at a time
         #[structopt(long)]
         recursive: bool,
-        /// Does not ask whether that is meant
+        /// Skip the confirmation prompt
         #[structopt(long, requires = "recursive")]
         yes: bool,
     },
-    /// Lists the keys of a directory, and of those in it
+    /// List the keys under a directory, recursively
     Ls {
         #[structopt(flatten)]
         options: keys::KeyOptions,
-        /// The directory; all keys unless given
+        /// The directory (default: all keys)
         #[structopt(name = "DIRECTORY")]
         directory: Option<String>,
-        /// Those too that are hidden: their names, or that of a directory that they
-        /// are in, begin with an underscore
+        /// Include hidden keys, which have a path segment that starts with an underscore
         #[structopt(long)]
         all: bool,
-        /// No more than so many, the first ones
+        /// List at most N keys
         #[structopt(long, value_name = "N")]
         limit: Option<u64>,
     },
-    /// Counts a key up by one, from nothing to 1
+    /// Atomically increment an integer value; a missing key becomes 1
     Incr {
         #[structopt(flatten)]
         options: keys::KeyOptions,
+        /// The key
         #[structopt(name = "KEY")]
         key: String,
     },
-    /// Prints what a node knows, as JSON
+    /// Print a node's internal state as JSON
     #[structopt(after_help = "EXAMPLES:
     gryadkactl debug all --cluster configs/gryadka-cluster.json
     gryadkactl debug key color --cluster configs/gryadka-cluster.json
-        what each acceptor or replica holds of a key: which one is behind
+        shows each acceptor's or replica's copy of a key, to find stale ones
     gryadkactl debug acceptors 127.0.0.1 8201
-        one thing, as the node of this admin listener knows it")]
+        shows one variable of the node at this admin address")]
     Debug {
-        /// all, or one of the names that it shows, or key
+        /// `all`, a variable that `all` lists, or `key`
         #[structopt(name = "VARIABLE")]
         variable: String,
         #[structopt(flatten)]
@@ -208,14 +213,14 @@ EXIT CODES:
     Backup(backup::Backup),
     Restore(backup::Restore),
     Recover(recover::Arguments),
-    /// Prints what a shell needs to complete commands and options
+    /// Generate a shell completion script
     #[structopt(after_help = "EXAMPLES:
     gryadkactl completions bash > /etc/bash_completion.d/gryadkactl
     gryadkactl completions zsh > /usr/share/zsh/vendor-completions/_gryadkactl
     gryadkactl completions fish \\
         > /usr/share/fish/vendor_completions.d/gryadkactl.fish")]
     Completions {
-        /// Which shell
+        /// The shell
         #[structopt(name = "SHELL", possible_values = &["bash", "zsh", "fish"])]
         shell: Shell,
     },
@@ -239,7 +244,7 @@ struct ClusterFile {
 const INTERRUPTED: i32 = 130;
 
 fn main() {
-    let command = process::arguments();
+    let command = process::arguments_from(legacy::translate(std::env::args_os().collect()));
     // Certificates are made before somebody can use them.
     if !matches!(command, Command::Certs(_) | Command::User(_) | Command::Deploy { .. }) {
         process::secure_connections();
@@ -323,7 +328,9 @@ fn run<E: Display>(
 fn end() -> ! {
     match output_failure() {
         None => std::process::exit(0),
-        Some(error) => fail(1, format!("it is done, but the output cannot be written: {error}")),
+        Some(error) => {
+            fail(1, format!("the command succeeded, but the output cannot be written: {error}"))
+        }
     }
 }
 
@@ -345,7 +352,7 @@ fn deploy(file: PathBuf, names: &[String], out: PathBuf) -> ! {
         Ok(written) => {
             for (path, other) in replaced.iter().filter(|(path, _)| written.contains(path)) {
                 eprintln!(
-                    "{} was of cluster {other:?}; see gryadkactl deploy --out",
+                    "{} belonged to cluster {other:?} and was overwritten; see gryadkactl deploy --out",
                     path.display()
                 );
             }

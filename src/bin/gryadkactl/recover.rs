@@ -8,26 +8,26 @@ use gryadka::node::try_addresses;
 use gryadka::process::fail;
 use structopt::StructOpt;
 
-/// Makes a new cluster of what one node has stored, when most others are lost for good.
+/// Force a new cluster from one node after permanent quorum loss
 ///
-/// The node must not run. What only other nodes had is lost. Afterwards start the node,
-/// and add others to it as to any cluster.
+/// Disaster recovery: stop the node first. Writes that reached only other nodes are lost.
+/// Afterwards, start the node and add members as usual.
 #[derive(StructOpt)]
 #[structopt(after_help = "EXAMPLES:
     gryadkactl recover deployment/p1.json
-        says what may be lost, and does nothing
+        explains what may be lost and changes nothing
     gryadkactl recover deployment/p1.json --yes-i-lose
-        does it
+        performs the recovery
 
 EXIT CODES:
-    0  done
-    1  the node runs, or its data cannot be used
-    2  bad arguments or files, or it was not confirmed")]
+    0  success
+    1  the node is running, or its data is unusable
+    2  invalid arguments or files, or --yes-i-lose is missing")]
 pub struct Arguments {
-    /// The deployment file of the node
+    /// The surviving node's deployment file
     #[structopt(name = "DEPLOYMENT.json", parse(from_os_str))]
     deployment: PathBuf,
-    /// Confirms that what the others had may be lost
+    /// Confirm that writes stored only on other nodes may be lost
     #[structopt(long)]
     yes_i_lose: bool,
 }

@@ -9,36 +9,36 @@ use gryadka::ctl::say;
 use gryadka::process::fail;
 use structopt::StructOpt;
 
-/// Adds a user to the file that says who may use the nodes, and prints its token. One that
-/// is there gets a new token, and keeps what is not given.
+/// Add, update or remove a user
 ///
-/// The token is shown this once: the file has no more than its hash. Nodes read the file
-/// ("users" in their deployment) when they start, and after kill -HUP.
+/// Prints the user's new token. It is shown only once, because the users file stores only its
+/// hash. Updating a user rotates the token and keeps the settings you omit. Nodes load the file
+/// ("users" in the deployment file) at startup and on SIGHUP.
 #[derive(StructOpt)]
 #[structopt(after_help = "EXAMPLES:
     export GRYADKA_TOKEN=$(gryadkactl user ann --role admin users.json)
     gryadkactl user shop --role write --keys shop users.json
-        it may use the key shop and those in shop/, and nothing else
+        restricts the user to the key shop and the keys under shop/
     gryadkactl user ann --remove users.json
 
 EXIT CODES:
-    0  done
+    0  success
     1  the file cannot be written
-    2  bad arguments or files")]
+    2  invalid arguments or files")]
 pub struct Arguments {
-    /// Its name. Who has a certificate with it needs no token
+    /// User name. A client certificate with this name replaces the token
     #[structopt(name = "NAME")]
     name: String,
-    /// The file; a new one if there is none
+    /// The users file; created if missing
     #[structopt(name = "USERS.json", parse(from_os_str))]
     file: PathBuf,
-    /// What it may do: read; write keys as well; or admin, which is everything
+    /// read (read-only), write (read and write keys) or admin (full access)
     #[structopt(long, value_name = "ROLE")]
     role: Option<Role>,
-    /// The one directory or key that a new user may use; "" is all of them
+    /// Restrict the user to this key or directory; "" allows all keys
     #[structopt(long, value_name = "KEY")]
     keys: Option<String>,
-    /// Removes the user
+    /// Remove the user
     #[structopt(long, conflicts_with_all = &["role", "keys"])]
     remove: bool,
 }

@@ -15,16 +15,17 @@ use structopt::clap::AppSettings;
 use super::{count, failed};
 
 const EXAMPLES: &str = "EXAMPLES:
-    perseus experiment --target caspaxos --target raft --fault kill --fault isolate
-        ten runs of each, three nodes with a host each
+    perseus experiment --target caspaxos --target raft --fault kill \\
+      --fault isolate
+        runs each combination ten times, on three nodes in network namespaces
     perseus experiment --runs 1 --out data/lab
-        everything once
+        runs every fault on every target once
     perseus experiment --runs 10 --out data/lab --continue
-        nine times more; also after Ctrl-C
+        adds the remaining nine runs; also resumes after Ctrl-C
     perseus experiment --dry-run
-        what would be tried, and how long it would take
+        prints the number of runs and the estimated duration
     perseus experiment --target consul.json --fault kill
-        a product that a file describes (docs/laboratory.md)
+        tests another system, described in a file (docs/laboratory.md)
 
 TARGETS: caspaxos, caspaxos-redis, raft, etcd2, etcd3, etcd2-fast,
          zookeeper, FILE.json
@@ -33,55 +34,54 @@ FAULTS:  none, kill, terminate, pause, kill-all, isolate, isolate-in,
          rolling-restart
 
 EXIT CODES:
-    0    done
-    1    something could not be tried, or a target answered wrongly, or
-         nobody can tell
-    2    bad arguments
-    130  stopped by Ctrl-C; what was done until then is reported";
+    0    success
+    1    a run failed, or a history was incorrect or undecided
+    2    invalid arguments
+    130  stopped by Ctrl-C; completed runs are reported";
 
 #[derive(StructOpt)]
 #[structopt(after_help = EXAMPLES, setting = AppSettings::AllowNegativeNumbers)]
 pub struct Arguments {
-    /// What is tried; everything unless given
+    /// System to test; repeatable (default: all)
     #[structopt(long = "target", number_of_values = 1, value_name = "TARGET")]
     targets: Vec<Target>,
-    /// What goes wrong; everything unless given
+    /// Fault to inject; repeatable (default: all)
     #[structopt(long = "fault", number_of_values = 1, value_name = "FAULT")]
     faults: Vec<Fault>,
-    /// Whom it hits; leader unless given
+    /// Node to inject the fault into (default: leader)
     #[structopt(long, value_name = "leader|follower|random")]
     victim: Option<Victim>,
-    /// How often each fault happens to each target; 10 unless given
+    /// Runs per fault and target (default: 10)
     #[structopt(long, parse(try_from_str = count::<1000>), value_name = "N")]
     runs: Option<usize>,
-    /// How long clients work before it, with a second that is not counted; 4s unless given
+    /// Load duration before the fault, including a 1s warm-up (default: 4s)
     #[structopt(long, parse(try_from_str = parse_duration), value_name = "TIME")]
     before: Option<Duration>,
-    /// How long they work after it; 5s unless given
+    /// Load duration after the fault (default: 5s)
     #[structopt(long, parse(try_from_str = parse_duration), value_name = "TIME")]
     after: Option<Duration>,
-    /// How long a fault lasts; 5s unless given
+    /// Fault duration (default: 5s)
     #[structopt(long, parse(try_from_str = parse_duration), value_name = "TIME")]
     lasts: Option<Duration>,
-    /// How long clients wait for an answer, before they ask again; 1s unless given
+    /// Request timeout before a retry (default: 1s)
     #[structopt(long, parse(try_from_str = parse_duration), value_name = "TIME")]
     timeout: Option<Duration>,
-    /// Increments a second at each node; as many as it can do unless given
+    /// Increments per second per node (default: unlimited)
     #[structopt(long, parse(try_from_str = count::<100_000>), value_name = "N")]
     rate: Option<usize>,
-    /// Where the results go; data/lab unless given
+    /// Results directory (default: data/lab)
     #[structopt(long = "out", parse(from_os_str), value_name = "DIR")]
     directory: Option<PathBuf>,
-    /// Goes on with what is there: runs that were done are not done again
+    /// Resume an experiment, skipping completed runs
     #[structopt(long = "continue")]
     goes_on: bool,
-    /// Has clients read without a quorum. Answers that are old are called wrong
+    /// Read without a quorum; stale responses count as violations
     #[structopt(long)]
     stale_reads: bool,
-    /// Writes all requests of all runs there too, as Jepsen does
+    /// Also save every run's history in Jepsen format
     #[structopt(long)]
     histories: bool,
-    /// Says what would be tried, and how long it would take
+    /// Print the number of runs and the estimated duration, then exit
     #[structopt(long)]
     dry_run: bool,
 }

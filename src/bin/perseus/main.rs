@@ -24,112 +24,119 @@ use structopt::clap::AppSettings;
 const MAX_COUNT: usize = 1024;
 
 const EXAMPLES: &str = "EXAMPLES:
-    perseus run --endpoints n1=127.0.0.1:8001,n2=127.0.0.1:8002,n3=127.0.0.1:8003
-        increments on three nodes, a line a second, until Ctrl-C
-    perseus run --cluster configs/gryadka-cluster.json --duration 1m --format perseus
-        the nodes of a cluster file, with their errors
-    perseus run --endpoints 127.0.0.1:2379 --connections 8 --duration 10s --quiet
-        ten seconds on an etcd (started with --enable-v2), the summary alone
-    perseus run --endpoints n1=127.0.0.1:8001,n2=127.0.0.1:8002 --format counters --clients 5
-        five clients that race for nine keys
+    perseus run \\
+      --endpoints n1=127.0.0.1:8001,n2=127.0.0.1:8002,n3=127.0.0.1:8003
+        increments keys on three nodes and reports every second until Ctrl-C
+    perseus run --cluster configs/gryadka-cluster.json --duration 1m \\
+      --format perseus
+        uses the nodes of a cluster file and also shows errors per node
+    perseus run --endpoints 127.0.0.1:2379 --connections 8 --duration 10s \\
+      --quiet
+        runs against etcd (started with --enable-v2); prints only the summary
+    perseus run --endpoints n1=127.0.0.1:8001,n2=127.0.0.1:8002 \\
+      --format counters --clients 5
+        runs five clients that contend for nine keys
 
 EXIT CODES:
-    0  it ran, and at least one iteration succeeded
+    0  at least one iteration succeeded
     1  no iteration succeeded, or the output could not be written
-    2  bad arguments";
+    2  invalid arguments";
 
-/// Puts load on a cluster and tells how it fares.
+/// Load generator, fault injector and linearizability checker.
 #[derive(StructOpt)]
 #[structopt(name = "perseus", after_help = EXAMPLES)]
 enum Arguments {
-    /// Counts up keys over the v2 keys API of any cluster that speaks it.
+    /// Run an increment workload against gryadka, etcd or ZooKeeper
     Run(Run),
-    /// Puts and gets random keys, and checks that all answers were right.
+    /// Put and get random keys, and verify every response
     Suite(suite::Arguments),
-    /// Has nodes fail, of our protocols and of others, and tells what clients saw.
+    /// Inject faults and measure availability, latency and consistency
     Experiment(experiment::Arguments),
-    /// Draws the results of an experiment again.
+    /// Regenerate an experiment's report
     Report {
-        /// Where they are.
+        /// The results directory
         #[structopt(parse(from_os_str))]
         directory: PathBuf,
     },
-    /// Shows the results of two experiments side by side.
+    /// Compare the results of two experiments
     Compare {
-        /// Where one of them is.
+        /// The first results directory
         #[structopt(parse(from_os_str))]
         one: PathBuf,
-        /// Where the other one is.
+        /// The second results directory
         #[structopt(parse(from_os_str))]
         other: PathBuf,
     },
-    /// Tells whether a history is linearizable: 0 it is, 1 it is not, 3 undecided.
+    /// Check a history for linearizability
+    ///
+    /// Exit codes: 0 linearizable, 1 not linearizable, 2 invalid history, 3 undecided.
     Check {
-        /// Requests in the words of Jepsen, as EDN or JSON lines (docs/laboratory.md).
+        /// A Jepsen history, as EDN or JSON lines (docs/laboratory.md)
         #[structopt(parse(from_os_str))]
         file: PathBuf,
     },
-    /// Starts a cluster to play with, and a shell.
+    /// Start a temporary three-node cluster and open a shell
     Up(playground::Arguments),
-    /// In that shell: has a fault happen to a node, such as pause or isolate-in.
+    /// Inside `perseus up`: inject a fault, such as pause or isolate-in
     Fault {
-        /// One of those of perseus experiment.
+        /// A fault listed by `perseus experiment --help`
         fault: String,
-        /// Its name.
+        /// The node name
         node: String,
     },
-    /// In that shell: cuts a node off from the others.
+    /// Inside `perseus up`: partition a node from its peers
     Cut {
-        /// Its name.
+        /// The node name
         node: String,
     },
-    /// In that shell: kills a node (kill -9).
+    /// Inside `perseus up`: kill a node with SIGKILL
     Kill {
-        /// Its name.
+        /// The node name
         node: String,
     },
-    /// In that shell: undoes all faults.
+    /// Inside `perseus up`: undo all faults
     Heal,
-    /// In that shell: ends the cluster, and the shell.
+    /// Inside `perseus up`: stop the cluster and exit the shell
     Down,
 }
 
 #[derive(StructOpt)]
 #[structopt(after_help = EXAMPLES, setting = AppSettings::AllowNegativeNumbers)]
 struct Run {
-    /// The nodes, separated by commas: NAME=ADDRESS, or ADDRESS alone; an
-    /// address is http://HOST:PORT or HOST:PORT.
-    #[structopt(long, conflicts_with = "cluster", require_delimiter = true, value_name = "NODES")]
+    /// Comma-separated endpoints, each NAME=ADDRESS or ADDRESS. An address is http://HOST:PORT
+    /// or HOST:PORT
+    #[structopt(long, conflicts_with = "cluster", use_delimiter = true, value_name = "NODES")]
     endpoints: Vec<Endpoint>,
-    /// Takes the nodes from a cluster file.
+    /// Read the endpoints from a cluster file
     #[structopt(long, parse(from_os_str), value_name = "CLUSTER.json")]
     cluster: Option<PathBuf>,
-    /// How clients speak to the nodes; etcd-v2 unless given.
+    /// Client API (default: etcd-v2)
     #[structopt(long, value_name = "etcd-v2|etcd-v3|zookeeper")]
     api: Option<Api>,
-    /// Connections to each node; each counts up its own key (totals,
-    /// perseus). 1 unless given.
+    /// Connections per node, each incrementing its own key; for the totals and perseus formats
+    /// (default: 1)
     #[structopt(long, parse(try_from_str = count::<MAX_COUNT>), value_name = "N")]
     connections: Option<usize>,
-    /// When to stop: 10s, 2m, 500ms. Without it: at Ctrl-C.
+    /// Duration, such as 10s, 2m or 500ms (default: until Ctrl-C)
     #[structopt(long, parse(try_from_str = parse_duration), value_name = "TIME")]
     duration: Option<Duration>,
-    /// totals (unless given) and perseus: increments; counters: clients that race.
+    /// Output format and workload: totals and perseus increment separate keys; counters
+    /// increments shared keys (default: totals)
     #[structopt(long, value_name = "totals|perseus|counters")]
     format: Option<LoadFormat>,
-    /// Clients that race (counters); 3 unless given.
+    /// Number of contending clients for --format counters (default: 3)
     #[structopt(long, parse(try_from_str = count::<MAX_COUNT>), value_name = "N")]
     clients: Option<usize>,
-    /// Keys that they race for (counters); 9 unless given.
+    /// Number of shared keys for --format counters (default: 9)
     #[structopt(long, parse(try_from_str = count::<MAX_COUNT>), value_name = "N")]
     keys: Option<usize>,
-    /// How long a request may take; 1s unless given.
+    /// Request timeout (default: 1s)
     #[structopt(long, parse(try_from_str = parse_duration), value_name = "TIME")]
     timeout: Option<Duration>,
-    /// Prints the summary alone.
+    /// Print only the final summary
     #[structopt(long)]
     quiet: bool,
-    /// Draws the increments of each second.
+    /// Write an SVG plot of increments per second
     #[structopt(long, parse(from_os_str), value_name = "FILE.svg")]
     plot: Option<PathBuf>,
 }

@@ -14,22 +14,23 @@ use super::failed;
 
 const EXAMPLES: &str = "EXAMPLES:
     perseus up raft
-        a shell in which the cluster is reached; then, for instance:
+        opens a shell with access to the cluster; then, for example:
         perseus run --endpoints $ENDPOINTS &
         perseus cut p1
         perseus heal
         exit
-    perseus up caspaxos -- sh -c 'perseus kill p2; perseus run --endpoints $ENDPOINTS'
-        a command instead of the shell";
+    perseus up caspaxos -- \\
+      sh -c 'perseus kill p2; perseus run --endpoints $ENDPOINTS'
+        runs a command instead of a shell";
 
-/// Starts three nodes, with a host each, and a shell to play with them. They end with it.
+/// Start three nodes in network namespaces and open a shell; they stop when it exits
 #[derive(StructOpt)]
 #[structopt(after_help = EXAMPLES)]
 pub struct Arguments {
     /// caspaxos, caspaxos-redis, raft, etcd2, etcd3, etcd2-fast, zookeeper or
     /// FILE.json
     target: Target,
-    /// What runs instead of a shell
+    /// Command to run instead of a shell
     command: Vec<String>,
 }
 
@@ -89,7 +90,7 @@ async fn play(arguments: &Arguments, directory: &Path) -> Result<ExitCode, LabEr
 /// Says a line to the cluster of this shell.
 pub fn say(line: &str) -> ExitCode {
     let Some(socket) = env::var_os(SOCKET).map(PathBuf::from) else {
-        return failed("there is no cluster here; start one, and a shell, by perseus up TARGET");
+        return failed("there is no cluster here; run this in the shell of perseus up TARGET");
     };
     match actix::System::new().block_on(tell(&socket, line)) {
         Ok(()) => ExitCode::SUCCESS,

@@ -24,57 +24,56 @@ const MAX_KEYS: usize = 1024;
 const EXAMPLES: &str = "EXAMPLES:
     perseus suite static configs/gryadka-cluster.json
         one client: 100 puts, then 100 gets of random keys
-    perseus suite static configs/raft-cluster.json --clients 5 --type mix --ratio 1:3
-        five clients, a put to three gets
+    perseus suite static configs/raft-cluster.json --clients 5 --type mix \\
+      --ratio 1:3
+        five clients, one put for every three gets
     perseus suite dynamic cluster.json --rounds 4 --plot suite.svg
-        a random node is killed, revived, and once more; the nodes need \"chaos\": true
+        kills and revives a random node twice; requires \"chaos\": true
 
 EXIT CODES:
-    0    all answers were right
-    1    a wrong value, a history that is not linearizable, or nothing succeeded; no node
-         that answers, one that could not be killed or revived, or an output that could not
-         be written
-    2    bad arguments or files
+    0    all responses were correct
+    1    a wrong value, a non-linearizable history, no successful request,
+         a failure to kill or revive a node, or an output error
+    2    invalid arguments or files
     130  stopped by Ctrl-C; 143: by SIGTERM";
 
 #[derive(StructOpt)]
 #[structopt(after_help = EXAMPLES, setting = AppSettings::AllowNegativeNumbers)]
 pub struct Arguments {
-    /// static: all nodes live; dynamic: a random one is killed, then revived.
+    /// static: no faults; dynamic: kill and revive a random node
     #[structopt(value_name = "static|dynamic")]
     condition: Condition,
-    /// The nodes of a cluster that runs.
+    /// The cluster file of a running cluster
     #[structopt(parse(from_os_str), value_name = "CLUSTER.json")]
     cluster: PathBuf,
-    /// Clients at the same time; 1 unless given.
+    /// Number of concurrent clients (default: 1)
     #[structopt(long, parse(try_from_str = count::<MAX_CLIENTS>), value_name = "N")]
     clients: Option<usize>,
-    /// What each asks for; puts and then gets unless given.
+    /// Workload (default: all puts, then all gets)
     #[structopt(long = "type", value_name = "put|get|put-then-get|mix")]
     workload: Option<Workload>,
-    /// Puts to gets of --type mix; 35:65 unless given.
+    /// Ratio of puts to gets for --type mix (default: 35:65)
     #[structopt(long, value_name = "PUTS:GETS")]
     ratio: Option<Ratio>,
-    /// Puts, gets or pairs of them, of each client in each round; 100 unless given.
+    /// Puts, gets or put-get pairs per client per round (default: 100)
     #[structopt(long, parse(try_from_str = count::<MAX_REQUESTS>), value_name = "N")]
     requests: Option<usize>,
-    /// Keys, which are new ones in each run; 20 unless given.
+    /// Number of keys; each run uses new keys (default: 20)
     #[structopt(long, parse(try_from_str = count::<MAX_KEYS>), value_name = "N")]
     keys: Option<usize>,
-    /// Rounds of a dynamic suite; 10 unless given.
+    /// Number of rounds in a dynamic suite (default: 10)
     #[structopt(long, parse(try_from_str = count::<1000>), value_name = "N")]
     rounds: Option<usize>,
-    /// Makes the same random choices again; another number each time unless
-    /// given.
+    /// Random seed, to reproduce a run (default: random)
     #[structopt(long, value_name = "N")]
     seed: Option<u64>,
-    /// How long an attempt of a request may take; 2s unless given.
+    /// Timeout per request attempt (default: 2s)
     #[structopt(long, parse(try_from_str = parse_duration), value_name = "TIME")]
     timeout: Option<Duration>,
-    /// The report: lines, unless given, or one JSON object.
+    /// Output format (default: table)
     #[structopt(short = "w", long = "write-out", value_name = "table|json")]
     form: Option<Form>,
-    /// Draws the time of each request.
+    /// Write an SVG plot of request latency
     #[structopt(long, parse(from_os_str), value_name = "FILE.svg")]
     plot: Option<PathBuf>,
 }
@@ -125,7 +124,7 @@ fn plan(arguments: &Arguments) -> Result<SuitePlan, String> {
     match plan.total_requests() {
         0..=MAX_REQUESTS => Ok(plan),
         total => Err(format!(
-            "{total} requests are too many to be checked, at most {MAX_REQUESTS} are; give less of \
+            "{total} requests are too many to check (the limit is {MAX_REQUESTS}); reduce \
              --clients, --requests or --rounds"
         )),
     }
