@@ -33,8 +33,10 @@ use actix_web::http::header::{
 };
 
 use super::ApiError;
-use super::resources::JSON;
 use crate::rpc::BATCH_CONTENT_TYPE;
+
+/// The media type of most bodies.
+pub const JSON: &str = "application/json";
 
 const SEC_FETCH_SITE: HeaderName = HeaderName::from_static("sec-fetch-site");
 

@@ -5,10 +5,8 @@ use actix_web::dev::ServiceRequest;
 use actix_web::middleware::{Next, from_fn};
 use actix_web::{FromRequest, Handler, HttpRequest, Resource, Responder, web};
 
+pub use super::guard::JSON;
 use super::{ApiError, guard, write_options};
-
-/// The media type of most bodies.
-pub const JSON: &str = "application/json";
 
 /// A resource that is read with GET and HEAD, and nothing else.
 pub fn readable<F, Args>(path: &str, handler: F) -> Resource
