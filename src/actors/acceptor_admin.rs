@@ -57,10 +57,10 @@ pub struct Rescanned {
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum RescanError {
     /// Too few acceptors told their keys.
-    #[error("no quorum of acceptors told its keys")]
+    #[error("could not list keys from a quorum of acceptors")]
     NoQuorum,
     /// Another configuration came into force meanwhile.
-    #[error("the configuration changed from version {} to {}; begin anew", .0.0, .1.0)]
+    #[error("the configuration changed from version {} to {}; start again", .0.0, .1.0)]
     Reconfigured(Epoch, Epoch),
     /// A key could not be read.
     #[error("key {0}: {1}")]
@@ -385,13 +385,13 @@ fn refusal(id: &AcceptorId, reply: &Reply) -> String {
             format!("acceptor {id} follows configuration {} by now; try again", fence.epoch.0)
         }
         Reply::NotAMember => {
-            format!("acceptor {id} belongs to no cluster: it lost its memory, or was never added")
+            format!("acceptor {id} belongs to no cluster: it lost its data, or was never added")
         }
         Reply::OtherCluster { held } => format!("acceptor {id} belongs to another cluster, {held}"),
         Reply::Unconfirmed(_) => format!(
-            "acceptor {id} serves nobody until it is sure that its store is no old copy; if that \
-             lasts, the log of a node says why"
+            "acceptor {id} is not serving until its store is confirmed to be current; if this \
+             persists, see the node logs"
         ),
-        _ => format!("acceptor {id} answered something else"),
+        _ => format!("acceptor {id} sent an unexpected response"),
     }
 }

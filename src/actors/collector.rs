@@ -148,7 +148,7 @@ impl Collector {
             });
             if collected.removed == 0 {
                 self.failures += 1;
-                return Err("its last collection came to nothing".into());
+                return Err("the last collection removed no keys".into());
             }
             self.failures = 0;
             self.age = self.age.next_in(self.acceptors.configuration().epoch);

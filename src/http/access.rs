@@ -42,7 +42,7 @@ impl Access {
             let is_of_figures = route.is_some_and(|route| route.path == "/metrics");
             return match is_of_figures && caller.is_some_and(Caller::is_any_node) {
                 true => Ok(()),
-                false => Err(ApiError::Unauthorized("This node wants to know who asks.")),
+                false => Err(ApiError::Unauthorized("Authentication is required.")),
             };
         };
         if user.role < needed {

@@ -156,11 +156,11 @@ pub fn key(name: &str) -> Result<Key, ApiError> {
     let key = Key::try_from(name)?;
     if name.split('/').any(|part| matches!(part, "" | "." | "..")) {
         return Err(ApiError::Malformed(
-            "a key has no empty part, no '.' and no '..' between its slashes".into(),
+            "a key must not contain an empty, '.' or '..' path segment".into(),
         ));
     }
     if key.is_reserved() {
-        return Err(ApiError::Malformed("keys that begin with a NUL byte are the server's".into()));
+        return Err(ApiError::Malformed("keys that begin with a NUL byte are reserved".into()));
     }
     Ok(key)
 }

@@ -19,15 +19,14 @@ pub enum ApiError {
     Forbidden(String),
     /// Who asks is not known.
     #[error(
-        "{0} Send Authorization: Bearer TOKEN, or a name and its token as Basic; our tools take it \
-         from GRYADKA_TOKEN"
+        "{0} Send Authorization: Bearer TOKEN, or use Basic authentication with the token as the \
+         password; the command-line tools read GRYADKA_TOKEN"
     )]
     Unauthorized(&'static str),
     /// The host under which the node was reached is not one that it has.
     #[error(
-        "Host {0:?}: this listener is on a loopback address and answers under an IP address or a \
-         name without a dot alone, so that no web page reaches it under a name of its own; use \
-         http://127.0.0.1:PORT, or have the proxy before it set Host to that"
+        "untrusted Host {0:?}: a loopback listener accepts only an IP address or a name without a \
+         dot (DNS rebinding protection); use http://127.0.0.1:PORT, or make the proxy set that Host"
     )]
     Misdirected(String),
     /// The body is not said to be what the resource takes.

@@ -44,21 +44,20 @@ impl Metrics {
     pub fn new(disk: Option<&Disk>, slow: Duration) -> Self {
         let (registry, sound) = (Registry::new(), "the names are sound, and none comes twice");
         let requests = HistogramVec::new(
-            histogram("gryadka_request_duration_seconds", "How long clients' requests took."),
+            histogram("gryadka_request_duration_seconds", "Client request latency."),
             &["api", "method", "outcome"],
         );
         let requests = requests.expect(sound);
-        let connections =
-            IntGauge::new("gryadka_client_connections", "Connections of clients that are open.");
+        let connections = IntGauge::new("gryadka_client_connections", "Open client connections.");
         let connections = connections.expect(sound);
         let mut collectors: Vec<Box<dyn Collector>> =
             vec![Box::new(requests.clone()), Box::new(connections.clone())];
         if let Some(disk) = disk {
-            let help = "How long a write to the log took, with its fsync.";
+            let help = "Latency of a write to the store, including fsync.";
             let syncs =
                 Histogram::with_opts(histogram("etcd_disk_wal_fsync_duration_seconds", help));
             let syncs = syncs.expect(sound);
-            let help = "How long steps of upkeep took: space is prepared, old segments emptied.";
+            let help = "Duration of background maintenance steps: preallocation and compaction.";
             let upkeep =
                 Histogram::with_opts(histogram("gryadka_log_upkeep_duration_seconds", help));
             let upkeep = upkeep.expect(sound);

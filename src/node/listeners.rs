@@ -110,7 +110,7 @@ pub fn listen_for_clients(
     }
     if let Some(address) = admin {
         servers.push(listen("admin", address, http::ADMIN_ROUTES)?);
-        log::info!("{node}: operators at {scheme}://{address}, a page for people too");
+        log::info!("{node}: admin API and dashboard at {scheme}://{address}");
     }
     Ok(servers)
 }

@@ -132,7 +132,7 @@ fn the_page_shows_and_changes_a_cluster(protocol: Protocol) {
     page.fill("#delay", "40~10");
     page.click("[value=apply]");
     shows("from p1 to p3: 25 %, 40~10 ms");
-    shows("on purpose at p1");
+    shows("is active on p1");
     (0..3).for_each(|node| assert_eq!(lost(node, 0, 2), 0.25));
     // p2 goes to a group of its own and back; p3 is dragged to one.
     (0..2).for_each(|_| page.click("[aria-label^='p2 ']"));
@@ -148,11 +148,11 @@ fn the_page_shows_and_changes_a_cluster(protocol: Protocol) {
     page.click("#heal");
     shows("from p1 to p3: ok");
     (0..3).for_each(|node| assert_eq!(lost(node, 2, 0), 0.0));
-    wait_until("the banner goes", || !page.content().contains("on purpose at"));
+    wait_until("the banner goes", || !page.content().contains("is active on"));
     cluster.kill(2);
     wait_until("it shows who is away", || {
         let shown = page.content();
-        shown.matches("● up").count() == 2 && shown.contains("✕ away")
+        shown.matches("● up").count() == 2 && shown.contains("✕ unreachable")
     });
     assert_eq!(page.console(), [""; 0]);
 }
@@ -170,7 +170,7 @@ fn change_keys(page: &Browser, url: &str) {
     page.fill("#value", "red");
     write(&format!("{url}/fruit/apple"), b"yellow");
     page.click("[value=swap]");
-    said("not done: Compare failed");
+    said("failed: Compare failed");
     page.click("[value=get]");
     wait_until("it reads the key", || {
         page.run("return document.querySelector('#value').value") == "yellow"

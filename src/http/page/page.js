@@ -68,9 +68,9 @@ const times = [];
 const series = { done: [], undone: [], p99: [] };
 const charts = {};
 const titles = {
-  done: "answered per second",
-  undone: "failed, unknown or refused per second",
-  p99: "99 of 100 within, ms",
+  done: "Completed requests/s",
+  undone: "Failed, unknown or rejected requests/s",
+  p99: "p99 latency (ms)",
 };
 
 function note(time, points) {
@@ -123,7 +123,7 @@ const number = value => value == null ? "-" : value.toLocaleString("en");
 // Who has not answered a node for a while.
 const silent = figures => ["acceptor", "replica"].flatMap(kind =>
   all(figures, `gryadka_${kind}_silent_seconds`).filter(({ value }) => value >= 0.5)
-    .map(({ labels, value }) => `${kind} ${labels[kind]} silent for ${seconds(value)}`));
+    .map(({ labels, value }) => `${kind} ${labels[kind]} unresponsive for ${seconds(value)}`));
 
 function role(figures) {
   if (one(figures, "etcd_server_is_leader")) return "leader";
@@ -135,8 +135,8 @@ function drawNodes(nodes) {
   table.replaceChildren();
   const isRaft = nodes.some(({ figures }) => figures && one(figures, "etcd_server_has_leader") != null);
   const head = make("tr", "", make("thead", "", table));
-  const columns = ["node", "state", "troubles", ...isRaft ? ["role", "term", "applied", "lag"] : [],
-    "p99 ms", "log", "memory", "up for", "release"];
+  const columns = ["node", "status", "problems", ...isRaft ? ["role", "term", "applied", "lag"] : [],
+    "p99 (ms)", "store size", "memory", "uptime", "version"];
   columns.forEach((name, at) => make("th", name, head, at < 3 ? "words" : ""));
   const newest = Math.max(...nodes.map(({ figures }) =>
     figures ? one(figures, "etcd_server_proposals_applied_total") ?? 0 : 0));
@@ -145,16 +145,16 @@ function drawNodes(nodes) {
     const row = make("tr", "", body);
     make("td", name, row).title = url;
     if (!figures) {
-      make("td", "✕ away", row, "words bad");
+      make("td", "✕ unreachable", row, "words bad");
       make("td", error, row, "words").colSpan = columns.length - 2;
       continue;
     }
     make("td", "● up", row, "words good");
     const troubles = silent(figures);
     if (one(figures, "gryadka_disk_full")) troubles.push("disk full");
-    if (one(figures, "gryadka_open_listeners")) troubles.push("open to everybody (insecure)");
-    if (one(figures, "gryadka_killed")) troubles.push("cut off by chaos");
-    make("td", troubles.join("; ") || "none", row, troubles.length ? "words bad" : "words");
+    if (one(figures, "gryadka_open_listeners")) troubles.push("no authentication (insecure)");
+    if (one(figures, "gryadka_killed")) troubles.push("simulated crash");
+    make("td", troubles.join("\n") || "none", row, troubles.length ? "words bad lines" : "words");
     const applied = one(figures, "etcd_server_proposals_applied_total");
     const cells = isRaft ? [role(figures),
       ...[one(figures, "gryadka_raft_term"), applied, newest - (applied ?? 0)].map(number)] : [];
@@ -193,13 +193,13 @@ function takeIn(answers) {
   note(time, points);
   const up = nodes.filter(({ figures }) => figures).length;
   const rate = Object.values(points).reduce((total, { done }) => total + done, 0);
-  $("summary").textContent = `${up} of ${nodes.length} nodes up, ${number(Math.round(rate))} requests a second`;
+  $("summary").textContent = `${up} of ${nodes.length} nodes up, ${number(Math.round(rate))} requests/s`;
   $("summary").className = up === nodes.length ? "good" : "bad";
   const upset = nodes.filter(({ figures }) => figures
     && one(figures, "gryadka_chaos_in_force"));
   $("chaos").hidden = upset.length === 0;
-  $("chaos").textContent = upset.length === 0 ? "" : `Messages are dropped or delayed on purpose at ${upset.map(({ name }) => name).join(", ")}.`
-    + " \"Heal all\" ends it, and gryadkactl chaos heal.";
+  $("chaos").textContent = upset.length === 0 ? "" : `Fault injection is active on ${upset.map(({ name }) => name).join(", ")}.`
+    + " To stop it, click \"Heal all\" or run gryadkactl chaos heal.";
 }
 
 // ---- Acceptors ----
@@ -209,20 +209,21 @@ async function showAcceptors() {
   $("acceptors-part").hidden = false;
   const { accept, prepare } = configuration;
   const list = ({ nodes, quorum }) => `${quorum} of ${nodes.map(({ id }) => id).join(", ")}`;
-  const state = configuration.settled ? "settled" : configuration.rescanNeeded
-    ? "a change is under way: the keys are to be rescanned" : "a change is under way";
-  $("configuration").textContent = `Version ${configuration.configVersion}, ${state}. `
-    + `Accepts by ${list(accept)}; promises by ${list(prepare)}.`;
+  const state = configuration.settled ? "stable" : configuration.rescanNeeded
+    ? "membership change in progress, rescan needed" : "membership change in progress";
+  $("configuration").textContent = `Configuration version ${configuration.configVersion}, ${state}. `
+    + `Accept quorum: ${list(accept)}. Prepare quorum: ${list(prepare)}.`;
   const table = $("acceptors");
   table.replaceChildren();
   const head = make("tr", "", make("thead", "", table));
-  ["acceptor", "state", "keys", "deleted", "version"].forEach(name => make("th", name, head));
+  ["acceptor", "status", "keys", "tombstones", "configuration version"].forEach(name => make("th", name, head));
   const body = make("tbody", "", table);
   for (const { id, status } of acceptors) {
     const row = make("tr", "", body);
     make("td", id, row);
     if (!status) {
-      make("td", "✕ silent", row, "bad").colSpan = 4;
+      make("td", "✕ unreachable", row, "bad");
+      make("td", "", row).colSpan = 3;
       continue;
     }
     make("td", status.isConfirmed ? "● confirmed" : "○ not confirmed", row, status.isConfirmed ? "good" : "bad");
@@ -321,7 +322,7 @@ function showGroups(nodes) {
     const isLast = group + 1 === count || inGroup(group).length + inGroup(group + 1).length === 1;
     for (const node of inGroup(group)) {
       const chip = make("button", node, place);
-      chip.ariaLabel = `${node} is in group ${group + 1}; moves it to the next one`;
+      chip.ariaLabel = `${node} is in group ${group + 1}; click to move it to the next group`;
       chip.draggable = true;
       chip.ondragstart = event => event.dataTransfer.setData("text", node);
       chip.onclick = () => move(node, isLast ? 0 : group + 1);
@@ -362,7 +363,7 @@ async function list(directory) {
 
 function show(node) {
   shown = node && { key: node.key.slice(1), modifiedIndex: node.modifiedIndex };
-  $("about").textContent = node ? `modified at ${node.modifiedIndex}, created at ${node.createdIndex}` : "";
+  $("about").textContent = node ? `modified index ${node.modifiedIndex}, created index ${node.createdIndex}` : "";
   if (node) showCopies(shown.key);
   document.querySelector("[value=swap]").disabled = !node;
 }
@@ -372,7 +373,7 @@ async function showCopies(key) {
   const copies = Object.entries(await ask(`copies?key=${encodeURIComponent(key)}`));
   if (shown?.key !== key) return;
   $("about").textContent += "; " + copies.map(([name, copy]) =>
-    `${name} ${copy ? `has ${copy.modifiedIndex}` : "is silent"}`).join(", ");
+    `${name} ${copy ? `has index ${copy.modifiedIndex}` : "is unreachable"}`).join(", ");
 }
 
 async function read(key) {
@@ -395,8 +396,8 @@ $("key").onsubmit = async event => {
     : { method: "PUT", body: new URLSearchParams({ value: $("value").value }) };
   const answer = await fetch(address(key) + condition, request);
   const told = await answer.json();
-  $("said").textContent = answer.ok ? `${what === "delete" ? "deleted" : "set"}` : `not done: ${told.message}`
-    + (answer.status === 504 ? " (it may have been done all the same)" : "");
+  const failure = answer.status === 504 ? "outcome unknown" : "failed";
+  $("said").textContent = answer.ok ? `${what === "delete" ? "deleted" : "set"}` : `${failure}: ${told.message}`;
   if (answer.ok) show(what === "delete" ? null : told.node);
   list(key.split("/").slice(0, -1).join("/"));
 };
@@ -411,7 +412,7 @@ async function repeat(show) {
   try {
     if (!document.hidden) await show();
   } catch (error) {
-    $("summary").textContent = `this node does not answer: ${error.message}`;
+    $("summary").textContent = `This node is not responding: ${error.message}`;
     $("summary").className = "bad";
   }
   setTimeout(repeat, 1000, show);
