@@ -78,7 +78,15 @@ fn cluster(file: Option<&PathBuf>) -> Cluster {
 
 /// A value as it is given: itself, the content of `@FILE`, or for `-` what comes on
 /// standard input.
-pub fn value(given: &str) -> Result<Bytes, String> {
+///
+/// This must not be a structopt parser: those run twice, and a pipe can be read only once.
+pub fn value(name: &str, given: &str) -> Bytes {
+    read_value(given).unwrap_or_else(|why| {
+        fail(EXIT_BAD_CONFIG, format!("error: Invalid value for '<{name}>': {why}"))
+    })
+}
+
+fn read_value(given: &str) -> Result<Bytes, String> {
     let source: Box<dyn Read> = match given.strip_prefix('@') {
         Some(path) => Box::new(File::open(path).map_err(|error| format!("{path}: {error}"))?),
         None if given == "-" => Box::new(stdin()),

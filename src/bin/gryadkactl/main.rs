@@ -16,7 +16,6 @@ use std::fmt::Display;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use bytes::Bytes;
 use gryadka::config::{Cluster, DeployError, Deployment, EXIT_BAD_CONFIG, write_deployment};
 use gryadka::ctl::{ControlError, Format, KeyCommand, output_failure, say, show_status, show_top};
 use gryadka::process::{self, fail, parse_duration};
@@ -138,8 +137,8 @@ EXIT CODES:
         #[structopt(name = "KEY")]
         key: String,
         /// The value; @FILE reads it from a file, and - from standard input
-        #[structopt(name = "VALUE", parse(try_from_str = keys::value))]
-        value: Bytes,
+        #[structopt(name = "VALUE")]
+        value: String,
     },
     /// Compare-and-swap: set KEY to NEW if its current value is OLD
     #[structopt(setting = AppSettings::AllowNegativeNumbers)]
@@ -150,11 +149,11 @@ EXIT CODES:
         #[structopt(name = "KEY")]
         key: String,
         /// The expected current value; @FILE reads it from a file, and - from standard input
-        #[structopt(name = "OLD", parse(try_from_str = keys::value))]
-        old: Bytes,
+        #[structopt(name = "OLD")]
+        old: String,
         /// The new value; also accepts @FILE and -
-        #[structopt(name = "NEW", parse(try_from_str = keys::value))]
-        new: Bytes,
+        #[structopt(name = "NEW")]
+        new: String,
     },
     /// Delete a key
     Del {
@@ -272,9 +271,13 @@ fn main() {
             keys::perform(&options, KeyCommand::Get(key));
         }
         Command::Put { options, key, value } => {
-            keys::perform(&options, KeyCommand::Put(key, value))
+            keys::perform(&options, KeyCommand::Put(key, keys::value("VALUE", &value)))
         }
         Command::Cas { options, key, old, new } => {
+            if old == "-" && new == "-" {
+                fail(EXIT_BAD_CONFIG, "error: only one of OLD and NEW can read standard input");
+            }
+            let (old, new) = (keys::value("OLD", &old), keys::value("NEW", &new));
             keys::perform(&options, KeyCommand::Swap(key, old, new));
         }
         Command::Del { options, key, recursive: true, yes } => {
