@@ -126,7 +126,10 @@ impl<R: Registers> Acceptor<R> {
         call: &Call,
         request: &MembershipRequest,
     ) -> Result<Reply, R::Error> {
-        let is_admission = matches!(request, MembershipRequest::Admit { .. });
+        let is_admission = matches!(
+            request,
+            MembershipRequest::Admit { .. } | MembershipRequest::AdmitStore { .. }
+        );
         let holds_registers = is_admission && self.registers.count()?.0 > 0;
         let before = self.membership.clone();
         let reply = self.membership.serve(call.cluster, request, holds_registers);

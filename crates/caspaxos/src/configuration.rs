@@ -266,6 +266,14 @@ impl Configuration {
             held.push(self.accept.clone());
         }
         let ConfigurationStep { prepare, accept, mut addresses, .. } = step;
+        // An acceptor that left and returns is empty: it holds nothing for the earlier quorums.
+        let listed = prepare.acceptors.iter().chain(&accept.acceptors);
+        for newcomer in listed.filter(|id| self.acceptors().all(|member| member != *id)) {
+            for quorum in held.iter_mut().filter(|quorum| quorum.acceptors.contains(newcomer)) {
+                quorum.acceptors.retain(|id| id != newcomer);
+                quorum.size = quorum.size.saturating_sub(1);
+            }
+        }
         let next = Configuration {
             epoch: self.epoch.next(),
             prepare,
@@ -323,6 +331,26 @@ mod tests {
 
     fn of(prepare: Quorum, accept: Quorum) -> Configuration {
         Configuration { prepare, accept, ..Configuration::uniform(Epoch(1), &[], 0, 0) }
+    }
+
+    #[test]
+    fn an_acceptor_that_returns_empty_holds_nothing_for_earlier_quorums() {
+        let step = |from: &Configuration, names, is_rescanned| {
+            let (prepare, accept, addresses) =
+                (quorum(names, 3), quorum(names, 3), BTreeMap::new());
+            from.after(ConfigurationStep {
+                from: from.epoch,
+                prepare,
+                accept,
+                addresses,
+                is_rescanned,
+            })
+        };
+        let five = of(quorum("a b c d e", 3), quorum("a b c d e", 3));
+        let four = step(&five, "a b c d", false).unwrap();
+        // A value on a, b and e would be missed by c, d and the empty e.
+        assert!(matches!(step(&four, "a b c d e", false), Err(UnsafeConfiguration::Hidden { .. })));
+        assert!(step(&four, "a b c d e", true).is_ok());
     }
 
     /// Whether every pick of quorums meets, by trying all of them.

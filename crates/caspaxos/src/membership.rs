@@ -104,10 +104,10 @@ impl Membership {
     /// (see `confirmation`). So it does when it missed a step, since then it may have been
     /// taken out, and another one added under its name.
     pub fn check(&self, call: &Call) -> Option<Reply> {
-        use MembershipRequest::{Admit, Confirm, Mark, Note, RaiseFence, Wipe};
+        use MembershipRequest::{Admit, AdmitStore, Confirm, Mark, Note, RaiseFence, Wipe};
         let (is_for_strangers, is_for_unconfirmed) = match &call.request {
             Request::Status => return None,
-            Request::Membership(Admit { .. } | Wipe) => (true, true),
+            Request::Membership(Admit { .. } | AdmitStore { .. } | Wipe) => (true, true),
             Request::Membership(Note { .. } | Confirm { .. } | RaiseFence { .. }) => (false, true),
             Request::Membership(Mark { .. }) | Request::Register(..) | Request::List(_) => {
                 (false, false)
@@ -131,7 +131,12 @@ impl Membership {
             Request::Membership(RaiseFence { fence }) => {
                 self.refuse_fence(call.epoch, fence, self.counter)
             }
-            Request::Membership(Admit { fence, counter, .. }) => {
+            Request::Membership(AdmitStore { nonce, .. }) if *nonce != self.nonce => {
+                Some(Reply::NotAMember)
+            }
+            Request::Membership(
+                Admit { fence, counter, .. } | AdmitStore { fence, counter, .. },
+            ) => {
                 // An acceptor of no cluster takes over the cluster's count.
                 let counted = if self.cluster.is_none() { *counter } else { 0 };
                 self.refuse_fence(call.epoch, fence, self.counter.max(counted))
@@ -163,7 +168,8 @@ impl Membership {
     ) -> Reply {
         match request {
             MembershipRequest::RaiseFence { fence } => self.raise(fence),
-            MembershipRequest::Admit { fence, counter, is_founding } => {
+            MembershipRequest::Admit { fence, counter, is_founding }
+            | MembershipRequest::AdmitStore { fence, counter, is_founding, .. } => {
                 // One that founded the cluster is an acceptor of it already.
                 let is_founder = self.cluster.is_some() && *is_founding;
                 if holds_registers && !is_founder {

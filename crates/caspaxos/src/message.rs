@@ -95,7 +95,7 @@ pub enum MembershipRequest {
         fence: Fence,
     },
     /// Makes an empty acceptor one of the caller's cluster, and raises its
-    /// fence.
+    /// fence. Proposers before wire version 11 send this; it admits whichever store gets it.
     Admit {
         /// What to raise it to.
         fence: Fence,
@@ -126,6 +126,17 @@ pub enum MembershipRequest {
     },
     /// Removes all registers; from then on the acceptor belongs to no cluster.
     Wipe,
+    /// [`MembershipRequest::Admit`] for one store. Any other responds with [`Reply::NotAMember`].
+    AdmitStore {
+        /// The nonce of the store, from its [`AcceptorStatus`].
+        nonce: Nonce,
+        /// What to raise its fence to.
+        fence: Fence,
+        /// How far the proposer has counted its ballots.
+        counter: u64,
+        /// Whether the cluster is being bootstrapped.
+        is_founding: bool,
+    },
 }
 
 /// No less than what a message takes besides its keys and values, in bytes:
@@ -217,7 +228,9 @@ impl RegisterRequest {
 impl MembershipRequest {
     fn size_bytes(&self) -> usize {
         match self {
-            MembershipRequest::RaiseFence { .. } | MembershipRequest::Admit { .. } => FENCE_BYTES,
+            MembershipRequest::RaiseFence { .. }
+            | MembershipRequest::Admit { .. }
+            | MembershipRequest::AdmitStore { .. } => FENCE_BYTES,
             MembershipRequest::Note { claim, .. } => claim.size_bytes(),
             MembershipRequest::Confirm { .. }
             | MembershipRequest::Mark { .. }

@@ -33,6 +33,8 @@ pub enum Bug {
     IgnoresClusters,
     /// Callers that are turned away raise the epoch of the acceptor.
     StrangersRaiseFence,
+    /// An admission names no store, so a late duplicate admits an acceptor that lost its disk.
+    AdmitsAnyStore,
 }
 
 /// The bug that is planted in a proposer or an acceptor, if one is.

@@ -25,6 +25,7 @@
 //! configuration ([`reconfiguration`]) and the removal of deleted registers
 //! ([`collection`]).
 
+mod admission;
 mod backing_off;
 mod cluster;
 mod collection;

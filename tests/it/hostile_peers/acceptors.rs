@@ -64,7 +64,15 @@ fn requests() -> Vec<Request> {
                     is_founding: true,
                 })
             }
-            Request::Membership(MembershipRequest::Admit { .. }) => Request::Register(
+            Request::Membership(MembershipRequest::Admit { .. }) => {
+                Request::Membership(MembershipRequest::AdmitStore {
+                    nonce: gryadka::identity::Nonce(1),
+                    fence: fence(CURRENT + 1),
+                    counter: 0,
+                    is_founding: true,
+                })
+            }
+            Request::Membership(MembershipRequest::AdmitStore { .. }) => Request::Register(
                 key(),
                 RegisterRequest::Remove { accepted: ballot(1), floor: u64::MAX },
             ),
@@ -103,6 +111,8 @@ enum Refused {
     Fenced,
     Behind,
     TooHigh,
+    /// The admission is for another store.
+    NotAMember,
     /// Anybody may know it.
     Status,
     /// It serves already.
@@ -113,6 +123,7 @@ fn kind(reply: &AcceptorReply) -> Option<Refused> {
     match reply {
         AcceptorReply::OtherCluster { .. } => Some(Refused::OtherCluster),
         AcceptorReply::Fenced(_) => Some(Refused::Fenced),
+        AcceptorReply::NotAMember => Some(Refused::NotAMember),
         AcceptorReply::Behind => Some(Refused::Behind),
         AcceptorReply::TooHigh => Some(Refused::TooHigh),
         AcceptorReply::Status(_) => Some(Refused::Status),
@@ -123,7 +134,6 @@ fn kind(reply: &AcceptorReply) -> Option<Refused> {
         | AcceptorReply::WasRead { .. }
         | AcceptorReply::Listed(_)
         | AcceptorReply::FenceRaised { .. }
-        | AcceptorReply::NotAMember
         | AcceptorReply::Unconfirmed(_)
         | AcceptorReply::Noted(_)
         | AcceptorReply::Marked(_)
@@ -153,6 +163,9 @@ fn answers(request: &Request) -> [Refused; 4] {
         }
         Request::Membership(MembershipRequest::Confirm { .. }) => {
             [OtherCluster, OtherCluster, Fenced, Confirmed]
+        }
+        Request::Membership(MembershipRequest::AdmitStore { .. }) => {
+            [OtherCluster, OtherCluster, Fenced, Refused::NotAMember]
         }
         Request::Status => [Status; 4],
     }
@@ -220,6 +233,7 @@ fn absurd(request: &Request) -> Vec<Request> {
         }
         Request::Register(_, RegisterRequest::Read)
         | Request::List(_)
+        | Request::Membership(MembershipRequest::AdmitStore { .. })
         | Request::Membership(MembershipRequest::Confirm { .. })
         | Request::Membership(MembershipRequest::Mark { .. })
         | Request::Register(_, RegisterRequest::Remove { .. })

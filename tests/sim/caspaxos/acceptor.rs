@@ -36,6 +36,15 @@ pub struct IdleDisk {
 }
 
 impl IdleDisk {
+    /// A replacement for a lost disk.
+    pub fn empty() -> IdleDisk {
+        IdleDisk {
+            files: SimulatedDirectory::default(),
+            stored: Stored::default(),
+            may_be_wiped: false,
+        }
+    }
+
     /// What an acceptor leaves that has served some calls.
     pub fn after(calls: &[Call]) -> IdleDisk {
         let mut acceptor = SimAcceptor::new(0, Flaw::Nothing);

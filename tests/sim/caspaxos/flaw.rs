@@ -29,7 +29,7 @@ pub enum Flaw {
 
 impl Flaw {
     /// All of them.
-    pub const ALL: [Flaw; 20] = [
+    pub const ALL: [Flaw; 21] = [
         Flaw::Proposer(Bug::CachedPromiseSurvivesTimeout),
         Flaw::Proposer(Bug::ReadsFromOne),
         Flaw::Proposer(Bug::ReappliesUnknown),
@@ -38,6 +38,7 @@ impl Flaw {
         Flaw::Proposer(Bug::CollectsWithoutAges),
         Flaw::Proposer(Bug::ForgetsPromises),
         Flaw::Proposer(Bug::HidesValues),
+        Flaw::Proposer(Bug::AdmitsAnyStore),
         Flaw::Nothing,
         Flaw::Acceptor(Bug::PromiseNotDurable),
         Flaw::Acceptor(Bug::GrantsEqual),
@@ -64,6 +65,7 @@ impl Flaw {
                 Focus::Changes
             }
             Flaw::Proposer(Bug::CachedPromiseSurvivesConfiguration) => Focus::UnevenQuorums,
+            Flaw::Proposer(Bug::AdmitsAnyStore) => Focus::DiskLoss,
             Flaw::Proposer(Bug::HidesValues) => Focus::FromFiveToThree,
             Flaw::Proposer(Bug::CollectsWithoutAges | Bug::ForgetsPromises) => Focus::Collections,
             Flaw::Nothing

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use caspaxos::{Configuration, Epoch};
-use identity::ClusterId;
+use identity::{ClusterId, Nonce};
 use kv::{Key, Outcome};
 use linearizability::OperationId;
 
@@ -82,10 +82,24 @@ impl OneCluster {
     }
 }
 
+/// Within an epoch, one store promises and accepts in the name of an acceptor.
+#[derive(Default)]
+pub struct OneStore(BTreeMap<(usize, Epoch), Nonce>);
+
+impl OneStore {
+    pub fn serves(&mut self, acceptor: usize, epoch: Epoch, store: Nonce) -> Result<(), String> {
+        match *self.0.entry((acceptor, epoch)).or_insert(store) == store {
+            true => Ok(()),
+            false => Err(format!("two stores have served as a{} in {epoch:?}", acceptor + 1)),
+        }
+    }
+}
+
 /// All of them.
 #[derive(Default)]
 pub struct Invariants {
     pub one_cluster: OneCluster,
+    pub one_store: OneStore,
     pub configurations_agree: ConfigurationsAgree,
     pub indices_grow: IndicesGrow,
 }

@@ -61,6 +61,8 @@ fn every_seed_is_linearizable_and_goes_on_after_faults() {
         ("calls that were turned away", seen.fenced),
         ("proposers that slept", seen.proposers_asleep),
         ("acceptors that were wiped", seen.wipes * 4),
+        ("disks that were lost", seen.disks_lost * 4),
+        ("admissions that came after the loss of a disk", seen.late_admissions * 4),
         ("collected keys", seen.collected * 4),
         ("acceptors of an earlier cluster", seen.strangers),
         ("acceptors with an old copy of their disk", seen.old_copies * 4),
@@ -69,13 +71,22 @@ fn every_seed_is_linearizable_and_goes_on_after_faults() {
     for (path, count) in paths {
         assert!(count >= seeds / 4, "{path}: only {count} in {seeds} seeds");
     }
+    assert!(
+        seen.quorums_lost * 4 < seen.disks_lost,
+        "most clusters should outlive a disk:\n{seen}"
+    );
     assert!(seen.done * 2 > seen.operations, "most operations should be done:\n{seen}");
 }
 
-/// In this seed an acceptor is wiped after a collection has raised its age.
+/// Searches for a seed in which an acceptor is wiped after a collection has raised its age.
 #[test]
 fn an_acceptor_that_is_wiped_drops_its_age() {
-    assert_eq!(run_quietly(9231, Flaw::Nothing).1, Ok(()));
+    let drops_age = |seed| {
+        let (seen, result) = run_quietly(seed, Flaw::Nothing);
+        assert_eq!(result, Ok(()), "seed {seed}");
+        seen.wipes > 0 && seen.ages_dropped > 0
+    };
+    assert!((0..500).any(drops_age), "no seed wipes an acceptor that has an age");
 }
 
 /// The flaw that `SIM_FLAW` names, as the tests print it.
@@ -178,6 +189,11 @@ fn finds_a_fence_that_strangers_raise() {
 #[test]
 fn finds_an_acceptor_that_comes_back_empty_and_is_served() {
     is_found(Flaw::ComesBackEmpty);
+}
+
+#[test]
+fn finds_a_late_admission_of_an_acceptor_that_lost_its_disk() {
+    is_found(Flaw::Proposer(Bug::AdmitsAnyStore));
 }
 
 #[test]

@@ -57,6 +57,10 @@ pub enum Focus {
     FromFiveToThree,
     /// Deleted registers are collected.
     Collections,
+    /// An acceptor loses its disk while acceptors come and go.
+    DiskLoss,
+    /// Acceptors leave after a collection, and are wiped to come back.
+    Wipes,
 }
 
 /// The parameters of one seed.
@@ -83,6 +87,7 @@ pub struct Parameters {
     pub fault: Option<Span>,
     pub outage: Span,
     pub only_acceptors_crash: bool,
+    pub loses_a_disk: bool,
     pub think: Span,
     pub deadline: Span,
     /// Whether an acceptor has a proposer beside it that hears what others ask for.
@@ -134,9 +139,9 @@ impl Parameters {
         weights[0] += random.random_range(1..8);
         weights[1] += 1;
         let collects = match focus {
-            Focus::Collections => true,
+            Focus::Collections | Focus::Wipes => true,
             Focus::BallotsComeAgain | Focus::FromFiveToThree | Focus::UnevenQuorums => false,
-            Focus::Anything | Focus::Changes => random.random_bool(0.35),
+            Focus::Anything | Focus::Changes | Focus::DiskLoss => random.random_bool(0.35),
         };
         if collects {
             weights[5] += random.random_range(1..4);
@@ -165,6 +170,7 @@ impl Parameters {
                 .then(|| Span(5_000, random.random_range(30_000..200_000))),
             outage: Span(500, random.random_range(5_000..100_000)),
             only_acceptors_crash: false,
+            loses_a_disk: focus == Focus::DiskLoss,
             think: Span(0, *pick(random, &[0, 1_000, 10_000])),
             deadline: Span(10_000, *pick(random, &[50_000, 200_000, 1_000_000])),
             has_neighbours: random.random_bool(0.5),
@@ -207,6 +213,18 @@ impl Parameters {
     fn keep_to(&mut self, focus: Focus, random: &mut SmallRng) {
         match focus {
             Focus::Anything | Focus::BallotsComeAgain => {}
+            Focus::Wipes => {
+                (self.fault, self.crash_point) = (None, 0.0);
+                (self.network.loss, self.network.slow) = (0.0, 0.0);
+                (self.clients, self.keys, self.think) = (2, 3, Span(0, 60_000));
+            }
+            Focus::DiskLoss => {
+                self.network.loss = *pick(random, &[0.0, 0.01, 0.05]);
+                self.think = Span(0, 30_000);
+                self.clients = random.random_range(2..=4);
+                self.only_acceptors_crash = false;
+                self.fault = Some(Span(5_000, *pick(random, &[30_000, 300_000])));
+            }
             Focus::Changes => {
                 self.network.loss = *pick(random, &[0.05, 0.15, 0.3]);
                 self.think = Span(0, *pick(random, &[10_000, 100_000]));
@@ -263,8 +281,9 @@ impl Parameters {
         let sizes = match focus {
             Focus::BallotsComeAgain | Focus::Collections => return None,
             Focus::Anything if random.random_bool(0.55) => return None,
-            Focus::FromFiveToThree => vec![3, 5],
+            Focus::FromFiveToThree | Focus::Wipes => vec![3, 5],
             Focus::UnevenQuorums => vec![3],
+            Focus::DiskLoss => pick(random, &[[2, 3], [2, 3], [3, 4], [4, 5]]).to_vec(),
             Focus::Anything | Focus::Changes => {
                 const WALKS: [&[usize]; 7] =
                     [&[3, 4], &[3, 5], &[3, 4, 5], &[1, 2, 3], &[2, 1, 4], &[5, 3, 7], &[4, 6, 3]];
@@ -272,7 +291,7 @@ impl Parameters {
             }
         };
         let uneven = match focus {
-            Focus::FromFiveToThree => 0.0,
+            Focus::FromFiveToThree | Focus::DiskLoss | Focus::Wipes => 0.0,
             Focus::UnevenQuorums => 0.9,
             Focus::Anything | Focus::BallotsComeAgain | Focus::Changes | Focus::Collections => 0.3,
         };

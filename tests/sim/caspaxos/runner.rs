@@ -5,6 +5,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use linearizability::{CheckError, check_numbered};
 
 use super::flaw::Flaw;
+use super::parameters::Focus;
 use super::statistics::Statistics;
 use super::world::World;
 
@@ -17,7 +18,12 @@ pub struct Run {
 
 /// Runs one seed.
 pub fn run(seed: u64, flaw: Flaw, is_traced: bool) -> Run {
-    let mut world = World::new(seed, flaw, is_traced);
+    let focus = match (flaw, seed % 28) {
+        (Flaw::Nothing, 6 | 13 | 20 | 27) => Focus::DiskLoss,
+        (Flaw::Nothing, 1) => Focus::Wipes,
+        _ => flaw.focus(),
+    };
+    let mut world = World::new(seed, flaw, focus, is_traced);
     let ran = catch_unwind(AssertUnwindSafe(|| world.run()));
     let result = ran.unwrap_or_else(|_| Err("a panic; see above".to_string()));
     let result = result.and_then(|()| {

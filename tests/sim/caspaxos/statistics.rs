@@ -44,6 +44,14 @@ seeds::statistics! {
     rescans,
     /// Acceptors that were wiped before they came back into the cluster.
     wipes,
+    /// Wipes that dropped the age of a collection.
+    ages_dropped,
+    /// Disks that were lost permanently.
+    disks_lost,
+    /// Admission requests that reached the replacement of a lost disk.
+    late_admissions,
+    /// Seeds that ended without a quorum because of a lost disk.
+    quorums_lost,
     /// Calls that were turned away by the fence.
     fenced,
     /// Keys whose deleted registers all acceptors have removed.

@@ -18,16 +18,18 @@ use super::acceptor::{IdleDisk, SimAcceptor};
 use super::flaw::Flaw;
 use super::invariants::Invariants;
 use super::network::Network;
-use super::parameters::Parameters;
+use super::parameters::{Focus, Parameters};
 use super::proposer::SimProposer;
 use super::statistics::Statistics;
 
 mod asking;
+mod disk_loss;
 mod faults;
 mod messages;
 mod operating;
 mod strangers;
 
+use disk_loss::DiskLoss;
 use operating::Operator;
 
 /// What is going to happen.
@@ -70,6 +72,7 @@ enum Happening {
     Marks,
     Fault,
     AcceptorRestarts(usize),
+    DiskIsLost(usize),
     /// It gets its own newest disk back.
     AcceptorIsItselfAgain(usize),
     ProposerRestarts(usize),
@@ -122,6 +125,7 @@ pub struct World {
     keys: Vec<Key>,
     running: BTreeMap<CommandId, PendingOperation>,
     operator: Operator,
+    disk_loss: DiskLoss,
     invariants: Invariants,
     /// Names commands.
     commands: CommandId,
@@ -133,9 +137,9 @@ pub struct World {
 }
 
 impl World {
-    pub fn new(seed: u64, flaw: Flaw, is_traced: bool) -> World {
+    pub fn new(seed: u64, flaw: Flaw, focus: Focus, is_traced: bool) -> World {
         let mut random = SmallRng::seed_from_u64(seed);
-        let parameters = Parameters::draw(&mut random, flaw.focus());
+        let parameters = Parameters::draw(&mut random, focus);
         let names = parameters.acceptors();
         // The operator has a place in it as well.
         let askers = parameters.proposers + 1;
@@ -168,6 +172,7 @@ impl World {
             proposers: Vec::new(),
             running: BTreeMap::new(),
             operator,
+            disk_loss: DiskLoss::default(),
             invariants: Invariants::default(),
             commands: 0,
             is_settling: false,
@@ -201,7 +206,7 @@ impl World {
         }
         self.settle()?;
         // Who is served whatever its epoch need not learn another.
-        if self.flaw != Flaw::Acceptor(Bug::IgnoresEpochs) {
+        if self.flaw != Flaw::Acceptor(Bug::IgnoresEpochs) && self.statistics.quorums_lost == 0 {
             self.check_configurations()?;
         }
         self.statistics.virtual_milliseconds = self.now / 1000;
@@ -230,6 +235,10 @@ impl World {
         let quiet = self.now + 200_000;
         while self.queue.peek().is_some_and(|Reverse((at, _))| *at < quiet) {
             self.advance()?;
+        }
+        if self.is_quorum_lost() {
+            self.statistics.quorums_lost = 1;
+            return Ok(());
         }
         if self.parameters.changes.is_some() {
             self.settle_configuration()?;
@@ -280,7 +289,8 @@ impl World {
     /// sure by then, for it holds up what is to show in most seeds; or, with the
     /// flaw, though nobody makes sure.
     fn is_confirmed_at_once(&self) -> bool {
-        self.flaw != Flaw::Nothing || !self.seed.is_multiple_of(4)
+        !self.parameters.loses_a_disk
+            && (self.flaw != Flaw::Nothing || !self.seed.is_multiple_of(4))
     }
 
     fn restart_acceptor(&mut self, acceptor: usize) -> Result<(), String> {
@@ -325,6 +335,7 @@ impl World {
             Happening::OperatorAsksAgain { id } => self.on_operator_asks_again(id),
             Happening::Collects => self.on_collects(),
             Happening::Marks => self.on_marks(),
+            Happening::DiskIsLost(acceptor) => self.on_disk_lost(acceptor),
             Happening::Fault => self.on_fault(),
             Happening::AcceptorRestarts(acceptor) => self.restart_acceptor(acceptor),
             Happening::AcceptorIsItselfAgain(acceptor) => self.give_back_disk(acceptor),
@@ -453,6 +464,9 @@ impl World {
             Effect::Configured(configuration) => {
                 self.note(|_| format!("p{proposer} is at {:?}", configuration.epoch));
                 self.invariants.configurations_agree.takes(&configuration)?;
+                if configuration.epoch > self.parameters.configuration.epoch {
+                    self.watch_step(&configuration)?;
+                }
                 self.proposers[proposer].kept_configuration = Some(configuration);
                 Ok(())
             }

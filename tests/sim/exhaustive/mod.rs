@@ -129,7 +129,7 @@ fn a_step_to_another_configuration() {
         (Quorum { acceptors: names(3), size: 2 }, Quorum { acceptors: names(4), size: 3 });
     let (addresses, is_rescanned) = (BTreeMap::new(), false);
     let step = ConfigurationStep { from: FOUNDING, prepare, accept, addresses, is_rescanned };
-    let rounds = if is_long() { [4, 2] } else { [4, 1] };
+    let rounds = if is_long() { [5, 2] } else { [5, 1] };
     let mut scenario = scenario(vec![Task::Step(step)], vec![add(1)], rounds);
     scenario.acceptors = 4;
     holds("a step to another configuration", &scenario);

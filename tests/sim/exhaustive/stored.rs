@@ -15,7 +15,8 @@ impl Stored {
         let directory = SimulatedDirectory::new(self.0.files(), None);
         let disk = Disk::simulated(&directory, 4 << 10);
         let identity = AcceptorIdentity { cluster: "model".into(), acceptor: "a1".into() };
-        let store = EmbeddedStore::new(disk.clone(), Path::new("simulated"), identity, 1);
+        // The nonce of a new acceptor in memory is 0 too.
+        let store = EmbeddedStore::new(disk.clone(), Path::new("simulated"), identity, 0);
         let mut store = store.expect("a disk is right after a power cut");
         if is_confirmed {
             let membership = store.membership();

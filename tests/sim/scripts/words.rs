@@ -171,7 +171,8 @@ fn on_membership(request: &MembershipRequest) -> String {
         MembershipRequest::RaiseFence { fence: wanted } => {
             format!("raise the fence to {}", fence(wanted))
         }
-        MembershipRequest::Admit { fence: wanted, .. } => {
+        MembershipRequest::Admit { fence: wanted, .. }
+        | MembershipRequest::AdmitStore { fence: wanted, .. } => {
             format!("be admitted in {}", fence(wanted))
         }
         MembershipRequest::Note { of, claim } => {

@@ -286,6 +286,9 @@ impl World {
     /// An acceptor that has founded a cluster, or is new.
     fn new_acceptor(&self, id: &AcceptorId, cluster: Option<ClusterId>) -> MemoryAcceptor {
         let nonce = id.0.bytes().fold(0, |sum, byte| 256 * sum + u64::from(byte));
+        // A replacement disk has another nonce.
+        let replaced = self.acceptors.get(id).filter(|old| old.membership().admitted > Epoch(0));
+        let nonce = replaced.map_or(nonce, |old| old.membership().nonce.0 + (1 << 32));
         let id = Some(id.clone());
         let mut membership = Membership { cluster, id, ..Membership::new(Nonce(nonce)) };
         if cluster.is_some() {

@@ -27,12 +27,11 @@
 use std::time::Duration;
 
 use super::super::{
-    AcceptorId, Age, Caller, Effect, Epoch, Fence, MembershipRequest, Reply, Request, Token,
-    Unidentified,
+    AcceptorId, Age, Caller, Effect, Epoch, Fence, Reply, Request, Token, Unidentified,
 };
 use super::context::Context;
 use super::finding::{Answers, Finding};
-use identity::ClusterId;
+use identity::{ClusterId, Nonce};
 use kv::Key;
 
 /// The search of a proposer for its cluster, which goes on until each founder was
@@ -41,8 +40,8 @@ use kv::Key;
 pub struct Identification {
     token: Token,
     pub answers: Answers,
-    /// The cluster that is being founded, and the founders that are to be admitted.
-    founded: Option<(ClusterId, Vec<AcceptorId>)>,
+    /// The cluster that is being founded, and the founders' stores that are to be admitted.
+    founded: Option<(ClusterId, Vec<(AcceptorId, Nonce)>)>,
     /// How often those that are silent were asked again.
     retries: u32,
 }
@@ -126,14 +125,15 @@ impl Identification {
                     }
                 };
                 if self.founded.is_none() && !missing.is_empty() {
-                    self.founded = Some((cluster, missing));
+                    let store = |id: &AcceptorId| (id.clone(), self.answers.by_acceptor[id].nonce);
+                    self.founded = Some((cluster, missing.iter().map(store).collect()));
                     self.admit(context);
                 }
                 is_known.then_some(cluster)
             }
             Some(Reply::FenceRaised { .. }) => {
                 let (cluster, missing) = self.founded.as_mut()?;
-                missing.retain(|id| *id != from);
+                missing.retain(|(id, _)| *id != from);
                 missing.is_empty().then_some(*cluster)
             }
             // It is asked again.
@@ -147,9 +147,9 @@ impl Identification {
         let (epoch, configuration) = (Epoch::FOUNDING, Some(self.answers.given.clone()));
         let caller = Caller { cluster: Some(*cluster), epoch, age: Age::default() };
         let fence = Fence { epoch, configuration, ..Fence::default() };
-        let admit = MembershipRequest::Admit { fence, counter: 0, is_founding: true };
-        let admit = Request::Membership(admit);
-        let each = missing.iter().map(|to| caller.send(to, &self.token, admit.clone()));
-        context.effects.extend(each);
+        for (to, nonce) in missing {
+            let admit = context.admit(*nonce, fence.clone(), true);
+            context.effects.push(caller.send(to, &self.token, admit));
+        }
     }
 }

@@ -3,7 +3,7 @@
 //! 1. **Admit**: acceptors that are new must answer, and be empty. Nothing is
 //!    changed before all of them have answered, and a quorum of the next
 //!    configuration is of the cluster: founders may not have been admitted yet, and
-//!    nobody could do so later.
+//!    nobody could do so later. [`admission`](super::admission) says which stores qualify.
 //! 2. **Decide**: the next configuration is written into a register of the
 //!    cluster's own, under the configuration of now, if that still holds the
 //!    configuration of now. Two operators cannot decide two steps.
@@ -20,12 +20,14 @@ use std::time::Duration;
 
 use super::super::{
     AcceptorId, Caller, CommandId, Configuration, Effect, Epoch, Failure, Fence, Instant,
-    MembershipRequest, ReconfigurationError, Reply, Request, Token, UnsafeConfiguration,
+    MembershipRequest, ReconfigurationError, RegisterRequest, Reply, Request, Token,
+    UnsafeConfiguration,
 };
+use super::admission::Admission;
 use super::context::Context;
 use super::work::note;
 use identity::ClusterId;
-use kv::{Command, Compare, Key, Outcome, Verdict};
+use kv::{Command, Compare, Key, Outcome, Record, Verdict};
 
 #[derive(Clone, Debug)]
 enum Stage {
@@ -53,6 +55,9 @@ pub struct Reconfiguration {
     deadline: Instant,
     /// The configuration that was wanted was not the one that was decided.
     found: Option<Epoch>,
+    /// An earlier attempt proposed this step, and admitted its newcomers before that.
+    is_inherited: bool,
+    admission: Admission,
 }
 
 /// What a step needs next.
@@ -91,6 +96,8 @@ impl Reconfiguration {
             fence: context.fence(),
             deadline,
             found: None,
+            is_inherited: false,
+            admission: Admission::default(),
         }
     }
 
@@ -132,21 +139,8 @@ impl Reconfiguration {
             self.fence.raise(&context.fence());
         }
         let raise = || MembershipRequest::RaiseFence { fence: self.fence.clone() };
-        let admit = || {
-            let (fence, counter) = (self.fence.clone(), context.last.counter);
-            MembershipRequest::Admit { fence, counter, is_founding: false }
-        };
         let requests: Vec<(&AcceptorId, Request)> = match self.stage {
-            Stage::Admitting => {
-                // Not before it is sure that no newer step is in force, of which a newcomer
-                // may tell too.
-                let is_current = self.is_current();
-                let newcomers = self.newcomers().map(|id| match is_current {
-                    true => (id, Request::Membership(admit())),
-                    false => (id, Request::Status),
-                });
-                newcomers.chain(self.old.acceptors().map(|id| (id, Request::Status))).collect()
-            }
+            Stage::Admitting => self.admission_requests(context),
             Stage::Deciding => return Progress::Waits,
             Stage::Fencing => {
                 let asked = self.old.acceptors().chain(self.newcomers());
@@ -159,6 +153,62 @@ impl Reconfiguration {
         context.effects.extend(asked.map(|(id, request)| caller.send(id, &self.token, request)));
         context.set_timer(self.token.clone(), Self::RETRY_AFTER);
         self.progress()
+    }
+
+    /// The next request of the first stage to each acceptor.
+    fn admission_requests(&self, context: &Context) -> Vec<(&AcceptorId, Request)> {
+        let newcomers = self.newcomers().filter_map(|id| {
+            let Some(nonce) = self.admission.nonce(id) else { return Some((id, Request::Status)) };
+            let may_admit = self.is_current() && self.admission.obstacle(id, &self.old).is_none();
+            may_admit.then(|| (id, context.admit(nonce, self.fence.clone(), false)))
+        });
+        let question = match self.newcomers().next() {
+            None => Request::Status,
+            Some(_) => Request::Register(Key::configuration(), RegisterRequest::Read),
+        };
+        let members = self.old.acceptors().filter(|_| self.awaited_newcomer().is_none());
+        newcomers.chain(members.map(|id| (id, question.clone()))).collect()
+    }
+
+    /// A newcomer that the step needs and whose store is not known yet.
+    fn awaited_newcomer(&self) -> Option<&AcceptorId> {
+        self.newcomers().find(|id| !self.is_inherited && self.admission.nonce(id).is_none())
+    }
+
+    /// Begins the first stage again. Replies to earlier requests no longer count.
+    fn ask_again(&mut self, context: &mut Context) -> Progress {
+        (self.stage, self.token.round) = (Stage::Admitting, context.next_round());
+        self.done.clear();
+        self.ask(context)
+    }
+
+    /// Finishes the step of an earlier attempt. It may have acceptors that were never asked
+    /// from here, and may have been left long ago: whether it can serve is to be seen.
+    fn inherit(&mut self, proposed: Configuration, context: &mut Context) -> Progress {
+        if proposed != self.wanted {
+            context.effects.push(Effect::Seeks(proposed.clone()));
+            self.found = Some(proposed.epoch);
+        }
+        (self.wanted, self.is_inherited) = (proposed, true);
+        self.ask_again(context)
+    }
+
+    /// An acceptor that serves the old configuration has shown its configuration register.
+    fn on_read(&mut self, from: AcceptorId, record: &Record, context: &mut Context) -> Progress {
+        let was_current = self.is_current();
+        note(&mut self.done, from);
+        if was_current {
+            return self.progress();
+        }
+        if let Some(next) = self.next_in(record) {
+            self.admission.note_proposed(next);
+        }
+        let obstacle = self.newcomers().find_map(|id| self.admission.obstacle(id, &self.old));
+        match obstacle.filter(|_| !self.is_inherited).cloned() {
+            Some(proposed) => self.inherit(proposed, context),
+            None if self.is_current() => self.ask(context),
+            None => self.progress(),
+        }
     }
 
     /// Takes a reply in.
@@ -174,22 +224,31 @@ impl Reconfiguration {
                 note(&mut self.done, from);
                 self.progress()
             }
+            (Stage::Admitting, Some(Reply::Status(status)))
+                if self.newcomers().any(|id| *id == from) =>
+            {
+                match self.admission.identify(from, &status, self.cluster) {
+                    true => self.ask_again(context),
+                    false => Progress::Waits,
+                }
+            }
             (Stage::Admitting, Some(Reply::Status(status))) => {
-                let was_current = self.is_current();
-                let is_old = self.old.acceptors().any(|id| *id == from);
                 // One with an older copy of its store will never serve.
-                if is_old && status.cluster == Some(self.cluster) && status.is_confirmed {
+                if status.cluster == Some(self.cluster) && status.is_confirmed {
                     note(&mut self.done, from);
                 }
-                let may_admit = !was_current && self.is_current();
-                match may_admit && self.newcomers().next().is_some() {
-                    true => self.ask(context),
-                    false => self.progress(),
-                }
+                self.progress()
+            }
+            (Stage::Admitting, Some(Reply::WasRead { record, .. })) => {
+                self.on_read(from, &record, context)
+            }
+            (Stage::Admitting, Some(Reply::NotAMember)) => {
+                self.admission.forget(&from);
+                Progress::Waits
             }
             // Who was to come with a step that is found is not needed.
             (Stage::Admitting, Some(Reply::NotEmpty | Reply::OtherCluster { .. }))
-                if self.found.is_some() =>
+                if self.is_inherited =>
             {
                 Progress::Waits
             }
@@ -226,8 +285,10 @@ impl Reconfiguration {
         match self.stage {
             Stage::Admitting => {
                 let is_silent = |id: &&AcceptorId| !self.done.contains(id);
-                let error = match (self.newcomers().find(is_silent).cloned(), self.found) {
-                    _ if !self.is_current() => ReconfigurationError::NoQuorum(
+                let awaited = self.awaited_newcomer();
+                let missing = awaited.or_else(|| self.newcomers().find(is_silent)).cloned();
+                let error = match (missing, self.is_inherited.then_some(self.wanted.epoch)) {
+                    _ if awaited.is_none() && !self.is_current() => ReconfigurationError::NoQuorum(
                         self.old.acceptors().filter(is_silent).cloned().collect(),
                     ),
                     (Some(id), _) if self.fenced.contains(&id) => ReconfigurationError::Foreign(id),
@@ -260,16 +321,9 @@ impl Reconfiguration {
     ) -> Progress {
         let error = match result {
             Ok(outcome) => match self.decided_by(&outcome) {
-                Some(decided) => {
+                Some(decided) if decided != self.wanted => return self.inherit(decided, context),
+                Some(_) => {
                     self.done.clear();
-                    if decided != self.wanted {
-                        // It may have acceptors that were never asked from here, and may
-                        // have been left long ago: whether it can serve is to be seen.
-                        context.effects.push(Effect::Seeks(decided.clone()));
-                        self.found = Some(decided.epoch);
-                        (self.wanted, self.stage) = (decided, Stage::Admitting);
-                        return self.ask(context);
-                    }
                     self.stage = Stage::Fencing;
                     self.fence.raise(&Fence {
                         epoch: self.wanted.epoch,
@@ -292,7 +346,12 @@ impl Reconfiguration {
         if outcome.verdict == Verdict::Done {
             return Some(self.wanted.clone());
         }
-        let found = serde_json::from_slice::<Configuration>(outcome.before.value.as_ref()?).ok()?;
+        self.next_in(&outcome.before)
+    }
+
+    /// The configuration in a record of the register, if it is newer than the old.
+    fn next_in(&self, record: &Record) -> Option<Configuration> {
+        let found = serde_json::from_slice::<Configuration>(record.value.as_ref()?).ok()?;
         (found.epoch > self.old.epoch && found.validate().is_ok()).then_some(found)
     }
 
@@ -302,7 +361,7 @@ impl Reconfiguration {
             // A step that is found needs no more than its quorums: who was to come with it
             // may be gone for good.
             Stage::Admitting
-                if (self.found.is_some() || self.newcomers().all(|id| self.done.contains(id)))
+                if (self.is_inherited || self.newcomers().all(|id| self.done.contains(id)))
                     && self.wanted.prepare.is_met_by(&self.done)
                     && self.wanted.accept.is_met_by(&self.done) =>
             {

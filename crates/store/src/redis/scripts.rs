@@ -103,7 +103,7 @@ impl Scripts {
             mark: serving!("current", "mark"),
             note: step!("common", "check", "member", "fenced", "note"),
             confirm: step!("common", "check", "member", "fenced", "confirm"),
-            admit: step!("common", "check", "fenced", "told", "admit"),
+            admit: step!("common", "check", "fenced", "same_store", "told", "admit"),
             wipe: step!("common", "check", "fenced", "wipe"),
             status: step!("common", "status"),
         }
@@ -164,7 +164,9 @@ impl Scripts {
             Request::Register(_, RegisterRequest::Remove { .. }) => &self.remove,
             Request::List(_) => &self.list,
             Request::Membership(MembershipRequest::RaiseFence { .. }) => &self.raise,
-            Request::Membership(MembershipRequest::Admit { .. }) => &self.admit,
+            Request::Membership(
+                MembershipRequest::Admit { .. } | MembershipRequest::AdmitStore { .. },
+            ) => &self.admit,
             Request::Membership(MembershipRequest::Note { .. }) => &self.note,
             Request::Membership(MembershipRequest::Confirm { .. }) => &self.confirm,
             Request::Membership(MembershipRequest::Mark { .. }) => &self.mark,
@@ -204,9 +206,13 @@ fn add_register_step(command: &mut Cmd, key: &Key, request: &RegisterRequest) {
 fn add_membership_step(command: &mut Cmd, request: &MembershipRequest) {
     match request {
         MembershipRequest::RaiseFence { fence } => add_fence(command, fence),
-        MembershipRequest::Admit { fence, counter, is_founding } => {
+        MembershipRequest::Admit { fence, counter, is_founding }
+        | MembershipRequest::AdmitStore { fence, counter, is_founding, .. } => {
             add_fence(command, fence);
             command.arg(digits(*counter)).arg(if *is_founding { "founding" } else { "" });
+            if let MembershipRequest::AdmitStore { nonce, .. } = request {
+                command.arg(digits(nonce.0));
+            }
         }
         MembershipRequest::Note { of, claim } => {
             let tried: Vec<String> = claim.claim.tried.iter().copied().map(digits).collect();

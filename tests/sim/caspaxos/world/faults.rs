@@ -26,8 +26,8 @@ impl World {
         }
         let kinds = if self.parameters.only_acceptors_crash { 4 } else { 10 };
         match self.random.random_range(0..kinds) {
-            0 => self.replace_disk(acceptor, outage),
-            1..4 => {
+            0 if !self.parameters.loses_a_disk => self.replace_disk(acceptor, outage),
+            0..4 => {
                 let acceptor = self.random.random_range(0..self.acceptors.len());
                 self.crash_acceptor(acceptor, outage)
             }

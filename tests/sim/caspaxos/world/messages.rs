@@ -6,7 +6,7 @@ use rand::Rng;
 
 use super::super::acceptor::PendingCall;
 use super::super::network::Fate;
-use super::{Happening, World};
+use super::{Flaw, Happening, World};
 
 impl World {
     /// Sends a request of a life of a proposer, or of the operator, that is on
@@ -43,6 +43,7 @@ impl World {
             return Ok(());
         }
         self.note(|_| format!("a{} serves p{asker}: {call:?}", acceptor + 1));
+        self.watch_admission(acceptor, &call);
         self.tell_neighbour(asker, acceptor, &call)?;
         if self.acceptors[acceptor].take(PendingCall { asker, life, token, call }) {
             self.plan_group(acceptor);
@@ -86,11 +87,21 @@ impl World {
         if self.acceptors[acceptor].life != life {
             return Ok(());
         }
+        let age = self.acceptors[acceptor].stored().membership.fence.age;
         let (answers, begins_group) = self.acceptors[acceptor].end_group()?;
+        let membership = &self.acceptors[acceptor].stored().membership;
+        self.statistics.ages_dropped += u64::from(membership.fence.age < age);
+        let store = membership.nonce;
         if begins_group {
             self.plan_group(acceptor);
         }
-        for (PendingCall { asker, life, token, .. }, reply) in answers {
+        for (PendingCall { asker, life, token, call }, reply) in answers {
+            // A planted bug must show in the history itself.
+            if self.flaw == Flaw::Nothing
+                && matches!(reply, Reply::Prepared { .. } | Reply::Accepted)
+            {
+                self.invariants.one_store.serves(acceptor, call.epoch, store)?;
+            }
             self.statistics.fenced += u64::from(matches!(reply, Reply::Fenced(_)));
             self.statistics.registers_removed +=
                 u64::from(reply == Reply::Removed { is_gone: true });

@@ -1,0 +1,82 @@
+//! Which store may be admitted under the name of a new acceptor.
+//!
+//! An empty store must never stand in for one that has promised or accepted something under
+//! the next configuration. So a proposer, in this order:
+//!
+//! 1. asks the newcomer for the nonce of its store;
+//! 2. reads the configuration register from a prepare quorum. Any earlier store of that name
+//!    was gone before this read, so it never served unless the read shows a step that names it;
+//! 3. admits the store with that nonce. A delayed or duplicated request cannot admit a later one.
+
+use std::collections::BTreeMap;
+
+use super::super::planted::Bug;
+use super::super::{AcceptorId, AcceptorStatus, Configuration, Fence, MembershipRequest, Request};
+use super::context::Context;
+use identity::{ClusterId, Nonce};
+
+/// What a step has learned about its newcomers.
+#[derive(Clone, Debug, Default)]
+pub struct Admission {
+    stores: BTreeMap<AcceptorId, Store>,
+    /// Next configurations that some acceptor has accepted. One of them may be chosen.
+    proposed: Vec<Configuration>,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Store {
+    nonce: Nonce,
+    was_admitted: bool,
+}
+
+impl Admission {
+    /// Records a newcomer's store. True if none was known, which outdates earlier reads.
+    pub fn identify(&mut self, id: AcceptorId, status: &AcceptorStatus, ours: ClusterId) -> bool {
+        let is_new = !self.stores.contains_key(&id);
+        let store = Store { nonce: status.nonce, was_admitted: status.cluster == Some(ours) };
+        self.stores.entry(id).or_insert(store);
+        is_new
+    }
+
+    /// Forgets a store that has been replaced.
+    pub fn forget(&mut self, id: &AcceptorId) {
+        self.stores.remove(id);
+    }
+
+    /// The nonce of a newcomer's store, once it has responded.
+    pub fn nonce(&self, id: &AcceptorId) -> Option<Nonce> {
+        self.stores.get(id).map(|store| store.nonce)
+    }
+
+    /// Records a next configuration that an acceptor has accepted.
+    pub fn note_proposed(&mut self, next: Configuration) {
+        if !self.proposed.contains(&next) {
+            self.proposed.push(next);
+        }
+    }
+
+    /// The configuration under which an earlier store of this newcomer may have served, given
+    /// that a prepare quorum of `old` has responded under the old epoch.
+    pub fn obstacle(&self, id: &AcceptorId, old: &Configuration) -> Option<&Configuration> {
+        if self.stores.get(id)?.was_admitted {
+            return None;
+        }
+        self.proposed.iter().find(|next| {
+            // An accept follows a prepare quorum of the next epoch, which the read would have met.
+            let may_have_accepted =
+                next.accept.acceptors.contains(id) && !old.prepare.meets(&next.prepare);
+            next.prepare.acceptors.contains(id) || may_have_accepted
+        })
+    }
+}
+
+impl Context {
+    /// The request that admits the store with this nonce.
+    pub(super) fn admit(&self, nonce: Nonce, fence: Fence, is_founding: bool) -> Request {
+        let counter = if is_founding { 0 } else { self.last.counter };
+        Request::Membership(match self.is_planted(Bug::AdmitsAnyStore) {
+            true => MembershipRequest::Admit { fence, counter, is_founding },
+            false => MembershipRequest::AdmitStore { nonce, fence, counter, is_founding },
+        })
+    }
+}
