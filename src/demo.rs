@@ -32,15 +32,10 @@ pub enum DemoError {
     #[error(transparent)]
     Cluster(#[from] ClusterError),
     /// Its directory cannot be used.
-    #[error(
-        "{ROOT} cannot be written here: {0}; run the demonstration in a directory that you may \
-         write"
-    )]
+    #[error("{ROOT} cannot be written here: {0}; run the demo in a writable directory")]
     Directory(io::Error),
     /// Another demonstration has the directory.
-    #[error(
-        "{ROOT} is in use by another demonstration; stop it, or run this one in another directory"
-    )]
+    #[error("{ROOT} is in use by another demo; stop it, or run this one in another directory")]
     InUse,
     /// The load had no success at all.
     #[error("not one increment succeeded; see the logs in {ROOT}")]
@@ -118,7 +113,7 @@ fn print_guide(options: &Options, nodes: &[Node], is_first: bool) {
     let pid = |node: &Node| node.process.id().unwrap_or_default();
     let processes = nodes.iter().map(|node| format!("{} (pid {})", node.name, pid(node)));
     let processes: Vec<String> = processes.collect();
-    let kept = if is_first { "kept for the next run" } else { "with that of an earlier run" };
+    let kept = if is_first { "kept for the next run" } else { "reused from an earlier run" };
     let guide = format!(
         "# three nodes: {}\n\
          # data and logs are in {ROOT}, {kept}\n\
@@ -127,7 +122,7 @@ fn print_guide(options: &Options, nodes: &[Node], is_first: bool) {
          #   curl {}/hello\n\
          #   curl {}/v2/keys/hello\n\
          #   curl {}/health\n\
-         # or open the page of the cluster: {}\n",
+         # or open the dashboard: {}\n",
         processes.join(", "),
         url(0),
         url(1),
@@ -183,9 +178,19 @@ fn tell_if_ended(node: &mut Node, is_told: &mut bool) {
         && !std::mem::replace(is_told, true)
     {
         let (name, log) = (&node.name, node.process.log_path().display());
+        let program = own_command();
         eprintln!(
             "# {name} ended ({status}), see {log}; to bring it back:\n\
-             #   target/release/gryadka {ROOT}/deployment/{name}.json"
+             #   {program} {ROOT}/deployment/{name}.json"
         );
+    }
+}
+
+/// The path of this binary as one shell word.
+fn own_command() -> String {
+    let path = std::env::current_exe().map_or("gryadka".into(), |path| path.display().to_string());
+    match path.chars().all(|c| c.is_ascii_alphanumeric() || "/._-".contains(c)) {
+        true => path,
+        false => format!("'{}'", path.replace('\'', r"'\''")),
     }
 }

@@ -71,7 +71,7 @@ fn it_counts_on_all_nodes_leaves_nothing_and_keeps_its_data() {
         let value = value_of_key0(&path, &base_port);
         assert!(value + 1 >= before + counted, "{value} after {before} and {counted} more");
         before = value;
-        let kept = if run == 0 { "kept for the next run" } else { "that of an earlier run" };
+        let kept = if run == 0 { "kept for the next run" } else { "from an earlier run" };
         assert!(text.contains(kept), "{text}");
         assert_eq!(processes_in(&path), 0);
     }

@@ -282,7 +282,7 @@ fn what_may_not_be_written_is_told_as_that_and_not_as_damage() {
     read_only.args(["-m", "sh", "-c", mount, "sh", raftkvd, "--data-dir", "data"]);
     let read_only = read_only.output().unwrap();
     for (output, status, parts) in [
-        (&demo, 1, ["data/demo cannot be written here: Permission denied", "you may write"]),
+        (&demo, 1, ["data/demo cannot be written here: Permission denied", "writable directory"]),
         (&member, 2, ["raftkvd-1/store: creating it failed: Permission denied", "let the user"]),
         (&read_only, 2, ["data/store: creating it failed: Read-only file system", "mount it"]),
     ] {
