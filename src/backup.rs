@@ -1,7 +1,7 @@
 //! A backup: all keys of a cluster as lines of JSON.
 //!
 //! ```text
-//! {"backup":1,"cluster":"demo","clusterId":"178273c747ff094f","protocol":"raft"}
+//! {"backup":1,"cluster":"demo","clusterId":"178273c747ff094f","protocol":"raft","index":9}
 //! {"key":"color","value":"green","createdIndex":3,"modifiedIndex":7}
 //! {"key":"photo","base64":"/9j/4A==","createdIndex":4,"modifiedIndex":4}
 //! {"keys":2,"checksum":"c1f5b3e0a9d8674f"}
@@ -39,6 +39,9 @@ struct Heading {
     cluster: String,
     cluster_id: String,
     protocol: String,
+    /// The index that the cluster had reached, which its live keys may not show.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    index: Option<u64>,
 }
 
 /// A key, as it is saved.
@@ -62,7 +65,7 @@ impl Saved {
         let value = match (self.value, self.base64.map(|text| STANDARD.decode(text))) {
             (Some(text), None) => text.into(),
             (None, Some(Ok(value))) => value.into(),
-            (None, Some(Err(_))) => return Err("base64 is no base64"),
+            (None, Some(Err(_))) => return Err("invalid base64"),
             _ => return Err("it needs either value or base64"),
         };
         Ok((self.key, value))
@@ -91,8 +94,17 @@ pub struct Writer {
 impl Writer {
     /// Begins one of this cluster.
     pub fn begin(cluster: &str, cluster_id: String, protocol: &str) -> (Writer, Vec<u8>) {
+        Writer::begin_at(cluster, cluster_id, protocol, None)
+    }
+
+    pub(crate) fn begin_at(
+        cluster: &str,
+        cluster_id: String,
+        protocol: &str,
+        index: Option<u64>,
+    ) -> (Writer, Vec<u8>) {
         let (cluster, protocol) = (cluster.to_owned(), protocol.to_owned());
-        let heading = Heading { backup: FORMAT, cluster, cluster_id, protocol };
+        let heading = Heading { backup: FORMAT, cluster, cluster_id, protocol, index };
         let mut writer = Writer { checksum: Xxh3::new(), keys: 0 };
         let line = writer.lines(&[heading]);
         (writer, line)
@@ -146,7 +158,7 @@ pub enum BackupError {
     #[error("it cannot be read: {0}")]
     Unreadable(#[from] io::Error),
     /// It is none.
-    #[error("it is no backup of gryadkactl: its first line is another one")]
+    #[error("not a gryadkactl backup: invalid header")]
     Foreign,
     /// Its format is another one.
     #[error("it is in format {0}, and this program reads format {FORMAT} only")]
@@ -186,6 +198,15 @@ pub struct Reader<R> {
     checked: u64,
     keys: u64,
     is_complete: bool,
+    origin: Origin,
+}
+
+/// What a backup shows of the cluster that it was taken from.
+#[derive(Default)]
+pub(crate) struct Origin {
+    /// `None` for plain lines.
+    pub cluster_id: Option<String>,
+    pub highest_index: u64,
 }
 
 /// Any line but the first.
@@ -204,6 +225,10 @@ impl<R: BufRead> Reader<R> {
         let heading: Heading = serde_json::from_slice(&first).map_err(|_| BackupError::Foreign)?;
         match heading.backup {
             FORMAT => {
+                reader.origin = Origin {
+                    cluster_id: Some(heading.cluster_id),
+                    highest_index: heading.index.unwrap_or(0),
+                };
                 reader.checksum.update(&first);
                 Ok(reader)
             }
@@ -215,7 +240,16 @@ impl<R: BufRead> Reader<R> {
     pub fn of_lines(input: R) -> Reader<R> {
         let (line, checked, keys, is_complete) = (0, 0, 0, false);
         let (checksum, seen) = (Xxh3::new(), Some(HashSet::new()));
-        Reader { input, checksum, seen, line, checked, keys, is_complete }
+        Reader {
+            input,
+            checksum,
+            seen,
+            line,
+            checked,
+            keys,
+            is_complete,
+            origin: Origin::default(),
+        }
     }
 
     fn next_line(&mut self) -> Result<Option<(Key, Bytes)>, BackupError> {
@@ -224,7 +258,7 @@ impl<R: BufRead> Reader<R> {
             return Ok(None);
         }
         let saved = serde_json::from_slice::<Saved>(&bytes).map_err(|error| error.to_string());
-        let read = saved.and_then(|saved| saved.value().map_err(str::to_owned));
+        let read = saved.and_then(|saved| self.take(saved).map_err(str::to_owned));
         let seen = self.seen.get_or_insert_default();
         let read = read.and_then(|(key, value)| match seen.insert(key.clone()) {
             true => Ok(Some((key, value))),
@@ -249,7 +283,7 @@ impl<R: BufRead> Reader<R> {
                 Ok(Line::Saved(saved)) => {
                     self.keys += 1;
                     self.checksum.update(&bytes);
-                    return saved.value().map(Some).map_err(|_| self.damaged());
+                    return self.take(saved).map(Some).map_err(|_| self.damaged());
                 }
                 Ok(Line::Check(check)) => {
                     let checksum = format!("{:016x}", self.checksum.digest());
@@ -272,6 +306,16 @@ impl<R: BufRead> Reader<R> {
     /// How many keys were read.
     pub fn keys(&self) -> u64 {
         self.keys
+    }
+
+    /// The origin, as far as it was read.
+    pub(crate) fn into_origin(self) -> Origin {
+        self.origin
+    }
+
+    fn take(&mut self, saved: Saved) -> Result<(Key, Bytes), &'static str> {
+        self.origin.highest_index = self.origin.highest_index.max(saved.modified_index);
+        saved.value()
     }
 
     fn damaged(&self) -> BackupError {

@@ -137,8 +137,9 @@ impl Node {
             replica = Some((running.replica, replica::farewell(deployment, actor)));
         }
         let mut listeners = Vec::new();
-        if peer_state.acceptor.is_some() || peer_state.replica.is_some() {
-            listeners.extend(listen_for_peers(deployment, &security, peer_state)?);
+        // Only an acceptor or a replica opens the disk, and only they are called by peers.
+        if let Some(disk) = disk.opened() {
+            listeners.extend(listen_for_peers(deployment, &security, peer_state, disk)?);
         }
         if let Some(state) = clients {
             listeners.extend(listen_for_clients(deployment, &security, state)?);

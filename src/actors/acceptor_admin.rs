@@ -1,5 +1,6 @@
 //! What operators can do about the acceptors of a node's proposer.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -28,6 +29,8 @@ pub struct AcceptorAdmin {
     service: Service,
     /// Where the deployment says that nodes are.
     deployed: Arc<[AcceptorAddress]>,
+    /// The acceptors of the deployment file. Links prefer these addresses to stored ones.
+    founders: Arc<BTreeMap<AcceptorId, AcceptorAddress>>,
 }
 
 /// What an acceptor holds of a key.
@@ -115,7 +118,27 @@ impl AcceptorAdmin {
     ) -> Self {
         // What is rescanned is read under the configuration of this view.
         let service = service.through(shards[0].clone().recipient());
-        AcceptorAdmin { proposer, shards, view, service, deployed: deployed.into() }
+        AcceptorAdmin {
+            proposer,
+            shards,
+            view,
+            service,
+            deployed: deployed.into(),
+            founders: Arc::default(),
+        }
+    }
+
+    pub(crate) fn with_founders(self, founders: BTreeMap<AcceptorId, AcceptorAddress>) -> Self {
+        AcceptorAdmin { founders: Arc::new(founders), ..self }
+    }
+
+    pub(super) fn deployed_address(&self, id: &AcceptorId) -> Option<&AcceptorAddress> {
+        self.founders.get(id)
+    }
+
+    /// Runs commands through the shard whose configuration this shows.
+    pub(super) fn service(&self) -> &Service {
+        &self.service
     }
 
     /// The id of the proposer.

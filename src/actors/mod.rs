@@ -17,6 +17,7 @@
 //! | `service` | what HTTP handlers call, and the messages to the actor of either protocol |
 //! | `proposer`, `acceptor`, `replica` | the actors |
 //! | `admin`, `acceptor_admin` | messages from operators to a proposer, and who sends them |
+//! | `upgrade` | raises the feature level and the index floor |
 //! | `collector` | removes what acceptors hold of deleted keys |
 //! | `admission_limit`, `timers`, `location` | what they need |
 //!
@@ -34,6 +35,7 @@ mod proposer;
 mod replica;
 mod service;
 mod timers;
+mod upgrade;
 
 pub use acceptor::{Acceptor, end_with_broken_disk};
 pub use acceptor_admin::{AcceptorAdmin, AcceptorPage, RescanError, Rescanned, WipeError};
@@ -43,5 +45,6 @@ pub use location::Location;
 pub use proposer::{LinkTo, Preempted, Proposer};
 pub use replica::{Replica, start_replica_storage};
 pub use service::{ChangeMembers, List, LocalView, MemberView, Permit, Service, Submit, shard_of};
+pub(crate) use upgrade::Upgrader;
 
 pub use crate::aliases::actors::*;

@@ -7,16 +7,17 @@ use std::sync::LazyLock;
 use std::thread::JoinHandle;
 use std::time::Duration;
 
-use actix::{Actor, Context, Handler, ResponseFuture};
+use actix::{Actor, AsyncContext, Context, Handler, ResponseFuture, WrapFuture};
 use prometheus::{IntCounter, register_int_counter};
 use serde_json::{Value, json};
 use tokio::sync::mpsc::Receiver;
 use tokio::time::Instant;
 
 use super::acceptor::end_with_broken_disk;
-use super::service::{ChangeMembers, List, LocalView, MemberView, Submit};
+use super::service::{ChangeMembers, List, LocalView, MemberView, RaiseNumber, Service, Submit};
+use crate::identity::FeatureLevel;
 use crate::kv::{Answer, Key, Listed, Record, Refusal, Scope};
-use crate::raft::{self, Job, Reply, Store};
+use crate::raft::{self, ChangeError, Job, Reply, Store};
 use crate::rpc::ServeReplica;
 
 /// The actor through which a node's replica is asked.
@@ -25,7 +26,7 @@ pub struct Replica(pub raft::Replica);
 
 /// Changes that came to nothing, or may have.
 static FAILED_PROPOSALS: LazyLock<IntCounter> = LazyLock::new(|| {
-    let help = "Changes that were asked for here and failed, or may have.";
+    let help = "Writes submitted at this node that failed or have an unknown outcome.";
     register_int_counter!("etcd_server_proposals_failed_total", help)
         .expect("it is registered once")
 });
@@ -33,8 +34,16 @@ static FAILED_PROPOSALS: LazyLock<IntCounter> = LazyLock::new(|| {
 impl Actor for Replica {
     type Context = Context<Self>;
 
-    fn started(&mut self, _: &mut Context<Self>) {
+    fn started(&mut self, ctx: &mut Context<Self>) {
         LazyLock::force(&FAILED_PROPOSALS);
+        // Stale reads should work in a later partition, even if no client has read before it.
+        let replica = self.0.clone();
+        let catch_up = async move {
+            while replica.catch_up(deadline(Service::TIMEOUT)).await.is_err() {
+                tokio::time::sleep(Duration::from_millis(100)).await;
+            }
+        };
+        ctx.spawn(catch_up.into_actor(self));
     }
 }
 
@@ -101,6 +110,15 @@ impl Handler<ChangeMembers> for Replica {
     }
 }
 
+impl Handler<RaiseNumber> for Replica {
+    type Result = ResponseFuture<Result<(), ChangeError>>;
+
+    fn handle(&mut self, RaiseNumber(raise): RaiseNumber, _: &mut Context<Self>) -> Self::Result {
+        let replica = self.0.clone();
+        Box::pin(async move { replica.raise(raise, deadline(Service::TIMEOUT)).await })
+    }
+}
+
 impl Handler<ServeReplica> for Replica {
     type Result = ResponseFuture<Vec<Reply>>;
 
@@ -154,6 +172,14 @@ impl LocalView for Replica {
 
     fn show_this_node(&self) -> bool {
         self.0.is_published()
+    }
+
+    fn serves_stale_reads(&self) -> bool {
+        self.0.has_caught_up()
+    }
+
+    fn feature_level(&self) -> FeatureLevel {
+        self.0.state().summary().level
     }
 
     fn describe(&self) -> Value {

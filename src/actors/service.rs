@@ -10,6 +10,7 @@ use actix::{Message, Recipient};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 
 use super::admission_limit::{AdmissionLimit, BytesPermit};
+use crate::identity::{FeatureLevel, Raise};
 use crate::kv::{Answer, Command, Consistency, Key, Listed, Record, Refusal, Scope, Submission};
 use crate::raft::{ChangeError, Changed, MemberChange, ReplicaId};
 
@@ -60,6 +61,11 @@ pub struct ChangeMembers {
     pub permit: Permit,
 }
 
+/// Has a replica raise a cluster-wide number.
+#[derive(Message)]
+#[rtype(result = "Result<(), ChangeError>")]
+pub(crate) struct RaiseNumber(pub Raise);
+
 /// What a replica knows by itself: no other node is asked, so it may be old.
 pub trait LocalView: Send + Sync {
     /// Reads a key, as [`Command::Get`] would. Runs on a thread that serves HTTP: it
@@ -86,6 +92,16 @@ pub trait LocalView: Send + Sync {
     /// A hash over all keys, to compare nodes by. It may take its time: it
     /// runs on a thread that may block.
     fn hash(&self) -> Result<serde_json::Value, Refusal>;
+
+    /// False while its state may not be that of the cluster. Reads then go through a quorum.
+    fn serves_stale_reads(&self) -> bool {
+        true
+    }
+
+    /// The feature level that it has applied.
+    fn feature_level(&self) -> FeatureLevel {
+        FeatureLevel::BASE
+    }
 }
 
 /// A member of the cluster.
@@ -122,6 +138,7 @@ pub struct Service {
     submit: Arc<[Recipient<Submit>]>,
     list: Recipient<List>,
     replica: Option<Local>,
+    raise: Option<Recipient<RaiseNumber>>,
     commands: Arc<Semaphore>,
     values: AdmissionLimit,
     listings: Arc<Semaphore>,
@@ -153,6 +170,7 @@ impl Service {
             submit: submit.into(),
             list,
             replica: None,
+            raise: None,
             commands: Arc::new(Semaphore::new(Self::MAX_COMMANDS)),
             values: AdmissionLimit::default(),
             listings: Arc::new(Semaphore::new(Self::MAX_LISTINGS)),
@@ -169,6 +187,21 @@ impl Service {
     /// and change them. Without it reads are linearizable and the members fixed.
     pub fn with_replica(self, view: Arc<dyn LocalView>, change: Recipient<ChangeMembers>) -> Self {
         Service { replica: Some(Local { view, change }), ..self }
+    }
+
+    pub(crate) fn with_raises(self, raise: Recipient<RaiseNumber>) -> Self {
+        Service { raise: Some(raise), ..self }
+    }
+
+    pub(super) fn replica_level(&self) -> FeatureLevel {
+        self.replica.as_ref().map(|replica| replica.view.feature_level()).unwrap_or_default()
+    }
+
+    pub(super) async fn raise(&self, raise: Raise) -> Result<(), ChangeError> {
+        let replica =
+            self.raise.as_ref().ok_or(Refusal::Failed("this node has no replica".into()))?;
+        let _permit = self.permit(&self.commands, 0)?;
+        replica.send(RaiseNumber(raise)).await.map_err(|_| Refusal::Unknown(STOPPED.into()))?
     }
 
     /// Runs a command.
@@ -355,7 +388,11 @@ impl Service {
     fn local_for(&self, consistency: Consistency) -> Option<&Arc<dyn LocalView>> {
         match consistency {
             Consistency::Linearizable => None,
-            Consistency::Stale => self.replica.as_ref().map(|replica| &replica.view),
+            Consistency::Stale => self
+                .replica
+                .as_ref()
+                .map(|replica| &replica.view)
+                .filter(|view| view.serves_stale_reads()),
         }
     }
 

@@ -12,13 +12,14 @@ use indicatif::{ProgressBar, ProgressStyle};
 use tempfile::NamedTempFile;
 
 use super::output::say;
+use super::upgrade::raise_index_floor;
 use super::{ControlError, listing, require_one_cluster};
-use crate::backup::{BackupError, Reader, Writer};
+use crate::backup::{BackupError, Origin, Reader, Writer};
 use crate::client::{
     ClientError, ClusterPin, Connection, Endpoint, ErrorKind, KeyNode, Operator, OperatorError,
     Retries, Written,
 };
-use crate::kv::{Key, Record};
+use crate::kv::{DEFAULT_INDEX_BUMP, Key, Record};
 use crate::store::sync_directory;
 
 /// How long a node may send nothing.
@@ -201,13 +202,13 @@ fn bad(path: &Path) -> impl Fn(BackupError) -> ControlError {
 
 /// Reads a backup to its end. Tells how many keys it has.
 pub fn verify(path: &Path) -> Result<u64, ControlError> {
-    count(path, false)
+    scan(path, false).map(|(keys, _)| keys)
 }
 
-fn count(path: &Path, are_lines: bool) -> Result<u64, ControlError> {
+fn scan(path: &Path, are_lines: bool) -> Result<(u64, Origin), ControlError> {
     let mut reader = open(path, are_lines)?;
     while reader.next_key().map_err(bad(path))?.is_some() {}
-    Ok(reader.keys())
+    Ok((reader.keys(), reader.into_origin()))
 }
 
 /// Writes all keys of a backup to a cluster, which must be empty unless it says what
@@ -220,12 +221,26 @@ pub async fn restore(
     endpoints: &[Endpoint],
     merge: Option<Merge>,
 ) -> Result<u64, ControlError> {
+    restore_with_bump(path, are_lines, endpoints, merge, DEFAULT_INDEX_BUMP).await
+}
+
+/// As [`restore`]. Indices continue `bump` above the highest of the backup; 0 leaves them alone.
+pub async fn restore_with_bump(
+    path: &Path,
+    are_lines: bool,
+    endpoints: &[Endpoint],
+    merge: Option<Merge>,
+    bump: u64,
+) -> Result<u64, ControlError> {
     // It is read twice.
     check_is_file(path)?;
-    let keys = count(path, are_lines)?;
+    let (keys, origin) = scan(path, are_lines)?;
     let pin = require_one_cluster(endpoints.iter().map(Endpoint::url)).await?;
     if merge.is_none() {
         check_empty(endpoints, &pin).await?;
+    }
+    if bump > 0 && has_foreign_indices(&origin, endpoints).await {
+        raise_index_floor(endpoints, &pin, origin.highest_index.saturating_add(bump)).await?;
     }
     let reader = RefCell::new(open(path, are_lines)?);
     let style = ProgressStyle::with_template("{bar:30} {pos}/{len} keys, {eta} left");
@@ -286,6 +301,17 @@ pub async fn restore(
             Err(ControlError::NotNow(why))
         }
     }
+}
+
+/// Whether clients may hold indices that the target cluster has not issued itself.
+async fn has_foreign_indices(origin: &Origin, endpoints: &[Endpoint]) -> bool {
+    let Some(source) = &origin.cluster_id else { return origin.highest_index > 0 };
+    for endpoint in endpoints {
+        if let Ok(Some(target)) = Operator::new(endpoint.url()).cluster_id(START_TIMEOUT).await {
+            return target != *source;
+        }
+    }
+    true
 }
 
 /// Whether a key will never be taken: its value is too large for this cluster, or it is one

@@ -40,8 +40,12 @@ mod status;
 mod stored;
 mod survey;
 mod top;
+mod upgrade;
 
-pub use backup::{Merge, back_up, back_up_listed, how_to_go_on, restore, verify as verify_backup};
+pub use backup::{
+    Merge, back_up, back_up_listed, how_to_go_on, restore, restore_with_bump,
+    verify as verify_backup,
+};
 pub use chaos::ChaosControl;
 pub use dump::{Format, UnknownFormat};
 pub use error::ControlError;
@@ -52,7 +56,8 @@ pub use one_cluster::require_one_cluster;
 pub use operate::{AcceptorControl, At, Pace};
 pub use output::{output_failure, say};
 pub use rebuild::{RebuildError, replace_member, write_members};
-pub use recover::{WHAT_MAY_BE_LOST, found_anew};
+pub use recover::{WHAT_MAY_BE_LOST, found_anew, recover};
 pub use status::show_status;
 pub use stored::show_store;
 pub use top::show_top;
+pub use upgrade::{finish_upgrade, show_upgrade};

@@ -25,7 +25,7 @@ type Lines = mpsc::Sender<io::Result<Bytes>>;
 /// How many are made at once: each reads all that there is.
 static BACKUPS: Semaphore = Semaphore::const_new(2);
 
-/// Answers at once. When not all can be read, the answer breaks off.
+/// Responds once a quorum has. When not all can be read, the answer breaks off.
 pub async fn all(state: web::Data<ClientState>) -> Result<HttpResponse, ApiError> {
     let Ok(turn) = BACKUPS.try_acquire() else {
         let why = "two backups are being made here already: wait, or ask another node";
@@ -38,7 +38,9 @@ pub async fn all(state: web::Data<ClientState>) -> Result<HttpResponse, ApiError
         Protocol::Caspaxos => "caspaxos",
         Protocol::Raft => "raft",
     };
-    let (writer, heading) = Writer::begin(&state.cluster, cluster_id.to_string(), protocol);
+    let index = state.upgrader().index().await?;
+    let (writer, heading) =
+        Writer::begin_at(&state.cluster, cluster_id.to_string(), protocol, Some(index));
     let (mut lines, body) = mpsc::channel(MAX_PARTS);
     actix_web::rt::spawn(async move {
         let written = match lines.send(Ok(heading.into())).await {

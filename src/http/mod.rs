@@ -34,6 +34,7 @@ mod routes;
 mod sending;
 mod state;
 mod turns;
+mod upgrade;
 mod v2;
 mod v2_answer;
 mod write_options;

@@ -19,8 +19,9 @@ use crate::chaos::Chaos;
 use crate::raft::ReplicaId;
 use crate::rpc::{
     Batch, BatchCalls, BatchReplies, Held, MAX_REQUEST_BYTES, ServeAcceptor, ServeReplica,
-    WireError, decode_batch, encode_replies,
+    WIRE_VERSION, WireError, decode_batch, encode_replies, level_of_version,
 };
+use crate::store::Disk;
 use crate::tls::Caller;
 
 /// What all batches that are being read may hold together. Clients have a
@@ -60,7 +61,7 @@ pub async fn batch(
     // Where nodes have certificates, each speaks for itself, and nobody else at all.
     let caller = request.conn_data::<Caller>();
     if caller.is_some_and(|caller| !caller.is_any_node()) {
-        return HttpResponse::Forbidden().body("your certificate is not that of a node\n");
+        return HttpResponse::Forbidden().body("not a node certificate: it needs serverAuth in extendedKeyUsage and must not name a user\n");
     }
     let read = body::read_within(&READING_BYTES, payload, MAX_REQUEST_BYTES).await;
     let (body, held) = match read {
@@ -78,13 +79,17 @@ pub async fn batch(
         let why = "its certificate is not that of a node of this name";
         return HttpResponse::Forbidden().body(format!("node {}: {why}\n", batch.sender));
     }
+    if let Err(why) = check_release(&request, version) {
+        return HttpResponse::BadRequest().body(format!("{why}\n"));
+    }
     let timeout = Duration::from_millis(batch.timeout_ms.into());
     let answer = async {
         silent_if_dead(&state.chaos).await;
         state.chaos.note_received(&batch.sender, batch.calls.count());
         let answer = serve(batch, held, &state).await;
         silent_if_dead(&state.chaos).await;
-        answer
+        // The level may have risen meanwhile, and the sender must not act on what it would learn.
+        check_release(&request, version).and(answer)
     };
     match tokio::time::timeout(timeout, answer).await {
         Ok(Ok(Some(replies))) => HttpResponse::Ok()
@@ -94,6 +99,18 @@ pub async fn batch(
         Ok(Ok(None)) | Err(_) => {
             HttpResponse::ServiceUnavailable().body("the calls were not answered in time\n")
         }
+    }
+}
+
+/// Rejects a sender whose release does not support the feature level of this node's store.
+fn check_release(request: &HttpRequest, version: u8) -> Result<(), String> {
+    let Some(disk) = request.app_data::<Disk>().filter(|_| version < WIRE_VERSION) else {
+        return Ok(());
+    };
+    let level = disk.feature_level().map_err(|error| error.to_string())?;
+    match level <= level_of_version(version) {
+        true => Ok(()),
+        false => Err(format!("the cluster is at feature level {level}; upgrade the sending node")),
     }
 }
 

@@ -12,7 +12,7 @@ use actix_web::{FromRequest, Handler, Resource, Responder, web};
 use super::resources::{JSON, json, otherwise, readable, writable};
 use super::{
     acceptors, backup, chaos, configuration, copies, debug, figures, gryadka, guard, health,
-    members, page, peer, raw, v2,
+    members, page, peer, raw, upgrade, v2,
 };
 use crate::config::Role::{self, Admin, Read, Write};
 use crate::rpc::{BATCH_CONTENT_TYPE, BATCH_PATH, WIRE_HEADER, WIRE_VERSION};
@@ -36,6 +36,7 @@ pub const RAW_KEYS: &str = "/*";
 
 // What both the client listener and the admin listener have.
 const V2: Route = keys(V2_KEYS, Write, |config, _| add(config, v2_scope()));
+const V2_ADMIN: Route = route("/v2/admin/*", Read, Admin, |_, _| {});
 const V2_OTHERS: Route = keys("/v2/*", Write, |_, _| {});
 const METRICS: Route =
     route("/metrics", Read, Admin, |config, path| add(config, readable(path, figures::all)));
@@ -49,6 +50,7 @@ const VERSION: Route =
 /// `/v2`, so that a request of another of etcd's APIs never becomes a key.
 pub const CLIENT_ROUTES: &[Route] = &[
     V2,
+    V2_ADMIN,
     V2_OTHERS,
     METRICS,
     route("/change", Write, Write, |config, path| add(config, writable(path, gryadka::change))),
@@ -71,6 +73,7 @@ pub const CLIENT_ROUTES: &[Route] = &[
 /// Of the admin listener.
 pub const ADMIN_ROUTES: &[Route] = &[
     V2,
+    V2_ADMIN,
     V2_OTHERS,
     route("/configuration", Read, Admin, |config, path| {
         add(config, configuration_resource(path, configuration::change));
@@ -194,6 +197,12 @@ fn v2_scope() -> actix_web::Scope {
         .service(web::resource(["/members", "/members/"]).to(members::all))
         .service(web::resource("/members/leader").to(members::leader))
         .service(web::resource("/machines").to(members::machines))
+        .service(
+            writable("/admin/upgrade", upgrade::raise_level)
+                .route(web::get().to(upgrade::level))
+                .default_service(otherwise("GET, POST", JSON)),
+        )
+        .service(writable("/admin/index-floor", upgrade::raise_index_floor))
         .default_service(web::to(v2::nothing))
 }
 
@@ -231,6 +240,8 @@ mod tests {
             (CLIENT_ROUTES, Method::DELETE, "/v2/keys/k", Some(Write)),
             (CLIENT_ROUTES, Method::GET, "/v2/keys", Some(Read)),
             (CLIENT_ROUTES, Method::GET, "/v2/members", Some(Read)),
+            (CLIENT_ROUTES, Method::POST, "/v2/admin/upgrade", Some(Admin)),
+            (ADMIN_ROUTES, Method::POST, "/v2/admin/index-floor", Some(Admin)),
             (CLIENT_ROUTES, Method::GET, "/health", None),
             (CLIENT_ROUTES, Method::GET, "/health/k", Some(Read)),
             (CLIENT_ROUTES, Method::GET, "/backup", Some(Read)),

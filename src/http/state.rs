@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde::Serialize;
 
 use super::Metrics;
-use crate::actors::{AcceptorAdmin, CollectorView, Service};
+use crate::actors::{AcceptorAdmin, CollectorView, Service, Upgrader};
 use crate::chaos::Chaos;
 use crate::config::{ChaosNode, HttpUrl};
 use crate::identity::OwnCluster;
@@ -39,6 +39,16 @@ pub struct ClientState {
     pub disk: Option<Disk>,
     /// What it measures.
     pub metrics: Metrics,
+}
+
+impl ClientState {
+    pub(crate) fn upgrader(&self) -> Upgrader<'_> {
+        let acceptors = match &self.configuration {
+            Configurations::Acceptors { acceptors, .. } => Some(acceptors),
+            Configurations::Fixed(_) => None,
+        };
+        Upgrader { cluster: &self.cluster, node: &self.node, service: &self.service, acceptors }
+    }
 }
 
 /// What `GET /configuration` shows, and whether it can be changed.

@@ -90,7 +90,8 @@ pub fn start_proposer(
     let cluster_id = view.cluster().clone();
     let peers = deployment.peers.values().map(|url| (&Location::Peer(url.clone())).into());
     let deployed = peers.chain(founding_addresses).collect();
-    let acceptors = AcceptorAdmin::new(proposer.id, shards, view, service.clone(), deployed);
+    let acceptors = AcceptorAdmin::new(proposer.id, shards, view, service.clone(), deployed)
+        .with_founders(links.founding);
     let collector = CollectorView::default();
     actix::spawn(Collector::new(acceptors.clone(), proposer.collection, collector.clone()).run());
     let clients = ClientState {

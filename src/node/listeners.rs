@@ -27,6 +27,7 @@ use crate::config::{Deployment, Listen};
 use crate::http::{
     self, Access, Activity, ClientState, Connections, Guard, Metrics, PeerState, Portions, Stream,
 };
+use crate::store::Disk;
 use crate::tls::{Callers, Tls};
 
 /// How long a client may take to send the head of a request.
@@ -67,11 +68,12 @@ pub fn listen_for_peers(
     deployment: &Deployment,
     security: &Security,
     state: PeerState,
+    disk: Disk,
 ) -> Result<Option<Listener>, StartError> {
     let Some(address) = deployment.listen.peer else { return Ok(None) };
     let state = web::Data::new(state);
     let routes = move |config: &mut web::ServiceConfig| {
-        config.app_data(state.clone()).configure(http::peer_routes);
+        config.app_data(state.clone()).app_data(disk.clone()).configure(http::peer_routes);
     };
     let tls = security.tls.clone().map(|tls| (tls, Callers::Certified));
     let (access, chaos, metrics) = (None, Chaos::default(), None);

@@ -63,7 +63,8 @@ pub async fn start_replica(
     let address = view.clone().start();
     let submit = vec![address.clone().recipient()];
     let service = Service::new(submit, address.clone().recipient())
-        .with_replica(Arc::new(view), address.clone().recipient());
+        .with_replica(Arc::new(view), address.clone().recipient())
+        .with_raises(address.clone().recipient());
     let clients = ClientState {
         service,
         node: deployment.node.clone(),

@@ -24,12 +24,13 @@ use tokio::sync::SemaphorePermit;
 use xxhash_rust::xxh3::xxh3_64;
 
 use self::numbers::Numbers;
-use crate::caspaxos::{self, AcceptorId};
+use crate::caspaxos::{self, AcceptorId, MembershipRequest, Request};
+use crate::identity::FeatureLevel;
 use crate::raft::{self, ReplicaId};
 use crate::store::encode_behind;
 
 /// The version of the format.
-pub const WIRE_VERSION: u8 = 10;
+pub const WIRE_VERSION: u8 = 11;
 
 /// The version of the release before, which is read too. Any other is refused.
 pub const FORMER_WIRE_VERSION: u8 = WIRE_VERSION - 1;
@@ -40,6 +41,11 @@ pub const WIRE_HEADER: &str = "gryadka-wire-version";
 
 /// The first version with a checksum.
 const CHECKSUMS: u8 = 10;
+
+/// The newest feature level of a release that speaks this version.
+pub(crate) fn level_of_version(version: u8) -> FeatureLevel {
+    FeatureLevel::new(version.saturating_sub(9))
+}
 
 /// The most calls in one batch.
 pub const MAX_BATCH_CALLS: usize = 256;
@@ -105,6 +111,28 @@ pub enum BatchCalls {
 }
 
 impl BatchCalls {
+    /// The oldest version in which they may be sent. A node of the previous release must reject
+    /// what it would misread, by the version byte.
+    pub(super) fn least_version(&self) -> u8 {
+        let former = level_of_version(FORMER_WIRE_VERSION);
+        let is_new = match self {
+            BatchCalls::Acceptor { calls, .. } => calls.iter().any(|call| match &call.request {
+                Request::Membership(MembershipRequest::AdmitStore { .. }) => true,
+                Request::Membership(MembershipRequest::RaiseFence { fence }) => {
+                    fence.configuration.as_ref().is_some_and(|told| told.feature_level() > former)
+                }
+                Request::Membership(_)
+                | Request::Register(..)
+                | Request::List(_)
+                | Request::Status => false,
+            }),
+            BatchCalls::Replica { calls, .. } => {
+                calls.iter().any(|message| message.call.feature_level() > former)
+            }
+        };
+        if is_new { WIRE_VERSION } else { FORMER_WIRE_VERSION }
+    }
+
     /// How many there are.
     pub fn count(&self) -> usize {
         match self {
@@ -140,7 +168,7 @@ pub enum WireError {
         theirs: u8,
     },
     /// They are not those that were sent.
-    #[error("the message was changed on its way")]
+    #[error("message checksum mismatch")]
     Changed,
     /// The bytes after the version do not make sense.
     #[error("the body is not a message of a wire version: {0}")]
@@ -174,9 +202,10 @@ pub fn decode_batch(body: &[u8]) -> Result<Batch, WireError> {
 fn decode_within<T: DeserializeOwned>(body: &[u8], numbers: usize) -> Result<T, WireError> {
     let rest = match *body {
         [] => return Err(WireError::Empty),
-        [FORMER_WIRE_VERSION, ref rest @ ..] => rest,
-        [WIRE_VERSION, ..] => match body.split_last_chunk() {
-            Some((said, checksum)) if xxh3_64(said).to_le_bytes() == *checksum => &said[1..],
+        [FORMER_WIRE_VERSION..=WIRE_VERSION, ..] => match body.split_last_chunk() {
+            Some((said @ [_, rest @ ..], checksum)) if xxh3_64(said).to_le_bytes() == *checksum => {
+                rest
+            }
             _ => return Err(WireError::Changed),
         },
         [theirs, ..] => return Err(WireError::Version { theirs }),

@@ -14,10 +14,11 @@ use tokio::sync::oneshot;
 
 use super::batch::{
     BATCH_CONTENT_TYPE, BATCH_PATH, Batch, BatchReplies, FORMER_WIRE_VERSION, MAX_REPLY_BYTES,
-    WIRE_HEADER, WIRE_VERSION, decode, encode_in,
+    WIRE_HEADER, WIRE_VERSION, decode, encode_in, level_of_version,
 };
 use super::link::MAX_BATCHES;
 use crate::client::{Bounds, ErrorKind, http_client, peer_url};
+use crate::identity::FeatureLevel;
 use crate::raft::RpcError;
 
 /// How long a connection may take to be made, its name to be looked up
@@ -69,14 +70,20 @@ impl PeerClient {
         &self.url
     }
 
+    /// The newest feature level that both nodes support, as of the last response.
+    pub(crate) fn shared_level(&self) -> FeatureLevel {
+        level_of_version(self.version.get())
+    }
+
     /// Sends a batch and waits for the replies: for as long as the batch says
     /// once it is on its way, and for a connection before that.
     ///
     /// When the node turns out to read another version, it is asked once more.
     pub async fn exchange(&self, batch: &Batch) -> Result<BatchReplies, RpcError> {
-        let version = self.version.get();
+        let least = batch.calls.least_version();
+        let version = self.version.get().max(least);
         let mut result = self.exchange_in(version, batch).await;
-        let told = self.version.get();
+        let told = self.version.get().max(least);
         if told != version && matches!(result, Err(Failure::Unread(_))) {
             result = self.exchange_in(told, batch).await;
         }

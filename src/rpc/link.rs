@@ -76,7 +76,7 @@ const TOO_OLD: &str = "calls waited too long for it";
 /// is one node.
 static ROUND_TRIPS: LazyLock<HistogramVec> = LazyLock::new(|| {
     let name = "etcd_network_peer_round_trip_time_seconds";
-    let help = "How long another node takes to answer a batch of calls.";
+    let help = "Round-trip time of a batch of calls to a peer.";
     let buckets = exponential_buckets(0.0001, 2.0, 16).expect("they grow");
     register_histogram_vec!(name, help, &["To"], buckets).expect("it is registered once")
 });

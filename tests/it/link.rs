@@ -38,11 +38,13 @@ impl Handler<ServeReplica> for FakeReplica {
         _: &mut Context<Self>,
     ) -> Self::Result {
         assert_eq!(from, 1);
-        Box::pin(join_all(calls.into_iter().map(async |message| match message.call {
-            Call::Submit { key, .. } => Reply::Refused(key.to_string()),
-            Call::ReadIndex => futures::future::pending().await,
-            Call::Hello => Reply::Noted,
-            other => panic!("nobody asks {other:?} here"),
+        Box::pin(join_all(calls.into_iter().map(|message| async move {
+            match message.call {
+                Call::Submit { key, .. } => Reply::Refused(key.to_string()),
+                Call::ReadIndex => futures::future::pending().await,
+                Call::Hello => Reply::Noted,
+                other => panic!("nobody asks {other:?} here"),
+            }
         })))
     }
 }

@@ -339,10 +339,12 @@ fn peers_that_make_no_sense_get_a_clear_answer(protocol: Protocol) {
     assert!(post(&[1, 0, 0]).text().contains(&refused));
     let cluster_id = cluster.id();
     let mut random = SmallRng::seed_from_u64(1);
+    let with_checksum =
+        |body: &[u8]| [body, &xxhash_rust::xxh3::xxh3_64(body).to_le_bytes()].concat();
     for length in 0..300 {
-        // The checksum of the newest version keeps it from the decoder.
-        let version = if length % 2 == 0 { WIRE_VERSION } else { FORMER_WIRE_VERSION };
-        let body = [vec![version], noise(&mut random, length)].concat();
+        // Only with a matching checksum does it reach the decoder.
+        let body = [vec![WIRE_VERSION], noise(&mut random, length)].concat();
+        let body = if length % 2 == 0 { body } else { with_checksum(&body) };
         assert_eq!(post(&body).status, 400);
     }
     let batch_in = |version, cluster: &str, calls| {
@@ -351,9 +353,11 @@ fn peers_that_make_no_sense_get_a_clear_answer(protocol: Protocol) {
     };
     let batch_of = |cluster: &str, calls| batch_in(WIRE_VERSION, cluster, calls);
     for _ in 0..300 {
-        let mut body = batch_in(FORMER_WIRE_VERSION, "test", some_calls(protocol, cluster_id));
+        let mut body = batch_of("test", some_calls(protocol, cluster_id));
+        body.truncate(body.len() - 8);
         let place = random.random_range(1..body.len());
         body[place] ^= random.random_range(1..=255u8);
+        let body = with_checksum(&body);
         if decode::<Batch>(&body).is_err() {
             assert_eq!(post(&body).status, 400, "{body:?}");
         }

@@ -6,11 +6,12 @@
 
 use super::planted::{Bug, Planted};
 use super::{
-    AcceptorAddress, AcceptorId, Ballot, Call, Configuration, Fence, Membership, MembershipRequest,
-    MemoryRegisters, RegisterRequest, RegisterValue, Registers, Reply, Request,
+    AcceptorAddress, AcceptorId, Ballot, Call, Configuration, Fence, ListKind, ListRequest,
+    Membership, MembershipRequest, MemoryRegisters, RegisterRequest, RegisterValue, Registers,
+    Reply, Request,
 };
 use identity::{ClusterId, Nonce};
-use kv::{Command, Key, apply};
+use kv::{Command, DEFAULT_INDEX_BUMP, Key, apply};
 
 pub use super::register::Register;
 
@@ -61,7 +62,36 @@ impl<R: Registers> Acceptor<R> {
         own: &AcceptorId,
         address: AcceptorAddress,
     ) -> Result<Configuration, R::Error> {
-        let configuration = self.membership.found_anew(cluster, own, address);
+        let index_floor = self.highest_index()?.saturating_add(DEFAULT_INDEX_BUMP);
+        self.recover(cluster, own, address, index_floor.min(Configuration::MAX_INDEX_FLOOR))
+    }
+
+    /// The highest modified index that it knows of, on any key. Reads every register.
+    pub fn highest_index(&mut self) -> Result<u64, R::Error> {
+        let fence = &self.membership.fence;
+        let index_floor = fence.configuration.as_ref().map_or(0, Configuration::index_floor);
+        let (mut highest, mut after) = (index_floor.max(fence.floor.index), None);
+        loop {
+            let (kind, prefix, limit_bytes) = (ListKind::Accepted, String::new(), u32::MAX);
+            let page = self.registers.list(&ListRequest { kind, prefix, after, limit_bytes })?;
+            let indices = page.entries.iter().map(|entry| entry.record.modified_index);
+            (highest, after) = (indices.fold(highest, u64::max), page.more_after);
+            if after.is_none() {
+                return Ok(highest);
+            }
+        }
+    }
+
+    /// As [`Acceptor::found_anew`]. Later changes get indices above `index_floor`, which must not
+    /// exceed [`Configuration::MAX_INDEX_FLOOR`].
+    pub fn recover(
+        &mut self,
+        cluster: ClusterId,
+        own: &AcceptorId,
+        address: AcceptorAddress,
+        index_floor: u64,
+    ) -> Result<Configuration, R::Error> {
+        let configuration = self.membership.found_anew(cluster, own, address, index_floor);
         let text = serde_json::to_vec(&configuration).expect("a configuration can be written");
         self.registers.set_membership(&self.membership);
         self.registers.update(&Key::configuration(), |register| {

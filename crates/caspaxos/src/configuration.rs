@@ -1,5 +1,7 @@
 //! Which acceptors a proposer asks, and how many of them must agree.
 
+mod numbers;
+
 use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
@@ -97,7 +99,8 @@ pub struct Configuration {
     /// Accept quorums of earlier configurations that may be all that holds a
     /// value, until every key was rescanned.
     pub held: Vec<Quorum>,
-    /// Where the acceptors are.
+    /// Where the acceptors are. Names that begin with `#` are not acceptors: they hold the
+    /// [feature level](Self::feature_level) and the [index floor](Self::index_floor).
     pub addresses: BTreeMap<AcceptorId, AcceptorAddress>,
 }
 
@@ -274,7 +277,7 @@ impl Configuration {
                 quorum.size = quorum.size.saturating_sub(1);
             }
         }
-        let next = Configuration {
+        let mut next = Configuration {
             epoch: self.epoch.next(),
             prepare,
             accept,
@@ -286,8 +289,10 @@ impl Configuration {
             let address = addresses.remove(id).or_else(|| self.addresses.get(id).cloned());
             Some((id.clone(), address?))
         };
-        let addresses = next.acceptors().filter_map(address).collect();
-        Ok(Configuration { addresses, ..next })
+        next.addresses = next.acceptors().filter_map(address).collect();
+        next.inherit_numbers(&self.addresses);
+        next.inherit_numbers(&addresses);
+        Ok(next)
     }
 
     /// True when no change of acceptors is under way.

@@ -9,7 +9,7 @@ use super::{
     MembershipRequest, RegisterRequest, Reply, Request, StoreClaim, StoreVersion,
 };
 use identity::generation::{Claim, Generations};
-use identity::{ClusterId, Nonce};
+use identity::{ClusterId, FeatureLevel, Nonce, Raise};
 
 /// Where an acceptor stands towards the cluster; durable like its registers.
 #[derive(Clone, PartialEq, Eq, Default, Debug, Serialize, Deserialize)]
@@ -60,10 +60,13 @@ impl Membership {
         cluster: ClusterId,
         own: &AcceptorId,
         address: AcceptorAddress,
+        index_floor: u64,
     ) -> Configuration {
         let epoch = self.fence.epoch.next();
         let mut configuration = Configuration::uniform(epoch, std::slice::from_ref(own), 1, 1);
         configuration.addresses.insert(own.clone(), address);
+        configuration.raise(Raise::FeatureLevel(FeatureLevel::NEWEST));
+        configuration.raise(Raise::IndexFloor(index_floor));
         (self.cluster, self.admitted) = (Some(cluster), epoch);
         (self.fence.epoch, self.fence.configuration) = (epoch, Some(configuration.clone()));
         self.known.clear();
@@ -214,7 +217,7 @@ impl Membership {
         if epoch.max(fence.epoch) > known.epoch.max(carried) {
             return Some(Reply::Behind);
         }
-        let is_valid = fence.configuration.as_ref().is_none_or(|told| told.validate().is_ok());
+        let is_valid = fence.configuration.as_ref().is_none_or(Configuration::is_usable);
         let age = known.age.max(Age::before(known.epoch.max(carried)));
         let is_near = is_near(known.epoch.0, carried.0)
             && is_near(age.0, fence.age.0)

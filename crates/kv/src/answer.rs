@@ -70,7 +70,9 @@ pub enum Refusal {
     #[error("{0}")]
     TooLarge(String),
     /// The request's name was another request's before.
-    #[error("this Idempotency-Key was that of another request on this key; take a new one")]
+    #[error(
+        "this Idempotency-Key was already used for a different request on this key; use a new one"
+    )]
     IdReused,
     /// A later request of the same client is known, so this one's outcome is not.
     #[error(

@@ -7,7 +7,7 @@ use serde_json::value::RawValue;
 /// What a client asks of one key.
 ///
 /// Raft's log and the calls between nodes hold it with the position of its variant: add
-/// others at the end, and raise `rpc::WIRE_VERSION` and `store::encoding::VERSION`.
+/// others at the end, behind a new `identity::FeatureLevel`.
 #[derive(Clone, PartialEq, Eq, Hash, Debug, Serialize, Deserialize)]
 pub enum Command {
     /// Reads the record. Gryadka's `read` and `id` are this too; they differ

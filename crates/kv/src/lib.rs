@@ -35,3 +35,7 @@ pub const MAX_VALUE_BYTES: usize = 1 << 20;
 
 /// The most that a listing may hold, in bytes ([`Listed::entry_bytes`]).
 pub const MAX_LISTING_BYTES: usize = 32 << 20;
+
+/// How far indices jump by default after a restore or a recovery. It must exceed the number of
+/// changes that were lost, since clients may still hold their indices.
+pub const DEFAULT_INDEX_BUMP: u64 = 1_000_000_000;

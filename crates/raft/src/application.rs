@@ -12,6 +12,7 @@ use super::request_tables::{ABSENT_KEYS, RequestTables};
 use super::state::{Applied, Members, Summary, record};
 use super::types::{Entry, Published, Request, Response};
 use ::store::{Disk, Space, StoreError, Writes, encode};
+use identity::FeatureLevel;
 use kv::{Cache, Command, Key, Outcome, Record, RequestTable, Submission, Weighed, apply_once};
 
 /// Entries being applied, before what they change is written.
@@ -24,6 +25,8 @@ pub struct Application<'a> {
     pub members: Arc<Members>,
     /// Whether that has changed.
     pub are_members_changed: bool,
+    /// The feature level then.
+    pub level: FeatureLevel,
     /// About how much is to be written.
     pub size_bytes: usize,
     /// The records that changed; later entries see them.
@@ -56,6 +59,7 @@ impl<'a> Application<'a> {
             applied: summary.applied,
             members: summary.members,
             are_members_changed: false,
+            level: summary.level,
             size_bytes: 0,
             records: IndexMap::default(),
             known,
@@ -80,6 +84,11 @@ impl<'a> Application<'a> {
                 let published = Arc::make_mut(&mut self.members).publish(&publication);
                 self.are_members_changed |= published == Published::Noted;
                 Ok(Response::Published(published))
+            }
+            EntryPayload::Normal(Request::Raise(raise)) => {
+                self.level = self.level.max(raise.level());
+                self.applied.changes = self.applied.changes.max(raise.index_floor());
+                Ok(Response::Nothing)
             }
             EntryPayload::Normal(Request::Submit(commands)) => {
                 self.prefetch(&commands, is_awaited);

@@ -6,7 +6,8 @@
 //! the cluster from all nonces ([`identity`]), makes it durable,
 //! and writes the first entry of the log, which names the members with their
 //! nonces and is the same at all of them. All must answer: one that is silent may
-//! hold the data of a cluster that was founded before.
+//! hold the data of a cluster that was founded before. The id also covers the feature level
+//! of their release, which the first leader commits before it notes any member.
 //!
 //! **A member that was added** has a running one note its nonce in the log, and
 //! begins when that is committed.
@@ -32,8 +33,8 @@ use super::peers::End;
 use super::planted::{Bug, is_planted};
 use super::replica::Replica;
 use super::types::{Member, Publication, Published, Request, Response};
-use ::store::encode;
-use identity::{ClusterId, Founding, Nonce, ReplicaId};
+use ::store::encode_at;
+use identity::{ClusterId, FeatureLevel, Founding, Nonce, Raise, ReplicaId};
 use kv::Refusal;
 
 /// How long another replica may take to tell its cluster.
@@ -125,7 +126,7 @@ impl Replica {
         Identity {
             cluster: self.peers.cluster().get(),
             nonce: log.nonce,
-            started_with: self.founding(),
+            started_with: self.founding(FeatureLevel::NEWEST),
             founders,
             nonces,
         }
@@ -133,8 +134,8 @@ impl Replica {
 
     /// The digest of the members that it founds a cluster with; `None` when it
     /// joins one.
-    fn founding(&self) -> Option<u64> {
-        (!self.settings.joins).then(|| xxh3_64(&encode(&self.settings.members)))
+    fn founding(&self, level: FeatureLevel) -> Option<u64> {
+        (!self.settings.joins).then(|| xxh3_64(&encode_at(level, &self.settings.members)))
     }
 
     fn forgets_nonces(&self) -> bool {
@@ -179,7 +180,7 @@ impl Replica {
                 Some(known)
                     if *known == own
                         && !founders.is_empty()
-                        && self.id_of(founders) != *cluster =>
+                        && self.founding_level(*cluster, founders).is_none() =>
                 {
                     unsure = Some(format!(
                         "cluster {cluster} of member {witness} was founded with other members than \
@@ -233,19 +234,28 @@ impl Replica {
         let told = answers.iter().filter_map(|(id, identity)| Some((*id, identity.as_ref()?)));
         let mut founders = BTreeMap::from([(self.settings.id, self.nonce())]);
         for (id, identity) in told {
-            if identity.started_with != self.founding() {
+            if identity.started_with != self.founding(FeatureLevel::NEWEST) {
                 return Err(NoCluster::NotYet(format!(
-                    "member {id} was started with other members than this one; start all founders \
-                     with the same members (--cluster)"
+                    "member {id} was started with other members than this one, or runs another \
+                     release; start all founders with the same members (--cluster) and release"
                 )));
             }
             founders.insert(id, identity.nonce);
         }
-        Ok(Belonging { cluster: self.id_of(&founders), founders })
+        Ok(Belonging { cluster: self.id_of(&founders, FeatureLevel::NEWEST), founders })
     }
 
-    fn id_of(&self, founders: &BTreeMap<ReplicaId, Nonce>) -> ClusterId {
-        let mut founding = Founding::new(self.founding().unwrap_or_default());
+    /// The level at which these founders bootstrapped a cluster, if they did.
+    fn founding_level(
+        &self,
+        cluster: ClusterId,
+        founders: &BTreeMap<ReplicaId, Nonce>,
+    ) -> Option<FeatureLevel> {
+        FeatureLevel::supported().find(|level| self.id_of(founders, *level) == cluster)
+    }
+
+    fn id_of(&self, founders: &BTreeMap<ReplicaId, Nonce>, level: FeatureLevel) -> ClusterId {
+        let mut founding = Founding::new(self.founding(level).unwrap_or_default());
         founders.values().for_each(|nonce| founding.add(*nonce));
         founding.id()
     }
@@ -317,6 +327,12 @@ impl Replica {
     ) -> Result<Result<Published, Refusal>, NotLeader> {
         if let Some(refusal) = self.state.members().refusal_of(&publication) {
             return Ok(Ok(refusal));
+        }
+        let belonging = lock(&self.log).belonging.clone();
+        if let Some(level) = belonging.and_then(|it| self.founding_level(it.cluster, &it.founders))
+            && let Err(error) = self.append_raise(Raise::FeatureLevel(level), deadline).await?
+        {
+            return Ok(Err(Refusal::Failed(error.to_string())));
         }
         let proposed = self.raft.client_write(Request::Publish(publication));
         let written = self.commit(proposed, deadline).await?;

@@ -2,6 +2,7 @@
 //! changed: one message that is taken for the word of a leader of the last term
 //! there is would end all elections.
 
+use openraft::EntryPayload;
 use openraft::async_runtime::Instant as _;
 use openraft::entry::RaftEntry;
 
@@ -9,8 +10,9 @@ use super::lock::lock;
 use super::message::{Announcement, Call, Reply, SnapshotChunk};
 use super::network::other_cluster;
 use super::planted::{Bug, is_planted};
+use super::raising::MAX_INDEX_FLOOR;
 use super::replica::Replica;
-use super::types::{Entry, LogId, Publication, Vote};
+use super::types::{Entry, LogId, Publication, Request, Vote};
 use identity::{ClusterId, ReplicaId};
 
 /// The furthest that a term may be above the one that is known: with an election
@@ -90,7 +92,11 @@ impl Replica {
                 ensure(*id == from, || format!("replica {from} speaks for replica {id}"))
             }
             // A member passes on to the leader whom it lets in.
-            Call::ReadIndex | Call::Submit { .. } | Call::Change { .. } | Call::Publish(_) => {
+            Call::ReadIndex
+            | Call::Submit { .. }
+            | Call::Change { .. }
+            | Call::Raise { .. }
+            | Call::Publish(_) => {
                 ensure(self.is_member(from), || format!("replica {from} is not a member"))
             }
             Call::Identify | Call::Hello | Call::Probe => Ok(()),
@@ -175,6 +181,9 @@ fn check_entry(
     let (found, term) = (entry.index(), **entry.log_id().committed_leader_id());
     ensure(found == index, || format!("entry {found} stands where {index} belongs"))?;
     ensure(term <= leader_term, || format!("entry {index} is of term {term}, a later one"))?;
+    if let EntryPayload::Normal(Request::Raise(raise)) = &entry.payload {
+        raise.check(MAX_INDEX_FLOOR)?;
+    }
     let contradicts = applied.is_some_and(|applied| {
         let last_term = **applied.committed_leader_id();
         index <= applied.index && term > last_term || index == applied.index && term != last_term

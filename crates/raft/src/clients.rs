@@ -9,6 +9,7 @@
 //! and tried again until the client's deadline; what was appended and
 //! lost its leader, or was forwarded and lost its answer, is unknown.
 
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use futures::future::LocalBoxFuture;
@@ -19,6 +20,7 @@ use super::gathering::gather;
 use super::message::{Call, ChangeError, Changed, Lane, MemberChange, Reply};
 use super::replica::{Replica, WaitingRead};
 use super::serve::unexpected;
+use identity::Raise;
 use kv::{Answer, Key, LogPosition, Refusal, Submission};
 
 /// How long one question may look for a leader. Who waits longer asks again.
@@ -71,6 +73,29 @@ impl Replica {
         })
     }
 
+    /// Raises a cluster-wide number. The caller has checked that every member supports its level.
+    pub fn raise(
+        &self,
+        raise: Raise,
+        deadline: Instant,
+    ) -> LocalBoxFuture<'_, Result<(), ChangeError>> {
+        Box::pin(async move {
+            self.wait_until_confirmed(deadline).await?;
+            let call = |timeout_ms| Call::Raise { raise, timeout_ms };
+            match self.at_leader(deadline, Lane::Members, call).await? {
+                Reply::Changed(result) => result.map(drop),
+                other => Err(unexpected(&other).into()),
+            }
+        })
+    }
+
+    /// Whether it is a member and has been up to date once since it started. Until then its
+    /// state may be empty or belong to another cluster, so it must not serve stale reads.
+    pub fn has_caught_up(&self) -> bool {
+        self.has_caught_up.load(Ordering::Relaxed)
+            && self.state.members().url(self.settings.id).is_some()
+    }
+
     /// Waits until all that was done before now is applied here.
     pub fn catch_up(&self, deadline: Instant) -> LocalBoxFuture<'_, Result<(), Refusal>> {
         Box::pin(async move {
@@ -82,7 +107,9 @@ impl Replica {
                     "this replica has applied entry {behind} and needs {}; use another one",
                     position.index
                 ))
-            })
+            })?;
+            self.has_caught_up.store(true, Ordering::Relaxed);
+            Ok(())
         })
     }
 

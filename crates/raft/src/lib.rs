@@ -25,6 +25,7 @@
 //! | `replica` | what the parts below share |
 //! | `leader` | what a leader does for the others: entries, read indices, hand-over |
 //! | `members` | members come, catch up, and go for good |
+//! | `raising` | the feature level and the index floor |
 //! | `belonging` | which cluster a replica is of, and that it was not emptied |
 //! | `announcing` | that its data is not an older copy |
 //! | `check_quorum` | a leader that no quorum hears, or can call, gives way |
@@ -91,6 +92,7 @@ pub mod message;
 mod network;
 mod peers;
 mod planted;
+mod raising;
 mod reachability;
 mod receiving;
 mod replica;
@@ -121,6 +123,7 @@ pub use message::{
 };
 pub use peers::{End, OwnPeers, Peers, RpcError};
 pub use planted::Bug;
+pub use raising::MAX_INDEX_FLOOR;
 pub use reachability::Contact;
 pub use replica::Replica;
 pub use run::StartError;

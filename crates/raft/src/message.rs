@@ -11,9 +11,11 @@ use postcard::ser_flavors::Flavor;
 use serde::{Deserialize, Serialize};
 
 use super::generations::KnownGenerations;
-use super::types::{Entry, Publication, Published, SnapshotMeta, StoredMembership, Types, Vote};
+use super::types::{
+    Entry, Publication, Published, SnapshotMeta, StoredMembership, Types, Vote, level_of,
+};
 use identity::generation::Generation;
-use identity::{ClusterId, Nonce, ReplicaId};
+use identity::{ClusterId, FeatureLevel, Nonce, Raise, ReplicaId};
 use kv::{Answer, Key, LogPosition, Refusal, Submission};
 
 /// What one replica sends to another.
@@ -71,6 +73,13 @@ pub enum Call {
     Probe,
     /// Here I am, with this data: is it all that I had?
     Announce(Announcement),
+    /// Raise a cluster-wide number. For the leader.
+    Raise {
+        /// Which, and to what.
+        raise: Raise,
+        /// How long the client still waits, in milliseconds.
+        timeout_ms: u32,
+    },
 }
 
 /// What a replica tells the others before it takes part, and again whenever its
@@ -186,7 +195,7 @@ pub enum Reply {
     ReadIndex(LogPosition),
     /// To [`Call::Submit`].
     Submitted(Result<Answer, Refusal>),
-    /// To [`Call::Change`].
+    /// To [`Call::Change`] and [`Call::Raise`].
     Changed(Result<Changed, ChangeError>),
     /// To [`Call::Hello`].
     Noted,
@@ -300,6 +309,27 @@ impl Call {
     /// No less than what the call takes in a batch, in bytes.
     pub fn size_bytes(&self) -> usize {
         size_bytes(self)
+    }
+
+    /// The feature level that a release needs to serve it.
+    pub fn feature_level(&self) -> FeatureLevel {
+        match self {
+            Call::Append(rpc) => rpc.entries.iter().map(level_of).max().unwrap_or_default(),
+            Call::Raise { raise, .. } => raise.level(),
+            Call::Vote(_)
+            | Call::PreVote(_)
+            | Call::TransferLeader(_)
+            | Call::Snapshot(_)
+            | Call::ReadIndex
+            | Call::Submit { .. }
+            | Call::Change { .. }
+            | Call::Publish(_)
+            | Call::Identify
+            | Call::Join(_)
+            | Call::Hello
+            | Call::Probe
+            | Call::Announce(_) => FeatureLevel::BASE,
+        }
     }
 
     /// Whether it promises and acknowledges nothing, so that a replica may ask and

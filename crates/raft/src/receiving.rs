@@ -7,9 +7,10 @@ use super::lock::lock;
 use super::message::{SnapshotChunk, SnapshotReply};
 use super::planted::{Bug, is_planted};
 use super::replica::Replica;
+use super::snapshot::SnapshotHeader;
 use super::state_machine::SnapshotRows;
 use super::types::{SnapshotMeta, Vote};
-use ::store::{Received, SnapshotFile};
+use ::store::{Received, SnapshotFile, SnapshotReader};
 
 impl Replica {
     /// Takes a piece of a snapshot, and installs it with the last one.
@@ -56,7 +57,17 @@ impl Replica {
                 self.snapshots.discard(&file);
                 no_space()
             }
-            received => Ok(received),
+            // A header that this release cannot read must not reach the storage thread, which would exit.
+            Received::Whole(file) => match SnapshotReader::new(&file)
+                .and_then(|reader| SnapshotHeader::of(&reader, &file.path))
+            {
+                Ok(_) => Ok(Received::Whole(file)),
+                Err(error) => {
+                    self.snapshots.discard(&file);
+                    Err(error.to_string())
+                }
+            },
+            received @ Received::Next(_) => Ok(received),
         }
     }
 

@@ -1,7 +1,7 @@
 //! What the parts of a replica share.
 
 use std::collections::BTreeMap;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -69,6 +69,7 @@ pub struct Inner {
     pub(super) led_at: Mutex<Instant>,
     /// The newest members that others have told, until it takes part.
     pub(super) heard: Mutex<StoredMembership>,
+    pub(super) has_caught_up: AtomicBool,
     /// Why it takes no part yet.
     pub(super) why_it_waits: Mutex<String>,
     pub(super) told_why_it_waits: Told,

@@ -117,6 +117,7 @@ impl Replica {
                 changing: tokio::sync::Mutex::default(),
                 led_at: Mutex::new(Instant::now()),
                 heard: Mutex::default(),
+                has_caught_up: false.into(),
                 why_it_waits: Mutex::new("no cluster yet: it is being looked for".into()),
                 told_why_it_waits: Told::default(),
                 told_of_stranger: Told::default(),

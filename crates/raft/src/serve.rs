@@ -74,6 +74,9 @@ impl Replica {
             Call::Change { change, timeout_ms } => {
                 Reply::Changed(self.change_members(&change, deadline(timeout_ms)).await?)
             }
+            Call::Raise { raise, timeout_ms } => {
+                Reply::Changed(self.append_raise(raise, deadline(timeout_ms)).await?)
+            }
             Call::Publish(publication) => {
                 let published = self.publish(publication, Instant::now() + PUBLISH_TIMEOUT);
                 Reply::Published(published.await?.map_err(refused)?)

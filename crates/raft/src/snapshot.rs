@@ -2,6 +2,9 @@
 //!
 //! What a replica has applied is on its disk, and is a snapshot as it is. A file of it is
 //! written when another replica is to get it.
+//!
+//! The version byte of the header is the feature level of the state. A snapshot covers one
+//! `Space::State`, so all replicated data belongs in its [rows](super::rows).
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -19,10 +22,10 @@ use super::state::{Members, Summary, rows};
 use super::types::{LogId, SnapshotMeta};
 use ::store::{
     DiskView, Received, SnapshotError, SnapshotFile, SnapshotLock, SnapshotReader,
-    SnapshotReceiver, SnapshotWriter, check_space, decode, encode, prepare_snapshots,
-    remove_snapshot,
+    SnapshotReceiver, SnapshotWriter, check_space, decode, encode_at, encoded_level,
+    prepare_snapshots, remove_snapshot,
 };
-use identity::{ClusterId, OwnCluster};
+use identity::{ClusterId, FeatureLevel, OwnCluster};
 
 /// What stands in front of the rows.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -182,7 +185,8 @@ impl Snapshots {
             members: Members::clone(&summary.members),
         };
         let failed = |error: SnapshotError| io::Error::other(error);
-        let create = SnapshotWriter::create(&self.directory, &name(&meta), &encode(&header));
+        let header = encode_at(summary.level, &header);
+        let create = SnapshotWriter::create(&self.directory, &name(&meta), &header);
         let mut writer = create.map_err(failed)?;
         for row in rows(view, summary.state_number) {
             let (key, value) = row.map_err(io::Error::other)?;
@@ -237,12 +241,11 @@ fn name(meta: &SnapshotMeta) -> String {
 }
 
 impl SnapshotHeader {
-    /// The header of a file that is being read.
-    pub fn of(reader: &SnapshotReader, path: &Path) -> Result<Self, SnapshotError> {
-        decode(reader.header()).map_err(|why| SnapshotError::Damaged {
-            path: path.display().to_string(),
-            offset: 0,
-            why,
+    /// The header of a file that is being read, and its feature level.
+    pub fn of(reader: &SnapshotReader, path: &Path) -> Result<(Self, FeatureLevel), SnapshotError> {
+        let bytes = reader.header();
+        encoded_level(bytes).and_then(|level| Ok((decode(bytes)?, level))).map_err(|why| {
+            SnapshotError::Damaged { path: path.display().to_string(), offset: 0, why }
         })
     }
 }

@@ -18,7 +18,7 @@ use super::types::{
 };
 use super::watch;
 use ::store::{Disk, DiskView, Pairs, Space, StoreError, decode, encode};
-use identity::{Nonce, ReplicaId};
+use identity::{FeatureLevel, Nonce, ReplicaId};
 use kv::{
     Answer, Command, Key, Listed, LogPosition, MAX_LISTING_BYTES, Record, Refusal, Scope, Weighed,
     apply,
@@ -29,8 +29,7 @@ use kv::{
 pub struct Applied {
     /// The last entry that was applied.
     pub last: Option<LogId>,
-    /// How many changes of records there were: the modified index of the
-    /// newest of them.
+    /// The modified index of the newest change, or the index floor if that is higher.
     pub changes: u64,
 }
 
@@ -116,6 +115,8 @@ pub struct Summary {
     pub members: Arc<Members>,
     /// The number of the state on the disk: each installed snapshot begins a new one.
     pub state_number: u32,
+    /// The feature level of the cluster.
+    pub level: FeatureLevel,
 }
 
 impl Summary {

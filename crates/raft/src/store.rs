@@ -16,13 +16,13 @@
 //! Writes become durable in the order in which they were made, so that what a
 //! purge removes from the log is durable in the records.
 
-use std::collections::{BTreeMap, BTreeSet};
+mod recovery;
+
 use std::ops::Range;
 use std::sync::{Arc, Mutex};
 use std::vec::IntoIter;
 
 use openraft::entry::RaftEntry;
-use openraft::{EntryPayload, Membership};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::sync::oneshot;
@@ -32,18 +32,18 @@ use super::application::Application;
 use super::generations::{ReplicaGenerations, StoredGeneration};
 use super::job::{Committed, Job};
 use super::lock::lock;
-use super::log::{Belonging, CHUNK_BYTES, LogIndex, SharedLog};
+use super::log::{CHUNK_BYTES, LogIndex, SharedLog};
 use super::log_sizes::LogSizes;
 use super::log_tail::LogTail;
 use super::planted::{Bug, is_planted};
 use super::snapshot::SnapshotHeader;
 use super::state::{Applied, Members, State, Summary};
-use super::types::{Entry, LogId, SnapshotMeta, Vote};
+use super::types::{Entry, LogId, SnapshotMeta, Vote, level_of};
 use ::store::{
     Disk, DiskView, Durability, SnapshotError, SnapshotFile, SnapshotReader, Space, StoreError,
-    Writes, decode, encode,
+    Writes, decode, encode, encode_at,
 };
-use identity::{ClusterId, Nonce, ReplicaId};
+use identity::{ClusterId, Nonce};
 use kv::{Cache, Record};
 
 /// The names of the facts in [`Space::Meta`].
@@ -54,6 +54,8 @@ mod fact {
     pub const MEMBERS: &str = "members";
     /// The number of the state in force (`Space::State`).
     pub const STATE_NUMBER: &str = "generation";
+    /// Absent at feature level 1.
+    pub const LEVEL: &str = "feature level";
     pub const NONCE: &str = "nonce";
     pub const CLUSTER: &str = "cluster";
     /// The generation of the store as a whole.
@@ -124,7 +126,8 @@ impl Store {
         };
         let applied: Applied = read_fact(&view, fact::APPLIED)?.unwrap_or_default();
         let members: Members = read_fact(&view, fact::MEMBERS)?.unwrap_or_default();
-        let summary = Summary { applied, members: Arc::new(members), state_number };
+        let level = read_fact(&view, fact::LEVEL)?.unwrap_or_default();
+        let summary = Summary { applied, members: Arc::new(members), state_number, level };
         let state = State::new(disk.clone(), summary);
         let log = Arc::new(Mutex::new(log));
         Ok(Store { disk, state, log, bug, known: Cache::new(KNOWN_BYTES) })
@@ -145,50 +148,6 @@ impl Store {
         &self.log
     }
 
-    /// Makes replica `id` the only member of a new cluster, durably. That has all that is in
-    /// its log, though some of it may never have been acknowledged. Gives the members that
-    /// are left behind, whose ids are never used again; none if this is no member itself.
-    pub fn found_anew(
-        &mut self,
-        id: ReplicaId,
-        cluster: ClusterId,
-    ) -> Result<Option<BTreeSet<ReplicaId>>, StoreError> {
-        let (written, vote) = {
-            let log = lock(&self.log);
-            (log.last, log.vote)
-        };
-        // After a snapshot the log before it may still be there, and is of no more use.
-        let last = written.max(self.state.summary().applied.last);
-        let mut members = self.state.members().membership.membership().clone();
-        let mut next = self.state.summary().applied.index().map_or(0, |index| index + 1);
-        loop {
-            let entries = self.read_log(next..u64::MAX, CHUNK_BYTES)?;
-            let Some(read_upto) = entries.last().map(RaftEntry::index) else { break };
-            next = read_upto + 1;
-            let changes = entries.into_iter().filter_map(|entry| match entry.payload {
-                EntryPayload::Membership(membership) => Some(membership),
-                EntryPayload::Normal(_) | EntryPayload::Blank => None,
-            });
-            members = changes.last().unwrap_or(members);
-        }
-        let Some(own) = members.get_node(&id).cloned() else { return Ok(None) };
-        let alone = Membership::new(vec![BTreeSet::from([id])], BTreeMap::from([(id, own)]));
-        let alone = alone.expect("the voter is a member");
-        let last_term = last.map_or(0, |last| **last.committed_leader_id());
-        let term = vote.map_or(0, |vote| vote.leader_id().term).max(last_term);
-        let index = last.map_or(0, |last| last.index + 1);
-        let log_id = LogId::new_term_index(term, index);
-        let entry = Entry { log_id, payload: EntryPayload::Membership(alone) };
-        let mut writes = Writes::default();
-        writes.put(Space::Log, key_of(index), encode(&entry));
-        put_fact(&mut writes, fact::CLUSTER, &Belonging { cluster, founders: BTreeMap::new() });
-        if let Some(last) = last.filter(|_| last > written) {
-            put_fact(&mut writes, fact::PURGED, &last);
-        }
-        self.disk.commit(writes, Durability::Now)?;
-        Ok(Some(members.nodes().map(|(id, _)| *id).filter(|other| *other != id).collect()))
-    }
-
     /// Does the jobs, in order where it matters. An error ends the replica:
     /// nobody knows what is on the disk.
     pub fn run(&mut self, jobs: Vec<Job>) -> Result<(), StoreError> {
@@ -197,7 +156,7 @@ impl Store {
             match job {
                 Job::Append(entries, done) => {
                     for entry in &entries {
-                        group.writes.put(Space::Log, key_of(entry.index()), encode(entry));
+                        self.put_entry(&mut group.writes, entry)?;
                         group.last_appended = Some(entry.index());
                         if group.writes.size_bytes() > CHUNK_BYTES {
                             self.disk
@@ -252,6 +211,13 @@ impl Store {
             }
         }
         self.finish(&mut group)
+    }
+
+    /// Adds an entry to the writes, with the format stamp that it needs.
+    fn put_entry(&self, writes: &mut Writes, entry: &Entry) -> Result<(), StoreError> {
+        let level = level_of(entry);
+        writes.put(Space::Log, key_of(entry.index()), encode_at(level, entry));
+        self.disk.stamp(level, writes)
     }
 
     fn save_vote(
@@ -342,6 +308,7 @@ impl Store {
     /// Applies the next entries, as many as go into one write: short ones may change much.
     fn apply_some(&mut self, entries: &mut IntoIter<Committed>) -> Result<(), StoreError> {
         let summary = self.state.summary();
+        let level_before = summary.level;
         let mut batch = Application::new(&self.disk, summary, &mut self.known, self.bug);
         let mut answers = Vec::with_capacity(entries.len());
         while batch.size_bytes < MAX_APPLIED_BYTES
@@ -352,6 +319,10 @@ impl Store {
         }
         let mut writes = batch.writes();
         let (applied, members) = (batch.applied.clone(), batch.members.clone());
+        let level = batch.level;
+        if level > level_before {
+            put_fact(&mut writes, fact::LEVEL, &level);
+        }
         if batch.are_members_changed {
             put_fact(&mut writes, fact::MEMBERS, &*members);
         }
@@ -364,6 +335,7 @@ impl Store {
         self.state.update(|summary| {
             summary.applied = applied;
             summary.members = members;
+            summary.level = level;
         });
         answers.into_iter().for_each(|(responder, response)| responder.send(response));
         Ok(())
@@ -386,8 +358,9 @@ impl Store {
         self.disk.drop_state(state_number)?;
         self.disk.create_state(state_number)?;
         let mut reader = SnapshotReader::new(file).map_err(damaged_file)?;
-        let header = SnapshotHeader::of(&reader, &file.path).map_err(damaged_file)?;
+        let (header, level) = SnapshotHeader::of(&reader, &file.path).map_err(damaged_file)?;
         let mut writes = Writes::default();
+        self.disk.stamp(level, &mut writes)?;
         while let Some(block) = reader.next_block().map_err(damaged_file)? {
             for (key, value) in block {
                 writes.put(Space::State(state_number), key, value);
@@ -399,10 +372,13 @@ impl Store {
         let applied = Applied { last: meta.last_log_id, changes: header.changes };
         put_fact(&mut writes, fact::APPLIED, &applied);
         put_fact(&mut writes, fact::MEMBERS, &header.members);
+        if level > before.level {
+            put_fact(&mut writes, fact::LEVEL, &level);
+        }
         put_fact(&mut writes, fact::STATE_NUMBER, &state_number);
         self.commit_marked(writes, true)?;
         self.state.update(|summary| {
-            *summary = Summary { applied, members: Arc::new(header.members), state_number };
+            *summary = Summary { applied, members: Arc::new(header.members), state_number, level };
         });
         // Nobody reads the old records any more: readers hold the lock.
         self.disk.drop_state(before.state_number)?;

@@ -5,7 +5,7 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 
 use super::runtime::Runtime;
-use identity::{Nonce, ReplicaId};
+use identity::{FeatureLevel, Nonce, Raise, ReplicaId};
 use kv::{Key, Outcome, Submission};
 
 openraft::declare_raft_types!(
@@ -62,6 +62,17 @@ pub enum Request {
     Submit(Vec<(Key, Submission)>),
     /// A member begins, and tells how clients know and reach it.
     Publish(Publication),
+    /// A cluster-wide number rises.
+    Raise(Raise),
+}
+
+/// The feature level that a release needs to store and apply an entry.
+pub fn level_of(entry: &Entry) -> FeatureLevel {
+    let openraft::EntryPayload::Normal(request) = &entry.payload else { return FeatureLevel::BASE };
+    match request {
+        Request::Submit(_) | Request::Publish(_) => FeatureLevel::BASE,
+        Request::Raise(raise) => raise.level(),
+    }
 }
 
 impl fmt::Display for Request {
@@ -69,6 +80,7 @@ impl fmt::Display for Request {
         match self {
             Request::Submit(commands) => write!(f, "{} commands", commands.len()),
             Request::Publish(Publication { id, .. }) => write!(f, "the profile of {id}"),
+            Request::Raise(raise) => raise.fmt(f),
         }
     }
 }
@@ -126,7 +138,7 @@ mod tests {
     use kv::{Command, RequestId};
 
     /// What is on the disks of running members. When this test fails, the format
-    /// changed: raise the version in `crates/store/src/encoding.rs`.
+    /// changed: add a feature level.
     #[test]
     fn entries_are_stored_as_they_were() {
         let key = Key::try_from("k").unwrap();

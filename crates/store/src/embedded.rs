@@ -17,7 +17,7 @@ use caspaxos::{
     AcceptorAddress, AcceptorId, Bug, Call, Configuration, ListKind, ListPage, ListRequest,
     Membership, PageBuilder, RegisterRequest, Registers, Reply, Request,
 };
-use identity::{ClusterId, Nonce};
+use identity::{ClusterId, FeatureLevel, Nonce};
 use kv::{Cache, Key};
 
 /// What the registers take that are kept in memory too, in bytes.
@@ -72,6 +72,7 @@ impl EmbeddedStore {
             directory: directory.into(),
             writes: Writes::default(),
             is_durable: true,
+            level_to_stamp: None,
             known: Cache::new(KNOWN_BYTES),
         };
         registers.set_membership(&membership);
@@ -93,6 +94,24 @@ impl EmbeddedStore {
         address: AcceptorAddress,
     ) -> Result<Configuration, StoreError> {
         let configuration = self.acceptor.found_anew(cluster, own, address)?;
+        self.acceptor.registers_mut().commit(Durability::Now)?;
+        Ok(configuration)
+    }
+
+    /// The highest modified index that the acceptor knows of, on any key.
+    pub fn highest_index(&mut self) -> Result<u64, StoreError> {
+        self.acceptor.highest_index()
+    }
+
+    /// As [`EmbeddedStore::found_anew`]. Later changes get indices above `index_floor`.
+    pub fn recover(
+        mut self,
+        cluster: ClusterId,
+        own: &AcceptorId,
+        address: AcceptorAddress,
+        index_floor: u64,
+    ) -> Result<Configuration, StoreError> {
+        let configuration = self.acceptor.recover(cluster, own, address, index_floor)?;
         self.acceptor.registers_mut().commit(Durability::Now)?;
         Ok(configuration)
     }
@@ -138,6 +157,8 @@ struct DiskRegisters {
     writes: Writes,
     /// Whether all that was committed is durable.
     is_durable: bool,
+    /// The feature level of a membership among those writes.
+    level_to_stamp: Option<FeatureLevel>,
     /// Registers as they are after those writes: reading one from the disk costs more
     /// than all that is done to it.
     known: Cache<Register>,
@@ -176,6 +197,9 @@ impl DiskRegisters {
     fn commit(&mut self, durability: Durability) -> Result<(), StoreError> {
         if self.writes.is_empty() && durability == Durability::Later {
             return Ok(());
+        }
+        if let Some(level) = self.level_to_stamp.take() {
+            self.disk.stamp(level, &mut self.writes)?;
         }
         self.is_durable = durability == Durability::Now;
         self.disk.commit(std::mem::take(&mut self.writes), durability)
@@ -217,6 +241,8 @@ impl Registers for DiskRegisters {
 
     fn set_membership(&mut self, membership: &Membership) {
         self.writes.put(Space::Acceptor, MEMBERSHIP, encode(membership));
+        self.level_to_stamp =
+            membership.fence.configuration.as_ref().map(Configuration::feature_level);
     }
 
     fn count(&mut self) -> Result<(u64, u64), StoreError> {

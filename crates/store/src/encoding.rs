@@ -4,13 +4,31 @@ use postcard::ser_flavors::Size;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-/// The format that is written and read. It rises with every change of what is
-/// stored.
+use identity::FeatureLevel;
+
+/// The version byte at feature level 1. Each later level has the next one.
 pub const VERSION: u8 = 3;
 
-/// Encodes a value for the disk.
+/// Encodes a value that every release since feature level 1 reads.
 pub fn encode<T: Serialize + ?Sized>(value: &T) -> Vec<u8> {
     encode_behind(VERSION, value, 0)
+}
+
+/// Encodes a value that needs a feature level. Its store must carry that level's stamp.
+pub fn encode_at<T: Serialize + ?Sized>(level: FeatureLevel, value: &T) -> Vec<u8> {
+    encode_behind(level.number().saturating_add(VERSION - 1), value, 0)
+}
+
+/// The feature level at which bytes were encoded; an error if this release does not support it.
+pub fn encoded_level(bytes: &[u8]) -> Result<FeatureLevel, String> {
+    let version = bytes.first().ok_or("it is empty")?;
+    let level = FeatureLevel::new(version.saturating_sub(VERSION - 1));
+    level.is_supported().then_some(level).ok_or_else(|| {
+        format!(
+            "it is in format {version}, which this release does not read; run the release that \
+             wrote it, or move the data (docs/upgrade.md)"
+        )
+    })
 }
 
 /// A version byte and the postcard of a value, with room for `more_bytes` behind them. The
@@ -25,16 +43,10 @@ pub fn encode_behind<T: Serialize + ?Sized>(version: u8, value: &T, more_bytes: 
     encoded.expect("encoding into memory cannot fail")
 }
 
-/// Reads [`encode`] back; the error says what is wrong with the bytes.
+/// Reads [`encode`] or [`encode_at`] back; the error says what is wrong with the bytes.
 pub fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, String> {
-    let (version, rest) = bytes.split_first().ok_or("it is empty")?;
-    if *version != VERSION {
-        return Err(format!(
-            "it is in format {version}, and this program reads format {VERSION} only; run the \
-             release that wrote it, or move the data (docs/upgrade.md)"
-        ));
-    }
-    match postcard::take_from_bytes(rest) {
+    encoded_level(bytes)?;
+    match postcard::take_from_bytes(&bytes[1..]) {
         Ok((value, [])) => Ok(value),
         Ok((_, rest)) => Err(format!("{} bytes too many at its end", rest.len())),
         Err(error) => Err(error.to_string()),
@@ -84,7 +96,7 @@ mod tests {
     }
 
     /// What is on the disks of running clusters. When this test fails, the
-    /// format changed: raise [`VERSION`].
+    /// format changed: add a feature level.
     #[test]
     fn the_format_on_disk_is_the_one_that_was_written() {
         for (register, golden) in registers().into_iter().zip(GOLDEN) {
@@ -114,7 +126,11 @@ mod tests {
         for bad in [&[][..], &good[..1], &good[..good.len() - 1], &longer] {
             assert!(decode::<Record>(bad).is_err(), "{bad:?}");
         }
-        for other in [VERSION - 1, VERSION + 1] {
+        for level in FeatureLevel::supported() {
+            let bytes = encode_at(level, &Record::default());
+            assert_eq!((encoded_level(&bytes), decode(&bytes)), (Ok(level), Ok(Record::default())));
+        }
+        for other in [VERSION - 1, VERSION + FeatureLevel::NEWEST.number()] {
             let why = decode::<Record>(&[&[other], &good[1..]].concat()).unwrap_err();
             assert!(why.contains("move the data"), "{why}");
         }

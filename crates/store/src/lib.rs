@@ -22,6 +22,7 @@ mod disk;
 mod embedded;
 mod encoding;
 mod files;
+mod format;
 mod open_error;
 mod owner;
 mod redis;
@@ -39,7 +40,7 @@ pub use configuration_file::{
 pub use disk::{Disk, DiskView, Durability, Pair, Pairs, Usage, Work};
 pub use durable_log::{Contents, RESERVE_BYTES, SimulatedDirectory, TornTail};
 pub use embedded::EmbeddedStore;
-pub use encoding::{decode, encode, encode_behind};
+pub use encoding::{decode, encode, encode_at, encode_behind, encoded_level};
 pub use files::sync_directory;
 pub use open_error::{OpenError, STORE_FORMAT};
 pub use owner::{AcceptorIdentity, ReplicaIdentity, claim};

@@ -66,8 +66,9 @@ pub enum OpenError {
     },
 }
 
-/// The layout of the spaces; the records in them have a version of their own.
-pub const STORE_FORMAT: &str = "5";
+/// The newest layout of the spaces; the records in them have a version of their own. A store keeps
+/// an older one until the feature level of its cluster is raised.
+pub const STORE_FORMAT: &str = "6";
 
 /// Names the operation and the directory of an error.
 pub fn failed(directory: &Path, what: &str, error: &io::Error) -> OpenError {

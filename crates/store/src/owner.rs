@@ -7,9 +7,11 @@ use serde::{Deserialize, Serialize};
 
 use super::disk::{Disk, Durability};
 use super::encoding::{decode, encode};
-use super::open_error::{OpenError, STORE_FORMAT};
+use super::format::{FORMAT, format_of, level_of};
+use super::open_error::OpenError;
 use super::writes::{Space, Writes};
 use caspaxos::AcceptorId;
+use identity::FeatureLevel;
 
 /// Whose registers a directory holds.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -60,9 +62,6 @@ impl fmt::Display for Owner {
     }
 }
 
-/// Under this name stands the format; under that of each role, whose data it is.
-const FORMAT: &str = "format";
-
 /// Checks that what a disk holds of this role belongs to `wanted`, and gives it to it
 /// where there is nothing yet. `directory` is where the disk is, for messages.
 pub fn claim(disk: &Disk, directory: &Path, wanted: Owner) -> Result<(), OpenError> {
@@ -73,8 +72,9 @@ pub fn claim(disk: &Disk, directory: &Path, wanted: Owner) -> Result<(), OpenErr
         let stored = view.get(Space::Owner, name.as_bytes());
         stored.map_err(|error| failed(error.to_string()))
     };
-    if let Some(format) = fact(FORMAT)?.filter(|format| format != STORE_FORMAT) {
-        let found = String::from_utf8_lossy(&format).into_owned();
+    let format = fact(FORMAT)?;
+    if let Some(format) = format.as_ref().filter(|format| level_of(format).is_none()) {
+        let found = String::from_utf8_lossy(format).into_owned();
         return Err(OpenError::Format { directory: directory(), found });
     }
     if let Some(held) = fact(&wanted.role)? {
@@ -87,7 +87,9 @@ pub fn claim(disk: &Disk, directory: &Path, wanted: Owner) -> Result<(), OpenErr
         return Err(OpenError::Foreign { directory: directory(), held, wanted, role });
     }
     let mut writes = Writes::default();
-    writes.put(Space::Owner, FORMAT, STORE_FORMAT);
+    if format.is_none() {
+        writes.put(Space::Owner, FORMAT, format_of(FeatureLevel::BASE));
+    }
     writes.put(Space::Owner, &wanted.role, encode(&wanted));
     disk.commit(writes, Durability::Now).map_err(|error| failed(error.to_string()))
 }

@@ -5,10 +5,13 @@ use std::path::PathBuf;
 use gryadka::client::Endpoint;
 use gryadka::config::{Cluster, EXIT_BAD_CONFIG};
 use gryadka::ctl::{
-    ControlError, Merge, back_up, back_up_listed, how_to_go_on, restore, say, verify_backup,
+    ControlError, Merge, back_up, back_up_listed, how_to_go_on, restore_with_bump, say,
+    verify_backup,
 };
 use gryadka::process::fail;
 use structopt::StructOpt;
+
+use super::index_bump::IndexBump;
 
 /// Back up all keys of a running cluster to a file
 ///
@@ -57,8 +60,8 @@ EXIT CODES:
     0  all keys were restored
     1  incomplete: the message names the missing keys or says how to resume
     2  invalid arguments, or a corrupt file; nothing was written
-    3  the cluster is not empty (see --merge), or the nodes belong to
-       different clusters")]
+    3  the cluster is not empty (see --merge), its indices cannot be raised
+       (see --bump-index), or the nodes belong to different clusters")]
 pub struct Restore {
     /// The cluster file
     #[structopt(long, env = "GRYADKA_CLUSTER", value_name = "CLUSTER.json", parse(from_os_str))]
@@ -73,6 +76,8 @@ pub struct Restore {
     /// "color", "value": "green"}
     #[structopt(long)]
     lines: bool,
+    #[structopt(flatten)]
+    bump: IndexBump,
     /// The backup file
     #[structopt(name = "FILE", parse(from_os_str))]
     file: PathBuf,
@@ -100,13 +105,13 @@ pub fn run(Backup { cluster, etcd, verify, file }: Backup) -> ! {
 }
 
 /// Writes all keys back, and ends the process.
-pub fn run_restore(Restore { cluster, etcd, merge, lines, file }: Restore) -> ! {
+pub fn run_restore(Restore { cluster, etcd, merge, lines, bump, file }: Restore) -> ! {
     let endpoints = match etcd {
         Some(etcd) => vec![etcd],
         None => super::keys::endpoints_of(cluster.as_ref()),
     };
     let done = async {
-        let written = restore(&file, lines, &endpoints, merge).await?;
+        let written = restore_with_bump(&file, lines, &endpoints, merge, bump.get()).await?;
         say(&format!("{written} keys written"));
         Ok(())
     };

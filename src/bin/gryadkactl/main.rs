@@ -6,10 +6,12 @@ mod certificates;
 mod chaos;
 mod check;
 mod import;
+mod index_bump;
 mod keys;
 mod legacy;
 mod log;
 mod recover;
+mod upgrade;
 mod user;
 
 use std::fmt::Display;
@@ -212,6 +214,7 @@ EXIT CODES:
     Backup(backup::Backup),
     Restore(backup::Restore),
     Recover(recover::Arguments),
+    Upgrade(upgrade::Command),
     /// Generate a shell completion script
     #[structopt(after_help = "EXAMPLES:
     gryadkactl completions bash > /etc/bash_completion.d/gryadkactl
@@ -296,6 +299,7 @@ fn main() {
         Command::Import(arguments) => import::run(arguments),
         Command::Backup(arguments) => backup::run(arguments),
         Command::Restore(arguments) => backup::run_restore(arguments),
+        Command::Upgrade(command) => upgrade::run(command),
         Command::Recover(arguments) => recover::run(arguments),
         Command::Completions { shell } => {
             let mut script = Vec::new();

@@ -3,10 +3,12 @@
 use std::path::PathBuf;
 
 use gryadka::config::{Deployment, EXIT_BAD_CONFIG};
-use gryadka::ctl::{WHAT_MAY_BE_LOST, found_anew, say};
+use gryadka::ctl::{WHAT_MAY_BE_LOST, recover, say};
 use gryadka::node::try_addresses;
 use gryadka::process::fail;
 use structopt::StructOpt;
+
+use super::index_bump::IndexBump;
 
 /// Force a new cluster from one node after permanent quorum loss
 ///
@@ -30,17 +32,19 @@ pub struct Arguments {
     /// Confirm that writes stored only on other nodes may be lost
     #[structopt(long)]
     yes_i_lose: bool,
+    #[structopt(flatten)]
+    bump: IndexBump,
 }
 
 /// Does it, and ends the process.
-pub fn run(Arguments { deployment: file, yes_i_lose }: Arguments) -> ! {
+pub fn run(Arguments { deployment: file, yes_i_lose, bump }: Arguments) -> ! {
     let deployment = Deployment::load(&file).unwrap_or_else(|error| fail(EXIT_BAD_CONFIG, error));
     if !yes_i_lose {
         fail(EXIT_BAD_CONFIG, format!("{WHAT_MAY_BE_LOST}.\nTo do it, add --yes-i-lose"));
     }
     let found = || {
         try_addresses(&deployment)?;
-        found_anew(&deployment)
+        recover(&deployment, bump.get())
     };
     let system = actix::System::new();
     match system.block_on(async { found() }) {

@@ -85,6 +85,22 @@ fn raft_calls() -> Vec<raft::Call> {
     ]
 }
 
+fn with_checksum(body: &[u8]) -> Vec<u8> {
+    [body, &xxh3_64(body).to_le_bytes()].concat()
+}
+
+#[test]
+fn only_new_calls_need_the_new_version() {
+    assert_eq!(level_of_version(WIRE_VERSION), FeatureLevel::NEWEST);
+    for batch in [to_acceptor(), to_replica(raft_calls())] {
+        assert_eq!(batch.calls.least_version(), FORMER_WIRE_VERSION);
+        assert!(decode_batch(&encode_in(FORMER_WIRE_VERSION, &batch)).is_ok());
+    }
+    let raise = crate::identity::Raise::FeatureLevel(FeatureLevel::NEWEST);
+    let batch = to_replica(vec![raft::Call::Raise { raise, timeout_ms: 1 }]);
+    assert_eq!(batch.calls.least_version(), WIRE_VERSION);
+}
+
 fn hex(bytes: &[u8]) -> String {
     bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
@@ -123,7 +139,7 @@ fn version_10_has_a_checksum_besides() {
         assert_eq!((own[0], &own[1..own.len() - 8]), (10, &former[1..]));
         assert_eq!(encode_in(9, &decode::<Batch>(&own).unwrap()), former);
     }
-    let hello = encode(&to_replica(vec![raft::Call::Hello]));
+    let hello = encode_in(10, &to_replica(vec![raft::Call::Hello]));
     assert_eq!(hex(&hello), "0a0464656d6f027031e8070101020101070b855ddd1084828aa1");
 }
 
@@ -140,18 +156,15 @@ fn what_is_encoded_decodes_and_nothing_else_panics() {
                 let mut damaged = bytes.clone();
                 damaged[position] ^= 1 << bit;
                 assert!(decode::<Batch>(&damaged).is_err(), "bit {bit} of byte {position}");
-                // Nothing else finds it in the version before, which must not panic.
-                let mut former = encode_in(FORMER_WIRE_VERSION, &batch);
-                if let Some(byte) = former.get_mut(position) {
-                    *byte ^= 1 << bit;
-                }
+                // With a matching checksum it reaches the decoder, which must not panic.
+                let former = with_checksum(&damaged[..bytes.len() - 8]);
                 let _ = decode::<Batch>(&former);
                 let _ = decode::<BatchReplies>(&former);
             }
         }
         let longer = [bytes.as_slice(), &[0]].concat();
         assert_eq!(decode::<Batch>(&longer).unwrap_err(), WireError::Changed);
-        let longer = [encode_in(FORMER_WIRE_VERSION, &batch).as_slice(), &[0]].concat();
+        let longer = with_checksum(&[&bytes[..bytes.len() - 8], &[0]].concat());
         assert!(matches!(decode::<Batch>(&longer), Err(WireError::Malformed(_))));
     }
     for theirs in [FORMER_WIRE_VERSION - 1, WIRE_VERSION + 1] {
@@ -170,7 +183,7 @@ fn a_list_is_no_longer_than_a_batch() {
     assert!(decode::<BatchReplies>(&replies(MAX_BATCH_CALLS + 1)).is_err());
     // A length that the body does not hold is refused and not reserved.
     let lies = [&[FORMER_WIRE_VERSION, 1], [0xff; 8].as_slice(), &[0x7f]].concat();
-    assert!(decode::<BatchReplies>(&lies).is_err());
+    assert!(decode::<BatchReplies>(&with_checksum(&lies)).is_err());
 }
 
 /// The smallest commands and the largest numbers: an append that fills a batch behind

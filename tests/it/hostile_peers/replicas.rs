@@ -88,7 +88,11 @@ fn calls(from: u64, to: u64, term: u64, index: u64) -> Vec<Call> {
                 let change = MemberChange::Remove { id: to };
                 Call::Change { change, timeout_ms: u32::MAX }
             }
-            Call::Change { .. } => Call::Publish(publication.clone()),
+            Call::Change { .. } => Call::Raise {
+                raise: gryadka::identity::Raise::IndexFloor(1 << 30),
+                timeout_ms: u32::MAX,
+            },
+            Call::Raise { .. } => Call::Publish(publication.clone()),
             Call::Publish(_) => Call::Identify,
             Call::Identify => Call::Join(publication.clone()),
             Call::Join(_) => Call::Hello,
@@ -126,6 +130,7 @@ fn is_turned_away(call: &Call, sender: Sender, reply: &Reply) -> bool {
         | Call::ReadIndex
         | Call::Submit { .. }
         | Call::Change { .. }
+        | Call::Raise { .. }
         | Call::Publish(_)
         | Call::Hello
         | Call::Probe
@@ -151,6 +156,7 @@ fn absurd_calls(from: u64, to: u64, known: &Known) -> Vec<Call> {
         Call::ReadIndex
         | Call::Submit { .. }
         | Call::Change { .. }
+        | Call::Raise { .. }
         | Call::Publish(_)
         | Call::Identify
         | Call::Join(_)

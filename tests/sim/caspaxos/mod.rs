@@ -57,6 +57,7 @@ fn every_seed_is_linearizable_and_goes_on_after_faults() {
         ("failed", seen.failed),
         ("retried and done", seen.retried_and_done),
         ("steps to another configuration", seen.steps_made),
+        ("upgrades", seen.upgrades * 4),
         ("rescans", seen.rescans),
         ("calls that were turned away", seen.fenced),
         ("proposers that slept", seen.proposers_asleep),

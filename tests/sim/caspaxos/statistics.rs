@@ -40,6 +40,8 @@ seeds::statistics! {
     network_cuts,
     /// Steps to another configuration.
     steps_made,
+    /// Attempts to raise the feature level.
+    upgrades,
     /// Rescans of all keys that were begun.
     rescans,
     /// Acceptors that were wiped before they came back into the cluster.

@@ -23,6 +23,9 @@ impl Stored {
             (key.try_into().expect("it is a key"), decode(register).expect("it is a register"))
         };
         let registers = pairs.expect("the disk works").into_iter().map(register).collect();
+        let configuration = store.membership().fence.configuration.as_ref();
+        let level = configuration.map(|stored| stored.feature_level()).unwrap_or_default();
+        assert_eq!(disk.feature_level().expect("the disk works"), level, "the format stamp");
         Stored { registers, membership: store.membership().clone() }
     }
 

@@ -222,6 +222,7 @@ fn name(call: &Call) -> String {
         Call::Publish(_) => "publish".into(),
         Call::Identify => "identify".into(),
         Call::Join(_) => "join".into(),
+        Call::Raise { raise, .. } => format!("raise {raise}"),
         Call::Hello => "hello".into(),
         Call::Probe => "probe".into(),
         Call::Announce(announcement) => format!("announce {:?}", announcement.generation),

@@ -94,6 +94,7 @@ impl Proposer {
     /// cached may not hold any more, and rounds under way begin anew: what
     /// became of them is settled as after any round that was lost.
     pub(super) fn follow(&mut self, fence: &Fence) -> bool {
+        self.learn_founding_level(fence);
         let context = &mut self.context;
         let is_newer = |epoch| epoch > context.configuration.epoch;
         let configuration = fence.configuration.as_ref().filter(|known| is_newer(known.epoch));
@@ -130,6 +131,19 @@ impl Proposer {
         }
         self.begin_anew(|phase| !matches!(phase, Phase::BackingOff));
         true
+    }
+
+    /// The founding configuration comes from a deployment file, which names no feature level.
+    /// The acceptors have stored it.
+    fn learn_founding_level(&mut self, fence: &Fence) {
+        let own = &mut self.context.configuration;
+        if let Some(told) = &fence.configuration
+            && told.epoch == own.epoch
+            && told.feature_level() > own.feature_level()
+        {
+            own.inherit_numbers(&told.addresses);
+            self.context.effects.push(Effect::Configured(own.clone()));
+        }
     }
 
     fn on_task_reply(&mut self, task: Task, token: &Token, from: AcceptorId, reply: Option<Reply>) {
@@ -272,6 +286,10 @@ impl Proposer {
 
     fn on_identity_reply(&mut self, from: AcceptorId, reply: Option<Reply>) {
         let Some(search) = &mut self.identification else { return };
+        let admitted = match &reply {
+            Some(Reply::FenceRaised { fence, .. }) => Some(fence.clone()),
+            _ => None,
+        };
         let found = search.on_reply(from, reply, &mut self.context);
         let found = found.filter(|_| self.context.cluster.is_none());
         let fence = found.map(|cluster| search.answers.fence_of(cluster));
@@ -281,7 +299,9 @@ impl Proposer {
         }
         if let (Some(cluster), Some(fence)) = (found, fence) {
             self.context.effects.push(Effect::Identified(cluster));
-            self.follow(&fence);
+            for fence in admitted.iter().chain([&fence]) {
+                self.follow(fence);
+            }
             self.begin_anew(|_| true);
         }
     }

@@ -31,7 +31,7 @@ use super::super::{
 };
 use super::context::Context;
 use super::finding::{Answers, Finding};
-use identity::{ClusterId, Nonce};
+use identity::{ClusterId, FeatureLevel, Nonce, Raise};
 use kv::Key;
 
 /// The search of a proposer for its cluster, which goes on until each founder was
@@ -144,7 +144,12 @@ impl Identification {
     /// Admits founders in the cluster that is being founded.
     fn admit(&self, context: &mut Context) {
         let Some((cluster, missing)) = &self.founded else { return };
-        let (epoch, configuration) = (Epoch::FOUNDING, Some(self.answers.given.clone()));
+        // An earlier release may have begun to bootstrap the cluster.
+        let begun = self.answers.fence_of(*cluster).configuration;
+        let level = begun.map_or(FeatureLevel::NEWEST, |begun| begun.feature_level());
+        let mut founding = self.answers.given.clone();
+        founding.raise(Raise::FeatureLevel(level));
+        let (epoch, configuration) = (Epoch::FOUNDING, Some(founding));
         let caller = Caller { cluster: Some(*cluster), epoch, age: Age::default() };
         let fence = Fence { epoch, configuration, ..Fence::default() };
         for (to, nonce) in missing {

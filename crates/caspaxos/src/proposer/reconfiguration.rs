@@ -352,7 +352,7 @@ impl Reconfiguration {
     /// The configuration in a record of the register, if it is newer than the old.
     fn next_in(&self, record: &Record) -> Option<Configuration> {
         let found = serde_json::from_slice::<Configuration>(record.value.as_ref()?).ok()?;
-        (found.epoch > self.old.epoch && found.validate().is_ok()).then_some(found)
+        (found.epoch > self.old.epoch && found.is_usable()).then_some(found)
     }
 
     /// What follows from what was done so far.

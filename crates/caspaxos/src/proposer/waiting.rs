@@ -196,6 +196,7 @@ impl Waiting {
         let (mut record, mut requests) = (base.record.clone(), base.requests.clone());
         let ignores_lineage = context.is_planted(Bug::ReappliesUnknown);
         let ignores_requests = context.is_planted(Bug::ForgetsRequests);
+        let index_floor = context.configuration.index_floor();
         let limit = context.settings.commands_per_round;
         let mut outcomes = Vec::with_capacity(limit.min(self.0.len()));
         while outcomes.len() < limit.min(self.0.len()) {
@@ -213,7 +214,8 @@ impl Waiting {
                 self.0.remove(outcomes.len());
                 continue;
             } else {
-                let outcome = apply(&record, &submission.command, record.modified_index + 1);
+                let index = record.modified_index.max(index_floor) + 1;
+                let outcome = apply(&record, &submission.command, index);
                 requests.remember(submission, &outcome);
                 outcome
             };

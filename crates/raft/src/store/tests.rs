@@ -1,6 +1,11 @@
+use std::collections::{BTreeMap, BTreeSet};
+
+use openraft::{EntryPayload, Membership};
+
 use super::super::types::{Member, Request};
 use super::*;
 use ::store::SimulatedDirectory;
+use identity::{FeatureLevel, Raise};
 use kv::{Command, Key};
 
 #[test]
@@ -37,5 +42,27 @@ fn a_new_cluster_goes_on_after_a_snapshot_that_is_newer_than_the_log() {
     assert_eq!(store.found_anew(1, cluster).unwrap(), Some(BTreeSet::new()));
     let store = Store::open(disk, Nonce(2), None).unwrap();
     let log = lock(store.log());
-    assert_eq!((log.purged, log.last.map(|last| last.index)), (Some(at(9)), Some(10)));
+    assert_eq!((log.purged, log.last.map(|last| last.index)), (Some(at(9)), Some(12)));
+    assert_eq!(store.highest_index().unwrap(), 5 + kv::DEFAULT_INDEX_BUMP);
+}
+
+#[test]
+fn a_power_cut_leaves_the_stamp_and_the_first_new_entry_together() {
+    let mut outcomes = BTreeSet::new();
+    for (calls, keeps_all) in (0..4).flat_map(|calls| [(calls, false), (calls, true)]) {
+        let files = SimulatedDirectory::default();
+        let store = Store::open(Disk::simulated(&files, 64 << 10), Nonce(1), None).unwrap();
+        let payload =
+            EntryPayload::Normal(Request::Raise(Raise::FeatureLevel(FeatureLevel::NEWEST)));
+        let mut writes = Writes::default();
+        store
+            .put_entry(&mut writes, &Entry { log_id: LogId::new_term_index(1, 0), payload })
+            .unwrap();
+        files.fail_after(calls, false);
+        let _ = store.disk.commit(writes, Durability::Now);
+        let files = files.cut_power(&mut |below| if keeps_all { below - 1 } else { 0 });
+        let disk = Disk::simulated(&files, 64 << 10);
+        outcomes.insert((disk.key_count(Space::Log), disk.feature_level().unwrap()));
+    }
+    assert_eq!(outcomes, [(0, FeatureLevel::BASE), (1, FeatureLevel::NEWEST)].into());
 }

@@ -6,7 +6,7 @@ local counted = membership[5] or ZERO_DIGITS
 if cluster and cluster ~= ARGV[3] then
   return { 'other_cluster', cluster }
 end
-if cluster and membership[2] ~= ARGV[4] then
+if cluster and not is_meant(membership[2]) then
   return { 'other_acceptor', membership[2] }
 end
 if not cluster and ARGV[3] == '' then

@@ -105,6 +105,30 @@ local function is_member(id, unknown)
   return members_of(configuration)[id] or false
 end
 
+-- The format stamp is a suffix of the acceptor's stored name. The scripts of every release
+-- compare that name first, so those that do not know the level touch nothing.
+local STAMP = ' at feature level '
+local NEWEST_LEVEL = 2
+
+-- Whether a stored name is the acceptor that the proposer means, at a level that it supports.
+local function is_meant(name)
+  for level = NEWEST_LEVEL, 2, -1 do
+    if name == ARGV[4] .. STAMP .. level then
+      return true
+    end
+  end
+  return name == ARGV[4]
+end
+
+-- Stamps the level of the stored configuration (crates/caspaxos/src/configuration/numbers.rs).
+local function stamp()
+  local configuration = redis.call('HGET', KEYS[3], 'configuration')
+  local level = configuration and cjson.decode(configuration).addresses['#feature-level']
+  if level then
+    redis.call('HSET', KEYS[3], 'acceptor', ARGV[4] .. STAMP .. level)
+  end
+end
+
 -- A server without memory refuses the first write of a script, unless that is one that
 -- gives some back. Stands before writes that are rare and small (Request::needs_space in
 -- crates/caspaxos/src/message.rs).
@@ -151,6 +175,7 @@ local function raise_fence()
   if raise('configuration_epoch', ARGV[9]) then
     redis.call('HSET', KEYS[3], 'configuration', ARGV[10])
   end
+  stamp()
   if aged then
     redis.call('HSET', KEYS[3], 'collected', ARGV[11])
   end

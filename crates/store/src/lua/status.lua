@@ -3,7 +3,7 @@
 -- ARGV: 5 a random number as 20 digits.
 if redis.call('HEXISTS', KEYS[3], 'cluster') == 1 then
   local acceptor = redis.call('HGET', KEYS[3], 'acceptor')
-  if acceptor ~= ARGV[4] then
+  if not is_meant(acceptor) then
     return { 'other_acceptor', acceptor }
   end
 end

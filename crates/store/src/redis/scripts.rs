@@ -11,7 +11,7 @@ use caspaxos::{
     Request, StoreClaim, StoreVersion, TombstoneFloor,
 };
 use identity::generation::{Claim, Generation};
-use identity::{BadClusterId, Nonce};
+use identity::{BadClusterId, FeatureLevel, Nonce};
 use kv::Key;
 
 /// The scripts, one per kind of request.
@@ -235,7 +235,7 @@ fn add_fence(command: &mut Cmd, fence: &Fence) {
     let text = configuration.as_ref().map(serde_json::to_vec);
     let text = text.transpose().expect("a configuration can be written");
     command.arg(text.unwrap_or_default()).arg(encode(collected));
-    let is_valid = configuration.as_ref().is_none_or(|told| told.validate().is_ok());
+    let is_valid = configuration.as_ref().is_none_or(|told| told.is_usable());
     command.arg(if is_valid { "valid" } else { "" });
 }
 
@@ -291,6 +291,10 @@ pub fn parse(answer: RedisValue) -> Result<ScriptReply, String> {
         },
         "other_acceptor" => {
             let held = fields.text()?;
+            let (held, level) = held.split_once(" at feature level ").unwrap_or((&held, "1"));
+            if !level.parse().is_ok_and(|level| FeatureLevel::new(level).is_supported()) {
+                return Err(format!("its data is at feature level {level}; upgrade this node"));
+            }
             return Err(format!(
                 "it keeps the registers of acceptor {held}; give each acceptor a server of its own"
             ));
@@ -452,6 +456,12 @@ mod tests {
     #[test]
     fn the_scripts_know_the_zero_ballot() {
         assert!(include_str!("../lua/common.lua").contains(&Ballot::ZERO.to_sortable()));
+    }
+
+    #[test]
+    fn the_scripts_know_the_newest_feature_level() {
+        let line = format!("local NEWEST_LEVEL = {}\n", FeatureLevel::NEWEST);
+        assert!(include_str!("../lua/common.lua").contains(&line));
     }
 
     #[test]

@@ -1,7 +1,7 @@
 //! What is said: requests to acceptors, what they make of them, and what becomes
 //! of each message on its way.
 
-use caspaxos::{AcceptorId, Call, Event, Reply, Token};
+use caspaxos::{AcceptorId, Call, Event, MembershipRequest, Reply, Request, Token};
 use rand::Rng;
 
 use super::super::acceptor::PendingCall;
@@ -17,8 +17,18 @@ impl World {
         wait: u64,
         to: AcceptorId,
         token: Token,
-        call: Call,
+        mut call: Call,
     ) {
+        // The previous release bootstraps clusters without a feature level.
+        if self.starts_at_base_level()
+            && let Request::Membership(MembershipRequest::AdmitStore {
+                fence,
+                is_founding: true,
+                ..
+            }) = &mut call.request
+        {
+            fence.configuration = Some(self.parameters.configuration.clone());
+        }
         let acceptor = self.names.iter().position(|name| *name == to).expect("it is listed");
         let fate = self.network.request(&mut self.random, asker, acceptor);
         self.deliver(fate, Some(call), |world, after, call| {

@@ -10,6 +10,7 @@ use caspaxos::{
     AcceptorId, Caller, CommandId, Configuration, Epoch, Event, ListKind, ListRequest,
     MembershipRequest, ReconfigurationError, Reply, Request, Token,
 };
+use identity::{FeatureLevel, Raise};
 use kv::{Command, Key};
 use rand::Rng;
 
@@ -69,6 +70,11 @@ impl World {
     /// The operator's place in the network, behind the proposers.
     pub(super) fn operator_index(&self) -> usize {
         self.parameters.proposers
+    }
+
+    /// Whether the operator has to raise the feature level.
+    pub(super) fn starts_at_base_level(&self) -> bool {
+        self.flaw == Flaw::Nothing && self.seed.is_multiple_of(5)
     }
 
     pub(super) fn plan_operator(&mut self) {
@@ -147,6 +153,14 @@ impl World {
         self.operator.proposer = proposer;
         let configuration = self.proposers[proposer].configuration().clone();
         let caller = self.proposers[proposer].caller();
+        let upgrade = configuration.step_to_raise(Raise::FeatureLevel(FeatureLevel::NEWEST));
+        if let Some(step) = upgrade
+            && self.starts_at_base_level()
+            && self.random.random_bool(0.3)
+        {
+            self.statistics.upgrades += 1;
+            return self.make_step(Plan { step, needs_rescan: false }, false);
+        }
         let wanted = self.operator.wanted;
         let plan = next_step(&configuration, wanted, &self.names, &mut self.random);
         let Some(plan) = plan.or_else(|| self.another_plan(&configuration)) else {

@@ -1,0 +1,97 @@
+//! The cluster-wide numbers of a configuration: its feature level and its index floor.
+//!
+//! They are entries of [`Configuration::addresses`], under names that no acceptor can have.
+//! So they are decided, fenced and stored with the configuration, whose encoding stays that of
+//! feature level 1.
+
+use std::collections::BTreeMap;
+
+use super::{AcceptorAddress, AcceptorId, Configuration, ConfigurationStep};
+use identity::{FeatureLevel, Raise};
+
+/// `crates/store/src/lua/common.lua` reads this entry too.
+const FEATURE_LEVEL: &str = "#feature-level";
+const INDEX_FLOOR: &str = "#index-floor";
+
+type Entries = BTreeMap<AcceptorId, AcceptorAddress>;
+
+/// 0 if the entry is absent. One that is not a number is out of every range.
+fn get(entries: &Entries, name: &str) -> u64 {
+    entries.get(&name.into()).map_or(0, |text| text.0.parse().unwrap_or(u64::MAX))
+}
+
+fn raise(entries: &mut Entries, name: &str, number: u64) {
+    if number > get(entries, name) {
+        entries.insert(name.into(), AcceptorAddress(number.to_string().into()));
+    }
+}
+
+impl Configuration {
+    /// The highest index floor. It is half of [`MAX_LEAP`](crate::MAX_LEAP), since acceptors
+    /// must believe the indices of collected registers.
+    pub const MAX_INDEX_FLOOR: u64 = 1 << 39;
+
+    /// The feature level of the cluster.
+    pub fn feature_level(&self) -> FeatureLevel {
+        let number = get(&self.addresses, FEATURE_LEVEL).try_into().unwrap_or(u8::MAX);
+        FeatureLevel::new(number).max(FeatureLevel::BASE)
+    }
+
+    /// Every change under this configuration gets a higher modified index.
+    pub fn index_floor(&self) -> u64 {
+        get(&self.addresses, INDEX_FLOOR)
+    }
+
+    /// Whether its quorums are safe and this release supports its numbers.
+    pub fn is_usable(&self) -> bool {
+        self.validate().is_ok()
+            && self.feature_level().is_supported()
+            && self.index_floor() <= Self::MAX_INDEX_FLOOR
+    }
+
+    /// The step that raises a number and keeps the acceptors; `None` if it is high enough.
+    pub fn step_to_raise(&self, wanted: Raise) -> Option<ConfigurationStep> {
+        let mut raised = self.clone();
+        raised.raise(wanted);
+        let Configuration { epoch: from, prepare, accept, mut addresses, .. } = raised;
+        addresses.retain(|name, entry| self.addresses.get(name) != Some(entry));
+        let step = ConfigurationStep { from, prepare, accept, addresses, is_rescanned: false };
+        (!step.addresses.is_empty()).then_some(step)
+    }
+
+    pub(crate) fn raise(&mut self, wanted: Raise) {
+        if wanted.level() > FeatureLevel::BASE {
+            raise(&mut self.addresses, FEATURE_LEVEL, wanted.level().number().into());
+        }
+        raise(&mut self.addresses, INDEX_FLOOR, wanted.index_floor());
+    }
+
+    /// Takes over the numbers that are higher among these entries.
+    pub(crate) fn inherit_numbers(&mut self, from: &Entries) {
+        for name in [FEATURE_LEVEL, INDEX_FLOOR] {
+            raise(&mut self.addresses, name, get(from, name));
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::Epoch;
+
+    #[test]
+    fn numbers_only_rise_and_outlast_other_steps() {
+        let base = Configuration::uniform(Epoch(1), &["a1".into()], 1, 1);
+        assert_eq!(base.step_to_raise(Raise::FeatureLevel(FeatureLevel::BASE)), None);
+        let step = base.step_to_raise(Raise::IndexFloor(70)).unwrap();
+        let raised = base.after(step.clone()).unwrap();
+        assert_eq!(raised.step_to_raise(Raise::IndexFloor(9)), None);
+        let other = ConfigurationStep { from: raised.epoch, addresses: BTreeMap::new(), ..step };
+        let later = raised.after(other).unwrap();
+        assert_eq!((later.feature_level(), later.index_floor()), (FeatureLevel::INDEX_FLOOR, 70));
+        assert!(later.is_usable());
+        for beyond in [Raise::IndexFloor(u64::MAX), Raise::FeatureLevel(FeatureLevel::new(99))] {
+            assert!(!base.after(base.step_to_raise(beyond).unwrap()).unwrap().is_usable());
+        }
+    }
+}

@@ -1,0 +1,77 @@
+//! The feature level: what a cluster may store and send, whatever release its nodes run.
+//!
+//! | level | store format | wire version | adds |
+//! |---|---|---|---|
+//! | 1 | 5 | 10 | |
+//! | 2 | 6 | 11 | the index floor; versioned snapshots |
+//!
+//! A release behaves like its predecessor until the level is raised, so a node can be rolled
+//! back until then. Anything that the predecessor cannot read needs a new level.
+
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+
+/// The feature level of a cluster. It only rises.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
+pub struct FeatureLevel(u8);
+
+/// A feature needs a higher level than the cluster has.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
+#[error(
+    "this needs feature level {needed} and the cluster is at level {current}; upgrade all nodes, \
+     then run `gryadkactl upgrade finish`"
+)]
+#[non_exhaustive]
+pub struct LevelTooLow {
+    /// The level of the feature.
+    pub needed: FeatureLevel,
+    /// The level of the cluster.
+    pub current: FeatureLevel,
+}
+
+impl FeatureLevel {
+    /// The level of a cluster that has never recorded one.
+    pub const BASE: FeatureLevel = FeatureLevel(1);
+    /// From this level on, a cluster can be told to continue its indices above a floor.
+    pub const INDEX_FLOOR: FeatureLevel = FeatureLevel(2);
+    /// The highest level of this release. New clusters start here.
+    pub const NEWEST: FeatureLevel = FeatureLevel(2);
+
+    /// The level with this number, which this release may not support.
+    pub const fn new(number: u8) -> FeatureLevel {
+        FeatureLevel(number)
+    }
+
+    /// Its number.
+    pub const fn number(self) -> u8 {
+        self.0
+    }
+
+    /// The levels of this release, in ascending order.
+    pub fn supported() -> impl DoubleEndedIterator<Item = FeatureLevel> {
+        (Self::BASE.0..=Self::NEWEST.0).map(FeatureLevel)
+    }
+
+    /// Whether this release can run at this level.
+    pub fn is_supported(self) -> bool {
+        (Self::BASE..=Self::NEWEST).contains(&self)
+    }
+
+    /// Checks that a cluster at this level has the features of level `needed`.
+    pub fn require(self, needed: FeatureLevel) -> Result<(), LevelTooLow> {
+        if self >= needed { Ok(()) } else { Err(LevelTooLow { needed, current: self }) }
+    }
+}
+
+impl Default for FeatureLevel {
+    fn default() -> Self {
+        FeatureLevel::BASE
+    }
+}
+
+impl fmt::Display for FeatureLevel {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.fmt(f)
+    }
+}

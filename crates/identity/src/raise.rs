@@ -1,0 +1,59 @@
+//! Changes of the cluster-wide numbers that only rise.
+
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+
+use super::FeatureLevel;
+
+/// Raises a cluster-wide number. A value that is not higher changes nothing, so it is safe to
+/// repeat.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum Raise {
+    /// The feature level. Every member must support it.
+    FeatureLevel(FeatureLevel),
+    /// The index floor: every later change gets a higher modified index.
+    IndexFloor(u64),
+}
+
+impl Raise {
+    /// The lowest feature level of a cluster that has applied this.
+    pub fn level(self) -> FeatureLevel {
+        match self {
+            Raise::FeatureLevel(level) => level,
+            Raise::IndexFloor(_) => FeatureLevel::INDEX_FLOOR,
+        }
+    }
+
+    /// The lowest index floor of a cluster that has applied this.
+    pub fn index_floor(self) -> u64 {
+        match self {
+            Raise::FeatureLevel(_) => 0,
+            Raise::IndexFloor(index) => index,
+        }
+    }
+
+    /// Checks it against this release and the highest index floor of a protocol.
+    pub fn check(self, max_index_floor: u64) -> Result<(), String> {
+        if !self.level().is_supported() {
+            let (base, newest) = (FeatureLevel::BASE, FeatureLevel::NEWEST);
+            return Err(format!(
+                "{self} is not supported; this release has levels {base} to {newest}"
+            ));
+        }
+        match self.index_floor() <= max_index_floor {
+            true => Ok(()),
+            false => Err(format!("{self} is too high; the limit is {max_index_floor}")),
+        }
+    }
+}
+
+impl fmt::Display for Raise {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Raise::FeatureLevel(level) => write!(f, "feature level {level}"),
+            Raise::IndexFloor(index) => write!(f, "index floor {index}"),
+        }
+    }
+}
