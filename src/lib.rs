@@ -2,7 +2,7 @@
 //!
 //! A node is one process; its deployment file says which actors it runs. The
 //! layers, from the bottom up (a module imports only from those before it in
-//! this list; the first ten are crates of their own):
+//! this list; those up to `raft` are crates of their own):
 //!
 //! | module | what it knows | what it must not know |
 //! |---|---|---|
@@ -14,7 +14,8 @@
 //! | [`client`] | how a client speaks to a node | how a node answers |
 //! | [`linearizability`] | histories of clients, and their verdict | who answered |
 //! | [`perseus`] | load, suites, the laboratory, benchmarks, processes | what a node is made of |
-//! | [`store`] | acceptors on the node's disk, on Redis, in memory; the disk itself | who asks |
+//! | [`disk`] | the node's ordered maps, their codec, snapshot files | protocols |
+//! | [`store`] | acceptors on the node's disk, on Redis, in memory | who asks |
 //! | [`raft`] | replicas: the log, the state machine, who answers what | sockets, actors |
 //! | [`chaos`] | what becomes of messages where the operator wants them lost | what they say |
 //! | [`rpc`] | how calls travel between nodes, and what their senders learn | what comes of them |

@@ -13,8 +13,10 @@ use actix_web::http::header::AUTHORIZATION;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 
+use super::ApiError;
+use super::api::v2;
+use super::request::body;
 use super::routes::{RAW_KEYS, Route, V2_KEYS};
-use super::{ApiError, body, v2};
 use crate::config::{Role, User, Users};
 use crate::tls::Caller;
 
@@ -99,9 +101,9 @@ mod tests {
     use actix_web::http::Method;
     use actix_web::test::TestRequest;
 
-    use super::super::{ADMIN_ROUTES, CLIENT_ROUTES};
     use super::*;
     use crate::config::Token;
+    use crate::http::{ADMIN_ROUTES, CLIENT_ROUTES};
 
     fn access(routes: &'static [Route]) -> Access {
         let user = |role, keys: Option<&str>, token: &str| User {

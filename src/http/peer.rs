@@ -12,7 +12,7 @@ use actix_web::web::{self, Bytes};
 use actix_web::{HttpRequest, HttpResponse, ResponseError};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, SemaphorePermit};
 
-use super::body;
+use super::request::body;
 use crate::actors::{Preempted, shard_of};
 use crate::caspaxos::{AcceptorId, Call};
 use crate::chaos::Chaos;

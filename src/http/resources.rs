@@ -5,8 +5,9 @@ use actix_web::dev::ServiceRequest;
 use actix_web::middleware::{Next, from_fn};
 use actix_web::{FromRequest, Handler, HttpRequest, Resource, Responder, web};
 
-pub use super::guard::JSON;
-use super::{ApiError, guard, write_options};
+use super::ApiError;
+pub use super::request::guard::JSON;
+use super::request::{guard, write_options};
 
 /// A resource that is read with GET and HEAD, and nothing else.
 pub fn readable<F, Args>(path: &str, handler: F) -> Resource

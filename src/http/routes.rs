@@ -9,11 +9,12 @@ use actix_web::http::Method;
 use actix_web::middleware::DefaultHeaders;
 use actix_web::{FromRequest, Handler, Resource, Responder, web};
 
+use super::admin::{acceptors, backup, chaos, configuration, copies, page, upgrade};
+use super::api::{gryadka, members, raw, v2};
+use super::monitoring::{debug, figures, health};
+use super::peer;
+use super::request::guard;
 use super::resources::{JSON, json, otherwise, readable, writable};
-use super::{
-    acceptors, backup, chaos, configuration, copies, debug, figures, gryadka, guard, health,
-    members, page, peer, raw, upgrade, v2,
-};
 use crate::config::Role::{self, Admin, Read, Write};
 use crate::rpc::{BATCH_CONTENT_TYPE, BATCH_PATH, WIRE_HEADER, WIRE_VERSION};
 

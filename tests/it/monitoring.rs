@@ -89,7 +89,7 @@ fn a_prometheus_reads_all_that_the_board_shows() {
         assert!(output.status.success(), "{output:?}");
     }
     // A figure whose place is misspelt is never shown.
-    let table = include_str!("../../src/http/figures.rs").split('"');
+    let table = include_str!("../../src/http/monitoring/figures.rs").split('"');
     for name in table.filter(|it| it.starts_with("gryadka_") || it.starts_with("etcd_")) {
         wait_until(&format!("a node shows {name}"), || {
             let mut urls = clusters.iter().flat_map(Cluster::urls);

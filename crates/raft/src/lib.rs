@@ -35,7 +35,8 @@
 //! | `clients` | what clients ask |
 //! | `run` | start, and what a replica does by itself |
 //!
-//! A file imports only from those above it.
+//! A file imports only from those above it. Files are grouped by job into `support`, `storage`,
+//! `machine`, `transport`, `membership` and `serving`.
 //!
 //! It knows no actors and no sockets: [`Peers`] and the queue of [`Job`]s are
 //! its two openings. In a node, links and the storage thread stand behind them;
@@ -71,68 +72,40 @@
 //! Reads of a leader's lease, learners that stay learners, witnesses, and
 //! changing a member's address: remove it and add another.
 
-mod announcing;
-mod application;
-mod belonging;
-mod callers;
-mod check_quorum;
-mod clients;
-mod compaction;
-mod gathering;
-mod generations;
-mod job;
-mod leader;
-mod lock;
-mod log;
-mod log_sizes;
-mod log_store;
-mod log_tail;
-mod members;
+mod machine;
+mod membership;
 pub mod message;
-mod network;
-mod peers;
 mod planted;
-mod raising;
-mod reachability;
-mod receiving;
 mod replica;
-mod request_tables;
-mod rows;
 mod run;
-mod runtime;
-mod serve;
+mod serving;
 mod settings;
-mod snapshot;
-mod state;
-mod state_machine;
-mod store;
-mod thrifty;
-mod told;
+mod storage;
+mod support;
+mod transport;
 mod types;
-mod watch;
-mod writes;
 
-pub use gathering::gather;
-pub use generations::{KnownGenerations, ReplicaGenerations};
-pub use job::{Job, Jobs};
-pub use log::{Belonging, SharedLog};
-pub use log_store::LogStore;
+pub use machine::state::{Applied, Members, State, StateHash};
+pub use machine::state_machine::{SnapshotBuilder, StateMachine};
+pub use membership::generations::{KnownGenerations, ReplicaGenerations};
 pub use message::{
     Announcement, Call, ChangeError, Changed, Identity, Lane, MemberChange, Message, Reply,
     SnapshotChunk, SnapshotReply,
 };
-pub use peers::{End, OwnPeers, Peers, RpcError};
 pub use planted::Bug;
-pub use raising::MAX_INDEX_FLOOR;
-pub use reachability::Contact;
 pub use replica::Replica;
 pub use run::StartError;
-pub use runtime::Runtime;
+pub use serving::gathering::gather;
+pub use serving::raising::MAX_INDEX_FLOOR;
 pub use settings::Settings;
-pub use snapshot::{Blocking, Snapshots};
-pub use state::{Applied, Members, State, StateHash};
-pub use state_machine::{SnapshotBuilder, StateMachine};
-pub use store::Store;
+pub use storage::job::{Job, Jobs};
+pub use storage::log::{Belonging, SharedLog};
+pub use storage::log_store::LogStore;
+pub use storage::snapshot::{Blocking, Snapshots};
+pub use storage::store::Store;
+pub use support::runtime::Runtime;
+pub use transport::peers::{End, OwnPeers, Peers, RpcError};
+pub use transport::reachability::Contact;
 pub use types::{
     Entry, LogId, Member, Profile, Publication, Published, Request, Response, SnapshotMeta,
     StoredMembership, Types, Vote,

@@ -10,7 +10,7 @@ use openraft::raft::{
 use postcard::ser_flavors::Flavor;
 use serde::{Deserialize, Serialize};
 
-use super::generations::KnownGenerations;
+use super::membership::generations::KnownGenerations;
 use super::types::{
     Entry, Publication, Published, SnapshotMeta, StoredMembership, Types, Vote, level_of,
 };

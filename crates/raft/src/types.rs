@@ -4,7 +4,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use super::runtime::Runtime;
+use super::support::runtime::Runtime;
 use identity::{FeatureLevel, Nonce, Raise, ReplicaId};
 use kv::{Key, Outcome, Submission};
 
@@ -134,7 +134,7 @@ mod tests {
     use openraft::EntryPayload;
 
     use super::*;
-    use ::store::{decode, encode};
+    use disk::{decode, encode};
     use kv::{Command, RequestId};
 
     /// What is on the disks of running members. When this test fails, the format

@@ -1,8 +1,9 @@
-//! What every store of an acceptor promises, and how a store fails.
+//! What every store of an acceptor promises.
 
 use std::fmt::Display;
 
 use caspaxos::{Call, MemoryAcceptor, RegisterRequest, Reply, Request};
+pub use disk::StoreError;
 
 /// The memory of one acceptor.
 pub trait AcceptorStore: Send {
@@ -23,28 +24,6 @@ impl AcceptorStore for MemoryAcceptor {
         };
         Ok(calls.iter().map(serve).collect())
     }
-}
-
-/// Why a store gave no replies. The calls may have been served or not.
-#[derive(Debug, Clone, thiserror::Error)]
-pub enum StoreError {
-    /// The disk failed or its content is damaged. Nothing may be answered any
-    /// more: the process must end, since a failed fsync cannot be retried.
-    #[error("{path}: {why}")]
-    Broken {
-        /// The file or directory.
-        path: String,
-        /// What the operation was and how it failed.
-        why: String,
-    },
-    /// The server of the store did not answer; a later call may succeed.
-    #[error("{server}: {why}")]
-    Unreachable {
-        /// The address of the server.
-        server: String,
-        /// How it failed.
-        why: String,
-    },
 }
 
 /// Tells the operator that a call came with a second value under one ballot (rule 2).

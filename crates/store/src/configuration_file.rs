@@ -6,8 +6,8 @@ use std::path::Path;
 
 use serde::{Deserialize, Serialize};
 
-use super::files::{create_directory, replace_json};
 use caspaxos::Configuration;
+use disk::{create_directory, replace_json};
 use identity::ClusterId;
 
 /// What a proposer keeps of its cluster.

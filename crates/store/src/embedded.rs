@@ -6,17 +6,14 @@
 
 use std::path::{Path, PathBuf};
 
+use super::acceptor_identity::AcceptorIdentity;
 use super::acceptor_store::{AcceptorStore, StoreError, log_alarm};
-use super::disk::{Disk, Durability, Pairs, behind};
-use super::encoding::{decode, encode};
-use super::open_error::OpenError;
-use super::owner::{AcceptorIdentity, claim};
-use super::writes::{Space, Writes};
 use caspaxos::acceptor::{Acceptor, Register};
 use caspaxos::{
     AcceptorAddress, AcceptorId, Bug, Call, Configuration, ListKind, ListPage, ListRequest,
     Membership, PageBuilder, RegisterRequest, Registers, Reply, Request,
 };
+use disk::{Disk, Durability, OpenError, Pairs, Space, Writes, behind, claim, decode, encode};
 use identity::{ClusterId, FeatureLevel, Nonce};
 use kv::{Cache, Key};
 

@@ -1,0 +1,358 @@
+//! The disk under an acceptor or a Raft replica.
+//!
+//! Both keep ordered maps that change together: one commit may append to
+//! the log, store a vote and change the state, and a crash leaves all of it or
+//! none. Commits survive in order, so that waiting for one means that every
+//! earlier one is durable too; this is what lets a replica apply entries
+//! without a sync of its own.
+//!
+//! A disk may hold several states. A snapshot is installed by filling a new one,
+//! committing the fact that it is the current one, and dropping the old one.
+
+use std::fs::File;
+use std::io::{self, ErrorKind};
+use std::ops::Bound;
+use std::path::Path;
+use std::time::Duration;
+
+use bytes::Bytes;
+use durable_log::{Change, Damage, Error, Log, RealDirectory, SimulatedDirectory, View};
+use kv::Key;
+
+pub use durable_log::{Durability, Usage, Work};
+
+use super::error::StoreError;
+use super::files::{create_directory, lock_file};
+use super::open_error::{OpenError, PRE_LOG_FORMAT, failed, unusable};
+use super::writes::{STATES, Space, Writes};
+
+/// The size of the files of a log. A node reads the newest one when it starts.
+const SEGMENT_BYTES: u32 = 64 << 20;
+
+/// A key and its value.
+pub type Pair = (Bytes, Bytes);
+
+/// Where an acceptor keeps its registers, and a replica its log and its state: one log.
+/// Clones share it.
+///
+/// One thread writes to a space, any number may read. After a write that failed every
+/// call fails, also those of views: nobody knows then what is on the disk, and
+/// the process must end.
+#[derive(Clone)]
+pub struct Disk(Log);
+
+impl Disk {
+    /// Opens what a node has stored in a directory, which is created if it is missing.
+    pub fn open(path: &Path) -> Result<Disk, OpenError> {
+        create_directory(path).map_err(|error| unusable(path, "creating it", &error))?;
+        let directory = lock_directory(path)?;
+        refuse_former_store(path)?;
+        let opened = Log::open(directory, SEGMENT_BYTES, rand::random());
+        let (log, torn) = opened.map_err(|error| not_opened(path, error))?;
+        if let Some(torn) = torn {
+            log::warn!(
+                "{}: cut off at byte {}: discarded {} bytes of an incomplete final frame (frame {})",
+                torn.path.display(),
+                torn.offset,
+                torn.bytes,
+                torn.sequence
+            );
+        }
+        let log = log.with_worker();
+        log.map(Disk).map_err(|error| failed(path, "starting its thread", &error))
+    }
+
+    /// Opens what was stored in a simulated directory, whose files lose what was not synced
+    /// when their power is cut. New ones have `segment_bytes`; no commit can be larger.
+    ///
+    /// # Panics
+    ///
+    /// When that is damaged, which no power cut does.
+    pub fn simulated(directory: &SimulatedDirectory, segment_bytes: u32) -> Disk {
+        let opened = Log::open(directory.clone(), segment_bytes, 1);
+        Disk(opened.unwrap_or_else(|error| panic!("{error}")).0)
+    }
+
+    /// Does what the thread of a real disk does beside reads and writes.
+    pub fn tidy(&self) -> Result<(), StoreError> {
+        let tidy = || {
+            self.0.mark()?;
+            while self.0.tidy()? {}
+            Ok(())
+        };
+        tidy().map_err(broken)
+    }
+
+    /// All that is committed, durable or not. Who reads while states are
+    /// dropped takes a view and asks it for the current one too.
+    pub fn view(&self) -> DiskView {
+        DiskView(self.0.view())
+    }
+
+    /// The value of a key now, as a [view](Disk::view) would give it.
+    pub fn get(&self, space: Space, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
+        let value = self.0.get(space.number(), key).map_err(broken)?;
+        if value.is_none() {
+            self.check_state(space);
+        }
+        Ok(value.map(Bytes::from))
+    }
+
+    /// Has the disk begin to read the values of keys that will be asked for next.
+    pub fn prefetch<'a>(&self, space: Space, keys: impl Iterator<Item = &'a Key>) {
+        self.0.prefetch(space.number(), keys.map(|key| key.as_str().as_bytes()));
+    }
+
+    fn check_state(&self, space: Space) {
+        check_state(space, |state| self.0.contains(STATES, state));
+    }
+
+    /// Writes all of it or none, behind the earlier commits: when this one
+    /// survives a crash, so do they. [`Durability::Now`] makes them durable
+    /// even when there is nothing to write.
+    ///
+    /// # Panics
+    ///
+    /// When it writes to a state that does not exist.
+    pub fn commit(&self, writes: Writes, durability: Durability) -> Result<(), StoreError> {
+        let mut checked = None;
+        for (space, ..) in writes.changes() {
+            if checked.replace(space) != Some(space) {
+                self.check_state(space);
+            }
+        }
+        let changes = writes.changes().map(|(space, key, value)| match value {
+            Some(value) => Change::Put { space: space.number(), key, value },
+            None => Change::Remove { space: space.number(), key },
+        });
+        let changes: Vec<Change<'_>> = changes.collect();
+        self.0.commit(&changes, durability).map_err(broken)
+    }
+
+    /// Removes all pairs of a space before a key.
+    pub fn remove_before(&self, space: Space, key: &[u8]) -> Result<(), StoreError> {
+        let change = Change::RemoveBefore { space: space.number(), key };
+        self.0.commit(&[change], Durability::Later).map_err(broken)
+    }
+
+    /// Whether there is hardly any space left: what a client can be refused is to be
+    /// refused, since after a write that finds none every call fails.
+    pub fn is_full(&self) -> bool {
+        self.0.is_full()
+    }
+
+    /// Whether files in another directory take the same space.
+    pub fn shares_disk_with(&self, other: &Path) -> bool {
+        self.0.shares_disk_with(other)
+    }
+
+    /// The space that is kept beside the reserve, to empty the oldest segment.
+    pub fn cleaning_bytes(&self) -> u64 {
+        self.0.cleaning_bytes()
+    }
+
+    /// Whether there is space for so many bytes, and for what must be written although the
+    /// disk is full.
+    pub fn has_space_for(&self, bytes: u64) -> bool {
+        self.0.has_space_for(bytes)
+    }
+
+    /// How many keys a space has.
+    pub fn key_count(&self, space: Space) -> usize {
+        self.0.key_count(space.number())
+    }
+
+    /// What it takes of the file system.
+    pub fn usage(&self) -> Usage {
+        self.0.usage()
+    }
+
+    /// Tells `observer` from now on how long each piece of work took.
+    pub fn observe(&self, observer: impl Fn(Work, Duration) + Send + Sync + 'static) {
+        self.0.observe(observer);
+    }
+
+    /// What all pairs take, in bytes.
+    pub fn size_bytes(&self) -> u64 {
+        self.0.live_bytes()
+    }
+
+    /// Creates an empty state. It is durable on return, and so are all
+    /// commits before it. It takes several syncs of the disk, as dropping does.
+    ///
+    /// # Panics
+    ///
+    /// When it exists.
+    pub fn create_state(&self, state_number: u32) -> Result<(), StoreError> {
+        let key = state_number.to_be_bytes();
+        assert!(!self.0.contains(STATES, &key), "state {state_number} exists");
+        let change = Change::Put { space: STATES, key: &key, value: &[] };
+        self.0.commit(&[change], Durability::Now).map_err(broken)
+    }
+
+    /// Drops a state with all that it holds, where it exists; views that
+    /// know it keep it, and its space on the disk. It is durable on return, and
+    /// so are all commits before it.
+    pub fn drop_state(&self, state_number: u32) -> Result<(), StoreError> {
+        let key = state_number.to_be_bytes();
+        let changes = [
+            Change::Remove { space: STATES, key: &key },
+            Change::Drop { space: Space::State(state_number).number() },
+        ];
+        self.0.commit(&changes, Durability::Now).map_err(broken)
+    }
+
+    /// The states that exist, ascending.
+    pub fn states(&self) -> Vec<u32> {
+        let number = |key: Vec<u8>| key.try_into().ok().map(u32::from_be_bytes);
+        self.0.keys(STATES).into_iter().filter_map(number).collect()
+    }
+}
+
+/// What a [`Disk`] held at one moment. Later commits don't show in it.
+///
+/// A view keeps what it shows, on the disk: drop it soon.
+///
+/// All of its methods fail when the disk failed before, and panic when asked
+/// for a state that did not exist.
+pub struct DiskView(View);
+
+impl DiskView {
+    fn check_state(&self, space: Space) {
+        check_state(space, |state| self.0.contains(STATES, state));
+    }
+
+    /// The value of a key.
+    pub fn get(&self, space: Space, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
+        self.check_state(space);
+        let value = self.0.get(space.number(), key).map_err(broken)?;
+        Ok(value.map(Bytes::from))
+    }
+
+    /// The pairs from one key to before another, or to the end, in their order. It
+    /// ends early when the next pair would make it larger than `limit_bytes`; the
+    /// first is given however large it is. [`Pairs`] goes on from there.
+    pub fn scan(
+        &self,
+        space: Space,
+        from: &[u8],
+        to: Option<&[u8]>,
+        limit_bytes: usize,
+    ) -> Result<Vec<Pair>, StoreError> {
+        self.check_state(space);
+        let Some(bounds) = bounds(from, to) else { return Ok(Vec::new()) };
+        let pairs = self.0.scan(space.number(), bounds, limit_bytes).map_err(broken)?;
+        Ok(pairs.into_iter().map(|(key, value)| (key.into(), value.into())).collect())
+    }
+
+    /// The pair with the highest key.
+    pub fn last(&self, space: Space) -> Result<Option<Pair>, StoreError> {
+        self.check_state(space);
+        let last = self.0.last(space.number()).map_err(broken)?;
+        Ok(last.map(|(key, value)| (key.into(), value.into())))
+    }
+}
+
+/// Pairs in the order of their keys, read in pages of bounded size.
+pub struct Pairs<'a> {
+    view: &'a DiskView,
+    space: Space,
+    /// Where the next page begins, and where the last one ends.
+    from: Vec<u8>,
+    to: Option<Vec<u8>>,
+    page: std::vec::IntoIter<Pair>,
+}
+
+impl<'a> Pairs<'a> {
+    const PAGE_BYTES: usize = 256 << 10;
+
+    /// The pairs from one key to before another, or to the end.
+    pub fn new(view: &'a DiskView, space: Space, from: Vec<u8>, to: Option<Vec<u8>>) -> Self {
+        Pairs { view, space, from, to, page: Vec::new().into_iter() }
+    }
+}
+
+impl Iterator for Pairs<'_> {
+    type Item = Result<Pair, StoreError>;
+
+    fn next(&mut self) -> Option<Self::Item> {
+        if self.page.as_slice().is_empty() {
+            let to = self.to.as_deref();
+            let page = match self.view.scan(self.space, &self.from, to, Self::PAGE_BYTES) {
+                Ok(page) => page,
+                Err(error) => {
+                    // Nothing follows.
+                    self.to = Some(Vec::new());
+                    return Some(Err(error));
+                }
+            };
+            self.from = behind(&page.last()?.0);
+            self.page = page.into_iter();
+        }
+        self.page.next().map(Ok)
+    }
+}
+
+/// The least key that is greater than another one.
+pub fn behind(key: &[u8]) -> Vec<u8> {
+    [key, b"\0"].concat()
+}
+
+type Bounds<'a> = (Bound<&'a [u8]>, Bound<&'a [u8]>);
+
+/// The bounds of a scan; `None` where no key can lie, for which ordered maps panic.
+fn bounds<'a>(from: &'a [u8], to: Option<&'a [u8]>) -> Option<Bounds<'a>> {
+    let is_empty = to.is_some_and(|to| to <= from);
+    (!is_empty).then(|| (Bound::Included(from), to.map_or(Bound::Unbounded, Bound::Excluded)))
+}
+
+/// Panics when it is a state that does not exist; `contains` tells the states.
+fn check_state(space: Space, contains: impl FnOnce(&[u8]) -> bool) {
+    let Space::State(number) = space else { return };
+    assert!(contains(&number.to_be_bytes()), "{space:?} does not exist");
+}
+
+/// Keeps other processes away from a directory.
+pub(super) fn lock_directory(path: &Path) -> Result<RealDirectory, OpenError> {
+    let locked = File::open(path).and_then(|handle| Ok((lock_file(&handle)?, handle)));
+    match locked.map_err(|error| failed(path, "opening it", &error))? {
+        (true, handle) => Ok(RealDirectory::new(path, handle)),
+        (false, _) => Err(OpenError::InUse { directory: path.display().to_string() }),
+    }
+}
+
+/// Before format 5 a store was no log.
+pub(super) fn refuse_former_store(path: &Path) -> Result<(), OpenError> {
+    if !path.join("keyspaces").exists() {
+        return Ok(());
+    }
+    Err(OpenError::Format { directory: path.display().to_string(), found: PRE_LOG_FORMAT.into() })
+}
+
+fn broken(error: Error) -> StoreError {
+    let (path, why) = match error {
+        Error::Damaged(Damage { path, offset, why, .. }) => {
+            (path, format!("it is damaged at offset {offset}: {why}"))
+        }
+        Error::Failed { path, what, why, .. } => (path, format!("{what} failed: {why}")),
+        Error::Full { path, why } => (path, format!("there is no space for it: {why}")),
+    };
+    StoreError::Broken { path: path.display().to_string(), why }
+}
+
+pub(super) fn not_opened(directory: &Path, error: Error) -> OpenError {
+    match error {
+        Error::Failed { path, what, kind, why } => {
+            let name = path.file_name().unwrap_or_default().display();
+            failed(directory, &format!("{what} ({name})"), &io::Error::new(kind, why))
+        }
+        Error::Full { why, .. } => {
+            let error = io::Error::new(ErrorKind::StorageFull, why);
+            unusable(directory, "making room for a log", &error)
+        }
+        Error::Damaged(_) => {
+            let directory = directory.display().to_string();
+            OpenError::Failed { directory, why: error.to_string() }
+        }
+    }
+}

@@ -1,0 +1,49 @@
+//! The format stamp of a store: the feature level that a release needs to open it.
+
+use super::disk::Disk;
+use super::error::StoreError;
+use super::writes::{Space, Writes};
+use identity::FeatureLevel;
+
+/// The name of the stamp in [`Space::Owner`].
+pub(super) const FORMAT: &str = "format";
+
+/// Feature level 1 is store format 5.
+pub(super) fn format_of(level: FeatureLevel) -> String {
+    (u16::from(level.number()) + 4).to_string()
+}
+
+/// `None` for a format that this release does not read.
+pub(super) fn level_of(format: &[u8]) -> Option<FeatureLevel> {
+    FeatureLevel::supported().find(|level| format_of(*level).as_bytes() == format)
+}
+
+impl Disk {
+    /// The feature level of its format stamp.
+    pub fn feature_level(&self) -> Result<FeatureLevel, StoreError> {
+        let stamp = self.get(Space::Owner, FORMAT.as_bytes())?;
+        Ok(stamp.and_then(|stamp| level_of(&stamp)).unwrap_or_default())
+    }
+
+    /// Adds the stamp of a level to the writes that first need it, so that a crash leaves both
+    /// or neither. An older release then rejects the store before it reads a record.
+    pub fn stamp(&self, level: FeatureLevel, writes: &mut Writes) -> Result<(), StoreError> {
+        let pending = || level_of(writes.get(Space::Owner, FORMAT.as_bytes())??);
+        if level > FeatureLevel::BASE && level > self.feature_level()? && Some(level) > pending() {
+            writes.put(Space::Owner, FORMAT, format_of(level));
+        }
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_advertised_format_is_that_of_the_newest_level() {
+        assert_eq!(level_of(crate::STORE_FORMAT.as_bytes()), Some(FeatureLevel::NEWEST));
+        assert_eq!(level_of(b"5"), Some(FeatureLevel::BASE));
+        assert_eq!(level_of(b"4"), None);
+    }
+}

@@ -1,0 +1,34 @@
+//! A node's durable storage, independent of the replication protocol.
+//!
+//! Acceptors and replicas of a node share its [`Disk`]: ordered maps that change
+//! together. It is one log ([`durable_log`]); in simulations its files are simulated
+//! ([`Disk::simulated`]). What a replica sends to one that fell behind is a file of its
+//! own: [`SnapshotWriter`], [`SnapshotReceiver`], [`SnapshotReader`].
+
+mod disk;
+pub mod encoding;
+mod error;
+mod files;
+mod format;
+mod open_error;
+mod owner;
+mod snapshot_content;
+mod snapshot_file;
+mod snapshot_receiver;
+mod stopped;
+mod writes;
+
+pub use disk::{Disk, DiskView, Durability, Pair, Pairs, Usage, Work, behind};
+pub use durable_log::{Contents, RESERVE_BYTES, SimulatedDirectory, TornTail};
+pub use encoding::{decode, encode, encode_at, encode_behind, encoded_level};
+pub use error::StoreError;
+pub use files::{create_directory, replace_json, sync_directory};
+pub use open_error::{OpenError, STORE_FORMAT};
+pub use owner::{Owner, ReplicaIdentity, claim};
+pub use snapshot_content::{SnapshotReader, SnapshotWriter};
+pub use snapshot_file::{
+    SnapshotError, SnapshotFile, SnapshotLock, check_space, prepare_snapshots, remove_snapshot,
+};
+pub use snapshot_receiver::{Received, SnapshotReceiver};
+pub use stopped::StoppedStore;
+pub use writes::{Space, Writes};

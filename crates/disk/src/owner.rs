@@ -1,0 +1,85 @@
+//! Whose data a disk holds.
+
+use std::fmt;
+use std::path::Path;
+
+use serde::{Deserialize, Serialize};
+
+use super::disk::{Disk, Durability};
+use super::encoding::{decode, encode};
+use super::format::{FORMAT, format_of, level_of};
+use super::open_error::OpenError;
+use super::writes::{Space, Writes};
+use identity::FeatureLevel;
+
+/// Whose log and state a directory holds.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct ReplicaIdentity {
+    /// The cluster.
+    pub cluster: String,
+    /// The replica within it.
+    pub id: u64,
+}
+
+/// The identity of an acceptor or a replica, as it is stored and shown.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct Owner {
+    /// The cluster.
+    cluster: String,
+    /// What it is within the cluster, such as `acceptor`.
+    role: String,
+    /// Which of them.
+    id: String,
+}
+
+impl Owner {
+    /// The acceptor `id` of a cluster.
+    pub fn acceptor(cluster: String, id: String) -> Self {
+        Owner { cluster, role: "acceptor".into(), id }
+    }
+}
+
+impl From<ReplicaIdentity> for Owner {
+    fn from(identity: ReplicaIdentity) -> Self {
+        let ReplicaIdentity { cluster, id } = identity;
+        Owner { cluster, role: "replica".into(), id: id.to_string() }
+    }
+}
+
+impl fmt::Display for Owner {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} {} of cluster {:?}", self.role, self.id, self.cluster)
+    }
+}
+
+/// Checks that what a disk holds of this role belongs to `wanted`, and gives it to it
+/// where there is nothing yet. `directory` is where the disk is, for messages.
+pub fn claim(disk: &Disk, directory: &Path, wanted: Owner) -> Result<(), OpenError> {
+    let directory = || directory.display().to_string();
+    let failed = |why: String| OpenError::Failed { directory: directory(), why };
+    let view = disk.view();
+    let fact = |name: &str| {
+        let stored = view.get(Space::Owner, name.as_bytes());
+        stored.map_err(|error| failed(error.to_string()))
+    };
+    let format = fact(FORMAT)?;
+    if let Some(format) = format.as_ref().filter(|format| level_of(format).is_none()) {
+        let found = String::from_utf8_lossy(format).into_owned();
+        return Err(OpenError::Format { directory: directory(), found });
+    }
+    if let Some(held) = fact(&wanted.role)? {
+        let held: Owner = decode(&held)
+            .map_err(|why| failed(format!("it does not say whose data it is: {why}")))?;
+        if held == wanted {
+            return Ok(());
+        }
+        let (held, role, wanted) = (held.to_string(), wanted.role.clone(), wanted.to_string());
+        return Err(OpenError::Foreign { directory: directory(), held, wanted, role });
+    }
+    let mut writes = Writes::default();
+    if format.is_none() {
+        writes.put(Space::Owner, FORMAT, format_of(FeatureLevel::BASE));
+    }
+    writes.put(Space::Owner, &wanted.role, encode(&wanted));
+    disk.commit(writes, Durability::Now).map_err(|error| failed(error.to_string()))
+}

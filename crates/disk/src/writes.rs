@@ -1,0 +1,117 @@
+//! The maps on a disk, and changes of them.
+
+use std::ops::Range;
+
+use bytes::Bytes;
+
+/// One of the maps on a disk.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub enum Space {
+    /// Whose data it is.
+    Owner,
+    /// An acceptor: the facts of it as a whole, by name.
+    Acceptor,
+    /// Its registers, by key.
+    Registers,
+    /// The keys of those registers that hold no live record, by themselves.
+    Dead,
+    /// A replica: its facts, by name.
+    Meta,
+    /// The log.
+    Log,
+    /// The records and what belongs to them: the state of this number.
+    State(u32),
+}
+
+/// The states that exist: keys are their numbers.
+pub(super) const STATES: u32 = 0;
+
+/// The space of state 0; those of the others follow.
+const FIRST_STATE: u32 = 16;
+
+impl Space {
+    /// The number of the space in the log.
+    pub(super) fn number(self) -> u32 {
+        match self {
+            Space::Owner => 1,
+            Space::Meta => 2,
+            Space::Log => 3,
+            Space::Acceptor => 4,
+            Space::Registers => 5,
+            Space::Dead => 6,
+            Space::State(state_number) => FIRST_STATE + state_number,
+        }
+    }
+
+    /// The space of a number.
+    pub(super) fn of(number: u32) -> Option<Space> {
+        use Space::{Acceptor, Dead, Log, Meta, Owner, Registers};
+        let state = || number.checked_sub(FIRST_STATE).map(Space::State);
+        let mut named = [Owner, Meta, Log, Acceptor, Registers, Dead].into_iter();
+        named.find(|space| space.number() == number).or_else(state)
+    }
+}
+
+/// Changes that are committed together, in their order: of those of one key in one
+/// space the last one counts.
+#[derive(Clone, Default, Debug)]
+pub struct Writes {
+    /// Where each key is in `keys`, and its value; `None` removes.
+    changes: Vec<(Space, Range<usize>, Option<Bytes>)>,
+    keys: Vec<u8>,
+    size_bytes: usize,
+}
+
+impl Writes {
+    /// The longest key.
+    pub const MAX_KEY_BYTES: usize = u16::MAX as usize;
+
+    /// Sets the value of a key.
+    ///
+    /// # Panics
+    ///
+    /// When the key is empty or longer than [`Writes::MAX_KEY_BYTES`].
+    pub fn put(&mut self, space: Space, key: impl AsRef<[u8]>, value: impl Into<Bytes>) {
+        self.change(space, key.as_ref(), Some(value.into()));
+    }
+
+    /// Removes a key, whether it is there or not.
+    ///
+    /// # Panics
+    ///
+    /// As [`Writes::put`].
+    pub fn remove(&mut self, space: Space, key: impl AsRef<[u8]>) {
+        self.change(space, key.as_ref(), None);
+    }
+
+    fn change(&mut self, space: Space, key: &[u8], value: Option<Bytes>) {
+        assert!(!key.is_empty() && key.len() <= Self::MAX_KEY_BYTES, "a key of {}", key.len());
+        self.size_bytes += key.len() + value.as_ref().map_or(0, Bytes::len);
+        self.changes.push((space, self.keys.len()..self.keys.len() + key.len(), value));
+        self.keys.extend_from_slice(key);
+    }
+
+    /// Whether nothing changes.
+    pub fn is_empty(&self) -> bool {
+        self.changes.is_empty()
+    }
+
+    /// The bytes of all keys and values.
+    pub fn size_bytes(&self) -> usize {
+        self.size_bytes
+    }
+
+    /// What it sets a key to, if it changes that; `None` removes. Looks at each change.
+    pub fn get(&self, space: Space, key: &[u8]) -> Option<Option<&Bytes>> {
+        self.changes().rfind(|change| (change.0, change.1) == (space, key)).map(|change| change.2)
+    }
+
+    /// The changes in their order; `None` removes.
+    pub(super) fn changes(
+        &self,
+    ) -> impl DoubleEndedIterator<Item = (Space, &[u8], Option<&Bytes>)> {
+        self.changes
+            .iter()
+            .map(|(space, key, value)| (*space, &self.keys[key.clone()], value.as_ref()))
+    }
+}

@@ -1,0 +1,7 @@
+//! The replicated state machine: its rows, how entries change them, and how they are read.
+
+pub mod application;
+pub mod request_tables;
+pub mod rows;
+pub mod state;
+pub mod state_machine;

@@ -1,0 +1,138 @@
+//! The state machine as openraft sees it.
+
+use std::io;
+
+use futures::{Stream, StreamExt};
+use openraft::storage::{EntryResponder, RaftStateMachine, Snapshot};
+use openraft::type_config::alias::SnapshotOf;
+use openraft::{OptionalSend, RaftSnapshotBuilder};
+use tokio::sync::oneshot;
+
+use super::state::{State, Summary};
+use crate::message::entry_bytes;
+use crate::storage::job::{Job, Jobs};
+use crate::storage::log::CHUNK_BYTES;
+use crate::storage::snapshot::Snapshots;
+use crate::types::{LogId, SnapshotMeta, StoredMembership, Types};
+use disk::{DiskView, SnapshotFile};
+
+/// Applies entries, builds snapshots and installs them.
+pub struct StateMachine {
+    state: State,
+    jobs: Jobs,
+    snapshots: Snapshots,
+}
+
+impl StateMachine {
+    /// Entries that are applied in one go, at most.
+    const MAX_ENTRIES: usize = 1024;
+
+    /// The state machine over a store.
+    pub fn new(state: State, jobs: Jobs, snapshots: Snapshots) -> Self {
+        StateMachine { state, jobs, snapshots }
+    }
+}
+
+impl RaftStateMachine<Types> for StateMachine {
+    type SnapshotData = SnapshotRows;
+    type SnapshotBuilder = SnapshotBuilder;
+
+    async fn applied_state(&mut self) -> Result<(Option<LogId>, StoredMembership), io::Error> {
+        let Summary { applied, members, .. } = self.state.summary();
+        Ok((applied.last, members.membership.clone()))
+    }
+
+    async fn apply<S>(&mut self, mut entries: S) -> Result<(), io::Error>
+    where
+        S: Stream<Item = Result<EntryResponder<Types>, io::Error>> + Unpin + OptionalSend,
+    {
+        let (mut some, mut bytes) = (Vec::new(), 0);
+        while let Some(entry) = entries.next().await {
+            let (entry, responder) = entry?;
+            bytes += entry_bytes(&entry);
+            some.push((entry, responder));
+            if some.len() >= Self::MAX_ENTRIES || bytes >= CHUNK_BYTES {
+                let entries = std::mem::take(&mut some);
+                bytes = 0;
+                self.jobs.run(|done| Job::Apply(entries, done)).await?;
+            }
+        }
+        if some.is_empty() {
+            return Ok(());
+        }
+        self.jobs.run(|done| Job::Apply(some, done)).await
+    }
+
+    async fn get_snapshot_builder(&mut self) -> Self::SnapshotBuilder {
+        let StateMachine { state, jobs, snapshots } = self;
+        SnapshotBuilder { state: state.clone(), jobs: jobs.clone(), snapshots: snapshots.clone() }
+    }
+
+    async fn install_snapshot(
+        &mut self,
+        meta: &SnapshotMeta,
+        snapshot: SnapshotRows,
+    ) -> Result<(), io::Error> {
+        let (meta, file) = match snapshot {
+            SnapshotRows::File(file) => (meta.clone(), file),
+            SnapshotRows::State(builder) => builder.file(meta.last_log_id).await?,
+        };
+        self.jobs.run(|done| Job::Install(meta.clone(), file, done)).await?;
+        self.snapshots.note(meta);
+        Ok(())
+    }
+
+    async fn get_current_snapshot(
+        &mut self,
+    ) -> Result<Option<SnapshotOf<Types, SnapshotRows>>, io::Error> {
+        let Some(meta) = self.snapshots.newest() else { return Ok(None) };
+        let snapshot = SnapshotRows::State(self.get_snapshot_builder().await);
+        Ok(Some(Snapshot { meta, snapshot }))
+    }
+}
+
+/// Where the rows of a snapshot are.
+pub enum SnapshotRows {
+    /// In the state of a replica. They go to a file when another one is to get them, and
+    /// with them all that was applied until then.
+    State(SnapshotBuilder),
+    /// In a file that another one sent.
+    File(SnapshotFile),
+}
+
+/// Makes snapshots of a replica's state.
+#[derive(Clone)]
+pub struct SnapshotBuilder {
+    state: State,
+    jobs: Jobs,
+    snapshots: Snapshots,
+}
+
+impl SnapshotBuilder {
+    /// A file of the state that has all up to an entry, and what it covers.
+    pub async fn file(&self, upto: Option<LogId>) -> io::Result<(SnapshotMeta, SnapshotFile)> {
+        self.snapshots.file(upto, self.moment()).await
+    }
+
+    /// All that is applied, as it is now.
+    async fn moment(&self) -> io::Result<(DiskView, Summary)> {
+        self.snapshots.check_space(self.state.disk_bytes() + self.state.cleaning_bytes())?;
+        let (moment, is_there) = oneshot::channel();
+        let state = self.state.clone();
+        let look = move || drop(moment.send(state.view()));
+        self.jobs.send(Job::Look(Box::new(look))).await?;
+        is_there.await.map_err(io::Error::other)
+    }
+}
+
+impl RaftSnapshotBuilder<Types> for SnapshotBuilder {
+    type SnapshotData = SnapshotRows;
+
+    /// What is applied is on the disk, or will be before the entries go from there: writes
+    /// last in their order.
+    async fn build_snapshot(&mut self) -> Result<SnapshotOf<Types, SnapshotRows>, io::Error> {
+        let meta = self.state.summary().snapshot_meta();
+        self.snapshots.note(meta.clone());
+        Ok(Snapshot { meta, snapshot: SnapshotRows::State(self.clone()) })
+    }
+}

@@ -1,0 +1,253 @@
+//! Members come and go, one at a time.
+//!
+//! A new member starts as a learner, which gets the log but does not vote
+//! (§4.2.1 of the dissertation); the leader makes it a voter once it has caught
+//! up, however often the leader changes meanwhile. Voters change through joint
+//! consensus (§6). A member that is removed hears no more of the leader; it
+//! asks, and a member that has applied its removal tells it.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use openraft::async_runtime::Instant as _;
+use openraft::metrics::RaftMetrics;
+use openraft::{ChangeMembers, Membership};
+use tokio::time::{Instant, sleep, timeout_at};
+
+use crate::machine::state::Members;
+use crate::message::{Call, ChangeError, Changed, Lane, MemberChange, NotLeader};
+use crate::replica::Replica;
+use crate::transport::peers::RpcError;
+use crate::types::{Member, Types};
+use identity::ReplicaId;
+use kv::Refusal;
+
+/// How a change of members ended, if this replica leads.
+type ChangeResult = Result<Result<Changed, ChangeError>, NotLeader>;
+
+/// How often it is looked whether a member has caught up, or answers.
+const TICK: Duration = Duration::from_millis(100);
+/// How long a change waits for another one, and for members to answer.
+const NEWCOMER_TIMEOUT: Duration = Duration::from_secs(1);
+/// A learner this many entries behind has caught up: they take less time than
+/// an election.
+const CAUGHT_UP_ENTRIES: u64 = 200;
+
+impl Replica {
+    /// Changes the members.
+    pub(crate) async fn change_members(
+        &self,
+        change: &MemberChange,
+        deadline: Instant,
+    ) -> ChangeResult {
+        let Ok(_turn) = timeout_at(deadline, self.changing.lock()).await else {
+            return conflict("another change of members is under way; try again later");
+        };
+        // What was decided by earlier leaders must be known here.
+        let Ok(position) = timeout_at(deadline, self.confirm_leadership()).await else {
+            return Err(NotLeader(None));
+        };
+        let position = position?;
+        if timeout_at(deadline, self.state.applied(position.index)).await.is_err() {
+            let why = "the members are not known in time; try again";
+            return Ok(Err(Refusal::Failed(why.into()).into()));
+        }
+        if is_joint(self.state.members().membership.membership())
+            && self.finish_change(deadline).await?.is_err()
+        {
+            return conflict("an earlier change of members is under way; try again later");
+        }
+        let members = self.state.members();
+        if members.url(self.settings.id).is_none() {
+            // The earlier change removed this leader, which leads no more.
+            return Err(NotLeader(None));
+        }
+        match change {
+            MemberChange::Add { id, peer_url } => self.add(*id, peer_url, &members, deadline).await,
+            MemberChange::Remove { id } => self.remove(*id, &members, deadline).await,
+        }
+    }
+
+    async fn add(
+        &self,
+        id: ReplicaId,
+        peer_url: &str,
+        members: &Members,
+        deadline: Instant,
+    ) -> ChangeResult {
+        let membership = members.membership.membership();
+        if members.retired.contains(&id) {
+            return conflict(&format!("member {id} was removed; use an id that was never used"));
+        }
+        let same_url = |(_, member): &(&ReplicaId, &Member)| member.is_at(peer_url);
+        match membership.nodes().find(same_url) {
+            Some((other, _)) if *other != id => {
+                return conflict(&format!("{peer_url} is member {other} already"));
+            }
+            // The answer to who asked before may have been lost.
+            Some(_) if membership.voter_ids().any(|voter| voter == id) => {
+                return Ok(Ok(Changed::Done));
+            }
+            Some(_) => {}
+            None if membership.get_node(&id).is_some() => {
+                return conflict(&format!("member {id} is there already, with another address"));
+            }
+            None => {
+                let member = Member { peer_url: peer_url.into(), nonce: None };
+                let change = ChangeMembers::AddNodes(BTreeMap::from([(id, member)]));
+                if let Err(error) = self.commit_change(change, deadline).await? {
+                    return Ok(Err(error));
+                }
+            }
+        }
+        Ok(Ok(self.promote_newcomer(id, peer_url, deadline).await))
+    }
+
+    /// Waits a little for a learner to catch up, if it answers at all.
+    async fn promote_newcomer(&self, id: ReplicaId, peer_url: &str, deadline: Instant) -> Changed {
+        let timeout = NEWCOMER_TIMEOUT.min(deadline.saturating_duration_since(Instant::now()));
+        let hello = self.peers.call(id, peer_url, Lane::Control, Call::Hello, timeout).await;
+        if let Err(RpcError::NotSent(why) | RpcError::MaybeDelivered(why)) = hello {
+            return Changed::Learner {
+                why: format!("{why}; start it with --join, it votes when it has caught up"),
+            };
+        }
+        loop {
+            if caught_up(&self.metrics()).contains(&id) && self.promote(id, deadline).await {
+                return Changed::Done;
+            }
+            if Instant::now() + TICK >= deadline {
+                return Changed::Learner { why: "it has not caught up yet".into() };
+            }
+            sleep(TICK).await;
+        }
+    }
+
+    async fn promote(&self, id: ReplicaId, deadline: Instant) -> bool {
+        let change = ChangeMembers::AddVoterIds(BTreeSet::from([id]));
+        let is_done = matches!(self.commit_change(change, deadline).await, Ok(Ok(Changed::Done)));
+        if is_done {
+            log::info!("member {id} has caught up and votes now");
+        }
+        is_done
+    }
+
+    async fn remove(&self, id: ReplicaId, members: &Members, deadline: Instant) -> ChangeResult {
+        let membership = members.membership.membership();
+        if members.retired.contains(&id) {
+            // Also an attempt that another leader finished is made again.
+            return Ok(Ok(Changed::Done));
+        }
+        if membership.get_node(&id).is_none() {
+            return Ok(Err(ChangeError::NotFound(format!("there is no member {id}"))));
+        }
+        let mut rest: BTreeSet<ReplicaId> = membership.voter_ids().collect();
+        if !rest.remove(&id) {
+            let change = ChangeMembers::RemoveNodes(BTreeSet::from([id]));
+            return self.commit_change(change, deadline).await;
+        }
+        if rest.is_empty() {
+            return conflict(&format!("member {id} is the last one"));
+        }
+        let count = self.count_alive(&rest, deadline).await;
+        if count <= rest.len() / 2 {
+            return conflict(&format!(
+                "only {count} of the other {} voters answer and keep up, which is no majority; \
+                 start them, or remove those that are gone first",
+                rest.len()
+            ));
+        }
+        if id == self.settings.id {
+            // Another one removes it, so that the cluster is not without a
+            // leader afterwards.
+            self.hand_over(deadline.min(Instant::now() + NEWCOMER_TIMEOUT)).await;
+            if let Some(leader) = self.leader().filter(|leader| *leader != id) {
+                return Err(NotLeader(Some(leader)));
+            }
+        }
+        self.commit_change(ChangeMembers::RemoveVoters(BTreeSet::from([id])), deadline).await
+    }
+
+    /// How many of these voters live. They must be able to commit their own first
+    /// entry, so a leader that is new or busy gives them time to be a majority.
+    async fn count_alive(&self, voters: &BTreeSet<ReplicaId>, deadline: Instant) -> usize {
+        let soon = deadline.min(Instant::now() + NEWCOMER_TIMEOUT);
+        loop {
+            let count = voters.intersection(&self.alive()).count();
+            if count > voters.len() / 2 || Instant::now() + TICK >= soon {
+                return count;
+            }
+            sleep(TICK).await;
+        }
+    }
+
+    /// The members that have answered this leader within an election time, and could take
+    /// its next entry: one without space for entries that it lacks could not.
+    fn alive(&self) -> BTreeSet<ReplicaId> {
+        let metrics = self.metrics();
+        let full = self.quorum.reachability.full(Instant::now());
+        let heard = metrics.heartbeat.clone().unwrap_or_default();
+        let answers = heard.into_iter().filter(|(id, last)| {
+            let last = last.as_ref().map(|last| last.into_inner().elapsed());
+            let may_lack = if full.contains(id) { 0 } else { CAUGHT_UP_ENTRIES };
+            last.is_some_and(|silence| silence < self.settings.election.1)
+                && has_log(&metrics, *id, may_lack)
+        });
+        answers.map(|(id, _)| id).chain([self.settings.id]).collect()
+    }
+
+    /// Takes the second step of a change whose leader died after the first.
+    async fn finish_change(&self, deadline: Instant) -> ChangeResult {
+        self.commit_change(ChangeMembers::AddVoterIds(BTreeSet::new()), deadline).await
+    }
+
+    async fn commit_change(
+        &self,
+        change: ChangeMembers<ReplicaId, Member>,
+        deadline: Instant,
+    ) -> ChangeResult {
+        let proposed = self.raft.change_membership(change, false);
+        Ok(match self.commit(proposed, deadline).await? {
+            Ok(_) => Ok(Changed::Done),
+            Err(Refusal::Failed(why)) => Err(ChangeError::Conflict(why)),
+            Err(refusal) => Err(refusal.into()),
+        })
+    }
+
+    /// What a leader does for the members besides replicating: it finishes a change
+    /// that is half done, and has a learner vote that has caught up.
+    pub(crate) async fn tend_members(&self, metrics: &RaftMetrics<Types>) {
+        let Ok(_turn) = self.changing.try_lock() else { return };
+        let soon = Instant::now() + Duration::from_secs(1);
+        if is_joint(metrics.membership_config.membership()) {
+            if let Ok(Err(error)) = self.finish_change(soon).await {
+                log::debug!("the change of members that is under way is not done: {error}");
+            }
+        } else if let Some(id) = caught_up(metrics).first() {
+            self.promote(*id, soon).await;
+        }
+    }
+}
+
+fn conflict(why: &str) -> ChangeResult {
+    Ok(Err(ChangeError::Conflict(why.into())))
+}
+
+/// Whether a change is between its two steps.
+fn is_joint(membership: &Membership<ReplicaId, Member>) -> bool {
+    membership.get_joint_config().len() > 1
+}
+
+/// The learners that have nearly all of the log.
+fn caught_up(metrics: &RaftMetrics<Types>) -> Vec<ReplicaId> {
+    let learners = metrics.membership_config.membership().learner_ids();
+    learners.filter(|id| has_log(metrics, *id, CAUGHT_UP_ENTRIES)).collect()
+}
+
+/// Whether another member has the log of this leader, but for so many entries.
+fn has_log(metrics: &RaftMetrics<Types>, id: ReplicaId, may_lack: u64) -> bool {
+    let replication = metrics.replication.as_ref();
+    let matched = replication.and_then(|all| all.get(&id).copied().flatten());
+    let last = metrics.last_log_index.unwrap_or(0);
+    matched.is_some_and(|matched| matched.index + may_lack >= last)
+}

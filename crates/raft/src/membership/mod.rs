@@ -1,0 +1,6 @@
+//! Founding a cluster, changing its members, and detecting stale copies of their data.
+
+pub mod announcing;
+pub mod belonging;
+pub mod generations;
+pub mod members;

@@ -1,0 +1,192 @@
+//! What another replica cannot honestly say. It is refused before anything is
+//! changed: one message that is taken for the word of a leader of the last term
+//! there is would end all elections.
+
+use openraft::EntryPayload;
+use openraft::async_runtime::Instant as _;
+use openraft::entry::RaftEntry;
+
+use super::raising::MAX_INDEX_FLOOR;
+use crate::message::{Announcement, Call, Reply, SnapshotChunk};
+use crate::planted::{Bug, is_planted};
+use crate::replica::Replica;
+use crate::support::lock::lock;
+use crate::transport::network::other_cluster;
+use crate::types::{Entry, LogId, Publication, Request, Vote};
+use identity::{ClusterId, ReplicaId};
+
+/// The furthest that a term may be above the one that is known: with an election
+/// every 100 ms it takes 13 years to come so far, and a caller that goes on by such
+/// leaps needs 4 billion to the end.
+const MAX_TERMS: u64 = 1 << 32;
+
+/// The furthest that an index may be above the last one that is known: at a
+/// million entries a second it takes 12 days to come so far, and nobody has so
+/// much on a disk.
+const MAX_ENTRIES: u64 = 1 << 40;
+
+impl Replica {
+    /// Checks a call before it is served; gives the answer to one that is not.
+    pub(crate) fn refusal_of(
+        &self,
+        from: ReplicaId,
+        cluster: Option<ClusterId>,
+        call: &Call,
+    ) -> Option<Reply> {
+        if let Call::Identify = call {
+            return None;
+        }
+        let (id, held) = (self.settings.id, self.peers.cluster().get());
+        let is_served = is_planted(self.settings.bug, Bug::OtherClusterIsServed);
+        if held.is_none() || (cluster != held && !is_served) {
+            // One of the two has no quorum and serves nobody, and nothing else tells why.
+            if held.is_some() && cluster.is_some() && self.told_of_stranger.is_due("") {
+                log::warn!("replica {id}: {}", other_cluster(from, cluster, held));
+            }
+            return Some(Reply::OtherCluster { held });
+        }
+        if self.state.members().retired.contains(&from) {
+            return Some(Reply::Removed);
+        }
+        if !self.takes_part() && !call.is_preliminary() {
+            let why = format!("replica {id} waits until others know that it is back");
+            return Some(Reply::Refused(why));
+        }
+        self.check_content(from, call).err().map(Reply::Refused)
+    }
+
+    /// Whether a member can honestly say it; the error says what is wrong.
+    fn check_content(&self, from: ReplicaId, call: &Call) -> Result<(), String> {
+        match call {
+            Call::Append(rpc) => {
+                let term = self.check_vote(from, &rpc.vote)?;
+                self.check_position(rpc.leader_commit, term)?;
+                self.check_position(rpc.prev_log_id, term)?;
+                let first = rpc.prev_log_id.map_or(0, |id| id.index + 1);
+                let applied = self.state.summary().applied.last;
+                let mut entries = rpc.entries.iter().zip(first..);
+                entries.try_for_each(|(entry, index)| check_entry(entry, index, term, applied))
+            }
+            Call::Vote(rpc) | Call::PreVote(rpc) => {
+                let term = self.check_vote(from, &rpc.vote)?;
+                self.check_position(rpc.last_log_id, term)
+            }
+            Call::TransferLeader(rpc) => {
+                let term = self.check_vote(from, rpc.from_leader())?;
+                self.check_position(rpc.last_log_id().copied(), term)
+            }
+            Call::Snapshot(SnapshotChunk { vote, meta, .. }) => {
+                let term = self.check_vote(from, vote)?;
+                self.check_position(meta.last_log_id, term)
+            }
+            Call::Announce(Announcement { generation, members }) => {
+                let generations = self.generations();
+                ensure(generations.is_plausible(from, *generation), || {
+                    let (count, known) = (generation.count, generations.of(from).count);
+                    format!("generation {count} of replica {from} is made up: {known} is the last")
+                })?;
+                self.check_position(*members.log_id(), self.last_plausible_term())?;
+                self.check_membership(from)
+            }
+            Call::Join(Publication { id, .. }) => {
+                ensure(*id == from, || format!("replica {from} speaks for replica {id}"))
+            }
+            // A member passes on to the leader whom it lets in.
+            Call::ReadIndex
+            | Call::Submit { .. }
+            | Call::Change { .. }
+            | Call::Raise { .. }
+            | Call::Publish(_) => {
+                ensure(self.is_member(from), || format!("replica {from} is not a member"))
+            }
+            Call::Identify | Call::Hello | Call::Probe => Ok(()),
+        }
+    }
+
+    fn last_plausible_term(&self) -> u64 {
+        let known = lock(&self.log).vote.map_or(0, |vote| vote.leader_id.term);
+        known.saturating_add(MAX_TERMS)
+    }
+
+    /// A vote is for its sender, in a term that elections may have come to, which is
+    /// given back.
+    fn check_vote(&self, from: ReplicaId, vote: &Vote) -> Result<u64, String> {
+        let (term, for_whom) = (vote.leader_id.term, vote.leader_id.voted_for);
+        ensure(for_whom == from, || format!("replica {from} speaks for replica {for_whom}"))?;
+        let last = self.last_plausible_term();
+        ensure(term <= last, || format!("term {term} of replica {from} is made up"))?;
+        self.check_membership(from)?;
+        Ok(term)
+    }
+
+    /// Who is not a member by the log of this replica is heard all the same, unless it
+    /// has a leader: the log may lack the entry that made it one.
+    fn check_membership(&self, from: ReplicaId) -> Result<(), String> {
+        // The common case first: it costs the least.
+        ensure(self.is_member(from) || !self.is_led_by_another(from), || {
+            format!("replica {from} is not a member, and there is a leader")
+        })
+    }
+
+    /// Whether another than `from` leads, and has shown so within an election
+    /// time: this replica by the answers of a quorum, or to this replica.
+    fn is_led_by_another(&self, from: ReplicaId) -> bool {
+        let metrics = self.metrics();
+        let Some(leader) = metrics.current_leader.filter(|leader| *leader != from) else {
+            return false;
+        };
+        let silence = match leader == self.settings.id {
+            true => metrics.last_quorum_acked.map(|acked| acked.into_inner().elapsed()),
+            false => Some(lock(&self.led_at).elapsed()),
+        };
+        silence.is_some_and(|silence| silence < self.settings.election.0)
+    }
+
+    /// A position in the log of a sender lies in no later term than its own, and no
+    /// further ahead than logs grow.
+    fn check_position(&self, position: Option<LogId>, last_term: u64) -> Result<(), String> {
+        let Some(position) = position else { return Ok(()) };
+        let (term, index) = (**position.committed_leader_id(), position.index);
+        let known = lock(&self.log).last.map_or(0, |last| last.index);
+        ensure(term <= last_term, || format!("entry {index} is of term {term}, a later one"))?;
+        ensure(index <= known.saturating_add(MAX_ENTRIES), || {
+            format!("entry {index} is made up: {known} is the last one here")
+        })
+    }
+
+    /// Whether it is one, applied or in the log. Where there is no log yet,
+    /// anybody may be.
+    fn is_member(&self, id: ReplicaId) -> bool {
+        if self.state.members().url(id).is_some() {
+            return true;
+        }
+        let metrics = self.metrics();
+        let in_log = metrics.membership_config.membership();
+        in_log.get_node(&id).is_some() || in_log.nodes().next().is_none()
+    }
+}
+
+fn ensure(holds: bool, why: impl FnOnce() -> String) -> Result<(), String> {
+    if holds { Ok(()) } else { Err(why()) }
+}
+
+/// An entry stands where it belongs, and is of no later term than its leader. One that
+/// is applied here is committed and stays what it is (§5.4.3).
+fn check_entry(
+    entry: &Entry,
+    index: u64,
+    leader_term: u64,
+    applied: Option<LogId>,
+) -> Result<(), String> {
+    let (found, term) = (entry.index(), **entry.log_id().committed_leader_id());
+    ensure(found == index, || format!("entry {found} stands where {index} belongs"))?;
+    ensure(term <= leader_term, || format!("entry {index} is of term {term}, a later one"))?;
+    if let EntryPayload::Normal(Request::Raise(raise)) = &entry.payload {
+        raise.check(MAX_INDEX_FLOOR)?;
+    }
+    let contradicts = applied.is_some_and(|applied| {
+        let last_term = **applied.committed_leader_id();
+        index <= applied.index && term > last_term || index == applied.index && term != last_term
+    });
+    ensure(!contradicts, || format!("entry {index} of term {term} contradicts what is committed"))
+}

@@ -1,0 +1,195 @@
+//! A leader that no quorum hears, that no quorum can call, or whose disk takes nothing,
+//! leads no longer.
+//!
+//! Raft elects nobody as long as a leader's heartbeats arrive, whether it can do
+//! anything or not. So two checks end that:
+//!
+//! 1. A leader that has heard no quorum for the longest election time sends no
+//!    heartbeats and no entries any more, which renews no follower's lease, and
+//!    counts as no leader (§6.2 of the dissertation: it steps down). It goes on as
+//!    soon as a quorum answers its probes, unless another one was elected. So does a
+//!    leader whose disk has owed an answer to a write for four times as long: some disks
+//!    take long at times, and those of the others may be no better.
+//! 2. A leader whose heartbeats arrive, but that no quorum can call, or whose disk is
+//!    full, hands over to a voter that is better off; and who would be such a leader does
+//!    not stand for election, for a while.
+//!
+//! openraft keeps such a leader and only refuses what it would append; its own
+//! setting for the first check (`quorum_loss_probe_interval`) lets heartbeats
+//! through again and again and never withholds entries.
+
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use openraft::async_runtime::Instant as _;
+use openraft::async_runtime::watch::WatchReceiver;
+use openraft::metrics::RaftMetrics;
+use tokio::time::{Instant, sleep};
+
+use crate::message::{Call, Lane, Probed, Reply};
+use crate::planted::{Bug, is_planted};
+use crate::replica::Replica;
+use crate::support::lock::lock;
+use crate::transport::reachability::{UNREACHED_ELECTIONS, is_quorum};
+use crate::types::Types;
+use identity::ReplicaId;
+
+/// For so many election times a replica that cannot be called does not stand for election.
+/// Then it does: if the others' logs lack entries, only it can win (§5.4.1).
+const HOLD_ELECTIONS: u32 = 8;
+
+/// What the check remembers from one look to the next.
+struct Looks {
+    /// The term in which this replica leads, and since when at the earliest.
+    leads: Option<(u64, Instant)>,
+    probes_at: Instant,
+    hands_over_at: Instant,
+    /// Since when there are others that should stand for election instead.
+    yields_since: Option<Instant>,
+    /// The last leader that was seen.
+    leader: Option<ReplicaId>,
+}
+
+impl Replica {
+    /// Checks the quorum as often as heartbeats go out, as long as the replica
+    /// runs.
+    pub(crate) async fn check_quorum(self) {
+        let now = Instant::now();
+        let mut looks = Looks {
+            leads: None,
+            probes_at: now,
+            hands_over_at: now,
+            yields_since: None,
+            leader: None,
+        };
+        loop {
+            sleep(self.settings.heartbeat).await;
+            let metrics = self.metrics();
+            if metrics.running_state.is_err() {
+                return;
+            }
+            if let Some(leader) = self.leader().filter(|leader| looks.leader != Some(*leader)) {
+                looks.leader = Some(leader);
+                self.quorum.leader_changes.fetch_add(1, Ordering::Relaxed);
+            }
+            let now = Instant::now();
+            let voters = metrics.membership_config.membership().voter_ids();
+            let voters: Vec<ReplicaId> = voters.collect();
+            // One that is being removed may lead until that is committed.
+            let me = self.settings.id;
+            if !voters.contains(&me) && metrics.current_leader != Some(me) {
+                continue;
+            }
+            if now >= looks.probes_at {
+                looks.probes_at = now + self.settings.election.1 / 2;
+                self.probe(now, &voters);
+            }
+            self.check_heard(now, &metrics, &mut looks);
+            self.check_callable(now, &metrics, &mut looks).await;
+        }
+    }
+
+    /// Probes all other voters.
+    fn probe(&self, now: Instant, voters: &[ReplicaId]) {
+        for id in voters.iter().copied().filter(|id| *id != self.settings.id) {
+            let Some(url) = self.url_of(id) else { continue };
+            let timeout = self.settings.election.1;
+            let reply = self.peers.call(id, &url, Lane::Control, Call::Probe, timeout);
+            self.quorum.reachability.note_sent(now, id);
+            let replica = self.clone();
+            tokio::task::spawn_local(async move {
+                if let Ok(Reply::Probed(said)) = reply.await {
+                    replica.quorum.reachability.note_answer(now, id, said);
+                }
+            });
+        }
+    }
+
+    /// Tells another voter what it can do with this one.
+    pub(crate) fn answer_probe(&self, from: ReplicaId) -> Reply {
+        let (now, reachability) = (Instant::now(), &self.quorum.reachability);
+        let metrics = self.raft.server_metrics();
+        let metrics = metrics.borrow_watched();
+        let membership = metrics.membership_config.membership();
+        let is_full = self.state.is_disk_full();
+        Reply::Probed(Probed {
+            reaches_prober: reachability.reaches(now, from),
+            is_eligible: !is_full && reachability.is_eligible(now, membership),
+            is_full,
+        })
+    }
+
+    /// Check quorum: does a quorum hear this leader, and does its disk take what it appends?
+    fn check_heard(&self, now: Instant, metrics: &RaftMetrics<Types>, looks: &mut Looks) {
+        if is_planted(self.settings.bug, Bug::HeartbeatsWithoutQuorum) {
+            return;
+        }
+        let (me, longest) = (self.settings.id, self.settings.election.1);
+        let term = metrics.current_term;
+        looks.leads = match looks.leads {
+            _ if metrics.current_leader != Some(me) => None,
+            Some((known, since)) if known == term => Some((term, since)),
+            Some(_) | None => Some((term, now)),
+        };
+        let membership = metrics.membership_config.membership();
+        let is_alone = is_quorum(&[me].into(), membership);
+        let leads = looks.leads.filter(|_| !is_alone);
+        let silence = leads.map_or(Duration::ZERO, |(_, since)| {
+            let leading = now.duration_since(since);
+            metrics
+                .last_quorum_acked
+                .map_or(leading, |acked| acked.into_inner().elapsed().min(leading))
+        });
+        let writing_since = lock(&self.log).writing_since.filter(|_| leads.is_some());
+        let writing = writing_since.map_or(Duration::ZERO, |since| now.duration_since(since));
+        let (is_lost, hangs) = (silence > longest, writing > UNREACHED_ELECTIONS * longest);
+        let answers = || self.quorum.reachability.reaches_quorum(now - longest, membership);
+        let is_silent = hangs || (is_lost && !answers());
+        let was_silent = self.quorum.set(is_lost || hangs, is_silent);
+        if is_silent && !was_silent {
+            let (why, time) = match hangs {
+                true => ("its disk has not taken a write", writing),
+                false => ("no majority has answered", silence),
+            };
+            log::warn!(
+                "replica {me}: it led term {term}, but {why} for {} ms: it stops its heartbeats, so \
+                 that others can be elected",
+                time.as_millis()
+            );
+        } else if was_silent && !is_silent {
+            log::info!("replica {me}: it can lead again, or another replica leads");
+        }
+    }
+
+    /// Callability: can a quorum call this replica, and does its disk have space?
+    async fn check_callable(&self, now: Instant, metrics: &RaftMetrics<Types>, looks: &mut Looks) {
+        if is_planted(self.settings.bug, Bug::LeadsUnreachable) {
+            return;
+        }
+        let (me, longest) = (self.settings.id, self.settings.election.1);
+        let membership = metrics.membership_config.membership();
+        let reachability = &self.quorum.reachability;
+        let (cut_off, eligible) = (reachability.cut_off(now), reachability.eligible(now));
+        let is_uncalled = !cut_off.is_empty() && !reachability.is_eligible(now, membership);
+        let yields = (is_uncalled || self.state.is_disk_full()) && !eligible.is_empty();
+        looks.yields_since = yields.then(|| looks.yields_since.unwrap_or(now));
+        let held_until = looks
+            .yields_since
+            .map(|since| since.max(*lock(&self.led_at)) + HOLD_ELECTIONS * longest);
+        self.raft.runtime_config().elect(held_until.is_none_or(|until| now >= until));
+        // One that lacks entries would refuse, and wait for them in vain.
+        let may_hand_over = is_uncalled || self.is_successor_caught_up();
+        if yields && self.leader() == Some(me) && now >= looks.hands_over_at && may_hand_over {
+            looks.hands_over_at = now + UNREACHED_ELECTIONS * longest;
+            match is_uncalled {
+                true => log::warn!(
+                    "replica {me}: it leads, but no majority can call it, not {cut_off:?}: is {:?} \
+                     its address, and open to the others?",
+                    self.url_of(me).unwrap_or_default()
+                ),
+                false => log::warn!("replica {me}: it leads, but no space is left on its disk"),
+            }
+            self.hand_over(now + longest).await;
+        }
+    }
+}

@@ -1,0 +1,158 @@
+//! What clients ask.
+//!
+//! Writes go to the leader, who appends them; the answer comes when the entry
+//! is committed and applied there. Reads ask the leader for a read index
+//! (§6.4 of the dissertation), once for all reads that wait, and are then
+//! served from this replica's own state as soon as it has applied that index.
+//!
+//! Outcomes: what openraft refused before it appended is a definite failure,
+//! and tried again until the client's deadline; what was appended and
+//! lost its leader, or was forwarded and lost its answer, is unknown.
+
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use futures::future::LocalBoxFuture;
+use tokio::sync::{mpsc, oneshot};
+use tokio::time::{Instant, timeout_at};
+
+use super::gathering::gather;
+use super::serve::unexpected;
+use crate::message::{Call, ChangeError, Changed, Lane, MemberChange, Reply};
+use crate::replica::{Replica, WaitingRead};
+use identity::Raise;
+use kv::{Answer, Key, LogPosition, Refusal, Submission};
+
+/// How long one question may look for a leader. Who waits longer asks again.
+const ROUND_TIMEOUT: Duration = Duration::from_millis(500);
+
+impl Replica {
+    /// Runs a command, if it can be done before the deadline.
+    pub fn submit(
+        &self,
+        key: Key,
+        submission: Submission,
+        deadline: Instant,
+    ) -> LocalBoxFuture<'_, Result<Answer, Refusal>> {
+        Box::pin(async move {
+            if submission.is_read() {
+                self.catch_up(deadline).await?;
+                return self.state.get(&key);
+            }
+            self.wait_until_confirmed(deadline).await?;
+            // Most commands come to the leader, which has nobody to look for.
+            if self.leader() == Some(self.settings.id)
+                && let Ok(result) = self.write(key.clone(), submission.clone(), deadline).await
+            {
+                return result;
+            }
+            let call = |timeout_ms| {
+                let (key, submission) = (key.clone(), submission.clone());
+                Call::Submit { key, submission, timeout_ms }
+            };
+            match Box::pin(self.at_leader(deadline, Lane::Forward, call)).await? {
+                Reply::Submitted(result) => result,
+                other => Err(unexpected(&other)),
+            }
+        })
+    }
+
+    /// Changes the members, if it can be done before the deadline.
+    pub fn change(
+        &self,
+        change: MemberChange,
+        deadline: Instant,
+    ) -> LocalBoxFuture<'_, Result<Changed, ChangeError>> {
+        Box::pin(async move {
+            self.wait_until_confirmed(deadline).await?;
+            let call = |timeout_ms| Call::Change { change: change.clone(), timeout_ms };
+            match self.at_leader(deadline, Lane::Members, call).await? {
+                Reply::Changed(result) => result,
+                other => Err(unexpected(&other).into()),
+            }
+        })
+    }
+
+    /// Raises a cluster-wide number. The caller has checked that every member supports its level.
+    pub fn raise(
+        &self,
+        raise: Raise,
+        deadline: Instant,
+    ) -> LocalBoxFuture<'_, Result<(), ChangeError>> {
+        Box::pin(async move {
+            self.wait_until_confirmed(deadline).await?;
+            let call = |timeout_ms| Call::Raise { raise, timeout_ms };
+            match self.at_leader(deadline, Lane::Members, call).await? {
+                Reply::Changed(result) => result.map(drop),
+                other => Err(unexpected(&other).into()),
+            }
+        })
+    }
+
+    /// Whether it is a member and has been up to date once since it started. Until then its
+    /// state may be empty or belong to another cluster, so it must not serve stale reads.
+    pub fn has_caught_up(&self) -> bool {
+        self.has_caught_up.load(Ordering::Relaxed)
+            && self.state.members().url(self.settings.id).is_some()
+    }
+
+    /// Waits until all that was done before now is applied here.
+    pub fn catch_up(&self, deadline: Instant) -> LocalBoxFuture<'_, Result<(), Refusal>> {
+        Box::pin(async move {
+            self.wait_until_confirmed(deadline).await?;
+            let position = self.read_index(deadline).await?;
+            timeout_at(deadline, self.state.applied(position.index)).await.map_err(|_| {
+                let behind = self.state.summary().applied.index().unwrap_or(0);
+                Refusal::Failed(format!(
+                    "this replica has applied entry {behind} and needs {}; use another one",
+                    position.index
+                ))
+            })?;
+            self.has_caught_up.store(true, Ordering::Relaxed);
+            Ok(())
+        })
+    }
+
+    /// The entry that must have been applied before a read that begins now is
+    /// served.
+    async fn read_index(&self, deadline: Instant) -> Result<LogPosition, Refusal> {
+        let mut why = "the timeout was too short".to_owned();
+        while Instant::now() < deadline {
+            let (read, position) = oneshot::channel();
+            // Nobody takes it when the replica has stopped.
+            let _ = self.reads.send(read);
+            match timeout_at(deadline, position).await {
+                Ok(Ok(Ok(position))) => return Ok(position),
+                // A read may always be tried again, but a way that is broken
+                // breaks again at once.
+                Ok(Ok(Err(refusal))) => {
+                    why = refusal.to_string();
+                    self.pause(deadline).await;
+                }
+                Ok(Err(_)) => return Err(Refusal::Failed("the replica has stopped".into())),
+                Err(_) => {}
+            }
+        }
+        Err(Refusal::Failed(why))
+    }
+
+    /// Asks the leader for one read index after the other, each for all reads that have
+    /// come since it was asked last: that answer is too old for them.
+    pub(crate) async fn ask_for_reads(self, mut reads: mpsc::UnboundedReceiver<WaitingRead>) {
+        while let Some(first) = reads.recv().await {
+            gather(|| false).await;
+            let mut waiting = vec![first];
+            waiting.extend(std::iter::from_fn(|| reads.try_recv().ok()));
+            let deadline = Instant::now() + ROUND_TIMEOUT;
+            let position = match self.at_leader(deadline, Lane::Read, |_| Call::ReadIndex).await {
+                Ok(Reply::ReadIndex(position)) => Ok(position),
+                Ok(other) => Err(unexpected(&other)),
+                Err(refusal) => Err(refusal),
+            };
+            for read in waiting {
+                // Who has gone does not wait.
+                let _ = read.send(position.clone());
+            }
+        }
+    }
+}

@@ -1,0 +1,214 @@
+//! What only a leader does.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use futures::future::LocalBoxFuture;
+use openraft::async_runtime::watch::WatchReceiver;
+use openraft::error::{ClientWriteError, ForwardToLeader, LinearizableReadError, RaftError};
+use openraft::raft::{ClientWriteResponse, ReadPolicy};
+use tokio::sync::{mpsc, oneshot};
+use tokio::time::{Instant, timeout_at};
+
+use super::writes::{WaitingWrite, Written, append_groups};
+use crate::machine::state::position;
+use crate::message::NotLeader;
+use crate::planted::{Bug, is_planted};
+use crate::replica::Replica;
+use crate::transport::reachability::is_quorum;
+use crate::types::{Request, Response, Types};
+use identity::ReplicaId;
+use kv::{Answer, Key, LogPosition, Refusal, Submission};
+
+/// How long to wait before somebody else is asked who leads.
+const PAUSE: Duration = Duration::from_millis(20);
+
+type Proposed = Result<ClientWriteResponse<Types>, RaftError<Types, ClientWriteError<Types>>>;
+
+impl Replica {
+    /// Waits until what this leader proposed is committed and applied.
+    pub(crate) async fn commit(
+        &self,
+        proposed: impl Future<Output = Proposed>,
+        deadline: Instant,
+    ) -> Result<Result<ClientWriteResponse<Types>, Refusal>, NotLeader> {
+        let unknown = |why: &str| Ok(Err(Refusal::Unknown(why.into())));
+        let Ok(result) = timeout_at(deadline, proposed).await else {
+            return unknown("no quorum of replicas took it in time; it may still take effect");
+        };
+        match result {
+            Ok(written) => Ok(Ok(written)),
+            Err(RaftError::APIError(error)) => match error {
+                ClientWriteError::ForwardToLeader(forward) => Err(NotLeader(forward.leader_id)),
+                ClientWriteError::LogEntryDiscarded(_) => {
+                    unknown("another replica took the lead meanwhile; it may have taken effect")
+                }
+                ClientWriteError::ChangeMembershipError(_)
+                | ClientWriteError::PreconditionFailed(_) => {
+                    Ok(Err(Refusal::Failed(error.to_string())))
+                }
+            },
+            Err(RaftError::Fatal(error)) => {
+                unknown(&format!("the replica has stopped: {error}; it may have taken effect"))
+            }
+        }
+    }
+
+    /// Appends a command and applies it.
+    pub(crate) async fn write(
+        &self,
+        key: Key,
+        submission: Submission,
+        deadline: Instant,
+    ) -> Written {
+        let unknown = |why: &str| Ok(Err(Refusal::Unknown(why.into())));
+        if !submission.is_read()
+            && let Some(full) = self.who_is_full()
+        {
+            let why = format!("no space is left on the disk of {full}");
+            return Ok(Err(Refusal::Full(why)));
+        }
+        let (written, result) = oneshot::channel();
+        // Nobody takes it when the replica has stopped.
+        let _ = self.writes.send(WaitingWrite { key, submission, deadline, written });
+        match timeout_at(deadline, result).await {
+            Ok(Ok(result)) => result,
+            Ok(Err(_)) => unknown("the replica has stopped; it may have taken effect"),
+            Err(_) => unknown("no quorum of replicas took it in time; it may still take effect"),
+        }
+    }
+
+    /// Who has no space for entries, if this replica leads and cannot do without them.
+    fn who_is_full(&self) -> Option<String> {
+        let me = self.settings.id;
+        match self.leader() == Some(me) {
+            false => None,
+            true if self.state.is_disk_full() => Some(format!("the leader, replica {me}")),
+            true => self.full_quorum().map(|full| format!("replicas {full:?}")),
+        }
+    }
+
+    /// The replicas without space for entries, if the others are no quorum. No leader takes
+    /// commands then.
+    pub(crate) fn full_quorum(&self) -> Option<BTreeSet<ReplicaId>> {
+        let mut full = self.quorum.reachability.full(Instant::now());
+        if self.state.is_disk_full() {
+            full.insert(self.settings.id);
+        }
+        if full.is_empty() {
+            return None;
+        }
+        let metrics = self.raft.server_metrics();
+        let metrics = metrics.borrow_watched();
+        let membership = metrics.membership_config.membership();
+        let others = membership.voter_ids().filter(|id| !full.contains(id)).collect();
+        (!is_quorum(&others, membership)).then_some(full)
+    }
+
+    /// Whether the voter that would lead next has the whole log of this leader.
+    pub(crate) fn is_successor_caught_up(&self) -> bool {
+        let metrics = self.metrics();
+        let replicated = |id| metrics.replication.as_ref()?.get(&id).copied().flatten();
+        let matched = self.successor().and_then(replicated).map(|id| id.index);
+        matched.is_some() && matched == metrics.last_log_index
+    }
+
+    /// Appends the commands that wait, entry after entry.
+    pub(crate) async fn append_waiting(self, queue: mpsc::UnboundedReceiver<WaitingWrite>) {
+        append_groups(queue, self.settings.election.1, |group| self.clone().append(group)).await;
+    }
+
+    async fn append(self, group: Vec<WaitingWrite>) {
+        let Some(deadline) = group.iter().map(|waiting| waiting.deadline).max() else { return };
+        let split = |waiting: WaitingWrite| ((waiting.key, waiting.submission), waiting.written);
+        let (commands, writers): (Vec<_>, Vec<_>) = group.into_iter().map(split).unzip();
+        let proposed = self.raft.client_write(Request::Submit(commands));
+        let result = self.commit(proposed, deadline).await;
+        for (at, writer) in writers.into_iter().enumerate() {
+            let written = match &result {
+                Err(not_leader) => Err(*not_leader),
+                Ok(Err(refusal)) => Ok(Err(refusal.clone())),
+                Ok(Ok(ClientWriteResponse {
+                    data: Response::Applied(applied), log_id, ..
+                })) => {
+                    let ((outcome, index), position) = (applied[at].clone(), position(log_id));
+                    Ok(Ok(Answer { outcome, index, position: Some(position) }))
+                }
+                Ok(Ok(_)) => unreachable!("commands have outcomes"),
+            };
+            // Who no longer waits has been told that it is unknown.
+            let _ = writer.send(written);
+        }
+    }
+
+    /// Makes sure that this replica still leads; gives the index that a read
+    /// which began before must have applied.
+    pub(crate) async fn confirm_leadership(&self) -> Result<LogPosition, NotLeader> {
+        if is_planted(self.settings.bug, Bug::ReadWithoutReadIndex)
+            && self.metrics().current_leader == Some(self.settings.id)
+            && let Some(position) = self.state.summary().applied.position()
+        {
+            return Ok(position);
+        }
+        match self.raft.get_read_linearizer(ReadPolicy::ReadIndex).await {
+            Ok(linearizer) => Ok(position(linearizer.read_log_id().log_id())),
+            Err(RaftError::APIError(LinearizableReadError::ForwardToLeader(ForwardToLeader {
+                leader_id,
+                ..
+            }))) => Err(NotLeader(leader_id)),
+            Err(RaftError::APIError(LinearizableReadError::QuorumNotEnough(_)))
+            | Err(RaftError::Fatal(_)) => Err(NotLeader(None)),
+        }
+    }
+
+    /// Who was elected, as far as this replica knows, whether a quorum hears it or not.
+    pub(crate) fn elected(&self) -> Option<ReplicaId> {
+        self.raft.server_metrics().borrow_watched().current_leader
+    }
+
+    /// Waits until somebody was elected who fits. A replica that has stopped learns of
+    /// nobody.
+    pub(crate) async fn until_elected(&self, fits: impl Fn(Option<ReplicaId>) -> bool) {
+        let mut metrics = self.raft.server_metrics();
+        while !fits(metrics.borrow_and_update().current_leader) {
+            if metrics.changed().await.is_err() {
+                return std::future::pending().await;
+            }
+        }
+    }
+
+    /// Waits a little, or until another leader is known, but not beyond the deadline.
+    pub(crate) async fn pause(&self, deadline: Instant) {
+        let before = self.elected();
+        let changed = self.until_elected(|leader| leader != before);
+        // Either way it was long enough.
+        let _ = timeout_at(deadline.min(Instant::now() + PAUSE), changed).await;
+    }
+
+    /// Hands leadership to another member, if this replica leads and there is
+    /// one that is up to date; waits until that has happened.
+    pub fn hand_over(&self, deadline: Instant) -> LocalBoxFuture<'_, ()> {
+        Box::pin(async move {
+            let (me, Some(to)) = (self.settings.id, self.successor()) else { return };
+            log::info!("replica {me}: handing leadership to replica {to}");
+            if self.raft.trigger().transfer_leader(to).await.is_err() {
+                return;
+            }
+            let changed = self.until_elected(|leader| leader.is_some_and(|leader| leader != me));
+            if timeout_at(deadline, changed).await.is_err() {
+                log::warn!("replica {to} did not take leadership over in time");
+            }
+        })
+    }
+
+    /// The voter that has the most of the log, of those that a quorum can call if
+    /// there are such, if this replica leads.
+    fn successor(&self) -> Option<ReplicaId> {
+        let metrics = self.metrics();
+        let replication = metrics.replication.as_ref()?;
+        let eligible = self.quorum.reachability.eligible(Instant::now());
+        let voters = metrics.membership_config.membership().voter_ids();
+        let others = voters.filter(|id| *id != self.settings.id);
+        others.max_by_key(|id| (eligible.contains(id), replication.get(id).copied().flatten()))
+    }
+}

@@ -1,0 +1,11 @@
+//! How a running replica handles requests from clients and other replicas.
+
+pub mod callers;
+pub mod check_quorum;
+pub mod clients;
+pub mod gathering;
+pub mod leader;
+pub mod raising;
+pub mod receiving;
+pub mod serve;
+pub mod writes;

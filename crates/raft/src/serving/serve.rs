@@ -1,0 +1,220 @@
+//! What other replicas ask of this one, and what this one asks of the leader, which
+//! may be itself.
+
+use std::time::Duration;
+
+use futures::future::LocalBoxFuture;
+use openraft::EntryPayload;
+use openraft::raft::AppendEntriesResponse;
+use tokio::time::{Instant, sleep};
+
+use crate::message::{Announcement, Call, Lane, Message, Reply};
+use crate::planted::{Bug, is_planted};
+use crate::replica::Replica;
+use crate::support::lock::lock;
+use crate::transport::peers::RpcError;
+use crate::types::{Entry, Publication, Published, Request};
+use identity::ReplicaId;
+use kv::Refusal;
+
+/// How long a leader that was deposed may take to answer what it has done.
+const LAST_ANSWERS: Duration = Duration::from_millis(150);
+/// So many marks of a member a full replica takes no note of: those of ten minutes.
+const MARKS_MISSED: u64 = 600;
+/// How long the note of a member may take.
+const PUBLISH_TIMEOUT: Duration = Duration::from_secs(2);
+
+impl Replica {
+    /// Answers another replica. A caller that is refused changes nothing.
+    pub fn serve(
+        &self,
+        from: ReplicaId,
+        Message { cluster, call }: Message,
+    ) -> LocalBoxFuture<'_, Reply> {
+        Box::pin(async move {
+            match self.refusal_of(from, cluster, &call) {
+                None => self.answer(from, call).await.unwrap_or_else(|refusal| refusal),
+                Some(refusal) => refusal,
+            }
+        })
+    }
+
+    async fn answer(&self, from: ReplicaId, call: Call) -> Result<Reply, Reply> {
+        let deadline = |timeout_ms: u32| Instant::now() + Duration::from_millis(timeout_ms.into());
+        // It goes on following its leader, and catches up once there is space.
+        if self.state.is_disk_full() && !self.has_space_for(from, &call) {
+            let why = "no space is left on its disk";
+            if self.told_of_full.is_due("") {
+                log::warn!("replica {}: it takes no entries: {why}", self.settings.id);
+            }
+            return Err(refused(why));
+        }
+        Ok(match call {
+            Call::Append(rpc) => {
+                let response = self.raft.append_entries(rpc).await.map_err(refused)?;
+                if !matches!(response, AppendEntriesResponse::HigherVote(_)) {
+                    *lock(&self.led_at) = Instant::now();
+                }
+                Reply::Appended(response)
+            }
+            Call::Vote(rpc) => Reply::Voted(self.raft.vote(rpc).await.map_err(refused)?),
+            Call::PreVote(rpc) => Reply::PreVoted(self.raft.pre_vote(rpc).await.map_err(refused)?),
+            Call::TransferLeader(rpc) => {
+                let response = self.raft.handle_transfer_leader(rpc).await;
+                Reply::Transferred(response.map_err(refused)?)
+            }
+            Call::Snapshot(chunk) => Reply::Snapshot(self.take(chunk).await.map_err(refused)?),
+            Call::ReadIndex => {
+                self.thrifty.note_reader(Instant::now(), from);
+                Reply::ReadIndex(self.confirm_leadership().await?)
+            }
+            Call::Submit { key, submission, timeout_ms } => {
+                Reply::Submitted(self.write(key, submission, deadline(timeout_ms)).await?)
+            }
+            Call::Change { change, timeout_ms } => {
+                Reply::Changed(self.change_members(&change, deadline(timeout_ms)).await?)
+            }
+            Call::Raise { raise, timeout_ms } => {
+                Reply::Changed(self.append_raise(raise, deadline(timeout_ms)).await?)
+            }
+            Call::Publish(publication) => {
+                let published = self.publish(publication, Instant::now() + PUBLISH_TIMEOUT);
+                Reply::Published(published.await?.map_err(refused)?)
+            }
+            Call::Join(publication) => {
+                let noted = self.note(publication, Instant::now() + PUBLISH_TIMEOUT);
+                Reply::Joined(noted.await.map_err(refused)?)
+            }
+            Call::Hello => Reply::Noted,
+            Call::Identify => Reply::Identity(self.identity()),
+            Call::Probe => self.answer_probe(from),
+            Call::Announce(announcement) => {
+                self.note_announced(from, announcement).await.map_err(refused)?
+            }
+        })
+    }
+
+    /// Whether a replica whose disk is full takes a call. A new leader serves reads only after
+    /// it has committed what its predecessors left (§8). If no quorum has space, full disks
+    /// take these entries from their reserve. They are few, since no leader appends commands
+    /// then. Of the marks that others make each second it takes few notes: they would use
+    /// the reserve up.
+    fn has_space_for(&self, from: ReplicaId, call: &Call) -> bool {
+        match call {
+            Call::Append(rpc) if rpc.entries.iter().any(holds_commands) => {
+                self.full_quorum().is_some()
+                    && self.state.has_space_for(0)
+                    && !is_planted(self.settings.bug, Bug::FullDisksEndReads)
+            }
+            Call::Announce(Announcement { generation, .. }) => {
+                let generations = &lock(&self.log).generations;
+                let known = generations.of(from);
+                !generations.is_new(from, *generation)
+                    || generation.tag != known.tag
+                    || generation.count > known.count + MARKS_MISSED
+            }
+            _ => true,
+        }
+    }
+
+    /// Asks the leader, and looks for one until the deadline. The call is told how many
+    /// milliseconds are left.
+    pub(crate) async fn at_leader(
+        &self,
+        deadline: Instant,
+        lane: Lane,
+        call: impl Fn(u32) -> Call,
+    ) -> Result<Reply, Refusal> {
+        let me = self.settings.id;
+        let mut leader = self.leader();
+        loop {
+            let timeout = deadline.saturating_duration_since(Instant::now());
+            let call = call(timeout.as_millis() as u32);
+            let reply = match leader.filter(|leader| *leader != me) {
+                None => Ok(Box::pin(self.answer(me, call)).await.unwrap_or_else(|reply| reply)),
+                Some(leader) => match self.url_of(leader) {
+                    Some(url) => {
+                        let reply = self.peers.call(leader, &url, lane, call, timeout);
+                        self.while_it_leads(leader, reply).await
+                    }
+                    None => Err(RpcError::NotSent(format!(
+                        "member {leader} leads, and has not told yet where it is"
+                    ))),
+                },
+            };
+            let (hint, why) = match reply {
+                Ok(Reply::NotLeader { leader }) => {
+                    (leader, "no leader is known that a quorum follows".into())
+                }
+                Ok(Reply::Refused(why)) | Err(RpcError::NotSent(why)) => (None, why),
+                Err(RpcError::MaybeDelivered(why)) => return Err(Refusal::Unknown(why)),
+                Ok(reply) => return Ok(reply),
+            };
+            // A new hint is followed at once, anything else after a pause.
+            if hint.is_some() && hint != leader && hint != Some(me) {
+                leader = hint;
+            } else {
+                self.pause(deadline).await;
+                leader = self.leader();
+            }
+            if Instant::now() >= deadline {
+                return Err(Refusal::Failed(why));
+            }
+        }
+    }
+
+    /// Waits for what a leader answers; once another one leads, not for long,
+    /// since the first one may be cut off. Who leads is what this replica knows,
+    /// which may be older than what it was told of `leader`.
+    async fn while_it_leads(
+        &self,
+        leader: ReplicaId,
+        reply: impl Future<Output = Result<Reply, RpcError>>,
+    ) -> Result<Reply, RpcError> {
+        let before = self.elected();
+        let deposed = async {
+            self.until_elected(|now| now.is_some() && now != before && now != Some(leader)).await;
+            sleep(LAST_ANSWERS).await;
+        };
+        tokio::select! {
+            biased;
+            reply = reply => reply,
+            () = deposed => {
+                let why = format!("replica {leader} leads no more and did not answer");
+                Err(RpcError::MaybeDelivered(why))
+            }
+        }
+    }
+
+    /// Has the leader note a member. Who is none, or not the one that it was, is
+    /// told so without an entry: strangers do not write to the log. What is applied
+    /// here may be old, and then the member asks again.
+    pub(crate) async fn note(
+        &self,
+        publication: Publication,
+        deadline: Instant,
+    ) -> Result<Published, Refusal> {
+        if let Some(refusal) = self.state.members().refusal_of(&publication) {
+            return Ok(refusal);
+        }
+        let call = |_| Call::Publish(publication.clone());
+        match self.at_leader(deadline, Lane::Forward, call).await? {
+            Reply::Published(published) => Ok(published),
+            other => Err(unexpected(&other)),
+        }
+    }
+}
+
+/// Whether an entry may take much space.
+fn holds_commands(entry: &Entry) -> bool {
+    matches!(entry.payload, EntryPayload::Normal(Request::Submit(_)))
+}
+
+fn refused(why: impl ToString) -> Reply {
+    Reply::Refused(why.to_string())
+}
+
+/// Of a leader that answers something else nobody knows what it did.
+pub fn unexpected(reply: &Reply) -> Refusal {
+    Refusal::Unknown(format!("the leader answered something else: {reply:?}"))
+}

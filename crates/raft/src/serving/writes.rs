@@ -1,0 +1,132 @@
+//! One entry for all commands that wait.
+//!
+//! Each entry of the log costs the same, whatever it holds: a row on every
+//! replica's disk, its removal later, and openraft's work on it. So commands that
+//! come while entries are under way go into the next one together; a lone command
+//! does not wait.
+
+use std::pin::pin;
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::sync::{Semaphore, mpsc, oneshot};
+use tokio::time::{Instant, timeout};
+
+use super::gathering::gather;
+use crate::message::NotLeader;
+use kv::{Answer, Key, Refusal, Submission};
+
+/// What became of a command, if this replica leads.
+pub type Written = Result<Result<Answer, Refusal>, NotLeader>;
+
+/// A command that waits for an entry.
+pub struct WaitingWrite {
+    /// The key.
+    pub key: Key,
+    /// The command.
+    pub submission: Submission,
+    /// When its client leaves.
+    pub deadline: Instant,
+    /// Who is told what became of it.
+    pub written: oneshot::Sender<Written>,
+}
+
+/// How many commands an entry holds at most.
+const MAX_COMMANDS: usize = 256;
+/// An entry takes no more commands once they reach this many bytes.
+const ENTRY_BYTES: usize = 256 << 10;
+/// How many entries with commands are under way at once.
+const MAX_ENTRIES: usize = 12;
+
+/// Gives the commands that wait to `append`, entry after entry, until no more will come.
+pub async fn append_groups<Appended: Future<Output = ()> + 'static>(
+    mut queue: mpsc::UnboundedReceiver<WaitingWrite>,
+    stuck_after: Duration,
+    append: impl Fn(Vec<WaitingWrite>) -> Appended,
+) {
+    let entries = Arc::new(Semaphore::new(MAX_ENTRIES));
+    // Behind an entry that had room for more, commands collect until it is applied: a
+    // follower gets one message at a time anyway.
+    let short_entries = Arc::new(Semaphore::new(1));
+    while let Ok(entry) = entries.clone().acquire_owned().await
+        && let Ok(short) = short_entries.clone().acquire_owned().await
+        && let Some((group, is_full)) = next_group(&mut queue).await
+    {
+        let short = (!is_full).then_some(short);
+        let appended = append(group);
+        tokio::task::spawn_local(async move {
+            let mut appended = pin!(appended);
+            // Behind one that is stuck, commands must find out who leads now.
+            let is_stuck = timeout(stuck_after, &mut appended).await.is_err();
+            drop(short);
+            if is_stuck {
+                appended.await;
+            }
+            drop(entry);
+        });
+    }
+}
+
+/// Waits for a command, and gives the commands of the next entry, and whether it is full.
+/// Those whose clients have left are dropped: they were never appended. `None` when no more
+/// will come.
+async fn next_group(
+    queue: &mut mpsc::UnboundedReceiver<WaitingWrite>,
+) -> Option<(Vec<WaitingWrite>, bool)> {
+    let mut next = Some(queue.recv().await?);
+    gather(|| 1 + queue.len() >= MAX_COMMANDS).await;
+    let mut group = Vec::with_capacity(MAX_COMMANDS.min(1 + queue.len()));
+    let (mut bytes, mut is_full) = (0, false);
+    while let Some(waiting) = next {
+        if !waiting.written.is_closed() {
+            bytes += waiting.key.as_str().len() + waiting.submission.size_bytes();
+            group.push(waiting);
+        }
+        is_full = group.len() >= MAX_COMMANDS || bytes >= ENTRY_BYTES;
+        next = if is_full { None } else { queue.try_recv().ok() };
+    }
+    Some((group, is_full))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use kv::Command;
+
+    /// Sends a command, whose client waits for as long as the result is kept.
+    fn send(queue: &mpsc::UnboundedSender<WaitingWrite>) -> oneshot::Receiver<Written> {
+        let (key, submission) = (Key::try_from("k").unwrap(), Command::Add(1).into());
+        let (written, result) = oneshot::channel();
+        queue.send(WaitingWrite { key, submission, deadline: Instant::now(), written }).unwrap();
+        result
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn commands_wait_behind_an_entry_until_that_is_stuck() {
+        const STUCK_AFTER: Duration = Duration::from_secs(1);
+        let (sender, queue) = mpsc::unbounded_channel();
+        let tasks = tokio::task::LocalSet::new();
+        // A client hears of it when its command is taken. No entry is ever applied.
+        tasks.spawn_local(append_groups(queue, STUCK_AFTER, |_| std::future::pending()));
+        let began = Instant::now();
+        for waited in [Duration::ZERO, STUCK_AFTER] {
+            assert!(tasks.run_until(timeout(2 * STUCK_AFTER, send(&sender))).await.is_ok());
+            assert_eq!(began.elapsed(), waited);
+        }
+    }
+
+    #[tokio::test]
+    async fn commands_that_come_turn_by_turn_share_an_entry() {
+        let (sender, mut queue) = mpsc::unbounded_channel();
+        let clients = async {
+            let mut results = Vec::new();
+            for _ in 0..3 {
+                results.push(send(&sender));
+                tokio::task::yield_now().await;
+            }
+            results
+        };
+        let (_results, next) = tokio::join!(clients, next_group(&mut queue));
+        assert_eq!(next.map(|(group, is_full)| (group.len(), is_full)), Some((3, false)));
+    }
+}

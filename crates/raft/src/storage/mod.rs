@@ -1,0 +1,10 @@
+//! The log, snapshot files, and the order in which writes become durable.
+
+pub mod compaction;
+pub mod job;
+pub mod log;
+pub mod log_sizes;
+pub mod log_store;
+pub mod log_tail;
+pub mod snapshot;
+pub mod store;

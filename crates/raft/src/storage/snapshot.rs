@@ -1,0 +1,251 @@
+//! Snapshots: all rows of the state and the members as of one entry.
+//!
+//! What a replica has applied is on its disk, and is a snapshot as it is. A file of it is
+//! written when another replica is to get it.
+//!
+//! The version byte of the header is the feature level of the state. A snapshot covers one
+//! `Space::State`, so all replicated data belongs in its [rows](crate::machine::rows).
+
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+use tokio::time::Instant;
+
+use super::log::CHUNK_BYTES;
+use crate::machine::state::{Members, Summary, rows};
+use crate::message::SnapshotChunk;
+use crate::support::lock::lock;
+use crate::types::{LogId, SnapshotMeta};
+use disk::{
+    DiskView, Received, SnapshotError, SnapshotFile, SnapshotLock, SnapshotReader,
+    SnapshotReceiver, SnapshotWriter, check_space, decode, encode_at, encoded_level,
+    prepare_snapshots, remove_snapshot,
+};
+use identity::{ClusterId, FeatureLevel, OwnCluster};
+
+/// What stands in front of the rows.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SnapshotHeader {
+    /// The cluster.
+    pub cluster: ClusterId,
+    /// The entry and the members, as openraft wants them.
+    pub meta: SnapshotMeta,
+    /// How many changes of records there were.
+    pub changes: u64,
+    /// The members, as we want them.
+    pub members: Members,
+}
+
+/// Where work is done that waits for a disk.
+#[derive(Clone, Copy, Debug)]
+pub enum Blocking {
+    /// On threads for blocking work, as in a node.
+    OnThreads,
+    /// At once, as in a simulation.
+    AtOnce,
+}
+
+impl Blocking {
+    /// Does work and gives its result.
+    async fn run<T: Send + 'static>(
+        self,
+        work: impl FnOnce() -> io::Result<T> + Send + 'static,
+    ) -> io::Result<T> {
+        match self {
+            Blocking::OnThreads => tokio::task::spawn_blocking(work).await?,
+            Blocking::AtOnce => work(),
+        }
+    }
+}
+
+/// The files of snapshots that a replica sends and gets. No other replica can use their
+/// directory before the last clone is dropped.
+#[derive(Clone)]
+pub struct Snapshots {
+    directory: PathBuf,
+    cluster: OwnCluster,
+    _lock: Arc<SnapshotLock>,
+    blocking: Blocking,
+    /// Up to where the log may go: what the newest snapshot covers.
+    newest: Arc<Mutex<Option<SnapshotMeta>>>,
+    /// The one that was written last, for who gets it.
+    written: Arc<Mutex<Option<Written>>>,
+    /// Held while one is written.
+    writing: Arc<tokio::sync::Mutex<()>>,
+    incoming: Arc<Mutex<SnapshotReceiver>>,
+}
+
+/// A file for members that need it.
+struct Written {
+    meta: SnapshotMeta,
+    file: SnapshotFile,
+    /// When a piece of it was read last, or it was written.
+    used: Instant,
+}
+
+/// How long a file stays that nobody is sent. Who was not reached is tried again sooner.
+const UNUSED_FILE_STAYS: Duration = Duration::from_secs(10);
+
+/// How long a file stays of which no more comes: longer than a piece may take.
+const PARTIAL_FILE_STAYS: Duration = Duration::from_secs(60);
+
+impl Snapshots {
+    /// Opens the directory, and removes what is left there: nobody is sent it any more.
+    pub fn open(
+        directory: &Path,
+        cluster: OwnCluster,
+        blocking: Blocking,
+    ) -> Result<Self, SnapshotError> {
+        let (lock, files) = prepare_snapshots(directory)?;
+        let is_snapshot =
+            |path: &&PathBuf| path.extension().is_some_and(|extension| extension == EXTENSION);
+        files.iter().filter(is_snapshot).try_for_each(|path| remove_snapshot(path))?;
+        Ok(Snapshots {
+            directory: directory.into(),
+            cluster,
+            _lock: Arc::new(lock),
+            blocking,
+            newest: Arc::default(),
+            written: Arc::default(),
+            writing: Arc::default(),
+            incoming: Arc::new(Mutex::new(SnapshotReceiver::new(directory))),
+        })
+    }
+
+    /// What the newest snapshot covers.
+    pub fn newest(&self) -> Option<SnapshotMeta> {
+        lock(&self.newest).clone()
+    }
+
+    /// Notes what is on the disk as the newest snapshot.
+    pub fn note(&self, meta: SnapshotMeta) {
+        *lock(&self.newest) = Some(meta);
+    }
+
+    /// The file that was written last, if it has all up to an entry; else a new one, of the
+    /// moment that is given then.
+    pub async fn file(
+        &self,
+        upto: Option<LogId>,
+        moment: impl Future<Output = io::Result<(DiskView, Summary)>>,
+    ) -> io::Result<(SnapshotMeta, SnapshotFile)> {
+        let writing = self.writing.clone().lock_owned().await;
+        if let Some(written) = lock(&self.written).as_mut()
+            && written.meta.last_log_id >= upto
+        {
+            written.used = Instant::now();
+            return Ok((written.meta.clone(), written.file.clone()));
+        }
+        let (view, summary) = moment.await?;
+        let snapshots = self.clone();
+        let write = move || {
+            // Also when nobody waits for it any more.
+            let _writing = writing;
+            snapshots.write(&view, &summary)
+        };
+        self.blocking.run(write).await
+    }
+
+    /// Where its files are.
+    pub fn directory(&self) -> &Path {
+        &self.directory
+    }
+
+    /// Refuses when the disk lacks space for a file of a state that takes so many bytes.
+    pub fn check_space(&self, state_bytes: u64) -> io::Result<()> {
+        check_space(&self.directory, state_bytes).map_err(io::Error::other)
+    }
+
+    /// Removes a file that nobody was sent for some time, and one that came in part.
+    pub fn remove_unused(&self) {
+        // Who holds it takes a piece, or reads the whole file.
+        if let Ok(mut incoming) = self.incoming.try_lock() {
+            incoming.give_up_after(PARTIAL_FILE_STAYS);
+        }
+        let is_unused = |written: &mut Written| written.used.elapsed() > UNUSED_FILE_STAYS;
+        let unused = lock(&self.written).take_if(is_unused);
+        unused.iter().for_each(|unused| remove(&unused.file));
+    }
+
+    fn write(
+        &self,
+        view: &DiskView,
+        summary: &Summary,
+    ) -> io::Result<(SnapshotMeta, SnapshotFile)> {
+        let meta = summary.snapshot_meta();
+        let cluster = self.cluster.get();
+        let header = SnapshotHeader {
+            cluster: cluster.ok_or_else(|| io::Error::other("the cluster is not known yet"))?,
+            meta: meta.clone(),
+            changes: summary.applied.changes,
+            members: Members::clone(&summary.members),
+        };
+        let failed = |error: SnapshotError| io::Error::other(error);
+        let header = encode_at(summary.level, &header);
+        let create = SnapshotWriter::create(&self.directory, &name(&meta), &header);
+        let mut writer = create.map_err(failed)?;
+        for row in rows(view, summary.state_number) {
+            let (key, value) = row.map_err(io::Error::other)?;
+            writer.push(key, value).map_err(failed)?;
+        }
+        let file = writer.finish().map_err(failed)?;
+        let written = Written { meta: meta.clone(), file: file.clone(), used: Instant::now() };
+        let old = lock(&self.written).replace(written);
+        old.iter().filter(|old| old.file.path != file.path).for_each(|old| remove(&old.file));
+        Ok((meta, file))
+    }
+
+    /// Removes a file that was sent or installed. Who reads it still has it open.
+    pub fn discard(&self, file: &SnapshotFile) {
+        lock(&self.written).take_if(|written| written.file.path == file.path);
+        remove(file);
+    }
+
+    /// Takes a piece that a leader sent. Gives the file when it is complete.
+    pub async fn receive(&self, chunk: SnapshotChunk) -> io::Result<Received> {
+        let incoming = self.incoming.clone();
+        let SnapshotChunk { meta, offset, data, total_bytes, .. } = chunk;
+        let work = move || {
+            let taken = lock(&incoming).take(&name(&meta), offset, &data, total_bytes);
+            taken.map_err(io::Error::other)
+        };
+        self.blocking.run(work).await
+    }
+
+    /// Reads a piece of a file.
+    pub async fn read_at(&self, file: &SnapshotFile, offset: u64) -> io::Result<Bytes> {
+        lock(&self.written).iter_mut().for_each(|written| written.used = Instant::now());
+        let file = file.clone();
+        self.blocking.run(move || file.read_at(offset, CHUNK_BYTES).map_err(io::Error::other)).await
+    }
+}
+
+const EXTENSION: &str = "snap";
+
+fn remove(file: &SnapshotFile) {
+    // Two may have sent it. What is left goes at the next start.
+    if let Err(error) = remove_snapshot(&file.path) {
+        log::debug!("{error}");
+    }
+}
+
+/// The name of a snapshot's file, in the order of the log.
+fn name(meta: &SnapshotMeta) -> String {
+    let (term, index) =
+        meta.last_log_id.map_or((0, 0), |id| (**id.committed_leader_id(), id.index));
+    format!("{term:016x}-{index:016x}.{EXTENSION}")
+}
+
+impl SnapshotHeader {
+    /// The header of a file that is being read, and its feature level.
+    pub fn of(reader: &SnapshotReader, path: &Path) -> Result<(Self, FeatureLevel), SnapshotError> {
+        let bytes = reader.header();
+        encoded_level(bytes).and_then(|level| Ok((decode(bytes)?, level))).map_err(|why| {
+            SnapshotError::Damaged { path: path.display().to_string(), offset: 0, why }
+        })
+    }
+}

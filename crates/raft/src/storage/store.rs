@@ -1,0 +1,458 @@
+//! What a replica writes, and in which order it becomes durable.
+//!
+//! All writes of a replica pass here, in order, on one thread. They come in
+//! groups: what has queued while the last group was written. A group is
+//! written so (design: group commit):
+//!
+//! 1. Entries, votes and truncations of the log go to the disk in one write,
+//!    which is waited for. Only then does openraft hear of them: "before
+//!    responding to RPCs" (§5, figure 2).
+//! 2. Entries that are committed are applied: the records they change and the
+//!    applied index go to the disk in one write, without waiting for it, since
+//!    after a crash the log brings them back. Then the clients are answered.
+//!    What the log got before in the same group is written before, so that the
+//!    log is never behind the state.
+//!
+//! Writes become durable in the order in which they were made, so that what a
+//! purge removes from the log is durable in the records.
+
+mod recovery;
+
+use std::ops::Range;
+use std::sync::{Arc, Mutex};
+use std::vec::IntoIter;
+
+use openraft::entry::RaftEntry;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use tokio::sync::oneshot;
+use tokio::time::Instant;
+
+use super::job::{Committed, Job};
+use super::log::{CHUNK_BYTES, LogIndex, SharedLog};
+use super::log_sizes::LogSizes;
+use super::log_tail::LogTail;
+use super::snapshot::SnapshotHeader;
+use crate::machine::application::Application;
+use crate::machine::state::{Applied, Members, State, Summary};
+use crate::membership::generations::{ReplicaGenerations, StoredGeneration};
+use crate::planted::{Bug, is_planted};
+use crate::support::lock::lock;
+use crate::types::{Entry, LogId, SnapshotMeta, Vote, level_of};
+use disk::{
+    Disk, DiskView, Durability, SnapshotError, SnapshotFile, SnapshotReader, Space, StoreError,
+    Writes, decode, encode, encode_at,
+};
+use identity::{ClusterId, Nonce};
+use kv::{Cache, Record};
+
+/// The names of the facts in [`Space::Meta`].
+mod fact {
+    pub const VOTE: &str = "vote";
+    pub const PURGED: &str = "purged";
+    pub const APPLIED: &str = "applied";
+    pub const MEMBERS: &str = "members";
+    /// The number of the state in force (`Space::State`).
+    pub const STATE_NUMBER: &str = "generation";
+    /// Absent at feature level 1.
+    pub const LEVEL: &str = "feature level";
+    pub const NONCE: &str = "nonce";
+    pub const CLUSTER: &str = "cluster";
+    /// The generation of the store as a whole.
+    pub const STORE_GENERATION: &str = "store generation";
+    pub const KNOWN: &str = "known generations";
+}
+
+/// The writer of a replica's disk.
+pub struct Store {
+    disk: Disk,
+    state: State,
+    log: SharedLog,
+    bug: Option<Bug>,
+    /// Records as they are on the disk: reading one there costs more than all that
+    /// is done to it.
+    known: Cache<Record>,
+}
+
+/// When applied entries have changed so much, in bytes, it is written. One entry more may
+/// change 256 keys that remember 128 KiB each, and all of it must fit into a segment of the
+/// log.
+const MAX_APPLIED_BYTES: usize = 4 << 20;
+
+/// What the records take that are kept in memory too, in bytes.
+const KNOWN_BYTES: usize = 32 << 20;
+
+impl Store {
+    /// Reads what the disk holds. It comes to its next generation, which is durable
+    /// on return, unless it has that already. `drawn` is a random number of this
+    /// time: the tag of the generation, and the nonce of a new disk.
+    pub fn open(disk: Disk, drawn: Nonce, bug: Option<Bug>) -> Result<Self, StoreError> {
+        let view = disk.view();
+        let kept: StoredGeneration = read_fact(&view, fact::STORE_GENERATION)?.unwrap_or_default();
+        let opened = kept.open(drawn.0);
+        let nonce = read_fact(&view, fact::NONCE)?.unwrap_or(drawn);
+        if opened != kept {
+            let mut writes = Writes::default();
+            put_fact(&mut writes, fact::NONCE, &nonce);
+            put_fact(&mut writes, fact::STORE_GENERATION, &opened);
+            disk.commit(writes, Durability::Now)?;
+        }
+        let state_number = read_fact(&view, fact::STATE_NUMBER)?.unwrap_or(0);
+        for other in disk.states() {
+            // Of a snapshot that was being installed, or that was replaced.
+            if other != state_number {
+                disk.drop_state(other)?;
+            }
+        }
+        if !disk.states().contains(&state_number) {
+            disk.create_state(state_number)?;
+        }
+        let purged: Option<LogId> = read_fact(&view, fact::PURGED)?;
+        let last = view.last(Space::Log)?.map(|(_, entry)| decode_entry(&entry)).transpose()?;
+        let log = LogIndex {
+            nonce,
+            belonging: read_fact(&view, fact::CLUSTER)?,
+            generations: ReplicaGenerations {
+                own: opened.own,
+                known: read_fact(&view, fact::KNOWN)?.unwrap_or_default(),
+                is_mark_due: false,
+            },
+            vote: read_fact(&view, fact::VOTE)?,
+            last: last.map(|entry| entry.log_id()).max(purged),
+            purged,
+            tail: LogTail::default(),
+            sizes: read_sizes(&view, purged.map_or(0, |id| id.index + 1))?,
+            writing_since: None,
+        };
+        let applied: Applied = read_fact(&view, fact::APPLIED)?.unwrap_or_default();
+        let members: Members = read_fact(&view, fact::MEMBERS)?.unwrap_or_default();
+        let level = read_fact(&view, fact::LEVEL)?.unwrap_or_default();
+        let summary = Summary { applied, members: Arc::new(members), state_number, level };
+        let state = State::new(disk.clone(), summary);
+        let log = Arc::new(Mutex::new(log));
+        Ok(Store { disk, state, log, bug, known: Cache::new(KNOWN_BYTES) })
+    }
+
+    /// The applied state.
+    pub fn state(&self) -> &State {
+        &self.state
+    }
+
+    /// The cluster, if it is known.
+    pub fn cluster(&self) -> Option<ClusterId> {
+        lock(&self.log).belonging.as_ref().map(|belonging| belonging.cluster)
+    }
+
+    /// The log as far as it is in memory.
+    pub fn log(&self) -> &SharedLog {
+        &self.log
+    }
+
+    /// Does the jobs, in order where it matters. An error ends the replica:
+    /// nobody knows what is on the disk.
+    pub fn run(&mut self, jobs: Vec<Job>) -> Result<(), StoreError> {
+        let mut group = Group::default();
+        for job in jobs {
+            match job {
+                Job::Append(entries, done) => {
+                    for entry in &entries {
+                        self.put_entry(&mut group.writes, entry)?;
+                        group.last_appended = Some(entry.index());
+                        if group.writes.size_bytes() > CHUNK_BYTES {
+                            self.disk
+                                .commit(std::mem::take(&mut group.writes), Durability::Later)?;
+                        }
+                    }
+                    group.takes_part = true;
+                    group.then(move || done.io_completed(Ok(())));
+                }
+                Job::Belong(belonging, done) => {
+                    put_fact(&mut group.writes, fact::CLUSTER, &belonging);
+                    let log = self.log.clone();
+                    group.then(move || {
+                        lock(&log).belonging = Some(belonging);
+                        tell(done, ());
+                    });
+                }
+                Job::Note(announced, done) => {
+                    let generations = &mut lock(&self.log).generations;
+                    if generations.note_all(&announced) {
+                        put_fact(&mut group.writes, fact::KNOWN, &generations.known);
+                    }
+                    let known = generations.known.clone();
+                    group.then(move || tell(done, known));
+                }
+                Job::SaveVote(vote, done) => self.save_vote(vote, done, &mut group)?,
+                Job::Truncate(after, done) => {
+                    self.truncate(after, &mut group)?;
+                    group.then(move || tell(done, ()));
+                }
+                Job::Purge(upto, done) => {
+                    put_fact(&mut group.writes, fact::PURGED, &upto);
+                    group.purged = Some(upto.index);
+                    group.then(move || tell(done, ()));
+                }
+                Job::Read(range, max_bytes, answer) => {
+                    self.finish(&mut group)?;
+                    tell(answer, self.read_log(range, max_bytes)?);
+                }
+                Job::Apply(entries, done) => {
+                    // What is applied must be in the log after a crash too.
+                    self.disk.commit(std::mem::take(&mut group.writes), Durability::Later)?;
+                    self.apply(entries)?;
+                    tell(done, ());
+                }
+                Job::Look(look) => look(),
+                Job::Install(meta, file, done) => {
+                    self.finish(&mut group)?;
+                    self.install(meta, &file)?;
+                    tell(done, ());
+                }
+            }
+        }
+        self.finish(&mut group)
+    }
+
+    /// Adds an entry to the writes, with the format stamp that it needs.
+    fn put_entry(&self, writes: &mut Writes, entry: &Entry) -> Result<(), StoreError> {
+        let level = level_of(entry);
+        writes.put(Space::Log, key_of(entry.index()), encode_at(level, entry));
+        self.disk.stamp(level, writes)
+    }
+
+    fn save_vote(
+        &self,
+        vote: Vote,
+        done: oneshot::Sender<()>,
+        group: &mut Group,
+    ) -> Result<(), StoreError> {
+        debug_assert!(lock(&self.log).vote <= Some(vote), "rule 1: {vote} is older");
+        put_fact(&mut group.writes, fact::VOTE, &vote);
+        group.takes_part = true;
+        let log = self.log.clone();
+        let answer = move || {
+            lock(&log).vote = Some(vote);
+            tell(done, ());
+        };
+        if is_planted(self.bug, Bug::VoteNotDurable) {
+            self.disk.commit(std::mem::take(&mut group.writes), Durability::Later)?;
+            answer();
+        } else {
+            group.then(answer);
+        }
+        Ok(())
+    }
+
+    /// Makes what the group has written durable, then answers.
+    fn finish(&mut self, group: &mut Group) -> Result<(), StoreError> {
+        let group = std::mem::take(group);
+        if group.answers.is_empty() && group.writes.is_empty() {
+            return Ok(());
+        }
+        self.commit_marked(group.writes, group.takes_part)?;
+        if let Some(purged) = group.purged {
+            // Not before that is durable, since the log must not have a hole.
+            self.disk.remove_before(Space::Log, &key_of(purged + 1))?;
+        }
+        if let Some(last) = group.last_appended {
+            lock(&self.log).tail.trim(last);
+        }
+        group.answers.into_iter().for_each(|answer| answer());
+        Ok(())
+    }
+
+    /// Makes all that was written durable, and with it the next generation of the
+    /// store if one is due, which may be announced then.
+    fn commit_marked(&self, mut writes: Writes, takes_part: bool) -> Result<(), StoreError> {
+        let mark = takes_part.then(|| lock(&self.log).generations.next_mark()).flatten();
+        if let Some(mark) = &mark {
+            put_fact(&mut writes, fact::STORE_GENERATION, mark);
+        }
+        lock(&self.log).writing_since = Some(Instant::now());
+        self.disk.commit(writes, Durability::Now)?;
+        let mut log = lock(&self.log);
+        log.writing_since = None;
+        if let Some(mark) = mark {
+            log.generations.own = mark.own;
+        }
+        Ok(())
+    }
+
+    fn truncate(&mut self, after: Option<LogId>, group: &mut Group) -> Result<(), StoreError> {
+        let first = after.map_or(0, |id| id.index + 1);
+        // Entries of this group may have to go too.
+        let on_disk = self.disk.view().last(Space::Log)?.map(|(key, _)| index_of(&key));
+        let last = on_disk.max(group.last_appended);
+        for index in first..last.map_or(0, |last| last + 1) {
+            group.writes.remove(Space::Log, key_of(index));
+        }
+        group.last_appended = group.last_appended.filter(|last| *last < first);
+        Ok(())
+    }
+
+    fn read_log(&self, range: Range<u64>, max_bytes: usize) -> Result<Vec<Entry>, StoreError> {
+        let (from, to) = (key_of(range.start), key_of(range.end));
+        let found = self.disk.view().scan(Space::Log, &from, Some(&to), max_bytes)?;
+        found.iter().map(|(_, bytes)| decode_entry(bytes)).collect()
+    }
+
+    /// Applies entries and answers their clients.
+    fn apply(&mut self, entries: Vec<Committed>) -> Result<(), StoreError> {
+        let mut entries = entries.into_iter();
+        while !entries.as_slice().is_empty() {
+            self.apply_some(&mut entries)?;
+        }
+        Ok(())
+    }
+
+    /// Applies the next entries, as many as go into one write: short ones may change much.
+    fn apply_some(&mut self, entries: &mut IntoIter<Committed>) -> Result<(), StoreError> {
+        let summary = self.state.summary();
+        let level_before = summary.level;
+        let mut batch = Application::new(&self.disk, summary, &mut self.known, self.bug);
+        let mut answers = Vec::with_capacity(entries.len());
+        while batch.size_bytes < MAX_APPLIED_BYTES
+            && let Some((entry, responder)) = entries.next()
+        {
+            let response = batch.apply(entry, responder.is_some())?;
+            answers.extend(responder.map(|responder| (responder, response)));
+        }
+        let mut writes = batch.writes();
+        let (applied, members) = (batch.applied.clone(), batch.members.clone());
+        let level = batch.level;
+        if level > level_before {
+            put_fact(&mut writes, fact::LEVEL, &level);
+        }
+        if batch.are_members_changed {
+            put_fact(&mut writes, fact::MEMBERS, &*members);
+        }
+        if is_planted(self.bug, Bug::AppliedIndexApart) {
+            self.disk.commit(std::mem::take(&mut writes), Durability::Now)?;
+        }
+        put_fact(&mut writes, fact::APPLIED, &applied);
+        self.disk.commit(writes, Durability::Later)?;
+        batch.note_written();
+        self.state.update(|summary| {
+            summary.applied = applied;
+            summary.members = members;
+            summary.level = level;
+        });
+        answers.into_iter().for_each(|(responder, response)| responder.send(response));
+        Ok(())
+    }
+
+    /// Replaces all records by those of a snapshot: whole or not at all, since
+    /// they are written beside the old ones, and one write turns to them.
+    fn install(&mut self, meta: SnapshotMeta, file: &SnapshotFile) -> Result<(), StoreError> {
+        let before = self.state.summary();
+        if meta.last_log_id <= before.applied.last
+            && !is_planted(self.bug, Bug::SnapshotOverNewerState)
+        {
+            log::info!("a snapshot of {:?} is not newer than what is applied", meta.last_log_id);
+            return Ok(());
+        }
+        let upto = meta.last_log_id.map_or(0, |id| id.index);
+        log::info!("installing the snapshot of the state up to entry {upto}");
+        self.known.clear();
+        let state_number = before.state_number + 1;
+        self.disk.drop_state(state_number)?;
+        self.disk.create_state(state_number)?;
+        let mut reader = SnapshotReader::new(file).map_err(damaged_file)?;
+        let (header, level) = SnapshotHeader::of(&reader, &file.path).map_err(damaged_file)?;
+        let mut writes = Writes::default();
+        self.disk.stamp(level, &mut writes)?;
+        while let Some(block) = reader.next_block().map_err(damaged_file)? {
+            for (key, value) in block {
+                writes.put(Space::State(state_number), key, value);
+            }
+            if writes.size_bytes() > CHUNK_BYTES {
+                self.disk.commit(std::mem::take(&mut writes), Durability::Later)?;
+            }
+        }
+        let applied = Applied { last: meta.last_log_id, changes: header.changes };
+        put_fact(&mut writes, fact::APPLIED, &applied);
+        put_fact(&mut writes, fact::MEMBERS, &header.members);
+        if level > before.level {
+            put_fact(&mut writes, fact::LEVEL, &level);
+        }
+        put_fact(&mut writes, fact::STATE_NUMBER, &state_number);
+        self.commit_marked(writes, true)?;
+        self.state.update(|summary| {
+            *summary = Summary { applied, members: Arc::new(header.members), state_number, level };
+        });
+        // Nobody reads the old records any more: readers hold the lock.
+        self.disk.drop_state(before.state_number)?;
+        log::info!("the snapshot of the state up to entry {upto} is installed");
+        Ok(())
+    }
+}
+
+/// Writes that become durable together, and what is answered then.
+#[derive(Default)]
+struct Group {
+    writes: Writes,
+    /// Whether there are votes or entries among them, of which others may hear.
+    takes_part: bool,
+    last_appended: Option<u64>,
+    purged: Option<u64>,
+    answers: Vec<Box<dyn FnOnce()>>,
+}
+
+impl Group {
+    fn then(&mut self, answer: impl FnOnce() + 'static) {
+        self.answers.push(Box::new(answer));
+    }
+}
+
+fn tell<T>(who: oneshot::Sender<T>, what: T) {
+    // Who no longer listens has stopped.
+    let _ = who.send(what);
+}
+
+/// The file was right when it came in, so that the disk is not.
+fn damaged_file(error: SnapshotError) -> StoreError {
+    StoreError::Broken { path: "snapshot".into(), why: error.to_string() }
+}
+
+fn key_of(index: u64) -> [u8; 8] {
+    index.to_be_bytes()
+}
+
+fn index_of(key: &[u8]) -> u64 {
+    key.try_into().map_or(0, u64::from_be_bytes)
+}
+
+/// How large the entries are from one on.
+fn read_sizes(view: &DiskView, mut next: u64) -> Result<LogSizes, StoreError> {
+    let mut sizes = LogSizes::default();
+    loop {
+        let page = view.scan(Space::Log, &key_of(next), None, CHUNK_BYTES)?;
+        if page.is_empty() {
+            return Ok(sizes);
+        }
+        for (key, entry) in page {
+            sizes.push(index_of(&key), entry.len() as u64);
+            next = index_of(&key) + 1;
+        }
+    }
+}
+
+fn decode_entry(bytes: &[u8]) -> Result<Entry, StoreError> {
+    decode(bytes).map_err(|why| damaged("an entry of the log", why))
+}
+
+fn put_fact(writes: &mut Writes, name: &'static str, fact: &impl Serialize) {
+    writes.put(Space::Meta, name, encode(fact));
+}
+
+fn read_fact<T: DeserializeOwned>(view: &DiskView, name: &str) -> Result<Option<T>, StoreError> {
+    let fact = view.get(Space::Meta, name.as_bytes())?.map(|bytes| decode(&bytes)).transpose();
+    fact.map_err(|why| damaged(&format!("the {name}"), why))
+}
+
+fn damaged(what: &str, why: String) -> StoreError {
+    StoreError::Broken { path: "the store of the replica".into(), why: format!("{what}: {why}") }
+}
+
+#[cfg(test)]
+mod tests;

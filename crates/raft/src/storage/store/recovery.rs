@@ -1,0 +1,97 @@
+//! A new cluster from the store of one replica.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use openraft::entry::RaftEntry;
+use openraft::{EntryPayload, Membership};
+
+use super::{Store, fact, put_fact};
+use crate::storage::log::{Belonging, CHUNK_BYTES};
+use crate::support::lock::lock;
+use crate::types::{Entry, LogId, Request};
+use disk::{Durability, StoreError, Writes};
+use identity::{ClusterId, FeatureLevel, Raise, ReplicaId};
+use kv::DEFAULT_INDEX_BUMP;
+
+impl Store {
+    /// Makes replica `id` the only member of a new cluster, durably. That has all that is in
+    /// its log, though some of it may never have been acknowledged. Gives the members that
+    /// are left behind, whose ids are never used again; none if this is no member itself.
+    pub fn found_anew(
+        &mut self,
+        id: ReplicaId,
+        cluster: ClusterId,
+    ) -> Result<Option<BTreeSet<ReplicaId>>, StoreError> {
+        self.recover(id, cluster, self.highest_index()?.saturating_add(DEFAULT_INDEX_BUMP))
+    }
+
+    /// As [`Store::found_anew`]. Later changes get indices above `index_floor`, which must not exceed
+    /// [`MAX_INDEX_FLOOR`](crate::MAX_INDEX_FLOOR).
+    pub fn recover(
+        &mut self,
+        id: ReplicaId,
+        cluster: ClusterId,
+        index_floor: u64,
+    ) -> Result<Option<BTreeSet<ReplicaId>>, StoreError> {
+        let (written, vote) = {
+            let log = lock(&self.log);
+            (log.last, log.vote)
+        };
+        // After a snapshot the log before it may still be there, and is of no more use.
+        let last = written.max(self.state.summary().applied.last);
+        let mut members = self.state.members().membership.membership().clone();
+        self.for_each_unapplied(|entry| {
+            if let EntryPayload::Membership(membership) = entry.payload {
+                members = membership;
+            }
+        })?;
+        let Some(own) = members.get_node(&id).cloned() else { return Ok(None) };
+        let alone = Membership::new(vec![BTreeSet::from([id])], BTreeMap::from([(id, own)]));
+        let alone = alone.expect("the voter is a member");
+        let last_term = last.map_or(0, |last| **last.committed_leader_id());
+        let term = vote.map_or(0, |vote| vote.leader_id().term).max(last_term);
+        let index = last.map_or(0, |last| last.index + 1);
+        let raises = [Raise::FeatureLevel(FeatureLevel::NEWEST), Raise::IndexFloor(index_floor)];
+        let raises = raises.map(|raise| EntryPayload::Normal(Request::Raise(raise)));
+        let mut writes = Writes::default();
+        for (index, payload) in
+            (index..).zip([EntryPayload::Membership(alone)].into_iter().chain(raises))
+        {
+            self.put_entry(
+                &mut writes,
+                &Entry { log_id: LogId::new_term_index(term, index), payload },
+            )?;
+        }
+        put_fact(&mut writes, fact::CLUSTER, &Belonging { cluster, founders: BTreeMap::new() });
+        if let Some(last) = last.filter(|_| last > written) {
+            put_fact(&mut writes, fact::PURGED, &last);
+        }
+        self.disk.commit(writes, Durability::Now)?;
+        Ok(Some(members.nodes().map(|(id, _)| *id).filter(|other| *other != id).collect()))
+    }
+
+    /// No less than the highest modified index once the whole log is applied.
+    pub fn highest_index(&self) -> Result<u64, StoreError> {
+        let mut highest = self.state.summary().applied.changes;
+        self.for_each_unapplied(|entry| match entry.payload {
+            EntryPayload::Normal(Request::Submit(commands)) => highest += commands.len() as u64,
+            EntryPayload::Normal(Request::Raise(raise)) => {
+                highest = highest.max(raise.index_floor())
+            }
+            EntryPayload::Normal(Request::Publish(_))
+            | EntryPayload::Membership(_)
+            | EntryPayload::Blank => {}
+        })?;
+        Ok(highest)
+    }
+
+    fn for_each_unapplied(&self, mut take: impl FnMut(Entry)) -> Result<(), StoreError> {
+        let mut next = self.state.summary().applied.index().map_or(0, |index| index + 1);
+        loop {
+            let entries = self.read_log(next..u64::MAX, CHUNK_BYTES)?;
+            let Some(read_upto) = entries.last().map(RaftEntry::index) else { return Ok(()) };
+            next = read_upto + 1;
+            entries.into_iter().for_each(&mut take);
+        }
+    }
+}

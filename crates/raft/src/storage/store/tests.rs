@@ -1,0 +1,68 @@
+use std::collections::{BTreeMap, BTreeSet};
+
+use openraft::{EntryPayload, Membership};
+
+use super::*;
+use crate::types::{Member, Request};
+use disk::SimulatedDirectory;
+use identity::{FeatureLevel, Raise};
+use kv::{Command, Key};
+
+#[test]
+fn what_entries_change_is_written_in_parts() {
+    // Sixteen MiB, with segments of eight.
+    let disk = Disk::simulated(&SimulatedDirectory::default(), 8 << 20);
+    let mut store = Store::open(disk, Nonce(1), None).unwrap();
+    let entries = (1..=16).map(|index| {
+        let key = Key::try_from(format!("k{index}").as_str()).unwrap();
+        let set = Command::Set(vec![7; 1 << 20].into());
+        let payload = EntryPayload::Normal(Request::Submit(vec![(key, set.into())]));
+        (Entry { log_id: LogId::new_term_index(1, index), payload }, None)
+    });
+    store.apply(entries.collect()).unwrap();
+    assert_eq!(store.state().summary().applied.index(), Some(16));
+}
+
+#[test]
+fn a_new_cluster_goes_on_after_a_snapshot_that_is_newer_than_the_log() {
+    let disk = Disk::simulated(&SimulatedDirectory::default(), 64 << 10);
+    let at = |index| LogId::new_term_index(1, index);
+    let alone =
+        Membership::new(vec![BTreeSet::from([1])], BTreeMap::from([(1, Member::default())]));
+    let mut members = Members::default();
+    members.change(at(0), alone.unwrap());
+    let mut writes = Writes::default();
+    let entry = Entry { log_id: at(3), payload: EntryPayload::Blank };
+    writes.put(Space::Log, key_of(3), encode(&entry));
+    put_fact(&mut writes, fact::MEMBERS, &members);
+    put_fact(&mut writes, fact::APPLIED, &Applied { last: Some(at(9)), changes: 5 });
+    disk.commit(writes, Durability::Now).unwrap();
+    let mut store = Store::open(disk.clone(), Nonce(1), None).unwrap();
+    let cluster = ClusterId::new(7).unwrap();
+    assert_eq!(store.found_anew(1, cluster).unwrap(), Some(BTreeSet::new()));
+    let store = Store::open(disk, Nonce(2), None).unwrap();
+    let log = lock(store.log());
+    assert_eq!((log.purged, log.last.map(|last| last.index)), (Some(at(9)), Some(12)));
+    assert_eq!(store.highest_index().unwrap(), 5 + kv::DEFAULT_INDEX_BUMP);
+}
+
+#[test]
+fn a_power_cut_leaves_the_stamp_and_the_first_new_entry_together() {
+    let mut outcomes = BTreeSet::new();
+    for (calls, keeps_all) in (0..4).flat_map(|calls| [(calls, false), (calls, true)]) {
+        let files = SimulatedDirectory::default();
+        let store = Store::open(Disk::simulated(&files, 64 << 10), Nonce(1), None).unwrap();
+        let payload =
+            EntryPayload::Normal(Request::Raise(Raise::FeatureLevel(FeatureLevel::NEWEST)));
+        let mut writes = Writes::default();
+        store
+            .put_entry(&mut writes, &Entry { log_id: LogId::new_term_index(1, 0), payload })
+            .unwrap();
+        files.fail_after(calls, false);
+        let _ = store.disk.commit(writes, Durability::Now);
+        let files = files.cut_power(&mut |below| if keeps_all { below - 1 } else { 0 });
+        let disk = Disk::simulated(&files, 64 << 10);
+        outcomes.insert((disk.key_count(Space::Log), disk.feature_level().unwrap()));
+    }
+    assert_eq!(outcomes, [(0, FeatureLevel::BASE), (1, FeatureLevel::NEWEST)].into());
+}

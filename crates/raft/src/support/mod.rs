@@ -1,0 +1,6 @@
+//! A deterministic runtime and small synchronization utilities.
+
+pub mod lock;
+pub mod runtime;
+pub mod told;
+pub mod watch;

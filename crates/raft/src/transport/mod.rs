@@ -1,0 +1,6 @@
+//! How messages reach the other replicas.
+
+pub mod network;
+pub mod peers;
+pub mod reachability;
+pub mod thrifty;

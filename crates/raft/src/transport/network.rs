@@ -1,0 +1,340 @@
+//! openraft's messages on their way to the other replicas.
+
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::{Stream, StreamExt, stream};
+use openraft::base::{BoxFuture, BoxStream};
+use openraft::error::{NetworkError, RPCError, ReplicationClosed, StreamingError, Unreachable};
+use openraft::network::{Backoff, RPCOption, RaftNetworkV2, stream_append_sequential};
+use openraft::raft::{
+    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendResult,
+    TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
+};
+use openraft::type_config::alias::SnapshotOf;
+use openraft::{OptionalSend, RaftNetworkFactory};
+use tokio::time::{Instant, sleep};
+
+use super::peers::{OwnPeers, RpcError};
+use super::reachability::QuorumCheck;
+use super::thrifty::{Append, MAX_DELAY, MAX_WAITING_BYTES, Thrifty};
+use crate::machine::state_machine::SnapshotRows;
+use crate::message::{Call, Lane, Reply, SnapshotChunk, SnapshotReply};
+use crate::storage::compaction::Retention;
+use crate::storage::snapshot::Snapshots;
+use crate::support::told::Told;
+use crate::types::{Member, Types, Vote};
+use identity::{ClusterId, ReplicaId};
+
+/// Makes the ways to the other replicas.
+#[derive(Clone)]
+pub struct Network {
+    /// Who carries the messages.
+    pub peers: OwnPeers,
+    /// Reads the files that are sent.
+    pub snapshots: Snapshots,
+    /// Knows who gets a snapshot instead of entries.
+    pub retention: Arc<Retention>,
+    /// Tells when what renews leases is withheld.
+    pub quorum: Arc<QuorumCheck>,
+    /// Knows which entries may wait for later ones.
+    pub thrifty: Arc<Thrifty>,
+    /// Whether the log has said that no snapshot can be written.
+    pub told_of_snapshot: Arc<Told>,
+}
+
+/// The way to one replica, on one lane.
+pub struct Way {
+    network: Network,
+    to: ReplicaId,
+    url: String,
+    lane: Lane,
+}
+
+/// How long a message with entries may take: it waits for the other's disk. When
+/// it was lost, nothing else reaches that replica for so long.
+const LOG_TIMEOUT: Duration = Duration::from_secs(1);
+/// What a byte of it adds to that.
+const TIME_PER_BYTE: Duration = Duration::from_micros(1);
+/// How long a piece of a snapshot may take.
+const CHUNK_TIMEOUT: Duration = Duration::from_secs(10);
+/// How long the last one may take, which installs the snapshot.
+const INSTALL_TIMEOUT: Duration = Duration::from_secs(300);
+/// How long openraft waits before it tries a replica again that is away.
+const BACKOFF: Duration = Duration::from_millis(50);
+/// How long at most before it sends a snapshot again, of which much may go before the
+/// other finds that its disk is full.
+const LONGEST_BACKOFF: Duration = Duration::from_secs(2);
+
+impl Network {
+    fn way(&self, to: ReplicaId, member: &Member, lane: Lane) -> Way {
+        Way { network: self.clone(), to, url: member.peer_url.clone(), lane }
+    }
+}
+
+impl RaftNetworkFactory<Types> for Network {
+    type Network = Way;
+
+    async fn new_client(&mut self, target: ReplicaId, node: &Member) -> Way {
+        self.way(target, node, Lane::Log)
+    }
+
+    async fn new_heartbeat_client(&mut self, target: ReplicaId, node: &Member) -> Way {
+        self.way(target, node, Lane::Control)
+    }
+
+    async fn new_snapshot_client(&mut self, target: ReplicaId, node: &Member) -> Way {
+        self.way(target, node, Lane::Snapshot)
+    }
+}
+
+impl Way {
+    async fn call(
+        &self,
+        lane: Lane,
+        call: Call,
+        timeout: Duration,
+    ) -> Result<Reply, RPCError<Types>> {
+        let Network { peers, quorum, .. } = &self.network;
+        if quorum.is_silent() && matches!(call, Call::Append(_) | Call::Snapshot(_)) {
+            return Err(unreachable(
+                "this leader has no quorum, or its disk hangs: it must not renew leases",
+            ));
+        }
+        match peers.call(self.to, &self.url, lane, call, timeout).await {
+            Ok(Reply::OtherCluster { held }) => {
+                Err(unreachable(&other_cluster(self.to, held, peers.cluster().get())))
+            }
+            Ok(reply) => Ok(reply),
+            Err(RpcError::NotSent(why)) => Err(unreachable(&why)),
+            Err(RpcError::MaybeDelivered(why)) => Err(NetworkError::from_string(why).into()),
+        }
+    }
+
+    /// Sends entries. Those that come while these wait go with the next message.
+    async fn append_to_log(
+        &self,
+        rpc: AppendEntriesRequest<Types>,
+    ) -> Result<AppendEntriesResponse<Types>, RPCError<Types>> {
+        let Network { retention, thrifty, .. } = &self.network;
+        let matched = rpc.prev_log_id.as_ref().map(|id| id.index);
+        if !rpc.entries.is_empty() && retention.is_snapshot_better(matched) {
+            // openraft goes on with a snapshot, once these entries are to be purged.
+            let why = "it lacks more than the newest snapshot holds, which it gets instead";
+            return Err(unreachable(why));
+        }
+        let mut append = Append::new(self.to, &rpc);
+        // One without entries has waited in `stream_append`, if it may.
+        let has_entries = !rpc.entries.is_empty();
+        let call = Call::Append(rpc);
+        let bytes = call.size_bytes();
+        if has_entries && bytes < MAX_WAITING_BYTES && thrifty.may_wait(Instant::now(), &append) {
+            sleep(MAX_DELAY).await;
+        }
+        thrifty.note_sent(Instant::now(), &mut append);
+        let response = self.append(call, LOG_TIMEOUT + TIME_PER_BYTE * bytes as u32).await;
+        thrifty.note_end(Instant::now(), &append, response.as_ref().ok());
+        response
+    }
+
+    async fn append(
+        &self,
+        call: Call,
+        timeout: Duration,
+    ) -> Result<AppendEntriesResponse<Types>, RPCError<Types>> {
+        match self.call(self.lane, call, timeout).await? {
+            Reply::Appended(response) => Ok(response),
+            // It will not take it at once either.
+            Reply::Refused(why) => Err(unreachable(&why)),
+            other => Err(self.unexpected(other)),
+        }
+    }
+
+    fn unexpected(&self, reply: Reply) -> RPCError<Types> {
+        let why = match reply {
+            Reply::Refused(why) => why,
+            other => format!("replica {} answered something else: {other:?}", self.to),
+        };
+        NetworkError::from_string(why).into()
+    }
+}
+
+/// Unlike after other errors, openraft waits before it tries again.
+fn unreachable(why: &str) -> RPCError<Types> {
+    Unreachable::from_string(why).into()
+}
+
+/// What is wrong when another replica says that it is of another cluster.
+pub fn other_cluster(to: ReplicaId, held: Option<ClusterId>, own: Option<ClusterId>) -> String {
+    let name = |cluster: Option<ClusterId>| {
+        cluster.map_or_else(|| "none yet".to_owned(), |cluster| cluster.to_string())
+    };
+    format!(
+        "replica {to} is of cluster {}, and this one of cluster {}; the one of the two that has \
+         the data of another cluster must be stopped and its data removed",
+        name(held),
+        name(own)
+    )
+}
+
+/// What a replica answers to a stream of messages with entries.
+type Answers<'s> = BoxStream<'s, Result<StreamAppendResult<Types>, RPCError<Types>>>;
+
+impl RaftNetworkV2<Types> for Way {
+    type SnapshotData = SnapshotRows;
+
+    async fn append_entries(
+        &mut self,
+        rpc: AppendEntriesRequest<Types>,
+        option: RPCOption,
+    ) -> Result<AppendEntriesResponse<Types>, RPCError<Types>> {
+        match self.lane {
+            Lane::Log => self.append_to_log(rpc).await,
+            Lane::Control | Lane::Read | Lane::Forward | Lane::Members | Lane::Snapshot => {
+                self.append(Call::Append(rpc), option.hard_ttl()).await
+            }
+        }
+    }
+
+    fn stream_append<'s, S>(
+        &'s mut self,
+        input: S,
+        option: RPCOption,
+    ) -> BoxFuture<'s, Result<Answers<'s>, RPCError<Types>>>
+    where
+        S: Stream<Item = AppendEntriesRequest<Types>> + OptionalSend + Unpin + 'static,
+    {
+        if self.lane != Lane::Log {
+            return stream_append_sequential(self, input, option);
+        }
+        let (to, state) = (self.to, (self.network.thrifty.clone(), input.fuse()));
+        let messages = stream::unfold(state, move |(thrifty, mut input)| async move {
+            Some((thrifty.next_message(to, &mut input).await?, (thrifty, input)))
+        });
+        stream_append_sequential(self, Box::pin(messages), option)
+    }
+
+    async fn vote(
+        &mut self,
+        rpc: VoteRequest<Types>,
+        option: RPCOption,
+    ) -> Result<VoteResponse<Types>, RPCError<Types>> {
+        match self.call(Lane::Control, Call::Vote(rpc), option.hard_ttl()).await? {
+            Reply::Voted(response) => Ok(response),
+            other => Err(self.unexpected(other)),
+        }
+    }
+
+    async fn pre_vote(
+        &mut self,
+        rpc: VoteRequest<Types>,
+        option: RPCOption,
+    ) -> Result<VoteResponse<Types>, RPCError<Types>> {
+        match self.call(Lane::Control, Call::PreVote(rpc), option.hard_ttl()).await? {
+            Reply::PreVoted(response) => Ok(response),
+            other => Err(self.unexpected(other)),
+        }
+    }
+
+    async fn transfer_leader(
+        &mut self,
+        rpc: TransferLeaderRequest<Types>,
+        option: RPCOption,
+    ) -> Result<TransferLeaderResponse<Types>, RPCError<Types>> {
+        match self.call(Lane::Control, Call::TransferLeader(rpc), option.hard_ttl()).await? {
+            Reply::Transferred(response) => Ok(response),
+            other => Err(self.unexpected(other)),
+        }
+    }
+
+    async fn full_snapshot(
+        &mut self,
+        vote: Vote,
+        snapshot: SnapshotOf<Types, SnapshotRows>,
+        cancel: impl Future<Output = ReplicationClosed> + OptionalSend + 'static,
+        _: RPCOption,
+    ) -> Result<SnapshotResponse<Types>, StreamingError<Types>> {
+        tokio::select! {
+            biased;
+            closed = cancel => Err(closed.into()),
+            sent = self.send_snapshot(vote, snapshot) => sent,
+        }
+    }
+
+    fn backoff(&self) -> Option<Backoff> {
+        Some(match self.lane {
+            Lane::Snapshot => {
+                let next = |pause: &Duration| Some(LONGEST_BACKOFF.min(2 * *pause));
+                Backoff::new(std::iter::successors(Some(BACKOFF), next))
+            }
+            Lane::Log | Lane::Control | Lane::Read | Lane::Forward | Lane::Members => {
+                Backoff::new(std::iter::repeat(BACKOFF))
+            }
+        })
+    }
+}
+
+impl Way {
+    /// Sends a snapshot piece by piece; what the other has already is not sent
+    /// again.
+    async fn send_snapshot(
+        &self,
+        vote: Vote,
+        snapshot: SnapshotOf<Types, SnapshotRows>,
+    ) -> Result<SnapshotResponse<Types>, StreamingError<Types>> {
+        let openraft::storage::Snapshot { meta, snapshot: rows } = snapshot;
+        // openraft goes on with the entry after this one, whatever else was applied since.
+        let upto = meta.last_log_id.map_or(0, |id| id.index);
+        let _sending = self.network.retention.note_sending(self.to, upto);
+        if matches!(rows, SnapshotRows::State(_)) {
+            // No file is written for who is away.
+            self.call(self.lane, Call::Identify, CHUNK_TIMEOUT).await?;
+        }
+        let (meta, file) = match rows {
+            SnapshotRows::State(builder) => builder.file(meta.last_log_id).await.map_err(|error| {
+                if self.network.told_of_snapshot.is_due("") {
+                    log::warn!(
+                        "no snapshot could be made for replica {}: {error}. It stays behind until \
+                         one can; this replica goes on trying",
+                        self.to
+                    );
+                }
+                unreachable(&error.to_string())
+            })?,
+            SnapshotRows::File(file) => (meta, file),
+        };
+        let total_bytes = file.size_bytes;
+        let unreadable =
+            |error: io::Error| RPCError::from(NetworkError::from_string(error.to_string()));
+        // The first piece is empty: the answer says where to go on.
+        let mut offset = total_bytes;
+        loop {
+            let read = self.network.snapshots.read_at(&file, offset).await;
+            let data = read.map_err(unreadable)?;
+            let is_last = !data.is_empty() && offset + data.len() as u64 == total_bytes;
+            let timeout = if is_last { INSTALL_TIMEOUT } else { CHUNK_TIMEOUT };
+            let meta = meta.clone();
+            let chunk = SnapshotChunk { vote, meta, offset, data, total_bytes };
+            let reply = match self.call(self.lane, Call::Snapshot(chunk), timeout).await? {
+                Reply::Snapshot(reply) => reply,
+                Reply::Refused(why) => return Err(unreachable(&why).into()),
+                other => return Err(self.unexpected(other).into()),
+            };
+            match reply {
+                SnapshotReply::Taken { next_offset } if next_offset < total_bytes => {
+                    offset = next_offset;
+                }
+                SnapshotReply::Taken { .. } => {
+                    let why = "a snapshot was taken, but not installed".to_string();
+                    return Err(RPCError::from(NetworkError::from_string(why)).into());
+                }
+                SnapshotReply::Installed { vote } => {
+                    self.network.snapshots.discard(&file);
+                    return Ok(SnapshotResponse::new(vote));
+                }
+                SnapshotReply::HigherVote { vote } => return Ok(SnapshotResponse::new(vote)),
+            }
+        }
+    }
+}

@@ -1,0 +1,267 @@
+//! Which followers get their entries a little later.
+//!
+//! A quorum is enough: the followers that are not needed for one get their entries in
+//! larger batches, which costs them and the leader fewer messages and fewer writes. It
+//! only delays messages, each for [`MAX_DELAY`] at most, so it bears on no rule of the
+//! protocol. A follower is relied on only as long as it acknowledges what is committed,
+//! at once. One that serves reads gets its entries at once: they wait for what is
+//! committed to be applied there.
+//!
+//! A new commit index waits as long for entries to go with, to any follower that serves no
+//! reads.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use futures::stream::{FusedStream, StreamExt};
+use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse};
+use tokio::time::{Instant, timeout_at};
+
+use crate::machine::state::Members;
+use crate::support::lock::lock;
+use crate::types::Types;
+use identity::ReplicaId;
+
+/// How long entries wait for later ones at most.
+pub const MAX_DELAY: Duration = Duration::from_millis(3);
+/// A message of this many bytes does not wait.
+pub const MAX_WAITING_BYTES: usize = 32 << 10;
+/// A follower that takes longer to answer is not relied on.
+const PROMPT: Duration = MAX_DELAY;
+/// How long after it asked for a read index a follower counts as one that serves reads.
+const READS_LATELY: Duration = Duration::from_millis(100);
+
+/// How soon the followers of a replica answer, whenever it leads.
+pub struct Thrifty {
+    own: ReplicaId,
+    members: Box<dyn Fn() -> Arc<Members> + Send + Sync>,
+    followers: Mutex<BTreeMap<ReplicaId, Follower>>,
+}
+
+#[derive(Default)]
+struct Follower {
+    /// Since when it owes an answer.
+    owes_since: Option<Instant>,
+    /// How long the last one took; `None` when none came.
+    took: Option<Duration>,
+    /// The index of the last entry that it acknowledged.
+    acknowledged: Option<u64>,
+    reads_at: Option<Instant>,
+}
+
+/// Entries on their way to a follower.
+pub struct Append {
+    to: ReplicaId,
+    /// Of the last of them, or of the one before them.
+    last_index: Option<u64>,
+    committed: Option<u64>,
+    began: Instant,
+}
+
+impl Append {
+    /// What is to be remembered of a message.
+    pub fn new(to: ReplicaId, rpc: &AppendEntriesRequest<Types>) -> Append {
+        let last = rpc.entries.last().map(|entry| entry.log_id.index);
+        let last_index = last.or(rpc.prev_log_id.as_ref().map(|id| id.index));
+        let committed = rpc.leader_commit.as_ref().map(|id| id.index);
+        Append { to, last_index, committed, began: Instant::now() }
+    }
+}
+
+impl Thrifty {
+    /// Of the followers of `own`, among these members.
+    pub fn new(
+        own: ReplicaId,
+        members: impl Fn() -> Arc<Members> + Send + Sync + 'static,
+    ) -> Arc<Thrifty> {
+        let followers = Mutex::default();
+        Arc::new(Thrifty { own, members: Box::new(members), followers })
+    }
+
+    /// Whether entries may wait: enough voters before their follower answer
+    /// promptly, and have what is committed.
+    pub fn may_wait(&self, now: Instant, append: &Append) -> bool {
+        let members = (self.members)();
+        let [voters] = &members.membership.membership().get_joint_config()[..] else {
+            return false;
+        };
+        let serves_reads = self.serves_reads(now, append.to);
+        let followers = lock(&self.followers);
+        let is_prompt = |id: &&ReplicaId| {
+            followers.get(id).is_some_and(|follower| {
+                let owes_for = follower.owes_since.map(|since| now.duration_since(since));
+                owes_for.is_none_or(|time| time < PROMPT)
+                    && follower.took.is_some_and(|took| took < PROMPT)
+                    && follower.acknowledged >= append.committed
+            })
+        };
+        let before = voters.iter().filter(|id| **id != self.own && **id < append.to);
+        // With the leader itself they are a majority.
+        !serves_reads && before.filter(is_prompt).count() >= voters.len() / 2
+    }
+
+    fn serves_reads(&self, now: Instant, id: ReplicaId) -> bool {
+        let reads_at = lock(&self.followers).get(&id).and_then(|follower| follower.reads_at);
+        reads_at.is_some_and(|at| now.duration_since(at) < READS_LATELY)
+    }
+
+    /// The next message for a follower. One without entries only tells what is committed, and
+    /// the entries behind it would wait for its answer. So it waits for them instead, and
+    /// they go in its place: each message tells what is committed.
+    ///
+    /// It must never take a message beyond the one that it gives: openraft would count the
+    /// answer as one to that later message too, and trust its leadership for too long.
+    pub async fn next_message(
+        &self,
+        to: ReplicaId,
+        messages: &mut (impl FusedStream<Item = AppendEntriesRequest<Types>> + Unpin),
+    ) -> Option<AppendEntriesRequest<Types>> {
+        let mut message = messages.next().await?;
+        let now = Instant::now();
+        while message.entries.is_empty()
+            && !self.serves_reads(now, to)
+            && let Ok(Some(next)) = timeout_at(now + MAX_DELAY, messages.next()).await
+        {
+            message = next;
+        }
+        Some(message)
+    }
+
+    /// Entries go to their follower.
+    pub fn note_sent(&self, now: Instant, append: &mut Append) {
+        append.began = now;
+        lock(&self.followers).entry(append.to).or_default().owes_since = Some(now);
+    }
+
+    /// It has answered, or it has not.
+    pub fn note_end(
+        &self,
+        now: Instant,
+        append: &Append,
+        answer: Option<&AppendEntriesResponse<Types>>,
+    ) {
+        let mut followers = lock(&self.followers);
+        let follower = followers.entry(append.to).or_default();
+        follower.owes_since = None;
+        follower.took = answer.map(|_| now.duration_since(append.began));
+        follower.acknowledged = match answer {
+            Some(AppendEntriesResponse::Success) => append.last_index,
+            Some(AppendEntriesResponse::PartialSuccess(last)) => last.as_ref().map(|id| id.index),
+            Some(AppendEntriesResponse::Conflict | AppendEntriesResponse::HigherVote(_)) | None => {
+                None
+            }
+        };
+    }
+
+    /// It asks for a read index.
+    pub fn note_reader(&self, now: Instant, from: ReplicaId) {
+        lock(&self.followers).entry(from).or_default().reads_at = Some(now);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use openraft::{EntryPayload, Membership, StoredMembership};
+
+    use super::*;
+    use crate::types::{Entry, LogId, Member, Vote};
+
+    const MOMENT: Duration = Duration::from_millis(1);
+
+    fn thrifty(own: ReplicaId, voters: &[ReplicaId]) -> Arc<Thrifty> {
+        let member =
+            |id: &ReplicaId| (*id, Member { peer_url: format!("http://{id}"), nonce: None });
+        let nodes: BTreeMap<ReplicaId, Member> = voters.iter().map(member).collect();
+        let voters: BTreeSet<ReplicaId> = voters.iter().copied().collect();
+        let membership = Membership::new(vec![voters], nodes).unwrap();
+        let membership = StoredMembership::new(None, membership);
+        let members = Arc::new(Members { membership, ..Members::default() });
+        Thrifty::new(own, move || members.clone())
+    }
+
+    /// Entries up to 9, of which 8 are committed.
+    fn append(to: ReplicaId) -> Append {
+        Append { to, last_index: Some(9), committed: Some(8), began: Instant::now() }
+    }
+
+    /// A follower acknowledges entries after some time.
+    fn acknowledge(thrifty: &Thrifty, from: ReplicaId, took: Duration) {
+        let (now, mut entries) = (Instant::now(), append(from));
+        thrifty.note_sent(now, &mut entries);
+        thrifty.note_end(now + took, &entries, Some(&AppendEntriesResponse::Success));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_commit_index_goes_with_the_next_entries_or_soon_alone() {
+        let thrifty = thrifty(1, &[1, 2, 3]);
+        let (sender, mut messages) = futures::channel::mpsc::unbounded();
+        // Sends messages of so many entries; how many the next one has, and how long it took.
+        let mut next = async |counts: &[usize]| {
+            let entry = Entry { log_id: LogId::new_term_index(1, 0), payload: EntryPayload::Blank };
+            for count in counts {
+                let (vote, entries) = (Vote::new(1, 1), vec![entry.clone(); *count]);
+                let message =
+                    AppendEntriesRequest { vote, prev_log_id: None, entries, leader_commit: None };
+                sender.unbounded_send(message).unwrap();
+            }
+            let began = Instant::now();
+            (thrifty.next_message(2, &mut messages).await.unwrap().entries.len(), began.elapsed())
+        };
+        assert_eq!(next(&[0, 0, 1, 2]).await, (1, Duration::ZERO));
+        assert_eq!(next(&[]).await, (2, Duration::ZERO));
+        assert_eq!(next(&[0]).await, (0, MAX_DELAY));
+        thrifty.note_reader(Instant::now(), 2);
+        assert_eq!(next(&[0]).await, (0, Duration::ZERO), "its reads wait for it");
+    }
+
+    #[test]
+    fn entries_for_the_last_follower_wait_while_the_others_are_prompt() {
+        let now = Instant::now();
+        let thrifty = thrifty(1, &[1, 2, 3]);
+        assert!(!thrifty.may_wait(now, &append(3)), "nobody has shown that it answers");
+        acknowledge(&thrifty, 2, MOMENT);
+        assert!(thrifty.may_wait(now, &append(3)) && !thrifty.may_wait(now, &append(2)));
+        thrifty.note_sent(now, &mut append(2));
+        assert!(thrifty.may_wait(now, &append(3)));
+        assert!(!thrifty.may_wait(now + PROMPT, &append(3)), "2 owes an answer for too long");
+        thrifty.note_end(now, &append(2), None);
+        assert!(!thrifty.may_wait(now, &append(3)), "2 did not answer");
+        acknowledge(&thrifty, 2, PROMPT);
+        assert!(!thrifty.may_wait(now, &append(3)), "2 is far away");
+    }
+
+    #[test]
+    fn a_follower_that_lacks_what_is_committed_is_not_relied_on() {
+        let now = Instant::now();
+        let thrifty = thrifty(1, &[1, 2, 3]);
+        thrifty.note_end(now, &append(2), Some(&AppendEntriesResponse::Conflict));
+        assert!(!thrifty.may_wait(now, &append(3)), "2 has another log");
+        let behind = Append { last_index: Some(7), ..append(2) };
+        thrifty.note_end(now, &behind, Some(&AppendEntriesResponse::Success));
+        assert!(!thrifty.may_wait(now, &append(3)), "2 is catching up");
+        acknowledge(&thrifty, 2, MOMENT);
+        assert!(thrifty.may_wait(now, &append(3)));
+    }
+
+    #[test]
+    fn as_many_are_asked_at_once_as_a_majority_needs() {
+        let now = Instant::now();
+        let thrifty = thrifty(3, &[1, 2, 3, 4, 5]);
+        [1, 2, 4, 5].iter().for_each(|id| acknowledge(&thrifty, *id, MOMENT));
+        let waiting = [1, 2, 4, 5].into_iter().filter(|id| thrifty.may_wait(now, &append(*id)));
+        assert_eq!(waiting.collect::<Vec<_>>(), [4, 5]);
+    }
+
+    #[test]
+    fn entries_for_a_follower_that_serves_reads_do_not_wait() {
+        let now = Instant::now();
+        let thrifty = thrifty(1, &[1, 2, 3]);
+        acknowledge(&thrifty, 2, MOMENT);
+        thrifty.note_reader(now, 3);
+        assert!(!thrifty.may_wait(now, &append(3)));
+        assert!(thrifty.may_wait(now + READS_LATELY, &append(3)));
+    }
+}

@@ -1,0 +1,19 @@
+//! The acceptor that owns a data directory.
+
+use caspaxos::AcceptorId;
+use disk::Owner;
+
+/// Whose registers a directory holds.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct AcceptorIdentity {
+    /// The cluster.
+    pub cluster: String,
+    /// The acceptor within it.
+    pub acceptor: AcceptorId,
+}
+
+impl From<AcceptorIdentity> for Owner {
+    fn from(identity: AcceptorIdentity) -> Self {
+        Owner::acceptor(identity.cluster, identity.acceptor.to_string())
+    }
+}

@@ -1,0 +1,190 @@
+//! What operators ask of the acceptors through a node's admin listener.
+
+use actix_web::http::StatusCode;
+use actix_web::{HttpResponse, web};
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+use super::configuration::{PostedNode, check_known, node};
+use crate::actors::{AcceptorAdmin, RescanError, WipeError};
+use crate::caspaxos::{AcceptorAddress, AcceptorId, AcceptorStatus, ListKind};
+use crate::config::parse_acceptor_id;
+use crate::http::api::gryadka::{Refused, refuse};
+use crate::http::request::body;
+use crate::http::{ApiError, ClientState, Configurations, field_aliases};
+use crate::identity::ClusterId;
+use crate::kv::Key;
+
+/// The largest body that names an acceptor: a host name has up to 253 bytes.
+const MAX_NODE_BYTES: usize = 4 << 10;
+
+fn acceptors(state: &ClientState) -> Result<&AcceptorAdmin, ApiError> {
+    match &state.configuration {
+        Configurations::Acceptors { acceptors, .. } => Ok(acceptors),
+        Configurations::Fixed(_) => Err(no_acceptors()),
+    }
+}
+
+fn no_acceptors() -> ApiError {
+    ApiError::NotFound("this node serves Raft; it has no acceptors".into())
+}
+
+/// `GET /acceptors`: how each acceptor of the configuration stands.
+pub async fn all(state: web::Data<ClientState>) -> Result<HttpResponse, ApiError> {
+    let acceptors = acceptors(&state)?;
+    let addresses = acceptors.configuration().addresses;
+    let shown = acceptors.statuses().await.into_iter().map(|(id, status)| {
+        let mut shown = node(&id, addresses.get(&id));
+        shown["status"] = describe(status, state.cluster_id.get());
+        shown
+    });
+    Ok(HttpResponse::Ok().json(shown.collect::<Vec<_>>()))
+}
+
+fn describe(status: Option<AcceptorStatus>, ours: Option<ClusterId>) -> Value {
+    match status {
+        None => Value::Null,
+        Some(status) => field_aliases::acceptor(json!({
+            "epoch": status.fence.epoch,
+            "age": status.fence.age,
+            "isMember": status.cluster.is_some_and(|held| ours.is_none_or(|ours| ours == held)),
+            "clusterId": status.cluster,
+            "isConfirmed": status.is_confirmed,
+            "generation": status.claim.claim.generation.count,
+            "knownGenerations": status.known.iter()
+                .map(|(id, known)| (id.to_string(), json!(known.generation.count)))
+                .collect::<serde_json::Map<_, _>>(),
+            "registers": status.registers,
+            "deleted": status.dead,
+        })),
+    }
+}
+
+/// The acceptor that a body names, and where it is, which must be known here; or
+/// what to answer.
+async fn posted(
+    payload: web::Payload,
+    acceptors: &AcceptorAdmin,
+) -> Result<Result<(AcceptorId, Option<AcceptorAddress>), Refused>, ApiError> {
+    let body = body::read(payload, MAX_NODE_BYTES).await?;
+    let posted: Result<PostedNode, _> = serde_json::from_slice(&body);
+    let addresses = acceptors.configuration().addresses;
+    let posted = posted.map_err(|error| error.to_string());
+    let resolved = posted.and_then(|posted| posted.resolve(&addresses)).map_err(|why| Refused {
+        status: StatusCode::BAD_REQUEST,
+        code: "BadRequest",
+        why,
+    });
+    Ok(resolved.and_then(|(id, address)| {
+        address.as_ref().map_or(Ok(()), |address| check_known(acceptors, &id, address))?;
+        Ok((id, address))
+    }))
+}
+
+/// `POST /acceptors/status`: how one acceptor stands, in a list or not.
+pub async fn status(
+    payload: web::Payload,
+    state: web::Data<ClientState>,
+) -> Result<HttpResponse, ApiError> {
+    let acceptors = acceptors(&state)?;
+    match posted(payload, acceptors).await? {
+        Err(refused) => Ok(refused.answer()),
+        Ok((id, address)) => {
+            let mut shown =
+                node(&id, address.as_ref().or(acceptors.configuration().addresses.get(&id)));
+            shown["status"] = describe(acceptors.status(id, address).await, state.cluster_id.get());
+            Ok(HttpResponse::Ok().json(shown))
+        }
+    }
+}
+
+/// `GET /collector`: how far this node's collection of deleted keys has come.
+pub async fn collector(state: web::Data<ClientState>) -> Result<HttpResponse, ApiError> {
+    match &state.configuration {
+        Configurations::Acceptors { collector, .. } => {
+            Ok(HttpResponse::Ok().json(field_aliases::collector(collector)))
+        }
+        Configurations::Fixed(_) => Err(no_acceptors()),
+    }
+}
+
+#[derive(Deserialize)]
+pub struct After {
+    after: Option<String>,
+    #[serde(default)]
+    deleted: bool,
+    limit: Option<usize>,
+}
+
+fn after(query: &After) -> Result<Option<Key>, ApiError> {
+    let key = query.after.as_deref().map(Key::try_from).transpose();
+    key.map_err(|error| ApiError::Malformed(format!("after: {error}")))
+}
+
+/// `GET /acceptors/{id}/keys?after=KEY&deleted=true`: a page of an acceptor's
+/// keys.
+pub async fn keys(
+    id: web::Path<String>,
+    query: web::Query<After>,
+    state: web::Data<ClientState>,
+) -> Result<HttpResponse, ApiError> {
+    let acceptors = acceptors(&state)?;
+    let id = parse_acceptor_id(&id).map_err(ApiError::Malformed)?;
+    if !acceptors.configuration().acceptors().any(|member| *member == id) {
+        return Err(ApiError::NotFound(format!("the configuration has no acceptor {id}")));
+    }
+    let kind = if query.deleted { ListKind::Dead } else { ListKind::Accepted };
+    match acceptors.page(id, None, kind, after(&query)?).await {
+        Err(why) => Ok(refuse(StatusCode::SERVICE_UNAVAILABLE, "AcceptorUnreachable", why)),
+        Ok(page) => {
+            let keys = page.entries.iter().map(|entry| {
+                json!({
+                    "key": entry.key,
+                    "ballot": entry.accepted.to_string(),
+                    "modifiedIndex": entry.record.modified_index,
+                    "isLive": entry.record.is_live(),
+                })
+            });
+            let keys: Vec<_> = keys.collect();
+            Ok(HttpResponse::Ok().json(json!({ "keys": keys, "after": page.more_after })))
+        }
+    }
+}
+
+/// `POST /acceptors/wipe`: removes all registers of an acceptor that is in no
+/// list any more.
+pub async fn wipe(
+    payload: web::Payload,
+    state: web::Data<ClientState>,
+) -> Result<HttpResponse, ApiError> {
+    let acceptors = acceptors(&state)?;
+    match posted(payload, acceptors).await? {
+        Err(refused) => Ok(refused.answer()),
+        Ok((id, address)) => Ok(match acceptors.wipe(id, address).await {
+            Ok(()) => HttpResponse::NoContent().finish(),
+            Err(why @ WipeError::Silent(_)) => {
+                refuse(StatusCode::SERVICE_UNAVAILABLE, "AcceptorUnreachable", why)
+            }
+            Err(why @ (WipeError::Member(_) | WipeError::Refused(_))) => {
+                refuse(StatusCode::CONFLICT, "NotWiped", why)
+            }
+        }),
+    }
+}
+
+/// `POST /rescan?after=KEY&limit=N`: rescans the next keys, N of them at most.
+pub async fn rescan(
+    query: web::Query<After>,
+    state: web::Data<ClientState>,
+) -> Result<HttpResponse, ApiError> {
+    let acceptors = acceptors(&state)?;
+    Ok(match acceptors.rescan(after(&query)?, query.limit.unwrap_or(usize::MAX).max(1)).await {
+        Ok(rescanned) => HttpResponse::Ok().json(rescanned),
+        Err(error @ RescanError::Reconfigured(..)) => {
+            refuse(StatusCode::CONFLICT, "ConfigVersionMismatch", error)
+        }
+        Err(error @ (RescanError::NoQuorum | RescanError::Refused(..))) => {
+            refuse(StatusCode::SERVICE_UNAVAILABLE, "PrepareError", error)
+        }
+    })
+}

@@ -1,0 +1,199 @@
+//! What makes a node misbehave, on its admin listener: the connection matrix,
+//! and the node's death.
+
+use actix_web::http::header::AUTHORIZATION;
+use actix_web::{HttpRequest, HttpResponse, web};
+use serde::Deserialize;
+use serde::de::DeserializeOwned;
+use serde_json::{Map, json};
+
+use crate::chaos::{Chaos, ChaosError, ConnectionMatrix};
+use crate::ctl::{ChaosControl, ControlError};
+use crate::http::request::body;
+use crate::http::{ApiError, ClientState};
+use crate::kv::Refusal;
+
+/// The largest matrix is far smaller.
+const MAX_MATRIX_BYTES: usize = 1 << 20;
+/// The largest body that says how to kill.
+const MAX_KILL_BYTES: usize = 1 << 10;
+
+impl From<ChaosError> for ApiError {
+    fn from(error: ChaosError) -> Self {
+        match error {
+            ChaosError::IsOff | ChaosError::NotFromThere(_) => {
+                ApiError::Forbidden(error.to_string())
+            }
+            ChaosError::Stranger(_) => ApiError::Malformed(error.to_string()),
+            ChaosError::Outdated { .. } => ApiError::Conflict(error.to_string()),
+        }
+    }
+}
+
+impl From<ControlError> for ApiError {
+    fn from(error: ControlError) -> Self {
+        match error {
+            ControlError::NotNow(why) => Refusal::Failed(why).into(),
+            ControlError::File(_) | ControlError::Arguments(_) => {
+                ApiError::Malformed(error.to_string())
+            }
+            ControlError::Refused(why) => ApiError::Forbidden(why),
+        }
+    }
+}
+
+/// The chaos of this node, if the caller may have it.
+fn admitted<'a>(request: &HttpRequest, state: &'a ClientState) -> Result<&'a Chaos, ApiError> {
+    state.chaos.check(request.peer_addr().map(|address| address.ip()))?;
+    Ok(&state.chaos)
+}
+
+fn parse<T: DeserializeOwned>(body: &[u8]) -> Result<T, ApiError> {
+    serde_json::from_slice(body).map_err(|error| ApiError::Malformed(error.to_string()))
+}
+
+/// `GET /chaos`: the matrix in force, and the messages since then.
+pub async fn read(
+    request: HttpRequest,
+    state: web::Data<ClientState>,
+) -> Result<HttpResponse, ApiError> {
+    let chaos = admitted(&request, &state)?;
+    let (matrix, messages) = match chaos.matrix()? {
+        None => (None, Map::new()),
+        Some((matrix, counts)) => {
+            let names = matrix.nodes().iter().map(|node| node.name.clone());
+            let messages = names.zip(counts).map(|(name, counts)| (name, json!(counts))).collect();
+            (Some(matrix), messages)
+        }
+    };
+    Ok(HttpResponse::Ok().json(json!({
+        "node": state.node,
+        "killed": chaos.is_cut(),
+        "matrix": matrix,
+        "messages": messages,
+    })))
+}
+
+/// `PUT /chaos`: puts a matrix in force, of a version that is higher than that
+/// of the one before.
+pub async fn install(
+    request: HttpRequest,
+    payload: web::Payload,
+    state: web::Data<ClientState>,
+) -> Result<HttpResponse, ApiError> {
+    let chaos = admitted(&request, &state)?;
+    let matrix: ConnectionMatrix = parse(&body::read(payload, MAX_MATRIX_BYTES).await?)?;
+    let version = matrix.version;
+    chaos.install(matrix)?;
+    log::warn!("connection matrix {version} is in force");
+    Ok(HttpResponse::NoContent().finish())
+}
+
+/// How a node is to be killed.
+#[derive(Deserialize, Default)]
+#[serde(deny_unknown_fields, default)]
+struct Kill {
+    /// The process ends at once, as a crash does.
+    process: bool,
+}
+
+/// `POST /chaos/kill`: cuts the node off from all others and from its clients;
+/// with `{"process": true}` the process aborts.
+pub async fn kill(
+    request: HttpRequest,
+    payload: web::Payload,
+    state: web::Data<ClientState>,
+) -> Result<HttpResponse, ApiError> {
+    let chaos = admitted(&request, &state)?;
+    let body = body::read(payload, MAX_KILL_BYTES).await?;
+    let kill: Kill = match body.is_empty() {
+        true => Kill::default(),
+        false => parse(&body)?,
+    };
+    if kill.process {
+        log::warn!("told to abort");
+        std::process::abort();
+    }
+    chaos.cut(true)?;
+    log::warn!("told to play dead");
+    Ok(HttpResponse::NoContent().finish())
+}
+
+/// `POST /chaos/revive`: the end of that.
+pub async fn revive(
+    request: HttpRequest,
+    state: web::Data<ClientState>,
+) -> Result<HttpResponse, ApiError> {
+    admitted(&request, &state)?.cut(false)?;
+    log::warn!("told to live again");
+    Ok(HttpResponse::NoContent().finish())
+}
+
+/// What the page has done to the cluster.
+#[derive(Deserialize)]
+#[serde(rename_all = "lowercase", deny_unknown_fields)]
+enum Order {
+    /// Messages from one node to another are lost with this probability, and delayed.
+    Edit {
+        from: String,
+        to: String,
+        drop: String,
+        delay: String,
+    },
+    /// Groups of nodes that hear nothing of each other: a,b / c.
+    Partition(String),
+    Isolate(String),
+    Kill(String),
+    Revive(String),
+    Heal,
+}
+
+/// The nodes, if the caller may upset them.
+fn control(request: &HttpRequest, state: &ClientState) -> Result<ChaosControl, ApiError> {
+    admitted(request, state)?;
+    match &state.chaos_nodes[..] {
+        [] => Err(ApiError::NotFound(
+            "the deployment names no chaos_nodes; gryadkactl deploy writes them where all nodes \
+             allow chaos and have an admin listener"
+                .into(),
+        )),
+        places => {
+            let authorization = request.headers().get(AUTHORIZATION);
+            let authorization = authorization.and_then(|given| given.to_str().ok());
+            Ok(ChaosControl::of(places, authorization))
+        }
+    }
+}
+
+/// `GET /chaos/cluster`: the newest matrix that any node has; without nodes, and with the
+/// reason, where the caller may upset none.
+pub async fn of_cluster(
+    request: HttpRequest,
+    state: web::Data<ClientState>,
+) -> Result<HttpResponse, ApiError> {
+    Ok(HttpResponse::Ok().json(match control(&request, &state) {
+        Ok(control) => json!(control.newest().await?),
+        Err(why) => json!({ "nodes": [], "why": why.to_string() }),
+    }))
+}
+
+/// `POST /chaos/cluster`: has all nodes do what one would tell each by itself.
+pub async fn order(
+    request: HttpRequest,
+    payload: web::Payload,
+    state: web::Data<ClientState>,
+) -> Result<HttpResponse, ApiError> {
+    let control = control(&request, &state)?;
+    let done = match parse(&body::read(payload, MAX_KILL_BYTES).await?)? {
+        Order::Edit { from, to, drop, delay } => {
+            control.edit(&from, &to, &drop, false).await?;
+            control.edit(&from, &to, &delay, true).await
+        }
+        Order::Partition(groups) => control.partition(&groups).await,
+        Order::Isolate(node) => control.isolate(&node).await,
+        Order::Kill(node) => control.kill(&node, false).await,
+        Order::Revive(node) => control.revive(&node).await,
+        Order::Heal => control.heal().await,
+    };
+    Ok(HttpResponse::Ok().json(json!({ "message": done? })))
+}

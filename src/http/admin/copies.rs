@@ -1,0 +1,54 @@
+//! `GET /copies?key=KEY` of the admin listener: what each acceptor, or this replica, holds
+//! of a key, for people who look for one that is behind.
+
+use actix_web::{HttpResponse, web};
+use serde::Deserialize;
+use serde_json::{Map, Value, json};
+use xxhash_rust::xxh3::xxh3_64;
+
+use crate::http::{ApiError, ClientState, Configurations};
+use crate::kv::{Consistency, Key, Record};
+
+#[derive(Deserialize)]
+pub struct Asked {
+    key: String,
+}
+
+/// An object with the name of each who holds a copy; null where it is silent.
+pub async fn all(
+    asked: web::Query<Asked>,
+    state: web::Data<ClientState>,
+) -> Result<HttpResponse, ApiError> {
+    let key = Key::try_from(asked.key.as_str())?;
+    let copies: Map<String, Value> = match &state.configuration {
+        Configurations::Acceptors { acceptors, .. } => {
+            let copies = acceptors.copies(&key).await.into_iter();
+            let shown = copies.map(|(id, copy)| {
+                let shown = copy.map(|copy| {
+                    let mut shown = describe(&copy.record);
+                    shown["accepted"] = copy.accepted.to_string().into();
+                    shown["promised"] = copy.promised.to_string().into();
+                    shown
+                });
+                (id.to_string(), shown.unwrap_or_default())
+            });
+            shown.collect()
+        }
+        Configurations::Fixed(_) => {
+            let answer = state.service.get(key, Consistency::Stale).await?;
+            let mut shown = describe(&answer.outcome.after);
+            shown["appliedIndex"] = answer.position.map(|position| position.index).into();
+            Map::from_iter([(state.node.clone(), shown)])
+        }
+    };
+    Ok(HttpResponse::Ok().json(copies))
+}
+
+fn describe(record: &Record) -> Value {
+    let value = record.value.as_ref();
+    json!({
+        "modifiedIndex": record.modified_index,
+        "bytes": value.map(|value| value.len()),
+        "hash": value.map(|value| format!("{:016x}", xxh3_64(value))),
+    })
+}

@@ -1,0 +1,9 @@
+//! Routes that operate the cluster, and the dashboard.
+
+pub mod acceptors;
+pub mod backup;
+pub mod chaos;
+pub mod configuration;
+pub mod copies;
+pub mod page;
+pub mod upgrade;

@@ -1,0 +1,59 @@
+//! `/v2/admin/upgrade` and `/v2/admin/index-floor`: the cluster-wide numbers that only rise.
+
+use actix_web::{HttpResponse, web};
+use serde::Deserialize;
+use serde::de::DeserializeOwned;
+use serde_json::json;
+
+use crate::http::request::body;
+use crate::http::{ApiError, ClientState};
+use crate::identity::{FeatureLevel, Raise};
+
+const MAX_BODY_BYTES: usize = 1024;
+
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields, expecting = "an object with featureLevel")]
+struct PostedLevel {
+    feature_level: FeatureLevel,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields, expecting = "an object with index")]
+struct PostedFloor {
+    index: u64,
+}
+
+/// `GET /v2/admin/upgrade`.
+pub async fn level(state: web::Data<ClientState>) -> Result<HttpResponse, ApiError> {
+    Ok(show(state.upgrader().level().await?))
+}
+
+/// `POST /v2/admin/upgrade`.
+pub async fn raise_level(
+    payload: web::Payload,
+    state: web::Data<ClientState>,
+) -> Result<HttpResponse, ApiError> {
+    let PostedLevel { feature_level } = read(payload).await?;
+    state.upgrader().raise(Raise::FeatureLevel(feature_level)).await?;
+    Ok(show(feature_level))
+}
+
+/// `POST /v2/admin/index-floor`.
+pub async fn raise_index_floor(
+    payload: web::Payload,
+    state: web::Data<ClientState>,
+) -> Result<HttpResponse, ApiError> {
+    let PostedFloor { index } = read(payload).await?;
+    state.upgrader().raise(Raise::IndexFloor(index)).await?;
+    Ok(HttpResponse::NoContent().finish())
+}
+
+fn show(level: FeatureLevel) -> HttpResponse {
+    HttpResponse::Ok()
+        .json(json!({ "featureLevel": level, "newestFeatureLevel": FeatureLevel::NEWEST }))
+}
+
+async fn read<T: DeserializeOwned>(payload: web::Payload) -> Result<T, ApiError> {
+    let parsed = serde_json::from_slice(&body::read(payload, MAX_BODY_BYTES).await?);
+    parsed.map_err(|error| ApiError::Malformed(format!("invalid body: {error}")))
+}

@@ -1,0 +1,173 @@
+//! The original proposer's API: changes by name on JSON values.
+//!
+//! `read`, `write` and `id` are built in, so the original's clients never
+//! need to register them. No other name can be registered: the original
+//! evaluates a function that the client sends, this server runs no code from
+//! clients.
+
+use std::collections::BTreeMap;
+
+use actix_web::http::StatusCode;
+use actix_web::{HttpRequest, HttpResponse, web};
+use serde::Deserialize;
+use serde_json::json;
+use serde_json::value::RawValue;
+
+use crate::http::connection::sending::Sending;
+use crate::http::request::body::MAX_JSON_BYTES;
+use crate::http::request::idempotency::request_id;
+use crate::http::request::{body, write_options};
+use crate::http::{ApiError, ClientState};
+use crate::kv::Refusal;
+use crate::kv::{Command, Record, Submission, VersionedJson};
+
+/// The largest body of `POST /register-change`; a function's text is refused anyway.
+const MAX_FUNCTION_BYTES: usize = 64 << 10;
+
+const CHANGES: [&str; 3] = ["read", "write", "id"];
+
+#[derive(Deserialize)]
+#[serde(expecting = "an object with name and key")]
+struct Change<'a> {
+    name: String,
+    key: String,
+    #[serde(borrow, default)]
+    params: Option<&'a RawValue>,
+}
+
+#[derive(Deserialize)]
+#[serde(expecting = "an object with ver and val")]
+struct WriteParams<'a> {
+    ver: u64,
+    #[serde(borrow)]
+    val: &'a RawValue,
+}
+
+#[derive(Deserialize)]
+#[serde(expecting = "an object with name and body")]
+struct RegisterChange {
+    name: String,
+}
+
+pub(crate) fn refuse(
+    status: StatusCode,
+    code: &str,
+    message: impl std::fmt::Display,
+) -> HttpResponse {
+    HttpResponse::build(status).json(json!({ "code": code, "message": message.to_string() }))
+}
+
+/// What [`refuse`] is to say.
+pub(crate) struct Refused {
+    pub status: StatusCode,
+    pub code: &'static str,
+    pub why: String,
+}
+
+impl Refused {
+    pub(crate) fn answer(self) -> HttpResponse {
+        refuse(self.status, self.code, self.why)
+    }
+}
+
+/// `POST /change {"name", "key", "params"}`.
+pub async fn change(
+    request: HttpRequest,
+    payload: web::Payload,
+    state: web::Data<ClientState>,
+) -> Result<HttpResponse, ApiError> {
+    let body = body::read(payload, MAX_JSON_BYTES).await?;
+    let change: Change = match serde_json::from_slice(&body) {
+        Ok(change) => change,
+        Err(error) => return Ok(malformed(&error)),
+    };
+    let key = body::key(&change.key)?;
+    let submission = match change.name.as_str() {
+        "read" | "id" => Command::Get.into(),
+        "write" => match write_command(change.params)? {
+            Ok(command) => {
+                check_extra_fields(&body, &["name", "key", "params"])?;
+                Submission::new(command, request_id(&request)?)
+            }
+            Err(why) => return Ok(refuse(StatusCode::BAD_REQUEST, "UpdateError", why)),
+        },
+        other => {
+            let why = format!("{other:?} is not one of {CHANGES:?}");
+            return Ok(refuse(StatusCode::NOT_FOUND, "UnknownChangeFunction", why));
+        }
+    };
+    let answered = state.service.submit(key, submission).await.and_then(|answer| {
+        let absent = if change.name == "id" { "null" } else { VersionedJson::ABSENT };
+        let value = render(&answer.outcome.after, absent);
+        let body = format!(r#"{{"value":{value}}}"#).into();
+        if change.name == "write" { Sending::of_change(body) } else { Sending::new(body) }
+    });
+    match answered {
+        Ok(body) => Ok(HttpResponse::Ok().content_type("application/json").body(body)),
+        // The original answers 400 to all three; its clients tell them by the code.
+        Err(Refusal::Failed(why) | Refusal::Full(why)) => {
+            Ok(refuse(StatusCode::BAD_REQUEST, "PrepareError", why))
+        }
+        Err(Refusal::Unknown(why)) => Ok(refuse(StatusCode::BAD_REQUEST, "CommitError", why)),
+        Err(refusal @ Refusal::Overloaded) => {
+            Ok(refuse(StatusCode::BAD_REQUEST, "ConcurrentRequestError", refusal))
+        }
+        Err(refusal @ Refusal::Stopping) => {
+            Ok(refuse(StatusCode::INTERNAL_SERVER_ERROR, "ProposerIsOff", refusal))
+        }
+        Err(refusal @ (Refusal::TooLarge(_) | Refusal::IdReused | Refusal::Superseded)) => {
+            Err(refusal.into())
+        }
+    }
+}
+
+fn malformed(error: &serde_json::Error) -> HttpResponse {
+    let why = format!("invalid JSON body: {error}");
+    refuse(StatusCode::BAD_REQUEST, "BadRequest", why)
+}
+
+fn write_command(params: Option<&RawValue>) -> Result<Result<Command, String>, ApiError> {
+    let params = params.map_or("null", RawValue::get);
+    let WriteParams { ver, val } = match serde_json::from_str(params) {
+        Ok(params) => params,
+        Err(error) => {
+            let form = r#"{"ver": a version, "val": any JSON}"#;
+            return Ok(Err(format!("the params of write are {form}: {error}")));
+        }
+    };
+    check_extra_fields(params.as_bytes(), &["ver", "val"])?;
+    body::check_value(val.get().as_bytes())?;
+    Ok(Ok(Command::WriteVersion(VersionedJson { ver, val: val.get().to_string() })))
+}
+
+/// Rejects unsupported write options, such as `ttl`, among the other fields of an object.
+fn check_extra_fields(json: &[u8], known: &[&str]) -> Result<(), ApiError> {
+    // serde also reads a struct from an array, which has no field names.
+    let fields: BTreeMap<String, &RawValue> = serde_json::from_slice(json).unwrap_or_default();
+    let mut extra = fields.iter().filter(|(name, _)| !known.contains(&name.as_str()));
+    extra.try_for_each(|(name, value)| write_options::check_parameter(name, value.get()))
+}
+
+/// The value as JSON; one that was stored by another API and is not JSON is
+/// shown as a string.
+fn render(record: &Record, absent: &str) -> String {
+    let Some(value) = &record.value else { return absent.to_string() };
+    match serde_json::from_slice::<&RawValue>(value) {
+        Ok(json) => json.get().to_string(),
+        Err(_) => json!(String::from_utf8_lossy(value)).to_string(),
+    }
+}
+
+/// `POST /register-change {"name", "body"}`.
+pub async fn register_change(payload: web::Payload) -> Result<HttpResponse, ApiError> {
+    let body = body::read(payload, MAX_FUNCTION_BYTES).await?;
+    let change: RegisterChange = match serde_json::from_slice(&body) {
+        Ok(change) => change,
+        Err(error) => return Ok(malformed(&error)),
+    };
+    if CHANGES.contains(&change.name.as_str()) {
+        return Ok(HttpResponse::Ok().finish());
+    }
+    let why = format!("this server runs no code from clients; built in are {CHANGES:?}");
+    Ok(refuse(StatusCode::BAD_REQUEST, "CantEvalBody", why))
+}

@@ -1,0 +1,123 @@
+//! The raw API, as in raftexample: the key is the path, the value the body.
+
+use actix_web::http::{Method, StatusCode};
+use actix_web::{HttpRequest, HttpResponse, HttpResponseBuilder, web};
+use serde_json::json;
+
+use super::indices::Indices;
+use super::members;
+use crate::http::connection::sending::Sending;
+use crate::http::request::condition::Condition;
+use crate::http::request::idempotency::request_id;
+use crate::http::request::{body, etag};
+use crate::http::{ApiError, ClientState};
+use crate::kv::{Answer, Command, Consistency, Key, MAX_VALUE_BYTES, Submission, Verdict};
+
+/// What someone finds who only has the address.
+const GUIDE: &str = "a gryadka node: PUT and GET /KEY, etcd's v2 API at /v2/keys/, \
+                     Gryadka's at /change, its state at /health and /version";
+
+/// `PUT|GET|HEAD /{key}`, and where members can be changed `POST|DELETE /{id}`.
+pub async fn key(
+    request: HttpRequest,
+    payload: web::Payload,
+    state: web::Data<ClientState>,
+) -> Result<HttpResponse, ApiError> {
+    let path = request.uri().path();
+    let name = body::decode_path(path.strip_prefix('/').unwrap_or(path))?;
+    let can_change_members = state.service.can_change_members();
+    match *request.method() {
+        Method::GET | Method::HEAD if name.is_empty() => Err(ApiError::NotFound(GUIDE.into())),
+        Method::GET | Method::HEAD => get(&request, &state, body::key(&name)?).await,
+        Method::PUT => put(&request, payload, &state, body::key(&name)?).await,
+        Method::POST if can_change_members => members::add(&request, &name, payload, &state).await,
+        Method::DELETE if can_change_members => {
+            members::remove(&request, &name, payload, &state).await
+        }
+        _ if can_change_members => Err(ApiError::MethodNotAllowed("GET, HEAD, PUT, POST, DELETE")),
+        _ => Err(ApiError::MethodNotAllowed("GET, HEAD, PUT")),
+    }
+}
+
+async fn put(
+    request: &HttpRequest,
+    payload: web::Payload,
+    state: &ClientState,
+    key: Key,
+) -> Result<HttpResponse, ApiError> {
+    let request_id = request_id(request)?;
+    let value = body::read(payload, MAX_VALUE_BYTES).await?;
+    let condition = Condition::from_query(request.query_string())?.with_headers(request)?;
+    let (command, _) = condition.put(value)?;
+    let ignores_before = matches!(command, Command::Set(_));
+    let submission = Submission { command, request_id, ignores_before };
+    let answer = state.service.submit(key, submission).await?;
+    Ok(match answer.outcome.verdict {
+        Verdict::Done => response(StatusCode::NO_CONTENT, &answer).finish(),
+        Verdict::NotFound => precondition_failed(&answer, "the key does not exist"),
+        Verdict::AlreadyExists => precondition_failed(&answer, "the key already exists"),
+        _ => precondition_failed(&answer, "the key has a different value or ETag"),
+    })
+}
+
+async fn get(
+    request: &HttpRequest,
+    state: &ClientState,
+    key: Key,
+) -> Result<HttpResponse, ApiError> {
+    let answer = state.service.get(key, consistency(request.query_string())?).await?;
+    if !answer.outcome.after.is_live() {
+        let mut response = response(StatusCode::NOT_FOUND, &answer);
+        return Ok(response.content_type("text/plain; charset=utf-8").body("Key not found\n"));
+    }
+    Ok(match etag::read_status(request.headers(), answer.outcome.after.modified_index) {
+        StatusCode::OK => response(StatusCode::OK, &answer)
+            .content_type("application/octet-stream")
+            .body(Sending::new(answer.outcome.after.value.unwrap_or_default())?),
+        StatusCode::NOT_MODIFIED => response(StatusCode::NOT_MODIFIED, &answer).finish(),
+        _ => precondition_failed(&answer, "the key has a different ETag"),
+    })
+}
+
+/// Starts a response with the indices and the entity tag.
+fn response(status: StatusCode, answer: &Answer) -> HttpResponseBuilder {
+    let mut response = HttpResponse::build(status);
+    Indices::from(answer).put_on(&mut response);
+    etag::put_on(&mut response, &answer.outcome.after);
+    response
+}
+
+fn precondition_failed(answer: &Answer, why: &str) -> HttpResponse {
+    let message = format!("precondition failed: {why}");
+    response(StatusCode::PRECONDITION_FAILED, answer).json(json!({ "message": message }))
+}
+
+/// What the query says of the consistency; the first one counts.
+fn consistency(query: &str) -> Result<Consistency, ApiError> {
+    let mut pairs = form_urlencoded::parse(query.as_bytes());
+    match pairs.find(|(name, _)| name == "consistency") {
+        Some((_, value)) => Ok(value.parse()?),
+        None => Ok(Consistency::default()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_read_is_linearizable_unless_it_says_stale() {
+        for (query, consistency) in [
+            ("", Consistency::Linearizable),
+            ("other=%zz&stale", Consistency::Linearizable),
+            ("consistency=linearizable", Consistency::Linearizable),
+            ("x=1&consistency=stale&consistency=x", Consistency::Stale),
+        ] {
+            assert_eq!(super::consistency(query), Ok(consistency), "{query}");
+        }
+        for query in ["consistency", "consistency=", "consistency=Stale", "consistency=eventual"] {
+            let error = super::consistency(query).unwrap_err().to_string();
+            assert!(error.contains("linearizable or stale"), "{query}: {error}");
+        }
+    }
+}

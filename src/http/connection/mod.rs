@@ -1,0 +1,7 @@
+//! Client connections: their limit, fair reading, and responses in flight.
+
+pub mod activity;
+pub mod connections;
+pub mod portions;
+pub mod sending;
+pub mod turns;

@@ -1,0 +1,194 @@
+//! `GET /metrics`: what a node measures and what it knows of itself, in the text format of
+//! Prometheus.
+//!
+//! Figures are called as etcd calls them where they mean the same, so that what watches
+//! an etcd can watch a node of Raft; all others begin with `gryadka_`. None has a key in
+//! a label.
+//!
+//! A new figure is a line of [`FIGURES`], if `GET /debug` has its value: what a proposer
+//! counts is described in `src/actors/proposer/admin.rs`, what a replica knows in
+//! `src/actors/replica.rs`. Times and counts of requests are in [`Metrics`](crate::http::Metrics),
+//! those of calls to other nodes in `src/rpc/link.rs`.
+
+use actix_web::{HttpResponse, web};
+use prometheus::core::Collector;
+use prometheus::proto::MetricFamily;
+use prometheus::{CounterVec, GaugeVec, Opts, TextEncoder};
+use serde_json::{Map, Value, json};
+
+use super::debug;
+use crate::http::ClientState;
+
+/// `GET /metrics`.
+pub async fn all(state: web::Data<ClientState>) -> HttpResponse {
+    let mut families = state.metrics.gather();
+    let description = complete(debug::variables(&state).await);
+    families.extend(FIGURES.iter().filter_map(|figure| figure.read(&description)));
+    families.sort_by(|one, other| one.name().cmp(other.name()));
+    match TextEncoder::new().encode_to_string(&families) {
+        Ok(text) => HttpResponse::Ok().content_type(prometheus::TEXT_FORMAT).body(text),
+        Err(error) => HttpResponse::InternalServerError().body(error.to_string()),
+    }
+}
+
+/// What `GET /debug` tells, and what follows from it.
+fn complete(mut description: Map<String, Value>) -> Value {
+    if let Some(leader) = description.get("leader").cloned() {
+        description.insert("hasLeader".into(), (!leader.is_null()).into());
+        let is_leader = !leader.is_null() && description.get("id") == Some(&leader);
+        description.insert("isLeader".into(), is_leader.into());
+    }
+    if description.contains_key("acceptors") && !description.contains_key("shards") {
+        let only = Value::Object(description.clone());
+        description.insert("shards".into(), vec![only].into());
+    }
+    let text = |name| description.get(name).and_then(Value::as_str).unwrap_or_default().to_owned();
+    let (node, protocol) = (text("node"), text("protocol"));
+    let build = json!({ node: { env!("CARGO_PKG_VERSION"): { protocol: 1 } } });
+    description.insert("build".into(), build);
+    description.into()
+}
+
+/// A figure that the description of the node has.
+struct Figure {
+    name: &'static str,
+    help: &'static str,
+    kind: Kind,
+    /// Where, as in a JSON pointer; `*` stands for each of several.
+    at: &'static str,
+    /// What tells those apart, one for each `*`.
+    labels: &'static [&'static str],
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Kind {
+    /// It only grows.
+    Counter,
+    Gauge,
+    /// In milliseconds, and shown in seconds.
+    Time,
+}
+
+impl Figure {
+    /// The figure with its values; `None` where the node has none.
+    fn read(&self, description: &Value) -> Option<MetricFamily> {
+        let mut values = Vec::new();
+        let path: Vec<&str> = self.at.split('/').collect();
+        find(description, &path, &mut Vec::new(), &mut values);
+        let options = Opts::new(self.name, self.help);
+        let sound = "the names are sound, and each star has its label";
+        let mut families = match self.kind {
+            Kind::Counter => {
+                let all: CounterVec = CounterVec::new(options, self.labels).expect(sound);
+                for (labels, value) in &values {
+                    all.with_label_values(labels).inc_by(*value);
+                }
+                all.collect()
+            }
+            Kind::Gauge | Kind::Time => {
+                let all: GaugeVec = GaugeVec::new(options, self.labels).expect(sound);
+                let unit = if self.kind == Kind::Time { 0.001 } else { 1.0 };
+                for (labels, value) in &values {
+                    all.with_label_values(labels).set(value * unit);
+                }
+                all.collect()
+            }
+        };
+        families.pop().filter(|_| !values.is_empty())
+    }
+}
+
+/// Collects the numbers at a path, and what its stars stand for in each.
+fn find(
+    description: &Value,
+    path: &[&str],
+    stars: &mut Vec<String>,
+    values: &mut Vec<(Vec<String>, f64)>,
+) {
+    let Some((first, rest)) = path.split_first() else {
+        let value =
+            description.as_f64().or(description.as_bool().map(|is_so| f64::from(u8::from(is_so))));
+        values.extend(value.map(|value| (stars.clone(), value)));
+        return;
+    };
+    let mut enter = |name: String, inner: &Value| {
+        stars.push(name);
+        find(inner, rest, stars, values);
+        stars.pop();
+    };
+    match (*first, description) {
+        ("*", Value::Object(fields)) => {
+            fields.iter().for_each(|(name, inner)| enter(name.clone(), inner));
+        }
+        ("*", Value::Array(each)) => {
+            each.iter().enumerate().for_each(|(number, inner)| enter(number.to_string(), inner));
+        }
+        (name, _) => {
+            if let Some(inner) = description.get(name) {
+                find(inner, rest, stars, values);
+            }
+        }
+    }
+}
+
+/// A figure, on one line of the table.
+const fn figure(
+    kind: Kind,
+    name: &'static str,
+    at: &'static str,
+    labels: &'static [&'static str],
+    help: &'static str,
+) -> Figure {
+    Figure { name, help, kind, at, labels }
+}
+
+const SHARD: &[&str] = &["shard"];
+const ACCEPTOR: &[&str] = &["shard", "acceptor"];
+
+#[rustfmt::skip]
+const FIGURES: &[Figure] = &[
+    figure(Kind::Gauge, "gryadka_build_info", "build/*/*/*", &["node", "version", "protocol"], "Node name, version and replication protocol."),
+    figure(Kind::Counter, "gryadka_processor_seconds_total", "processorSeconds", &[], "CPU time used by the process, with microsecond precision."),
+    figure(Kind::Gauge, "gryadka_killed", "killed", &[], "1 if fault injection is simulating a crash of this node."),
+    figure(Kind::Gauge, "gryadka_chaos_in_force", "chaosInForce", &[], "1 if fault injection is active."),
+    figure(Kind::Gauge, "gryadka_commands_under_way", "underWay/commands", &[], "Commands in flight."),
+    figure(Kind::Gauge, "gryadka_commands_limit", "underWay/mostCommands", &[], "Maximum number of commands in flight; more are rejected."),
+    figure(Kind::Gauge, "gryadka_listings_under_way", "underWay/listings", &[], "Directory listings in flight."),
+    figure(Kind::Gauge, "gryadka_value_bytes_under_way", "underWay/valueBytes", &[], "Value bytes in flight."),
+    figure(Kind::Gauge, "gryadka_value_bytes_limit", "underWay/mostValueBytes", &[], "Current limit on value bytes in flight; more are rejected."),
+    figure(Kind::Gauge, "gryadka_log_segments", "disk/segments", &[], "Segment files in the store."),
+    figure(Kind::Gauge, "gryadka_log_written_bytes", "disk/writtenBytes", &[], "Size of the store, including data that compaction will remove."),
+    figure(Kind::Gauge, "gryadka_log_live_bytes", "disk/liveBytes", &[], "Size of the live data in the store."),
+    figure(Kind::Gauge, "gryadka_disk_full", "disk/isFull", &[], "1 if writes are rejected because the disk is full."),
+    // CASPaxos.
+    figure(Kind::Counter, "gryadka_phases_total", "shards/*/counts/phases", SHARD, "Read, prepare and accept phases started."),
+    figure(Kind::Counter, "gryadka_reads_total", "shards/*/counts/reads", SHARD, "Reads on which a quorum agreed, so that no write was needed."),
+    figure(Kind::Counter, "gryadka_accepts_total", "shards/*/counts/accepts", SHARD, "Values accepted by a quorum."),
+    figure(Kind::Counter, "gryadka_one_round_accepts_total", "shards/*/counts/oneRoundAccepts", SHARD, "Values accepted in one round trip, using a cached promise."),
+    figure(Kind::Counter, "gryadka_conflicts_total", "shards/*/counts/conflicts", SHARD, "Rejections by acceptors that had promised a higher ballot."),
+    figure(Kind::Counter, "gryadka_rounds_given_up_total", "shards/*/counts/givenUp", SHARD, "Abandoned rounds."),
+    figure(Kind::Gauge, "gryadka_cached_promises", "shards/*/cachedPromises/keys", SHARD, "Keys with a cached promise, which can be written in one round trip."),
+    figure(Kind::Gauge, "gryadka_cached_promises_bytes", "shards/*/cachedPromises/bytes", SHARD, "Memory used by the values of cached promises."),
+    figure(Kind::Gauge, "gryadka_keys_under_way", "shards/*/queues/keys", SHARD, "Keys with commands in flight at the proposer."),
+    figure(Kind::Gauge, "gryadka_keys_backing_off", "shards/*/queues/backingOff", SHARD, "Keys backing off after a conflict."),
+    figure(Kind::Time, "gryadka_quorum_round_trip_seconds", "shards/*/roundTripMs", SHARD, "Smoothed round-trip time to a quorum of acceptors."),
+    figure(Kind::Time, "gryadka_acceptor_round_trip_seconds", "shards/*/acceptors/*/roundTripMs", ACCEPTOR, "Latest round-trip time to an acceptor."),
+    figure(Kind::Time, "gryadka_acceptor_silent_seconds", "shards/*/acceptors/*/silentMs", ACCEPTOR, "Time spent waiting for a response from an acceptor."),
+    figure(Kind::Gauge, "gryadka_acceptor_queued_calls", "shards/*/acceptors/*/queued", ACCEPTOR, "Calls queued for the next batch to an acceptor."),
+    figure(Kind::Gauge, "gryadka_configuration_version", "configuration/configVersion", &[], "Version of the acceptor configuration active on this node."),
+    figure(Kind::Gauge, "gryadka_configuration_settled", "configuration/settled", &[], "1 if no membership change is in progress."),
+    figure(Kind::Counter, "gryadka_collected_keys_total", "collector/collected", &[], "Tombstones garbage-collected from all acceptors."),
+    figure(Kind::Gauge, "gryadka_deleted_keys", "collector/backlog", &[], "Tombstones awaiting garbage collection."),
+    figure(Kind::Gauge, "gryadka_deleted_keys_oldest_seconds", "collector/oldestSeconds", &[], "Time since the collector first saw the oldest remaining tombstone."),
+    // Raft.
+    figure(Kind::Gauge, "etcd_server_has_leader", "hasLeader", &[], "1 if this replica knows a leader."),
+    figure(Kind::Gauge, "etcd_server_is_leader", "isLeader", &[], "1 if this replica is the leader."),
+    figure(Kind::Counter, "etcd_server_leader_changes_seen_total", "leaderChanges", &[], "Leader changes seen by this replica."),
+    figure(Kind::Counter, "etcd_server_proposals_committed_total", "log/commitIndex", &[], "Index of the last committed Raft log entry."),
+    figure(Kind::Counter, "etcd_server_proposals_applied_total", "log/appliedIndex", &[], "Index of the last Raft log entry applied by this replica."),
+    figure(Kind::Gauge, "etcd_server_proposals_pending", "log/uncommitted", &[], "Local Raft log entries not yet known to be committed."),
+    figure(Kind::Gauge, "gryadka_raft_term", "term", &[], "Current Raft term."),
+    figure(Kind::Gauge, "gryadka_raft_match_index", "replication/*/matchIndex", &["replica"], "Highest log index known to be on a replica; reported by the leader only."),
+    figure(Kind::Time, "gryadka_replica_round_trip_seconds", "contacts/*/roundTripMs", &["replica"], "Latest round-trip time to another replica."),
+    figure(Kind::Time, "gryadka_replica_silent_seconds", "contacts/*/silentMs", &["replica"], "Time spent waiting for a response from another replica."),
+];

@@ -1,0 +1,103 @@
+//! Whether a node lives, serves, and which release it is.
+
+use std::time::Duration;
+
+use actix_web::{HttpRequest, HttpResponse, web};
+use serde_json::{Value, json};
+
+use super::debug;
+use crate::http::ClientState;
+use crate::kv::{Command, Key, Refusal, SILENT};
+use crate::store::Disk;
+
+/// How long a quorum may take to answer a health check.
+const TIMEOUT: Duration = Duration::from_secs(1);
+
+/// `GET /health`, `GET /readyz`: whether a read through the protocol works, and clients
+/// that ask for the members first find this node among them. With `?verbose` it says what
+/// was looked at, a line each.
+pub async fn health(request: HttpRequest, state: web::Data<ClientState>) -> HttpResponse {
+    let key = Key::try_from("health").expect("a constant");
+    let read = state.service.submit_within(key, Command::Get, TIMEOUT).await;
+    let unlisted = || Refusal::Failed("the members do not show this node's client URL yet".into());
+    let checked = read.and_then(|_| state.service.is_shown().then_some(()).ok_or_else(unlisted));
+    if form_urlencoded::parse(request.query_string().as_bytes()).any(|(name, _)| name == "verbose")
+    {
+        return checks(checked, &state).await;
+    }
+    match checked {
+        Ok(()) => {
+            let shown = json!({ "health": "true", "node": state.node });
+            HttpResponse::Ok().json(with_troubles(shown, &state))
+        }
+        Err(refusal) => {
+            let reason = refusal.to_string();
+            let shown = json!({ "health": "false", "node": state.node, "reason": reason });
+            HttpResponse::ServiceUnavailable().json(with_troubles(shown, &state))
+        }
+    }
+}
+
+/// Each check in a line, in the form of etcd 3.5.
+async fn checks(checked: Result<(), Refusal>, state: &ClientState) -> HttpResponse {
+    let mut lines = match &checked {
+        Ok(()) => vec!["[+]quorum ok".to_owned()],
+        Err(refusal) => vec![format!("[-]quorum failed: {refusal}")],
+    };
+    lines.push(match state.disk.as_ref().is_some_and(Disk::is_full) {
+        true => "[-]disk full: changes are refused".into(),
+        false => "[+]disk ok".into(),
+    });
+    if state.chaos.is_in_force() {
+        lines.push("[-]chaos in force: messages are dropped or delayed on purpose".into());
+    }
+    let told = debug::variables(state).await;
+    for (who, seconds) in told["silentSeconds"].as_object().into_iter().flatten() {
+        let seconds = seconds.as_f64().unwrap_or_default();
+        lines.push(match seconds < SILENT.as_secs_f64() {
+            true => format!("[+]{who} ok"),
+            false => format!("[-]{who} silent for {seconds:.1} s"),
+        });
+    }
+    let (mut response, end) = match checked {
+        Ok(()) => (HttpResponse::Ok(), "ready"),
+        Err(_) => (HttpResponse::ServiceUnavailable(), "not ready"),
+    };
+    lines.push(format!("{end}\n"));
+    response.content_type("text/plain; charset=utf-8").body(lines.join("\n"))
+}
+
+/// Says so when no space is left on the node's disk, which refuses changes then, and when
+/// something is done to its messages on purpose.
+fn with_troubles(mut shown: Value, ClientState { disk, chaos, .. }: &ClientState) -> Value {
+    if disk.as_ref().is_some_and(Disk::is_full) {
+        shown["disk"] = "full".into();
+    }
+    if chaos.is_in_force() {
+        let matrix = chaos.matrix().ok().flatten();
+        let version = matrix.map(|(matrix, _)| matrix.version);
+        shown["chaos"] = json!({ "killed": chaos.is_cut(), "matrixVersion": version });
+    }
+    shown
+}
+
+/// `GET /livez`: whether the process answers at all.
+pub async fn live() -> HttpResponse {
+    HttpResponse::Ok().content_type("text/plain; charset=utf-8").body("ok\n")
+}
+
+/// `GET /version`.
+pub async fn version(state: web::Data<ClientState>) -> HttpResponse {
+    HttpResponse::Ok().json(json!({
+        // Clients of etcd look for these: its last releases that had the v2 API alone.
+        "etcdserver": "2.3.8",
+        "etcdcluster": "2.3.0",
+        "gryadka": env!("CARGO_PKG_VERSION"),
+        "wire": crate::rpc::WIRE_VERSION,
+        "cluster": state.cluster,
+        "clusterId": state.cluster_id.get(),
+        "node": state.node,
+        "protocol": state.protocol,
+        "pid": std::process::id(),
+    }))
+}

@@ -1,0 +1,153 @@
+//! What a node measures while it serves: requests, connections, the syncs of its disk,
+//! and its process.
+
+use std::sync::{Arc, Mutex};
+use std::time::{Duration, Instant};
+
+use actix_web::dev::RequestHead;
+use actix_web::http::header::HeaderValue;
+use actix_web::http::{StatusCode, Uri};
+use prometheus::core::Collector;
+use prometheus::proto::MetricFamily;
+use prometheus::{Histogram, HistogramOpts, HistogramVec, IntGauge, Registry, exponential_buckets};
+
+use crate::http::request::idempotency;
+use crate::rpc::RepeatedWarning;
+use crate::store::{Disk, Work};
+
+/// What a node measures while it serves. Clones share it.
+#[derive(Clone)]
+pub struct Metrics {
+    registry: Registry,
+    requests: HistogramVec,
+    connections: IntGauge,
+    since: Instant,
+    /// A request that takes longer is written to the log, one a second at most.
+    slow: Duration,
+    slow_ones: Arc<Mutex<RepeatedWarning>>,
+}
+
+/// A request that is being answered.
+pub struct Measured {
+    metrics: Metrics,
+    began: Instant,
+    api: &'static str,
+    method: &'static str,
+    uri: Uri,
+    /// The name that the client gave the request.
+    id: Option<HeaderValue>,
+}
+
+impl Metrics {
+    /// Nothing yet, but how long a disk works from now on. The log names requests that take
+    /// longer than `slow`.
+    pub fn new(disk: Option<&Disk>, slow: Duration) -> Self {
+        let (registry, sound) = (Registry::new(), "the names are sound, and none comes twice");
+        let requests = HistogramVec::new(
+            histogram("gryadka_request_duration_seconds", "Client request latency."),
+            &["api", "method", "outcome"],
+        );
+        let requests = requests.expect(sound);
+        let connections = IntGauge::new("gryadka_client_connections", "Open client connections.");
+        let connections = connections.expect(sound);
+        let mut collectors: Vec<Box<dyn Collector>> =
+            vec![Box::new(requests.clone()), Box::new(connections.clone())];
+        if let Some(disk) = disk {
+            let help = "Latency of a write to the store, including fsync.";
+            let syncs =
+                Histogram::with_opts(histogram("etcd_disk_wal_fsync_duration_seconds", help));
+            let syncs = syncs.expect(sound);
+            let help = "Duration of background maintenance steps: preallocation and compaction.";
+            let upkeep =
+                Histogram::with_opts(histogram("gryadka_log_upkeep_duration_seconds", help));
+            let upkeep = upkeep.expect(sound);
+            collectors.extend([&syncs, &upkeep].map(|each| Box::new(each.clone()) as _));
+            disk.observe(move |work, took| match work {
+                Work::Sync => syncs.observe(took.as_secs_f64()),
+                Work::Upkeep => upkeep.observe(took.as_secs_f64()),
+            });
+        }
+        for collector in collectors {
+            registry.register(collector).expect(sound);
+        }
+        let (since, slow_ones) = (Instant::now(), Arc::default());
+        Metrics { registry, requests, connections, since, slow, slow_ones }
+    }
+
+    /// For how long it has measured: since the node started.
+    pub fn age(&self) -> Duration {
+        self.since.elapsed()
+    }
+
+    /// All of it, as of now, with what the whole process counts.
+    pub fn gather(&self) -> Vec<MetricFamily> {
+        [self.registry.gather(), prometheus::gather()].concat()
+    }
+
+    /// How many connections of clients are open.
+    pub fn connections(&self) -> IntGauge {
+        self.connections.clone()
+    }
+
+    /// A request has come.
+    pub fn begin(&self, request: &RequestHead) -> Measured {
+        let method = match request.method.as_str() {
+            "GET" | "HEAD" => "GET",
+            "PUT" => "PUT",
+            "POST" => "POST",
+            "DELETE" => "DELETE",
+            _ => "other",
+        };
+        let api = api_of(request.uri.path());
+        let uri = request.uri.clone();
+        let id = request.headers.get(idempotency::HEADER).cloned();
+        Measured { metrics: self.clone(), began: Instant::now(), api, method, uri, id }
+    }
+}
+
+impl Measured {
+    /// It was answered.
+    pub fn end(self, status: StatusCode) {
+        let labels = [self.api, self.method, outcome(status)];
+        let took = self.began.elapsed();
+        self.metrics.requests.with_label_values(&labels).observe(took.as_secs_f64());
+        // Who asks how a node is may have to wait for that.
+        if took >= self.metrics.slow && self.api != "admin" {
+            let (method, path) = (self.method, self.uri.path());
+            let mut slow = self.metrics.slow_ones.lock().expect("nothing panics while it holds it");
+            let id = self.id.map_or_else(String::new, |id| format!(" (request {id:?})"));
+            slow.say(&format_args!(
+                "slow: {method} {path}{id} took {:.1} s and was answered with {status}",
+                took.as_secs_f64()
+            ));
+        }
+    }
+}
+
+fn histogram(name: &str, help: &str) -> HistogramOpts {
+    let buckets = exponential_buckets(0.0001, 2.0, 16).expect("they grow");
+    HistogramOpts::new(name, help).buckets(buckets)
+}
+
+/// Which API a path of the client listener belongs to.
+fn api_of(path: &str) -> &'static str {
+    match path {
+        "/change" | "/register-change" => "gryadka",
+        "/configuration" | "/metrics" | "/health" | "/readyz" | "/livez" | "/version" => "admin",
+        path if path == "/v2" || path.starts_with("/v2/") => "v2",
+        _ => "raw",
+    }
+}
+
+/// What a status says of the request: whether it was done.
+fn outcome(status: StatusCode) -> &'static str {
+    match status {
+        StatusCode::GATEWAY_TIMEOUT => "unknown",
+        StatusCode::NOT_FOUND | StatusCode::CONFLICT | StatusCode::PRECONDITION_FAILED => {
+            "precondition"
+        }
+        status if status.is_server_error() => "failed",
+        status if status.is_client_error() => "refused",
+        _ => "done",
+    }
+}

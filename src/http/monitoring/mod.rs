@@ -1,0 +1,6 @@
+//! Health checks, metrics and debug output.
+
+pub mod debug;
+pub mod figures;
+pub mod health;
+pub mod metrics;

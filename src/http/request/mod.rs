@@ -1,0 +1,9 @@
+//! Parsing and validation shared by the APIs.
+
+pub mod body;
+pub mod condition;
+pub mod etag;
+pub mod form;
+pub mod guard;
+pub mod idempotency;
+pub mod write_options;

@@ -1,0 +1,139 @@
+//! Rejects headers and parameters that would change the meaning of a write, but that the
+//! route does not implement. Supported conditions are in [`condition`](super::condition).
+//!
+//! Anything else, such as a cache buster or a trace id, is ignored, as in every release.
+
+use actix_web::HttpRequest;
+use actix_web::http::header::IF_MATCH;
+
+use super::form::parse_flag;
+use crate::http::ApiError;
+
+/// Write options of etcd, Consul, Redis and similar stores, in lower case without punctuation.
+const OPTIONS: &[&str] = &[
+    "acquire",
+    "cas",
+    "create",
+    "createonly",
+    "delete",
+    "etag",
+    "ex",
+    "exat",
+    "flags",
+    "incr",
+    "maxage",
+    "method",
+    "nx",
+    "offset",
+    "px",
+    "pxat",
+    "release",
+    "replace",
+    "rev",
+    "revision",
+    "update",
+    "ver",
+    "version",
+    "xx",
+];
+
+/// Parts of such names, which also catch variants and misspellings such as `prevExists`.
+const PREFIXES: &[&str] = &["if", "lease", "prev", "ttl"];
+const FRAGMENTS: &[&str] = &[
+    "compare",
+    "condition",
+    "exist",
+    "expect",
+    "expir",
+    "idempot",
+    "index",
+    "match",
+    "overwrite",
+    "value",
+];
+
+/// Options that have no effect when they are false.
+const SWITCHES: &[&str] = &[
+    "append",
+    "dir",
+    "dryrun",
+    "force",
+    "islearner",
+    "learner",
+    "recurse",
+    "recursive",
+    "refresh",
+    "stream",
+    "wait",
+];
+
+/// Names that resemble an option but are harmless.
+const HARMLESS: &[&str] = &["novalueonsuccess", "preventcache"];
+
+/// Checks the headers of a write in one pass, and returns whether it has `If-Match` or
+/// `If-None-Match`, which the caller must honour or reject.
+pub fn check_headers(request: &HttpRequest) -> Result<bool, ApiError> {
+    let mut is_conditional = false;
+    for (name, value) in request.headers() {
+        let is = |text: &str| value.as_bytes().eq_ignore_ascii_case(text.as_bytes());
+        let remedy = match name.as_str() {
+            "if-match" | "if-none-match" => {
+                is_conditional = true;
+                continue;
+            }
+            // If-Match takes precedence (RFC 9110 §13.1.4).
+            "if-unmodified-since" if !request.headers().contains_key(IF_MATCH) => {
+                "modification times are not stored; use If-Match on a key"
+            }
+            "if" | "lock-token" => "use If-Match on a key",
+            "overwrite" if !is("T") => "use If-None-Match: * on a key",
+            "content-range" | "range" => "send the whole value",
+            // Some clients put the character set here.
+            "content-encoding" if !["", "identity", "utf-8", "utf8"].into_iter().any(is) => {
+                "send the body unencoded"
+            }
+            "x-http-method-override" | "x-http-method" | "x-method-override"
+                if !is(request.method().as_str()) =>
+            {
+                "use that method directly"
+            }
+            _ => continue,
+        };
+        let why = format!("the {name} header is not supported on writes: {remedy}");
+        return Err(ApiError::Malformed(why));
+    }
+    Ok(is_conditional)
+}
+
+/// Checks a write to a route that supports no conditions in headers or in the query.
+pub fn check_unconditional(request: &HttpRequest) -> Result<(), ApiError> {
+    if check_headers(request)? {
+        return Err(ApiError::Malformed(
+            "If-Match and If-None-Match are supported only on PUT /KEY and on /v2/keys".into(),
+        ));
+    }
+    check_form(request.query_string().as_bytes())
+}
+
+/// Checks a query or a form that the route does not read.
+pub fn check_form(form: &[u8]) -> Result<(), ApiError> {
+    form_urlencoded::parse(form).try_for_each(|(name, value)| check_parameter(&name, &value))
+}
+
+/// Checks a parameter that the route does not read.
+pub fn check_parameter(name: &str, value: &str) -> Result<(), ApiError> {
+    let letters = name.chars().filter(char::is_ascii_alphanumeric);
+    let letters: String = letters.map(|letter| letter.to_ascii_lowercase()).collect();
+    let is_in = |names: &[&str]| names.contains(&letters.as_str());
+    let is_option = is_in(OPTIONS)
+        || PREFIXES.iter().any(|prefix| letters.starts_with(prefix))
+        || FRAGMENTS.iter().any(|fragment| letters.contains(fragment))
+        || is_in(SWITCHES) && parse_flag(value) != Some(false);
+    if is_option && !is_in(HARMLESS) {
+        return Err(ApiError::Malformed(format!(
+            "the parameter \"{name:.64}\" is not supported here; PUT /KEY and /v2/keys support \
+             prevExist, prevIndex and prevValue"
+        )));
+    }
+    Ok(())
+}
