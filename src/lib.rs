@@ -2,7 +2,7 @@
 //!
 //! A node is one process; its deployment file says which actors it runs. The
 //! layers, from the bottom up (a module imports only from those before it in
-//! this list; those up to `raft` are crates of their own):
+//! this list; `perseus` and those up to `raft` are crates of their own):
 //!
 //! | module | what it knows | what it must not know |
 //! |---|---|---|
@@ -13,7 +13,8 @@
 //! | [`tls`] | certificates, and whose they are | what their owners may do |
 //! | [`client`] | how a client speaks to a node | how a node answers |
 //! | [`linearizability`] | histories of clients, and their verdict | who answered |
-//! | [`perseus`] | load, suites, the laboratory, benchmarks, processes | what a node is made of |
+//! | [`charts`] | how charts are drawn | what they show |
+//! | [`load`] | workloads and their clients | how clusters are started |
 //! | [`disk`] | the node's ordered maps, their codec, snapshot files | protocols |
 //! | [`store`] | acceptors on the node's disk, on Redis, in memory | who asks |
 //! | [`raft`] | replicas: the log, the state machine, who answers what | sockets, actors |
@@ -23,7 +24,9 @@
 //! | [`ctl`] | how operators change the acceptors, step by step | who serves |
 //! | [`actors`] | who runs what on which thread | HTTP |
 //! | [`http`] | one file per API: parse, send one message, answer | protocols |
-//! | [`node`], [`demo`] | the composition roots: files in, running processes out | |
+//! | [`node`] | the composition root: a deployment file in, a running node out | the laboratory |
+//! | [`perseus`] | suites, the laboratory, benchmarks, processes | what a node is made of |
+//! | [`demo`] | three local nodes under load | |
 //! | [`process`] | what the programs share: arguments, the log, signals, exit codes | what a node does |
 //!
 //! Deprecated names of earlier releases are all defined in `src/aliases.rs`.

@@ -8,11 +8,11 @@ mod listeners;
 mod replica;
 mod security;
 
-use std::io;
 use std::thread::JoinHandle;
 use std::time::Duration;
 
 use actix::Arbiter;
+use load::LoadHandle;
 use futures::FutureExt;
 use sd_notify::NotifyState;
 use tokio::signal::unix::{SignalKind, signal};
@@ -27,12 +27,10 @@ use self::disk::NodeDisk;
 use self::listeners::{Listener, listen_for_clients, listen_for_peers};
 use self::replica::start_replica;
 use self::security::Security;
-use crate::actors::{Service, end_with_broken_disk};
+use crate::actors::{Service, end_with_broken_disk, start_load};
 use crate::chaos::Chaos;
-use crate::client::Endpoint;
-use crate::config::{ChaosAccess, Deployment, LoadActor, Serving};
+use crate::config::{ChaosAccess, Deployment, Serving};
 use crate::http::PeerState;
-use crate::perseus::load::{LoadGenerator, LoadHandle, LoadPlan};
 use crate::raft::{self, Replica};
 
 /// How long requests that are under way may take once the node is told to stop.
@@ -196,19 +194,6 @@ impl Node {
         }
         refused
     }
-}
-
-/// Starts a load on an arbiter of its own, so that a slow reader of its output
-/// holds nothing else up.
-fn start_load(load: &LoadActor) -> LoadHandle {
-    let endpoints = load.endpoints.iter().map(|(name, url)| {
-        Endpoint::new(name, &url.to_string()).expect("the deployment was checked")
-    });
-    let mut plan = LoadPlan::new(endpoints.collect(), Box::new(io::stdout()));
-    plan.connections = load.connections.get() as usize;
-    plan.duration = load.duration_seconds.map(|seconds| Duration::from_secs(seconds.get()));
-    plan.format = load.format;
-    LoadGenerator::start_on(&Arbiter::new().handle(), plan)
 }
 
 /// Ends the process at once when its replica is broken; one that was removed

@@ -19,6 +19,7 @@
 //! | `admin`, `acceptor_admin` | messages from operators to a proposer, and who sends them |
 //! | `upgrade` | raises the feature level and the index floor |
 //! | `collector` | removes what acceptors hold of deleted keys |
+//! | `load` | starts the load generator that a deployment file asks for |
 //! | `admission_limit`, `timers`, `location` | what they need |
 //!
 //! Nothing here is unbounded: [`Service`] admits a bounded number of commands,
@@ -30,6 +31,7 @@ mod acceptor_admin;
 mod admin;
 mod admission_limit;
 mod collector;
+mod load;
 mod location;
 mod proposer;
 mod replica;
@@ -41,6 +43,7 @@ pub use acceptor::{Acceptor, end_with_broken_disk};
 pub use acceptor_admin::{AcceptorAdmin, AcceptorPage, RescanError, Rescanned, WipeError};
 pub use admin::{ConfigurationKeeper, ProposerView, Siblings};
 pub use collector::{Collector, CollectorStatus, CollectorView};
+pub(crate) use load::start_load;
 pub use location::Location;
 pub use proposer::{LinkTo, Preempted, Proposer};
 pub use replica::{Replica, start_replica_storage};

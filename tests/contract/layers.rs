@@ -162,6 +162,7 @@ fn modules_import_from_below_and_never_in_a_circle() {
     };
     let mut ranks: BTreeMap<String, usize> = rows.enumerate().flat_map(names).collect();
     ranks.insert("aliases".into(), usize::MAX);
+    assert!(ranks["node"].max(ranks["http"]) < ranks["perseus"], "a node needs no laboratory");
 
     let mut wrong = BTreeSet::new();
     let mut imports: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();

@@ -15,11 +15,9 @@ pub mod cluster;
 pub mod driver;
 pub mod jepsen;
 pub mod lab;
-pub mod load;
 mod numbers;
-mod perform;
-mod picture;
 pub mod suite;
-pub mod uplot;
 
-pub use perform::perform;
+pub use ::load;
+pub use ::load::perform;
+pub use charts::uplot;

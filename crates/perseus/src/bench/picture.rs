@@ -3,7 +3,7 @@
 use plotters::prelude::*;
 
 use crate::numbers::short;
-use crate::picture::{Area, COLOURS, beside_names, svg};
+use charts::picture::{Area, COLOURS, beside_names, svg};
 
 /// A chart with a curve for each name. The points lie at equal distances, each
 /// over its tick; the ordinate begins at zero.

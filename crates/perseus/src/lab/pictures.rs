@@ -6,7 +6,7 @@ use super::fault::Fault;
 use super::figures::CLASSES;
 use super::results::Results;
 use super::run::Run;
-use crate::picture::{Area, COLOURS, beside_names, svg};
+use charts::picture::{Area, COLOURS, beside_names, svg};
 
 type Drawn = Result<(), Box<dyn std::error::Error>>;
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 use plotters::prelude::*;
 
 use super::{Asked, Ending, Mark, Sample};
-use crate::picture::{Area, COLOURS, svg};
+use charts::picture::{Area, COLOURS, svg};
 
 /// Why there is no picture.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]

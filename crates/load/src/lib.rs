@@ -16,10 +16,12 @@
 //! closed loops, as the originals were, so a slow node gets less load.
 
 pub mod counters;
+pub mod driver;
 mod generator;
 pub mod increments;
 mod iteration;
 mod lines;
+mod perform;
 mod picture;
 mod plan;
 mod report;
@@ -27,6 +29,7 @@ mod tally;
 
 pub use generator::{LoadGenerator, LoadHandle};
 pub use iteration::{Cause, Failure, FailureLabel, Iteration, Step, Success};
+pub use perform::perform;
 pub use plan::LoadPlan;
 pub use report::{Counts, Latency, LoadReport, RowReport};
 pub use tally::{SharedTally, Tally};

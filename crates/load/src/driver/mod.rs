@@ -3,8 +3,6 @@
 mod etcd3;
 mod zookeeper;
 
-use std::io::{Read, Write};
-use std::net::TcpStream;
 use std::str::FromStr;
 use std::time::Duration;
 
@@ -14,7 +12,6 @@ use serde::Deserialize;
 
 use self::etcd3::Etcd3;
 use self::zookeeper::ZooKeeper;
-use crate::cluster::Cluster;
 use crate::perform;
 use linearizability::{IndexOrder, Observation};
 
@@ -91,26 +88,4 @@ impl Client {
             Client::ZooKeeper(client) => client.perform(key, command).await,
         }
     }
-}
-
-/// The number of the node that leads a cluster, if one does and tells.
-pub fn leader(api: Api, cluster: &Cluster) -> Option<usize> {
-    match api {
-        Api::EtcdV2 | Api::EtcdV3 => cluster.leader(),
-        Api::Zookeeper => cluster.urls().iter().position(|url| {
-            server_state(url).is_some_and(|state| state.contains("\nMode: leader"))
-        }),
-    }
-}
-
-/// What a ZooKeeper server answers to the one word that it serves everybody.
-fn server_state(url: &str) -> Option<String> {
-    const TIMEOUT: Duration = Duration::from_secs(2);
-    let address = url.strip_prefix("http://")?.parse().ok()?;
-    let mut stream = TcpStream::connect_timeout(&address, TIMEOUT).ok()?;
-    stream.set_read_timeout(Some(TIMEOUT)).ok()?;
-    stream.write_all(b"srvr").ok()?;
-    let mut state = String::new();
-    stream.take(1 << 16).read_to_string(&mut state).ok()?;
-    Some(state)
 }

@@ -196,7 +196,7 @@ fn aligned(table: &[Vec<String>]) -> Vec<String> {
 
 #[cfg(test)]
 mod tests {
-    use crate::load::{Cause, Step, Success, Tally};
+    use crate::{Cause, Step, Success, Tally};
 
     use super::*;
 

@@ -3,7 +3,7 @@
 use plotters::prelude::*;
 
 use super::LoadReport;
-use crate::picture::{Area, COLOURS, beside_names, svg};
+use charts::picture::{Area, COLOURS, beside_names, svg};
 
 const SIZE: (u32, u32) = (1000, 400);
 

@@ -1,0 +1,24 @@
+//! The load generator of a node. The actor's type is in the `load` crate, because benchmarks
+//! also run it without a node.
+
+use std::io;
+use std::time::Duration;
+
+use actix::Arbiter;
+use load::{LoadGenerator, LoadHandle, LoadPlan};
+
+use crate::client::Endpoint;
+use crate::config::LoadActor;
+
+/// Starts a load on an arbiter of its own, so that a slow reader of its output
+/// holds nothing else up.
+pub fn start_load(load: &LoadActor) -> LoadHandle {
+    let endpoints = load.endpoints.iter().map(|(name, url)| {
+        Endpoint::new(name, &url.to_string()).expect("the deployment was checked")
+    });
+    let mut plan = LoadPlan::new(endpoints.collect(), Box::new(io::stdout()));
+    plan.connections = load.connections.get() as usize;
+    plan.duration = load.duration_seconds.map(|seconds| Duration::from_secs(seconds.get()));
+    plan.format = load.format;
+    LoadGenerator::start_on(&Arbiter::new().handle(), plan)
+}
