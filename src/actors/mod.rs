@@ -17,10 +17,12 @@
 //! | `service` | what HTTP handlers call, and the messages to the actor of either protocol |
 //! | `proposer`, `acceptor`, `replica` | the actors |
 //! | `admin`, `acceptor_admin` | messages from operators to a proposer, and who sends them |
+//! | `keyspace` | the interface of both protocols for TTLs, directories and watches |
+//! | `watch_hub`, `subscription`, `quorum_monitor` | pass events to watchers, and end them |
 //! | `upgrade` | raises the feature level and the index floor |
 //! | `collector` | removes what acceptors hold of deleted keys |
 //! | `load` | starts the load generator that a deployment file asks for |
-//! | `admission_limit`, `timers`, `location` | what they need |
+//! | `admission_limit`, `permit`, `timers`, `location` | what they need |
 //!
 //! Nothing here is unbounded: [`Service`] admits a bounded number of commands,
 //! and each of them has at most one round under way, so every mailbox behind
@@ -32,12 +34,17 @@ mod admin;
 mod admission_limit;
 mod collector;
 mod load;
+mod keyspace;
 mod location;
+mod permit;
 mod proposer;
+mod quorum_monitor;
 mod replica;
 mod service;
+mod subscription;
 mod timers;
 mod upgrade;
+mod watch_hub;
 
 pub use acceptor::{Acceptor, end_with_broken_disk};
 pub use acceptor_admin::{AcceptorAdmin, AcceptorPage, RescanError, Rescanned, WipeError};
@@ -48,6 +55,7 @@ pub use location::Location;
 pub use proposer::{LinkTo, Preempted, Proposer};
 pub use replica::{Replica, start_replica_storage};
 pub use service::{ChangeMembers, List, LocalView, MemberView, Permit, Service, Submit, shard_of};
+pub(crate) use subscription::{MAX_WATCHERS, Notification, Subscription};
 pub(crate) use upgrade::Upgrader;
 
 pub use crate::aliases::actors::*;

@@ -1,16 +1,23 @@
 //! What stands between the client APIs and a protocol: the messages that its actor
 //! takes, what can be read without one, and how much may be under way.
 
+mod nodes;
+
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use actix::{Message, Recipient};
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
+use tokio::sync::{Semaphore, oneshot};
 
-use super::admission_limit::{AdmissionLimit, BytesPermit};
+use super::admission_limit::AdmissionLimit;
+use super::keyspace::Keyspace;
+pub use super::permit::Permit;
+use super::quorum_monitor::QuorumMonitor;
+use super::subscription::Subscriptions;
 use crate::identity::{FeatureLevel, Raise};
+use crate::kv::v2::Node;
 use crate::kv::{Answer, Command, Consistency, Key, Listed, Record, Refusal, Scope, Submission};
 use crate::raft::{ChangeError, Changed, MemberChange, ReplicaId};
 
@@ -80,6 +87,12 @@ pub trait LocalView: Send + Sync {
     /// Tells the entry up to which they are applied. Runs on a thread that may block.
     fn export(&self, take: &mut dyn FnMut(Vec<(Key, Record)>) -> bool) -> Result<u64, Refusal>;
 
+    /// Like [`LocalView::export`], with TTLs and stored directories.
+    fn export_nodes(&self, take: &mut dyn FnMut(Vec<Node>) -> bool) -> Result<u64, Refusal> {
+        let to_node = |(key, record)| Node::from_record(key, record);
+        self.export(&mut |records| take(records.into_iter().map(to_node).collect()))
+    }
+
     /// The members of the cluster, in the order of their ids.
     fn members(&self) -> Vec<MemberView>;
 
@@ -121,15 +134,6 @@ pub struct MemberView {
     pub is_leader: bool,
 }
 
-/// Permission for a command or a listing to be under way; it ends with its last clone.
-#[derive(Clone)]
-pub struct Permit(#[expect(dead_code, reason = "it is only held")] Arc<Held>);
-
-struct Held {
-    _count: OwnedSemaphorePermit,
-    _bytes: Option<BytesPermit>,
-}
-
 /// What the client APIs know of a protocol: where to send commands, how many
 /// at once, and what else it offers.
 #[derive(Clone)]
@@ -139,6 +143,9 @@ pub struct Service {
     list: Recipient<List>,
     replica: Option<Local>,
     raise: Option<Recipient<RaiseNumber>>,
+    keyspace: Option<Arc<dyn Keyspace>>,
+    subscriptions: Arc<Subscriptions>,
+    quorum: QuorumMonitor,
     commands: Arc<Semaphore>,
     values: AdmissionLimit,
     listings: Arc<Semaphore>,
@@ -171,6 +178,9 @@ impl Service {
             list,
             replica: None,
             raise: None,
+            keyspace: None,
+            subscriptions: Arc::default(),
+            quorum: QuorumMonitor::default(),
             commands: Arc::new(Semaphore::new(Self::MAX_COMMANDS)),
             values: AdmissionLimit::default(),
             listings: Arc::new(Semaphore::new(Self::MAX_LISTINGS)),
@@ -274,6 +284,21 @@ impl Service {
         &self,
         mut take: impl FnMut(Vec<(Key, Record)>) -> bool + Send + 'static,
     ) -> Option<Result<u64, Refusal>> {
+        self.export_with(move |view| view.export(&mut take)).await
+    }
+
+    /// Like [`Service::export`], with TTLs and stored directories.
+    pub(crate) async fn export_nodes(
+        &self,
+        mut take: impl FnMut(Vec<Node>) -> bool + Send + 'static,
+    ) -> Option<Result<u64, Refusal>> {
+        self.export_with(move |view| view.export_nodes(&mut take)).await
+    }
+
+    async fn export_with(
+        &self,
+        export: impl FnOnce(&dyn LocalView) -> Result<u64, Refusal> + Send + 'static,
+    ) -> Option<Result<u64, Refusal>> {
         let view = self.replica.as_ref()?.view.clone();
         let permit = match self.permit(&self.listings, 0) {
             Ok(permit) => permit,
@@ -284,7 +309,7 @@ impl Service {
         if let Err(refusal) = self.submit(any, Command::Get).await {
             return Some(Err(refusal));
         }
-        Some(blocking(permit, move || view.export(&mut take)).await)
+        Some(blocking(permit, move || export(&*view)).await)
     }
 
     /// Whether there may be a live record under a prefix: false is sure.
@@ -366,12 +391,16 @@ impl Service {
             "mostListings": Self::MAX_LISTINGS,
             "valueBytes": value_bytes,
             "mostValueBytes": most_value_bytes,
+            "watchers": self.watch_counts().watchers,
+            "ttlKeys": self.ttl_counts().tracked,
+            "expiredKeys": self.ttl_counts().expired,
         })
     }
 
-    /// Refuses everything from now on; what is under way goes on.
+    /// Refuses everything from now on and ends all watches; what is under way goes on.
     pub fn close(&self) {
         self.is_closed.store(true, Ordering::Relaxed);
+        self.subscriptions.close_all();
     }
 
     /// Waits until nothing is under way, but no longer than `timeout`.
@@ -405,7 +434,7 @@ impl Service {
         let turn = tokio::time::timeout(Self::TIMEOUT, self.listings.clone().acquire_owned());
         let turn = turn.await.map_err(|_| Refusal::Overloaded)?;
         self.check_open()?;
-        Ok(Permit(Arc::new(Held { _count: turn.expect("nobody closes it"), _bytes: None })))
+        Ok(Permit::new(turn.expect("nobody closes it"), None))
     }
 
     fn permit(&self, kind: &Arc<Semaphore>, bytes: usize) -> Result<Permit, Refusal> {
@@ -415,7 +444,7 @@ impl Service {
             0 => None,
             bytes => Some(self.values.take(bytes).ok_or(Refusal::Overloaded)?),
         };
-        Ok(Permit(Arc::new(Held { _count: count, _bytes: bytes })))
+        Ok(Permit::new(count, bytes))
     }
 }
 

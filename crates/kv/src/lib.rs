@@ -16,6 +16,7 @@ mod key;
 mod record;
 mod request;
 mod request_table;
+pub mod v2;
 
 pub use answer::{
     Answer, BadConsistency, Consistency, Listed, LogPosition, Refusal, SILENT, Scope,

@@ -1,0 +1,16 @@
+//! The vocabulary of etcd's v2 keys API, shared by both protocols: writes, nodes, events,
+//! errors and watches.
+//!
+//! A *name* is a key or a directory without the leading slash. The root's name is empty.
+
+mod error;
+mod event;
+mod history;
+mod watch;
+mod write;
+
+pub use error::{Error, ErrorCode, Failure};
+pub use event::{Action, Cursor, Event, Indexed, Listing, Node, Ttl};
+pub use history::History;
+pub use watch::{Since, Watch};
+pub use write::{MAX_TTL_SECONDS, Operation, Write};

@@ -1,0 +1,117 @@
+//! A write of the v2 API.
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+
+use super::Action;
+use crate::{Command, Compare, RequestId};
+
+/// The longest time to live, in seconds (about 68 years).
+pub const MAX_TTL_SECONDS: u32 = i32::MAX as u32;
+
+/// What a write does. Variants are stored by position: add new ones at the end.
+#[derive(Clone, PartialEq, Eq, Hash, Debug, Serialize, Deserialize)]
+pub enum Operation {
+    /// PUT without a condition.
+    Set,
+    /// PUT with `prevExist=false`.
+    Create,
+    /// PUT with `prevExist=true`.
+    Update,
+    /// PUT with `prevValue` or `prevIndex`.
+    CompareAndSwap(Compare),
+    /// POST: creates a node in the directory, named by its index in 20 digits.
+    CreateInOrder,
+    /// DELETE without a condition.
+    Delete,
+    /// DELETE with `prevValue` or `prevIndex`.
+    CompareAndDelete(Compare),
+}
+
+impl Operation {
+    /// The action of the event that it causes.
+    pub fn action(&self) -> Action {
+        match self {
+            Operation::Set => Action::Set,
+            Operation::Create | Operation::CreateInOrder => Action::Create,
+            Operation::Update => Action::Update,
+            Operation::CompareAndSwap(_) => Action::CompareAndSwap,
+            Operation::Delete => Action::Delete,
+            Operation::CompareAndDelete(_) => Action::CompareAndDelete,
+        }
+    }
+
+    /// What it compares with.
+    pub fn compare(&self) -> Option<&Compare> {
+        match self {
+            Operation::CompareAndSwap(compare) | Operation::CompareAndDelete(compare) => {
+                Some(compare)
+            }
+            _ => None,
+        }
+    }
+}
+
+/// A validated write.
+#[derive(Clone, PartialEq, Eq, Hash, Debug, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Write {
+    /// A valid [`Key`](crate::Key). Only [`Operation::CreateInOrder`] may name the root.
+    pub name: String,
+    /// What to do.
+    pub operation: Operation,
+    /// The new value. Empty for deletes, directories and refreshes.
+    pub value: Bytes,
+    /// The new time to live. `None` makes the node permanent; 0 expires it immediately.
+    pub ttl_seconds: Option<u32>,
+    /// Keeps the value and does not notify watchers. Implies a TTL.
+    pub refresh: bool,
+    /// Creates a directory, or permits deleting an empty one.
+    pub dir: bool,
+    /// Permits deleting a directory with its contents.
+    pub recursive: bool,
+    /// Makes a retried write take effect once.
+    pub request_id: Option<RequestId>,
+}
+
+impl Write {
+    /// A write without options.
+    pub fn new(name: impl Into<String>, operation: Operation, value: Bytes) -> Self {
+        Write {
+            name: name.into(),
+            operation,
+            value,
+            ttl_seconds: None,
+            refresh: false,
+            dir: false,
+            recursive: false,
+            request_id: None,
+        }
+    }
+
+    /// True if [`Write::command`] expresses all of it.
+    pub fn is_plain(&self) -> bool {
+        let has_option = self.ttl_seconds.is_some() || self.refresh || self.dir || self.recursive;
+        !has_option && self.operation != Operation::CreateInOrder
+    }
+
+    /// The operation and the value as a command on one key, without the options.
+    pub fn command(&self) -> Command {
+        let value = self.value.clone();
+        match &self.operation {
+            Operation::Set => Command::Set(value),
+            Operation::Create | Operation::CreateInOrder => Command::Create(value),
+            Operation::Update => Command::Update(value),
+            Operation::CompareAndSwap(compare) => Command::CompareAndSwap(compare.clone(), value),
+            Operation::Delete => Command::Delete,
+            Operation::CompareAndDelete(compare) => Command::CompareAndDelete(compare.clone()),
+        }
+    }
+
+    /// What it carries besides its name, in bytes.
+    pub fn size_bytes(&self) -> usize {
+        let compared = self.operation.compare().and_then(|compare| compare.value.as_ref());
+        let id_bytes = self.request_id.as_ref().map_or(0, |id| id.as_str().len());
+        self.value.len() + compared.map_or(0, Bytes::len) + id_bytes
+    }
+}

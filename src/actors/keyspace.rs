@@ -1,0 +1,64 @@
+//! The interface through which the v2 API reads, writes and watches on either protocol.
+
+use std::time::Duration;
+
+use futures::future::LocalBoxFuture;
+
+use super::permit::Permit;
+use super::subscription::Sink;
+use crate::kv::v2::{Event, Failure, Indexed, Listing, Node, Watch, Write};
+use crate::kv::{Consistency, Key};
+
+/// The eventual result of a request. Dropping it must not cancel a write.
+pub(crate) type Reply<'a, T> = LocalBoxFuture<'a, Result<Indexed<T>, Failure>>;
+
+/// What an admitted request may use.
+pub(crate) struct Admission {
+    /// How long the client waits.
+    pub timeout: Duration,
+    /// Held until the work is done.
+    pub permit: Permit,
+}
+
+/// Counts of keys with a time to live.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct TtlCounts {
+    /// Keys and directories whose TTL this node tracks.
+    pub tracked: u64,
+    /// Expiries that this node has applied (Raft) or proposed successfully (CASPaxos).
+    pub expired: u64,
+}
+
+/// The keys of a cluster, with TTLs, directories and watches.
+pub(crate) trait Keyspace: Send + Sync {
+    /// Whether this node knows that the cluster's feature level permits all this. Until then
+    /// plain requests run as commands on single keys. Called for every request.
+    fn is_enabled(&self) -> bool;
+
+    /// Applies a write.
+    fn write(&self, write: Write, admission: Admission) -> Reply<'_, Event>;
+
+    /// Reads the key of this name, or else the stored directory.
+    fn get(
+        &self,
+        key: Key,
+        consistency: Consistency,
+        admission: Admission,
+    ) -> Reply<'_, Option<Node>>;
+
+    /// Lists a directory. Unless `recursive`, the contents of stored subdirectories may be
+    /// omitted.
+    fn list(
+        &self,
+        name: String,
+        recursive: bool,
+        consistency: Consistency,
+        admission: Admission,
+    ) -> Reply<'_, Listing>;
+
+    /// Starts a watch, and resolves once no later change can be missed.
+    fn watch(&self, watch: Watch, sink: Sink) -> Reply<'_, ()>;
+
+    /// Counts for the metrics. Must not wait.
+    fn ttl_counts(&self) -> TtlCounts;
+}

@@ -1,0 +1,118 @@
+//! The v2 requests of a [`Service`]. They go to the [`Keyspace`] once the feature level permits
+//! it; until then, plain ones run as commands on single keys.
+
+use std::sync::Arc;
+
+use tokio::sync::Semaphore;
+
+use super::{Service, blocking};
+use crate::actors::keyspace::{Admission, Keyspace, TtlCounts};
+use crate::actors::subscription::{Subscription, WatchCounts};
+use crate::kv::v2::{Error, Event, Failure, Indexed, Listing, Node, Watch, Write};
+use crate::kv::{Command, Consistency, Key, Listed, Refusal, Submission, Verdict};
+
+impl Service {
+    pub(crate) fn with_keyspace(self, keyspace: Arc<dyn Keyspace>) -> Self {
+        Service { keyspace: Some(keyspace), ..self }
+    }
+
+    /// Whether TTLs, directories and watches are known to be available.
+    pub(crate) fn has_keyspace(&self) -> bool {
+        self.enabled_keyspace().is_some()
+    }
+
+    /// Applies a write. Unless it is plain, the caller has checked the feature level.
+    pub(crate) async fn write(&self, write: Write) -> Result<Indexed<Event>, Failure> {
+        if self.has_keyspace() || !write.is_plain() {
+            let admission = self.admit(write.size_bytes())?;
+            return self.keyspace()?.write(write, admission).await;
+        }
+        let key = Key::try_from(write.name.as_str()).expect("a plain write names a key");
+        let submission = Submission::new(write.command(), write.request_id);
+        let answer = self.submit(key.clone(), submission).await?;
+        if answer.outcome.verdict != Verdict::Done {
+            return Err(Error::from_answer(&write.name, write.operation.compare(), &answer).into());
+        }
+        let event = Event::from_outcome(write.operation.action(), key, answer.outcome);
+        Ok(Indexed::new(event, answer.index, answer.position))
+    }
+
+    /// Reads the key of this name, or else the stored directory.
+    pub(crate) async fn get_node(
+        &self,
+        key: Key,
+        consistency: Consistency,
+    ) -> Result<Indexed<Option<Node>>, Failure> {
+        if !self.has_keyspace() {
+            let answer = self.get(key.clone(), consistency).await?;
+            // The read may have told this node of a higher feature level.
+            if !self.has_keyspace() {
+                let record = answer.outcome.after;
+                let node = record.is_live().then(|| Node::from_record(key, record));
+                return Ok(Indexed::new(node, answer.index, answer.position));
+            }
+        }
+        self.keyspace()?.get(key, consistency, self.admit(0)?).await
+    }
+
+    /// Lists a directory and renders it on a thread that may block.
+    pub(crate) async fn list_nodes<T: Send + 'static>(
+        &self,
+        name: String,
+        recursive: bool,
+        consistency: Consistency,
+        render: impl FnOnce(Indexed<Listing>) -> T + Send + 'static,
+    ) -> Result<T, Failure> {
+        let Some(keyspace) = self.enabled_keyspace() else {
+            let prefix = if name.is_empty() { name } else { name + "/" };
+            return Ok(self.list(prefix, consistency, |listed| render(to_listing(listed))).await?);
+        };
+        let permit = self.listing_permit().await?;
+        let admission = Admission { timeout: Self::TIMEOUT, permit: permit.clone() };
+        let listing = keyspace.list(name, recursive, consistency, admission).await?;
+        Ok(blocking(permit, move || Ok(render(listing))).await?)
+    }
+
+    /// Starts a watch, which takes no permit. The caller has checked the feature level.
+    pub(crate) async fn watch(&self, watch: Watch) -> Result<Indexed<Subscription>, Failure> {
+        let (sink, subscription) = self.subscriptions.open(watch.stream)?;
+        self.check_open()?;
+        let service = self.clone();
+        self.quorum.confirm(&self.subscriptions, async move || service.probe().await).await?;
+        Ok(self.keyspace()?.watch(watch, sink).await?.map(|()| subscription))
+    }
+
+    pub(crate) fn watch_counts(&self) -> WatchCounts {
+        self.subscriptions.counts()
+    }
+
+    pub(crate) fn ttl_counts(&self) -> TtlCounts {
+        self.keyspace.as_ref().map(|keyspace| keyspace.ttl_counts()).unwrap_or_default()
+    }
+
+    /// A linearizable read with its own permit, since overload says nothing about the quorum.
+    async fn probe(&self) -> Result<(), Refusal> {
+        let service = Service { commands: Arc::new(Semaphore::new(1)), ..self.clone() };
+        let absent = Key::try_from("\0absent").expect("a constant");
+        service.submit(absent, Command::Get).await.map(drop)
+    }
+
+    fn admit(&self, bytes: usize) -> Result<Admission, Refusal> {
+        let timeout = Self::TIMEOUT + Self::TIME_PER_BYTE * bytes as u32;
+        Ok(Admission { timeout, permit: self.permit(&self.commands, bytes)? })
+    }
+
+    fn enabled_keyspace(&self) -> Option<&dyn Keyspace> {
+        self.keyspace.as_deref().filter(|keyspace| keyspace.is_enabled())
+    }
+
+    fn keyspace(&self) -> Result<&dyn Keyspace, Refusal> {
+        let missing = || Refusal::Failed("this node has no TTLs, directories or watches".into());
+        self.keyspace.as_deref().ok_or_else(missing)
+    }
+}
+
+fn to_listing(Listed { records, index, position }: Listed) -> Indexed<Listing> {
+    let nodes = records.into_iter().map(|(key, record)| Node::from_record(key, record));
+    Indexed::new(Listing::new(None, nodes.collect()), index, position)
+}

@@ -1,0 +1,235 @@
+//! The bounded queues between a protocol and its watchers.
+//!
+//! The protocol holds a watcher's [`Sink`], the HTTP response its [`Subscription`]. A watcher
+//! that falls behind receives what is queued and is then ended, so it never sees a gap.
+
+use std::collections::{HashMap, VecDeque};
+use std::sync::atomic::Ordering::Relaxed;
+use std::sync::atomic::{AtomicU64, AtomicUsize};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
+use std::task::{Context, Poll, Waker};
+
+use bytes::Bytes;
+
+use crate::kv::Refusal;
+use crate::kv::v2::{Cursor, Event};
+
+/// The most watchers on a node.
+pub(crate) const MAX_WATCHERS: usize = 65_536;
+/// How many events a watcher may be behind.
+const MAX_QUEUED_EVENTS: usize = 4096;
+/// How many bytes a watcher may be behind.
+const MAX_QUEUED_BYTES: usize = 8 << 20;
+/// Above this size of all notifications, a watcher may be only [`SCARCE_QUEUED_BYTES`] behind.
+const MAX_TOTAL_BYTES: usize = 128 << 20;
+const SCARCE_QUEUED_BYTES: usize = 4 << 10;
+
+/// The size of all notifications in this process.
+static TOTAL_BYTES: AtomicUsize = AtomicUsize::new(0);
+
+/// An event on its way to any number of watchers.
+pub(crate) struct Notification {
+    pub event: Event,
+    pub cursor: Option<Cursor>,
+    rendered: OnceLock<Bytes>,
+}
+
+impl Notification {
+    pub fn new(event: Event, cursor: Option<Cursor>) -> Arc<Self> {
+        TOTAL_BYTES.fetch_add(event.size_bytes(), Relaxed);
+        Arc::new(Notification { event, cursor, rendered: OnceLock::new() })
+    }
+
+    /// Its wire form, which the first watcher renders for all.
+    pub fn rendered(&self, render: impl FnOnce(&Self) -> Bytes) -> &Bytes {
+        self.rendered.get_or_init(|| {
+            let bytes = render(self);
+            TOTAL_BYTES.fetch_add(bytes.len(), Relaxed);
+            bytes
+        })
+    }
+}
+
+impl Drop for Notification {
+    fn drop(&mut self) {
+        let rendered_bytes = self.rendered.get().map_or(0, Bytes::len);
+        TOTAL_BYTES.fetch_sub(self.event.size_bytes() + rendered_bytes, Relaxed);
+    }
+}
+
+#[derive(Default)]
+struct Queue {
+    events: VecDeque<Arc<Notification>>,
+    bytes: usize,
+    /// No more events are accepted.
+    is_closed: bool,
+    reader: Option<Waker>,
+    on_close: Option<Box<dyn FnOnce() + Send>>,
+}
+
+impl Queue {
+    fn wake(&mut self) {
+        self.reader.take().into_iter().for_each(Waker::wake);
+    }
+
+    fn close(&mut self) {
+        self.is_closed = true;
+        self.wake();
+    }
+
+    fn fits(&self, bytes: usize) -> bool {
+        let is_scarce = TOTAL_BYTES.load(Relaxed) > MAX_TOTAL_BYTES;
+        let limit = if is_scarce { SCARCE_QUEUED_BYTES } else { MAX_QUEUED_BYTES };
+        self.events.len() < MAX_QUEUED_EVENTS && self.bytes + bytes <= limit
+    }
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().expect("a panic exits the process")
+}
+
+/// Counts of a node's watchers.
+#[derive(Clone, Copy)]
+pub(crate) struct WatchCounts {
+    /// Current watchers.
+    pub watchers: u64,
+    /// Events queued for watchers.
+    pub events: u64,
+    /// Watchers ended for being too slow.
+    pub dropped: u64,
+}
+
+/// All watchers of a node.
+#[derive(Default)]
+pub(crate) struct Subscriptions {
+    queues: Mutex<HashMap<u64, Arc<Mutex<Queue>>>>,
+    next_id: AtomicU64,
+    events: AtomicU64,
+    dropped: AtomicU64,
+}
+
+impl Subscriptions {
+    /// Adds a watcher, which ends after one event unless `is_stream`.
+    pub fn open(self: &Arc<Self>, is_stream: bool) -> Result<(Sink, Subscription), Refusal> {
+        let mut queues = lock(&self.queues);
+        if queues.len() >= MAX_WATCHERS {
+            return Err(Refusal::Overloaded);
+        }
+        let id = self.next_id.fetch_add(1, Relaxed);
+        let queue = queues.entry(id).or_default().clone();
+        let sink = Sink { id, is_stream, queue: queue.clone(), all: self.clone() };
+        Ok((sink, Subscription { id, queue, all: self.clone() }))
+    }
+
+    /// Ends every watcher after its queued events.
+    pub fn close_all(&self) {
+        lock(&self.queues).values().for_each(|queue| lock(queue).close());
+    }
+
+    pub fn counts(&self) -> WatchCounts {
+        WatchCounts {
+            watchers: lock(&self.queues).len() as u64,
+            events: self.events.load(Relaxed),
+            dropped: self.dropped.load(Relaxed),
+        }
+    }
+}
+
+/// The sending end of a watcher's queue. Dropping it ends the watcher after its queued events.
+pub(crate) struct Sink {
+    id: u64,
+    is_stream: bool,
+    queue: Arc<Mutex<Queue>>,
+    all: Arc<Subscriptions>,
+}
+
+impl Sink {
+    /// Unique on this node.
+    pub fn id(&self) -> u64 {
+        self.id
+    }
+
+    /// Queues an event. Returns false if the watcher takes no further ones.
+    pub fn send(&self, notification: &Arc<Notification>) -> bool {
+        let (mut queue, bytes) = (lock(&self.queue), notification.event.size_bytes());
+        if queue.is_closed {
+            return false;
+        }
+        if !queue.fits(bytes) {
+            self.all.dropped.fetch_add(1, Relaxed);
+            queue.close();
+            return false;
+        }
+        self.all.events.fetch_add(1, Relaxed);
+        queue.events.push_back(notification.clone());
+        queue.bytes += bytes;
+        queue.is_closed = !self.is_stream;
+        queue.wake();
+        self.is_stream
+    }
+
+    /// True while the queue is less than half full.
+    pub fn has_room(&self) -> bool {
+        let queue = lock(&self.queue);
+        queue.events.len() < MAX_QUEUED_EVENTS / 2 && queue.bytes < MAX_QUEUED_BYTES / 2
+    }
+
+    /// True if the watcher takes no further events.
+    pub fn is_closed(&self) -> bool {
+        lock(&self.queue).is_closed
+    }
+
+    /// Runs `forget` once the client has gone, unless this sink is dropped first.
+    pub fn on_close(&self, forget: impl FnOnce() + Send + 'static) {
+        let mut queue = lock(&self.queue);
+        if queue.is_closed {
+            drop(queue);
+            return forget();
+        }
+        queue.on_close = Some(Box::new(forget));
+    }
+}
+
+impl Drop for Sink {
+    fn drop(&mut self) {
+        let mut queue = lock(&self.queue);
+        queue.on_close = None;
+        queue.close();
+    }
+}
+
+/// The receiving end of a watcher's queue. Dropping it removes the watcher.
+pub(crate) struct Subscription {
+    id: u64,
+    queue: Arc<Mutex<Queue>>,
+    all: Arc<Subscriptions>,
+}
+
+impl Subscription {
+    /// The next event, or `None` when the watch has ended.
+    pub fn poll_next(&self, context: &Context<'_>) -> Poll<Option<Arc<Notification>>> {
+        let mut queue = lock(&self.queue);
+        if let Some(next) = queue.events.pop_front() {
+            queue.bytes -= next.event.size_bytes();
+            return Poll::Ready(Some(next));
+        }
+        if queue.is_closed {
+            return Poll::Ready(None);
+        }
+        // Releases the memory of a burst.
+        queue.events.shrink_to(4);
+        queue.reader = Some(context.waker().clone());
+        Poll::Pending
+    }
+}
+
+impl Drop for Subscription {
+    fn drop(&mut self) {
+        lock(&self.all.queues).remove(&self.id);
+        let closed = Queue { is_closed: true, ..Queue::default() };
+        let queue = std::mem::replace(&mut *lock(&self.queue), closed);
+        if let Some(forget) = queue.on_close {
+            forget();
+        }
+    }
+}
