@@ -11,6 +11,7 @@
 //! replicas that may have missed acknowledged writes.
 
 mod connection;
+mod durability;
 mod original;
 mod scripts;
 mod settings;
@@ -19,10 +20,11 @@ use std::io::Read;
 use std::net::{TcpStream, ToSocketAddrs};
 use std::time::{Duration, Instant};
 
-use redis::{Connection, Pipeline, RedisResult, ServerErrorKind, Value};
+use redis::{Connection, RedisResult, ServerErrorKind, Value};
 
 pub use self::connection::RedisError;
 use self::connection::{TIMEOUT, connect, name, reason, unreachable};
+use self::durability::Durability;
 pub use self::original::{OriginalAcceptor, OriginalBallot, OriginalRegister};
 use self::scripts::{Names, Naming, Scripts};
 use super::acceptor_store::{AcceptorStore, StoreError, log_alarm};
@@ -51,8 +53,7 @@ impl RedisError {
 /// An acceptor's memory in a Redis server. Every call blocks.
 pub struct RedisStore {
     address: RedisAddress,
-    /// Whether a server that may forget is taken all the same.
-    is_transient: bool,
+    durability: Durability,
     names: Names,
     scripts: Scripts,
     link: Link,
@@ -81,8 +82,8 @@ impl RedisStore {
         is_transient: bool,
     ) -> Self {
         RedisStore {
+            durability: Durability::new(address.clone(), is_transient),
             address,
-            is_transient,
             names: Names::new(cluster, acceptor),
             scripts: Scripts::new(),
             link: Link::Idle,
@@ -152,9 +153,7 @@ impl RedisStore {
         let failed = |error: redis::RedisError| unreachable(&self.address, reason(&error));
         let mut connection = connect(&self.address)?;
         // Again at each connection: the server may be another one by now.
-        if !self.is_transient {
-            settings::check(&mut connection, &self.address)?;
-        }
+        self.durability.verify(&mut connection)?;
         let run = settings::run_id(&mut connection, &self.address)?;
         self.reject_old_format(&mut connection)?;
         if let Some(key) =
@@ -196,8 +195,8 @@ impl RedisStore {
         let failed = |why| StoreError::from(unreachable(&self.address, why));
         let client_failed = |error: redis::RedisError| failed(reason(&error));
         let command = |call, naming| self.scripts.command(&self.names, call, naming);
-        let mut answers = run(connection, calls.iter().map(|call| command(call, Naming::Hash)))
-            .map_err(client_failed)?;
+        let commands = calls.iter().map(|call| command(call, Naming::Hash));
+        let mut answers = self.durability.run(connection, commands)?;
         // Somebody flushed the scripts. Only what was not served runs again: a
         // prepare that was served would meet its own promise and be refused.
         let flushed: Vec<usize> =
@@ -206,7 +205,7 @@ impl RedisStore {
             self.scripts.load(connection).map_err(client_failed)?;
             // By their texts, in case they are flushed at once again.
             let commands = flushed.iter().map(|&at| command(&calls[at], Naming::Text));
-            let again = run(connection, commands).map_err(client_failed)?;
+            let again = self.durability.run(connection, commands)?;
             flushed.iter().zip(again).for_each(|(&at, answer)| answers[at] = answer);
         }
         let reply = |(call, answer): (&Call, RedisResult<Value>)| match answer {
@@ -221,8 +220,7 @@ impl RedisStore {
         let failed = |why| StoreError::from(unreachable(&self.address, why));
         loop {
             let command = self.scripts.command(&self.names, call, Naming::Text);
-            let answer = run(connection, std::iter::once(command));
-            let answer = answer.and_then(|mut answers| answers.remove(0));
+            let answer = self.durability.run(connection, std::iter::once(command))?.remove(0);
             let answer = answer.map_err(|error| failed(reason(&error)))?;
             if !scripts::is_wiping(&answer) {
                 return self.read(call, answer).map_err(failed);
@@ -256,24 +254,6 @@ impl AcceptorStore for RedisStore {
         self.link = Link::Up(connection);
         Ok(replies)
     }
-}
-
-/// Sends the commands as one pipeline; one answer or error each.
-fn run(
-    connection: &mut Connection,
-    commands: impl Iterator<Item = redis::Cmd>,
-) -> RedisResult<Vec<RedisResult<Value>>> {
-    let mut pipeline = Pipeline::new();
-    commands.for_each(|command| {
-        pipeline.add_command(command);
-    });
-    if pipeline.is_empty() {
-        return Ok(Vec::new());
-    }
-    connection.send_packed_command(&pipeline.get_packed_pipeline())?;
-    // Once a wait was too long, no other answer is waited for.
-    let answers = (0..pipeline.len()).map(|_| connection.recv_response());
-    answers.map(|answer| answer.map(Value::extract_error)).collect()
 }
 
 /// Whether the server takes no writes now: its memory is full, or its disk. It says so at the

@@ -210,7 +210,7 @@ fn a_server_that_hangs_is_given_up_and_late_answers_go_to_nobody() {
     let result = subject.store().serve(&[read("k")]);
     signal("-CONT");
     assert!(is_unreachable(&result), "{result:?}");
-    assert!(result.unwrap_err().to_string().ends_with("no answer within 1s"));
+    assert!(result.unwrap_err().to_string().ends_with("no response within 1s"));
     wait_until("the store finds the server", || subject.store().serve(&[]).is_ok());
     assert_eq!(subject.ask(read("l")), was_read(ballot(1), value("b", ballot(1))));
 }
@@ -288,4 +288,97 @@ fn a_server_that_cannot_be_reached_is_not_called_unsafe() {
     assert!(matches!(store.check(), Err(RedisError::Unreachable { .. })));
     server.lock().unwrap().restart();
     store.check().unwrap();
+}
+
+/// Background saves take minutes per key, so they last until the test ends them.
+const SLOW_SAVES: [&str; 2] = ["--rdb-key-save-delay", "600000000"];
+
+fn store_on(server: &RedisServer) -> RedisStore {
+    RedisStore::new(server.address(), "demo", &"a1".into(), false)
+}
+
+/// Kills the child process that saves in the background.
+fn kill_background_save(server: &RedisServer) {
+    let parent = server.process_id().to_string();
+    assert!(Command::new("pkill").args(["-KILL", "-P", &parent]).status().unwrap().success());
+}
+
+#[test]
+fn a_server_is_not_trusted_before_its_first_aof_exists() {
+    // During BGSAVE the rewrite is only scheduled.
+    for before in ["PING", "BGSAVE"] {
+        let server = RedisServer::start(&[SLOW_SAVES, ["--appendonly", "no"]].concat());
+        let mut server = server.lock().unwrap();
+        for command in ["SET other 1", before, "CONFIG SET appendonly yes"] {
+            server.command(command);
+        }
+        let mut store = store_on(&server);
+        let checked = store.check();
+        server.command("CONFIG SET rdb-key-save-delay 0");
+        kill_background_save(&server);
+        assert!(matches!(checked, Err(RedisError::Unreachable { why, .. }) if why.contains("AOF")));
+        wait_until("the AOF exists", || store.check().is_ok());
+        assert_eq!(admitted(store).serve(&[put("k", 1, "a")]).unwrap(), [Reply::Accepted]);
+        server.kill();
+        let directory = server.directory().to_str().unwrap();
+        let restarted = RedisServer::start(&["--dir", directory]);
+        let replies = confirmed(store_on(&restarted.lock().unwrap())).serve(&[read("k")]);
+        assert_eq!(replies.unwrap(), [was_read(ballot(1), value("a", ballot(1)))]);
+    }
+}
+
+#[test]
+fn nothing_is_acknowledged_once_a_connected_server_becomes_unsafe() {
+    let server = RedisServer::start(&[]);
+    let server = server.lock().unwrap();
+    let mut store = admitted(store_on(&server));
+    for (command, bad, good) in [
+        ("CONFIG SET appendfsync", "everysec", "always"),
+        ("CONFIG SET appendonly", "no", "yes"),
+        ("CONFIG SET no-appendfsync-on-rewrite", "yes", "no"),
+        ("CONFIG SET maxmemory-policy", "allkeys-lru", "noeviction"),
+        ("REPLICAOF", "127.0.0.1 1", "NO ONE"),
+    ] {
+        server.command(&format!("{command} {bad}"));
+        let error = store.serve(&[put("k", 1, "a")]).unwrap_err().to_string();
+        assert!(error.contains("is unsafe"), "{command}: {error}");
+        server.command(&format!("{command} {good}"));
+        wait_until("the server is used again", || store.serve(&[read("k")]).is_ok());
+    }
+}
+
+#[test]
+fn restarting_the_aof_between_two_batches_is_detected() {
+    for after in ["PING", "CONFIG RESETSTAT"] {
+        let server = RedisServer::start(&SLOW_SAVES);
+        let server = server.lock().unwrap();
+        let mut store = admitted(store_on(&server));
+        for command in ["CONFIG SET appendonly no", "CONFIG SET appendonly yes", after] {
+            server.command(command);
+        }
+        let (served, checked) = (store.serve(&[put("k", 1, "a")]), store_on(&server).check());
+        server.command("CONFIG SET appendonly no");
+        assert!(served.unwrap_err().to_string().contains("AOF"));
+        assert!(checked.unwrap_err().to_string().contains("AOF"));
+    }
+}
+
+#[test]
+fn an_ordinary_aof_rewrite_causes_no_outage() {
+    let server = RedisServer::start(&SLOW_SAVES);
+    let server = server.lock().unwrap();
+    let mut store = admitted(store_on(&server));
+    server.command("BGREWRITEAOF");
+    let connected = store_on(&server).check();
+    let served = [1, 2, 3].map(|counter| {
+        server.command("CONFIG SET maxclients 100");
+        store.serve(&[put("k", counter, "a")])
+    });
+    let reconnected = store.check();
+    kill_background_save(&server);
+    connected.and(reconnected).unwrap();
+    assert_eq!(
+        served.map(Result::unwrap),
+        [[Reply::Accepted], [Reply::Accepted], [Reply::Accepted]]
+    );
 }

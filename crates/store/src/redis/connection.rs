@@ -6,7 +6,7 @@ use std::{env, fs};
 use redis::io::tcp::TcpSettings;
 use redis::{
     Client, ClientTlsConfig, Connection, ConnectionAddr, ConnectionInfo, ErrorKind,
-    IntoConnectionInfo, RedisConnectionInfo, TlsCertificates,
+    IntoConnectionInfo, Pipeline, RedisConnectionInfo, RedisResult, TlsCertificates, Value,
 };
 
 use crate::acceptor_store::StoreError;
@@ -145,11 +145,29 @@ pub fn connect(address: &RedisAddress) -> Result<Connection, RedisError> {
     Ok(connection)
 }
 
+/// Sends the commands as one pipeline; one answer or error each.
+pub fn run(
+    connection: &mut Connection,
+    commands: impl Iterator<Item = redis::Cmd>,
+) -> RedisResult<Vec<RedisResult<Value>>> {
+    let mut pipeline = Pipeline::new();
+    commands.for_each(|command| {
+        pipeline.add_command(command);
+    });
+    if pipeline.is_empty() {
+        return Ok(Vec::new());
+    }
+    connection.send_packed_command(&pipeline.get_packed_pipeline())?;
+    // Once a wait was too long, no other answer is waited for.
+    let answers = (0..pipeline.len()).map(|_| connection.recv_response());
+    answers.map(|answer| answer.map(Value::extract_error)).collect()
+}
+
 /// How a command failed. The system says of a wait that was too long that a resource is
 /// unavailable.
 pub fn reason(error: &redis::RedisError) -> String {
     match error.is_timeout() {
-        true => format!("no answer within {}s", TIMEOUT.as_secs()),
+        true => format!("no response within {}s", TIMEOUT.as_secs()),
         false if wants_password(error) => format!("{error}; set {PASSWORD_VARIABLE}"),
         false => error.to_string(),
     }

@@ -4,9 +4,9 @@
 //! append-only file before it sends the replies of an event loop turn, so a
 //! reply means that the write is on disk. Everything here guards that.
 
-use redis::{Connection, InfoDict, RedisError as ClientError, RedisResult, Value};
+use redis::{Connection, FromRedisValue, InfoDict, RedisError as ClientError, RedisResult, Value};
 
-use super::connection::{RedisError, name, reason, unreachable, wants_password};
+use super::connection::{RedisError, name, reason, run, unreachable, wants_password};
 use config::RedisAddress;
 
 /// A setting of the server, and the only value that keeps promises.
@@ -20,12 +20,18 @@ const NEEDED: [(&str, &str, &str); 4] = [
     ("maxmemory-policy", "noeviction", "a full server would drop registers"),
 ];
 
-/// Refuses a server whose settings would let it forget.
-pub fn check(connection: &mut Connection, address: &RedisAddress) -> Result<(), RedisError> {
+/// Rejects a server whose settings would let it lose data. Returns its `INFO`, which was
+/// read before the settings.
+pub fn check(connection: &mut Connection, address: &RedisAddress) -> Result<InfoDict, RedisError> {
     let host_port = format!("-h {} -p {}", address.host, address.port);
-    for (setting, needed, danger) in NEEDED {
-        let found = config_get(connection, setting);
-        let found = found.map_err(|error| not_told(address, "CONFIG GET", &error))?;
+    let gets = NEEDED.map(|(setting, ..)| redis::cmd("CONFIG").arg("GET").arg(setting).clone());
+    let replies = run(connection, std::iter::once(info("all")).chain(gets));
+    let mut replies = replies.map_err(|error| unreachable(address, reason(&error)))?;
+    let info: InfoDict = parse(address, "INFO", replies.remove(0))?;
+    for ((setting, needed, danger), reply) in NEEDED.into_iter().zip(replies) {
+        let reply: Vec<String> = parse(address, "CONFIG GET", reply)?;
+        // The reply is empty if the server does not know the setting.
+        let found = reply.get(1).map_or("", String::as_str);
         if found != needed {
             return Err(RedisError::Unsafe {
                 server: name(address),
@@ -36,17 +42,15 @@ pub fn check(connection: &mut Connection, address: &RedisAddress) -> Result<(), 
             });
         }
     }
-    let role: RedisResult<Vec<Value>> = redis::cmd("ROLE").query(connection);
-    let role = role.map_err(|error| not_told(address, "ROLE", &error))?;
-    match role.first() {
-        Some(Value::BulkString(name)) if name == b"master" => Ok(()),
+    match info.get::<String>("role").as_deref() {
+        Some("master") => Ok(info),
         role => Err(RedisError::Unsafe {
             server: name(address),
             why: format!(
                 "its role is {:?}: a replica misses writes that its master acknowledged",
-                role.map_or("unknown".into(), text)
+                role.unwrap_or("unknown")
             ),
-            remedy: format!("give it no master: redis-cli {host_port} replicaof no one"),
+            remedy: format!("stop replication: redis-cli {host_port} replicaof no one"),
         }),
     }
 }
@@ -56,13 +60,22 @@ pub fn run_id(connection: &mut Connection, address: &RedisAddress) -> Result<Str
     let told: RedisResult<InfoDict> = redis::cmd("INFO").arg("server").query(connection);
     let told = told.map_err(|error| not_told(address, "INFO", &error))?;
     let run: Option<String> = told.get("run_id");
-    run.ok_or_else(|| unreachable(address, "INFO server tells no run_id".into()))
+    run.ok_or_else(|| unreachable(address, "INFO server reports no run_id".into()))
 }
 
-fn config_get(connection: &mut Connection, setting: &str) -> RedisResult<String> {
-    let reply: Vec<String> = redis::cmd("CONFIG").arg("GET").arg(setting).query(connection)?;
-    // A server that does not know the setting answers nothing.
-    Ok(reply.into_iter().nth(1).unwrap_or_default())
+/// The command that reads a section of `INFO`.
+pub fn info(section: &str) -> redis::Cmd {
+    redis::cmd("INFO").arg(section).clone()
+}
+
+/// Decodes the reply to a command that inspects the server.
+pub fn parse<T: FromRedisValue>(
+    address: &RedisAddress,
+    command: &str,
+    reply: RedisResult<Value>,
+) -> Result<T, RedisError> {
+    let parsed = reply.and_then(|reply| Ok(redis::from_redis_value(reply)?));
+    parsed.map_err(|error| not_told(address, command, &error))
 }
 
 /// The server did not say: out of reach, or not permitted to ask.
@@ -76,14 +89,7 @@ fn not_told(address: &RedisAddress, command: &str, error: &ClientError) -> Redis
     }
     RedisError::Unsafe {
         server: name(address),
-        why: format!("{command} is refused ({error}), so nobody knows whether it keeps its data"),
+        why: format!("{command} is refused ({error}), so durability cannot be verified"),
         remedy: format!("permit {command} to the acceptor's user"),
-    }
-}
-
-fn text(value: &Value) -> String {
-    match value {
-        Value::BulkString(bytes) => String::from_utf8_lossy(bytes).into_owned(),
-        other => format!("{other:?}"),
     }
 }
