@@ -322,7 +322,7 @@ fn what_is_unsafe_is_refused_with_the_remedy() {
     refused(&members, &["rescan", "--rate", "0"], 2, "use 1 or more");
     refused(&members, &["add-accept", "all", "a4", "2"], 3, "need not meet");
     refused(&members, &["replace", "a5", "a6"], 3, "a5 is in neither list");
-    refused(&members, &["wipe", "a1"], 3, "remove it first");
+    refused(&members, &["wipe", "a1"], 3, "take it out first");
     refused(&members, &["ls", "a4"], 3, "is in neither list");
     write(&format!("{}/k", members.cluster.url(0)), b"v");
     assert!(members.must(&["ls", "a1"]).contains("k\t1\t"));

@@ -53,10 +53,13 @@ fn tools_reject_old_nodes_that_restart_after_recover(protocol: Protocol) {
         (restore, 3),
         (&import, 3),
         ("top --count 1", 3),
+        ("debug all", 1),
         ("chaos isolate p1", 3),
     ];
     if protocol == Protocol::Caspaxos {
-        commands.extend([("acceptors shrink a3", 3), ("acceptors wipe a2", 3)]);
+        commands.extend(
+            ["acceptors shrink a3", "acceptors wipe a2", "acceptors dump"].map(|it| (it, 3)),
+        );
     }
     for (command, code) in commands {
         let output = ctl(&cluster, command);
