@@ -9,7 +9,7 @@ use super::{
     MembershipRequest, RegisterRequest, Reply, Request, StoreClaim, StoreVersion,
 };
 use identity::generation::{Claim, Generations};
-use identity::{ClusterId, Nonce};
+use identity::{ClusterId, FeatureLevel, Nonce, Raise};
 
 /// Where an acceptor stands towards the cluster; durable like its registers.
 #[derive(Clone, PartialEq, Eq, Default, Debug, Serialize, Deserialize)]
@@ -60,10 +60,13 @@ impl Membership {
         cluster: ClusterId,
         own: &AcceptorId,
         address: AcceptorAddress,
+        index_floor: u64,
     ) -> Configuration {
         let epoch = self.fence.epoch.next();
         let mut configuration = Configuration::uniform(epoch, std::slice::from_ref(own), 1, 1);
         configuration.addresses.insert(own.clone(), address);
+        configuration.raise(Raise::FeatureLevel(FeatureLevel::NEWEST));
+        configuration.raise(Raise::IndexFloor(index_floor));
         (self.cluster, self.admitted) = (Some(cluster), epoch);
         (self.fence.epoch, self.fence.configuration) = (epoch, Some(configuration.clone()));
         self.known.clear();
@@ -104,10 +107,10 @@ impl Membership {
     /// (see `confirmation`). So it does when it missed a step, since then it may have been
     /// taken out, and another one added under its name.
     pub fn check(&self, call: &Call) -> Option<Reply> {
-        use MembershipRequest::{Admit, Confirm, Mark, Note, RaiseFence, Wipe};
+        use MembershipRequest::{Admit, AdmitStore, Confirm, Mark, Note, RaiseFence, Wipe};
         let (is_for_strangers, is_for_unconfirmed) = match &call.request {
             Request::Status => return None,
-            Request::Membership(Admit { .. } | Wipe) => (true, true),
+            Request::Membership(Admit { .. } | AdmitStore { .. } | Wipe) => (true, true),
             Request::Membership(Note { .. } | Confirm { .. } | RaiseFence { .. }) => (false, true),
             Request::Membership(Mark { .. }) | Request::Register(..) | Request::List(_) => {
                 (false, false)
@@ -131,7 +134,12 @@ impl Membership {
             Request::Membership(RaiseFence { fence }) => {
                 self.refuse_fence(call.epoch, fence, self.counter)
             }
-            Request::Membership(Admit { fence, counter, .. }) => {
+            Request::Membership(AdmitStore { nonce, .. }) if *nonce != self.nonce => {
+                Some(Reply::NotAMember)
+            }
+            Request::Membership(
+                Admit { fence, counter, .. } | AdmitStore { fence, counter, .. },
+            ) => {
                 // An acceptor of no cluster takes over the cluster's count.
                 let counted = if self.cluster.is_none() { *counter } else { 0 };
                 self.refuse_fence(call.epoch, fence, self.counter.max(counted))
@@ -163,7 +171,8 @@ impl Membership {
     ) -> Reply {
         match request {
             MembershipRequest::RaiseFence { fence } => self.raise(fence),
-            MembershipRequest::Admit { fence, counter, is_founding } => {
+            MembershipRequest::Admit { fence, counter, is_founding }
+            | MembershipRequest::AdmitStore { fence, counter, is_founding, .. } => {
                 // One that founded the cluster is an acceptor of it already.
                 let is_founder = self.cluster.is_some() && *is_founding;
                 if holds_registers && !is_founder {
@@ -208,7 +217,7 @@ impl Membership {
         if epoch.max(fence.epoch) > known.epoch.max(carried) {
             return Some(Reply::Behind);
         }
-        let is_valid = fence.configuration.as_ref().is_none_or(|told| told.validate().is_ok());
+        let is_valid = fence.configuration.as_ref().is_none_or(Configuration::is_usable);
         let age = known.age.max(Age::before(known.epoch.max(carried)));
         let is_near = is_near(known.epoch.0, carried.0)
             && is_near(age.0, fence.age.0)

@@ -40,10 +40,20 @@ seeds::statistics! {
     network_cuts,
     /// Steps to another configuration.
     steps_made,
+    /// Attempts to raise the feature level.
+    upgrades,
     /// Rescans of all keys that were begun.
     rescans,
     /// Acceptors that were wiped before they came back into the cluster.
     wipes,
+    /// Wipes that dropped the age of a collection.
+    ages_dropped,
+    /// Disks that were lost permanently.
+    disks_lost,
+    /// Admission requests that reached the replacement of a lost disk.
+    late_admissions,
+    /// Seeds that ended without a quorum because of a lost disk.
+    quorums_lost,
     /// Calls that were turned away by the fence.
     fenced,
     /// Keys whose deleted registers all acceptors have removed.

@@ -11,7 +11,7 @@ use caspaxos::{
     Request, StoreClaim, StoreVersion, TombstoneFloor,
 };
 use identity::generation::{Claim, Generation};
-use identity::{BadClusterId, Nonce};
+use identity::{BadClusterId, FeatureLevel, Nonce};
 use kv::Key;
 
 /// The scripts, one per kind of request.
@@ -103,7 +103,7 @@ impl Scripts {
             mark: serving!("current", "mark"),
             note: step!("common", "check", "member", "fenced", "note"),
             confirm: step!("common", "check", "member", "fenced", "confirm"),
-            admit: step!("common", "check", "fenced", "told", "admit"),
+            admit: step!("common", "check", "fenced", "same_store", "told", "admit"),
             wipe: step!("common", "check", "fenced", "wipe"),
             status: step!("common", "status"),
         }
@@ -164,7 +164,9 @@ impl Scripts {
             Request::Register(_, RegisterRequest::Remove { .. }) => &self.remove,
             Request::List(_) => &self.list,
             Request::Membership(MembershipRequest::RaiseFence { .. }) => &self.raise,
-            Request::Membership(MembershipRequest::Admit { .. }) => &self.admit,
+            Request::Membership(
+                MembershipRequest::Admit { .. } | MembershipRequest::AdmitStore { .. },
+            ) => &self.admit,
             Request::Membership(MembershipRequest::Note { .. }) => &self.note,
             Request::Membership(MembershipRequest::Confirm { .. }) => &self.confirm,
             Request::Membership(MembershipRequest::Mark { .. }) => &self.mark,
@@ -204,9 +206,13 @@ fn add_register_step(command: &mut Cmd, key: &Key, request: &RegisterRequest) {
 fn add_membership_step(command: &mut Cmd, request: &MembershipRequest) {
     match request {
         MembershipRequest::RaiseFence { fence } => add_fence(command, fence),
-        MembershipRequest::Admit { fence, counter, is_founding } => {
+        MembershipRequest::Admit { fence, counter, is_founding }
+        | MembershipRequest::AdmitStore { fence, counter, is_founding, .. } => {
             add_fence(command, fence);
             command.arg(digits(*counter)).arg(if *is_founding { "founding" } else { "" });
+            if let MembershipRequest::AdmitStore { nonce, .. } = request {
+                command.arg(digits(nonce.0));
+            }
         }
         MembershipRequest::Note { of, claim } => {
             let tried: Vec<String> = claim.claim.tried.iter().copied().map(digits).collect();
@@ -229,7 +235,7 @@ fn add_fence(command: &mut Cmd, fence: &Fence) {
     let text = configuration.as_ref().map(serde_json::to_vec);
     let text = text.transpose().expect("a configuration can be written");
     command.arg(text.unwrap_or_default()).arg(encode(collected));
-    let is_valid = configuration.as_ref().is_none_or(|told| told.validate().is_ok());
+    let is_valid = configuration.as_ref().is_none_or(|told| told.is_usable());
     command.arg(if is_valid { "valid" } else { "" });
 }
 
@@ -285,6 +291,10 @@ pub fn parse(answer: RedisValue) -> Result<ScriptReply, String> {
         },
         "other_acceptor" => {
             let held = fields.text()?;
+            let (held, level) = held.split_once(" at feature level ").unwrap_or((&held, "1"));
+            if !level.parse().is_ok_and(|level| FeatureLevel::new(level).is_supported()) {
+                return Err(format!("its data is at feature level {level}; upgrade this node"));
+            }
             return Err(format!(
                 "it keeps the registers of acceptor {held}; give each acceptor a server of its own"
             ));
@@ -446,6 +456,12 @@ mod tests {
     #[test]
     fn the_scripts_know_the_zero_ballot() {
         assert!(include_str!("../lua/common.lua").contains(&Ballot::ZERO.to_sortable()));
+    }
+
+    #[test]
+    fn the_scripts_know_the_newest_feature_level() {
+        let line = format!("local NEWEST_LEVEL = {}\n", FeatureLevel::NEWEST);
+        assert!(include_str!("../lua/common.lua").contains(&line));
     }
 
     #[test]

@@ -1,12 +1,12 @@
 //! What is said: requests to acceptors, what they make of them, and what becomes
 //! of each message on its way.
 
-use caspaxos::{AcceptorId, Call, Event, Reply, Token};
+use caspaxos::{AcceptorId, Call, Event, MembershipRequest, Reply, Request, Token};
 use rand::Rng;
 
 use super::super::acceptor::PendingCall;
 use super::super::network::Fate;
-use super::{Happening, World};
+use super::{Flaw, Happening, World};
 
 impl World {
     /// Sends a request of a life of a proposer, or of the operator, that is on
@@ -17,8 +17,18 @@ impl World {
         wait: u64,
         to: AcceptorId,
         token: Token,
-        call: Call,
+        mut call: Call,
     ) {
+        // The previous release bootstraps clusters without a feature level.
+        if self.starts_at_base_level()
+            && let Request::Membership(MembershipRequest::AdmitStore {
+                fence,
+                is_founding: true,
+                ..
+            }) = &mut call.request
+        {
+            fence.configuration = Some(self.parameters.configuration.clone());
+        }
         let acceptor = self.names.iter().position(|name| *name == to).expect("it is listed");
         let fate = self.network.request(&mut self.random, asker, acceptor);
         self.deliver(fate, Some(call), |world, after, call| {
@@ -43,6 +53,7 @@ impl World {
             return Ok(());
         }
         self.note(|_| format!("a{} serves p{asker}: {call:?}", acceptor + 1));
+        self.watch_admission(acceptor, &call);
         self.tell_neighbour(asker, acceptor, &call)?;
         if self.acceptors[acceptor].take(PendingCall { asker, life, token, call }) {
             self.plan_group(acceptor);
@@ -86,11 +97,21 @@ impl World {
         if self.acceptors[acceptor].life != life {
             return Ok(());
         }
+        let age = self.acceptors[acceptor].stored().membership.fence.age;
         let (answers, begins_group) = self.acceptors[acceptor].end_group()?;
+        let membership = &self.acceptors[acceptor].stored().membership;
+        self.statistics.ages_dropped += u64::from(membership.fence.age < age);
+        let store = membership.nonce;
         if begins_group {
             self.plan_group(acceptor);
         }
-        for (PendingCall { asker, life, token, .. }, reply) in answers {
+        for (PendingCall { asker, life, token, call }, reply) in answers {
+            // A planted bug must show in the history itself.
+            if self.flaw == Flaw::Nothing
+                && matches!(reply, Reply::Prepared { .. } | Reply::Accepted)
+            {
+                self.invariants.one_store.serves(acceptor, call.epoch, store)?;
+            }
             self.statistics.fenced += u64::from(matches!(reply, Reply::Fenced(_)));
             self.statistics.registers_removed +=
                 u64::from(reply == Reply::Removed { is_gone: true });
