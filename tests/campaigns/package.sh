@@ -53,6 +53,7 @@ check_color() {
 
 chroot "$system" apt-get update -qq
 typed 'apt-get install -qq ./gryadka.deb'
+typed 'gryadka --base-port 18000 --duration 2s && rm -r data'
 # systemd makes the directory.
 chroot "$system" install -d -m 700 -o gryadka /var/lib/gryadka
 mkdir -p "$system/etc/gryadka/certs"
@@ -85,7 +86,7 @@ typed 'gryadkactl certs /etc/gryadka/cluster.json p1 --days 90 && chown gryadka 
 log=$system/root/p1.log
 : >"$log"
 kill -HUP "${nodes[p1]}" # systemctl reload gryadka@p1
-timeout 10 sh -c "until grep 'good until' '$log'; do sleep 0.1; done"
+timeout 10 sh -c "until grep 'valid until' '$log'; do sleep 0.1; done"
 
 # The package again: bin/campaign upgrade has the release before.
 typed 'apt-get install -qq --reinstall ./gryadka.deb'
