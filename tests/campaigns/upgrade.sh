@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# nodes get this release one by one, and the one before again, while clients write
+# rolling upgrade from the previous release, rollback and upgrade finish, under load
 #
 #   bin/campaign upgrade
 #
@@ -8,8 +8,7 @@
 set -euo pipefail
 source "$(dirname "${BASH_SOURCE[0]}")/../../bin/lib.sh"
 
-# The last one with the wire version before this one.
-former=84a2c33d9154
+former=f643916
 
 help_if_asked "$@"
 cd "$root"
@@ -26,4 +25,4 @@ if [[ -z ${GRYADKA_BEFORE:-} ]]; then
 fi
 GRYADKA_BEFORE=$(absolute "$GRYADKA_BEFORE")
 export GRYADKA_BEFORE CAMPAIGN=1
-cargo test --release --test it -- upgrade:: --nocapture --test-threads 1
+cargo test --release --test it -- upgrade:: --include-ignored --nocapture --test-threads 1

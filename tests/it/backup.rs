@@ -40,7 +40,8 @@ fn a_backup_goes_to_a_real_etcd_and_back() {
         let mut gryadkactl = Command::new(env!("CARGO_BIN_EXE_gryadkactl"));
         gryadkactl.arg(command).args(["--etcd", &etcd.host(0)]).arg(file).output().unwrap()
     };
-    assert_eq!(said(&with_etcd("restore", &ours)), "3 keys written\n");
+    let warning = "warning: this server cannot raise its indices; earlier ones may be reused";
+    assert_eq!(said(&with_etcd("restore", &ours)), format!("3 keys written\n{warning}\n"));
     assert_eq!(with_etcd("restore", &ours).status.code(), Some(3), "it has keys");
     assert_eq!(said(&with_etcd("backup", &theirs)), "3 keys\n");
     let other = Cluster::start(Protocol::Caspaxos, 1);
@@ -207,7 +208,7 @@ fn many_keys_go_from_one_protocol_to_the_other_whoever_is_killed() {
     assert_eq!(all.len(), count);
 
     // Of a backup that is killed there is nothing, or all.
-    let load = Load::writers(&caspaxos);
+    let load = Load::writers_after_restore(&caspaxos);
     let mut killed = quiet("backup", &caspaxos, &second);
     let unfinished = || fs::read_dir(files.path()).unwrap().count() > 2;
     wait_until("a backup begins", unfinished);

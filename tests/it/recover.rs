@@ -3,10 +3,11 @@
 use std::process::{Command, Output};
 
 use crate::support::campaign::rounds;
-use crate::support::{Cluster, Protocol, get, program, put, wait_until, write, wrk};
+use crate::support::{Cluster, Protocol, get, program, put, request, wait_until, write, wrk};
 
 on_both_protocols! {
     one_node_is_enough_for_a_new_cluster
+    indices_never_go_back
 }
 
 fn recover(cluster: &Cluster, confirmation: &[&str]) -> Output {
@@ -55,6 +56,71 @@ fn one_node_is_enough_for_a_new_cluster(protocol: Protocol) {
         assert!(grown.status.success(), "{grown:?}");
         assert_eq!(get(&format!("{}/k", cluster.url(1))).body, b"w");
     }
+}
+
+/// Writes a key through a node and returns its index.
+fn next_index(cluster: &Cluster, node: usize, key: &str) -> u64 {
+    let (url, mut index) = (format!("{}/{key}", cluster.url(node)), 0);
+    wait_until("the key is written", || {
+        let response = put(&url, b"v");
+        index = response.header("x-etcd-index").map_or(0, |index| index.parse().unwrap());
+        response.status == 204
+    });
+    index
+}
+
+fn indices_never_go_back(protocol: Protocol) {
+    let mut cluster = Cluster::start(protocol, 3);
+    next_index(&cluster, 0, "known");
+    cluster.stop(0);
+    let lost = ["known", "unknown"]
+        .map(|key| (key, (0..9).map(|_| next_index(&cluster, 1, key)).max().unwrap()));
+    (1..3).for_each(|node| cluster.kill(node));
+    assert!(recover(&cluster, &["--yes-i-lose"]).status.success());
+    cluster.launch(0);
+    cluster.wait_ready(0);
+
+    // No live key of this backup shows that the indices have jumped.
+    let backup = cluster.dir.path().join("backup");
+    std::fs::write(&backup, get(&format!("{}/backup", cluster.admin_url(0))).body).unwrap();
+    let restored = Cluster::start(protocol, 1);
+    let mut restore = Command::new(program("gryadkactl"));
+    let output =
+        restore.args(["restore", "--etcd", &restored.host(0)]).arg(backup).output().unwrap();
+    assert!(output.status.success(), "{output:?}");
+    for (key, lost) in lost {
+        let recovered = (0..9).map(|_| next_index(&cluster, 0, key)).collect::<Vec<_>>();
+        assert!(recovered[0] > lost, "{key}");
+        assert!(next_index(&restored, 0, key) > recovered[8], "{key}");
+    }
+
+    for (route, body, status) in [
+        ("index-floor", r#"{"index":18446744073709551615}"#, 409),
+        ("index-floor", r#"{"index":1,"force":true}"#, 400),
+        ("upgrade", r#"{"featureLevel":1}"#, 409),
+        ("upgrade", r#"{"featureLevel":99}"#, 409),
+    ] {
+        let url = format!("{}/v2/admin/{route}", restored.url(0));
+        let response = request("POST", &url, Some(("application/json", body.as_bytes()))).unwrap();
+        assert_eq!(response.status, status, "{body}");
+    }
+}
+
+#[test]
+fn a_replica_serves_stale_reads_only_once_it_has_caught_up() {
+    let mut cluster = Cluster::start(Protocol::Raft, 3);
+    let paths = ["k?consistency=stale", "v2/keys/k?quorum=false", "v2/keys/?quorum=false"];
+    let urls = paths.map(|path| format!("{}/{path}", cluster.url(0)));
+    let statuses = || urls.each_ref().map(|url| get(url).status);
+    write(&format!("{}/k", cluster.url(0)), b"v");
+    wait_until("the node has it", || statuses() == [200; 3]);
+    (1..3).for_each(|node| cluster.kill(node));
+    assert_eq!(statuses(), [200; 3]);
+    // Now it cannot know whether its data is still that of the cluster.
+    cluster.stop(0);
+    cluster.launch(0);
+    wait_until("it listens", || cluster.ask(0, "/version").is_some());
+    assert_eq!(statuses(), [503; 3]);
 }
 
 /// Nobody should make one (docs/backup.md), and somebody will.

@@ -1,22 +1,53 @@
-//! The nodes of a cluster get another release one by one, and the former one again, while
-//! clients write.
+//! Rolling restarts, upgrades and rollbacks while clients write.
 //!
-//! `bin/campaign upgrade` builds the release before. Without it both are the program of
-//! today, and what is tried is a restart of each node.
+//! `releases/stored_data/feature_level.rs` upgrades the previous release's data without its binary.
 
 use std::cell::Cell;
 use std::fs;
 use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
-use std::process::Command;
+use std::process::{Command, Output};
 
-use serde_json::Value;
+use gryadka::rpc::{FORMER_WIRE_VERSION, WIRE_VERSION};
 
 use crate::support::load::Load;
-use crate::support::{Cluster, Protocol, file_at, get, own_address, program};
+use crate::support::redis_server::RedisServer;
+use crate::support::{
+    Cluster, Protocol, file_at, get, move_to_redis, own_address, program, put, request,
+    wait_for_end, wait_until,
+};
 
 on_both_protocols! {
-    nodes_get_another_release
+    a_rolling_restart_fails_no_request
+}
+
+fn a_rolling_restart_fails_no_request(protocol: Protocol) {
+    let mut cluster = Cluster::start(protocol, 3);
+    let load = Load::retrying_writers(&cluster);
+    for node in 0..cluster.size() {
+        load.wait_for_answers(100);
+        assert_eq!(level(&cluster, node), 2, "a new cluster is at the newest level");
+        cluster.stop(node);
+        cluster.launch(node);
+        cluster.wait_ready(node);
+    }
+    load.wait_for_answers(100);
+    load.finish_and_check(&cluster);
+}
+
+fn level(cluster: &Cluster, node: usize) -> u64 {
+    let mut level = None;
+    wait_until("the node shows the feature level", || {
+        level = cluster.ask(node, "/v2/admin/upgrade").and_then(|it| it["featureLevel"].as_u64());
+        level.is_some()
+    });
+    level.unwrap()
+}
+
+fn finish(cluster: &Cluster) -> Output {
+    let mut command = Command::new(program("gryadkactl"));
+    command.args(["upgrade", "finish", "--cluster", "cluster.json"]);
+    command.current_dir(cluster.dir.path()).output().unwrap()
 }
 
 /// Where a node finds its program.
@@ -33,36 +64,85 @@ impl Programs {
     }
 }
 
-fn nodes_get_another_release(protocol: Protocol) {
-    let now = program("gryadka");
-    let former = std::env::var_os("GRYADKA_BEFORE").map(|path| Path::new(&path).join("gryadka"));
-    let before = former.clone().unwrap_or_else(|| now.clone());
+#[test]
+#[ignore = "bin/campaign upgrade builds the previous release and runs this"]
+fn from_the_previous_release_and_back() {
+    let directory = std::env::var_os("GRYADKA_BEFORE").expect("GRYADKA_BEFORE is set");
+    for (protocol, on_redis) in
+        [(Protocol::Caspaxos, false), (Protocol::Caspaxos, true), (Protocol::Raft, false)]
+    {
+        println!("{protocol:?}, on Redis: {on_redis}");
+        upgrade(&Path::new(&directory).join("gryadka"), protocol, on_redis);
+    }
+}
+
+fn upgrade(previous: &Path, protocol: Protocol, on_redis: bool) {
     let programs = Programs(tempfile::tempdir().expect("a directory"));
     let (address, next) = (own_address(), Cell::new(0));
-    let file = file_at(&address, protocol, 3);
+    let mut file = file_at(&address, protocol, 3);
+    let _servers = on_redis.then(|| {
+        move_to_redis(&mut file, &address, 6401);
+        [6401, 6402, 6403].map(|port| RedisServer::at(&address, port, &[]))
+    });
+    if protocol == Protocol::Raft {
+        // A member that was away needs a snapshot, often from the other release.
+        file["raft"] = serde_json::json!({ "snapshot_entries": 50, "keep_entries": 5 });
+    }
     let mut cluster = Cluster::with_command(protocol, &file, address, || {
         let node = next.replace(next.get() + 1);
-        programs.install(node, &before);
+        programs.install(node, previous);
         Command::new(programs.of(node))
-    });
-    cluster = cluster.started();
-    let wire = |cluster: &Cluster, node| -> Value {
-        get(&format!("{}/version", cluster.url(node))).json()["wire"].clone()
-    };
+    })
+    .started();
     let load = Load::retrying_writers(&cluster);
-    load.wait_for_answers(100);
-    for program in [&now, &before] {
+    let (new, old) = ((program("gryadka"), WIRE_VERSION), (previous.into(), FORMER_WIRE_VERSION));
+    for (binary, wire) in [&new, &old, &new] {
         for node in 0..cluster.size() {
-            let from = wire(&cluster, node);
             cluster.stop(node);
-            programs.install(node, program);
+            load.wait_for_answers(1000);
+            programs.install(node, binary);
             cluster.launch(node);
             cluster.wait_ready(node);
-            let to = wire(&cluster, node);
-            println!("node {node}: wire version {from}, then {to}");
-            assert_eq!(former.is_some(), from != to, "only another release has another one");
-            load.wait_for_answers(100);
+            assert_eq!(get(&format!("{}/version", cluster.url(node))).json()["wire"], *wire);
+            if *wire == WIRE_VERSION && node == 1 {
+                assert_cannot_finish(&cluster, on_redis);
+            }
+            load.wait_for_answers(1000);
         }
     }
+    assert!(finish(&cluster).status.success());
+    load.wait_for_answers(1000);
+    (0..3).for_each(|node| assert_eq!(level(&cluster, node), 2));
     load.finish_and_check(&cluster);
+    let snapshots = (0..3).map(|node| cluster.log(node).matches("is installed").count());
+    println!("{} snapshots installed", snapshots.sum::<usize>());
+
+    cluster.stop(0);
+    programs.install(0, previous);
+    cluster.launch(0);
+    if on_redis {
+        wait_until("the old proposer is rejected", || {
+            cluster.log(0).contains("at feature level 2")
+        });
+        assert_eq!(put(&format!("{}/k", cluster.url(0)), b"v").status, 503);
+    } else {
+        assert!(!wait_for_end(cluster.node(0)).success());
+        assert!(cluster.log(0).contains("is in format 6"), "{}", cluster.log(0));
+    }
+}
+
+/// The third node still runs the previous release.
+fn assert_cannot_finish(cluster: &Cluster, on_redis: bool) {
+    assert_eq!(finish(cluster).status.code(), Some(3));
+    // A node checks the members itself. It does not know other proposers.
+    if !on_redis {
+        let body = Some(("application/json", &br#"{"featureLevel":2}"#[..]));
+        let response =
+            request("POST", &format!("{}/v2/admin/upgrade", cluster.url(0)), body).unwrap();
+        assert!(
+            response.status == 409 && response.text().contains("upgrade it first"),
+            "{response:?}"
+        );
+    }
+    assert_eq!(level(cluster, 0), 1);
 }

@@ -134,7 +134,9 @@ impl Handler<Reconfigure> for Proposer {
     fn handle(&mut self, message: Reconfigure, ctx: &mut Context<Self>) {
         let Reconfigure { step, timeout, answer } = message;
         let id = self.next_serial();
-        for (acceptor, address) in &step.addresses {
+        let is_listed =
+            |id| step.prepare.acceptors.contains(id) || step.accept.acceptors.contains(id);
+        for (acceptor, address) in step.addresses.iter().filter(|(id, _)| is_listed(*id)) {
             self.link_one(acceptor, Some(address), ctx);
         }
         self.operators.insert(id, Operator::OfStep(answer));

@@ -6,7 +6,7 @@ use gryadka::caspaxos::{
     Age, Ballot, Call, Configuration, Epoch, Fence, MAX_LEAP, MembershipRequest, RegisterRequest,
     RegisterValue, Reply, Request, TombstoneFloor,
 };
-use gryadka::identity::ClusterId;
+use gryadka::identity::{ClusterId, FeatureLevel, Nonce, Raise};
 
 use super::Case;
 use super::log_capture::errors_with;
@@ -25,6 +25,8 @@ pub const CASES: &[Case] = &[
     ("another value under one ballot is an alarm", alarm),
     ("ballots are compared in all their parts", all_parts_of_a_ballot),
     ("the zero ballot gets nothing", zero_ballot),
+    ("an admission is for one store", admission_is_for_one_store),
+    ("only supported feature levels are stored", only_supported_levels),
     ("tombstones are values", tombstones),
     ("a batch sees itself", batch_sees_itself),
     ("an empty batch is served", |subject| assert_eq!(subject.serve(&[]), [])),
@@ -328,4 +330,40 @@ fn any_text_is_a_key(subject: &mut dyn Subject) {
         Request::Register(key("index"), RegisterRequest::Prepare { ballot: ballot(1) }),
     );
     assert!(matches!(subject.ask(call), Reply::Prepared { .. }));
+}
+
+fn admission_is_for_one_store(subject: &mut dyn Subject) {
+    assert_eq!(
+        subject.ask(in_epoch(0, Request::Membership(MembershipRequest::Wipe))),
+        Reply::Wiped
+    );
+    let before = subject.ask(in_epoch(0, Request::Status));
+    let Reply::Status(status) = &before else { panic!("{before:?}") };
+    let admit = |nonce, is_founding| {
+        let request =
+            MembershipRequest::AdmitStore { nonce, fence: fence(1), counter: 0, is_founding };
+        in_epoch(1, Request::Membership(request))
+    };
+    for is_founding in [false, true] {
+        assert_eq!(subject.ask(admit(Nonce(!status.nonce.0), is_founding)), Reply::NotAMember);
+        assert_eq!(subject.ask(in_epoch(0, Request::Status)), before);
+    }
+    assert!(matches!(subject.ask(admit(status.nonce, false)), Reply::FenceRaised { .. }));
+}
+
+fn only_supported_levels(subject: &mut dyn Subject) {
+    raise(subject, fence(1));
+    let base = fence(1).configuration.unwrap();
+    let at = |level| {
+        let step = base.step_to_raise(Raise::FeatureLevel(level)).unwrap();
+        Fence { configuration: base.after(step).ok(), ..fence(2) }
+    };
+    let fence = at(FeatureLevel::new(FeatureLevel::NEWEST.number() + 1));
+    let too_new = in_epoch(2, Request::Membership(MembershipRequest::RaiseFence { fence }));
+    assert_eq!(subject.ask(too_new), Reply::TooHigh);
+    raise(subject, at(FeatureLevel::NEWEST));
+    assert_eq!(
+        subject.ask(in_epoch(1, read("k").request)),
+        Reply::Fenced(at(FeatureLevel::NEWEST))
+    );
 }

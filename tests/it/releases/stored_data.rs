@@ -1,6 +1,7 @@
 //! Data directories, configuration files and backups that earlier releases wrote. See
 //! `tests/releases/README.md`.
 
+mod feature_level;
 mod fixture;
 mod migration;
 

@@ -112,7 +112,17 @@ impl Load {
 
     /// A client on each node, which writes a key of its own and asks no other node.
     pub fn writers(cluster: &Cluster) -> Load {
+        Load::writers_numbered(cluster, cluster.protocol.index_order())
+    }
+
+    /// The same where the indices of a key do not start at 1.
+    pub fn writers_after_restore(cluster: &Cluster) -> Load {
+        Load::writers_numbered(cluster, IndexOrder::Global)
+    }
+
+    fn writers_numbered(cluster: &Cluster, order: IndexOrder) -> Load {
         let mut load = Load::new(cluster);
+        Arc::get_mut(&mut load.shared).expect("no client runs yet").order = order;
         for (node, url) in cluster.urls().into_iter().enumerate() {
             load.add_writer(node, vec![url]);
         }

@@ -117,6 +117,11 @@ impl Fixture {
         }
     }
 
+    /// Kills every process.
+    pub fn kill(&mut self) {
+        self.processes.drain(..).rev().for_each(|mut process| process.kill());
+    }
+
     pub fn urls(&self) -> Vec<String> {
         self.start.clients.iter().map(|port| format!("http://127.0.0.1:{port}")).collect()
     }

@@ -1,0 +1,94 @@
+//! Clusters of earlier releases stay at feature level 1 until the upgrade is finished.
+
+use gryadka::rpc::{
+    BATCH_CONTENT_TYPE, BATCH_PATH, Batch, BatchCalls, FORMER_WIRE_VERSION, encode_in,
+};
+use gryadka::store::{Space, StoppedStore};
+use redis::Commands;
+
+use super::fixture::{Fixture, OLDEST, index, isolated, releases};
+use crate::support::{Answer, request};
+
+const RESTORE: &str = "gryadkactl restore --cluster cluster.json --merge keep --lines lines";
+
+/// Whether the first store has the stamp of level 2. Restarts the cluster.
+fn is_stamped(fixture: &mut Fixture, kind: &str) -> bool {
+    fixture.kill();
+    fixture.start_redis();
+    let mut stamp = String::new();
+    if kind == "redis" {
+        let mut server = redis::Client::open(("127.0.0.1", 23211)).unwrap();
+        stamp = server.hget("gryadka:{stored}:standing", "acceptor").unwrap();
+    } else {
+        let mut newest_encoding = 0;
+        let store = StoppedStore::open(&fixture.path("data/n1/store")).unwrap();
+        let dumped = store.dump(|space, key, value| match (space, key) {
+            (Space::Owner, b"format") => stamp = String::from_utf8_lossy(value).into(),
+            _ => newest_encoding = newest_encoding.max(value.first().copied().unwrap_or(0)),
+        });
+        assert!(dumped.unwrap() && (stamp == "6" || newest_encoding == 3));
+    }
+    fixture.start_nodes();
+    match stamp.as_str() {
+        "5" | "a1" => false,
+        "6" | "a1 at feature level 2" => true,
+        other => panic!("unknown stamp {other:?}"),
+    }
+}
+
+/// What the first node responds to a peer of the previous release.
+fn as_old_peer(kind: &str) -> Option<Answer> {
+    let (port, calls) = match kind {
+        "caspaxos" => (23111, BatchCalls::Acceptor { to: "a1".into(), calls: Vec::new() }),
+        "raft" => (23311, BatchCalls::Replica { from: 2, to: 1, calls: Vec::new() }),
+        _ => return None,
+    };
+    let batch = Batch { cluster: "stored".into(), sender: "n2".into(), timeout_ms: 60_000, calls };
+    let (url, body) =
+        (format!("http://127.0.0.1:{port}{BATCH_PATH}"), encode_in(FORMER_WIRE_VERSION, &batch));
+    Some(request("POST", &url, Some((BATCH_CONTENT_TYPE, &body))).unwrap())
+}
+
+fn is_raised_only_by_finish(kind: &str) {
+    for release in [OLDEST, "f643916"] {
+        let mut fixture = Fixture::unpack(&releases().join(release), kind);
+        if release == OLDEST {
+            fixture.migrate(kind);
+        }
+        fixture.start_redis();
+        fixture.start_nodes();
+        let url = fixture.urls().remove(0);
+        let before = index("PUT", &url, "before", "?value=1");
+        let status = fixture.run("gryadkactl upgrade status --cluster cluster.json", 0);
+        assert!(status.ends_with("the cluster is at feature level 1\n"), "{status}");
+        std::fs::write(fixture.path("lines"), r#"{"key":"k","value":"","modifiedIndex":7}"#)
+            .unwrap();
+        assert!(fixture.run(RESTORE, 3).contains("gryadkactl upgrade finish"));
+        assert!(as_old_peer(kind).is_none_or(|response| response.status == 200));
+        assert!(!is_stamped(&mut fixture, kind), "{release}");
+
+        for _ in 0..2 {
+            fixture.run("gryadkactl upgrade finish --cluster cluster.json", 0);
+        }
+        assert_eq!(fixture.run(RESTORE, 0), "1 keys written\n");
+        assert!(is_stamped(&mut fixture, kind), "{release}");
+        assert!(as_old_peer(kind).is_none_or(|it| it.text().contains("upgrade the sending node")));
+        assert_eq!(index("GET", &url, "before", ""), before);
+        assert!(index("PUT", &url, "after", "?value=1") > 1_000_000_007);
+    }
+}
+
+#[test]
+fn of_embedded_acceptors() {
+    isolated(|| is_raised_only_by_finish("caspaxos"));
+}
+
+#[test]
+fn of_redis_acceptors() {
+    isolated(|| is_raised_only_by_finish("redis"));
+}
+
+#[test]
+fn of_raft_replicas() {
+    isolated(|| is_raised_only_by_finish("raft"));
+}
