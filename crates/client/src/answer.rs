@@ -103,11 +103,16 @@ impl HttpAnswer<'_> {
 
     /// The answer to a change.
     pub(super) fn written(&self) -> Result<Written, ErrorKind> {
+        self.written_to(false)
+    }
+
+    /// The response to a change of a key or, if that is expected, of a directory.
+    pub(super) fn written_to(&self, expects_directory: bool) -> Result<Written, ErrorKind> {
         if matches!(self.status, 200 | 201) {
             let done: DoneBody = serde_json::from_slice(self.body)
                 .map_err(|error| ErrorKind::BadBody(error.to_string()))?;
-            let before = done.prev_node.map(NodeBody::node).transpose()?;
-            return Ok(Written::Done { before, after: done.node.node()? });
+            let before = done.prev_node.map(|node| node.node(expects_directory)).transpose()?;
+            return Ok(Written::Done { before, after: done.node.node(expects_directory)? });
         }
         let refusal: RefusalBody = serde_json::from_slice(self.body).unwrap_or_default();
         let reason = match (self.status, refusal.error_code) {
@@ -118,6 +123,11 @@ impl HttpAnswer<'_> {
         };
         let cause = refusal.cause.unwrap_or_default();
         Ok(Written::Conflict(Conflict { reason, cause, index: refusal.index }))
+    }
+
+    /// The error of a response that is not a success.
+    pub(super) fn rejection(&self) -> ErrorKind {
+        self.error(serde_json::from_slice(self.body).unwrap_or_default())
     }
 
     fn error(&self, refusal: RefusalBody) -> ErrorKind {
@@ -137,8 +147,8 @@ impl HttpAnswer<'_> {
 }
 
 impl NodeBody {
-    fn node(self) -> Result<KeyNode, ErrorKind> {
-        if self.dir {
+    fn node(self, expects_directory: bool) -> Result<KeyNode, ErrorKind> {
+        if self.dir && !expects_directory {
             return Err(ErrorKind::IsDirectory);
         }
         Ok(KeyNode {

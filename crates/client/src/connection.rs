@@ -1,5 +1,13 @@
 //! One connection to one node at a time.
 
+mod directory;
+mod events;
+mod lease;
+mod lock;
+mod outage;
+mod ttl;
+mod watch;
+
 use std::fmt;
 use std::time::Duration;
 
@@ -10,6 +18,10 @@ use bytes::Bytes;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use tokio::time::Instant;
 
+pub use self::lease::{Lease, LockLost};
+pub use self::lock::{Leader, Lock};
+use self::watch::Position;
+pub use self::watch::{Change, ChangeKind, Watcher};
 use super::answer::{HttpAnswer, KeyNode, Written};
 use super::cluster::{self, ClusterPin};
 use super::retries::Numbering;
@@ -143,6 +155,18 @@ impl Connection {
         self
     }
 
+    /// A separate connection to the same nodes, with linearizable reads and no deadline.
+    fn fork(&self) -> Connection {
+        Connection {
+            urls: self.urls.clone(),
+            current: self.current,
+            retries: self.retries,
+            heeds_names: self.heeds_names,
+            pin: self.pin.clone(),
+            ..Connection::new(&self.urls[0], self.request_timeout)
+        }
+    }
+
     /// Reads a key; `None` when it is absent. The read is linearizable
     /// (`quorum=true`) unless told otherwise.
     pub async fn get(&mut self, key: &str) -> Result<Option<KeyNode>, ClientError> {
@@ -265,7 +289,8 @@ impl Connection {
     async fn try_to(&mut self, request: &Request) -> Result<Written, ClientError> {
         self.find_verified_node(&request.method).await?;
         let response = self.exchange(request).await?;
-        response.answer().written().map_err(|kind| self.error(&request.method, kind))
+        let written = response.answer().written_to(request.is_for_directory);
+        written.map_err(|kind| self.error(&request.method, kind))
     }
 
     /// Advances to a node of the pinned cluster, trying each node once.
@@ -354,13 +379,16 @@ impl Connection {
             };
             let mut response = sent.await.map_err(ErrorKind::from)?;
             self.check_cluster(&request.method, response.headers())?;
-            let body = response.body().limit(MAX_ANSWER_BYTES).await.map_err(body_error)?;
+            let limit = request.max_response_bytes;
+            let body = response.body().limit(limit).await;
+            let body = body.map_err(|error| body_error(error, limit))?;
             if announced_length(response.headers()).is_some_and(|length| length > body.len()) {
                 return Err(ErrorKind::Closed("incomplete response".to_owned()));
             }
             let content_type = response.headers().get(header::CONTENT_TYPE);
             let is_bytes = content_type.is_some_and(|content_type| content_type == BYTES);
-            Ok(Response { status: response.status().as_u16(), body, is_bytes })
+            let position = Position::from_headers(response.headers());
+            Ok(Response { status: response.status().as_u16(), body, is_bytes, position })
         };
         let answer = match tokio::time::timeout(timeout, answer).await {
             Ok(answer) => answer,
@@ -391,6 +419,8 @@ struct Request {
     name: Option<String>,
     /// Whether a value alone is wanted instead of JSON.
     wants_bytes: bool,
+    is_for_directory: bool,
+    max_response_bytes: usize,
 }
 
 /// The media type of a value alone.
@@ -402,6 +432,7 @@ struct Response {
     body: Bytes,
     /// Whether the body is a value alone.
     is_bytes: bool,
+    position: Option<Position>,
 }
 
 impl Response {
@@ -413,7 +444,15 @@ impl Response {
 impl Request {
     /// One without a body and without a name.
     fn of(method: Method, path: String) -> Self {
-        Request { method, path, form: None, name: None, wants_bytes: false }
+        Request {
+            method,
+            path,
+            form: None,
+            name: None,
+            wants_bytes: false,
+            is_for_directory: false,
+            max_response_bytes: MAX_ANSWER_BYTES,
+        }
     }
 }
 
@@ -457,11 +496,9 @@ fn announced_length(headers: &HeaderMap) -> Option<usize> {
     headers.get(header::CONTENT_LENGTH)?.to_str().ok()?.parse().ok()
 }
 
-fn body_error(error: PayloadError) -> ErrorKind {
+fn body_error(error: PayloadError, limit: usize) -> ErrorKind {
     match error {
-        PayloadError::Overflow => {
-            ErrorKind::BadBody(format!("the response exceeds {MAX_ANSWER_BYTES} bytes"))
-        }
+        PayloadError::Overflow => ErrorKind::BadBody(format!("the response exceeds {limit} bytes")),
         error => ErrorKind::Closed(error.to_string()),
     }
 }

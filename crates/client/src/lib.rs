@@ -11,6 +11,9 @@
 //! [`Retries`] run out. That works where the nodes heed the header, which they
 //! are asked for first.
 //!
+//! A [`Watcher`] follows a key or a directory, and a [`Lock`] contends for a lock or an
+//! election. Both fail over between nodes. `examples/coordination.rs` uses them.
+//!
 //! Nothing else of that is particular to gryadka: a real etcd is spoken to
 //! alike, and never asked again. Only an [`Operator`] speaks to the admin
 //! listener of our own nodes.
@@ -19,6 +22,7 @@ mod answer;
 mod cluster;
 mod connection;
 mod endpoint;
+mod entry;
 mod error;
 mod operator;
 mod retries;
@@ -26,8 +30,11 @@ mod security;
 
 pub use answer::{Conflict, ConflictReason, KeyNode, Written};
 pub use cluster::ClusterPin;
-pub use connection::{Connection, Expected};
+pub use connection::{
+    Change, ChangeKind, Connection, Expected, Leader, Lease, Lock, LockLost, Watcher,
+};
 pub use endpoint::{BadEndpoint, Endpoint};
+pub use entry::Entry;
 pub use error::{ClientError, ErrorKind, StatedOutcome};
 pub use operator::{Operator, OperatorError};
 pub use retries::Retries;

@@ -13,7 +13,7 @@ use super::security::{Bounds, authorization, http_client};
 
 /// The longest answer that is read, in bytes: a listing of 32 MiB, whose bytes JSON may
 /// write in six each.
-const MAX_BYTES: usize = 6 * (32 << 20);
+pub(crate) const MAX_BYTES: usize = 6 * (32 << 20);
 
 /// A listener of a node.
 #[derive(Clone)]

@@ -1,0 +1,125 @@
+//! Listings and explicit directories.
+
+use std::time::Duration;
+
+use awc::http::Method;
+use serde_json::Value;
+
+use super::outage::Outage;
+use super::watch::Position;
+use super::{Connection, Parameters, Request, Response, encoded, path, ttl};
+use crate::operator::MAX_BYTES;
+use crate::{ClientError, Entry, ErrorKind, Written};
+
+const DIRECTORY_NOT_EMPTY: u16 = 108;
+
+impl Connection {
+    /// Lists the keys and directories inside `directory`, recursively and parents first,
+    /// without hidden names. A missing directory is empty. The read is linearizable, and fails
+    /// over to other nodes for [`Retries::within`](crate::Retries::within).
+    pub async fn list(&mut self, directory: &str) -> Result<Vec<Entry>, ClientError> {
+        let name = normalized(directory);
+        let (mut entries, _) = self.read_tree(&name, true).await?;
+        entries.retain(|entry| entry.is_inside(&name));
+        Ok(entries)
+    }
+
+    /// Reads one key or directory with its TTL. Fails over like [`Connection::list`].
+    pub async fn entry(&mut self, key: &str) -> Result<Option<Entry>, ClientError> {
+        let name = normalized(key);
+        if name.is_empty() {
+            return Ok(Some(Entry { is_directory: true, ..Entry::default() }));
+        }
+        let (entries, _) = self.read_tree(&name, false).await?;
+        Ok(entries.into_iter().find(|entry| entry.key == name))
+    }
+
+    /// Creates a directory; false if the name is taken. CASPaxos has no explicit directories.
+    pub async fn create_directory(
+        &mut self,
+        name: &str,
+        ttl: Option<Duration>,
+    ) -> Result<bool, ClientError> {
+        let mut query = vec![("prevExist", "false".into())];
+        query.extend(ttl.map(ttl::parameter));
+        self.change_directory(Method::PUT, name, query).await
+    }
+
+    /// Makes a directory expire with all its contents; false if it is missing. As in etcd, a
+    /// key of that name would be overwritten instead.
+    pub async fn set_directory_ttl(
+        &mut self,
+        name: &str,
+        ttl: Duration,
+    ) -> Result<bool, ClientError> {
+        let query = vec![("prevExist", "true".into()), ttl::parameter(ttl)];
+        self.change_directory(Method::PUT, name, query).await
+    }
+
+    /// Removes a directory; false if it is missing or not empty. As in etcd, a key of that name
+    /// would be removed instead.
+    pub async fn delete_directory(&mut self, name: &str) -> Result<bool, ClientError> {
+        let deleted = self.change_directory(Method::DELETE, name, Vec::new()).await;
+        deleted.or_else(|error| match error.kind {
+            ErrorKind::Status { error_code: Some(DIRECTORY_NOT_EMPTY), .. } => Ok(false),
+            _ => Err(error),
+        })
+    }
+
+    async fn change_directory(
+        &mut self,
+        method: Method,
+        name: &str,
+        mut query: Parameters,
+    ) -> Result<bool, ClientError> {
+        query.push(("dir", "true".into()));
+        let request = Request::of(method, format!("{}?{}", path(name), encoded(query)));
+        let written = self.mutate(Request { is_for_directory: true, ..request }).await?;
+        Ok(matches!(written, Written::Done { .. }))
+    }
+
+    /// Reads a node and its children, and the position from which to watch them.
+    pub(super) async fn read_tree(
+        &mut self,
+        name: &str,
+        is_recursive: bool,
+    ) -> Result<(Vec<Entry>, Option<Position>), ClientError> {
+        let scope = if is_recursive { "&recursive=true&sorted=true&dir=true" } else { "" };
+        let request = Request::of(Method::GET, format!("{}?quorum=true{scope}", path(name)));
+        let request = Request { max_response_bytes: MAX_BYTES, ..request };
+        let mut outage = Outage::default();
+        loop {
+            let error = match self.exchange(&request).await {
+                Ok(response) => match entries_in(&response) {
+                    Ok(entries) => return Ok((entries, response.position)),
+                    Err(kind) => self.error(&Method::GET, kind),
+                },
+                Err(error) => error,
+            };
+            outage.back_off(self, error).await?;
+        }
+    }
+}
+
+fn entries_in(response: &Response) -> Result<Vec<Entry>, ErrorKind> {
+    if response.status != 200 {
+        return response.answer().read().map(|_absent| Vec::new());
+    }
+    let body: Value = serde_json::from_slice(&response.body)
+        .map_err(|error| ErrorKind::BadBody(error.to_string()))?;
+    let node = body.get("node").ok_or_else(|| ErrorKind::BadBody("missing `node`".into()))?;
+    Entry::from_listing(node).map_err(ErrorKind::BadBody)
+}
+
+/// A name as servers report it: without empty, `.` and `..` segments.
+pub(super) fn normalized(name: &str) -> String {
+    let mut segments = Vec::new();
+    for segment in name.split('/') {
+        match segment {
+            "" | "." => {}
+            ".." => segments.truncate(segments.len().saturating_sub(1)),
+            segment => segments.push(segment),
+        }
+    }
+    segments.join("/")
+}

@@ -1,0 +1,207 @@
+//! Locks and leader election on one key, so they need no order across keys.
+//!
+//! The holder creates the key with a TTL and a value that is unique to it. Renewal and release
+//! compare that value, so they are safe to repeat, and a read settles an unknown creation.
+//! The key's `createdIndex` is the fencing token.
+
+use std::time::Duration;
+
+use awc::http::Method;
+use serde::{Deserialize, Serialize};
+use tokio::sync::watch;
+use tokio::time::{Instant, timeout_at};
+
+use super::directory::normalized;
+use super::lease::{Lease, LockLost, Renewer};
+use super::outage::Outage;
+use super::{Connection, Expected, ttl};
+use crate::{ClientError, Entry, ErrorKind, Written};
+
+/// The value of a lock's key.
+#[derive(Serialize, Deserialize)]
+struct Claim {
+    holder: String,
+    id: String,
+}
+
+/// The holder of a lock, which is the leader of an election.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Leader {
+    /// What it published, such as its address.
+    pub value: String,
+    /// Its fencing token.
+    pub token: u64,
+}
+
+impl From<&Entry> for Leader {
+    /// Decodes the key of a lock. A value in another format is taken as it is.
+    fn from(entry: &Entry) -> Leader {
+        let claim = serde_json::from_str::<Claim>(&entry.value);
+        let value = claim.map_or_else(|_| entry.value.clone(), |claim| claim.holder);
+        Leader { value, token: entry.created_index }
+    }
+}
+
+/// One contender for a lock or an election. Waiting contenders are not served in order.
+///
+/// An acquired lock is renewed by a task on the current thread, which must not be blocked.
+/// Dropping it stops the renewal and leaves the key to expire.
+#[derive(Debug)]
+pub struct Lock {
+    /// Reads and watches, with the caller's retries.
+    reader: Connection,
+    /// Sends each write once, because a lease counts from the attempt that succeeded.
+    writer: Connection,
+    key: String,
+    claim: String,
+    ttl: Duration,
+    /// Whether a write of the claim has or may have taken effect.
+    may_hold: bool,
+    state: Option<watch::Receiver<Result<Lease, LockLost>>>,
+}
+
+impl Connection {
+    /// Prepares a contender for the lock or election at `key`. While it holds the lock, others
+    /// see `value` as [`Leader::value`]. `ttl` is rounded up to whole seconds.
+    pub fn lock(&self, key: &str, value: &str, ttl: Duration) -> Lock {
+        let claim = Claim { holder: value.into(), id: format!("{:032x}", rand::random::<u128>()) };
+        Lock {
+            reader: self.fork(),
+            writer: self.fork().with_retries(None),
+            key: normalized(key),
+            claim: serde_json::to_string(&claim).expect("two strings"),
+            ttl: Duration::from_secs(ttl::seconds(ttl).min(u32::MAX.into())),
+            may_hold: false,
+            state: None,
+        }
+    }
+
+    /// The current holder of a lock. To follow it, [watch](Connection::watch) the key and
+    /// convert its entry with `Leader::from`.
+    pub async fn leader(&mut self, key: &str) -> Result<Option<Leader>, ClientError> {
+        let entry = self.entry(key).await?;
+        Ok(entry.as_ref().filter(|entry| !entry.is_directory).map(Leader::from))
+    }
+}
+
+impl Lock {
+    /// Waits until the lock is acquired. Fails if a request is rejected, or if no node serves
+    /// for [`Retries::within`](crate::Retries::within). After an error or a cancellation, call
+    /// it again or [release](Lock::release) the lock.
+    pub async fn acquire(&mut self) -> Result<Lease, ClientError> {
+        loop {
+            if let Some(lease) = self.try_acquire().await? {
+                return Ok(lease);
+            }
+            let mut watcher = self.reader.watch(&self.key).await?;
+            while watcher.entries().any(|entry| entry.value != self.claim) {
+                watcher.next().await?;
+            }
+        }
+    }
+
+    /// Like [`Lock::acquire`], but returns `None` if another contender holds the lock.
+    pub async fn try_acquire(&mut self) -> Result<Option<Lease>, ClientError> {
+        let mut outage = Outage::default();
+        loop {
+            let current = self.reader.entry(&self.key).await?;
+            let (sent, mine) = (Instant::now(), Expected::Value(self.claim.as_bytes()));
+            let written = match current {
+                Some(entry) if entry.is_directory => {
+                    return Err(self.reader.error(&Method::GET, ErrorKind::IsDirectory));
+                }
+                Some(entry) if entry.value != self.claim => return Ok(None),
+                Some(_) => self.writer.refresh(&self.key, Some(mine), self.ttl).await,
+                None => {
+                    self.may_hold = true;
+                    self.writer.create_with_ttl(&self.key, &self.claim, self.ttl).await
+                }
+            };
+            let error = match written {
+                Ok(Written::Done { after, .. }) => {
+                    let lease = Lease::new(after.created_index, sent, self.ttl);
+                    let limit = self.ttl / 2;
+                    if sent.elapsed() < limit {
+                        self.start_renewal(lease);
+                        return Ok(Some(lease));
+                    }
+                    // Too little of the lease is left to start work.
+                    self.writer.error(&Method::PUT, ErrorKind::Timeout(limit))
+                }
+                Ok(Written::Conflict(_) | Written::NotFound { .. }) => continue,
+                Err(error) => error,
+            };
+            outage.back_off(&self.reader, error).await?;
+        }
+    }
+
+    fn start_renewal(&mut self, lease: Lease) {
+        let (key, claim) = (self.key.clone(), self.claim.clone());
+        let renewer = Renewer { connection: self.writer.fork(), key, claim, ttl: self.ttl };
+        self.state = Some(renewer.spawn(lease));
+    }
+
+    /// The current lease, unless work under the lock must stop.
+    pub fn lease(&self) -> Result<Lease, LockLost> {
+        let lease = self.state.as_ref().ok_or(LockLost::NotAcquired)?.borrow().clone()?;
+        if Instant::now() < lease.stop_at { Ok(lease) } else { Err(LockLost::NotRenewed) }
+    }
+
+    /// Waits for the next renewal, or until the lock is lost. It is safe to cancel.
+    pub async fn renewed(&mut self) -> Result<Lease, LockLost> {
+        let stop_at = self.lease()?.stop_at;
+        let state = self.state.as_mut().ok_or(LockLost::NotAcquired)?;
+        match timeout_at(stop_at, state.changed()).await {
+            Ok(Ok(())) => self.lease(),
+            Ok(Err(_)) | Err(_) => Err(LockLost::NotRenewed),
+        }
+    }
+
+    /// Waits until work under the lock must stop. It is safe to cancel.
+    pub async fn lost(&mut self) -> LockLost {
+        loop {
+            if let Err(lost) = self.renewed().await {
+                return lost;
+            }
+        }
+    }
+
+    /// Removes the key if this contender holds it. Returns false if it certainly did not.
+    /// After an error the key is left to expire.
+    pub async fn release(mut self) -> Result<bool, ClientError> {
+        self.state = None;
+        if !self.may_hold {
+            return Ok(false);
+        }
+        let (mut outage, mut unknown) = (Outage::default(), None);
+        loop {
+            let error = match self.delete_claim().await {
+                Ok(is_deleted) => return Ok(is_deleted || unknown.is_some()),
+                Err(error) => error,
+            };
+            if error.is_unknown() {
+                unknown = Some(error.clone());
+            }
+            if let Err(error) = outage.back_off(&self.reader, error).await {
+                return Err(unknown.unwrap_or(error));
+            }
+        }
+    }
+
+    /// Compares by index, because a DELETE has no body and the claim may not fit into a URL.
+    async fn delete_claim(&mut self) -> Result<bool, ClientError> {
+        while let Some(node) = self.writer.get(&self.key).await? {
+            if node.value != self.claim {
+                break;
+            }
+            let expected = Expected::Index(node.modified_index);
+            if let Written::Done { .. } =
+                self.writer.compare_and_delete(&self.key, expected).await?
+            {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+}

@@ -1,0 +1,239 @@
+//! Watches that survive the loss of a node and of the server's event history.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::fmt;
+
+use awc::http::Method;
+use awc::http::header::HeaderMap;
+
+use super::directory::normalized;
+use super::events::{Event, Events};
+use super::outage::Outage;
+use super::{Connection, encoded, path};
+use crate::{ClientError, Entry, ErrorKind};
+
+const HISTORY_CLEARED: u16 = 401;
+
+/// The point after which a watch resumes.
+pub(super) enum Position {
+    Index(u64),
+    /// For directories on CASPaxos, where indices are per key.
+    Cursor(String),
+}
+
+impl Position {
+    pub(super) fn from_headers(headers: &HeaderMap) -> Option<Position> {
+        let text = |name| headers.get(name)?.to_str().ok();
+        match text("x-gryadka-cursor") {
+            Some(cursor) => Some(Position::Cursor(cursor.to_owned())),
+            None => text("x-etcd-index")?.parse().ok().map(Position::Index),
+        }
+    }
+
+    fn query(&self) -> String {
+        match self {
+            Position::Index(index) => format!("waitIndex={}", index.saturating_add(1)),
+            Position::Cursor(cursor) => encoded(vec![("cursor", cursor.as_str().into())]),
+        }
+    }
+}
+
+/// What happened to a key.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum ChangeKind {
+    /// It was written.
+    Set,
+    /// It was deleted, or it disappeared while the watcher was disconnected.
+    Delete,
+    /// Its TTL, or its directory's, ran out.
+    Expire,
+}
+
+impl fmt::Display for ChangeKind {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            ChangeKind::Set => "set",
+            ChangeKind::Delete => "delete",
+            ChangeKind::Expire => "expire",
+        })
+    }
+}
+
+/// A change of one key.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Change {
+    /// What happened.
+    pub kind: ChangeKind,
+    /// The key as written or, after a removal, as it was last seen.
+    pub entry: Entry,
+}
+
+/// A local copy of a key or of a directory's keys, updated by [`Watcher::next`].
+///
+/// It resumes at another node when its node fails. If the server no longer has the missed
+/// events, it reads again and reports the differences. Then, and on CASPaxos at any time,
+/// intermediate values may be skipped; the latest never is. Removing a directory is reported
+/// as one change per key.
+pub struct Watcher {
+    connection: Connection,
+    name: String,
+    is_recursive: bool,
+    /// Reflects exactly the changes that were returned.
+    keys: BTreeMap<String, Entry>,
+    pending: VecDeque<Change>,
+    /// `None` if the keys must be read again.
+    position: Option<Position>,
+    events: Option<Events>,
+}
+
+impl fmt::Debug for Watcher {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Watcher").field("name", &self.name).finish_non_exhaustive()
+    }
+}
+
+impl Connection {
+    /// Reads a key, which need not exist, and follows it on a separate connection that has no
+    /// deadline.
+    pub async fn watch(&self, key: &str) -> Result<Watcher, ClientError> {
+        Watcher::start(self.fork(), key, false).await
+    }
+
+    /// Like [`Connection::watch`], for all keys inside a directory except hidden ones.
+    pub async fn watch_directory(&self, directory: &str) -> Result<Watcher, ClientError> {
+        Watcher::start(self.fork(), directory, true).await
+    }
+}
+
+impl Watcher {
+    async fn start(
+        connection: Connection,
+        name: &str,
+        is_recursive: bool,
+    ) -> Result<Watcher, ClientError> {
+        let mut watcher = Watcher {
+            connection,
+            name: normalized(name),
+            is_recursive,
+            keys: BTreeMap::new(),
+            pending: VecDeque::new(),
+            position: None,
+            events: None,
+        };
+        watcher.keys = watcher.read().await?;
+        Ok(watcher)
+    }
+
+    /// The watched keys that exist, in order, as of the last change returned.
+    pub fn entries(&self) -> impl Iterator<Item = &Entry> {
+        self.keys.values()
+    }
+
+    /// Waits for the next change. Fails if the watch is rejected, or if no node serves it for
+    /// [`Retries::within`](crate::Retries::within). Nothing is lost by calling it again after an
+    /// error or a cancellation.
+    pub async fn next(&mut self) -> Result<Change, ClientError> {
+        let mut outage = Outage::default();
+        loop {
+            if let Some(change) = self.pending.pop_front() {
+                let key = change.entry.key.clone();
+                match change.kind {
+                    ChangeKind::Set => self.keys.insert(key, change.entry.clone()),
+                    ChangeKind::Delete | ChangeKind::Expire => self.keys.remove(&key),
+                };
+                return Ok(change);
+            }
+            let Some(position) = self.position.as_ref().map(Position::query) else {
+                let current = self.read().await?;
+                self.queue_differences(current);
+                continue;
+            };
+            match self.receive(&position).await {
+                Ok(()) => outage = Outage::default(),
+                Err(ErrorKind::Status { error_code: Some(HISTORY_CLEARED), .. }) => {
+                    self.position = None;
+                }
+                Err(kind) => {
+                    self.events = None;
+                    let error = self.connection.error(&Method::GET, kind);
+                    outage.back_off(&self.connection, error).await?;
+                }
+            }
+        }
+    }
+
+    async fn read(&mut self) -> Result<BTreeMap<String, Entry>, ClientError> {
+        self.events = None;
+        let (entries, position) = self.connection.read_tree(&self.name, self.is_recursive).await?;
+        self.position = Some(position.ok_or_else(|| {
+            self.connection.error(&Method::GET, ErrorKind::BadBody("missing X-Etcd-Index".into()))
+        })?);
+        let keys = entries.into_iter().filter(|entry| self.covers(entry));
+        Ok(keys.map(|entry| (entry.key.clone(), entry)).collect())
+    }
+
+    fn covers(&self, entry: &Entry) -> bool {
+        !entry.is_directory
+            && if self.is_recursive { entry.is_inside(&self.name) } else { entry.key == self.name }
+    }
+
+    async fn receive(&mut self, position: &str) -> Result<(), ErrorKind> {
+        let events = match &mut self.events {
+            Some(events) => events,
+            closed @ None => {
+                // An etcd stream that starts in the past stalls after its first event.
+                let is_gryadka = self.connection.heeds_names().await == Some(true);
+                let (key, recursive) = (path(&self.name), self.is_recursive);
+                let path =
+                    format!("{key}?wait=true&recursive={recursive}&stream={is_gryadka}&{position}");
+                closed.insert(Events::open(&mut self.connection, &path).await?)
+            }
+        };
+        match events.next().await? {
+            Some(event) => self.queue(event),
+            None => self.events = None,
+        }
+        Ok(())
+    }
+
+    fn queue(&mut self, event: Event) {
+        let entry = Entry::from_node(&event.node);
+        let index = Position::Index(entry.modified_index);
+        self.position = Some(event.cursor.map_or(index, Position::Cursor));
+        let kind = match event.action.as_str() {
+            "delete" | "compareAndDelete" => ChangeKind::Delete,
+            "expire" => ChangeKind::Expire,
+            _ => ChangeKind::Set,
+        };
+        let known = self.keys.get(&entry.key);
+        let removal = |entry: &Entry| Change { kind, entry: entry.clone() };
+        if entry.is_directory && known.is_some() {
+            // The event does not say what became of the key with the directory's name.
+            self.position = None;
+        } else if kind == ChangeKind::Set {
+            let is_new = known.is_none_or(|known| known.modified_index < entry.modified_index);
+            if is_new && self.covers(&entry) {
+                self.pending.push_back(Change { kind, entry });
+            }
+        } else if entry.is_directory {
+            let following = self.keys.range(format!("{}/", entry.key)..).map(|(_, key)| key);
+            self.pending.extend(following.take_while(|key| key.is_inside(&entry.key)).map(removal));
+        } else {
+            self.pending.extend(known.map(removal));
+        }
+    }
+
+    fn queue_differences(&mut self, current: BTreeMap<String, Entry>) {
+        for gone in self.keys.values().filter(|known| !current.contains_key(&known.key)) {
+            self.pending.push_back(Change { kind: ChangeKind::Delete, entry: gone.clone() });
+        }
+        for (key, entry) in current {
+            let known = self.keys.get(&key);
+            if known.is_none_or(|known| known.modified_index != entry.modified_index) {
+                self.pending.push_back(Change { kind: ChangeKind::Set, entry });
+            }
+        }
+    }
+}
