@@ -13,20 +13,34 @@
 //! A value that is no text is in base64. After each part there is a line with the XXH3 of
 //! all that stands before it, so that damage shows and is found; the last one says that
 //! nothing is missing. Keys come in their order.
+//!
+//! Format 2 adds `"ttl"` (seconds left), `"dir":true` and `"lossy":true`. It has its own number
+//! because readers of format 1 ignore unknown fields and would make expiring keys permanent.
+
+mod item;
 
 use std::collections::HashSet;
 use std::io::{self, BufRead, Read};
 
-use base64::Engine;
-use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::Xxh3;
 
+pub use self::item::Item;
+use self::item::Saved;
+use crate::kv::v2::Node;
 use crate::kv::{Key, MAX_VALUE_BYTES, Record};
 
 /// The version of the format.
-const FORMAT: u32 = 1;
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Format {
+    /// Permanent keys only.
+    Plain = 1,
+    /// Any [`Item`].
+    Extended = 2,
+}
+
+const NEWEST_FORMAT: u32 = Format::Extended as u32;
 
 /// The longest line: a value of which JSON writes each byte in six, a key, and the rest.
 const MAX_LINE_BYTES: u64 = 6 * (MAX_VALUE_BYTES + Key::MAX_BYTES) as u64 + 1024;
@@ -42,34 +56,6 @@ struct Heading {
     /// The index that the cluster had reached, which its live keys may not show.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     index: Option<u64>,
-}
-
-/// A key, as it is saved.
-#[derive(Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-struct Saved {
-    key: Key,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    value: Option<String>,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    base64: Option<String>,
-    #[serde(default)]
-    created_index: u64,
-    #[serde(default)]
-    modified_index: u64,
-}
-
-impl Saved {
-    /// The value; an error when it has none, or two.
-    fn value(self) -> Result<(Key, Bytes), &'static str> {
-        let value = match (self.value, self.base64.map(|text| STANDARD.decode(text))) {
-            (Some(text), None) => text.into(),
-            (None, Some(Ok(value))) => value.into(),
-            (None, Some(Err(_))) => return Err("invalid base64"),
-            _ => return Err("it needs either value or base64"),
-        };
-        Ok((self.key, value))
-    }
 }
 
 /// What stands before it.
@@ -89,12 +75,13 @@ struct Check {
 pub struct Writer {
     checksum: Xxh3,
     keys: u64,
+    format: Format,
 }
 
 impl Writer {
     /// Begins one of this cluster.
     pub fn begin(cluster: &str, cluster_id: String, protocol: &str) -> (Writer, Vec<u8>) {
-        Writer::begin_at(cluster, cluster_id, protocol, None)
+        Writer::begin_at(cluster, cluster_id, protocol, None, Format::Plain)
     }
 
     pub(crate) fn begin_at(
@@ -102,27 +89,34 @@ impl Writer {
         cluster_id: String,
         protocol: &str,
         index: Option<u64>,
+        format: Format,
     ) -> (Writer, Vec<u8>) {
         let (cluster, protocol) = (cluster.to_owned(), protocol.to_owned());
-        let heading = Heading { backup: FORMAT, cluster, cluster_id, protocol, index };
-        let mut writer = Writer { checksum: Xxh3::new(), keys: 0 };
+        let heading = Heading { backup: format as u32, cluster, cluster_id, protocol, index };
+        let mut writer = Writer { checksum: Xxh3::new(), keys: 0, format };
         let line = writer.lines(&[heading]);
         (writer, line)
     }
 
     /// The lines of the next keys.
     pub fn part(&mut self, records: Vec<(Key, Record)>) -> Vec<u8> {
-        let saved = records.into_iter().filter_map(|(key, record)| {
-            let value = record.value?;
-            let (value, base64) = match String::from_utf8(value.into()) {
-                Ok(text) => (Some(text), None),
-                Err(bytes) => (None, Some(STANDARD.encode(bytes.as_bytes()))),
-            };
-            let Record { created_index, modified_index, .. } = record;
-            Some(Saved { key, value, base64, created_index, modified_index })
-        });
-        let saved: Vec<Saved> = saved.collect();
-        self.keys += saved.len() as u64;
+        let nodes = records.into_iter().map(|(key, record)| Node::from_record(key, record));
+        self.items(nodes.filter_map(Item::from_node).collect())
+    }
+
+    /// The lines of the next nodes. Fails if the format cannot express one of them.
+    pub(crate) fn nodes(&mut self, nodes: Vec<Node>) -> Result<Vec<u8>, &'static str> {
+        let items: Vec<Item> = nodes.into_iter().filter_map(Item::from_node).collect();
+        if items.iter().any(|item| item.format() > self.format) {
+            return Err("the feature level was raised during the backup; take it again");
+        }
+        Ok(self.items(items))
+    }
+
+    /// The lines of the next items, which must fit the format.
+    pub(crate) fn items(&mut self, items: Vec<Item>) -> Vec<u8> {
+        self.keys += items.iter().filter(|item| item.value.is_some()).count() as u64;
+        let saved: Vec<Saved> = items.into_iter().map(Saved::new).collect();
         let mut lines = self.lines(&saved);
         let check = self.check(false, None);
         lines.extend(self.lines(&[check]));
@@ -161,7 +155,7 @@ pub enum BackupError {
     #[error("not a gryadkactl backup: invalid header")]
     Foreign,
     /// Its format is another one.
-    #[error("it is in format {0}, and this program reads format {FORMAT} only")]
+    #[error("it is in format {0}, and this program reads formats 1 to {NEWEST_FORMAT} only")]
     OtherFormat(u32),
     /// It ends too soon.
     #[error("it is cut off after line {0}")]
@@ -192,7 +186,8 @@ pub struct Reader<R> {
     input: R,
     checksum: Xxh3,
     /// The keys so far, where there are no checksums: each may be there once.
-    seen: Option<HashSet<Key>>,
+    /// A directory, marked true, may share its name with a key.
+    seen: Option<HashSet<(Key, bool)>>,
     /// The lines that were read, and those of them that are whole for sure.
     line: u64,
     checked: u64,
@@ -224,7 +219,7 @@ impl<R: BufRead> Reader<R> {
         let first = reader.line()?;
         let heading: Heading = serde_json::from_slice(&first).map_err(|_| BackupError::Foreign)?;
         match heading.backup {
-            FORMAT => {
+            1..=NEWEST_FORMAT => {
                 reader.origin = Origin {
                     cluster_id: Some(heading.cluster_id),
                     highest_index: heading.index.unwrap_or(0),
@@ -252,7 +247,7 @@ impl<R: BufRead> Reader<R> {
         }
     }
 
-    fn next_line(&mut self) -> Result<Option<(Key, Bytes)>, BackupError> {
+    fn next_line(&mut self) -> Result<Option<Item>, BackupError> {
         let bytes = self.line()?;
         if bytes.is_empty() {
             return Ok(None);
@@ -260,17 +255,33 @@ impl<R: BufRead> Reader<R> {
         let saved = serde_json::from_slice::<Saved>(&bytes).map_err(|error| error.to_string());
         let read = saved.and_then(|saved| self.take(saved).map_err(str::to_owned));
         let seen = self.seen.get_or_insert_default();
-        let read = read.and_then(|(key, value)| match seen.insert(key.clone()) {
-            true => Ok(Some((key, value))),
-            false => Err(format!("{key:?} is there twice")),
-        });
-        self.keys += 1;
+        let read =
+            read.and_then(|item| match seen.insert((item.key.clone(), item.value.is_none())) {
+                true => Ok(Some(item)),
+                false => Err(format!("{:?} is there twice", item.key)),
+            });
         read.map_err(|why| BackupError::BadLine { line: self.line, why })
     }
 
     /// The next key with its value; `None` when all have come. What has come since the last
     /// check is known to be right only when there is no error later.
+    ///
+    /// It skips directories, and fails rather than drop a TTL: see [`Reader::next_item`].
     pub fn next_key(&mut self) -> Result<Option<(Key, Bytes)>, BackupError> {
+        while let Some(Item { key, value, ttl, .. }) = self.next_item()? {
+            if ttl.is_some() {
+                let why = format!("{key:?} has a TTL; read it with Reader::next_item");
+                return Err(BackupError::BadLine { line: self.line, why });
+            }
+            if let Some(value) = value {
+                return Ok(Some((key, value)));
+            }
+        }
+        Ok(None)
+    }
+
+    /// Like [`Reader::next_key`], with directories and TTLs.
+    pub fn next_item(&mut self) -> Result<Option<Item>, BackupError> {
         if self.seen.is_some() {
             return self.next_line();
         }
@@ -281,7 +292,6 @@ impl<R: BufRead> Reader<R> {
             }
             match serde_json::from_slice(&bytes) {
                 Ok(Line::Saved(saved)) => {
-                    self.keys += 1;
                     self.checksum.update(&bytes);
                     return self.take(saved).map(Some).map_err(|_| self.damaged());
                 }
@@ -313,9 +323,11 @@ impl<R: BufRead> Reader<R> {
         self.origin
     }
 
-    fn take(&mut self, saved: Saved) -> Result<(Key, Bytes), &'static str> {
-        self.origin.highest_index = self.origin.highest_index.max(saved.modified_index);
-        saved.value()
+    fn take(&mut self, saved: Saved) -> Result<Item, &'static str> {
+        let item = saved.into_item()?;
+        self.origin.highest_index = self.origin.highest_index.max(item.modified_index);
+        self.keys += u64::from(item.value.is_some());
+        Ok(item)
     }
 
     fn damaged(&self) -> BackupError {

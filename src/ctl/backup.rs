@@ -1,5 +1,9 @@
 //! Backups: all keys of a running cluster in a file, and back.
 
+mod directories;
+mod listed;
+mod plan;
+
 use std::cell::{Cell, RefCell};
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, Write};
@@ -11,15 +15,17 @@ use futures::future::try_join_all;
 use indicatif::{ProgressBar, ProgressStyle};
 use tempfile::NamedTempFile;
 
+pub use self::listed::back_up_listed;
+use self::plan::Plan;
 use super::output::say;
 use super::upgrade::raise_index_floor;
-use super::{ControlError, listing, require_one_cluster};
-use crate::backup::{BackupError, Origin, Reader, Writer};
+use super::{ControlError, require_one_cluster};
+use crate::backup::{BackupError, Origin, Reader};
 use crate::client::{
-    ClientError, ClusterPin, Connection, Endpoint, ErrorKind, KeyNode, Operator, OperatorError,
+    ClientError, ClusterPin, Connection, Endpoint, Entry, ErrorKind, Operator, OperatorError,
     Retries, Written,
 };
-use crate::kv::{DEFAULT_INDEX_BUMP, Key, Record};
+use crate::kv::DEFAULT_INDEX_BUMP;
 use crate::store::sync_directory;
 
 /// How long a node may send nothing.
@@ -150,35 +156,6 @@ pub async fn back_up(admins: &[String], path: &Path) -> Result<u64, ControlError
     Err(last)
 }
 
-/// Saves the keys that a server lists over etcd's v2 API. A real etcd leaves out those that
-/// are hidden, and has U+FFFD for what is not UTF-8. Tells how many there are.
-pub async fn back_up_listed(endpoint: &Endpoint, path: &Path) -> Result<u64, ControlError> {
-    let mut backup = Unfinished::new(path)?;
-    let listed = Operator::new(endpoint.url());
-    let listed = listed.get("/v2/keys/?recursive=true&hidden=true&quorum=true", TIMEOUT).await?;
-    let mut records = Vec::new();
-    for (name, node) in listing::keys(&listed["node"]).map_err(ControlError::Refused)? {
-        let key = Key::try_from(&*name);
-        let key = key.map_err(|error| ControlError::Refused(format!("{name:?}: {error}")))?;
-        let KeyNode { value, created_index, modified_index } = node;
-        records.push((key, Record { value: Some(value.into()), created_index, modified_index }));
-    }
-    // Our nodes list U+FFFD too, and give the bytes to who asks for one value.
-    let mut connection = Connection::new(endpoint.url(), TIMEOUT);
-    for (key, record) in &mut records {
-        const REPLACEMENT: &[u8] = "\u{FFFD}".as_bytes();
-        let value = record.value.as_deref().unwrap_or_default();
-        if value.windows(REPLACEMENT.len()).any(|bytes| bytes == REPLACEMENT) {
-            let read = connection.get_value(key.as_str()).await;
-            record.value = read.map_err(|error| ControlError::NotNow(error.to_string()))?;
-        }
-    }
-    let (mut writer, heading) = Writer::begin(endpoint.name(), String::new(), "etcd");
-    let lines = [heading, writer.part(records), writer.end(None)].concat();
-    backup.file.write_all(&lines).map_err(unwritten(path))?;
-    backup.finish()
-}
-
 /// Opens a backup, or lines of keys, compressed or not: a node gives them as they are.
 fn open(path: &Path, are_lines: bool) -> Result<Reader<Box<dyn BufRead>>, ControlError> {
     const ZSTD: &[u8] = &[0x28, 0xb5, 0x2f, 0xfd];
@@ -202,13 +179,9 @@ fn bad(path: &Path) -> impl Fn(BackupError) -> ControlError {
 
 /// Reads a backup to its end. Tells how many keys it has.
 pub fn verify(path: &Path) -> Result<u64, ControlError> {
-    scan(path, false).map(|(keys, _)| keys)
-}
-
-fn scan(path: &Path, are_lines: bool) -> Result<(u64, Origin), ControlError> {
-    let mut reader = open(path, are_lines)?;
-    while reader.next_key().map_err(bad(path))?.is_some() {}
-    Ok((reader.keys(), reader.into_origin()))
+    let mut reader = open(path, false)?;
+    while reader.next_item().map_err(bad(path))?.is_some() {}
+    Ok(reader.keys())
 }
 
 /// Writes all keys of a backup to a cluster, which must be empty unless it says what
@@ -232,43 +205,39 @@ pub async fn restore_with_bump(
     merge: Option<Merge>,
     bump: u64,
 ) -> Result<u64, ControlError> {
-    // It is read twice.
+    // It is read more than once.
     check_is_file(path)?;
-    let (keys, origin) = scan(path, are_lines)?;
+    let mut plan = Plan::read(path, are_lines)?;
     let pin = require_one_cluster(endpoints.iter().map(Endpoint::url)).await?;
     if merge.is_none() {
         check_empty(endpoints, &pin).await?;
     }
-    if bump > 0 && has_foreign_indices(&origin, endpoints).await {
+    plan.fit(endpoints, &pin).await?;
+    let connection = || connect(endpoints, 0).with_pin(&pin);
+    directories::check(&mut connection(), &mut plan).await?;
+    let origin = &plan.origin;
+    if bump > 0 && has_foreign_indices(origin, endpoints).await {
         raise_index_floor(endpoints, &pin, origin.highest_index.saturating_add(bump)).await?;
     }
+    directories::create(&mut connection(), &plan, merge).await?;
     let reader = RefCell::new(open(path, are_lines)?);
     let style = ProgressStyle::with_template("{bar:30} {pos}/{len} keys, {eta} left");
-    let progress = ProgressBar::new(keys).with_style(style.expect("sound"));
+    let progress = ProgressBar::new(plan.keys).with_style(style.expect("sound"));
     let skipped = Cell::new(0);
     let writers = (0..WRITERS).map(async |number: usize| {
         let mut connection = connect(endpoints, number).with_pin(&pin);
         let mut written = 0;
         loop {
-            let next = reader.borrow_mut().next_key().map_err(bad(path))?;
-            let Some((key, value)) = next else { return Ok::<u64, ControlError>(written) };
-            let key = key.as_str();
-            let began = Instant::now();
-            let done = loop {
-                let done = match merge {
-                    Some(Merge::Replace) => connection.set(key, &value).await,
-                    Some(Merge::Keep) | None => connection.create(key, &value).await,
-                };
-                match done {
-                    // Too much is under way, or there is no quorum for a moment.
-                    Err(error)
-                        if !error.is_unknown() && error.may_pass() && began.elapsed() < TIMEOUT =>
-                    {
-                        tokio::time::sleep(RETRY_AFTER).await;
-                    }
-                    done => break done,
-                }
+            let next = reader.borrow_mut().next_item().map_err(bad(path))?;
+            let Some(item) = next else { return Ok::<u64, ControlError>(written) };
+            let (key, Some(value)) = (item.key.as_str(), &item.value) else { continue };
+            let write = async || match (merge == Some(Merge::Replace), plan.ttl_of(&item)) {
+                (true, None) => connection.set(key, value).await,
+                (true, Some(ttl)) => connection.set_with_ttl(key, value, ttl).await,
+                (false, None) => connection.create(key, value).await,
+                (false, Some(ttl)) => connection.create_with_ttl(key, value, ttl).await,
             };
+            let done = retrying(write).await;
             let misfit = match done {
                 Ok(Written::Done { .. }) => {
                     written += 1;
@@ -294,11 +263,27 @@ pub async fn restore_with_bump(
     });
     let written = try_join_all(writers).await?;
     progress.finish_and_clear();
+    directories::reapply_ttls(&mut connection(), &plan, merge).await?;
     match skipped.get() {
         0 => Ok(written.into_iter().sum()),
         skipped => {
             let why = format!("{skipped} keys were not restored: the cluster rejected them");
             Err(ControlError::NotNow(why))
+        }
+    }
+}
+
+/// Repeats a request that failed from overload or a brief loss of quorum.
+async fn retrying<T>(
+    mut request: impl AsyncFnMut() -> Result<T, ClientError>,
+) -> Result<T, ClientError> {
+    let began = Instant::now();
+    loop {
+        match request().await {
+            Err(error) if !error.is_unknown() && error.may_pass() && began.elapsed() < TIMEOUT => {
+                tokio::time::sleep(RETRY_AFTER).await;
+            }
+            done => return done,
         }
     }
 }
@@ -344,7 +329,7 @@ fn connect(endpoints: &[Endpoint], number: usize) -> Connection {
 }
 
 async fn check_empty(endpoints: &[Endpoint], pin: &ClusterPin) -> Result<(), ControlError> {
-    let all = "/v2/keys/?recursive=true&hidden=true&quorum=true&limit=1";
+    let mut all = "/v2/keys/?recursive=true&hidden=true&quorum=true&limit=1";
     let (began, mut tries) = (Instant::now(), 0);
     let has_keys = loop {
         let node = &endpoints[tries % endpoints.len()];
@@ -352,7 +337,13 @@ async fn check_empty(endpoints: &[Endpoint], pin: &ClusterPin) -> Result<(), Con
         let is_last = tries >= endpoints.len() && began.elapsed() >= START_TIMEOUT;
         match Operator::new(node.url()).with_pin(pin).get(all, TIMEOUT).await {
             Ok(answer) => {
-                break answer["node"]["nodes"].as_array().is_some_and(|nodes| !nodes.is_empty());
+                let Ok(entries) = Entry::from_listing(&answer["node"]) else { break true };
+                // Deleted keys leave their directories behind, which do not count.
+                let has_keys = entries.iter().any(|it| !it.is_directory || it.ttl.is_some());
+                match all.strip_suffix("&limit=1") {
+                    Some(unlimited) if !has_keys && !entries.is_empty() => all = unlimited,
+                    Some(_) | None => break has_keys,
+                }
             }
             // More than a listing holds.
             Err(OperatorError::Refused { status: 413 | 507, .. }) => break true,

@@ -6,15 +6,13 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use bytes::Bytes;
-use serde_json::json;
 use tokio::time::Instant;
 
-use super::dump::{aligned, row};
-use super::output::{print, say};
+use super::output::{print, say, warn};
 use super::{listing, one_cluster};
 use crate::client::{
-    ClientError, ClusterPin, Connection, Endpoint, Expected, KeyNode, Operator, OperatorError,
-    Retries, Written,
+    ClientError, ClusterPin, Connection, Endpoint, Entry, Expected, KeyNode, Operator,
+    OperatorError, Retries, Written,
 };
 
 /// How an answer is printed.
@@ -82,6 +80,15 @@ impl KeyError {
     }
 }
 
+impl From<ClientError> for KeyError {
+    fn from(error: ClientError) -> Self {
+        match Trial::from(error) {
+            Trial::Again(why) => KeyError::Silent(why),
+            Trial::Over(error) => error,
+        }
+    }
+}
+
 /// What is asked for.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum KeyCommand {
@@ -135,6 +142,7 @@ pub struct Keys {
     timeout: Duration,
     deadline: Instant,
     format: KeyFormat,
+    ttl: Option<Duration>,
 }
 
 impl Keys {
@@ -148,7 +156,24 @@ impl Keys {
         let urls: Vec<String> = endpoints.iter().map(|each| each.url().to_owned()).collect();
         let pin = ClusterPin::default();
         let (connection, deadline) = connect(&urls, timeout, &pin);
-        Keys { connection, urls, pin, timeout, deadline, format }
+        Keys { connection, urls, pin, timeout, deadline, format, ttl: None }
+    }
+
+    /// Makes the value of a [`KeyCommand::Put`] expire after `ttl`.
+    pub fn with_ttl(self, ttl: Option<Duration>) -> Keys {
+        Keys { ttl, ..self }
+    }
+
+    /// The connection, after checking that the nodes belong to one cluster.
+    pub async fn into_connection(self) -> Result<Connection, KeyError> {
+        self.check_cluster().await?;
+        Ok(self.connection)
+    }
+
+    async fn check_cluster(&self) -> Result<(), KeyError> {
+        // An unresponsive node must leave most of the time to the command.
+        let timeout = (self.time_left() / 10).min(one_cluster::TIMEOUT);
+        one_cluster::check(&self.pin, &self.urls, timeout).await.map_err(KeyError::Failed)
     }
 
     fn time_left(&self) -> Duration {
@@ -159,9 +184,7 @@ impl Keys {
 
     /// Does it, and prints the answer.
     pub async fn perform(&mut self, command: KeyCommand) -> Result<(), KeyError> {
-        // An unresponsive node must leave most of the time to the command.
-        let timeout = (self.time_left() / 10).min(one_cluster::TIMEOUT);
-        one_cluster::check(&self.pin, &self.urls, timeout).await.map_err(KeyError::Failed)?;
+        self.check_cluster().await?;
         match command {
             KeyCommand::DeleteAll { directory, is_confirmed } => {
                 self.delete_all(&directory, is_confirmed).await
@@ -194,10 +217,16 @@ impl Keys {
                 let value = connection.get_value(key).await?;
                 self.show_value(&value.ok_or_else(|| KeyError::Absent(key.clone()))?);
             }
-            KeyCommand::Get(key) => {
-                let node = connection.get(key).await?;
-                self.show(key, &node.ok_or_else(|| KeyError::Absent(key.clone()))?, true);
-            }
+            KeyCommand::Get(key) => match connection.entry(key).await? {
+                Some(entry) if entry.is_directory => {
+                    Err(KeyError::Arguments("the key is a directory".into()))?
+                }
+                Some(mut entry) => {
+                    entry.key.clone_from(key);
+                    listing::show(&[entry], self.format);
+                }
+                None => Err(KeyError::Absent(key.clone()))?,
+            },
             KeyCommand::Save(key, path) => {
                 let value = connection.get_value(key).await?;
                 let value = value.ok_or_else(|| KeyError::Absent(key.clone()))?;
@@ -205,7 +234,11 @@ impl Keys {
                 std::fs::write(path, value).map_err(failed)?;
             }
             KeyCommand::Put(key, value) => {
-                let node = done(key, connection.set(key, value).await?)?;
+                let written = match self.ttl {
+                    Some(ttl) => connection.set_with_ttl(key, value, ttl).await?,
+                    None => connection.set(key, value).await?,
+                };
+                let node = done(key, written)?;
                 self.show(key, &node, false);
             }
             KeyCommand::Swap(key, old, new) => {
@@ -218,7 +251,8 @@ impl Keys {
                 self.show(key, &node, false);
             }
             KeyCommand::List { directory, all, limit } => {
-                self.show_all(&self.list(directory, *all, *limit).await?);
+                let entries = self.list(directory, *all, *limit).await?;
+                listing::show(&listing::without_implied_directories(entries), self.format);
             }
             KeyCommand::Increment(key) => self.increment(key).await?,
             KeyCommand::DeleteAll { .. } => unreachable!("it is many of these"),
@@ -236,13 +270,13 @@ impl Keys {
         }
         let mut keys = self.until_done(async |keys| keys.list(directory, true, None).await).await?;
         // Where there is no directory, a key of its name is listed.
-        keys.retain(|(key, _)| key != name);
+        keys.retain(|entry| !entry.is_directory && entry.key != name);
         if !is_confirmed {
             confirm(format!("delete {} keys in {directory:?}?", keys.len())).await?;
             (self.connection, self.deadline) = connect(&self.urls, self.timeout, &self.pin);
         }
         let mut deleted = 0;
-        for (key, _) in &keys {
+        for Entry { key, .. } in &keys {
             let delete = async |keys: &mut Keys| Ok(keys.connection.delete(key).await?);
             match self.until_done(delete).await {
                 Ok(Written::Done { .. }) => deleted += 1,
@@ -258,6 +292,35 @@ impl Keys {
             }
         }
         say(&format!("{deleted} keys deleted"));
+        self.delete_directories(name).await.map_err(|error| match error {
+            KeyError::Failed(why) => KeyError::Silent(format!("empty directories remain: {why}")),
+            error => error,
+        })
+    }
+
+    /// Removes the explicit directories that are empty now, children first.
+    async fn delete_directories(&mut self, name: &str) -> Result<(), KeyError> {
+        let left = match self.until_done(async |keys| keys.list(name, true, None).await).await {
+            Err(KeyError::Absent(_)) => return Ok(()),
+            left => left?,
+        };
+        let mut kept: Option<&Entry> = None;
+        for entry in left.iter().rev() {
+            let name = &entry.key;
+            if !entry.is_directory || kept.is_some_and(|kept| kept.is_inside(name)) {
+                kept = Some(entry);
+                continue;
+            }
+            let delete = async |keys: &mut Keys| match keys.connection.entry(name).await? {
+                Some(found) if found.is_directory => {
+                    Ok(keys.connection.delete_directory(name).await?)
+                }
+                found => Ok(found.is_none()),
+            };
+            if !self.until_done(delete).await? {
+                warn(format!("warning: directory {name:?} stays: it has keys, or a key's name"));
+            }
+        }
         Ok(())
     }
 
@@ -290,7 +353,7 @@ impl Keys {
         directory: &str,
         all: bool,
         limit: Option<u64>,
-    ) -> Result<Vec<(String, KeyNode)>, Trial> {
+    ) -> Result<Vec<Entry>, Trial> {
         let directory_path =
             percent_encoding::utf8_percent_encode(directory, percent_encoding::NON_ALPHANUMERIC)
                 .to_string()
@@ -306,7 +369,7 @@ impl Keys {
             let timeout = self.time_left().min(Self::NODE_TIMEOUT);
             match Operator::new(url).with_pin(&self.pin).get(&path, timeout).await {
                 Ok(answer) => {
-                    let keys = listing::keys(&answer["node"]);
+                    let keys = Entry::from_listing(&answer["node"]);
                     return Ok(keys.map_err(KeyError::Arguments)?);
                 }
                 Err(OperatorError::Refused { status: 404, .. }) => {
@@ -336,29 +399,12 @@ impl Keys {
         match self.format {
             KeyFormat::Simple | KeyFormat::Raw if asks_for_value => say(&node.value),
             KeyFormat::Simple | KeyFormat::Raw => say("OK"),
-            KeyFormat::Json | KeyFormat::Table => self.show_all(&[(key.to_owned(), node.clone())]),
-        }
-    }
-
-    fn show_all(&self, nodes: &[(String, KeyNode)]) {
-        match self.format {
-            KeyFormat::Simple | KeyFormat::Raw => nodes.iter().for_each(|(key, _)| say(key)),
-            KeyFormat::Json => nodes.iter().for_each(|(key, node)| {
-                let shown = json!({
-                    "key": key,
-                    "value": node.value,
-                    "createdIndex": node.created_index,
-                    "modifiedIndex": node.modified_index,
-                });
-                say(&shown.to_string());
-            }),
-            KeyFormat::Table => {
-                let mut table = vec![row(["key", "created", "modified", "value"])];
-                table.extend(nodes.iter().map(|(key, node)| {
-                    let (created, modified) = (node.created_index, node.modified_index);
-                    row([key, &created.to_string(), &modified.to_string(), &node.value])
-                }));
-                aligned(&table).iter().for_each(|line| say(line));
+            KeyFormat::Json | KeyFormat::Table => {
+                let mut entry = Entry::default();
+                (entry.key, entry.value, entry.ttl) = (key.into(), node.value.clone(), self.ttl);
+                entry.created_index = node.created_index;
+                entry.modified_index = node.modified_index;
+                listing::show(&[entry], self.format);
             }
         }
     }

@@ -1,59 +1,61 @@
-//! The keys in a listing of etcd's v2 API.
+//! How listed keys and directories are shown.
 
-use serde_json::Value;
+use serde_json::{Value, json};
 
-use crate::client::KeyNode;
+use super::KeyFormat;
+use super::dump::{aligned, row};
+use super::output::say;
+use crate::client::Entry;
 
-/// Our nodes list directories that are so deep without their keys.
-const MAX_DEPTH: usize = 64;
-
-/// The keys of a listed directory and of those in it, with their names. An error names a
-/// directory whose keys are not there.
-pub fn keys(directory: &Value) -> Result<Vec<(String, KeyNode)>, String> {
-    let mut keys = Vec::new();
-    collect(directory, 0, &mut keys)?;
-    Ok(keys)
+/// Keeps the keys, and the directories that are empty or expire. Each directory must be
+/// followed by its contents.
+pub fn without_implied_directories(entries: Vec<Entry>) -> Vec<Entry> {
+    let mut kept: Vec<Entry> = Vec::new();
+    for entry in entries {
+        kept.pop_if(|last| last.is_directory && last.ttl.is_none() && entry.is_inside(&last.key));
+        kept.push(entry);
+    }
+    kept
 }
 
-fn collect(node: &Value, depth: usize, keys: &mut Vec<(String, KeyNode)>) -> Result<(), String> {
-    if let Some(nodes) = node["nodes"].as_array() {
-        return nodes.iter().try_for_each(|node| collect(node, depth + 1, keys));
+/// Prints one line per entry. Names of directories end with a slash, except in JSON.
+pub fn show(entries: &[Entry], format: KeyFormat) {
+    match format {
+        KeyFormat::Simple | KeyFormat::Raw => entries.iter().for_each(|entry| say(&name(entry))),
+        KeyFormat::Json => entries.iter().for_each(|entry| say(&to_json(entry).to_string())),
+        KeyFormat::Table => aligned(&table(entries)).iter().for_each(|line| say(line)),
     }
-    let text = |field: &str| node[field].as_str().unwrap_or_default().to_owned();
-    let index = |field: &str| node[field].as_u64().unwrap_or_default();
-    let name = text("key").trim_start_matches('/').to_owned();
-    if node["dir"] == true {
-        // In an etcd there are empty ones.
-        return match depth < MAX_DEPTH {
-            true => Ok(()),
-            false => Err(format!("{name:?} is too deep to list; list a subdirectory instead")),
-        };
-    }
-    let node = KeyNode {
-        value: text("value"),
-        created_index: index("createdIndex"),
-        modified_index: index("modifiedIndex"),
-    };
-    keys.push((name, node));
-    Ok(())
 }
 
-#[cfg(test)]
-mod tests {
-    use serde_json::json;
-
-    use super::*;
-
-    #[test]
-    fn keys_that_are_too_deep_are_not_left_out_in_silence() {
-        let nested = |levels: usize, inner: Value| {
-            (0..levels).fold(inner, |inner, _| json!({ "dir": true, "nodes": [inner] }))
-        };
-        let key = json!({ "key": "/d/k", "value": "v", "modifiedIndex": 3 });
-        let found = keys(&nested(MAX_DEPTH, key)).unwrap();
-        assert!(found.len() == 1 && found[0].0 == "d/k" && found[0].1.modified_index == 3);
-        let empty = json!({ "key": "/d", "dir": true });
-        assert_eq!(keys(&nested(MAX_DEPTH - 1, empty.clone())).unwrap(), []);
-        assert!(keys(&nested(MAX_DEPTH, empty)).unwrap_err().contains("too deep"));
+pub fn to_json(entry: &Entry) -> Value {
+    let mut shown = json!({ "key": entry.key });
+    match entry.is_directory {
+        true => shown["dir"] = true.into(),
+        false => shown["value"] = entry.value.as_str().into(),
     }
+    shown["createdIndex"] = entry.created_index.into();
+    shown["modifiedIndex"] = entry.modified_index.into();
+    if let Some(ttl) = entry.ttl {
+        shown["ttl"] = ttl.as_secs().into();
+    }
+    shown
+}
+
+fn name(entry: &Entry) -> String {
+    format!("{}{}", entry.key, if entry.is_directory { "/" } else { "" })
+}
+
+fn table(entries: &[Entry]) -> Vec<Vec<String>> {
+    const TTL_COLUMN: usize = 3;
+    let mut table = vec![row(["key", "created", "modified", "ttl", "value"])];
+    table.extend(entries.iter().map(|entry| {
+        let [created, modified] =
+            [entry.created_index, entry.modified_index].map(|it| it.to_string());
+        let ttl = entry.ttl.map_or("-".to_owned(), |ttl| format!("{}s", ttl.as_secs()));
+        vec![name(entry), created, modified, ttl, entry.value.clone()]
+    }));
+    if entries.iter().all(|entry| entry.ttl.is_none()) {
+        table.iter_mut().for_each(|row| drop(row.remove(TTL_COLUMN)));
+    }
+    table
 }

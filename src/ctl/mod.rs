@@ -28,6 +28,7 @@ mod import;
 mod keys;
 mod layout;
 mod listing;
+mod lock;
 mod one_cluster;
 mod operate;
 mod output;
@@ -41,6 +42,7 @@ mod stored;
 mod survey;
 mod top;
 mod upgrade;
+mod watch;
 
 pub use backup::{
     Merge, back_up, back_up_listed, how_to_go_on, restore, restore_with_bump,
@@ -52,6 +54,7 @@ pub use error::ControlError;
 pub use import::Import;
 pub use keys::{KeyCommand, KeyError, KeyFormat, Keys};
 pub use layout::{Layout, ProposerAt};
+pub use lock::{hold_lock, run_if_lock_guard};
 pub use one_cluster::require_one_cluster;
 pub use operate::{AcceptorControl, At, Pace};
 pub use output::{output_failure, say};
@@ -61,3 +64,4 @@ pub use status::show_status;
 pub use stored::show_store;
 pub use top::show_top;
 pub use upgrade::{finish_upgrade, show_upgrade};
+pub use watch::{show_changes, show_leaders};

@@ -34,3 +34,13 @@ pub(super) fn print(bytes: &[u8]) {
 pub fn output_failure() -> Option<&'static io::Error> {
     FAILURE.get().filter(|error| error.kind() != io::ErrorKind::BrokenPipe)
 }
+
+/// Whether standard output has failed or its reader has left.
+pub(super) fn is_output_closed() -> bool {
+    FAILURE.get().is_some()
+}
+
+/// Prints a line on standard error. Unlike `eprintln!`, it never panics.
+pub(super) fn warn(line: impl std::fmt::Display) {
+    let _ = writeln!(io::stderr(), "{line}");
+}

@@ -104,6 +104,35 @@ pub(super) async fn raise_index_floor(
     }
 }
 
+/// A kind of server, by what it can store.
+pub(super) enum Server {
+    Etcd,
+    Raft,
+    /// No explicit directories.
+    Caspaxos,
+    /// Either protocol at feature level 1: no explicit directories and no TTLs.
+    BaseLevel,
+}
+
+pub(super) async fn identify(
+    endpoints: &[Endpoint],
+    pin: &ClusterPin,
+) -> Result<Server, ControlError> {
+    let version = ask(endpoints, pin, "/version", None).await?;
+    if version.get("gryadka").is_none() {
+        return Ok(Server::Etcd);
+    }
+    let is_raised = match retry(endpoints, pin, UPGRADE, None).await {
+        Err(OperatorError::Refused { status: 404, .. }) => false,
+        shown => shown?["featureLevel"].as_u64() > Some(FeatureLevel::BASE.number().into()),
+    };
+    Ok(match (is_raised, version["protocol"] == "raft") {
+        (false, _) => Server::BaseLevel,
+        (true, true) => Server::Raft,
+        (true, false) => Server::Caspaxos,
+    })
+}
+
 async fn ask(
     endpoints: &[Endpoint],
     pin: &ClusterPin,

@@ -46,7 +46,8 @@ pub struct Backup {
 
 /// Restore a backup into a running cluster
 ///
-/// The target cluster may have different nodes and use either protocol.
+/// The target cluster may have different nodes and use either protocol. TTLs restart with the
+/// time they had left. Directories that the target cannot store are reported before any write.
 #[derive(StructOpt)]
 #[structopt(after_help = "EXAMPLES:
     gryadkactl restore --cluster new.json monday.backup
@@ -61,7 +62,8 @@ EXIT CODES:
     1  incomplete: the message names the missing keys or says how to resume
     2  invalid arguments, or a corrupt file; nothing was written
     3  the cluster is not empty (see --merge), its indices cannot be raised
-       (see --bump-index), or the nodes belong to different clusters")]
+       (see --bump-index), it cannot store TTLs, or the nodes belong to
+       different clusters")]
 pub struct Restore {
     /// The cluster file
     #[structopt(long, env = "GRYADKA_CLUSTER", value_name = "CLUSTER.json", parse(from_os_str))]

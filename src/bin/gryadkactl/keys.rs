@@ -8,7 +8,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use bytes::Bytes;
-use gryadka::client::{Endpoint, Operator, OperatorError};
+use gryadka::client::{Connection, Endpoint, Operator, OperatorError};
 use gryadka::config::{Cluster, EXIT_BAD_CONFIG};
 use gryadka::ctl::{KeyCommand, KeyError, KeyFormat, Keys, require_one_cluster, say};
 use gryadka::kv::MAX_VALUE_BYTES;
@@ -18,7 +18,7 @@ use serde_json::Value;
 use structopt::StructOpt;
 
 #[derive(StructOpt)]
-pub struct KeyOptions {
+pub struct Target {
     /// The cluster file
     #[structopt(long, env = "GRYADKA_CLUSTER", value_name = "CLUSTER.json", parse(from_os_str))]
     cluster: Option<PathBuf>,
@@ -28,6 +28,12 @@ pub struct KeyOptions {
     /// Total timeout, including retries on other nodes (default: 10s)
     #[structopt(long, env = "GRYADKA_TIMEOUT", value_name = "TIME", parse(try_from_str = parse_duration))]
     timeout: Option<Duration>,
+}
+
+#[derive(StructOpt)]
+pub struct KeyOptions {
+    #[structopt(flatten)]
+    target: Target,
     /// Output format: simple (default; adds a newline to text values), raw (exact bytes), json
     /// or table (both replace invalid UTF-8 with U+FFFD)
     #[structopt(short = "w", long, value_name = "FORMAT")]
@@ -45,7 +51,16 @@ pub struct DebugOptions {
     address: Vec<String>,
 }
 
-impl KeyOptions {
+impl Target {
+    /// A connection that fails over between the nodes.
+    pub async fn connect(&self) -> Result<Connection, KeyError> {
+        self.keys(KeyFormat::Simple).into_connection().await
+    }
+
+    fn keys(&self, format: KeyFormat) -> Keys {
+        Keys::new(&self.endpoints(), self.timeout.unwrap_or(TIMEOUT), format)
+    }
+
     fn endpoints(&self) -> Vec<Endpoint> {
         if !self.endpoints.is_empty() {
             return self.endpoints.clone();
@@ -104,10 +119,13 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Performs a command on a key, and ends the process.
 pub fn perform(options: &KeyOptions, command: KeyCommand) -> ! {
-    let endpoints = options.endpoints();
-    let timeout = options.timeout.unwrap_or(TIMEOUT);
+    perform_with_ttl(options, command, None)
+}
+
+/// Like [`perform`], for a put whose value may expire.
+pub fn perform_with_ttl(options: &KeyOptions, command: KeyCommand, ttl: Option<Duration>) -> ! {
     let format = options.write.unwrap_or(KeyFormat::Simple);
-    let perform = async { Keys::new(&endpoints, timeout, format).perform(command).await };
+    let perform = async { options.target.keys(format).with_ttl(ttl).perform(command).await };
     super::run(perform, KeyError::exit_status, "interrupted; the outcome is unknown")
 }
 

@@ -5,6 +5,7 @@ mod backup;
 mod certificates;
 mod chaos;
 mod check;
+mod coordination;
 mod import;
 mod index_bump;
 mod keys;
@@ -130,6 +131,7 @@ EXIT CODES:
     /// Set the value of a key
     #[structopt(setting = AppSettings::AllowNegativeNumbers, after_help = "EXAMPLES:
     gryadkactl put color green
+    gryadkactl put --ttl 30s services/web/a host-a:80
     gryadkactl put photo @cat.jpg
     date | gryadkactl put now -")]
     Put {
@@ -141,6 +143,9 @@ EXIT CODES:
         /// The value; @FILE reads it from a file, and - from standard input
         #[structopt(name = "VALUE")]
         value: String,
+        /// Delete the key after this time, in whole seconds (default: never)
+        #[structopt(long, value_name = "TIME", parse(try_from_str = coordination::parse_ttl))]
+        ttl: Option<Duration>,
     },
     /// Compare-and-swap: set KEY to NEW if its current value is OLD
     #[structopt(setting = AppSettings::AllowNegativeNumbers)]
@@ -164,7 +169,7 @@ EXIT CODES:
         /// The key
         #[structopt(name = "KEY")]
         key: String,
-        /// Treat KEY as a directory and delete every key under it, one at a time
+        /// Treat KEY as a directory and delete it with everything under it, one key at a time
         #[structopt(long)]
         recursive: bool,
         /// Skip the confirmation prompt
@@ -172,6 +177,8 @@ EXIT CODES:
         yes: bool,
     },
     /// List the keys under a directory, recursively
+    ///
+    /// Directories that are empty or have a TTL are listed too, with a trailing slash.
     Ls {
         #[structopt(flatten)]
         options: keys::KeyOptions,
@@ -193,6 +200,9 @@ EXIT CODES:
         #[structopt(name = "KEY")]
         key: String,
     },
+    Watch(coordination::Watch),
+    Lock(coordination::Lock),
+    Elect(coordination::Elect),
     /// Print a node's internal state as JSON
     #[structopt(after_help = "EXAMPLES:
     gryadkactl debug all --cluster configs/gryadka-cluster.json
@@ -246,6 +256,7 @@ struct ClusterFile {
 const INTERRUPTED: i32 = 130;
 
 fn main() {
+    gryadka::ctl::run_if_lock_guard();
     let command = process::arguments_from(legacy::translate(std::env::args_os().collect()));
     // Certificates are made before somebody can use them.
     if !matches!(command, Command::Certs(_) | Command::User(_) | Command::Deploy { .. }) {
@@ -273,8 +284,9 @@ fn main() {
         Command::Get { options, key, output: None } => {
             keys::perform(&options, KeyCommand::Get(key));
         }
-        Command::Put { options, key, value } => {
-            keys::perform(&options, KeyCommand::Put(key, keys::value("VALUE", &value)))
+        Command::Put { options, key, value, ttl } => {
+            let put = KeyCommand::Put(key, keys::value("VALUE", &value));
+            keys::perform_with_ttl(&options, put, ttl)
         }
         Command::Cas { options, key, old, new } => {
             if old == "-" && new == "-" {
@@ -292,6 +304,9 @@ fn main() {
             keys::perform(&options, KeyCommand::List { directory, all, limit });
         }
         Command::Incr { options, key } => keys::perform(&options, KeyCommand::Increment(key)),
+        Command::Watch(arguments) => coordination::watch(arguments),
+        Command::Lock(arguments) => coordination::lock(arguments),
+        Command::Elect(arguments) => coordination::elect(arguments),
         Command::Debug { variable, options } => keys::debug(&options, &variable),
         Command::Acceptors(command) => acceptors::run(command),
         Command::Chaos(command) => chaos::run(command),

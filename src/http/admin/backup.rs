@@ -14,8 +14,9 @@ use futures::{SinkExt, StreamExt};
 use tokio::sync::Semaphore;
 
 use crate::actors::AcceptorAdmin;
-use crate::backup::Writer;
+use crate::backup::{Format, Writer};
 use crate::http::{ApiError, ClientState, Configurations, Protocol};
+use crate::identity::FeatureLevel;
 
 /// How many parts wait at most for a client that reads slowly.
 const MAX_PARTS: usize = 2;
@@ -39,8 +40,10 @@ pub async fn all(state: web::Data<ClientState>) -> Result<HttpResponse, ApiError
         Protocol::Raft => "raft",
     };
     let index = state.upgrader().index().await?;
+    let is_raised = state.upgrader().known_level() > FeatureLevel::BASE;
+    let format = if is_raised { Format::Extended } else { Format::Plain };
     let (writer, heading) =
-        Writer::begin_at(&state.cluster, cluster_id.to_string(), protocol, Some(index));
+        Writer::begin_at(&state.cluster, cluster_id.to_string(), protocol, Some(index), format);
     let (mut lines, body) = mpsc::channel(MAX_PARTS);
     actix_web::rt::spawn(async move {
         let written = match lines.send(Ok(heading.into())).await {
@@ -89,17 +92,21 @@ async fn of_replica(
     mut writer: Writer,
     mut lines: Lines,
 ) -> Result<(), String> {
-    let (mut parts, mut exported) = mpsc::channel(MAX_PARTS);
-    let export = state.service.export(move |records| block_on(parts.send(records)).is_ok());
+    let (mut parts, exported) = mpsc::channel(MAX_PARTS);
+    let export = state.service.export_nodes(move |nodes| block_on(parts.send(nodes)).is_ok());
     let write = async {
-        while let Some(records) = exported.next().await {
-            if lines.send(Ok(writer.part(records).into())).await.is_err() {
+        // Owned, so that returning early ends the export.
+        let mut exported = exported;
+        while let Some(nodes) = exported.next().await {
+            if lines.send(Ok(writer.nodes(nodes)?.into())).await.is_err() {
                 // That ends the export.
                 exported.close();
             }
         }
+        Ok::<(), String>(())
     };
-    let (log_index, ()) = join(export, write).await;
+    let (log_index, written) = join(export, write).await;
+    written?;
     let log_index = log_index.expect("it has a replica").map_err(|why| why.to_string())?;
     let _ = lines.send(Ok(writer.end(Some(log_index)).into())).await;
     Ok(())

@@ -1,0 +1,164 @@
+//! `gryadkactl watch`, `lock` and `elect`.
+
+use std::time::Duration;
+
+use gryadka::client::Watcher;
+use gryadka::ctl::{KeyError, KeyFormat, hold_lock, show_changes, show_leaders};
+use gryadka::kv::v2::MAX_TTL_SECONDS;
+use gryadka::process::fail;
+use structopt::StructOpt;
+
+use super::keys::Target;
+
+const DEFAULT_TTL: Duration = Duration::from_secs(10);
+
+/// Print the changes of a key or directory
+///
+/// Each line is `set KEY VALUE`, `delete KEY` or `expire KEY`, separated by tabs, with control
+/// characters and backslashes escaped and invalid UTF-8 as U+FFFD. The watch resumes at another
+/// node after a failure. It may skip or repeat values, but never misses the latest.
+#[derive(StructOpt)]
+#[structopt(after_help = "EXAMPLES:
+    gryadkactl watch config/color
+    gryadkactl watch --recursive --initial -w json services/web")]
+pub struct Watch {
+    #[structopt(flatten)]
+    target: Target,
+    /// The key, which need not exist
+    #[structopt(name = "KEY")]
+    key: String,
+    /// Treat KEY as a directory and watch the keys under it, except hidden ones
+    #[structopt(long)]
+    recursive: bool,
+    /// Print the current values first
+    #[structopt(long)]
+    initial: bool,
+    /// Exit after N lines
+    #[structopt(long, value_name = "N")]
+    count: Option<usize>,
+    /// Output format (default: simple)
+    #[structopt(short = "w", long, value_name = "FORMAT", possible_values = &["simple", "json"])]
+    write: Option<KeyFormat>,
+}
+
+/// Run a command while holding a lock
+///
+/// The command gets GRYADKA_LOCK_KEY and GRYADKA_FENCING_TOKEN, a number that grows with each
+/// holder. If the lock cannot be renewed or gryadkactl dies, the command and its descendants get
+/// SIGTERM, then SIGKILL before the lock can expire. Processes that outlive the command are
+/// stopped too. Signals are forwarded to the command.
+#[derive(StructOpt)]
+#[structopt(after_help = "EXAMPLES:
+    gryadkactl lock locks/report -- make report
+    gryadkactl lock locks/report --wait 0s -- make report
+        gives up if the lock is held
+
+EXIT CODES:
+    The command's exit code (128 + N for signal N), or:
+    1    no node responded, or the command could not be supervised
+    2    invalid arguments, or the cluster rejected the request
+    4    --wait elapsed
+    5    unknown outcome: nothing ran, but the lock may be taken for one TTL
+    75   the lock was lost
+    126  the command could not be run; 127 if it was not found")]
+pub struct Lock {
+    #[structopt(flatten)]
+    contender: Contender,
+    /// The command (default: print the token and hold the lock until interrupted)
+    #[structopt(name = "COMMAND", last = true)]
+    command: Vec<String>,
+}
+
+/// Campaign in a leader election, or observe it
+///
+/// An election is a lock whose holder publishes a value. See `gryadkactl lock --help` for the
+/// command's environment and the exit codes.
+#[derive(StructOpt)]
+#[structopt(after_help = "EXAMPLES:
+    gryadkactl elect leaders/scheduler host-a:9000 -- ./scheduler
+    gryadkactl elect leaders/scheduler --observe")]
+pub struct Elect {
+    #[structopt(flatten)]
+    contender: Contender,
+    /// The value to publish while leading, such as an address
+    #[structopt(name = "VALUE", required_unless = "observe")]
+    value: Option<String>,
+    /// Print each leader's token and value, or `none`, instead of campaigning
+    #[structopt(long, conflicts_with_all = &["VALUE", "COMMAND", "ttl", "wait"])]
+    observe: bool,
+    /// The command to run while leading (default: print the token and lead until interrupted)
+    #[structopt(name = "COMMAND", last = true)]
+    command: Vec<String>,
+}
+
+#[derive(StructOpt)]
+struct Contender {
+    #[structopt(flatten)]
+    target: Target,
+    /// The key that records the holder
+    #[structopt(name = "NAME")]
+    key: String,
+    /// How long others wait for a holder that has died (default: 10s)
+    #[structopt(long, value_name = "TIME", parse(try_from_str = parse_ttl))]
+    ttl: Option<Duration>,
+    /// Wait at most this long for another holder (default: forever)
+    #[structopt(long, value_name = "TIME", parse(try_from_str = humantime::parse_duration))]
+    wait: Option<Duration>,
+}
+
+/// Parses a TTL. A bare number means seconds, as in etcdctl.
+pub fn parse_ttl(text: &str) -> Result<Duration, String> {
+    let ttl = text.parse().map(Duration::from_secs).or_else(|_| humantime::parse_duration(text));
+    let range = 1..=u64::from(MAX_TTL_SECONDS);
+    ttl.ok().filter(|ttl| ttl.subsec_nanos() == 0 && range.contains(&ttl.as_secs())).ok_or_else(
+        || format!("{text:?} is not a TTL; use 1 to {MAX_TTL_SECONDS} whole seconds, such as 30s"),
+    )
+}
+
+/// Prints changes, then exits.
+pub fn watch(Watch { target, key, recursive, initial, count, write }: Watch) -> ! {
+    let shown = async {
+        let watcher = match recursive {
+            true => target.connect().await?.watch_directory(&key).await?,
+            false => watch_key(&target, &key).await?,
+        };
+        show_changes(watcher, initial, count, write.unwrap_or(KeyFormat::Simple)).await
+    };
+    super::run(shown, KeyError::exit_status, "interrupted")
+}
+
+async fn watch_key(target: &Target, key: &str) -> Result<Watcher, KeyError> {
+    let mut connection = target.connect().await?;
+    if connection.entry(key).await?.is_some_and(|entry| entry.is_directory) {
+        return Err(KeyError::Arguments(format!("{key:?} is a directory; use watch --recursive")));
+    }
+    Ok(connection.watch(key).await?)
+}
+
+/// Holds a lock, then exits.
+pub fn lock(Lock { contender, command }: Lock) -> ! {
+    let host = std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
+    contend(contender, &format!("pid {} on {}", std::process::id(), host.trim()), &command)
+}
+
+/// Campaigns or observes, then exits.
+pub fn elect(Elect { contender, value, observe, command }: Elect) -> ! {
+    if !observe {
+        contend(contender, &value.expect("required without --observe"), &command);
+    }
+    let shown = async { show_leaders(watch_key(&contender.target, &contender.key).await?).await };
+    super::run(shown, KeyError::exit_status, "interrupted")
+}
+
+fn contend(Contender { target, key, ttl, wait }: Contender, value: &str, command: &[String]) -> ! {
+    let system = actix::System::new();
+    let held = system.block_on(async {
+        let lock = target.connect().await?.lock(&key, value, ttl.unwrap_or(DEFAULT_TTL));
+        hold_lock(lock, &key, wait, command).await
+    });
+    match held {
+        Ok(0) => super::end(),
+        Ok(code) => std::process::exit(code),
+        Err(error) => fail(error.exit_status(), error),
+    }
+}
