@@ -123,6 +123,7 @@ fn the_page_shows_and_changes_a_cluster(protocol: Protocol) {
         shown.matches("● up").count() == 3 && shown.contains("<canvas")
     });
     change_keys(&page, &cluster.url(0));
+    show_ttls_and_watchers(&page, &cluster);
     let lost = |node: usize, from: usize, to: usize| {
         get(&format!("{}/chaos", cluster.admin_url(node))).json()["matrix"]["drop"][from][to].take()
     };
@@ -155,6 +156,23 @@ fn the_page_shows_and_changes_a_cluster(protocol: Protocol) {
         shown.matches("● up").count() == 2 && shown.contains("✕ unreachable")
     });
     assert_eq!(page.console(), [""; 0]);
+}
+
+fn show_ttls_and_watchers(page: &Browser, cluster: &Cluster) {
+    let mut watch = Command::new(program("gryadkactl"));
+    watch.args(["watch", "fruit/apple", "--endpoints", &cluster.host(0)]);
+    let _watch = start(watch, &cluster.dir.path().join("watch.log"));
+    page.fill("#ttl", "172800");
+    page.click("[value=set]");
+    wait_until("it lists the TTL", || page.content().contains("apple (TTL 2.0 d)"));
+    for column in ["watchers", "TTL keys"] {
+        let cell = format!(
+            "const [head, first] = document.querySelector('#nodes').rows;
+             const at = [...head.cells].findIndex(cell => cell.textContent === '{column}');
+             return first.cells[at]?.textContent"
+        );
+        wait_until(&format!("it counts {column}"), || page.run(&cell) == "1");
+    }
 }
 
 /// Sets, compares and reads a key on the page.

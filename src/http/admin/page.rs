@@ -12,7 +12,7 @@ use crate::client::{Bounds, ErrorKind, http_client};
 use crate::http::ClientState;
 use crate::http::api::members;
 use crate::http::resources::{JSON, otherwise};
-use crate::perseus::uplot;
+use charts::uplot;
 
 /// Path, content and type of each file.
 const FILES: [(&str, &str, &str); 5] = [

@@ -136,7 +136,7 @@ function drawNodes(nodes) {
   const isRaft = nodes.some(({ figures }) => figures && one(figures, "etcd_server_has_leader") != null);
   const head = make("tr", "", make("thead", "", table));
   const columns = ["node", "status", "problems", ...isRaft ? ["role", "term", "applied", "lag"] : [],
-    "p99 (ms)", "store size", "memory", "uptime", "version"];
+    "p99 (ms)", "watchers", "TTL keys", "store size", "memory", "uptime", "version"];
   columns.forEach((name, at) => make("th", name, head, at < 3 ? "words" : ""));
   const newest = Math.max(...nodes.map(({ figures }) =>
     figures ? one(figures, "etcd_server_proposals_applied_total") ?? 0 : 0));
@@ -161,6 +161,7 @@ function drawNodes(nodes) {
     const release = all(figures, "gryadka_build_info")[0]?.labels.version ?? "-";
     const age = Date.now() / 1000 - one(figures, "process_start_time_seconds");
     cells.push(point?.p99 == null ? "-" : point.p99.toFixed(1),
+      number(one(figures, "gryadka_watchers")), number(one(figures, "gryadka_ttl_keys")),
       bytes(one(figures, "gryadka_log_written_bytes")),
       bytes(one(figures, "process_resident_memory_bytes")), seconds(Math.max(age, 0)), release);
     cells.forEach(cell => make("td", cell, row));
@@ -353,9 +354,10 @@ async function list(directory) {
   const told = await answer.json();
   const nodes = told.node?.nodes ?? [];
   if (nodes.length === 0) make("li", answer.ok || answer.status === 404 ? "no keys here" : told.message, entries);
-  for (const { key, dir } of nodes.slice(0, 1000)) {
+  for (const { key, dir, ttl } of nodes.slice(0, 1000)) {
     const name = key.split("/").at(-1);
     const button = make("button", dir ? `${name}/` : name, make("li", "", entries));
+    if (ttl != null) button.append(` (TTL ${seconds(ttl)})`);
     button.onclick = () => dir ? list(key) : read(key.slice(1));
   }
   if (nodes.length > 1000) make("li", `and ${nodes.length - 1000} more`, entries);
@@ -364,6 +366,7 @@ async function list(directory) {
 function show(node) {
   shown = node && { key: node.key.slice(1), modifiedIndex: node.modifiedIndex };
   $("about").textContent = node ? `modified index ${node.modifiedIndex}, created index ${node.createdIndex}` : "";
+  if (node?.ttl != null) $("about").textContent += `, expires in ${seconds(node.ttl)}`;
   if (node) showCopies(shown.key);
   document.querySelector("[value=swap]").disabled = !node;
 }
@@ -382,6 +385,8 @@ async function read(key) {
   const told = await answer.json();
   const isKey = answer.ok && !told.node.dir;
   if (isKey) $("value").value = told.node.value;
+  // A write without a TTL would make the key permanent.
+  if (isKey) $("ttl").value = told.node.ttl == null ? "" : Math.max(told.node.ttl, 1);
   show(isKey ? told.node : null);
   $("said").textContent = isKey ? "" : told.message ?? "it is a directory";
 }
@@ -392,17 +397,21 @@ $("key").onsubmit = async event => {
   if (what === "get") return read(key);
   if (what === "delete" && !confirm(`Delete ${key}?`)) return;
   const condition = what === "swap" ? `?prevIndex=${shown.modifiedIndex}` : "";
-  const request = what === "delete" ? { method: "DELETE" }
-    : { method: "PUT", body: new URLSearchParams({ value: $("value").value }) };
+  const body = new URLSearchParams({ value: $("value").value });
+  if ($("ttl").value !== "") body.set("ttl", $("ttl").valueAsNumber);
+  const request = what === "delete" ? { method: "DELETE" } : { method: "PUT", body };
   const answer = await fetch(address(key) + condition, request);
   const told = await answer.json();
   const failure = answer.status === 504 ? "outcome unknown" : "failed";
   $("said").textContent = answer.ok ? `${what === "delete" ? "deleted" : "set"}` : `${failure}: ${told.message}`;
+  if (told.errorCode === 209) $("said").textContent += `: ${told.cause}`;
   if (answer.ok) show(what === "delete" ? null : told.node);
   list(key.split("/").slice(0, -1).join("/"));
 };
 $("name").oninput = () => {
-  if (shown && $("name").value !== shown.key) show(null);
+  if (!shown || $("name").value === shown.key) return;
+  show(null);
+  $("ttl").value = "";
 };
 
 // ---- Each second ----
