@@ -4,6 +4,7 @@
 mod support;
 
 mod addresses;
+mod applications;
 mod backup;
 mod bench;
 mod chaos;
