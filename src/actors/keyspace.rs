@@ -18,6 +18,8 @@ pub(crate) struct Admission {
     pub timeout: Duration,
     /// Held until the work is done.
     pub permit: Permit,
+    /// As in [`Watch::connection`]; set for listings only.
+    pub connection: u64,
 }
 
 /// Counts of keys with a time to live.

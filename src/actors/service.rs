@@ -392,6 +392,8 @@ impl Service {
             "valueBytes": value_bytes,
             "mostValueBytes": most_value_bytes,
             "watchers": self.watch_counts().watchers,
+            "watchEvents": self.watch_counts().events,
+            "droppedWatchers": self.watch_counts().dropped,
             "ttlKeys": self.ttl_counts().tracked,
             "expiredKeys": self.ttl_counts().expired,
         })

@@ -8,6 +8,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicU64, AtomicUsize};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
 use std::task::{Context, Poll, Waker};
+use std::time::SystemTime;
 
 use bytes::Bytes;
 
@@ -31,13 +32,19 @@ static TOTAL_BYTES: AtomicUsize = AtomicUsize::new(0);
 pub(crate) struct Notification {
     pub event: Event,
     pub cursor: Option<Cursor>,
+    /// The time from which the event's TTLs count.
+    pub time: SystemTime,
     rendered: OnceLock<Bytes>,
 }
 
 impl Notification {
     pub fn new(event: Event, cursor: Option<Cursor>) -> Arc<Self> {
+        Self::at(SystemTime::now(), event, cursor)
+    }
+
+    pub fn at(time: SystemTime, event: Event, cursor: Option<Cursor>) -> Arc<Self> {
         TOTAL_BYTES.fetch_add(event.size_bytes(), Relaxed);
-        Arc::new(Notification { event, cursor, rendered: OnceLock::new() })
+        Arc::new(Notification { event, cursor, time, rendered: OnceLock::new() })
     }
 
     /// Its wire form, which the first watcher renders for all.

@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Mutex, MutexGuard};
+use std::time::SystemTime;
 
 use actix::{Actor, Addr, AsyncContext, Context, Handler, Message};
 
@@ -54,7 +55,8 @@ impl WatchHub {
         if self.has_watchers() {
             self.actor.do_send(Notify(events.clone()));
         }
-        events.into_iter().for_each(|event| history.push(event));
+        let now = SystemTime::now();
+        events.into_iter().for_each(|event| history.push(event, now));
     }
 
     /// Ends all watchers, because the changes up to `index` will not be published.
@@ -162,8 +164,8 @@ impl Handler<AddWatcher> for Hub {
                 return Err(Error::new(ErrorCode::InvalidField, cause, index));
             }
         };
-        let mut missed = history.since(since)?.filter(|event| watch.matches(event));
-        if missed.all(|event| sink.send(&Notification::new(event.clone(), None))) {
+        let mut missed = history.since(since)?.filter(|(event, _)| watch.matches(event));
+        if missed.all(|(event, time)| sink.send(&Notification::at(*time, event.clone(), None))) {
             let (hub, name, id) = (context.address(), watch.name.clone(), sink.id());
             sink.on_close(move || hub.do_send(RemoveWatcher { name, id }));
             let watchers = self.watchers.entry(watch.name.clone()).or_default();

@@ -15,6 +15,7 @@ use base64::engine::general_purpose::STANDARD;
 
 use super::ApiError;
 use super::api::v2;
+use super::request::authorization::Authorization;
 use super::request::body;
 use super::routes::{RAW_KEYS, Route, V2_KEYS};
 use crate::config::{Role, User, Users};
@@ -60,6 +61,12 @@ impl Access {
             }
             Some(_) | None => Ok(()),
         }
+    }
+}
+
+impl From<Access> for Authorization {
+    fn from(access: Access) -> Self {
+        Authorization::new(move |request| access.check(request).is_ok())
     }
 }
 

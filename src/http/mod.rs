@@ -25,6 +25,7 @@ pub use connection::portions::{Portions, Stream};
 pub use error::ApiError;
 pub use monitoring::metrics::Metrics;
 pub use peer::PeerState;
+pub(crate) use request::authorization::Authorization;
 pub use request::guard::Guard;
 pub use routes::{ADMIN_ROUTES, CLIENT_ROUTES, Route, add_all as add_routes, peer_routes};
 pub use state::{ClientState, Configurations, Protocol};

@@ -10,7 +10,7 @@ use actix_web::middleware::DefaultHeaders;
 use actix_web::{FromRequest, Handler, Resource, Responder, web};
 
 use super::admin::{acceptors, backup, chaos, configuration, copies, page, upgrade};
-use super::api::{gryadka, members, raw, v2};
+use super::api::{gryadka, member_changes, members, raw, stats, v2};
 use super::monitoring::{debug, figures, health};
 use super::peer;
 use super::request::guard;
@@ -38,6 +38,7 @@ pub const RAW_KEYS: &str = "/*";
 // What both the client listener and the admin listener have.
 const V2: Route = keys(V2_KEYS, Write, |config, _| add(config, v2_scope()));
 const V2_ADMIN: Route = route("/v2/admin/*", Read, Admin, |_, _| {});
+const V2_MEMBERS: Route = route("/v2/members/*", Read, Admin, |_, _| {});
 const V2_OTHERS: Route = keys("/v2/*", Write, |_, _| {});
 const METRICS: Route =
     route("/metrics", Read, Admin, |config, path| add(config, readable(path, figures::all)));
@@ -52,6 +53,7 @@ const VERSION: Route =
 pub const CLIENT_ROUTES: &[Route] = &[
     V2,
     V2_ADMIN,
+    V2_MEMBERS,
     V2_OTHERS,
     METRICS,
     route("/change", Write, Write, |config, path| add(config, writable(path, gryadka::change))),
@@ -75,6 +77,7 @@ pub const CLIENT_ROUTES: &[Route] = &[
 pub const ADMIN_ROUTES: &[Route] = &[
     V2,
     V2_ADMIN,
+    V2_MEMBERS,
     V2_OTHERS,
     route("/configuration", Read, Admin, |config, path| {
         add(config, configuration_resource(path, configuration::change));
@@ -195,8 +198,17 @@ pub fn add_all(routes: &[Route], config: &mut web::ServiceConfig) {
 fn v2_scope() -> actix_web::Scope {
     web::scope("/v2")
         .service(web::scope("/keys").default_service(web::to(v2::keys)))
-        .service(web::resource(["/members", "/members/"]).to(members::all))
+        .service(
+            web::resource(["/members", "/members/"])
+                .route(web::get().to(members::all))
+                .route(web::head().to(members::all))
+                .to(member_changes::change),
+        )
         .service(web::resource("/members/leader").to(members::leader))
+        .service(web::resource("/members/{id}").to(member_changes::change))
+        .service(web::resource("/stats/self").to(stats::own))
+        .service(web::resource("/stats/leader").to(stats::leader))
+        .service(web::resource("/stats/store").to(stats::store))
         .service(web::resource("/machines").to(members::machines))
         .service(
             writable("/admin/upgrade", upgrade::raise_level)
@@ -241,6 +253,8 @@ mod tests {
             (CLIENT_ROUTES, Method::DELETE, "/v2/keys/k", Some(Write)),
             (CLIENT_ROUTES, Method::GET, "/v2/keys", Some(Read)),
             (CLIENT_ROUTES, Method::GET, "/v2/members", Some(Read)),
+            (CLIENT_ROUTES, Method::POST, "/v2/members", Some(Admin)),
+            (ADMIN_ROUTES, Method::PUT, "/v2/members/2", Some(Admin)),
             (CLIENT_ROUTES, Method::POST, "/v2/admin/upgrade", Some(Admin)),
             (ADMIN_ROUTES, Method::POST, "/v2/admin/index-floor", Some(Admin)),
             (CLIENT_ROUTES, Method::GET, "/health", None),

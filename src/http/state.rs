@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 
 use serde::Serialize;
 
-use super::Metrics;
+use super::{ApiError, Metrics};
 use crate::actors::{AcceptorAdmin, CollectorView, Service, Upgrader};
 use crate::chaos::Chaos;
 use crate::config::{ChaosNode, HttpUrl};
-use crate::identity::OwnCluster;
+use crate::identity::{FeatureLevel, OwnCluster};
 use crate::kv::Consistency;
 use crate::store::Disk;
 
@@ -42,6 +42,15 @@ pub struct ClientState {
 }
 
 impl ClientState {
+    /// Rejects TTLs, explicit directories and watches until the upgrade is finished.
+    pub(crate) async fn require_keyspace(&self) -> Result<(), ApiError> {
+        if !self.service.has_keyspace() {
+            // Boxed to keep the futures of ordinary requests small.
+            Box::pin(self.upgrader().require(FeatureLevel::INDEX_FLOOR)).await?;
+        }
+        Ok(())
+    }
+
     pub(crate) fn upgrader(&self) -> Upgrader<'_> {
         let acceptors = match &self.configuration {
             Configurations::Acceptors { acceptors, .. } => Some(acceptors),

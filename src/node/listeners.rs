@@ -22,10 +22,12 @@ use tokio_rustls::rustls::ServerConfig;
 
 use super::error::StartError;
 use super::security::Security;
+use crate::actors::MAX_WATCHERS;
 use crate::chaos::Chaos;
 use crate::config::{Deployment, Listen};
 use crate::http::{
-    self, Access, Activity, ClientState, Connections, Guard, Metrics, PeerState, Portions, Stream,
+    self, Access, Activity, Authorization, ClientState, Connections, Guard, Metrics, PeerState,
+    Portions, Stream,
 };
 use crate::store::Disk;
 use crate::tls::{Callers, Tls};
@@ -41,7 +43,7 @@ const UNSENT_BYTES: u32 = 128 << 10;
 /// How many connections may wait to be accepted.
 const BACKLOG: u32 = 1024;
 /// Listeners of a node.
-const LISTENERS: u64 = 3;
+const LISTENERS: usize = 3;
 /// The descriptors that are kept for the store, the other nodes and Redis.
 const RESERVED_DESCRIPTORS: u64 = 256;
 /// What a system usually allows that does not say it.
@@ -61,6 +63,8 @@ struct Planned {
     chaos: Chaos,
     /// Counts its requests, if somebody wants to know.
     metrics: Option<Metrics>,
+    /// How many watchers the node may have.
+    watch_cap: usize,
 }
 
 /// Listens to other nodes, where the deployment says so.
@@ -77,7 +81,8 @@ pub fn listen_for_peers(
     };
     let tls = security.tls.clone().map(|tls| (tls, Callers::Certified));
     let (access, chaos, metrics) = (None, Chaos::default(), None);
-    serve(Planned { name: "peer", address, tls, access, chaos, metrics }, routes).map(Some)
+    let planned = Planned { name: "peer", address, tls, access, chaos, metrics, watch_cap: 0 };
+    serve(planned, routes).map(Some)
 }
 
 /// Listens to clients and operators.
@@ -98,6 +103,7 @@ pub fn listen_for_clients(
             access: security.access(routes),
             chaos: if is_counted { state.chaos.clone() } else { Chaos::default() },
             metrics: is_counted.then(|| state.metrics.clone()),
+            watch_cap: watch_cap(deployment.chaos != Default::default()),
         };
         serve(planned, move |config| {
             config.app_data(state.clone());
@@ -137,12 +143,13 @@ fn serve(
     planned: Planned,
     routes: impl Fn(&mut web::ServiceConfig),
 ) -> Result<Listener, StartError> {
-    let Planned { name, address, tls, access, chaos, metrics } = planned;
+    let Planned { name, address, tls, access, chaos, metrics, watch_cap } = planned;
     let failed = |error| StartError::Listen { listener: name, address, error };
     let listener = bind(address).map_err(failed)?;
-    let connections =
-        Connections::new(connection_cap(), metrics.as_ref().map(Metrics::connections));
-    let most = 2 * connections.cap();
+    let gauge = metrics.as_ref().map(Metrics::connections);
+    let connections = Connections::with_watch_cap(connection_cap(), watch_cap, gauge);
+    let most = socket_limit(connections.clone());
+    let authorization = access.clone().map(Authorization::from);
     let guard = Guard::new(address, tls.is_some());
     let app = App::new()
         .wrap_fn(move |mut request, service| {
@@ -188,6 +195,9 @@ fn serve(
             {
                 extensions.insert(caller);
             }
+            if let Some(authorization) = &authorization {
+                extensions.insert(authorization.clone());
+            }
             extensions.insert(chaos.note_client(stream.tcp()));
             extensions.insert(stream.activity());
             connections.note(extensions, stream.activity());
@@ -213,9 +223,31 @@ fn bind(address: SocketAddr) -> io::Result<TcpListener> {
 /// How many connections each listener serves, so that all of them together, with
 /// those that are turned away or about to end, leave some descriptors of the process.
 fn connection_cap() -> usize {
+    (descriptors() / (2 * LISTENERS)).clamp(1, Connections::MOST)
+}
+
+/// The descriptors that are available for connections.
+fn descriptors() -> usize {
     let allowed = rlimit::Resource::NOFILE.get_soft().unwrap_or(USUAL_DESCRIPTORS);
-    let each = allowed.saturating_sub(RESERVED_DESCRIPTORS) / (2 * LISTENERS);
-    usize::try_from(each).unwrap_or(Connections::MOST).clamp(1, Connections::MOST)
+    usize::try_from(allowed.saturating_sub(RESERVED_DESCRIPTORS)).unwrap_or(usize::MAX)
+}
+
+/// Watchers get what remains after every listener's cap, and one more cap for rejections.
+/// Fault injection holds a second descriptor per connection.
+fn watch_cap(has_chaos: bool) -> usize {
+    let remaining = descriptors().saturating_sub((LISTENERS + 1) * connection_cap());
+    (remaining / if has_chaos { 2 } else { 1 }).min(MAX_WATCHERS)
+}
+
+/// How many sockets a listener may have open: its cap, its watchers, and a share of the unused
+/// descriptors for connections that are being rejected or closed.
+fn socket_limit(connections: Connections) -> impl Fn() -> usize {
+    let cap = connections.cap();
+    let spare = descriptors().saturating_sub(LISTENERS * cap);
+    move || {
+        let share = spare.saturating_sub(connections.watching_anywhere()) / LISTENERS;
+        cap + connections.watching_here() + share.clamp(1, cap)
+    }
 }
 
 /// Tries the addresses of all listeners, before anything is written.
@@ -235,13 +267,13 @@ async fn accept(
     listener: TcpListener,
     tls: Option<(Tls, Callers)>,
     server: Rc<impl Service<(Portions, Option<SocketAddr>), Future: 'static> + 'static>,
-    most: usize,
+    most: impl Fn() -> usize,
 ) {
     let (mut connections, mut handshakes) = (JoinSet::new(), Handshakes::default());
     loop {
         tokio::select! {
             accepted = listener.accept() => match accepted {
-                Ok(_) if connections.len() >= most => {}
+                Ok(_) if connections.len() >= most() => {}
                 Ok((stream, peer)) => {
                     prepare(&stream);
                     let (server, tls) = (server.clone(), tls.as_ref());

@@ -61,6 +61,7 @@ impl Service {
         name: String,
         recursive: bool,
         consistency: Consistency,
+        connection: u64,
         render: impl FnOnce(Indexed<Listing>) -> T + Send + 'static,
     ) -> Result<T, Failure> {
         let Some(keyspace) = self.enabled_keyspace() else {
@@ -68,7 +69,7 @@ impl Service {
             return Ok(self.list(prefix, consistency, |listed| render(to_listing(listed))).await?);
         };
         let permit = self.listing_permit().await?;
-        let admission = Admission { timeout: Self::TIMEOUT, permit: permit.clone() };
+        let admission = Admission { timeout: Self::TIMEOUT, permit: permit.clone(), connection };
         let listing = keyspace.list(name, recursive, consistency, admission).await?;
         Ok(blocking(permit, move || Ok(render(listing))).await?)
     }
@@ -99,7 +100,7 @@ impl Service {
 
     fn admit(&self, bytes: usize) -> Result<Admission, Refusal> {
         let timeout = Self::TIMEOUT + Self::TIME_PER_BYTE * bytes as u32;
-        Ok(Admission { timeout, permit: self.permit(&self.commands, bytes)? })
+        Ok(Admission { timeout, permit: self.permit(&self.commands, bytes)?, connection: 0 })
     }
 
     fn enabled_keyspace(&self) -> Option<&dyn Keyspace> {

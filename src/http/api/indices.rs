@@ -1,9 +1,11 @@
 //! Where an answer stands in the order of changes, as etcd's headers say it.
 
-use actix_web::HttpResponseBuilder;
-use actix_web::http::header::HeaderName;
+use actix_web::http::header::{HeaderName, HeaderValue};
+use actix_web::{HttpResponse, HttpResponseBuilder};
 
-use crate::kv::{Answer, Listed, LogPosition};
+use crate::http::Protocol;
+use crate::kv::v2::{Error, Indexed};
+use crate::kv::{Answer, LogPosition};
 
 const ETCD_INDEX: HeaderName = HeaderName::from_static("x-etcd-index");
 const RAFT_INDEX: HeaderName = HeaderName::from_static("x-raft-index");
@@ -28,14 +30,32 @@ impl Indices {
     }
 }
 
+/// Makes clients leave a node that has no quorum. Patroni retries a 503 or 504 on the same node
+/// until its lock has expired, unless the term is lower than one it has seen. So such responses
+/// have term 0, and all other responses of CASPaxos, which has no terms, have term 1.
+pub fn complete_term(response: &mut HttpResponse, protocol: Protocol) {
+    let term = match (response.status().as_u16(), protocol) {
+        (503 | 504, _) => HeaderValue::from_static("0"),
+        (_, Protocol::Caspaxos) => HeaderValue::from_static("1"),
+        (_, Protocol::Raft) => return,
+    };
+    response.headers_mut().insert(RAFT_TERM, term);
+}
+
 impl From<&Answer> for Indices {
     fn from(answer: &Answer) -> Self {
         Indices { index: answer.index, position: answer.position }
     }
 }
 
-impl From<&Listed> for Indices {
-    fn from(listed: &Listed) -> Self {
-        Indices { index: listed.index, position: listed.position }
+impl<T> From<&Indexed<T>> for Indices {
+    fn from(result: &Indexed<T>) -> Self {
+        Indices { index: result.index, position: result.position }
+    }
+}
+
+impl From<&Error> for Indices {
+    fn from(error: &Error) -> Self {
+        Indices { index: error.index, position: error.position }
     }
 }

@@ -7,6 +7,7 @@ use actix_web::http::Method;
 use actix_web::{HttpRequest, HttpResponse, HttpResponseBuilder, ResponseError, web};
 use serde::Serialize;
 use serde_json::json;
+use xxhash_rust::xxh3::xxh3_64;
 
 use super::v2_answer::{Answerer, EtcdError, put_cluster};
 use crate::actors::MemberView;
@@ -19,17 +20,17 @@ use crate::kv::Refusal;
 use crate::raft::{Changed, MemberChange, ReplicaId};
 
 /// The largest body of `POST /{id}`: a URL has a host name of up to 253 bytes.
-const MAX_URL_BYTES: usize = 1024;
+pub const MAX_URL_BYTES: usize = 1024;
 
 /// A member as etcd 3.4 shows it; `isLearner` is from its v3 API, and left out
 /// for members that vote.
 #[derive(Serialize)]
-struct Member {
+pub struct Member {
     /// Hexadecimal.
     id: String,
     name: String,
     #[serde(rename = "peerURLs")]
-    peer_urls: [String; 1],
+    peer_urls: Vec<String>,
     #[serde(rename = "clientURLs")]
     client_urls: Vec<String>,
     #[serde(rename = "isLearner", skip_serializing_if = "std::ops::Not::not")]
@@ -46,7 +47,7 @@ impl From<MemberView> for Member {
         Member {
             id: format!("{:x}", view.id),
             name: view.name,
-            peer_urls: [view.peer_url],
+            peer_urls: vec![view.peer_url],
             client_urls: view.client_url.into_iter().collect(),
             is_learner: !view.is_voter,
         }
@@ -105,7 +106,7 @@ fn member_id(name: &str) -> Result<ReplicaId, ApiError> {
 }
 
 /// The URL in a body: with a slash or a line's end after it, or without.
-fn peer_url(body: &[u8]) -> Result<String, ApiError> {
+pub fn peer_url(body: &[u8]) -> Result<String, ApiError> {
     let text = String::from_utf8_lossy(body);
     let text = text.trim();
     let url: Result<HttpUrl, _> = text.strip_suffix('/').unwrap_or(text).parse();
@@ -113,17 +114,24 @@ fn peer_url(body: &[u8]) -> Result<String, ApiError> {
 }
 
 /// `GET /v2/members`.
-pub async fn all(request: HttpRequest, state: web::Data<ClientState>) -> HttpResponse {
-    answer(
-        &state,
-        readable(&request, &state)
-            .map(|members| MemberList { members: members.into_iter().map(Member::from).collect() }),
-    )
+pub async fn all(state: web::Data<ClientState>) -> HttpResponse {
+    let members = match state.service.members() {
+        Some(members) => members.into_iter().map(Member::from).collect(),
+        None => client_urls(&state).into_iter().map(proposer).collect(),
+    };
+    answer(&state, Ok(MemberList { members }))
+}
+
+/// A CASPaxos node that serves clients. Its id is a hash of its name.
+fn proposer((name, url): (String, String)) -> Member {
+    let id = format!("{:x}", xxh3_64(name.as_bytes()));
+    Member { id, name, peer_urls: Vec::new(), client_urls: vec![url], is_learner: false }
 }
 
 /// `GET /v2/members/leader`.
 pub async fn leader(request: HttpRequest, state: web::Data<ClientState>) -> HttpResponse {
-    let leader = readable(&request, &state).and_then(|members| {
+    let leader = check_read(&request).and_then(|()| {
+        let members = state.service.members().ok_or_else(leaderless)?;
         let leader = members.into_iter().find(|member| member.is_leader);
         // etcd's words.
         Ok(leader.ok_or_else(|| Refusal::Failed("During election".into()))?)
@@ -153,18 +161,22 @@ pub fn client_urls(state: &ClientState) -> BTreeMap<String, String> {
     }
 }
 
-/// The members, for a request that may see them.
-fn readable(request: &HttpRequest, state: &ClientState) -> Result<Vec<MemberView>, ApiError> {
-    let members = state.service.members().ok_or_else(not_here)?;
+/// The error of a CASPaxos node that is asked about its leader.
+pub fn leaderless() -> ApiError {
+    ApiError::NotFound("a CASPaxos cluster has no leader; see /v2/members and /metrics".into())
+}
+
+/// Rejects methods other than GET and HEAD.
+pub fn check_read(request: &HttpRequest) -> Result<(), ApiError> {
     match *request.method() {
-        Method::GET | Method::HEAD => Ok(members),
+        Method::GET | Method::HEAD => Ok(()),
         _ => Err(ApiError::MethodNotAllowed("GET, HEAD")),
     }
 }
 
 /// In etcd's form. What etcd answers too has a message alone there; what is not served
 /// has an error code.
-fn answer(state: &ClientState, body: Result<impl Serialize, ApiError>) -> HttpResponse {
+pub fn answer(state: &ClientState, body: Result<impl Serialize, ApiError>) -> HttpResponse {
     let body = match body {
         Ok(body) => body,
         Err(error @ ApiError::Refused(_)) => return error.error_response(),

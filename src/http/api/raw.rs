@@ -5,17 +5,22 @@ use actix_web::{HttpRequest, HttpResponse, HttpResponseBuilder, web};
 use serde_json::json;
 
 use super::indices::Indices;
-use super::members;
+use super::{members, v2_answer};
 use crate::http::connection::sending::Sending;
 use crate::http::request::condition::Condition;
 use crate::http::request::idempotency::request_id;
 use crate::http::request::{body, etag};
 use crate::http::{ApiError, ClientState};
+use crate::kv::v2::{ErrorCode, Failure, Write};
 use crate::kv::{Answer, Command, Consistency, Key, MAX_VALUE_BYTES, Submission, Verdict};
 
 /// What someone finds who only has the address.
 const GUIDE: &str = "a gryadka node: PUT and GET /KEY, etcd's v2 API at /v2/keys/, \
                      Gryadka's at /change, its state at /health and /version";
+
+const ABSENT: &str = "the key does not exist";
+const PRESENT: &str = "the key already exists";
+const DIFFERENT: &str = "the key has a different value or ETag";
 
 /// `PUT|GET|HEAD /{key}`, and where members can be changed `POST|DELETE /{id}`.
 pub async fn key(
@@ -47,17 +52,45 @@ async fn put(
 ) -> Result<HttpResponse, ApiError> {
     let request_id = request_id(request)?;
     let value = body::read(payload, MAX_VALUE_BYTES).await?;
-    let condition = Condition::from_query(request.query_string())?.with_headers(request)?;
-    let (command, _) = condition.put(value)?;
+    let (condition, ttl_seconds) = Condition::from_query(request.query_string())?;
+    let operation = condition.with_headers(request)?.put()?;
+    if ttl_seconds.is_some() {
+        let mut write = Write::new(key.as_str(), operation, value);
+        (write.ttl_seconds, write.request_id) = (ttl_seconds, request_id);
+        return Box::pin(put_with_ttl(state, write)).await;
+    }
+    let command = operation.command(value);
     let ignores_before = matches!(command, Command::Set(_));
     let submission = Submission { command, request_id, ignores_before };
     let answer = state.service.submit(key, submission).await?;
     Ok(match answer.outcome.verdict {
         Verdict::Done => response(StatusCode::NO_CONTENT, &answer).finish(),
-        Verdict::NotFound => precondition_failed(&answer, "the key does not exist"),
-        Verdict::AlreadyExists => precondition_failed(&answer, "the key already exists"),
-        _ => precondition_failed(&answer, "the key has a different value or ETag"),
+        Verdict::NotFound => precondition_failed(&answer, ABSENT),
+        Verdict::AlreadyExists => precondition_failed(&answer, PRESENT),
+        _ => precondition_failed(&answer, DIFFERENT),
     })
+}
+
+async fn put_with_ttl(state: &ClientState, write: Write) -> Result<HttpResponse, ApiError> {
+    state.require_keyspace().await?;
+    let error = match state.service.write(write).await {
+        Ok(written) => {
+            let tag = Some(written.value.node.modified_index);
+            return Ok(tagged(StatusCode::NO_CONTENT, (&written).into(), tag).finish());
+        }
+        Err(Failure::Refused(refusal)) => return Err(refusal.into()),
+        Err(Failure::Rejected(error)) => error,
+    };
+    let why = match error.code {
+        ErrorCode::KeyNotFound => ABSENT,
+        ErrorCode::NodeExists => PRESENT,
+        ErrorCode::CompareFailed => DIFFERENT,
+        code => {
+            let message = v2_answer::message(code as u16);
+            return Err(ApiError::Conflict(format!("{message}: {}", error.cause)));
+        }
+    };
+    Ok(explain(tagged(StatusCode::PRECONDITION_FAILED, (&error).into(), error.found_index), why))
 }
 
 async fn get(
@@ -81,15 +114,23 @@ async fn get(
 
 /// Starts a response with the indices and the entity tag.
 fn response(status: StatusCode, answer: &Answer) -> HttpResponseBuilder {
+    let record = &answer.outcome.after;
+    tagged(status, answer.into(), record.is_live().then_some(record.modified_index))
+}
+
+fn tagged(status: StatusCode, indices: Indices, tag: Option<u64>) -> HttpResponseBuilder {
     let mut response = HttpResponse::build(status);
-    Indices::from(answer).put_on(&mut response);
-    etag::put_on(&mut response, &answer.outcome.after);
+    indices.put_on(&mut response);
+    etag::put_on(&mut response, tag);
     response
 }
 
 fn precondition_failed(answer: &Answer, why: &str) -> HttpResponse {
-    let message = format!("precondition failed: {why}");
-    response(StatusCode::PRECONDITION_FAILED, answer).json(json!({ "message": message }))
+    explain(response(StatusCode::PRECONDITION_FAILED, answer), why)
+}
+
+fn explain(mut response: HttpResponseBuilder, why: &str) -> HttpResponse {
+    response.json(json!({ "message": format!("precondition failed: {why}") }))
 }
 
 /// What the query says of the consistency; the first one counts.

@@ -1,28 +1,38 @@
-//! etcd's v2 keys API: `GET|PUT|DELETE /v2/keys/{key}`.
+//! etcd's v2 keys API: `GET|PUT|POST|DELETE /v2/keys/{key}`.
 //!
 //! Parameters, statuses, error codes and causes are etcd 3.4's. On a Raft node
 //! the indices are too; on CASPaxos `modifiedIndex` counts the changes of one
-//! key, and `X-Etcd-Index` is that of the answered key. Directories are implicit: one
-//! is there while a key lies in it. TTLs, watches, in-order keys (POST) and
-//! explicit directories are refused, never silently ignored; so are parameters that
-//! nobody knows, and bodies that hold none.
+//! key, and `X-Etcd-Index` is that of the answered key. CASPaxos has no order across keys,
+//! so its directories are implicit, it rejects in-order keys, and its prefix watches resume
+//! by a cursor. Unknown parameters, and bodies that hold none, are rejected.
 //!
 //! Beyond etcd's: a read that accepts `application/octet-stream` is answered with the
 //! value alone, byte for byte; `dir=true` asks for the directory where a key has the
 //! same name; `hidden=true` lists the hidden keys too.
 
+mod parameters;
+mod watch;
+
 use actix_web::http::Method;
 use actix_web::http::header::{ACCEPT, CONTENT_TYPE};
 use actix_web::{HttpRequest, HttpResponse, web};
 
-use super::v2_answer::{Answerer, BYTES, EtcdError, Listing, MAX_LISTING_DEPTH};
+use self::parameters::Parameters;
+use super::indices;
+use super::v2_answer::{Answerer, BYTES, EtcdError, put_cursor};
+use super::v2_json::{self, MAX_LISTING_DEPTH, Shown};
 use crate::http::request::body::{self, MAX_FORM_BYTES};
-use crate::http::request::condition::{self, Condition};
-use crate::http::request::form::{Form, parse_flag, parse_number};
-use crate::http::request::idempotency::request_id;
+use crate::http::request::form::Form;
+use crate::http::request::guard;
 use crate::http::resources::not_here;
-use crate::http::{ApiError, ClientState};
-use crate::kv::{Command, Compare, Consistency, Submission, Verdict};
+use crate::http::{ClientState, Connections, Protocol};
+use crate::kv::Consistency;
+use crate::kv::v2::{Error, ErrorCode, Event, Failure, Indexed, Listing, Operation, Write};
+
+const NO_IN_ORDER_KEYS: &str = "in-order keys need an order across keys, which CASPaxos does not \
+                                have; use PUT with prevExist=false, or a Raft cluster";
+const NO_DIRECTORIES: &str = "explicit directories need an order across keys, which CASPaxos does \
+                              not have; a directory exists while it contains a key";
 
 /// Every method on `/v2/keys` and below.
 pub async fn keys(
@@ -31,10 +41,12 @@ pub async fn keys(
     state: web::Data<ClientState>,
 ) -> HttpResponse {
     let answerer = Answerer::new(&state.cluster_id);
-    match handle(&request, payload, &state, &answerer).await {
+    let mut response = match handle(&request, payload, &state, &answerer).await {
         Ok(response) => response,
         Err(error) => answerer.error(&error),
-    }
+    };
+    indices::complete_term(&mut response, state.protocol);
+    response
 }
 
 /// Whatever else is asked for below `/v2`, in etcd's form of an error: some of its
@@ -50,82 +62,121 @@ async fn handle(
     answerer: &Answerer,
 ) -> Result<HttpResponse, EtcdError> {
     let method = request.method();
-    // What etcd serves and this server does not has an error code; what etcd does not
-    // serve either is refused in its words.
-    if *method == Method::POST {
-        return Err(ApiError::MethodNotAllowed("HEAD, GET, PUT, DELETE").into());
-    }
-    if ![Method::GET, Method::HEAD, Method::PUT, Method::DELETE].contains(method) {
-        return Ok(answerer.method_not_allowed());
+    let allowed = match state.protocol {
+        Protocol::Raft => "HEAD, GET, PUT, POST, DELETE",
+        Protocol::Caspaxos => "HEAD, GET, PUT, DELETE",
+    };
+    match *method {
+        Method::GET | Method::HEAD | Method::PUT | Method::DELETE => {}
+        Method::POST if state.protocol == Protocol::Raft => guard::check_form(request.headers())?,
+        Method::POST => return Err(EtcdError::Unsupported { allowed, cause: NO_IN_ORDER_KEYS }),
+        _ => return Ok(answerer.method_not_allowed(allowed)),
     }
     let path = request.uri().path().strip_prefix("/v2/keys").unwrap_or_default();
     let name = clean(&body::decode_path(path)?);
     let form = read_form(request, payload).await?;
     let parameters = Parameters::parse(&form, method)?;
+    if parameters.wait {
+        let watch = parameters.into_watch(name)?;
+        return Box::pin(watch::start(request, state, answerer, watch)).await;
+    }
     if *method == Method::GET || *method == Method::HEAD {
-        let wants_bytes = request.headers().get(ACCEPT).is_some_and(|media| media == BYTES);
-        return get(state, answerer, &name, &parameters, wants_bytes).await;
+        let response = get(request, state, answerer, &name, &parameters).await;
+        let is_found = response.as_ref().is_ok_and(|response| response.status().is_success());
+        state.metrics.operations().count(None, is_found);
+        return response;
     }
-    if name.is_empty() {
-        return Err(EtcdError::RootIsReadOnly);
+    let no_value = parameters.no_value_on_success;
+    let write = parameters.into_write(name, &form, request)?;
+    let action = write.operation.action();
+    let event = apply(state, write).await;
+    state.metrics.operations().count(Some(action), event.is_ok());
+    Ok(answerer.event(&event?, no_value)?)
+}
+
+async fn apply(state: &ClientState, write: Write) -> Result<Indexed<Event>, EtcdError> {
+    let is_delete = write.operation == Operation::Delete;
+    if write.dir && !is_delete && state.protocol == Protocol::Caspaxos {
+        return Err(EtcdError::Invalid { code: 209, cause: NO_DIRECTORIES.into() });
     }
-    if condition::PARAMETERS.iter().any(|name| form.is_ambiguous(name)) {
-        return Err(condition::contradiction().into());
+    if !write.is_plain() {
+        state.require_keyspace().await?;
     }
-    let condition = parameters.condition.with_headers(request)?;
-    let (command, action) = if *method == Method::PUT {
-        let value = form.get("value").cloned().unwrap_or_default();
-        body::check_value(&value)?;
-        condition.put(value)?
-    } else {
-        condition.delete()?
-    };
-    let key = body::key(&name)?;
-    let submission = Submission::new(command.clone(), request_id(request)?);
-    let answer = state.service.submit(key, submission).await.map_err(ApiError::from)?;
-    if answer.outcome.verdict == Verdict::Done {
-        return Ok(answerer.event(action, &name, &answer, parameters.no_value_on_success)?);
+    let prefix = (is_delete && !write.recursive).then(|| format!("{}/", write.name));
+    let code = if write.dir { ErrorCode::DirectoryNotEmpty } else { ErrorCode::NotAFile };
+    let mut result = state.service.write(write).await;
+    // A client that deletes an implicit directory must not conclude that it is gone.
+    if let (Err(Failure::Rejected(error)), Some(prefix)) = (&mut result, prefix)
+        && error.code == ErrorCode::KeyNotFound
+        && state.service.has_any(prefix, Consistency::Linearizable).await?
+    {
+        error.code = code;
     }
-    // Who deletes a directory must not believe that it is gone.
-    if answer.outcome.verdict == Verdict::NotFound && command == Command::Delete {
-        let has_any = state.service.has_any(format!("{name}/"), Consistency::Linearizable);
-        if has_any.await.map_err(ApiError::from)? {
-            return Err(EtcdError::is_directory(&name, &answer));
-        }
-    }
-    Err(EtcdError::precondition(&name, &command, &answer))
+    Ok(result?)
 }
 
 async fn get(
+    request: &HttpRequest,
     state: &ClientState,
     answerer: &Answerer,
     name: &str,
     parameters: &Parameters,
-    wants_bytes: bool,
 ) -> Result<HttpResponse, EtcdError> {
     let service = &state.service;
     let consistency = parameters.consistency(state.v2_reads);
-    let prefix = if name.is_empty() { String::new() } else { format!("{name}/") };
-    let has_any =
-        async || service.has_any(prefix.clone(), consistency).await.map_err(ApiError::from);
+    let has_any = async || service.has_any(format!("{name}/"), consistency).await;
+    let wants_bytes = request.headers().get(ACCEPT).is_some_and(|media| media == BYTES);
     if !(name.is_empty() || parameters.dir && has_any().await?) {
-        let key = body::key(name)?;
-        let found = service.get(key, consistency).await.map_err(ApiError::from)?;
-        if found.outcome.verdict == Verdict::Done {
-            return Ok(match wants_bytes {
-                true => answerer.value(&found)?,
-                false => answerer.found(name, &found)?,
-            });
-        }
-        if !has_any().await? {
-            return Err(EtcdError::precondition(name, &Command::Get, &found));
+        let found = service.get_node(body::key(name)?, consistency).await?;
+        // Only a listing yields the cursor from which an empty prefix can be watched.
+        let needs_cursor = parameters.recursive && state.protocol == Protocol::Caspaxos;
+        match &found.value {
+            Some(node) if node.dir => {}
+            Some(node) if wants_bytes => return Ok(answerer.value(&found, node)?),
+            Some(node) => return Ok(answerer.read(&found, v2_json::key(node))?),
+            None if needs_cursor || has_any().await? => {}
+            None => return Err(not_found(name, &found)),
         }
     }
-    let (name, depth, hidden) = (name.to_owned(), parameters.depth(), parameters.hidden);
-    let limit = parameters.limit.map_or(usize::MAX, |limit| limit as usize);
-    let render = move |listed| Listing::new(&name, &listed, depth, hidden, limit);
-    let listing = service.list(prefix, consistency, render).await.map_err(ApiError::from)?;
-    Ok(answerer.listing(listing)?)
+    let mut listed = list(request, state, name, parameters).await?;
+    if let Some(text) = listed.value.take() {
+        return Ok(answerer.read(&listed, text)?);
+    }
+    let mut response = answerer.error(&not_found(name, &listed));
+    put_cursor(listed.cursor.as_ref(), &mut response);
+    Ok(response)
+}
+
+/// A directory as JSON, if it exists.
+async fn list(
+    request: &HttpRequest,
+    state: &ClientState,
+    name: &str,
+    parameters: &Parameters,
+) -> Result<Indexed<Option<String>>, Failure> {
+    let &Parameters { recursive, hidden, limit, .. } = parameters;
+    let depth = if recursive { MAX_LISTING_DEPTH } else { 1 };
+    let shown = Shown { depth, hidden, limit: limit.map_or(usize::MAX, |limit| limit as usize) };
+    let own = name.to_owned();
+    let render = move |listed: Indexed<Listing>| {
+        listed.map(|listing| {
+            let exists = own.is_empty() || listing.directory.is_some() || !listing.nodes.is_empty();
+            exists.then(|| v2_json::listing(&own, &listing, shown))
+        })
+    };
+    // The limit counts the keys of all levels.
+    let is_deep = recursive || limit.is_some();
+    let consistency = parameters.consistency(state.v2_reads);
+    state
+        .service
+        .list_nodes(name.to_owned(), is_deep, consistency, Connections::id(request), render)
+        .await
+}
+
+fn not_found<T>(name: &str, read: &Indexed<T>) -> EtcdError {
+    let mut error = Error::at(ErrorCode::KeyNotFound, name, read.index);
+    error.position = read.position;
+    EtcdError::Rejected(error)
 }
 
 /// The path without its empty, `.` and `..` parts, and without the first slash.
@@ -143,7 +194,7 @@ pub(crate) fn clean(path: &str) -> String {
     parts.join("/")
 }
 
-/// The parameters of the query and of the body of a PUT, which is a form. What a
+/// The parameters of the query and of the body of a PUT or POST, which is a form. What a
 /// write says elsewhere would be lost in etcd; here it is refused.
 async fn read_form(request: &HttpRequest, payload: web::Payload) -> Result<Form, EtcdError> {
     const FORM: &str = "application/x-www-form-urlencoded";
@@ -153,8 +204,8 @@ async fn read_form(request: &HttpRequest, payload: web::Payload) -> Result<Form,
     let is_form = media_type.trim().eq_ignore_ascii_case(FORM);
     let body = body::read(payload, MAX_FORM_BYTES).await?;
     let body = match *request.method() {
-        Method::PUT if is_form || body.is_empty() => body,
-        Method::PUT => {
+        Method::PUT | Method::POST if is_form || body.is_empty() => body,
+        Method::PUT | Method::POST => {
             let why = format!("send the body as {FORM}, value=..., not as {media_type:?}");
             return Err(bad_form(why));
         }
@@ -168,112 +219,6 @@ async fn read_form(request: &HttpRequest, payload: web::Payload) -> Result<Form,
     let form = Form::parse(body, query).map_err(|error| bad_form(error.to_string()))?;
     form.check_known().map_err(|cause| EtcdError::Invalid { code: 209, cause })?;
     Ok(form)
-}
-
-struct Parameters {
-    condition: Condition,
-    recursive: bool,
-    dir: bool,
-    hidden: bool,
-    limit: Option<u64>,
-    no_value_on_success: bool,
-    quorum: Option<bool>,
-    consistency: Option<Consistency>,
-}
-
-impl Parameters {
-    /// Checks the parameters in etcd's order, so that the first complaint is
-    /// the same.
-    fn parse(form: &Form, method: &Method) -> Result<Parameters, EtcdError> {
-        let index = number(form, "prevIndex", 203)?.filter(|index| *index > 0);
-        number(form, "waitIndex", 203)?;
-        let recursive = flag(form, "recursive")?.unwrap_or(false);
-        flag(form, "sorted")?;
-        let wait = flag(form, "wait")?.unwrap_or(false);
-        let dir = flag(form, "dir")?.unwrap_or(false);
-        let hidden = flag(form, "hidden")?.unwrap_or(false);
-        let limit = number(form, "limit", 209)?;
-        let quorum = flag(form, "quorum")?;
-        let stream = flag(form, "stream")?.unwrap_or(false);
-        if wait && *method != Method::GET {
-            return Err(invalid(209, "\"wait\" can only be used with GET requests"));
-        }
-        let value = form.get("prevValue").cloned();
-        if value.as_ref().is_some_and(|value| value.is_empty()) {
-            return Err(invalid(201, "\"prevValue\" cannot be empty"));
-        }
-        let no_value_on_success = flag(form, "noValueOnSuccess")?.unwrap_or(false);
-        let ttl = number(form, "ttl", 202)?;
-        let prev_exist = match form.get("prevExist") {
-            None => None,
-            Some(_) => Some(
-                parse_flag(form.text("prevExist"))
-                    .ok_or_else(|| invalid(209, "invalid value for prevExist"))?,
-            ),
-        };
-        let refresh = flag(form, "refresh")?.unwrap_or(false);
-        let consistency = form.get("consistency").map(|_| form.text("consistency").parse());
-        let consistency = consistency.transpose().map_err(ApiError::from)?;
-        let is_write = *method == Method::PUT || *method == Method::DELETE;
-        for (is_given, why) in [
-            (wait || stream, "watches are not supported"),
-            (ttl.is_some() || refresh, "times to live are not supported"),
-            (dir && is_write, "directories are implicit: write or delete the keys in them"),
-            (recursive && is_write, "recursive deletion is not supported: delete key by key"),
-        ] {
-            if is_given {
-                return Err(invalid(209, why));
-            }
-        }
-        let compare = Compare { value, index };
-        Ok(Parameters {
-            condition: Condition { exists: prev_exist, compare },
-            recursive,
-            dir,
-            hidden,
-            limit,
-            no_value_on_success,
-            quorum,
-            consistency,
-        })
-    }
-
-    /// How many levels of a directory are listed.
-    fn depth(&self) -> usize {
-        if self.recursive { MAX_LISTING_DEPTH } else { 1 }
-    }
-
-    /// What the read promises: the stronger of what `quorum` and `consistency`
-    /// ask for, or `default` when neither says.
-    fn consistency(&self, default: Consistency) -> Consistency {
-        match (self.quorum, self.consistency) {
-            (Some(true), _) | (_, Some(Consistency::Linearizable)) => Consistency::Linearizable,
-            (Some(false), _) | (_, Some(Consistency::Stale)) => Consistency::Stale,
-            (None, None) => default,
-        }
-    }
-}
-
-fn invalid(code: u16, cause: &str) -> EtcdError {
-    EtcdError::Invalid { code, cause: cause.to_string() }
-}
-
-/// A number that is given, if only as an empty text, must be one: a condition
-/// that was lost on its way must not become a write without it.
-fn number(form: &Form, name: &str, code: u16) -> Result<Option<u64>, EtcdError> {
-    if form.get(name).is_none() {
-        return Ok(None);
-    }
-    let number = parse_number(form.text(name));
-    number.map(Some).ok_or_else(|| invalid(code, &format!("invalid value for {name:?}")))
-}
-
-fn flag(form: &Form, name: &str) -> Result<Option<bool>, EtcdError> {
-    if form.get(name).is_none() {
-        return Ok(None);
-    }
-    let flag = parse_flag(form.text(name));
-    flag.map(Some).ok_or_else(|| invalid(209, &format!("invalid value for {name:?}")))
 }
 
 #[cfg(test)]
@@ -291,43 +236,6 @@ mod tests {
             ("/../..", ""),
         ] {
             assert_eq!(clean(path), name, "{path:?}");
-        }
-    }
-
-    #[test]
-    fn the_stronger_of_quorum_and_consistency_counts() {
-        use Consistency::{Linearizable, Stale};
-        let table = [
-            // What a read gets by default, on either kind of node.
-            ("", Linearizable, Stale),
-            ("quorum=true", Linearizable, Linearizable),
-            ("quorum=false", Stale, Stale),
-            ("consistency=linearizable", Linearizable, Linearizable),
-            ("consistency=stale", Stale, Stale),
-            ("quorum=true&consistency=stale", Linearizable, Linearizable),
-            ("quorum=false&consistency=linearizable", Linearizable, Linearizable),
-        ];
-        for (query, by_default, on_stale) in table {
-            let form = Form::parse("", query).unwrap();
-            let parameters = Parameters::parse(&form, &Method::GET).unwrap();
-            assert_eq!(parameters.consistency(Linearizable), by_default, "{query}");
-            assert_eq!(parameters.consistency(Stale), on_stale, "{query}");
-        }
-        let form = Form::parse("", "consistency=eventual").unwrap();
-        assert!(Parameters::parse(&form, &Method::GET).is_err());
-    }
-
-    #[test]
-    fn what_is_not_supported_is_refused() {
-        for (query, method) in [
-            ("wait=true", Method::GET),
-            ("ttl=5", Method::PUT),
-            ("dir=true", Method::PUT),
-            ("recursive=true", Method::DELETE),
-            ("refresh=true", Method::PUT),
-        ] {
-            let form = Form::parse("", query).unwrap();
-            assert!(Parameters::parse(&form, &method).is_err(), "{query}");
         }
     }
 }

@@ -1,77 +1,26 @@
 //! How etcd's v2 API answers: events, listings and errors as JSON.
 
-use std::collections::BTreeMap;
-
 use actix_web::http::StatusCode;
-use actix_web::http::header::ALLOW;
+use actix_web::http::header::{ALLOW, HeaderName, HeaderValue};
 use actix_web::{HttpResponse, HttpResponseBuilder, ResponseError};
 use serde::Serialize;
 
 use super::indices::Indices;
+use super::v2_json::{self, line};
 use crate::http::ApiError;
 use crate::http::connection::sending::Sending;
 use crate::identity::OwnCluster;
-use crate::kv::{Answer, Command, Compare, Listed, Outcome, Record, Refusal, Verdict};
+use crate::kv::Refusal;
+use crate::kv::v2::{Action, Cursor, Error, ErrorCode, Event, Failure, Indexed, Node};
 
 /// The header that carries the cluster's id.
 const CLUSTER_HEADER: &str = "X-Etcd-Cluster-Id";
 
-/// How deep a recursive listing goes; deeper directories show without their
-/// keys.
-pub const MAX_LISTING_DEPTH: usize = 64;
+/// The header that carries the cursor of a listing or a prefix watch.
+const CURSOR_HEADER: HeaderName = HeaderName::from_static("x-gryadka-cursor");
 
 /// The media type of a value alone.
 pub const BYTES: &str = "application/octet-stream";
-
-#[derive(Serialize)]
-struct Event {
-    action: &'static str,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    node: Option<Node>,
-    #[serde(rename = "prevNode", skip_serializing_if = "Option::is_none")]
-    prev_node: Option<Node>,
-}
-
-#[derive(Serialize)]
-#[serde(rename_all = "camelCase")]
-struct Node {
-    #[serde(skip_serializing_if = "String::is_empty")]
-    key: String,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    value: Option<String>,
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
-    dir: bool,
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    nodes: Vec<Node>,
-    #[serde(skip_serializing_if = "is_zero")]
-    modified_index: u64,
-    #[serde(skip_serializing_if = "is_zero")]
-    created_index: u64,
-}
-
-fn is_zero(index: &u64) -> bool {
-    *index == 0
-}
-
-impl Node {
-    fn leaf(name: &str, record: &Record) -> Node {
-        Node {
-            key: format!("/{name}"),
-            // JSON has no bytes: what is not UTF-8 shows as U+FFFD, as in etcd.
-            value: record.value.as_ref().map(|v| String::from_utf8_lossy(v).into_owned()),
-            dir: false,
-            nodes: Vec::new(),
-            modified_index: record.modified_index,
-            created_index: record.created_index,
-        }
-    }
-
-    /// An implicit directory: it began with the first of its keys.
-    fn directory(name: &str, index: u64, nodes: Vec<Node>) -> Node {
-        let key = if name.is_empty() { String::new() } else { format!("/{name}") };
-        Node { key, value: None, dir: true, nodes, modified_index: index, created_index: index }
-    }
-}
 
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
@@ -96,44 +45,31 @@ pub enum EtcdError {
     },
     /// The root directory cannot be written.
     RootIsReadOnly,
-    /// The key is not as the command wants it.
-    Precondition {
-        /// The status of the answer.
-        status: StatusCode,
-        /// etcd's error code.
-        code: u16,
-        /// What is not as it should be.
-        cause: String,
-        /// Where the answer stands.
-        indices: Indices,
+    /// The state of the keys does not permit the request.
+    Rejected(Error),
+    /// etcd has this method and the protocol does not.
+    Unsupported {
+        /// The methods that it has.
+        allowed: &'static str,
+        /// Why, and what to use instead.
+        cause: &'static str,
     },
     /// Any other failure.
     Api(ApiError),
 }
 
-impl EtcdError {
-    /// The error of a command that is for a key, and names a directory.
-    pub fn is_directory(name: &str, answer: &Answer) -> Self {
-        let (status, cause) = (StatusCode::FORBIDDEN, format!("/{name}"));
-        EtcdError::Precondition { status, code: 102, cause, indices: answer.into() }
+impl From<Failure> for EtcdError {
+    fn from(failure: Failure) -> Self {
+        match failure {
+            Failure::Rejected(error) => EtcdError::Rejected(error),
+            Failure::Refused(refusal) => refusal.into(),
+        }
     }
+}
 
-    /// The error of a command that did not take place.
-    pub fn precondition(name: &str, command: &Command, answer: &Answer) -> Self {
-        let outcome = &answer.outcome;
-        let cause = format!("/{name}");
-        let (status, code, cause) = match outcome.verdict {
-            Verdict::NotFound => (StatusCode::NOT_FOUND, 100, cause),
-            Verdict::AlreadyExists => (StatusCode::PRECONDITION_FAILED, 105, cause),
-            Verdict::CompareFailed => {
-                let cause = compare_cause(command, &outcome.before);
-                (StatusCode::PRECONDITION_FAILED, 101, cause)
-            }
-            Verdict::Done | Verdict::NotANumber | Verdict::IdReused | Verdict::Superseded => {
-                (StatusCode::PRECONDITION_FAILED, 101, cause)
-            }
-        };
-        EtcdError::Precondition { status, code, cause, indices: answer.into() }
+impl From<Refusal> for EtcdError {
+    fn from(refusal: Refusal) -> Self {
+        EtcdError::Api(refusal.into())
     }
 }
 
@@ -143,37 +79,11 @@ impl From<ApiError> for EtcdError {
     }
 }
 
-/// The keys of an implicit directory, as JSON.
-pub struct Listing {
-    text: String,
-    indices: Indices,
-}
-
-impl Listing {
-    /// The first `limit` keys in their order, of so many levels. Names that begin with an
-    /// underscore are hidden, as in etcd, unless they are asked for.
-    pub fn new(name: &str, listed: &Listed, depth: usize, hidden: bool, limit: usize) -> Self {
-        let prefix_bytes = if name.is_empty() { 0 } else { name.len() + 1 };
-        let entries = listed.records.iter();
-        let entries = entries.map(|(key, record)| (&key.as_str()[prefix_bytes..], record));
-        let mut shown = 0;
-        // What is hidden does not count, but a directory shows that has nothing else.
-        let entries = entries.take_while(|(path, _)| {
-            shown += usize::from(hidden || !path.split('/').any(|name| name.starts_with('_')));
-            shown <= limit
-        });
-        let entries: Vec<Entry> = entries.collect();
-        let began = first_index(&entries);
-        let node = Node::directory(name, began, children(name, &entries, depth, hidden));
-        let event = Event { action: "get", node: Some(node), prev_node: None };
-        Listing { text: line(&event), indices: listed.into() }
+/// Adds the cursor header to a finished response.
+pub fn put_cursor(cursor: Option<&Cursor>, response: &mut HttpResponse) {
+    if let Some(Ok(value)) = cursor.map(|cursor| HeaderValue::from_str(cursor.as_str())) {
+        response.headers_mut().insert(CURSOR_HEADER, value);
     }
-}
-
-fn line(body: &impl Serialize) -> String {
-    let mut text = serde_json::to_string(body).expect("plain data is JSON");
-    text.push('\n');
-    text
 }
 
 /// Puts the cluster's id on an answer. Clients remember the first that they see, so there is
@@ -211,60 +121,43 @@ impl Answerer {
         response
     }
 
-    /// The answer to a write that took place.
-    pub fn event(
-        &self,
-        action: &'static str,
-        name: &str,
-        answer: &Answer,
-        no_value: bool,
-    ) -> Result<HttpResponse, ApiError> {
-        let Outcome { before, after, .. } = &answer.outcome;
-        let is_created = after.is_live() && !before.is_live();
+    /// The headers of a successful response.
+    pub fn success<T>(&self, result: &Indexed<T>) -> HttpResponseBuilder {
+        let mut response = self.head(HttpResponse::Ok(), result.into());
+        if let Some(cursor) = &result.cursor {
+            response.insert_header((CURSOR_HEADER, cursor.as_str()));
+        }
+        response
+    }
+
+    /// The response to a write that took place.
+    pub fn event(&self, written: &Indexed<Event>, no_value: bool) -> Result<HttpResponse, Refusal> {
+        let event = &written.value;
+        let is_created =
+            matches!(event.action, Action::Create | Action::Set) && event.prev_node.is_none();
         let status = if is_created { StatusCode::CREATED } else { StatusCode::OK };
-        let has_previous = before.is_live();
-        let event = if no_value && after.is_live() {
-            Event { action, node: None, prev_node: None }
-        } else {
-            Event {
-                action,
-                node: Some(Node::leaf(name, after)),
-                prev_node: has_previous.then(|| Node::leaf(name, before)),
-            }
+        let text = match no_value && !event.action.is_removal() {
+            true => v2_json::action(event),
+            false => v2_json::event(event, None, None),
         };
-        let body = Sending::of_change(line(&event).into())?;
-        Ok(self.head(HttpResponse::build(status), answer.into()).body(body))
+        Ok(self.success(written).status(status).body(Sending::of_change(text.into())?))
     }
 
-    /// The answer to a read, which counts until it is sent.
-    fn text_of_read(&self, indices: Indices, text: String) -> Result<HttpResponse, ApiError> {
-        let body = Sending::new(text.into())?;
-        Ok(self.head(HttpResponse::Ok(), indices).body(body))
+    /// The response to a read, which counts until it is sent.
+    pub fn read<T>(&self, read: &Indexed<T>, text: String) -> Result<HttpResponse, Refusal> {
+        Ok(self.success(read).body(Sending::new(text.into())?))
     }
 
-    /// The answer to a read that found the key.
-    pub fn found(&self, name: &str, answer: &Answer) -> Result<HttpResponse, ApiError> {
-        let node = Some(Node::leaf(name, &answer.outcome.after));
-        let event = Event { action: "get", node, prev_node: None };
-        self.text_of_read(answer.into(), line(&event))
-    }
-
-    /// The answer to a read that found the key and asks for its value alone.
-    pub fn value(&self, answer: &Answer) -> Result<HttpResponse, ApiError> {
-        let body = Sending::new(answer.outcome.after.value.clone().unwrap_or_default())?;
-        let mut head = self.head(HttpResponse::Ok(), answer.into());
-        Ok(head.content_type(BYTES).body(body))
-    }
-
-    /// The answer to a read that found a directory.
-    pub fn listing(&self, listing: Listing) -> Result<HttpResponse, ApiError> {
-        self.text_of_read(listing.indices, listing.text)
+    /// The response to a read that asks for the value alone.
+    pub fn value<T>(&self, read: &Indexed<T>, node: &Node) -> Result<HttpResponse, Refusal> {
+        let body = Sending::new(node.value.clone().unwrap_or_default())?;
+        Ok(self.success(read).content_type(BYTES).body(body))
     }
 
     /// etcd's plain text for a method that it does not know.
-    pub fn method_not_allowed(&self) -> HttpResponse {
+    pub fn method_not_allowed(&self, allowed: &'static str) -> HttpResponse {
         HttpResponse::MethodNotAllowed()
-            .insert_header((ALLOW, "HEAD, GET, PUT, DELETE"))
+            .insert_header((ALLOW, allowed))
             .content_type("text/plain; charset=utf-8")
             .body("Method Not Allowed\n")
     }
@@ -277,8 +170,12 @@ impl Answerer {
                 (HttpResponse::BadRequest(), *code, cause.clone(), none, None)
             }
             EtcdError::RootIsReadOnly => (HttpResponse::BadRequest(), 107, "/".into(), none, None),
-            EtcdError::Precondition { status, code, cause, indices } => {
-                (HttpResponse::build(*status), *code, cause.clone(), *indices, None)
+            EtcdError::Rejected(error) => {
+                let response = HttpResponse::build(status(error.code));
+                (response, error.code as u16, error.cause.clone(), error.into(), None)
+            }
+            EtcdError::Unsupported { allowed, cause } => {
+                (ApiError::MethodNotAllowed(allowed).response(), 209, cause.to_string(), none, None)
             }
             EtcdError::Api(error) => {
                 let code = match error {
@@ -300,100 +197,34 @@ impl Answerer {
     }
 }
 
-fn message(code: u16) -> &'static str {
+/// etcd's message for an error code.
+pub fn message(code: u16) -> &'static str {
     match code {
         100 => "Key not found",
         101 => "Compare failed",
         102 => "Not a file",
+        104 => "Not a directory",
         105 => "Key already exists",
         107 => "Root is read only",
+        108 => "Directory not empty",
         110 => "The request requires user authentication",
         201 => "PrevValue is Required in POST form",
         202 => "The given TTL in POST form is not a number",
         203 => "The given index in POST form is not a number",
         209 => "Invalid field",
         210 => "Invalid POST form",
+        211 => "Value provided on refresh",
+        212 => "A TTL must be provided on refresh",
+        401 => "The event in requested index is outdated and cleared",
         _ => "Internal Error",
     }
 }
 
-/// What differed, the wanted one first.
-fn compare_cause(command: &Command, found: &Record) -> String {
-    let (Command::CompareAndSwap(Compare { value, index }, _)
-    | Command::CompareAndDelete(Compare { value, index })) = command
-    else {
-        return String::new();
-    };
-    let mut causes = Vec::new();
-    if let Some(wanted) = value.as_ref().filter(|wanted| Some(*wanted) != found.value.as_ref()) {
-        let found = found.value.as_deref().unwrap_or_default();
-        let text = String::from_utf8_lossy;
-        causes.push(format!("[{} != {}]", text(wanted), text(found)));
-    }
-    if let Some(wanted) = index.filter(|wanted| *wanted != found.modified_index) {
-        causes.push(format!("[{wanted} != {}]", found.modified_index));
-    }
-    causes.join(" ")
-}
-
-type Entry<'a> = (&'a str, &'a Record);
-
-fn first_index(entries: &[Entry]) -> u64 {
-    entries.iter().map(|(_, record)| record.created_index).min().unwrap_or(0)
-}
-
-/// The nodes of a directory from the entries below it; `depth` counts this
-/// level and those below, `hidden` says whether hidden ones are among them.
-fn children(parent: &str, entries: &[Entry], depth: usize, hidden: bool) -> Vec<Node> {
-    if depth == 0 {
-        return Vec::new();
-    }
-    let mut leaves: BTreeMap<&str, &Record> = BTreeMap::new();
-    let mut directories: BTreeMap<&str, Vec<Entry>> = BTreeMap::new();
-    let is_shown = |(path, _): &&Entry| hidden || !path.starts_with('_');
-    for (path, record) in entries.iter().filter(is_shown) {
-        match path.split_once('/') {
-            None => {
-                leaves.insert(path, record);
-            }
-            Some((first, rest)) => directories.entry(first).or_default().push((rest, record)),
-        }
-    }
-    let full = |name: &str| {
-        if parent.is_empty() { name.to_string() } else { format!("{parent}/{name}") }
-    };
-    let mut nodes: Vec<Node> =
-        leaves.iter().map(|(name, record)| Node::leaf(&full(name), record)).collect();
-    nodes.extend(directories.iter().map(|(name, below)| {
-        let name = full(name);
-        Node::directory(&name, first_index(below), children(&name, below, depth - 1, hidden))
-    }));
-    nodes.sort_by(|a, b| a.key.cmp(&b.key));
-    nodes
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn record(index: u64) -> Record {
-        Record { value: Some("v".into()), created_index: index, modified_index: index }
-    }
-
-    #[test]
-    fn a_listing_groups_by_directory_and_hides_underscores() {
-        let records = [("a", 3), ("b!", 9), ("b/c", 5), ("b/d/e", 4), ("_h", 1), ("b/_h", 2)];
-        let records: Vec<_> = records.map(|(key, index)| (key, record(index))).into();
-        let entries: Vec<_> = records.iter().map(|(key, record)| (*key, record)).collect();
-        let keys = |nodes: &[Node]| nodes.iter().map(|n| n.key.clone()).collect::<Vec<_>>();
-        let flat = children("x", &entries, 1, false);
-        assert_eq!(keys(&flat), ["/x/a", "/x/b", "/x/b!"]);
-        assert!(flat[1].dir && flat[1].nodes.is_empty() && flat[1].created_index == 2);
-        let deep = children("x", &entries, MAX_LISTING_DEPTH, false);
-        assert_eq!(keys(&deep[1].nodes), ["/x/b/c", "/x/b/d"]);
-        assert_eq!(keys(&deep[1].nodes[1].nodes), ["/x/b/d/e"]);
-        let all = children("x", &entries, MAX_LISTING_DEPTH, true);
-        assert_eq!(keys(&all), ["/x/_h", "/x/a", "/x/b", "/x/b!"]);
-        assert_eq!(keys(&all[2].nodes), ["/x/b/_h", "/x/b/c", "/x/b/d"]);
+fn status(code: ErrorCode) -> StatusCode {
+    match code {
+        ErrorCode::KeyNotFound => StatusCode::NOT_FOUND,
+        ErrorCode::NotAFile | ErrorCode::DirectoryNotEmpty => StatusCode::FORBIDDEN,
+        ErrorCode::CompareFailed | ErrorCode::NodeExists => StatusCode::PRECONDITION_FAILED,
+        _ => StatusCode::BAD_REQUEST,
     }
 }

@@ -24,6 +24,8 @@ pub struct Activity {
     pub(super) stage: Cell<Stage>,
     /// Whether the request has a body that was not read to its end.
     has_more: Cell<bool>,
+    /// Whether a response without a known end is being sent.
+    pub(super) is_streaming: Cell<bool>,
     /// Who reads, or was not let read.
     reader: RefCell<Option<Waker>>,
 }
@@ -54,6 +56,7 @@ impl Activity {
         Rc::new(Activity {
             stage: Cell::new(Stage::waiting()),
             has_more: Cell::new(false),
+            is_streaming: Cell::new(false),
             reader: RefCell::default(),
         })
     }
@@ -96,6 +99,7 @@ impl Activity {
     /// Since when it waits for a request, if it does.
     pub(super) fn idle_since(&self) -> Option<Instant> {
         match self.stage.get() {
+            Stage::Waiting { .. } if self.is_streaming.get() => None,
             Stage::Waiting { until, .. } => Some(until - TIMEOUT),
             Stage::Answering | Stage::ReadingBody { .. } | Stage::Ended | Stage::Dismissed => None,
         }
@@ -118,6 +122,26 @@ impl Activity {
         {
             reader.wake();
         }
+    }
+}
+
+/// While it exists, the connection has no idle timeout and fails when the client disconnects.
+pub(crate) struct Streaming(Rc<Activity>);
+
+impl Streaming {
+    pub(super) fn begin(activity: Rc<Activity>) -> Self {
+        activity.is_streaming.set(true);
+        Streaming(activity)
+    }
+}
+
+impl Drop for Streaming {
+    fn drop(&mut self) {
+        self.0.is_streaming.set(false);
+        self.0.enter(match self.0.stage.get() {
+            Stage::Waiting { .. } => Stage::waiting(),
+            stage => stage,
+        });
     }
 }
 

@@ -1,14 +1,56 @@
 //! The cap on connections of a listener.
+//!
+//! A connection that watches moves to a separate pool, so that watchers cannot crowd out other
+//! clients. It stays there between watches and returns with its next ordinary request.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::rc::Rc;
 
 use actix_web::HttpRequest;
 use actix_web::dev::Extensions;
+use actix_web::http::Method;
 use prometheus::IntGauge;
 
+use super::activity::Streaming;
 use crate::http::{Activity, ApiError};
+use crate::kv::Refusal;
+
+thread_local! {
+    /// The watching connections of all listeners, which share the process's descriptors.
+    static WATCHING: Rc<Pool> = Rc::default();
+}
+
+/// Connections that share a cap, in order of arrival.
+#[derive(Default)]
+struct Pool {
+    members: RefCell<BTreeMap<u64, Rc<Activity>>>,
+    next: Cell<u64>,
+}
+
+impl Pool {
+    /// Adds a connection and returns its number. A full pool closes its longest idle one.
+    fn join(&self, activity: &Rc<Activity>, cap: usize) -> Option<u64> {
+        let mut members = self.members.borrow_mut();
+        if members.len() >= cap {
+            let idle = members.iter().filter_map(|(number, it)| Some((it.idle_since()?, *number)));
+            let (_, number) = idle.min()?;
+            members.remove(&number)?.dismiss();
+        }
+        let number = self.next.replace(self.next.get() + 1);
+        members.insert(number, activity.clone());
+        Some(number)
+    }
+
+    fn leave(&self, number: u64) {
+        self.members.borrow_mut().remove(&number);
+    }
+
+    fn len(&self) -> usize {
+        self.members.borrow().len()
+    }
+}
 
 /// The connections of a listener.
 #[derive(Clone)]
@@ -16,24 +58,50 @@ pub struct Connections(Rc<Listed>);
 
 struct Listed {
     cap: usize,
-    /// Those that are served, in the order in which they came.
-    served: RefCell<BTreeMap<u64, Rc<Activity>>>,
-    next: Cell<u64>,
+    served: Pool,
+    watch_cap: usize,
+    watching: Rc<Pool>,
+    /// How many of the watching connections belong to this listener.
+    own_watching: Cell<usize>,
     /// How many are served, where somebody wants to know.
     gauge: Option<IntGauge>,
 }
 
-impl Listed {
-    fn show(&self, served: usize) {
-        self.gauge.iter().for_each(|gauge| gauge.set(served as i64));
-    }
+/// The pool of a connection, and its number there.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Slot {
+    Served(u64),
+    Watching(u64),
 }
 
 /// Lives as long as its connection.
 struct Connection {
     listed: Rc<Listed>,
-    /// Its place among those that are served; `None` when it is beyond the cap.
-    number: Option<u64>,
+    activity: Rc<Activity>,
+    /// `None` when it is beyond the cap.
+    slot: Cell<Option<Slot>>,
+}
+
+impl Connection {
+    fn is_watching(&self) -> bool {
+        matches!(self.slot.get(), Some(Slot::Watching(_)))
+    }
+
+    fn join_served(&self) {
+        self.move_to(self.listed.served.join(&self.activity, self.listed.cap).map(Slot::Served));
+    }
+
+    fn move_to(&self, slot: Option<Slot>) {
+        let Listed { served, watching, own_watching, gauge, .. } = &*self.listed;
+        let others = own_watching.get() - usize::from(self.is_watching());
+        match self.slot.replace(slot) {
+            Some(Slot::Served(number)) => served.leave(number),
+            Some(Slot::Watching(number)) => watching.leave(number),
+            None => {}
+        }
+        own_watching.set(others + usize::from(self.is_watching()));
+        gauge.iter().for_each(|gauge| gauge.set((served.len() + own_watching.get()) as i64));
+    }
 }
 
 impl Connections {
@@ -43,8 +111,14 @@ impl Connections {
     /// Serves so many connections, and shows in a gauge how many there are; those beyond
     /// get 503 and are closed.
     pub fn new(cap: usize, gauge: Option<IntGauge>) -> Self {
-        let (served, next) = (RefCell::default(), Cell::new(0));
-        Connections(Rc::new(Listed { cap, served, next, gauge }))
+        Self::with_watch_cap(cap, cap, gauge)
+    }
+
+    /// Also admits watchers while all listeners together have fewer than `watch_cap`.
+    pub(crate) fn with_watch_cap(cap: usize, watch_cap: usize, gauge: Option<IntGauge>) -> Self {
+        let (served, watching, own_watching) =
+            (Pool::default(), WATCHING.with(Rc::clone), Cell::new(0));
+        Connections(Rc::new(Listed { cap, served, watch_cap, watching, own_watching, gauge }))
     }
 
     /// The connections that are served.
@@ -52,43 +126,56 @@ impl Connections {
         self.0.cap
     }
 
+    /// The watching connections of this listener.
+    pub(crate) fn watching_here(&self) -> usize {
+        self.0.own_watching.get()
+    }
+
+    /// The watching connections of all listeners.
+    pub(crate) fn watching_anywhere(&self) -> usize {
+        self.0.watching.len()
+    }
+
     /// Notes a new connection in its extensions. When all are in use, the one that has
     /// waited longest for a request ends in favour of it.
     pub fn note(&self, extensions: &mut Extensions, activity: Rc<Activity>) {
-        let mut served = self.0.served.borrow_mut();
-        if served.len() >= self.0.cap {
-            let idle = served.iter().filter_map(|(number, it)| Some((it.idle_since()?, *number)));
-            if let Some(idle) = idle.min().and_then(|(_, number)| served.remove(&number)) {
-                idle.dismiss();
-            }
-        }
-        let number = (served.len() < self.0.cap).then(|| {
-            let number = self.0.next.replace(self.0.next.get() + 1);
-            served.insert(number, activity);
-            number
-        });
-        self.0.show(served.len());
-        extensions.insert(Connection { listed: self.0.clone(), number });
+        let connection = Connection { listed: self.0.clone(), activity, slot: Cell::new(None) };
+        connection.join_served();
+        extensions.insert(connection);
     }
 
     /// An error for a request on a connection beyond the cap.
     pub fn check(request: &HttpRequest) -> Result<(), ApiError> {
-        match request.conn_data::<Connection>() {
-            Some(Connection { number: None, listed }) => {
-                Err(ApiError::TooManyConnections(listed.cap))
-            }
-            Some(_) | None => Ok(()),
+        let Some(connection) = request.conn_data::<Connection>() else { return Ok(()) };
+        let may_watch =
+            || request.method() == Method::GET && request.query_string().contains("wait=");
+        if connection.is_watching() && !may_watch() {
+            connection.join_served();
         }
+        connection.slot.get().map(drop).ok_or(ApiError::TooManyConnections(connection.listed.cap))
+    }
+
+    /// Identifies the request's connection; 0 if it is unknown.
+    pub(crate) fn id(request: &HttpRequest) -> u64 {
+        let hasher = BuildHasherDefault::<DefaultHasher>::new();
+        request.peer_addr().map_or(0, |address| hasher.hash_one(address))
+    }
+
+    /// Moves the request's connection to the watchers. `None` if no listener tracks it.
+    pub(crate) fn begin_watch(request: &HttpRequest) -> Result<Option<Streaming>, Refusal> {
+        let Some(connection) = request.conn_data::<Connection>() else { return Ok(None) };
+        let Connection { listed, activity, .. } = connection;
+        if !connection.is_watching() {
+            let number = listed.watching.join(activity, listed.watch_cap);
+            connection.move_to(Some(Slot::Watching(number.ok_or(Refusal::Overloaded)?)));
+        }
+        Ok(Some(Streaming::begin(activity.clone())))
     }
 }
 
 impl Drop for Connection {
     fn drop(&mut self) {
-        if let Some(number) = self.number {
-            let mut served = self.listed.served.borrow_mut();
-            served.remove(&number);
-            self.listed.show(served.len());
-        }
+        self.move_to(None);
     }
 }
 
@@ -107,7 +194,7 @@ mod tests {
     }
 
     fn is_served(extensions: &Extensions) -> bool {
-        extensions.get::<Connection>().is_some_and(|connection| connection.number.is_some())
+        extensions.get::<Connection>().is_some_and(|connection| connection.slot.get().is_some())
     }
 
     #[actix_web::test]

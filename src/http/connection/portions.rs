@@ -11,6 +11,7 @@
 //!   than a portion, in bytes and, where the length is not known, in lines, since
 //!   each chunk has a line; who has more, at once or piece by piece, [waits for
 //!   another turn](super::turns);
+//! - during a watch the connection is read only to notice a disconnect;
 //! - after the last answer nothing is taken: what comes is thrown away for a moment,
 //!   so that the system does not throw away the answer, and the connection ends;
 //! - a connection on which nobody is being answered ends after a while, whatever
@@ -24,6 +25,7 @@ use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use actix_web::web::{Buf, Bytes};
+use socket2::{SockRef, TcpKeepalive};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 use tokio::time::{Instant, Sleep, sleep};
@@ -36,6 +38,9 @@ use super::turns::{PORTION_BYTES, Turn, wait_for_turn};
 
 /// How long it is waited, after the last answer, that nothing comes any more.
 const LAST_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// How often the system probes a silent watcher, whose host may have vanished.
+const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(15);
 
 /// A connection, with TLS or without.
 pub type Stream = Either<TcpStream, Box<TlsStream<TcpStream>>>;
@@ -54,6 +59,7 @@ pub struct Portions {
     is_blocked: bool,
     /// Whether nothing more is sent.
     is_shut: bool,
+    has_keepalive: bool,
 }
 
 impl Portions {
@@ -69,6 +75,7 @@ impl Portions {
             held: Bytes::new(),
             is_blocked: false,
             is_shut: false,
+            has_keepalive: false,
         }
     }
 
@@ -125,6 +132,27 @@ impl Portions {
         Some(!self.is_blocked && !self.waits.get())
     }
 
+    /// Fails when the client of a streaming response has gone. Holds back pipelined requests,
+    /// up to one portion.
+    #[cold]
+    fn poll_disconnect(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        self.activity.wakes(cx.waker());
+        if !std::mem::replace(&mut self.has_keepalive, true) {
+            let probes = TcpKeepalive::new().with_time(KEEPALIVE_INTERVAL);
+            SockRef::from(self.tcp())
+                .set_tcp_keepalive(&probes.with_interval(KEEPALIVE_INTERVAL))?;
+        }
+        loop {
+            let mut bytes = [0; 512];
+            let mut buf = ReadBuf::new(&mut bytes);
+            ready!(Pin::new(&mut self.stream).poll_read(cx, &mut buf))?;
+            if buf.filled().is_empty() || self.held.len() > PORTION_BYTES {
+                return Poll::Ready(Err(io::ErrorKind::ConnectionAborted.into()));
+            }
+            self.held = [&self.held, buf.filled()].concat().into();
+        }
+    }
+
     /// How many of these bytes this turn takes.
     fn take(&mut self, bytes: &mut [u8]) -> usize {
         let stage = self.activity.stage.get();
@@ -178,6 +206,9 @@ impl AsyncRead for Portions {
         buf: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
         let this = self.get_mut();
+        if this.activity.is_streaming.get() {
+            return this.poll_disconnect(cx);
+        }
         match this.may_read(cx) {
             Some(true) => {}
             Some(false) => return Poll::Pending,

@@ -160,6 +160,11 @@ const FIGURES: &[Figure] = &[
     figure(Kind::Gauge, "gryadka_log_written_bytes", "disk/writtenBytes", &[], "Size of the store, including data that compaction will remove."),
     figure(Kind::Gauge, "gryadka_log_live_bytes", "disk/liveBytes", &[], "Size of the live data in the store."),
     figure(Kind::Gauge, "gryadka_disk_full", "disk/isFull", &[], "1 if writes are rejected because the disk is full."),
+    figure(Kind::Gauge, "gryadka_watchers", "underWay/watchers", &[], "Open watches."),
+    figure(Kind::Counter, "gryadka_watch_events_total", "underWay/watchEvents", &[], "Events queued for watchers."),
+    figure(Kind::Counter, "gryadka_watchers_dropped_total", "underWay/droppedWatchers", &[], "Watches ended because the client fell too far behind."),
+    figure(Kind::Gauge, "gryadka_ttl_keys", "underWay/ttlKeys", &[], "Keys and directories whose TTL this node tracks."),
+    figure(Kind::Counter, "gryadka_expired_keys_total", "underWay/expiredKeys", &[], "Expiries applied (Raft) or performed (CASPaxos) by this node."),
     // CASPaxos.
     figure(Kind::Counter, "gryadka_phases_total", "shards/*/counts/phases", SHARD, "Read, prepare and accept phases started."),
     figure(Kind::Counter, "gryadka_reads_total", "shards/*/counts/reads", SHARD, "Reads on which a quorum agreed, so that no write was needed."),

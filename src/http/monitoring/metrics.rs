@@ -11,6 +11,7 @@ use prometheus::core::Collector;
 use prometheus::proto::MetricFamily;
 use prometheus::{Histogram, HistogramOpts, HistogramVec, IntGauge, Registry, exponential_buckets};
 
+use super::operations::Operations;
 use crate::http::request::idempotency;
 use crate::rpc::RepeatedWarning;
 use crate::store::{Disk, Work};
@@ -25,6 +26,7 @@ pub struct Metrics {
     /// A request that takes longer is written to the log, one a second at most.
     slow: Duration,
     slow_ones: Arc<Mutex<RepeatedWarning>>,
+    operations: Arc<Operations>,
 }
 
 /// A request that is being answered.
@@ -71,7 +73,19 @@ impl Metrics {
             registry.register(collector).expect(sound);
         }
         let (since, slow_ones) = (Instant::now(), Arc::default());
-        Metrics { registry, requests, connections, since, slow, slow_ones }
+        Metrics {
+            registry,
+            requests,
+            connections,
+            since,
+            slow,
+            slow_ones,
+            operations: Arc::default(),
+        }
+    }
+
+    pub(crate) fn operations(&self) -> &Operations {
+        &self.operations
     }
 
     /// For how long it has measured: since the node started.

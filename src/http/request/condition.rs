@@ -5,13 +5,13 @@
 
 use actix_web::HttpRequest;
 use actix_web::http::header::{IF_MATCH, IF_NONE_MATCH};
-use bytes::Bytes;
 
 use super::etag::Tags;
-use super::form::{parse_flag, parse_number, parse_pair};
+use super::form::{parse_flag, parse_number, parse_pair, parse_ttl};
 use super::write_options;
 use crate::http::ApiError;
-use crate::kv::{Command, Compare};
+use crate::kv::Compare;
+use crate::kv::v2::{MAX_TTL_SECONDS, Operation};
 
 /// The parameters that state a condition.
 pub const PARAMETERS: [&str; 3] = ["prevExist", "prevIndex", "prevValue"];
@@ -26,14 +26,15 @@ pub struct Condition {
 }
 
 impl Condition {
-    /// Reads the query of a raw PUT, and rejects unsupported write options in it.
-    pub fn from_query(query: &str) -> Result<Self, ApiError> {
-        let mut condition = Condition::default();
+    /// Reads the condition and the TTL of a raw PUT, and rejects unsupported write options.
+    pub fn from_query(query: &str) -> Result<(Self, Option<u32>), ApiError> {
+        let (mut condition, mut ttl_seconds) = (Condition::default(), None);
         for pair in query.split_terminator('&') {
             let Some((name, text)) = form_urlencoded::parse(pair.as_bytes()).next() else {
                 continue;
             };
-            let invalid = |expected| ApiError::Malformed(format!("{name} must be {expected}"));
+            let invalid =
+                |expected: &str| ApiError::Malformed(format!("{name} must be {expected}"));
             match &*name {
                 "prevExist" => {
                     let exists = parse_flag(&text).ok_or_else(|| invalid("true or false"))?;
@@ -47,10 +48,16 @@ impl Condition {
                 "prevValue" if text.is_empty() => return Err(invalid("non-empty")),
                 // Decoded again, because a value need not be UTF-8.
                 "prevValue" => require(&mut condition.compare.value, parse_pair(pair)?.1)?,
+                "ttl" => {
+                    let seconds = parse_ttl(&text).filter(|seconds| *seconds > 0);
+                    let out_of_range = || invalid(&format!("1 to {MAX_TTL_SECONDS} seconds"));
+                    require(&mut ttl_seconds, seconds.ok_or_else(out_of_range)?)
+                        .map_err(|_| invalid("given once"))?;
+                }
                 _ => write_options::check_parameter(&name, &text)?,
             }
         }
-        Ok(condition)
+        Ok((condition, ttl_seconds))
     }
 
     /// Adds `If-Match` and `If-None-Match`, and rejects unsupported headers.
@@ -75,25 +82,33 @@ impl Condition {
         Ok(self)
     }
 
-    /// The command that writes the value, and etcd's name for the action.
-    pub fn put(self, value: Bytes) -> Result<(Command, &'static str), ApiError> {
+    /// The operation of a PUT.
+    pub fn put(self) -> Result<Operation, ApiError> {
         Ok(match (self.exists, self.is_comparing()) {
             (Some(false), true) => return Err(contradiction()),
-            (_, true) => (Command::CompareAndSwap(self.compare, value), "compareAndSwap"),
-            (Some(false), false) => (Command::Create(value), "create"),
-            (Some(true), false) => (Command::Update(value), "update"),
-            (None, false) => (Command::Set(value), "set"),
+            (_, true) => Operation::CompareAndSwap(self.compare),
+            (Some(false), false) => Operation::Create,
+            (Some(true), false) => Operation::Update,
+            (None, false) => Operation::Set,
         })
     }
 
-    /// The command that deletes the key, and etcd's name for the action.
-    pub fn delete(self) -> Result<(Command, &'static str), ApiError> {
+    /// The operation of a POST, whose key is always new.
+    pub fn post(self) -> Result<Operation, ApiError> {
+        match self.put()? {
+            Operation::Set | Operation::Create => Ok(Operation::CreateInOrder),
+            _ => Err(ApiError::Malformed("POST creates a new key and takes no condition".into())),
+        }
+    }
+
+    /// The operation of a DELETE.
+    pub fn delete(self) -> Result<Operation, ApiError> {
         match (self.exists, self.is_comparing()) {
             (Some(false), _) => {
                 Err(ApiError::Malformed("DELETE cannot require that the key is absent".into()))
             }
-            (_, true) => Ok((Command::CompareAndDelete(self.compare), "compareAndDelete")),
-            (_, false) => Ok((Command::Delete, "delete")),
+            (_, true) => Ok(Operation::CompareAndDelete(self.compare)),
+            (_, false) => Ok(Operation::Delete),
         }
     }
 

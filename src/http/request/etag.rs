@@ -8,18 +8,17 @@ use actix_web::http::header::{ETAG, HeaderMap, HeaderName, IF_MATCH, IF_NONE_MAT
 
 use super::form::parse_number;
 use crate::http::ApiError;
-use crate::kv::Record;
 
 /// Stands for a tag that matches nothing: indices start at 1.
 const NO_INDEX: u64 = 0;
 
 /// Adds the `ETag` header if the key exists.
-pub fn put_on(response: &mut HttpResponseBuilder, record: &Record) {
-    if record.is_live() {
+pub fn put_on(response: &mut HttpResponseBuilder, modified_index: Option<u64>) {
+    if let Some(index) = modified_index {
         // With the exact capacity, the header value takes the buffer without allocating.
-        let digits = record.modified_index.max(1).ilog10() as usize + 1;
+        let digits = index.max(1).ilog10() as usize + 1;
         let mut tag = String::with_capacity(digits + 2);
-        write!(tag, "\"{}\"", record.modified_index).expect("writing to a string cannot fail");
+        write!(tag, "\"{index}\"").expect("writing to a string cannot fail");
         response.insert_header((ETAG, tag));
     }
 }

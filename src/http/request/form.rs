@@ -4,6 +4,7 @@ use bytes::Bytes;
 
 use super::body::percent_decode;
 use crate::http::ApiError;
+use crate::kv::v2::MAX_TTL_SECONDS;
 
 /// The most parameters of a request. The API knows some fifteen; a body has room for
 /// a million, each of which takes a hundred bytes.
@@ -13,7 +14,7 @@ const MAX_PARAMETERS: usize = 100;
 /// clients of it: its own Go client and `etcdctl`, go-etcd, python-etcd, node-etcd.
 /// All others are refused, where etcd ignores them: a condition with a misspelt name
 /// would become a write without one.
-const KNOWN: [&str; 19] = [
+const KNOWN: [&str; 20] = [
     "value",
     "prevExist",
     "prevIndex",
@@ -32,6 +33,7 @@ const KNOWN: [&str; 19] = [
     "consistent",
     // Of this server alone.
     "consistency",
+    "cursor",
     "hidden",
     "limit",
     // The cache buster of jQuery and others; ignored.
@@ -92,6 +94,11 @@ pub fn parse_flag(text: &str) -> Option<bool> {
 /// A decimal number without a sign.
 pub fn parse_number(text: &str) -> Option<u64> {
     text.parse().ok().filter(|_| text.bytes().all(|byte| byte.is_ascii_digit()))
+}
+
+/// A time to live, in seconds.
+pub fn parse_ttl(text: &str) -> Option<u32> {
+    u32::try_from(parse_number(text)?).ok().filter(|seconds| *seconds <= MAX_TTL_SECONDS)
 }
 
 /// Decodes `name=value`.

@@ -135,6 +135,14 @@ pub fn check_json(headers: &HeaderMap) -> Result<(), ApiError> {
     }
 }
 
+/// Requires a browser that posts a form to name its origin, which [`Guard`] has checked.
+pub fn check_form(headers: &HeaderMap) -> Result<(), ApiError> {
+    match headers.contains_key(ORIGIN) || !is_from_browser(headers) {
+        true => Ok(()),
+        false => Err(ApiError::Forbidden("a POST from a browser needs an Origin header".into())),
+    }
+}
+
 /// Old browsers submit forms without `Origin`, but a form cannot change `User-Agent`.
 fn is_from_browser(headers: &HeaderMap) -> bool {
     [ORIGIN, SEC_FETCH_SITE, REFERER].iter().any(|name| headers.contains_key(name))

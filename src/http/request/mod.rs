@@ -1,5 +1,6 @@
 //! Parsing and validation shared by the APIs.
 
+pub mod authorization;
 pub mod body;
 pub mod condition;
 pub mod etag;

@@ -132,7 +132,7 @@ pub fn check_parameter(name: &str, value: &str) -> Result<(), ApiError> {
     if is_option && !is_in(HARMLESS) {
         return Err(ApiError::Malformed(format!(
             "the parameter \"{name:.64}\" is not supported here; PUT /KEY and /v2/keys support \
-             prevExist, prevIndex and prevValue"
+             ttl, prevExist, prevIndex and prevValue"
         )));
     }
     Ok(())

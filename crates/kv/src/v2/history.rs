@@ -1,13 +1,14 @@
 //! The most recent events, from which a watch can catch up.
 
 use std::collections::VecDeque;
+use std::time::SystemTime;
 
 use super::{Error, ErrorCode, Event};
 
 /// The most recent events of a store that orders all changes.
 #[derive(Debug)]
 pub struct History {
-    events: VecDeque<Event>,
+    events: VecDeque<(Event, SystemTime)>,
     bytes: usize,
     /// Every event above this index is present.
     cleared_index: u64,
@@ -26,15 +27,15 @@ impl History {
 
     /// The index of the latest change.
     pub fn index(&self) -> u64 {
-        self.events.back().map_or(self.cleared_index, |event| event.node.modified_index)
+        self.events.back().map_or(self.cleared_index, |(event, _)| event.node.modified_index)
     }
 
-    /// Appends the latest event.
-    pub fn push(&mut self, event: Event) {
+    /// Appends the latest event, with the time from which its TTLs count.
+    pub fn push(&mut self, event: Event, time: SystemTime) {
         self.bytes += event.size_bytes();
-        self.events.push_back(event);
+        self.events.push_back((event, time));
         while (self.events.len() > Self::MAX_EVENTS || self.bytes > Self::MAX_BYTES)
-            && let Some(oldest) = self.events.pop_front()
+            && let Some((oldest, _)) = self.events.pop_front()
         {
             self.bytes -= oldest.size_bytes();
             self.cleared_index = oldest.node.modified_index;
@@ -42,13 +43,13 @@ impl History {
     }
 
     /// The events at or above `index`, or error 401 if some are no longer kept.
-    pub fn since(&self, index: u64) -> Result<impl Iterator<Item = &Event>, Error> {
+    pub fn since(&self, index: u64) -> Result<impl Iterator<Item = &(Event, SystemTime)>, Error> {
         if index <= self.cleared_index {
             let oldest = self.cleared_index + 1;
             let cause = format!("the requested history has been cleared [{oldest}/{index}]");
             return Err(Error::new(ErrorCode::EventIndexCleared, cause, self.index()));
         }
-        let first = self.events.partition_point(|event| event.node.modified_index < index);
+        let first = self.events.partition_point(|(event, _)| event.node.modified_index < index);
         Ok(self.events.range(first..))
     }
 }

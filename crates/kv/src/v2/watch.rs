@@ -27,12 +27,15 @@ pub struct Watch {
     pub stream: bool,
     /// Where it starts.
     pub since: Since,
+    /// Identifies the client's connection; 0 if unknown. Where indices are per key, it tells
+    /// which listing or event [`Since::Index`] refers to.
+    pub connection: u64,
 }
 
 impl Watch {
     /// A watch for one event that skips hidden nodes.
     pub fn new(name: impl Into<String>, recursive: bool, since: Since) -> Self {
-        Watch { name: name.into(), recursive, hidden: false, stream: false, since }
+        Watch { name: name.into(), recursive, hidden: false, stream: false, since, connection: 0 }
     }
 
     /// Whether it covers the node `name`.

@@ -41,6 +41,18 @@ impl Operation {
         }
     }
 
+    /// The same operation on one key. A delete ignores the value.
+    pub fn command(&self, value: Bytes) -> Command {
+        match self {
+            Operation::Set => Command::Set(value),
+            Operation::Create | Operation::CreateInOrder => Command::Create(value),
+            Operation::Update => Command::Update(value),
+            Operation::CompareAndSwap(compare) => Command::CompareAndSwap(compare.clone(), value),
+            Operation::Delete => Command::Delete,
+            Operation::CompareAndDelete(compare) => Command::CompareAndDelete(compare.clone()),
+        }
+    }
+
     /// What it compares with.
     pub fn compare(&self) -> Option<&Compare> {
         match self {
@@ -97,15 +109,7 @@ impl Write {
 
     /// The operation and the value as a command on one key, without the options.
     pub fn command(&self) -> Command {
-        let value = self.value.clone();
-        match &self.operation {
-            Operation::Set => Command::Set(value),
-            Operation::Create | Operation::CreateInOrder => Command::Create(value),
-            Operation::Update => Command::Update(value),
-            Operation::CompareAndSwap(compare) => Command::CompareAndSwap(compare.clone(), value),
-            Operation::Delete => Command::Delete,
-            Operation::CompareAndDelete(compare) => Command::CompareAndDelete(compare.clone()),
-        }
+        self.operation.command(self.value.clone())
     }
 
     /// What it carries besides its name, in bytes.

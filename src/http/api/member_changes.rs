@@ -1,0 +1,97 @@
+//! etcd's `POST /v2/members` and `PUT|DELETE /v2/members/{id}`, on Raft.
+
+use actix_web::http::Method;
+use actix_web::{HttpRequest, HttpResponse, ResponseError, web};
+use serde::Deserialize;
+
+use super::members::{MAX_URL_BYTES, Member, peer_url};
+use super::v2_answer::{Answerer, EtcdError, put_cluster};
+use crate::actors::MemberView;
+use crate::client;
+use crate::http::request::{body, guard, write_options};
+use crate::http::resources::not_here;
+use crate::http::{ApiError, ClientState};
+use crate::raft::{Changed, MemberChange, ReplicaId};
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Addresses {
+    #[serde(rename = "peerURLs")]
+    peer_urls: Vec<String>,
+}
+
+/// Every request below `/v2/members` that is not a read of all members or of the leader.
+pub async fn change(
+    request: HttpRequest,
+    payload: web::Payload,
+    state: web::Data<ClientState>,
+) -> HttpResponse {
+    if !state.service.can_change_members() {
+        let cause = "a CASPaxos cluster changes its members with `gryadkactl acceptors`";
+        let error = EtcdError::Unsupported { allowed: "GET, HEAD", cause };
+        return Answerer::new(&state.cluster_id).error(&error);
+    }
+    match handle(&request, payload, &state).await {
+        Ok(response) => response,
+        Err(error @ ApiError::MethodNotAllowed(_)) => {
+            Answerer::new(&state.cluster_id).error(&error.into())
+        }
+        // etcd's members API has messages and no error codes.
+        Err(error) => error.error_response(),
+    }
+}
+
+async fn handle(
+    request: &HttpRequest,
+    payload: web::Payload,
+    state: &ClientState,
+) -> Result<HttpResponse, ApiError> {
+    let body = body::read(payload, MAX_URL_BYTES).await?;
+    write_options::check_unconditional(request)?;
+    let change = match (request.method(), request.match_info().get("id")) {
+        (&Method::POST, None) => return add(state, parse_address(request, &body)?).await,
+        (&Method::DELETE, Some(id)) => {
+            write_options::check_form(&body)?;
+            MemberChange::Remove { id: parse_id(id)? }
+        }
+        (_, None) => return Err(ApiError::MethodNotAllowed("GET, HEAD, POST")),
+        (_, Some(_)) => return Err(ApiError::MethodNotAllowed("DELETE")),
+    };
+    state.service.change_members(change).await.ok_or_else(not_here)??;
+    let mut response = HttpResponse::NoContent();
+    put_cluster(&state.cluster_id, &mut response);
+    Ok(response.finish())
+}
+
+/// Adds a member under the lowest id that was never used.
+async fn add(state: &ClientState, peer_url: String) -> Result<HttpResponse, ApiError> {
+    // After a linearizable read, this node knows every earlier member.
+    state.upgrader().index().await?;
+    let members = state.service.members().unwrap_or_default();
+    let replica = state.service.state().unwrap_or_default();
+    let retired = replica["retired"].as_array().into_iter().flatten().filter_map(|id| id.as_u64());
+    let used: Vec<ReplicaId> = members.iter().map(|member| member.id).chain(retired).collect();
+    let id = (1..=ReplicaId::MAX).find(|id| !used.contains(id)).expect("not all ids are in memory");
+    let change = MemberChange::Add { id, peer_url: peer_url.clone() };
+    let changed = state.service.change_members(change).await.ok_or_else(not_here)??;
+    let (name, is_voter) = (String::new(), changed == Changed::Done);
+    let member = MemberView { id, name, peer_url, client_url: None, is_voter, is_leader: false };
+    let mut response = HttpResponse::Created();
+    put_cluster(&state.cluster_id, &mut response);
+    Ok(response.json(Member::from(member)))
+}
+
+fn parse_id(text: &str) -> Result<ReplicaId, ApiError> {
+    let is_hexadecimal = text.bytes().all(|byte| byte.is_ascii_hexdigit());
+    let id = ReplicaId::from_str_radix(text, 16).ok().filter(|_| is_hexadecimal);
+    id.ok_or_else(|| ApiError::NotFound(format!("No such member: {text:.64}")))
+}
+
+fn parse_address(request: &HttpRequest, body: &[u8]) -> Result<String, ApiError> {
+    guard::check_json(request.headers())?;
+    let malformed = |error| ApiError::Malformed(format!("send {{\"peerURLs\":[URL]}}: {error}"));
+    match &serde_json::from_slice::<Addresses>(body).map_err(malformed)?.peer_urls[..] {
+        [url] => Ok(client::peer_url(&peer_url(url.as_bytes())?)),
+        _ => Err(ApiError::Malformed("a member has exactly one peer URL".into())),
+    }
+}

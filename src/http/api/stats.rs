@@ -1,0 +1,65 @@
+//! etcd's `GET /v2/stats/{self,leader,store}`. Fields that are not measured are omitted.
+
+use std::time::SystemTime;
+
+use actix_web::{HttpRequest, HttpResponse, web};
+use serde_json::{Map, Value, json};
+
+use super::members::{answer, check_read, leaderless};
+use super::v2_json::timestamp;
+use crate::http::{ApiError, ClientState};
+
+/// `GET /v2/stats/self`.
+pub async fn own(request: HttpRequest, state: web::Data<ClientState>) -> HttpResponse {
+    let stats = replica(&request, &state).map(|replica| {
+        let role = match replica["role"].as_str() {
+            Some("leader") => "StateLeader",
+            Some("candidate") => "StateCandidate",
+            _ => "StateFollower",
+        };
+        json!({
+            "name": state.node,
+            "id": hexadecimal(replica["id"].as_u64()),
+            "state": role,
+            "startTime": timestamp(SystemTime::now() - state.metrics.age()),
+            "leaderInfo": { "leader": hexadecimal(replica["leader"].as_u64()) },
+        })
+    });
+    answer(&state, stats)
+}
+
+/// `GET /v2/stats/leader`, which only the leader serves.
+pub async fn leader(request: HttpRequest, state: web::Data<ClientState>) -> HttpResponse {
+    let replica = replica(&request, &state);
+    if replica.as_ref().is_ok_and(|replica| replica["leader"] != replica["id"]) {
+        return HttpResponse::Forbidden().json(json!({ "message": "not current leader" }));
+    }
+    let stats = replica.map(|replica| {
+        let members = state.service.members().into_iter().flatten();
+        let followers = members.filter(|member| replica["id"] != member.id).map(|member| {
+            let round_trip_ms = &replica["contacts"][member.id.to_string()]["roundTripMs"];
+            (hexadecimal(Some(member.id)), json!({ "latency": { "current": round_trip_ms } }))
+        });
+        let followers: Map<String, Value> = followers.collect();
+        json!({ "leader": hexadecimal(replica["id"].as_u64()), "followers": followers })
+    });
+    answer(&state, stats)
+}
+
+/// `GET /v2/stats/store`: the v2 requests that this node has served since it started.
+pub async fn store(request: HttpRequest, state: web::Data<ClientState>) -> HttpResponse {
+    let counts = state.metrics.operations().counts();
+    let mut stats: Map<String, Value> = counts.map(|(name, count)| (name, count.into())).collect();
+    stats.insert("expireCount".into(), state.service.ttl_counts().expired.into());
+    stats.insert("watchers".into(), state.service.watch_counts().watchers.into());
+    answer(&state, check_read(&request).map(|()| stats))
+}
+
+fn replica(request: &HttpRequest, state: &ClientState) -> Result<Value, ApiError> {
+    check_read(request)?;
+    state.service.state().ok_or_else(leaderless)
+}
+
+fn hexadecimal(id: Option<u64>) -> String {
+    id.map(|id| format!("{id:x}")).unwrap_or_default()
+}

@@ -1,0 +1,21 @@
+//! Lets a long response repeat the access check of its request.
+
+use std::rc::Rc;
+
+use actix_web::HttpRequest;
+use actix_web::dev::ServiceRequest;
+
+/// The access check of a listener. It is in the data of each connection if the node has users.
+#[derive(Clone)]
+pub(crate) struct Authorization(Rc<dyn Fn(&ServiceRequest) -> bool>);
+
+impl Authorization {
+    pub fn new(permits: impl Fn(&ServiceRequest) -> bool + 'static) -> Self {
+        Authorization(Rc::new(permits))
+    }
+
+    /// Whether the request would be permitted now.
+    pub fn permits(&self, request: &HttpRequest) -> bool {
+        self.0(&ServiceRequest::from_request(request.clone()))
+    }
+}
