@@ -74,9 +74,9 @@ async fn of_acceptors(
 ) -> Result<(), String> {
     let mut after = None;
     loop {
-        let page = acceptors.records(after).await;
-        let (records, next) = page.map_err(|error| error.to_string())?;
-        if lines.send(Ok(writer.part(records).into())).await.is_err() {
+        let page = acceptors.nodes(after).await;
+        let (nodes, next) = page.map_err(|error| error.to_string())?;
+        if lines.send(Ok(writer.nodes(nodes)?.into())).await.is_err() {
             return Ok(());
         }
         after = next;

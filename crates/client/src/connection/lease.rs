@@ -15,7 +15,8 @@ use crate::Written;
 const MAX_RENEWAL_INTERVAL: Duration = Duration::from_secs(2);
 const RETRY_AFTER: Duration = Duration::from_millis(25);
 
-/// The period for which a lock is held without another renewal.
+/// The period for which a lock is held without another renewal. Its clock stands still while
+/// the machine is suspended; only the fencing token protects against that.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Lease {

@@ -10,7 +10,7 @@ use super::directory::normalized;
 use super::events::{Event, Events};
 use super::outage::Outage;
 use super::{Connection, encoded, path};
-use crate::{ClientError, Entry, ErrorKind};
+use crate::{ClientError, Entry, ErrorKind, Retries};
 
 const HISTORY_CLEARED: u16 = 401;
 
@@ -132,7 +132,7 @@ impl Watcher {
     }
 
     /// Waits for the next change. Fails if the watch is rejected, or if no node serves it for
-    /// [`Retries::within`](crate::Retries::within). Nothing is lost by calling it again after an
+    /// [`Retries::within`]. Nothing is lost by calling it again after an
     /// error or a cancellation.
     pub async fn next(&mut self) -> Result<Change, ClientError> {
         let mut outage = Outage::default();
@@ -154,6 +154,7 @@ impl Watcher {
                 Ok(()) => outage = Outage::default(),
                 Err(ErrorKind::Status { error_code: Some(HISTORY_CLEARED), .. }) => {
                     self.position = None;
+                    tokio::time::sleep(Retries::pause(1)).await;
                 }
                 Err(kind) => {
                     self.events = None;
