@@ -1,6 +1,8 @@
 //! The replica actor: takes what clients and other replicas ask. And its storage
 //! thread.
 
+pub(super) mod keyspace;
+
 use std::collections::BTreeMap;
 use std::io;
 use std::sync::LazyLock;
@@ -16,6 +18,7 @@ use tokio::time::Instant;
 use super::acceptor::end_with_broken_disk;
 use super::service::{ChangeMembers, List, LocalView, MemberView, RaiseNumber, Service, Submit};
 use crate::identity::FeatureLevel;
+use crate::kv::v2::Node;
 use crate::kv::{Answer, Key, Listed, Record, Refusal, Scope};
 use crate::raft::{self, ChangeError, Job, Reply, Store};
 use crate::rpc::ServeReplica;
@@ -150,6 +153,10 @@ impl LocalView for Replica {
         self.0.state().export(take)
     }
 
+    fn export_nodes(&self, take: &mut dyn FnMut(Vec<Node>) -> bool) -> Result<u64, Refusal> {
+        self.0.state().export_nodes(take)
+    }
+
     fn members(&self) -> Vec<MemberView> {
         let leader = self.0.leader();
         let members = self.0.state().members();
@@ -179,7 +186,7 @@ impl LocalView for Replica {
     }
 
     fn feature_level(&self) -> FeatureLevel {
-        self.0.state().summary().level
+        self.0.state().feature_level()
     }
 
     fn describe(&self) -> Value {

@@ -9,7 +9,7 @@ use serde_json::json;
 
 use super::disk::NodeDisk;
 use super::error::StartError;
-use crate::actors::{self, Service, start_replica_storage};
+use crate::actors::{self, Feed, ReplicaKeyspace, Service, start_replica_storage};
 use crate::chaos::Chaos;
 use crate::config::{Deployment, RaftActor, ReadDefault};
 use crate::http::{ClientState, Configurations, Metrics, Protocol};
@@ -43,11 +43,12 @@ pub async fn start_replica(
     let opened = disk.get().map_err(unopened)?;
     claim(&opened, disk.directory(), identity.into()).map_err(unopened)?;
     let store = Store::open(opened, Nonce(rand::random()), None);
-    let store = store.map_err(|error| StartError::ReplicaData { id, error })?;
+    let mut store = store.map_err(|error| StartError::ReplicaData { id, error })?;
     let cluster = OwnCluster::new(store.cluster());
     let snapshots = Snapshots::open(&actor.snapshot_dir, cluster.clone(), Blocking::OnThreads);
     let snapshots = snapshots.map_err(StartError::Snapshots)?;
     let (state, log) = (store.state().clone(), store.log().clone());
+    let feed = Feed::attach(&mut store);
     let (jobs, queue) = Jobs::queue();
     let thread = start_replica_storage(store, queue);
     let of = || format!("replica {id}");
@@ -62,8 +63,10 @@ pub async fn start_replica(
     let view = actors::Replica(replica.clone());
     let address = view.clone().start();
     let submit = vec![address.clone().recipient()];
+    let keyspace = ReplicaKeyspace { replica: replica.clone(), actor: address.clone(), feed };
     let service = Service::new(submit, address.clone().recipient())
         .with_replica(Arc::new(view), address.clone().recipient())
+        .with_keyspace(Arc::new(keyspace))
         .with_raises(address.clone().recipient());
     let clients = ClientState {
         service,

@@ -245,6 +245,12 @@ impl DiskView {
         Ok(pairs.into_iter().map(|(key, value)| (key.into(), value.into())).collect())
     }
 
+    /// The first `limit` keys from one key to before another, without reading their values.
+    pub fn keys(&self, space: Space, from: &[u8], to: &[u8], limit: usize) -> Vec<Vec<u8>> {
+        self.check_state(space);
+        bounds(from, Some(to)).map_or_else(Vec::new, |it| self.0.keys(space.number(), it, limit))
+    }
+
     /// The pair with the highest key.
     pub fn last(&self, space: Space) -> Result<Option<Pair>, StoreError> {
         self.check_state(space);

@@ -269,6 +269,18 @@ impl View {
         self.shared.scan(Some(self.id), space, bounds, limit_bytes)
     }
 
+    /// The first `limit` keys in a range, in order. Reads nothing from the disk.
+    pub fn keys(
+        &self,
+        space: u32,
+        bounds: (Bound<&[u8]>, Bound<&[u8]>),
+        limit: usize,
+    ) -> Vec<Vec<u8>> {
+        let state = self.shared.lock();
+        let found = state.index.range(Some(self.id), space, bounds);
+        found.take(limit).map(|(key, _)| key.to_vec()).collect()
+    }
+
     /// The pair with the highest key.
     pub fn last(&self, space: u32) -> Result<Option<Pair>, Error> {
         self.shared.last(Some(self.id), space)

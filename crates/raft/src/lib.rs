@@ -9,13 +9,17 @@
 //! | file | what it decides |
 //! |---|---|
 //! | `runtime`, `watch` | tokio, made to repeat itself for the simulator |
+//! | `clock` | how fast TTLs count down |
+//! | `command` | the interface to state machines: commands, outputs, events |
 //! | [`types`](Types) | what an entry, a member and an answer are |
 //! | `generations` | which copy of a member's data is an older one |
 //! | [`message`], `peers` | what replicas say to each other, and on which lane |
 //! | `reachability` | which members can call which |
 //! | `log_tail`, `log_sizes`, `log` | what of the log is in memory |
 //! | `rows`, `request_tables` | what keys remember of requests, and how long |
-//! | `state`, `application` | what entries do to records: [`kv::apply_once`] |
+//! | `resident`, `sweep` | which rows stay in memory; how large ranges are removed |
+//! | `state`, `reading` | what readers see, and at which index |
+//! | `transaction`, `application` | what entries do to rows, by the rules of [`tree`] |
 //! | `snapshot` | files of all records, for members that are far behind |
 //! | `job`, `store` | what is on the disk before what is answered |
 //! | `compaction` | when a snapshot is due, and what of the log stays behind it |
@@ -33,6 +37,7 @@
 //! | `callers` | what another replica cannot honestly say |
 //! | `serve` | what other replicas ask, and what is asked of the leader |
 //! | `clients` | what clients ask |
+//! | `expiring` | which replica proposes the end of a TTL, and when |
 //! | `run` | start, and what a replica does by itself |
 //!
 //! A file imports only from those above it. Files are grouped by job into `support`, `storage`,
@@ -85,6 +90,8 @@ mod support;
 mod transport;
 mod types;
 
+pub use machine::command::{Command as MachineCommand, Observer, Output as MachineOutput};
+pub use machine::rows::TREE_LEVEL;
 pub use machine::state::{Applied, Members, State, StateHash};
 pub use machine::state_machine::{SnapshotBuilder, StateMachine};
 pub use membership::generations::{KnownGenerations, ReplicaGenerations};
@@ -103,6 +110,7 @@ pub use storage::log::{Belonging, SharedLog};
 pub use storage::log_store::LogStore;
 pub use storage::snapshot::{Blocking, Snapshots};
 pub use storage::store::Store;
+pub use support::clock::Clock;
 pub use support::runtime::Runtime;
 pub use transport::peers::{End, OwnPeers, Peers, RpcError};
 pub use transport::reachability::Contact;

@@ -14,8 +14,11 @@ use super::membership::generations::KnownGenerations;
 use super::types::{
     Entry, Publication, Published, SnapshotMeta, StoredMembership, Types, Vote, level_of,
 };
+use crate::machine::command::{Command, Output};
+use crate::machine::rows::TREE_LEVEL;
 use identity::generation::Generation;
 use identity::{ClusterId, FeatureLevel, Nonce, Raise, ReplicaId};
+use kv::v2::Indexed;
 use kv::{Answer, Key, LogPosition, Refusal, Submission};
 
 /// What one replica sends to another.
@@ -77,6 +80,13 @@ pub enum Call {
     Raise {
         /// Which, and to what.
         raise: Raise,
+        /// How long the client still waits, in milliseconds.
+        timeout_ms: u32,
+    },
+    /// Run this command of a state machine. For the leader.
+    Execute {
+        /// The command.
+        command: Command,
         /// How long the client still waits, in milliseconds.
         timeout_ms: u32,
     },
@@ -231,6 +241,8 @@ pub enum Reply {
         /// The newest members that it knows.
         members: StoredMembership,
     },
+    /// To [`Call::Execute`].
+    Executed(Result<Box<Indexed<Output>>, Refusal>),
 }
 
 /// The answer to a piece of a snapshot.
@@ -316,6 +328,7 @@ impl Call {
         match self {
             Call::Append(rpc) => rpc.entries.iter().map(level_of).max().unwrap_or_default(),
             Call::Raise { raise, .. } => raise.level(),
+            Call::Execute { .. } => TREE_LEVEL,
             Call::Vote(_)
             | Call::PreVote(_)
             | Call::TransferLeader(_)

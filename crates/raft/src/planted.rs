@@ -33,6 +33,14 @@ pub enum Bug {
     /// A replica without space takes no commands, though a new leader cannot commit them
     /// without it.
     FullDisksEndReads,
+    /// A replica that restarts treats the TTLs on its disk as elapsed.
+    RestartEndsTtls,
+    /// A refresh is acknowledged, but the previous countdown continues.
+    RefreshKeepsDeadline,
+    /// The index falls back when a key expires, as if it were derived from the live keys.
+    ExpiryFreesIndices,
+    /// Watchers are not told that a snapshot has skipped changes.
+    SnapshotBypassesWatchers,
 }
 
 /// Whether a test has planted this bug.

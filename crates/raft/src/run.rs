@@ -129,6 +129,7 @@ impl Replica {
             tokio::task::spawn_local(replica.clone().check_quorum());
             tokio::task::spawn_local(replica.clone().ask_for_reads(reading));
             tokio::task::spawn_local(replica.clone().append_waiting(writing));
+            tokio::task::spawn_local(replica.clone().expire());
             Ok(replica)
         })
     }

@@ -5,6 +5,8 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 
 use super::support::runtime::Runtime;
+use crate::machine::command::{Command, Output};
+use crate::machine::rows::TREE_LEVEL;
 use identity::{FeatureLevel, Nonce, Raise, ReplicaId};
 use kv::{Key, Outcome, Submission};
 
@@ -64,6 +66,22 @@ pub enum Request {
     Publish(Publication),
     /// A cluster-wide number rises.
     Raise(Raise),
+    /// Commands of any state machine, one after the other.
+    Execute(Vec<Command>),
+}
+
+impl Request {
+    /// The request for these commands that needs the lowest feature level.
+    pub(crate) fn of(commands: Vec<Command>) -> Self {
+        if !commands.iter().all(|command| matches!(command, Command::Submit(..))) {
+            return Request::Execute(commands);
+        }
+        let submissions = commands.into_iter().filter_map(|command| match command {
+            Command::Submit(key, submission) => Some((key, submission)),
+            Command::Write(_) | Command::CountDown(_) => None,
+        });
+        Request::Submit(submissions.collect())
+    }
 }
 
 /// The feature level that a release needs to store and apply an entry.
@@ -72,6 +90,7 @@ pub fn level_of(entry: &Entry) -> FeatureLevel {
     match request {
         Request::Submit(_) | Request::Publish(_) => FeatureLevel::BASE,
         Request::Raise(raise) => raise.level(),
+        Request::Execute(_) => TREE_LEVEL,
     }
 }
 
@@ -81,6 +100,7 @@ impl fmt::Display for Request {
             Request::Submit(commands) => write!(f, "{} commands", commands.len()),
             Request::Publish(Publication { id, .. }) => write!(f, "the profile of {id}"),
             Request::Raise(raise) => raise.fmt(f),
+            Request::Execute(commands) => write!(f, "{} commands", commands.len()),
         }
     }
 }
@@ -95,6 +115,8 @@ pub enum Response {
     Published(Published),
     /// The entry carried no request.
     Nothing,
+    /// The output of each command, and the index of the latest change after it.
+    Executed(Vec<(Output, u64)>),
 }
 
 /// What a member has noted in the log about itself when it starts.

@@ -92,7 +92,13 @@ fn calls(from: u64, to: u64, term: u64, index: u64) -> Vec<Call> {
                 raise: gryadka::identity::Raise::IndexFloor(1 << 30),
                 timeout_ms: u32::MAX,
             },
-            Call::Raise { .. } => Call::Publish(publication.clone()),
+            Call::Raise { .. } => {
+                let mut write =
+                    kv::v2::Write::new(key().as_str(), kv::v2::Operation::Delete, "".into());
+                write.recursive = true;
+                Call::Execute { command: raft::MachineCommand::Write(write), timeout_ms: u32::MAX }
+            }
+            Call::Execute { .. } => Call::Publish(publication.clone()),
             Call::Publish(_) => Call::Identify,
             Call::Identify => Call::Join(publication.clone()),
             Call::Join(_) => Call::Hello,
@@ -131,6 +137,7 @@ fn is_turned_away(call: &Call, sender: Sender, reply: &Reply) -> bool {
         | Call::Submit { .. }
         | Call::Change { .. }
         | Call::Raise { .. }
+        | Call::Execute { .. }
         | Call::Publish(_)
         | Call::Hello
         | Call::Probe
@@ -157,6 +164,7 @@ fn absurd_calls(from: u64, to: u64, known: &Known) -> Vec<Call> {
         | Call::Submit { .. }
         | Call::Change { .. }
         | Call::Raise { .. }
+        | Call::Execute { .. }
         | Call::Publish(_)
         | Call::Identify
         | Call::Join(_)

@@ -69,14 +69,16 @@ impl Scenario {
     fn draw(random: &mut SmallRng, bug: Option<Bug>) -> Scenario {
         match bug {
             None => *pick(random, &Self::ALL),
-            Some(Bug::VoteNotDurable) => Scenario::Blinking,
-            Some(Bug::SnapshotOverNewerState) => Scenario::Behind,
+            Some(Bug::VoteNotDurable | Bug::RestartEndsTtls) => Scenario::Blinking,
+            Some(Bug::SnapshotOverNewerState | Bug::SnapshotBypassesWatchers) => Scenario::Behind,
             Some(Bug::ReadWithoutReadIndex) => Scenario::Parted,
             Some(
                 Bug::AppliedIndexApart
                 | Bug::ForgetsRequests
                 | Bug::HeartbeatsWithoutQuorum
                 | Bug::LeadsUnreachable
+                | Bug::RefreshKeepsDeadline
+                | Bug::ExpiryFreesIndices
                 | Bug::FullDisksEndReads,
             ) => Scenario::Any,
             Some(Bug::OldCopyIsLetIn | Bug::EmptiedMemberIsLetIn | Bug::OtherClusterIsServed) => {

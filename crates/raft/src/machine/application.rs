@@ -2,193 +2,139 @@
 
 use std::sync::Arc;
 
-use foldhash::fast::RandomState;
-use indexmap::IndexMap;
 use openraft::EntryPayload;
 use openraft::entry::RaftEntry;
 
-use super::request_tables::{ABSENT_KEYS, RequestTables};
-use super::state::{Applied, Members, Summary, record};
-use crate::planted::{Bug, is_planted};
+use super::command::{Command, Output};
+use super::resident::Resident;
+use super::state::{State, Summary};
+use super::transaction::{Effects, Transaction};
+use crate::planted::Bug;
 use crate::types::{Entry, Published, Request, Response};
-use disk::{Disk, Space, StoreError, Writes, encode};
-use identity::FeatureLevel;
-use kv::{Cache, Command, Key, Outcome, Record, RequestTable, Submission, Weighed, apply_once};
+use disk::StoreError;
+use kv::v2::Operation;
+use kv::{Key, Submission};
+
+/// When applied entries have changed so much, in bytes, it is written. One entry more may
+/// change 256 keys that remember 128 KiB each and refresh 8 values of 1 MiB, and all of it must
+/// fit into a segment of the log.
+const MAX_APPLIED_BYTES: usize = 4 << 20;
 
 /// Entries being applied, before what they change is written.
 pub struct Application<'a> {
-    disk: &'a Disk,
-    state_number: u32,
-    /// How far it has come.
-    pub applied: Applied,
-    /// Who belongs to the cluster then.
-    pub members: Arc<Members>,
-    /// Whether that has changed.
+    summary: Summary,
+    /// Whether the members have changed.
     pub are_members_changed: bool,
-    /// The feature level then.
-    pub level: FeatureLevel,
-    /// About how much is to be written.
-    pub size_bytes: usize,
-    /// The records that changed; later entries see them.
-    records: IndexMap<Key, Changed, RandomState>,
-    /// Records as they were before.
-    known: &'a mut Cache<Record>,
-    request_tables: RequestTables<'a>,
-    bug: Option<Bug>,
-}
-
-/// A record that is to be written.
-struct Changed {
-    record: Record,
-    /// Whether the one before it was read. If not, this one will hardly be, and is not kept
-    /// in memory.
-    was_read: bool,
+    rows: Transaction<'a>,
 }
 
 impl<'a> Application<'a> {
-    /// Begins where the state stands.
+    /// Begins at the applied state. With `needs_previous`, every event has its previous node.
     pub fn new(
-        disk: &'a Disk,
-        summary: Summary,
-        known: &'a mut Cache<Record>,
+        state: &'a State,
+        resident: &'a mut Resident,
+        needs_previous: bool,
         bug: Option<Bug>,
     ) -> Self {
-        Application {
-            disk,
-            state_number: summary.state_number,
-            applied: summary.applied,
-            members: summary.members,
-            are_members_changed: false,
-            level: summary.level,
-            size_bytes: 0,
-            records: IndexMap::default(),
-            known,
-            request_tables: RequestTables::new(disk, summary.state_number, ABSENT_KEYS),
-            bug,
-        }
+        let summary = state.summary();
+        let mut rows = Transaction::new(state, &summary, resident, bug);
+        rows.needs_previous = needs_previous;
+        Application { summary, are_members_changed: false, rows }
+    }
+
+    /// Whether it must be committed before the next entry. A sweep changes request tables, so it
+    /// has to run at the same point of the log on every replica.
+    pub fn is_full(&self) -> bool {
+        self.rows.size_bytes() >= MAX_APPLIED_BYTES || self.rows.has_sweep()
     }
 
     /// Applies the next entry. Commands have outcomes only where the entry `is_awaited`.
     pub fn apply(&mut self, entry: Entry, is_awaited: bool) -> Result<Response, StoreError> {
-        let log_id = entry.log_id();
-        debug_assert!(self.applied.last < Some(log_id), "rule 1: {log_id} is applied twice");
-        self.applied.last = Some(log_id);
+        let (log_id, Summary { applied, members, level, .. }) = (entry.log_id(), &mut self.summary);
+        debug_assert!(applied.last < Some(log_id), "rule 1: {log_id} is applied twice");
+        applied.last = Some(log_id);
         match entry.payload {
             EntryPayload::Blank => Ok(Response::Nothing),
             EntryPayload::Membership(membership) => {
-                Arc::make_mut(&mut self.members).change(log_id, membership);
+                Arc::make_mut(members).change(log_id, membership);
                 self.are_members_changed = true;
                 Ok(Response::Nothing)
             }
             EntryPayload::Normal(Request::Publish(publication)) => {
-                let published = Arc::make_mut(&mut self.members).publish(&publication);
+                let published = Arc::make_mut(members).publish(&publication);
                 self.are_members_changed |= published == Published::Noted;
                 Ok(Response::Published(published))
             }
             EntryPayload::Normal(Request::Raise(raise)) => {
-                self.level = self.level.max(raise.level());
-                self.applied.changes = self.applied.changes.max(raise.index_floor());
+                *level = raise.level().max(*level);
+                self.rows.index = self.rows.index.max(raise.index_floor());
                 Ok(Response::Nothing)
             }
             EntryPayload::Normal(Request::Submit(commands)) => {
-                self.prefetch(&commands, is_awaited);
-                self.records.reserve(commands.len());
+                commands.iter().for_each(|(key, it)| self.prefetch_submission(key, it, is_awaited));
                 let mut outcomes = Vec::with_capacity(if is_awaited { commands.len() } else { 0 });
-                for (key, submission) in commands {
-                    outcomes.extend(self.submit(&key, submission, is_awaited)?);
+                for (key, submission) in &commands {
+                    let outcome = tree::submit(&mut self.rows, key, submission, is_awaited)?;
+                    outcomes.extend(is_awaited.then_some((outcome, self.rows.index)));
                 }
                 Ok(Response::Applied(outcomes))
             }
-        }
-    }
-
-    /// Has the disk begin to read the records that these commands need from it.
-    fn prefetch(&self, commands: &[(Key, Submission)], is_awaited: bool) {
-        let reading = commands.iter().filter(|(_, submission)| !is_blind(submission, is_awaited));
-        let keys = reading.map(|(key, _)| key).filter(|key| !self.known.contains(key));
-        self.disk.prefetch(Space::State(self.state_number), keys);
-    }
-
-    /// Applies a command. If it `is_awaited`, gives its outcome and the number of changes so far.
-    fn submit(
-        &mut self,
-        key: &Key,
-        submission: Submission,
-        is_awaited: bool,
-    ) -> Result<Option<(Outcome, u64)>, StoreError> {
-        let is_named = submission.id_to_remember().is_some();
-        let was_read = !is_blind(&submission, is_awaited);
-        let before = if was_read { self.record(key)? } else { Record::default() };
-        let mut requests = RequestTable::default();
-        if is_named && !is_planted(self.bug, Bug::ForgetsRequests) {
-            requests = self.request_tables.get(key)?;
-        }
-        let once = apply_once(&before, &mut requests, &submission, self.applied.changes + 1);
-        let outcome = once.outcome;
-        let is_changed = !once.is_duplicate && outcome.after != outcome.before;
-        if is_changed {
-            self.applied.changes += 1;
-            // Indices grow over all keys, so that nothing needs a tombstone.
-            let is_live = outcome.after.is_live();
-            let record = if is_live { outcome.after.clone() } else { Record::default() };
-            self.size_bytes += key.as_str().len() + record.size_bytes();
-            self.records.insert(key.clone(), Changed { record, was_read });
-        }
-        let is_remembered = !once.is_duplicate && is_named;
-        if is_remembered {
-            self.size_bytes += requests.size_bytes();
-            self.request_tables.put(key, requests)?;
-        }
-        if (is_changed || is_remembered) && !outcome.after.is_live() {
-            let Application { disk, state_number, records, request_tables, .. } = self;
-            let more_bytes = request_tables.give_slot(key, |other| match records.get(other) {
-                Some(found) => Ok(found.record.is_live()),
-                None => Ok(record(disk, *state_number, other)?.is_live()),
-            })?;
-            self.size_bytes += more_bytes;
-        }
-        Ok(is_awaited.then_some((outcome, self.applied.changes)))
-    }
-
-    fn record(&mut self, key: &Key) -> Result<Record, StoreError> {
-        match self.records.get(key).map(|changed| &changed.record).or_else(|| self.known.get(key)) {
-            Some(record) => Ok(record.clone()),
-            None => record(self.disk, self.state_number, key),
-        }
-    }
-
-    /// Takes note of what changed, once it is written.
-    pub fn note_written(self) {
-        let Application { records, known, .. } = self;
-        for (key, Changed { record, was_read }) in records {
-            match was_read {
-                true => known.insert(key, record),
-                false => drop(known.take(&key)),
+            EntryPayload::Normal(Request::Execute(commands)) => {
+                commands.iter().for_each(|command| self.prefetch(command, is_awaited));
+                let mut outputs = Vec::with_capacity(if is_awaited { commands.len() } else { 0 });
+                for command in &commands {
+                    let output = self.execute(command, is_awaited)?;
+                    outputs.extend(is_awaited.then_some((output, self.rows.index)));
+                }
+                Ok(Response::Executed(outputs))
             }
         }
     }
 
-    /// What changed.
-    pub fn writes(&self) -> Writes {
-        let mut writes = Writes::default();
-        let space = Space::State(self.state_number);
-        for (key, Changed { record, .. }) in &self.records {
-            match record.is_live() {
-                true => writes.put(space, key.as_str(), encode(record)),
-                false => writes.remove(space, key.as_str()),
+    /// Passes a command to its state machine.
+    fn execute(&mut self, command: &Command, is_awaited: bool) -> Result<Output, StoreError> {
+        let rows = &mut self.rows;
+        match command {
+            Command::Submit(key, submission) => {
+                tree::submit(rows, key, submission, is_awaited).map(Output::Submitted)
+            }
+            Command::Write(write) => tree::write(rows, write, is_awaited).map(Output::Written),
+            Command::CountDown(countdown) => {
+                tree::count_down(rows, countdown).map(|()| Output::CountedDown)
             }
         }
-        self.request_tables.write_to(&mut writes);
-        writes
     }
-}
 
-/// Whether it is a blind write: it leaves the same whatever it finds, and nobody is told what
-/// that was, now or when the request comes again.
-fn is_blind(submission: &Submission, is_awaited: bool) -> bool {
-    matches!(submission.command, Command::Set(_))
-        && submission.id_to_remember().is_none()
-        && (!is_awaited || submission.ignores_before)
+    /// Has the disk begin to read the record that a command needs.
+    fn prefetch(&self, command: &Command, is_awaited: bool) {
+        match command {
+            Command::Submit(key, submission) => {
+                self.prefetch_submission(key, submission, is_awaited)
+            }
+            Command::Write(write) => {
+                let is_blind = write.operation == Operation::Set && write.request_id.is_none();
+                if (is_awaited || !is_blind)
+                    && let Ok(key) = Key::try_from(write.name.as_str())
+                {
+                    self.rows.prefetch(&key);
+                }
+            }
+            Command::CountDown(due) if due.remaining_ms == 0 => self.rows.prefetch(&due.key),
+            Command::CountDown(_) => {}
+        }
+    }
+
+    fn prefetch_submission(&self, key: &Key, submission: &Submission, is_awaited: bool) {
+        if !tree::is_blind(submission, is_awaited) {
+            self.rows.prefetch(key);
+        }
+    }
+
+    /// The summary after these entries, and what they changed.
+    pub fn finish(mut self) -> (Summary, Effects) {
+        self.summary.applied.changes = self.rows.index;
+        (self.summary, self.rows.finish())
+    }
 }
 
 #[cfg(test)]
@@ -197,7 +143,7 @@ mod tests {
     use crate::machine::state::{State, records, rows};
     use crate::types::LogId;
     use disk::{Disk, Durability, SimulatedDirectory};
-    use kv::{RequestId, Scope, Verdict};
+    use kv::{Command, Outcome, Record, RequestId, Scope, Verdict};
 
     /// A state to which requests come, each in a batch of its own.
     struct Replica {
@@ -205,20 +151,15 @@ mod tests {
         summary: Summary,
         entries: u64,
         leads: bool,
-        known: Cache<Record>,
+        resident: Resident,
     }
 
     impl Replica {
         fn new() -> Replica {
             let disk = Disk::simulated(&SimulatedDirectory::default(), 64 << 10);
             disk.create_state(0).unwrap();
-            Replica {
-                disk,
-                summary: Summary::default(),
-                entries: 0,
-                leads: true,
-                known: Cache::new(1 << 20),
-            }
+            let resident = Resident::load(&disk.view(), 0).unwrap();
+            Replica { disk, summary: Summary::default(), entries: 0, leads: true, resident }
         }
 
         fn ask(&mut self, id: &str, command: Command) -> Outcome {
@@ -229,15 +170,15 @@ mod tests {
         fn apply(&mut self, request: Request) -> Vec<Outcome> {
             self.entries += 1;
             let log_id = LogId::new_term_index(1, self.entries);
-            let mut application =
-                Application::new(&self.disk, self.summary.clone(), &mut self.known, None);
+            let state = self.state();
+            let mut application = Application::new(&state, &mut self.resident, false, None);
             let entry = Entry { log_id, payload: EntryPayload::Normal(request) };
             let Response::Applied(applied) = application.apply(entry, self.leads).unwrap() else {
                 panic!("a command has an outcome");
             };
-            self.disk.commit(application.writes(), Durability::Now).unwrap();
-            self.summary.applied = application.applied.clone();
-            application.note_written();
+            let (summary, effects) = application.finish();
+            self.disk.commit(effects.writes, Durability::Now).unwrap();
+            self.summary = summary;
             applied.into_iter().map(|(outcome, _)| outcome).collect()
         }
 

@@ -1,7 +1,12 @@
 //! The replicated state machine: its rows, how entries change them, and how they are read.
 
 pub mod application;
+pub mod command;
+pub mod reading;
 pub mod request_tables;
+pub mod resident;
 pub mod rows;
 pub mod state;
 pub mod state_machine;
+pub mod sweep;
+pub mod transaction;

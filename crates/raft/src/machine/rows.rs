@@ -2,19 +2,31 @@
 //!
 //! A record stands under its key as it is. No key, being UTF-8, begins with one
 //! of the bytes that stand in front of the other rows, and these are behind all
-//! records.
+//! records. The bytes `0xf5` to `0xfa` are free for other state machines.
 
 use bytes::Bytes;
+use serde::de::DeserializeOwned;
 
-use disk::StoreError;
-use kv::Key;
+use disk::{Disk, DiskView, Pairs, Space, StoreError, decode};
+use identity::FeatureLevel;
+use kv::{Key, Record};
+use tree::Kind;
 
+/// The feature level of directories, TTLs and the commands that change them.
+pub const TREE_LEVEL: FeatureLevel = FeatureLevel::new(2);
+
+/// The prefix of a stored directory.
+pub const DIRECTORY: u8 = 0xfb;
+/// The prefix of a key's lease.
+const KEY_LEASE: u8 = 0xfc;
+/// The prefix of a directory's lease.
+const DIRECTORY_LEASE: u8 = 0xfd;
 /// What stands in front of the key of a request table.
 const REQUESTS: u8 = 0xfe;
 /// What stands in front of a slot of the ring.
 const SLOT: u8 = 0xff;
 /// The least key that is not one of a record.
-pub const AFTER_RECORDS: &[u8] = &[REQUESTS];
+pub const AFTER_RECORDS: &[u8] = &[0xf5];
 
 /// Names a row.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -50,6 +62,63 @@ impl Row {
         };
         StoreError::Broken { path: "the state".into(), why: format!("{what} is damaged: {why}") }
     }
+}
+
+/// The record of a key; the default one where there is none.
+pub fn record(disk: &Disk, state_number: u32, key: &Key) -> Result<Record, StoreError> {
+    match disk.get(Space::State(state_number), key.as_str().as_bytes())? {
+        None => Ok(Record::default()),
+        Some(bytes) => decode(&bytes).map_err(|why| Row::Record(key.clone()).damaged(&why)),
+    }
+}
+
+/// The key of a row that is a record.
+pub fn record_key(row: &[u8]) -> Option<Key> {
+    Key::try_from(std::str::from_utf8(row).ok()?).ok()
+}
+
+/// The prefix of the leases of one kind of node.
+pub fn lease_tag(kind: Kind) -> u8 {
+    match kind {
+        Kind::Key => KEY_LEASE,
+        Kind::Directory => DIRECTORY_LEASE,
+    }
+}
+
+/// The row of a name under a one-byte prefix.
+pub fn tagged(tag: u8, name: &str) -> Vec<u8> {
+    [&[tag], name.as_bytes()].concat()
+}
+
+/// The end of the rows that continue a prefix with UTF-8, which has no byte `0xff`.
+pub fn end_of(prefix: &[u8]) -> Vec<u8> {
+    [prefix, b"\xff"].concat()
+}
+
+/// The rows with a tag whose names begin with `prefix`, in order.
+pub fn named_rows<'a, T: DeserializeOwned>(
+    view: &'a DiskView,
+    state_number: u32,
+    tag: u8,
+    prefix: &str,
+) -> impl Iterator<Item = Result<(Key, T), StoreError>> + use<'a, T> {
+    let from = tagged(tag, prefix);
+    let to = end_of(&from);
+    Pairs::new(view, Space::State(state_number), from, Some(to)).map(|pair| {
+        let (row, value) = pair?;
+        let key = record_key(&row[1..]).ok_or_else(|| corrupt(&row, "invalid name"))?;
+        Ok((key, decode_row(&row, &value)?))
+    })
+}
+
+/// Decodes the value of a row.
+pub fn decode_row<T: DeserializeOwned>(row: &[u8], value: &[u8]) -> Result<T, StoreError> {
+    decode(value).map_err(|why| corrupt(row, &why))
+}
+
+fn corrupt(row: &[u8], why: &str) -> StoreError {
+    let why = format!("row \"{}\" is corrupt: {why}", row.escape_ascii());
+    StoreError::Broken { path: "the state".into(), why }
 }
 
 #[cfg(test)]

@@ -5,24 +5,29 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
-use std::sync::{Arc, RwLock, RwLockReadGuard};
+use std::sync::atomic::{AtomicU8, Ordering};
+use std::sync::{Arc, RwLock, RwLockReadGuard, RwLockWriteGuard};
+use std::time::Duration;
 
 use openraft::Membership;
 use openraft::async_runtime::watch::{WatchReceiver, WatchSender};
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::Xxh3;
 
-use super::rows::{AFTER_RECORDS, Row};
+use super::rows::{AFTER_RECORDS, decode_row, record};
+use crate::support::clock::Clock;
 use crate::support::watch;
 use crate::types::{
     LogId, Member, Profile, Publication, Published, SnapshotMeta, StoredMembership,
 };
 use disk::{Disk, DiskView, Pairs, Space, StoreError, decode, encode};
 use identity::{FeatureLevel, Nonce, ReplicaId};
+use kv::v2::Ttl;
 use kv::{
     Answer, Command, Key, Listed, LogPosition, MAX_LISTING_BYTES, Record, Refusal, Scope, Weighed,
     apply,
 };
+use tree::{Countdown, Kind, Lease, Timers};
 
 /// Where a replica stands.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -127,11 +132,32 @@ impl Summary {
     }
 }
 
+/// This replica's view of the TTLs.
+#[derive(Default)]
+pub struct Expiry {
+    /// When each one ends.
+    pub timers: Timers,
+    /// How many expiries it has applied since it started.
+    pub expired: u64,
+}
+
+/// What changes together when a commit becomes visible.
+struct Visible {
+    summary: Summary,
+    expiry: Expiry,
+    /// The rows as of the summary, during a commit that does more than put records. Otherwise
+    /// readers may see records that are newer than the summary, and report their index.
+    isolated: Option<Arc<DiskView>>,
+}
+
 /// The applied state of a replica, readable from any thread.
 #[derive(Clone)]
 pub struct State {
     disk: Disk,
-    summary: Arc<RwLock<Summary>>,
+    visible: Arc<RwLock<Visible>>,
+    /// The level of the summary, readable without the lock.
+    level: Arc<AtomicU8>,
+    clock: Clock,
     /// The index that was applied last, for those who wait for it.
     progress: watch::Sender<Option<u64>>,
 }
@@ -140,11 +166,25 @@ impl State {
     /// The state that a disk holds.
     pub fn new(disk: Disk, summary: Summary) -> Self {
         let progress = watch::Sender::new(summary.applied.index());
-        State { disk, summary: Arc::new(RwLock::new(summary)), progress }
+        let level = Arc::new(AtomicU8::new(summary.level.number()));
+        let visible = Visible { summary, expiry: Expiry::default(), isolated: None };
+        State { disk, visible: Arc::new(visible.into()), level, clock: Clock::default(), progress }
     }
 
-    fn read(&self) -> RwLockReadGuard<'_, Summary> {
-        self.summary.read().expect("nothing panics while it holds the lock")
+    pub(crate) fn with_clock(self, clock: Clock) -> Self {
+        State { clock, ..self }
+    }
+
+    pub(crate) fn disk(&self) -> &Disk {
+        &self.disk
+    }
+
+    fn read(&self) -> RwLockReadGuard<'_, Visible> {
+        self.visible.read().expect("nothing panics while it holds the lock")
+    }
+
+    fn write(&self) -> RwLockWriteGuard<'_, Visible> {
+        self.visible.write().expect("nothing panics while it holds the lock")
     }
 
     /// Why the disk is of no more use, if it is not.
@@ -179,21 +219,77 @@ impl State {
 
     /// All but the records.
     pub fn summary(&self) -> Summary {
-        self.read().clone()
+        self.read().summary.clone()
     }
 
     /// Who belongs to the cluster.
     pub fn members(&self) -> Arc<Members> {
-        self.read().members.clone()
+        self.read().summary.members.clone()
     }
 
     /// Changes the summary, after what it tells is on the disk.
     pub fn update(&self, change: impl FnOnce(&mut Summary)) {
-        let mut summary = self.summary.write().expect("nothing panics while it holds the lock");
-        change(&mut summary);
-        let index = summary.applied.index();
-        drop(summary);
-        self.progress.send_if_different(index);
+        let mut visible = self.write();
+        change(&mut visible.summary);
+        self.level.store(visible.summary.level.number(), Ordering::Relaxed);
+        let index = visible.summary.applied.index();
+        drop(visible);
+        self.wake(index);
+    }
+
+    /// Hides commits from readers until the next [`State::advance`].
+    pub(crate) fn isolate(&self) {
+        let view = Arc::new(self.disk.view());
+        self.write().isolated = Some(view);
+    }
+
+    /// Shows what is on the disk, together with its summary and timers. `change` gets the time.
+    pub(crate) fn advance(&self, summary: Summary, change: impl FnOnce(&mut Expiry, Duration)) {
+        let mut visible = self.write();
+        self.level.store(summary.level.number(), Ordering::Relaxed);
+        visible.summary = summary;
+        change(&mut visible.expiry, self.clock.now());
+        // After a large sweep the view takes long to drop.
+        let isolated = visible.isolated.take();
+        drop(visible);
+        drop(isolated);
+    }
+
+    /// Wakes the tasks that wait for entries up to this one.
+    pub(crate) fn wake(&self, applied: Option<u64>) {
+        self.progress.send_if_different(applied);
+    }
+
+    /// The feature level that it has applied.
+    pub fn feature_level(&self) -> FeatureLevel {
+        FeatureLevel::new(self.level.load(Ordering::Relaxed))
+    }
+
+    /// How many keys and directories have a TTL.
+    pub fn ttl_count(&self) -> u64 {
+        self.read().expiry.timers.count() as u64
+    }
+
+    /// How many expiries it has applied since it started.
+    pub fn expired_count(&self) -> u64 {
+        self.read().expiry.expired
+    }
+
+    /// The time that a lease has left; its stored time if it is not the one being counted.
+    pub(crate) fn time_left(&self, kind: Kind, key: &Key, lease: Lease) -> Ttl {
+        let counted = self.read().expiry.timers.get(kind, key, || self.clock.now());
+        let counted = counted.filter(|(index, _)| *index == lease.index);
+        counted.map_or(Ttl::from_millis(lease.remaining_ms), |(_, ttl)| ttl)
+    }
+
+    /// The time until the next countdown is due.
+    pub(crate) fn next_countdown(&self) -> Option<Duration> {
+        self.read().expiry.timers.next_due().map(|due| due.saturating_sub(self.clock.now()))
+    }
+
+    /// The oldest countdowns that are due.
+    pub(crate) fn due_countdowns(&self, limit: usize) -> Vec<Countdown> {
+        self.read().expiry.timers.due(self.clock.now()).take(limit).collect()
     }
 
     /// Waits until the entry at an index is applied.
@@ -203,18 +299,26 @@ impl State {
         let _ = progress.wait_until_ge(&Some(index)).await;
     }
 
-    /// The record of a key, and what was applied when it was read.
-    fn record(&self, key: &Key) -> Result<(Record, Applied), StoreError> {
+    /// The record of a key, its TTL, and what was applied when it was read.
+    pub(super) fn record(&self, key: &Key) -> Result<(Record, Option<Ttl>, Applied), StoreError> {
         // A new state is not begun while the lock is held, so that the
         // old one is still there.
-        let summary = self.read();
-        let record = record(&self.disk, summary.state_number, key)?;
-        Ok((record, summary.applied.clone()))
+        let Visible { summary, expiry, isolated } = &*self.read();
+        let record = match isolated {
+            None => record(&self.disk, summary.state_number, key)?,
+            Some(view) => {
+                let row = key.as_str().as_bytes();
+                let value = view.get(Space::State(summary.state_number), row)?;
+                value.map(|value| decode_row(row, &value)).transpose()?.unwrap_or_default()
+            }
+        };
+        let ttl = expiry.timers.get(Kind::Key, key, || self.clock.now());
+        Ok((record, ttl.map(|(_, ttl)| ttl), summary.applied.clone()))
     }
 
     /// Reads a key.
     pub fn get(&self, key: &Key) -> Result<Answer, Refusal> {
-        let (record, applied) = self.record(key).map_err(unreadable)?;
+        let (record, _, applied) = self.record(key).map_err(unreadable)?;
         // An entry that is being applied may show before the summary tells.
         let index = applied.changes.max(record.modified_index);
         let position = applied.position();
@@ -223,16 +327,14 @@ impl State {
 
     /// Lists the records under a prefix, all of one moment.
     pub fn list(&self, prefix: &str, scope: Scope) -> Result<Listed, Refusal> {
-        let (view, summary) = self.view();
+        let (view, summary) = self.isolated_view();
         let mut records = Vec::new();
         let mut bytes = 0;
         for entry in self::records(&view, summary.state_number, prefix) {
             let (key, record) = entry.map_err(unreadable)?;
             bytes += Listed::entry_bytes(&key, &record);
             if bytes > MAX_LISTING_BYTES {
-                return Err(Refusal::TooLarge(format!(
-                    "the directory holds more than {MAX_LISTING_BYTES} bytes; list a narrower one"
-                )));
+                return Err(listing_too_large());
             }
             records.push((key, record));
             if scope == Scope::Any {
@@ -248,7 +350,7 @@ impl State {
     /// Tells the entry up to which they are applied.
     pub fn export(&self, take: &mut dyn FnMut(Vec<(Key, Record)>) -> bool) -> Result<u64, Refusal> {
         const PART_BYTES: usize = 128 << 10;
-        let (view, summary) = self.view();
+        let (view, summary) = self.isolated_view();
         let applied = summary.applied.index().unwrap_or(0);
         let (mut part, mut bytes) = (Vec::new(), 0);
         for entry in self::records(&view, summary.state_number, "") {
@@ -269,14 +371,20 @@ impl State {
     /// The records and the summary. The records may be newer than the summary
     /// tells, unless this is called where entries are applied.
     pub fn view(&self) -> (DiskView, Summary) {
-        let summary = self.read();
-        (self.disk.view(), summary.clone())
+        let visible = self.read();
+        (self.disk.view(), visible.summary.clone())
+    }
+
+    /// The rows and the summary for a reader: only records that were put may be newer.
+    pub(super) fn isolated_view(&self) -> (Arc<DiskView>, Summary) {
+        let Visible { summary, isolated, .. } = &*self.read();
+        (isolated.clone().unwrap_or_else(|| Arc::new(self.disk.view())), summary.clone())
     }
 
     /// A number that is the same on all replicas that hold the same records and
     /// remember the same requests. Reads all of them.
     pub fn hash(&self) -> Result<StateHash, StoreError> {
-        let (view, summary) = self.view();
+        let (view, summary) = self.isolated_view();
         let mut hash = Xxh3::new();
         let mut keys = 0;
         for row in rows(&view, summary.state_number) {
@@ -299,14 +407,6 @@ pub struct StateHash {
     pub hash: u64,
 }
 
-/// The record of a key; the default one where there is none.
-pub fn record(disk: &Disk, state_number: u32, key: &Key) -> Result<Record, StoreError> {
-    match disk.get(Space::State(state_number), key.as_str().as_bytes())? {
-        None => Ok(Record::default()),
-        Some(bytes) => decode(&bytes).map_err(|why| Row::Record(key.clone()).damaged(&why)),
-    }
-}
-
 /// All rows in the order of their keys: the records, and what keys remember.
 pub fn rows(view: &DiskView, state_number: u32) -> Pairs<'_> {
     Pairs::new(view, Space::State(state_number), Vec::new(), None)
@@ -327,7 +427,8 @@ pub fn records<'a>(
     rows.map(|row| row.and_then(|(key, value)| to_record(&key, &value)))
 }
 
-fn to_record(key: &[u8], value: &[u8]) -> Result<(Key, Record), StoreError> {
+/// Decodes the row of a record.
+pub fn to_record(key: &[u8], value: &[u8]) -> Result<(Key, Record), StoreError> {
     let shown = String::from_utf8_lossy(key);
     let damaged = |why: &str| {
         let why = format!("the record of key {shown:?} is damaged: {why}");
@@ -340,6 +441,13 @@ fn to_record(key: &[u8], value: &[u8]) -> Result<(Key, Record), StoreError> {
 
 /// A disk that cannot be read is the end of the process, but not here: the
 /// thread that writes finds out too.
-fn unreadable(error: StoreError) -> Refusal {
+pub fn unreadable(error: StoreError) -> Refusal {
     Refusal::Failed(format!("this replica cannot read its state: {error}"))
+}
+
+/// The error for a listing above [`MAX_LISTING_BYTES`].
+pub fn listing_too_large() -> Refusal {
+    Refusal::TooLarge(format!(
+        "the directory holds more than {MAX_LISTING_BYTES} bytes; list a narrower one"
+    ))
 }

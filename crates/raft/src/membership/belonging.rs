@@ -338,7 +338,9 @@ impl Replica {
         let written = self.commit(proposed, deadline).await?;
         Ok(written.map(|written| match written.data {
             Response::Published(published) => published,
-            Response::Applied(_) | Response::Nothing => unreachable!("it is a publication"),
+            Response::Applied(_) | Response::Executed(_) | Response::Nothing => {
+                unreachable!("it is a publication")
+            }
         }))
     }
 

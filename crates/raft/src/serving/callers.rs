@@ -94,6 +94,7 @@ impl Replica {
             // A member passes on to the leader whom it lets in.
             Call::ReadIndex
             | Call::Submit { .. }
+            | Call::Execute { .. }
             | Call::Change { .. }
             | Call::Raise { .. }
             | Call::Publish(_) => {

@@ -1,7 +1,8 @@
 //! What clients ask.
 //!
 //! Writes go to the leader, who appends them; the answer comes when the entry
-//! is committed and applied there. Reads ask the leader for a read index
+//! is committed and applied there, and a follower applies it too before it responds.
+//! Reads ask the leader for a read index
 //! (§6.4 of the dissertation), once for all reads that wait, and are then
 //! served from this replica's own state as soon as it has applied that index.
 //!
@@ -17,14 +18,18 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, timeout_at};
 
 use super::gathering::gather;
-use super::serve::unexpected;
+use super::serve::{to_answer, unexpected};
+use crate::machine::command::{Command, Output};
 use crate::message::{Call, ChangeError, Changed, Lane, MemberChange, Reply};
 use crate::replica::{Replica, WaitingRead};
 use identity::Raise;
+use kv::v2::{Event, Failure, Indexed, Write};
 use kv::{Answer, Key, LogPosition, Refusal, Submission};
 
 /// How long one question may look for a leader. Who waits longer asks again.
 const ROUND_TIMEOUT: Duration = Duration::from_millis(500);
+/// How long a follower waits to apply a write that it forwarded. The write is done either way.
+const APPLY_TIMEOUT: Duration = Duration::from_secs(1);
 
 impl Replica {
     /// Runs a command, if it can be done before the deadline.
@@ -39,22 +44,74 @@ impl Replica {
                 self.catch_up(deadline).await?;
                 return self.state.get(&key);
             }
-            self.wait_until_confirmed(deadline).await?;
-            // Most commands come to the leader, which has nobody to look for.
-            if self.leader() == Some(self.settings.id)
-                && let Ok(result) = self.write(key.clone(), submission.clone(), deadline).await
-            {
-                return result;
-            }
-            let call = |timeout_ms| {
-                let (key, submission) = (key.clone(), submission.clone());
-                Call::Submit { key, submission, timeout_ms }
-            };
-            match Box::pin(self.at_leader(deadline, Lane::Forward, call)).await? {
-                Reply::Submitted(result) => result,
-                other => Err(unexpected(&other)),
+            self.execute(Command::Submit(key, submission), deadline).await.and_then(to_answer)
+        })
+    }
+
+    /// Runs a write of the v2 API, if it can be done before the deadline. It fails below
+    /// [`TREE_LEVEL`](crate::TREE_LEVEL).
+    pub fn write_node(
+        &self,
+        write: Write,
+        deadline: Instant,
+    ) -> LocalBoxFuture<'_, Result<Indexed<Event>, Failure>> {
+        Box::pin(async move {
+            let Indexed { value, index, position, .. } =
+                self.execute(Command::Write(write), deadline).await?;
+            match value {
+                Output::Written(Ok(event)) => Ok(Indexed::new(event, index, position)),
+                Output::Written(Err(Failure::Rejected(mut error))) => {
+                    error.position = position;
+                    Err(error.into())
+                }
+                Output::Written(Err(refused)) => Err(refused),
+                Output::Submitted(_) | Output::CountedDown => Err(unexpected(&value).into()),
             }
         })
+    }
+
+    /// Has the leader commit and apply a command.
+    pub(crate) async fn execute(
+        &self,
+        command: Command,
+        deadline: Instant,
+    ) -> Result<Indexed<Output>, Refusal> {
+        self.wait_until_confirmed(deadline).await?;
+        // Most commands come to the leader, which has nobody to look for.
+        if self.leader() == Some(self.settings.id)
+            && let Ok(result) = self.write(command.clone(), deadline).await
+        {
+            return result;
+        }
+        Box::pin(self.forward(command, deadline)).await
+    }
+
+    /// Sends a command to the leader, then waits until local reads show its effect.
+    async fn forward(
+        &self,
+        command: Command,
+        deadline: Instant,
+    ) -> Result<Indexed<Output>, Refusal> {
+        let call = |timeout_ms| match command.clone() {
+            Command::Submit(key, submission) => Call::Submit { key, submission, timeout_ms },
+            command @ (Command::Write(_) | Command::CountDown(_)) => {
+                Call::Execute { command, timeout_ms }
+            }
+        };
+        let output = match self.at_leader(deadline, Lane::Forward, call).await? {
+            Reply::Executed(result) => *result?,
+            Reply::Submitted(result) => {
+                let Answer { outcome, index, position } = result?;
+                Indexed::new(Output::Submitted(outcome), index, position)
+            }
+            other => return Err(unexpected(&other)),
+        };
+        // A full disk takes no entries.
+        if let Some(position) = output.position.filter(|_| !self.state.is_disk_full()) {
+            let deadline = deadline.min(Instant::now() + APPLY_TIMEOUT);
+            let _ = timeout_at(deadline, self.state.applied(position.index)).await;
+        }
+        Ok(output)
     }
 
     /// Changes the members, if it can be done before the deadline.

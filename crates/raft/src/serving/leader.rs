@@ -1,6 +1,7 @@
 //! What only a leader does.
 
 use std::collections::BTreeSet;
+use std::iter::repeat;
 use std::time::Duration;
 
 use futures::future::LocalBoxFuture;
@@ -11,6 +12,8 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, timeout_at};
 
 use super::writes::{WaitingWrite, Written, append_groups};
+use crate::machine::command::{Command, Output};
+use crate::machine::rows::TREE_LEVEL;
 use crate::machine::state::position;
 use crate::message::NotLeader;
 use crate::planted::{Bug, is_planted};
@@ -18,7 +21,8 @@ use crate::replica::Replica;
 use crate::transport::reachability::is_quorum;
 use crate::types::{Request, Response, Types};
 use identity::ReplicaId;
-use kv::{Answer, Key, LogPosition, Refusal, Submission};
+use kv::v2::Indexed;
+use kv::{LogPosition, Refusal};
 
 /// How long to wait before somebody else is asked who leads.
 const PAUSE: Duration = Duration::from_millis(20);
@@ -55,14 +59,22 @@ impl Replica {
     }
 
     /// Appends a command and applies it.
-    pub(crate) async fn write(
-        &self,
-        key: Key,
-        submission: Submission,
-        deadline: Instant,
-    ) -> Written {
+    pub(crate) async fn write(&self, command: Command, deadline: Instant) -> Written {
         let unknown = |why: &str| Ok(Err(Refusal::Unknown(why.into())));
-        if !submission.is_read()
+        if !matches!(command, Command::Submit(..))
+            && let Err(too_low) = self.state.feature_level().require(TREE_LEVEL)
+        {
+            // A new leader may not have applied the entry that raised the level.
+            let confirmed = timeout_at(deadline, async {
+                self.state.applied(Box::pin(self.confirm_leadership()).await?.index).await;
+                Ok(())
+            });
+            confirmed.await.unwrap_or(Err(NotLeader(None)))?;
+            if self.state.feature_level() < TREE_LEVEL {
+                return Ok(Err(Refusal::Failed(too_low.to_string())));
+            }
+        }
+        if !matches!(&command, Command::Submit(_, submission) if submission.is_read())
             && let Some(full) = self.who_is_full()
         {
             let why = format!("no space is left on the disk of {full}");
@@ -70,7 +82,7 @@ impl Replica {
         }
         let (written, result) = oneshot::channel();
         // Nobody takes it when the replica has stopped.
-        let _ = self.writes.send(WaitingWrite { key, submission, deadline, written });
+        let _ = self.writes.send(WaitingWrite { command, deadline, written });
         match timeout_at(deadline, result).await {
             Ok(Ok(result)) => result,
             Ok(Err(_)) => unknown("the replica has stopped; it may have taken effect"),
@@ -120,24 +132,23 @@ impl Replica {
 
     async fn append(self, group: Vec<WaitingWrite>) {
         let Some(deadline) = group.iter().map(|waiting| waiting.deadline).max() else { return };
-        let split = |waiting: WaitingWrite| ((waiting.key, waiting.submission), waiting.written);
+        let split = |waiting: WaitingWrite| (waiting.command, waiting.written);
         let (commands, writers): (Vec<_>, Vec<_>) = group.into_iter().map(split).unzip();
-        let proposed = self.raft.client_write(Request::Submit(commands));
-        let result = self.commit(proposed, deadline).await;
-        for (at, writer) in writers.into_iter().enumerate() {
-            let written = match &result {
-                Err(not_leader) => Err(*not_leader),
-                Ok(Err(refusal)) => Ok(Err(refusal.clone())),
-                Ok(Ok(ClientWriteResponse {
-                    data: Response::Applied(applied), log_id, ..
-                })) => {
-                    let ((outcome, index), position) = (applied[at].clone(), position(log_id));
-                    Ok(Ok(Answer { outcome, index, position: Some(position) }))
-                }
-                Ok(Ok(_)) => unreachable!("commands have outcomes"),
-            };
-            // Who no longer waits has been told that it is unknown.
-            let _ = writer.send(written);
+        let proposed = self.raft.client_write(Request::of(commands));
+        let ClientWriteResponse { data, log_id, .. } = match self.commit(proposed, deadline).await {
+            Ok(Ok(response)) => response,
+            Ok(Err(refusal)) => return respond(writers, repeat(Ok(Err(refusal)))),
+            Err(not_leader) => return respond(writers, repeat(Err(not_leader))),
+        };
+        let done = |(output, index)| Ok(Ok(Indexed::new(output, index, Some(position(&log_id)))));
+        match data {
+            Response::Executed(outputs) => respond(writers, outputs.into_iter().map(done)),
+            Response::Applied(outcomes) => {
+                let outputs =
+                    outcomes.into_iter().map(|(it, index)| (Output::Submitted(it), index));
+                respond(writers, outputs.map(done));
+            }
+            Response::Published(_) | Response::Nothing => unreachable!("commands have outcomes"),
         }
     }
 
@@ -210,5 +221,12 @@ impl Replica {
         let voters = metrics.membership_config.membership().voter_ids();
         let others = voters.filter(|id| *id != self.settings.id);
         others.max_by_key(|id| (eligible.contains(id), replication.get(id).copied().flatten()))
+    }
+}
+
+fn respond(writers: Vec<oneshot::Sender<Written>>, results: impl Iterator<Item = Written>) {
+    for (writer, written) in writers.into_iter().zip(results) {
+        // A writer that no longer waits has reported an unknown outcome.
+        let _ = writer.send(written);
     }
 }

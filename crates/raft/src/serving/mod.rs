@@ -3,6 +3,7 @@
 pub mod callers;
 pub mod check_quorum;
 pub mod clients;
+pub mod expiring;
 pub mod gathering;
 pub mod leader;
 pub mod raising;

@@ -8,6 +8,8 @@ use openraft::EntryPayload;
 use openraft::raft::AppendEntriesResponse;
 use tokio::time::{Instant, sleep};
 
+use super::writes::Written;
+use crate::machine::command::{Command, Output};
 use crate::message::{Announcement, Call, Lane, Message, Reply};
 use crate::planted::{Bug, is_planted};
 use crate::replica::Replica;
@@ -15,7 +17,8 @@ use crate::support::lock::lock;
 use crate::transport::peers::RpcError;
 use crate::types::{Entry, Publication, Published, Request};
 use identity::ReplicaId;
-use kv::Refusal;
+use kv::v2::Indexed;
+use kv::{Answer, Refusal};
 
 /// How long a leader that was deposed may take to answer what it has done.
 const LAST_ANSWERS: Duration = Duration::from_millis(150);
@@ -69,7 +72,13 @@ impl Replica {
                 Reply::ReadIndex(self.confirm_leadership().await?)
             }
             Call::Submit { key, submission, timeout_ms } => {
-                Reply::Submitted(self.write(key, submission, deadline(timeout_ms)).await?)
+                let command = Command::Submit(key, submission);
+                let written = self.write_for(from, command, deadline(timeout_ms)).await?;
+                Reply::Submitted(written.and_then(to_answer))
+            }
+            Call::Execute { command, timeout_ms } => {
+                let written = self.write_for(from, command, deadline(timeout_ms)).await?;
+                Reply::Executed(written.map(Box::new))
             }
             Call::Change { change, timeout_ms } => {
                 Reply::Changed(self.change_members(&change, deadline(timeout_ms)).await?)
@@ -92,6 +101,12 @@ impl Replica {
                 self.note_announced(from, announcement).await.map_err(refused)?
             }
         })
+    }
+
+    /// Runs a forwarded command. Its sender waits to apply it, so its entries are not delayed.
+    async fn write_for(&self, from: ReplicaId, command: Command, deadline: Instant) -> Written {
+        self.thrifty.note_reader(Instant::now(), from);
+        self.write(command, deadline).await
     }
 
     /// Whether a replica whose disk is full takes a call. A new leader serves reads only after
@@ -207,7 +222,7 @@ impl Replica {
 
 /// Whether an entry may take much space.
 fn holds_commands(entry: &Entry) -> bool {
-    matches!(entry.payload, EntryPayload::Normal(Request::Submit(_)))
+    matches!(entry.payload, EntryPayload::Normal(Request::Submit(_) | Request::Execute(_)))
 }
 
 fn refused(why: impl ToString) -> Reply {
@@ -215,6 +230,15 @@ fn refused(why: impl ToString) -> Reply {
 }
 
 /// Of a leader that answers something else nobody knows what it did.
-pub fn unexpected(reply: &Reply) -> Refusal {
+pub fn unexpected(reply: &impl std::fmt::Debug) -> Refusal {
     Refusal::Unknown(format!("the leader answered something else: {reply:?}"))
+}
+
+/// The result of a [`Command::Submit`].
+pub fn to_answer(output: Indexed<Output>) -> Result<Answer, Refusal> {
+    let Indexed { value, index, position, .. } = output;
+    match value {
+        Output::Submitted(outcome) => Ok(Answer { outcome, index, position }),
+        Output::Written(_) | Output::CountedDown => Err(unexpected(&value)),
+    }
 }

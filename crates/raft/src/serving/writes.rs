@@ -13,18 +13,18 @@ use tokio::sync::{Semaphore, mpsc, oneshot};
 use tokio::time::{Instant, timeout};
 
 use super::gathering::gather;
+use crate::machine::command::{Command, Output};
 use crate::message::NotLeader;
-use kv::{Answer, Key, Refusal, Submission};
+use kv::Refusal;
+use kv::v2::Indexed;
 
 /// What became of a command, if this replica leads.
-pub type Written = Result<Result<Answer, Refusal>, NotLeader>;
+pub type Written = Result<Result<Indexed<Output>, Refusal>, NotLeader>;
 
 /// A command that waits for an entry.
 pub struct WaitingWrite {
-    /// The key.
-    pub key: Key,
     /// The command.
-    pub submission: Submission,
+    pub command: Command,
     /// When its client leaves.
     pub deadline: Instant,
     /// Who is told what became of it.
@@ -35,6 +35,8 @@ pub struct WaitingWrite {
 const MAX_COMMANDS: usize = 256;
 /// An entry takes no more commands once they reach this many bytes.
 const ENTRY_BYTES: usize = 256 << 10;
+/// How many commands of an entry may rewrite a stored value, which may have 1 MiB.
+const MAX_REWRITES: usize = 8;
 /// How many entries with commands are under way at once.
 const MAX_ENTRIES: usize = 12;
 
@@ -76,13 +78,14 @@ async fn next_group(
     let mut next = Some(queue.recv().await?);
     gather(|| 1 + queue.len() >= MAX_COMMANDS).await;
     let mut group = Vec::with_capacity(MAX_COMMANDS.min(1 + queue.len()));
-    let (mut bytes, mut is_full) = (0, false);
+    let (mut bytes, mut rewrites, mut is_full) = (0, 0, false);
     while let Some(waiting) = next {
         if !waiting.written.is_closed() {
-            bytes += waiting.key.as_str().len() + waiting.submission.size_bytes();
+            bytes += waiting.command.size_bytes();
+            rewrites += usize::from(waiting.command.rewrites_value());
             group.push(waiting);
         }
-        is_full = group.len() >= MAX_COMMANDS || bytes >= ENTRY_BYTES;
+        is_full = group.len() >= MAX_COMMANDS || bytes >= ENTRY_BYTES || rewrites >= MAX_REWRITES;
         next = if is_full { None } else { queue.try_recv().ok() };
     }
     Some((group, is_full))
@@ -91,13 +94,23 @@ async fn next_group(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use kv::Command;
+    use kv::Key;
+    use kv::v2::{Operation, Write};
 
     /// Sends a command, whose client waits for as long as the result is kept.
     fn send(queue: &mpsc::UnboundedSender<WaitingWrite>) -> oneshot::Receiver<Written> {
-        let (key, submission) = (Key::try_from("k").unwrap(), Command::Add(1).into());
+        send_command(
+            queue,
+            Command::Submit(Key::try_from("k").unwrap(), kv::Command::Add(1).into()),
+        )
+    }
+
+    fn send_command(
+        queue: &mpsc::UnboundedSender<WaitingWrite>,
+        command: Command,
+    ) -> oneshot::Receiver<Written> {
         let (written, result) = oneshot::channel();
-        queue.send(WaitingWrite { key, submission, deadline: Instant::now(), written }).unwrap();
+        queue.send(WaitingWrite { command, deadline: Instant::now(), written }).unwrap();
         result
     }
 
@@ -113,6 +126,16 @@ mod tests {
             assert!(tasks.run_until(timeout(2 * STUCK_AFTER, send(&sender))).await.is_ok());
             assert_eq!(began.elapsed(), waited);
         }
+    }
+
+    #[tokio::test]
+    async fn an_entry_takes_few_refreshes() {
+        let (sender, mut queue) = mpsc::unbounded_channel();
+        let mut refresh = Write::new("k", Operation::Update, "".into());
+        refresh.refresh = true;
+        let send = |_| send_command(&sender, Command::Write(refresh.clone()));
+        let _results: Vec<_> = (0..100).map(send).collect();
+        assert_eq!(next_group(&mut queue).await.unwrap().0.len(), MAX_REWRITES);
     }
 
     #[tokio::test]

@@ -16,11 +16,11 @@
 //! Writes become durable in the order in which they were made, so that what a
 //! purge removes from the log is durable in the records.
 
+mod applying;
 mod recovery;
 
 use std::ops::Range;
 use std::sync::{Arc, Mutex};
-use std::vec::IntoIter;
 
 use openraft::entry::RaftEntry;
 use serde::Serialize;
@@ -28,15 +28,18 @@ use serde::de::DeserializeOwned;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
-use super::job::{Committed, Job};
+use super::job::Job;
 use super::log::{CHUNK_BYTES, LogIndex, SharedLog};
 use super::log_sizes::LogSizes;
 use super::log_tail::LogTail;
 use super::snapshot::SnapshotHeader;
-use crate::machine::application::Application;
+use crate::machine::command::Observer;
+use crate::machine::resident::Resident;
 use crate::machine::state::{Applied, Members, State, Summary};
+use crate::machine::sweep::Sweep;
 use crate::membership::generations::{ReplicaGenerations, StoredGeneration};
 use crate::planted::{Bug, is_planted};
+use crate::support::clock::Clock;
 use crate::support::lock::lock;
 use crate::types::{Entry, LogId, SnapshotMeta, Vote, level_of};
 use disk::{
@@ -61,6 +64,8 @@ mod fact {
     /// The generation of the store as a whole.
     pub const STORE_GENERATION: &str = "store generation";
     pub const KNOWN: &str = "known generations";
+    /// Present while cleared ranges are being removed.
+    pub const SWEEP: &str = "sweep";
 }
 
 /// The writer of a replica's disk.
@@ -69,24 +74,25 @@ pub struct Store {
     state: State,
     log: SharedLog,
     bug: Option<Bug>,
-    /// Records as they are on the disk: reading one there costs more than all that
-    /// is done to it.
-    known: Cache<Record>,
+    resident: Resident,
+    observer: Option<Box<dyn Observer>>,
 }
-
-/// When applied entries have changed so much, in bytes, it is written. One entry more may
-/// change 256 keys that remember 128 KiB each, and all of it must fit into a segment of the
-/// log.
-const MAX_APPLIED_BYTES: usize = 4 << 20;
-
-/// What the records take that are kept in memory too, in bytes.
-const KNOWN_BYTES: usize = 32 << 20;
 
 impl Store {
     /// Reads what the disk holds. It comes to its next generation, which is durable
     /// on return, unless it has that already. `drawn` is a random number of this
     /// time: the tag of the generation, and the nonce of a new disk.
     pub fn open(disk: Disk, drawn: Nonce, bug: Option<Bug>) -> Result<Self, StoreError> {
+        Self::open_with_clock(disk, drawn, bug, Clock::default())
+    }
+
+    /// As [`Store::open`], with the clock that counts TTLs down.
+    pub fn open_with_clock(
+        disk: Disk,
+        drawn: Nonce,
+        bug: Option<Bug>,
+        clock: Clock,
+    ) -> Result<Self, StoreError> {
         let view = disk.view();
         let kept: StoredGeneration = read_fact(&view, fact::STORE_GENERATION)?.unwrap_or_default();
         let opened = kept.open(drawn.0);
@@ -128,9 +134,23 @@ impl Store {
         let members: Members = read_fact(&view, fact::MEMBERS)?.unwrap_or_default();
         let level = read_fact(&view, fact::LEVEL)?.unwrap_or_default();
         let summary = Summary { applied, members: Arc::new(members), state_number, level };
-        let state = State::new(disk.clone(), summary);
-        let log = Arc::new(Mutex::new(log));
-        Ok(Store { disk, state, log, bug, known: Cache::new(KNOWN_BYTES) })
+        drop(view);
+        finish_sweep(&disk, state_number, &mut Cache::new(0))?;
+        let resident = Resident::load(&disk.view(), state_number)?;
+        let state = State::new(disk.clone(), summary.clone()).with_clock(clock);
+        let leases = resident.leases().map(|(kind, key, mut lease)| {
+            if is_planted(bug, Bug::RestartEndsTtls) {
+                lease.remaining_ms = 0;
+            }
+            (kind, key, lease)
+        });
+        state.advance(summary, |expiry, now| expiry.timers.replace(leases, now));
+        Ok(Store { disk, state, log: Arc::new(Mutex::new(log)), bug, resident, observer: None })
+    }
+
+    /// Reports all later changes to `observer`, in place of any previous one.
+    pub fn observe(&mut self, observer: impl Observer + 'static) {
+        self.observer = Some(Box::new(observer));
     }
 
     /// The applied state.
@@ -296,51 +316,6 @@ impl Store {
         found.iter().map(|(_, bytes)| decode_entry(bytes)).collect()
     }
 
-    /// Applies entries and answers their clients.
-    fn apply(&mut self, entries: Vec<Committed>) -> Result<(), StoreError> {
-        let mut entries = entries.into_iter();
-        while !entries.as_slice().is_empty() {
-            self.apply_some(&mut entries)?;
-        }
-        Ok(())
-    }
-
-    /// Applies the next entries, as many as go into one write: short ones may change much.
-    fn apply_some(&mut self, entries: &mut IntoIter<Committed>) -> Result<(), StoreError> {
-        let summary = self.state.summary();
-        let level_before = summary.level;
-        let mut batch = Application::new(&self.disk, summary, &mut self.known, self.bug);
-        let mut answers = Vec::with_capacity(entries.len());
-        while batch.size_bytes < MAX_APPLIED_BYTES
-            && let Some((entry, responder)) = entries.next()
-        {
-            let response = batch.apply(entry, responder.is_some())?;
-            answers.extend(responder.map(|responder| (responder, response)));
-        }
-        let mut writes = batch.writes();
-        let (applied, members) = (batch.applied.clone(), batch.members.clone());
-        let level = batch.level;
-        if level > level_before {
-            put_fact(&mut writes, fact::LEVEL, &level);
-        }
-        if batch.are_members_changed {
-            put_fact(&mut writes, fact::MEMBERS, &*members);
-        }
-        if is_planted(self.bug, Bug::AppliedIndexApart) {
-            self.disk.commit(std::mem::take(&mut writes), Durability::Now)?;
-        }
-        put_fact(&mut writes, fact::APPLIED, &applied);
-        self.disk.commit(writes, Durability::Later)?;
-        batch.note_written();
-        self.state.update(|summary| {
-            summary.applied = applied;
-            summary.members = members;
-            summary.level = level;
-        });
-        answers.into_iter().for_each(|(responder, response)| responder.send(response));
-        Ok(())
-    }
-
     /// Replaces all records by those of a snapshot: whole or not at all, since
     /// they are written beside the old ones, and one write turns to them.
     fn install(&mut self, meta: SnapshotMeta, file: &SnapshotFile) -> Result<(), StoreError> {
@@ -353,7 +328,7 @@ impl Store {
         }
         let upto = meta.last_log_id.map_or(0, |id| id.index);
         log::info!("installing the snapshot of the state up to entry {upto}");
-        self.known.clear();
+        self.resident.records.clear();
         let state_number = before.state_number + 1;
         self.disk.drop_state(state_number)?;
         self.disk.create_state(state_number)?;
@@ -369,6 +344,8 @@ impl Store {
                 self.disk.commit(std::mem::take(&mut writes), Durability::Later)?;
             }
         }
+        self.disk.commit(std::mem::take(&mut writes), Durability::Later)?;
+        self.resident = Resident::load(&self.disk.view(), state_number)?;
         let applied = Applied { last: meta.last_log_id, changes: header.changes };
         put_fact(&mut writes, fact::APPLIED, &applied);
         put_fact(&mut writes, fact::MEMBERS, &header.members);
@@ -377,9 +354,15 @@ impl Store {
         }
         put_fact(&mut writes, fact::STATE_NUMBER, &state_number);
         self.commit_marked(writes, true)?;
-        self.state.update(|summary| {
-            *summary = Summary { applied, members: Arc::new(header.members), state_number, level };
-        });
+        let summary = Summary { applied, members: Arc::new(header.members), state_number, level };
+        let leases = self.resident.leases();
+        self.state.advance(summary, |expiry, now| expiry.timers.replace(leases, now));
+        if let Some(observer) = &mut self.observer
+            && !is_planted(self.bug, Bug::SnapshotBypassesWatchers)
+        {
+            observer.skipped_to(header.changes);
+        }
+        self.state.wake(meta.last_log_id.map(|id| id.index));
         // Nobody reads the old records any more: readers hold the lock.
         self.disk.drop_state(before.state_number)?;
         log::info!("the snapshot of the state up to entry {upto} is installed");
@@ -402,6 +385,15 @@ impl Group {
     fn then(&mut self, answer: impl FnOnce() + 'static) {
         self.answers.push(Box::new(answer));
     }
+}
+
+/// Runs the recorded sweep, if there is one, and removes its record.
+fn finish_sweep(disk: &Disk, state: u32, cache: &mut Cache<Record>) -> Result<(), StoreError> {
+    let Some(sweep) = read_fact::<Sweep>(&disk.view(), fact::SWEEP)? else { return Ok(()) };
+    sweep.run(disk, state, cache)?;
+    let mut writes = Writes::default();
+    writes.remove(Space::Meta, fact::SWEEP);
+    disk.commit(writes, Durability::Later)
 }
 
 fn tell<T>(who: oneshot::Sender<T>, what: T) {

@@ -1,5 +1,6 @@
 //! A deterministic runtime and small synchronization utilities.
 
+pub mod clock;
 pub mod lock;
 pub mod runtime;
 pub mod told;

@@ -154,7 +154,7 @@ impl Thrifty {
         };
     }
 
-    /// It asks for a read index.
+    /// It asks for a read index or forwards a write, and will wait until it has applied that.
     pub fn note_reader(&self, now: Instant, from: ReplicaId) {
         lock(&self.followers).entry(from).or_default().reads_at = Some(now);
     }

@@ -6,6 +6,7 @@ use openraft::entry::RaftEntry;
 use openraft::{EntryPayload, Membership};
 
 use super::{Store, fact, put_fact};
+use crate::machine::command::Command;
 use crate::storage::log::{Belonging, CHUNK_BYTES};
 use crate::support::lock::lock;
 use crate::types::{Entry, LogId, Request};
@@ -75,6 +76,9 @@ impl Store {
         let mut highest = self.state.summary().applied.changes;
         self.for_each_unapplied(|entry| match entry.payload {
             EntryPayload::Normal(Request::Submit(commands)) => highest += commands.len() as u64,
+            EntryPayload::Normal(Request::Execute(commands)) => {
+                highest += Command::MAX_CHANGES * commands.len() as u64
+            }
             EntryPayload::Normal(Request::Raise(raise)) => {
                 highest = highest.max(raise.index_floor())
             }

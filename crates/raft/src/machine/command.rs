@@ -1,0 +1,75 @@
+//! The interface between Raft and the state machines that it replicates.
+//!
+//! Raft batches, forwards and orders [`Command`]s without looking inside them. A state machine
+//! is a pure crate that reaches its rows through traits, which `transaction` implements for
+//! writes and `reading` for reads. It can rely on this:
+//!
+//! - A command may change many rows and clear ranges of any size. Readers and crashes see all
+//!   of it or none.
+//! - Every replica reports every change to its [`Observer`], in index order.
+//! - A read reports an index at which its result was exactly the state.
+//! - Snapshots and the state hash cover every row.
+//!
+//! Another machine adds variants here, takes a free prefix in `rows`, and gets an arm in
+//! `Application::execute`.
+
+use serde::{Deserialize, Serialize};
+
+use kv::v2::{Event, Failure, Write};
+use kv::{Key, Outcome, Submission};
+use tree::Countdown;
+
+/// A change to the replicated state. Variants are stored by position: add new ones at the end.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum Command {
+    /// A command on one key.
+    Submit(Key, Submission),
+    /// A write of the v2 API.
+    Write(Write),
+    /// The expiry or checkpoint of a TTL.
+    CountDown(Countdown),
+}
+
+impl Command {
+    /// The most indices that one command takes.
+    pub(crate) const MAX_CHANGES: u64 = 2;
+
+    /// The size of its names and values.
+    pub(crate) fn size_bytes(&self) -> usize {
+        match self {
+            Command::Submit(key, submission) => key.as_str().len() + submission.size_bytes(),
+            Command::Write(write) => write.name.len() + write.size_bytes(),
+            Command::CountDown(countdown) => countdown.key.as_str().len(),
+        }
+    }
+
+    /// Whether it may store a value that it does not carry, so that its size understates it.
+    pub(crate) fn rewrites_value(&self) -> bool {
+        matches!(self, Command::Write(write) if write.refresh)
+    }
+}
+
+/// The result of a [`Command`].
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum Output {
+    /// Of [`Command::Submit`].
+    Submitted(Outcome),
+    /// Of [`Command::Write`].
+    Written(Result<Event, Failure>),
+    /// Of [`Command::CountDown`].
+    CountedDown,
+}
+
+/// Receives the changes that a replica applies. It runs on the storage thread and must not wait.
+pub trait Observer: Send + Sync {
+    /// These changes have become readable.
+    fn changed(&mut self, events: Vec<Event>);
+
+    /// A snapshot has replaced the state: the changes up to `index` are not reported.
+    fn skipped_to(&mut self, index: u64);
+
+    /// Whether the next events need their previous node even if that costs a disk read.
+    fn needs_previous(&mut self) -> bool;
+}

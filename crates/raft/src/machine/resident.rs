@@ -1,0 +1,44 @@
+//! The part of the state that the storage thread keeps in memory, so that a plain write
+//! does not look for a directory or a TTL on the disk.
+
+use std::collections::BTreeMap;
+
+use super::rows::{DIRECTORY, lease_tag, named_rows};
+use disk::{DiskView, StoreError};
+use kv::{Cache, Key, Record};
+use tree::{Directory, Kind, Lease};
+
+/// The size of the record cache.
+const CACHE_BYTES: usize = 32 << 20;
+
+/// Copies of rows.
+pub struct Resident {
+    /// Recently used records: reading one from the disk costs more than applying a command.
+    pub records: Cache<Record>,
+    /// All stored directories.
+    pub directories: BTreeMap<String, Directory>,
+    /// All leases.
+    pub leases: BTreeMap<(Kind, Key), Lease>,
+}
+
+impl Resident {
+    /// Reads the directories and leases of a state.
+    pub fn load(view: &DiskView, state: u32) -> Result<Self, StoreError> {
+        let directories = named_rows(view, state, DIRECTORY, "");
+        let directories = directories.map(|row| row.map(|(key, it)| (key.as_str().into(), it)));
+        let leases = [Kind::Key, Kind::Directory].into_iter().flat_map(|kind| {
+            let rows = named_rows(view, state, lease_tag(kind), "");
+            rows.map(move |row| row.map(|(key, lease)| ((kind, key), lease)))
+        });
+        Ok(Resident {
+            records: Cache::new(CACHE_BYTES),
+            directories: directories.collect::<Result<_, _>>()?,
+            leases: leases.collect::<Result<_, _>>()?,
+        })
+    }
+
+    /// All leases, for the timers.
+    pub fn leases(&self) -> impl Iterator<Item = (Kind, Key, Lease)> {
+        self.leases.iter().map(|((kind, key), lease)| (*kind, key.clone(), *lease))
+    }
+}

@@ -1,0 +1,58 @@
+//! Proposing the expiry of TTLs.
+//!
+//! Every replica counts all TTLs down, so a new leader continues where its predecessor stopped.
+//! A leader that restarted has lost its count; its followers then propose what it does not.
+
+use std::time::Duration;
+
+use futures::future::join_all;
+use tokio::time::{Instant, sleep};
+
+use crate::machine::command::Command;
+use crate::replica::Replica;
+
+/// How long a follower leaves an overdue TTL to the leader.
+const FOLLOWER_DELAY: Duration = Duration::from_millis(400);
+/// The longest sleep: new timers do not wake the task.
+const MAX_PAUSE: Duration = Duration::from_millis(250);
+/// The shortest sleep, so that TTLs that end close together share an entry.
+const MIN_PAUSE: Duration = Duration::from_millis(10);
+/// How many countdowns are in flight at once. Clients' writes queue behind them.
+const MAX_COUNTDOWNS: usize = 1024;
+/// How long one round may take.
+const TIMEOUT: Duration = Duration::from_secs(2);
+
+impl Replica {
+    /// Proposes countdowns as they become due.
+    pub(crate) async fn expire(self) {
+        loop {
+            let wait = self.state.next_countdown().unwrap_or(MAX_PAUSE);
+            sleep(wait.clamp(MIN_PAUSE, MAX_PAUSE)).await;
+            if self.leader() == Some(self.settings.id) || self.is_expiry_stalled().await {
+                while self.count_down().await {}
+            }
+        }
+    }
+
+    /// Whether the oldest due countdown stays unapplied though this follower is up to date.
+    async fn is_expiry_stalled(&self) -> bool {
+        let oldest = || self.state.due_countdowns(1).pop().map(|countdown| countdown.index);
+        let Some(index) = oldest() else { return false };
+        sleep(FOLLOWER_DELAY).await;
+        oldest() == Some(index)
+            && self.catch_up(Instant::now() + TIMEOUT).await.is_ok()
+            && oldest() == Some(index)
+    }
+
+    /// Proposes one round. Returns whether the next one should follow immediately.
+    async fn count_down(&self) -> bool {
+        let (due, deadline) = (self.state.due_countdowns(MAX_COUNTDOWNS), Instant::now() + TIMEOUT);
+        let first = due.first().map(|countdown| countdown.index);
+        let proposals = due.into_iter().map(|due| self.execute(Command::CountDown(due), deadline));
+        if join_all(proposals).await.iter().any(Result::is_err) {
+            sleep(MAX_PAUSE).await;
+            return false;
+        }
+        self.state.due_countdowns(1).pop().is_some_and(|next| Some(next.index) != first)
+    }
+}

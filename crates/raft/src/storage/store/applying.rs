@@ -1,0 +1,71 @@
+//! Committing what entries change, and making it visible.
+
+use std::vec::IntoIter;
+
+use super::{Store, fact, finish_sweep, put_fact};
+use crate::machine::application::Application;
+use crate::machine::transaction::Effects;
+use crate::planted::{Bug, is_planted};
+use crate::storage::job::Committed;
+use disk::{Durability, StoreError};
+use kv::v2::Action;
+
+impl Store {
+    /// Applies entries and responds to their clients.
+    pub(super) fn apply(&mut self, entries: Vec<Committed>) -> Result<(), StoreError> {
+        let mut entries = entries.into_iter();
+        while !entries.as_slice().is_empty() {
+            self.apply_some(&mut entries)?;
+        }
+        Ok(())
+    }
+
+    /// Applies as many entries as fit into one commit: short ones may change much.
+    fn apply_some(&mut self, entries: &mut IntoIter<Committed>) -> Result<(), StoreError> {
+        let needs_previous = self.observer.as_mut().is_some_and(|it| it.needs_previous());
+        let mut batch = Application::new(&self.state, &mut self.resident, needs_previous, self.bug);
+        let mut answers = Vec::with_capacity(entries.len());
+        while !batch.is_full()
+            && let Some((entry, responder)) = entries.next()
+        {
+            let response = batch.apply(entry, responder.is_some())?;
+            answers.extend(responder.map(|responder| (responder, response)));
+        }
+        let are_members_changed = batch.are_members_changed;
+        let (summary, effects) = batch.finish();
+        let Effects { mut writes, sweep, leases, events, needs_isolation } = effects;
+        if summary.level > self.state.feature_level() {
+            put_fact(&mut writes, fact::LEVEL, &summary.level);
+        }
+        if are_members_changed {
+            put_fact(&mut writes, fact::MEMBERS, &*summary.members);
+        }
+        if !sweep.is_empty() {
+            put_fact(&mut writes, fact::SWEEP, &sweep);
+        }
+        if needs_isolation {
+            self.state.isolate();
+        }
+        if is_planted(self.bug, Bug::AppliedIndexApart) {
+            self.disk.commit(std::mem::take(&mut writes), Durability::Now)?;
+        }
+        put_fact(&mut writes, fact::APPLIED, &summary.applied);
+        self.disk.commit(writes, Durability::Later)?;
+        if !sweep.is_empty() {
+            finish_sweep(&self.disk, summary.state_number, &mut self.resident.records)?;
+        }
+        let applied = summary.applied.index();
+        let expired = events.iter().filter(|event| event.action == Action::Expire).count();
+        self.state.advance(summary, |expiry, now| {
+            expiry.expired += expired as u64;
+            leases.into_iter().for_each(|(kind, key, it)| expiry.timers.set(kind, key, it, now));
+        });
+        // Before any response, so that a watch that follows a write does not report that write.
+        if let Some(observer) = &mut self.observer {
+            observer.changed(events);
+        }
+        self.state.wake(applied);
+        answers.into_iter().for_each(|(responder, response)| responder.send(response));
+        Ok(())
+    }
+}

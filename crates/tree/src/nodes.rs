@@ -1,0 +1,92 @@
+//! What the tree stores, and what it needs from its storage.
+
+use serde::{Deserialize, Serialize};
+
+use kv::v2::{Event, Ttl};
+use kv::{Key, Record, RequestTable};
+
+/// Distinguishes a key from a directory of the same name.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
+pub enum Kind {
+    /// A node with a value.
+    Key,
+    /// A node with children.
+    Directory,
+}
+
+/// A stored directory.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Directory {
+    /// The index of its creation. As in etcd, this is also its modified index.
+    pub index: u64,
+    /// False if it was only created as the parent of another node.
+    pub is_explicit: bool,
+}
+
+/// The stored TTL of a node.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Lease {
+    /// The index of the write that set it.
+    pub index: u64,
+    /// The time left at that write, or at the last checkpoint.
+    pub remaining_ms: u64,
+    /// The size of the node, which its expiry event carries.
+    pub node_bytes: u64,
+}
+
+/// The nodes as of one index.
+pub trait Nodes {
+    /// A storage failure.
+    type Error;
+
+    /// The index of the latest change.
+    fn index(&self) -> u64;
+
+    /// The record of a key; the default record if it is absent.
+    fn record(&mut self, key: &Key) -> Result<Record, Self::Error>;
+
+    /// The stored directory of this name.
+    fn directory(&self, name: &str) -> Result<Option<Directory>, Self::Error>;
+
+    /// The created index of the first key below a name, or else of the first stored directory.
+    fn first_below(&mut self, name: &str) -> Result<Option<u64>, Self::Error>;
+
+    /// The time that a node has left. Replicas differ in this, so it must never be stored.
+    fn ttl(&self, kind: Kind, key: &Key) -> Result<Option<Ttl>, Self::Error>;
+}
+
+/// Nodes that are being changed. Reads see earlier writes.
+pub trait NodesMut: Nodes {
+    /// The record that a blind write replaces. It is only used in the event, so storage may
+    /// return the default record to save a read.
+    fn replaced_record(&mut self, key: &Key) -> Result<Record, Self::Error>;
+
+    /// Stores a record, or removes the key if the record is not live.
+    fn set_record(&mut self, key: &Key, record: Record);
+
+    /// Stores or removes a directory, without its children.
+    fn set_directory(&mut self, name: &str, directory: Option<Directory>);
+
+    /// The lease of a node.
+    fn lease(&self, kind: Kind, key: &Key) -> Option<Lease>;
+
+    /// Stores or removes the lease of a node.
+    fn set_lease(&mut self, kind: Kind, key: &Key, lease: Option<Lease>);
+
+    /// Removes all keys, directories and leases below a name.
+    fn clear_below(&mut self, name: &str);
+
+    /// The requests that a name remembers.
+    fn requests(&self, key: &Key) -> Result<RequestTable, Self::Error>;
+
+    /// Replaces them.
+    fn set_requests(&mut self, key: &Key, requests: RequestTable) -> Result<(), Self::Error>;
+
+    /// Reports that a name has no key, so that its requests are eventually forgotten.
+    fn retire_requests(&mut self, key: &Key) -> Result<(), Self::Error>;
+
+    /// Completes a change: advances the index by one and reports the event.
+    fn emit(&mut self, event: Event);
+}

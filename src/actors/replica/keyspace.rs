@@ -1,0 +1,190 @@
+//! The v2 API on a Raft replica: writes go through the actor, reads come from the applied
+//! state, and applied changes go to the watch hub.
+
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+use std::sync::atomic::Ordering::Relaxed;
+use std::time::{Duration, Instant};
+
+use actix::{Addr, Context, Handler, Message};
+use tokio::sync::oneshot;
+
+use super::{FAILED_PROPOSALS, Replica, deadline, name_silent};
+use crate::actors::keyspace::{Admission, Keyspace, Reply, TtlCounts};
+use crate::actors::subscription::Sink;
+use crate::actors::watch_hub::WatchHub;
+use crate::kv::v2::{Event, Failure, Indexed, Listing, Node, Watch, Write};
+use crate::kv::{Consistency, Key, Refusal};
+use crate::raft::{self, Observer, Store, TREE_LEVEL};
+
+/// How long events keep their previous node after the last watcher left: a long-polling
+/// client returns for what it missed.
+const WATCHED_FOR: Duration = Duration::from_secs(60);
+
+const STOPPED: &str = "the node stopped before it had a response";
+
+/// Passes the changes of a store to a watch hub.
+#[derive(Clone)]
+pub(crate) struct Feed {
+    hub: WatchHub,
+    /// Whether a watch has begun since the last batch of changes.
+    has_new_watch: Arc<AtomicBool>,
+    watched_at: Option<Instant>,
+}
+
+impl Feed {
+    /// Starts a hub for a store that is not yet applying entries.
+    pub fn attach(store: &mut Store) -> Self {
+        let hub = WatchHub::start(store.state().summary().applied.changes);
+        let feed = Feed { hub, has_new_watch: Arc::default(), watched_at: None };
+        store.observe(feed.clone());
+        feed
+    }
+}
+
+impl Observer for Feed {
+    fn changed(&mut self, events: Vec<Event>) {
+        self.hub.publish(events);
+    }
+
+    fn skipped_to(&mut self, index: u64) {
+        self.hub.reset(index);
+    }
+
+    fn needs_previous(&mut self) -> bool {
+        if self.has_new_watch.swap(false, Relaxed) || self.hub.has_watchers() {
+            self.watched_at = Some(Instant::now());
+        }
+        self.watched_at.is_some_and(|at| at.elapsed() < WATCHED_FOR)
+    }
+}
+
+/// The keys of a Raft cluster, as one replica serves them.
+pub(crate) struct ReplicaKeyspace {
+    pub replica: raft::Replica,
+    pub actor: Addr<Replica>,
+    pub feed: Feed,
+}
+
+impl ReplicaKeyspace {
+    /// Waits until the applied state is recent enough, and hands the admission back.
+    async fn prepare_read(
+        &self,
+        consistency: Consistency,
+        admission: Admission,
+    ) -> Result<Admission, Refusal> {
+        if consistency == Consistency::Stale && self.replica.has_caught_up() {
+            return Ok(admission);
+        }
+        let (response, result) = oneshot::channel();
+        self.actor.do_send(CatchUp { admission, response });
+        result.await.map_err(|_| Refusal::Failed(STOPPED.into()))?
+    }
+}
+
+impl Keyspace for ReplicaKeyspace {
+    fn is_enabled(&self) -> bool {
+        self.replica.state().feature_level() >= TREE_LEVEL
+    }
+
+    fn write(&self, write: Write, admission: Admission) -> Reply<'_, Event> {
+        let (response, result) = oneshot::channel();
+        self.actor.do_send(WriteNode { write, admission, response });
+        Box::pin(async { result.await.map_err(|_| Refusal::Unknown(STOPPED.into()))? })
+    }
+
+    fn get(
+        &self,
+        key: Key,
+        consistency: Consistency,
+        admission: Admission,
+    ) -> Reply<'_, Option<Node>> {
+        Box::pin(async move {
+            let _admission = self.prepare_read(consistency, admission).await?;
+            Ok(self.replica.state().get_node(&key)?.map(Some))
+        })
+    }
+
+    fn list(
+        &self,
+        name: String,
+        recursive: bool,
+        consistency: Consistency,
+        admission: Admission,
+    ) -> Reply<'_, Listing> {
+        Box::pin(async move {
+            let permit = self.prepare_read(consistency, admission).await?.permit;
+            let state = self.replica.state().clone();
+            let listing = tokio::task::spawn_blocking(move || {
+                let _permit = permit;
+                state.list_nodes(&name, recursive)
+            });
+            listing.await.map_err(|_| Refusal::Stopping)?
+        })
+    }
+
+    fn watch(&self, watch: Watch, sink: Sink) -> Reply<'_, ()> {
+        self.feed.has_new_watch.store(true, Relaxed);
+        Box::pin(async move {
+            let mut started = self.feed.hub.watch(watch, sink).await?;
+            started.position = self.replica.state().summary().applied.position();
+            Ok(started)
+        })
+    }
+
+    fn ttl_counts(&self) -> TtlCounts {
+        let state = self.replica.state();
+        TtlCounts { tracked: state.ttl_count(), expired: state.expired_count() }
+    }
+}
+
+#[derive(Message)]
+#[rtype(result = "()")]
+struct WriteNode {
+    write: Write,
+    admission: Admission,
+    response: oneshot::Sender<Result<Indexed<Event>, Failure>>,
+}
+
+impl Handler<WriteNode> for Replica {
+    type Result = ();
+
+    fn handle(&mut self, message: WriteNode, _: &mut Context<Self>) {
+        let (replica, WriteNode { write, admission, response }) = (self.0.clone(), message);
+        actix::spawn(async move {
+            let result = match replica.write_node(write, deadline(admission.timeout)).await {
+                Err(Failure::Refused(refusal))
+                    if !matches!(refusal, Refusal::IdReused | Refusal::Superseded) =>
+                {
+                    FAILED_PROPOSALS.inc();
+                    Err(name_silent(&replica, refusal).into())
+                }
+                result => result,
+            };
+            // The client may have gone.
+            let _ = response.send(result);
+            drop(admission);
+        });
+    }
+}
+
+#[derive(Message)]
+#[rtype(result = "()")]
+struct CatchUp {
+    admission: Admission,
+    response: oneshot::Sender<Result<Admission, Refusal>>,
+}
+
+impl Handler<CatchUp> for Replica {
+    type Result = ();
+
+    fn handle(&mut self, CatchUp { admission, response }: CatchUp, _: &mut Context<Self>) {
+        let replica = self.0.clone();
+        actix::spawn(async move {
+            let result = replica.catch_up(deadline(admission.timeout)).await;
+            let result = result.map_err(|refusal| name_silent(&replica, refusal));
+            // The client may have gone.
+            let _ = response.send(result.map(|()| admission));
+        });
+    }
+}
