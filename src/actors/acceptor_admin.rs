@@ -1,5 +1,7 @@
 //! What operators can do about the acceptors of a node's proposer.
 
+mod nodes;
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,8 +16,8 @@ use super::proposer::Proposer;
 use super::service::Service;
 use crate::caspaxos::{
     AcceptorAddress, AcceptorId, AcceptorStatus, Ballot, Collected, Configuration,
-    ConfigurationStep, Epoch, ListKind, ListPage, ListRequest, MembershipRequest, ProposerId,
-    ReconfigurationError, RegisterRequest, Reply, Request, UnsafeConfiguration,
+    ConfigurationStep, Epoch, ListKind, ListPage, ListRequest, MembershipRequest, Observed,
+    ProposerId, ReconfigurationError, RegisterRequest, Reply, Request, UnsafeConfiguration,
 };
 use crate::kv::{Command, Key, Record, Refusal};
 
@@ -214,9 +216,17 @@ impl AcceptorAdmin {
         after: Option<Key>,
     ) -> AcceptorPage {
         let limit_bytes = Self::PAGE_BYTES;
-        let request =
-            Request::List(ListRequest { kind, prefix: String::new(), after, limit_bytes });
-        match self.ask(id.clone(), address, request, Self::TIMEOUT).await {
+        self.list(id, address, ListRequest { kind, prefix: String::new(), after, limit_bytes })
+            .await
+    }
+
+    async fn list(
+        &self,
+        id: AcceptorId,
+        address: Option<AcceptorAddress>,
+        request: ListRequest,
+    ) -> AcceptorPage {
+        match self.ask(id.clone(), address, Request::List(request), Self::TIMEOUT).await {
             Some(Reply::Listed(page)) => Ok(page),
             Some(other) => Err(refusal(&id, &other)),
             None => Err(format!("acceptor {id} does not answer")),
@@ -234,9 +244,13 @@ impl AcceptorAdmin {
             // No acceptor promises the lowest ballot: it says what it has promised.
             let prepare = RegisterRequest::Prepare { ballot: Ballot::ZERO };
             let copy = match futures::join!(ask(RegisterRequest::Read), ask(prepare)) {
-                (Some(Reply::WasRead { accepted, record }), Some(Reply::Conflict { seen })) => {
-                    Some(KeyCopy { promised: seen, accepted, record })
-                }
+                (
+                    Some(
+                        Reply::WasRead { accepted, record }
+                        | Reply::Observed(Observed::WasRead(accepted, record, _)),
+                    ),
+                    Some(Reply::Conflict { seen }),
+                ) => Some(KeyCopy { promised: seen, accepted, record }),
                 _ => None,
             };
             (id.clone(), copy)
@@ -337,16 +351,32 @@ impl AcceptorAdmin {
         configuration: &Configuration,
         after: Option<Key>,
     ) -> Result<(Vec<Key>, Option<Key>), RescanError> {
-        let asked = configuration.prepare.acceptors.iter().map(async |id| {
-            (id.clone(), self.page(id.clone(), None, ListKind::Accepted, after.clone()).await)
-        });
+        self.next_keys_where(configuration, "", after, |_| true).await
+    }
+
+    /// The same under a prefix, for keys of which some acceptor holds a wanted record.
+    async fn next_keys_where(
+        &self,
+        configuration: &Configuration,
+        prefix: &str,
+        after: Option<Key>,
+        is_wanted: fn(&Record) -> bool,
+    ) -> Result<(Vec<Key>, Option<Key>), RescanError> {
+        let (kind, limit_bytes) = (ListKind::Accepted, Self::PAGE_BYTES);
+        let request = ListRequest { kind, prefix: prefix.into(), after, limit_bytes };
+        let asked = configuration
+            .prepare
+            .acceptors
+            .iter()
+            .map(async |id| (id.clone(), self.list(id.clone(), None, request.clone()).await));
         let mut pages: FuturesUnordered<_> = asked.collect();
         let (mut told, mut keys, mut end) = (Vec::new(), Vec::new(), None::<Key>);
         while !configuration.prepare.is_met_by(&told) {
             let Some((id, page)) = pages.next().await else { return Err(RescanError::NoQuorum) };
             let Ok(page) = page else { continue };
             told.push(id);
-            keys.extend(page.entries.into_iter().map(|entry| entry.key));
+            let wanted = page.entries.into_iter().filter(|entry| is_wanted(&entry.record));
+            keys.extend(wanted.map(|entry| entry.key));
             // Beyond the first end, one of them has not told.
             end = match (end, page.more_after) {
                 (Some(one), Some(other)) => Some(one.min(other)),

@@ -2,7 +2,9 @@
 //! [`Proposer`](crate::caspaxos::Proposer).
 
 mod admin;
+mod keyspace;
 mod listings;
+mod watchers;
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
@@ -12,24 +14,35 @@ use actix::fut::{self, ActorFutureExt};
 use actix::{Actor, Addr, ArbiterHandle, AsyncContext, Context, Handler, Message, Recipient};
 use tokio::sync::oneshot;
 
+pub(crate) use self::keyspace::ProposerKeyspace;
+pub(super) use self::keyspace::Shards;
+use self::keyspace::{Published, SubmitTimed};
+use self::listings::Lister;
+use self::watchers::Watcher;
 use super::admin::{ConfigurationKeeper, Follow, ProposerView};
 use super::service::{Permit, Submit};
 use super::timers::Timers;
 use crate::caspaxos::{
     self, AcceptorAddress, AcceptorId, Ballot, Collected, CommandId, Configuration, Effect, Epoch,
-    Event, Failure, Listing, ProposerId, ReconfigurationError, Reply, Settings, Unidentified,
+    Event, Failure, Leases, Lifetime, Listing, ProposerId, ReconfigurationError, Reply, Settings,
+    Token, Unidentified, WatcherId,
 };
-use crate::kv::{Answer, Key, Listed, Outcome, Refusal};
+use crate::kv::{Answer, Key, Outcome, Refusal, Submission};
 use crate::rpc::{AcceptorLink, CallId, RepeatedWarning, Replies};
 
 /// How often acceptors that were written to are marked. Of a copy of a store that
 /// is older than that it is noticed that it is one.
 const MARK_EVERY: Duration = Duration::from_secs(1);
 
+enum Responder {
+    Plain(oneshot::Sender<Result<Answer, Refusal>>),
+    Timed(Lifetime, oneshot::Sender<Result<(Answer, Leases), Refusal>>),
+}
+
 struct Client {
-    answer: oneshot::Sender<Result<Answer, Refusal>>,
+    answer: Responder,
     /// Held until the command is answered.
-    _permit: Permit,
+    _permit: Option<Permit>,
 }
 
 /// Somebody who waits for the end of what concerns the whole cluster.
@@ -40,7 +53,7 @@ enum Operator {
 
 struct ListingUnderWay {
     listing: Listing,
-    answer: oneshot::Sender<Result<Listed, Refusal>>,
+    answer: Lister,
     /// How long the next page may take.
     timeout: Duration,
     /// When it is given up, unless a page comes before.
@@ -68,6 +81,8 @@ pub struct Proposer {
     keeper: Option<ConfigurationKeeper>,
     view: Arc<ProposerView>,
     clients: foldhash::HashMap<CommandId, Client>,
+    watchers: foldhash::HashMap<WatcherId, Watcher>,
+    published: Arc<Published>,
     /// Commands that came since the mailbox was empty.
     submitted: Vec<Event>,
     /// Empty between events; it keeps its memory.
@@ -78,6 +93,8 @@ pub struct Proposer {
     serial: u64,
     origin: Instant,
     timers: Timers<CallId>,
+    /// Those of long-lived tasks, which would keep spent timers behind them from being dropped.
+    task_timers: Timers<Token>,
     /// Acceptors that refuse this proposer.
     refusing: HashMap<AcceptorId, RepeatedWarning>,
     /// Why it does not know its cluster.
@@ -121,12 +138,15 @@ impl Proposer {
                 keeper,
                 view,
                 clients: HashMap::default(),
+                watchers: HashMap::default(),
+                published: Arc::default(),
                 submitted: Vec::new(),
                 effects: Vec::new(),
                 listings: HashMap::new(),
                 serial: 0,
                 origin: Instant::now(),
                 timers: Timers::default(),
+                task_timers: Timers::default(),
                 refusing: HashMap::new(),
                 unidentified: None,
                 wakes_at: None,
@@ -177,7 +197,10 @@ impl Proposer {
         let now = self.now();
         let mut effects = std::mem::take(&mut self.effects);
         for event in events {
-            self.core.handle(now, event, &mut effects);
+            match self.lifetime_of(&event) {
+                Some(lifetime) => self.core.handle_with(now, event, lifetime, &mut effects),
+                None => self.core.handle(now, event, &mut effects),
+            }
         }
         // A call may stand before the effect that tells of its acceptor.
         for effect in &effects {
@@ -190,6 +213,10 @@ impl Proposer {
                 Effect::Send { to, token, call, may_wait } => {
                     self.links[&to].send(CallId::Round(token), call, may_wait);
                 }
+                Effect::SetTimer { token, after } if token.key.is_reserved() => {
+                    self.task_timers.set(now + after, token);
+                    self.wake_by(now + after, ctx);
+                }
                 Effect::SetTimer { token, after } => {
                     self.set_timer(now + after, CallId::Round(token), ctx);
                 }
@@ -200,19 +227,34 @@ impl Proposer {
                 Effect::Configured(configuration) => self.configured(configuration),
                 Effect::Reconfigured { id, result } => self.reconfigured(id, result),
                 Effect::Collected { id, collected } => self.collected(id, collected),
-                Effect::Answer { id, result } => {
-                    if let Some(client) = self.clients.remove(&id) {
-                        // A client that went away has no use for it.
-                        let _ = client.answer.send(self.answer(result));
-                    }
-                }
+                Effect::Answer { id, result } => self.respond(id, result),
             }
         }
         self.effects = effects;
+        self.publish(ctx);
         // Nearly all rounds end long before their timers, which would wake the node for nothing.
+        self.task_timers.drop_while(|token| !self.core.is_under_way(token));
         self.timers.drop_while(
             |call_id| matches!(call_id, CallId::Round(token) if !self.core.is_under_way(token)),
         );
+    }
+
+    fn lifetime_of(&self, event: &Event) -> Option<Lifetime> {
+        let Event::Submitted { id, .. } = event else { return None };
+        match self.clients.get(id)?.answer {
+            Responder::Timed(lifetime, _) => Some(lifetime),
+            Responder::Plain(_) => None,
+        }
+    }
+
+    /// Sends a client its result, unless it has gone.
+    fn respond(&mut self, id: CommandId, result: Result<Outcome, Failure>) {
+        let (result, leases) = (self.answer(result), self.core.take_leases(id));
+        match self.clients.remove(&id).map(|client| client.answer) {
+            Some(Responder::Plain(to)) => drop(to.send(result)),
+            Some(Responder::Timed(_, to)) => drop(to.send(result.map(|it| (it, leases)))),
+            None => {}
+        }
     }
 
     /// Keys are ordered each by itself: an answer stands where its key does.
@@ -251,7 +293,8 @@ impl Proposer {
 
     fn fire_timers(&mut self, ctx: &mut Context<Self>) {
         let now = self.now();
-        let mut events = Vec::new();
+        let due = std::iter::from_fn(|| self.task_timers.take_due(now));
+        let mut events: Vec<Event> = due.map(|token| Event::TimerFired { token }).collect();
         while let Some(call_id) = self.timers.take_due(now) {
             match call_id {
                 CallId::Round(token) => events.push(Event::TimerFired { token }),
@@ -261,7 +304,7 @@ impl Proposer {
             }
         }
         self.handle_events(events, ctx);
-        if let Some(at) = self.timers.first() {
+        if let Some(at) = self.timers.first().into_iter().chain(self.task_timers.first()).min() {
             self.wake_by(at, ctx);
         }
     }
@@ -276,8 +319,32 @@ impl Handler<Submit> for Proposer {
 
     fn handle(&mut self, message: Submit, ctx: &mut Context<Self>) {
         let Submit { key, submission, timeout, answer, permit } = message;
+        let client = Client { answer: Responder::Plain(answer), _permit: Some(permit) };
+        self.submit(key, submission, timeout, client, ctx);
+    }
+}
+
+impl Handler<SubmitTimed> for Proposer {
+    type Result = ();
+
+    fn handle(&mut self, message: SubmitTimed, ctx: &mut Context<Self>) {
+        let SubmitTimed { key, submission, lifetime, timeout, answer, permit } = message;
+        let client = Client { answer: Responder::Timed(lifetime, answer), _permit: permit };
+        self.submit(key, submission, timeout, client, ctx);
+    }
+}
+
+impl Proposer {
+    fn submit(
+        &mut self,
+        key: Key,
+        submission: Submission,
+        timeout: Duration,
+        client: Client,
+        ctx: &mut Context<Self>,
+    ) {
         let id = self.next_serial();
-        self.clients.insert(id, Client { answer, _permit: permit });
+        self.clients.insert(id, client);
         let deadline = self.now() + timeout;
         if self.submitted.is_empty() {
             // It runs when the mailbox is empty, so that all that has come is one group:

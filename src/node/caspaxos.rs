@@ -12,7 +12,7 @@ use super::disk::NodeDisk;
 use super::error::StartError;
 use crate::actors::{
     Acceptor, AcceptorAdmin, Collector, CollectorView, ConfigurationKeeper, LinkTo, Location,
-    Preempted, Proposer, ProposerView, Service, Siblings,
+    Preempted, Proposer, ProposerKeyspace, ProposerView, Service, Siblings,
 };
 use crate::caspaxos::{AcceptorAddress, AcceptorId, Configuration, Settings};
 use crate::chaos::Chaos;
@@ -92,6 +92,8 @@ pub fn start_proposer(
     let deployed = peers.chain(founding_addresses).collect();
     let acceptors = AcceptorAdmin::new(proposer.id, shards, view, service.clone(), deployed)
         .with_founders(links.founding);
+    let keyspace = ProposerKeyspace::start(acceptors.clone(), links.own.is_some());
+    let service = service.with_keyspace(Arc::new(keyspace));
     let collector = CollectorView::default();
     actix::spawn(Collector::new(acceptors.clone(), proposer.collection, collector.clone()).run());
     let clients = ClientState {

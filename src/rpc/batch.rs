@@ -24,7 +24,7 @@ use tokio::sync::SemaphorePermit;
 use xxhash_rust::xxh3::xxh3_64;
 
 use self::numbers::Numbers;
-use crate::caspaxos::{self, AcceptorId, MembershipRequest, Request};
+use crate::caspaxos::{self, AcceptorId, MembershipRequest, RegisterRequest, Request};
 use crate::identity::FeatureLevel;
 use crate::raft::{self, ReplicaId};
 use crate::store::encode_behind;
@@ -117,7 +117,12 @@ impl BatchCalls {
         let former = level_of_version(FORMER_WIRE_VERSION);
         let is_new = match self {
             BatchCalls::Acceptor { calls, .. } => calls.iter().any(|call| match &call.request {
-                Request::Membership(MembershipRequest::AdmitStore { .. }) => true,
+                Request::Membership(MembershipRequest::AdmitStore { .. }) | Request::Observe(_) => {
+                    true
+                }
+                Request::Register(_, RegisterRequest::Accept { value, .. }) => {
+                    value.feature_level() > former
+                }
                 Request::Membership(MembershipRequest::RaiseFence { fence }) => {
                     fence.configuration.as_ref().is_some_and(|told| told.feature_level() > former)
                 }

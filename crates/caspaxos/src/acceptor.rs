@@ -4,6 +4,7 @@
 //! A step takes the register as it is and says what to write and what to
 //! answer; the write is made durable first (rules 1-4).
 
+use super::feed::{Coverage, Feed, Hint, Observe, Observed};
 use super::planted::{Bug, Planted};
 use super::{
     AcceptorAddress, AcceptorId, Ballot, Call, Configuration, Fence, ListKind, ListRequest,
@@ -20,6 +21,8 @@ pub use super::register::Register;
 pub struct Acceptor<R> {
     membership: Membership,
     registers: R,
+    leased_feed: Feed,
+    full_feed: Feed,
     planted: Planted,
 }
 
@@ -35,7 +38,8 @@ pub struct Served {
 impl<R: Registers> Acceptor<R> {
     /// An acceptor with what it has stored.
     pub fn new(membership: Membership, registers: R) -> Self {
-        Acceptor { membership, registers, planted: Planted::default() }
+        let (leased_feed, full_feed, planted) = Default::default();
+        Acceptor { membership, registers, leased_feed, full_feed, planted }
     }
 
     /// Where it stands towards its cluster.
@@ -137,11 +141,19 @@ impl<R: Registers> Acceptor<R> {
                             true => grant_equal(register, request),
                             false => step(register, request),
                         };
+                        if let Some(new) = write.as_ref().filter(|_| reply == Reply::Accepted) {
+                            let hint = || Hint::new(key.clone(), new.accepted, &new.value);
+                            self.full_feed.record(hint);
+                            if [register, new].iter().any(|it| it.value.lineage.lease().is_some()) {
+                                self.leased_feed.record(hint);
+                            }
+                        }
                         (write, Served { reply, is_alarm })
                     });
                 }
                 Request::List(request) => Reply::Listed(self.registers.list(request)?),
                 Request::Membership(request) => self.serve_membership(call, request)?,
+                Request::Observe(request) => Reply::Observed(self.observe(request)?),
                 Request::Status => {
                     let (registers, dead) = self.registers.count()?;
                     Reply::Status(self.membership.status(registers, dead))
@@ -149,6 +161,15 @@ impl<R: Registers> Acceptor<R> {
             },
         };
         Ok(Served { reply, is_alarm: false })
+    }
+
+    fn observe(&mut self, request: &Observe) -> Result<Observed, R::Error> {
+        let tag = self.membership.claim().store_version().generation.tag;
+        match request {
+            Observe::Feed(Coverage::Leased, from) => Ok(self.leased_feed.read(*from, tag)),
+            Observe::Feed(Coverage::All, from) => Ok(self.full_feed.read(*from, tag)),
+            Observe::Scan(coverage, request) => self.registers.scan(*coverage, request),
+        }
     }
 
     fn serve_membership(
@@ -296,8 +317,7 @@ fn accept(register: &Register, ballot: Ballot, value: &RegisterValue, next: Ball
 
 /// Answers the accepted value and changes nothing.
 fn read(register: &Register) -> Step {
-    let record = register.value.record.clone();
-    Step::answer(Reply::WasRead { accepted: register.accepted, record })
+    Step::answer(Reply::was_read(register.accepted, &register.value))
 }
 
 /// Removes the register if it still holds the tombstone that was accepted

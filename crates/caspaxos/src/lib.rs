@@ -40,14 +40,17 @@
 //! | `membership`, `fence`, `store_version` | whom an acceptor serves |
 //! | `proposer` and below | rounds, and the four tasks of the cluster |
 //! | `listing`, `page` | the keys of a prefix |
+//! | `annotation`, `feed`, `proposer/observer` | TTLs, expiry and watches |
 //!
 //! The same code runs in the server and in the simulator (`tests/sim/caspaxos`).
 
 pub mod acceptor;
+mod annotation;
 mod ballot;
 mod configuration;
 mod error;
 mod event;
+mod feed;
 mod fence;
 mod lineage;
 mod listing;
@@ -63,6 +66,7 @@ mod store_version;
 pub use {identity, kv};
 
 pub use acceptor::MemoryAcceptor;
+pub use annotation::{Annotation, Lease, Leases, Lifetime, Version};
 pub use ballot::{BadProposerId, Ballot, Incarnation, ProposerId};
 pub use configuration::{
     AcceptorAddress, AcceptorId, Configuration, ConfigurationStep, Epoch, MAX_ACCEPTORS, Quorum,
@@ -70,6 +74,7 @@ pub use configuration::{
 };
 pub use error::{Failure, ReconfigurationError, Unidentified};
 pub use event::{Collected, CommandId, Effect, Event, Instant, OldCopy, Token};
+pub use feed::{Coverage, FeedPosition, Hint, Observe, Observed};
 pub use fence::{Age, CollectedKeys, Fence, TombstoneFloor};
 pub use lineage::{Change, Fate, Lineage};
 pub use listing::{Listing, ListingError};
@@ -79,7 +84,7 @@ pub use message::{
 };
 pub use page::{KeyRange, ListEntry, ListKind, ListPage, ListRequest, PageBuilder};
 pub use planted::Bug;
-pub use proposer::{Counts, Load, Proposer, Settings};
+pub use proposer::{Counts, Load, Notice, ObserverSettings, Proposer, Settings, WatcherId};
 pub use register::RegisterValue;
 pub use registers::{MemoryRegisters, Registers};
 pub use store_version::{StoreClaim, StoreVersion};

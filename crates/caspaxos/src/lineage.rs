@@ -22,10 +22,12 @@
 //! that is not settled, it takes over the outcome of that attempt, and notes the new
 //! change as a further attempt of the same command.
 
+mod encoding;
+
 use serde::{Deserialize, Serialize};
 use smallvec::SmallVec;
 
-use super::Ballot;
+use super::{Annotation, Ballot, Lease};
 
 /// One change of a register: its version, and the ballot it was made under.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -48,12 +50,14 @@ pub enum Fate {
 }
 
 /// The newest changes that a value descends from.
-#[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Lineage {
     /// Changes up to this version are no longer told apart.
     forgotten: u64,
     /// The last change of each proposer, oldest first. Most keys have met one.
     last_changes: SmallVec<[Change; 1]>,
+    /// Describes the newest change.
+    annotation: Option<Box<Annotation>>,
 }
 
 impl Lineage {
@@ -69,7 +73,8 @@ impl Lineage {
 
     /// The lineage of a value that is changed once more under `ballot`.
     pub fn extended(&self, ballot: Ballot) -> Lineage {
-        let mut lineage = self.clone();
+        let (forgotten, last_changes) = (self.forgotten, self.last_changes.clone());
+        let mut lineage = Lineage { forgotten, last_changes, annotation: None };
         let version = self.version() + 1;
         lineage.last_changes.retain(|change| !change.ballot.same_author(&ballot));
         // A proposer keeps a lineage for each of many keys.
@@ -79,6 +84,21 @@ impl Lineage {
             lineage.forgotten = lineage.last_changes.remove(0).version;
         }
         lineage
+    }
+
+    /// The same lineage with this annotation of its newest change. One needs feature level 2.
+    pub fn annotated(self, annotation: Option<Annotation>) -> Lineage {
+        Lineage { annotation: annotation.map(Box::new), ..self }
+    }
+
+    /// The annotation of the newest change.
+    pub fn annotation(&self) -> Option<Annotation> {
+        self.annotation.as_deref().copied()
+    }
+
+    /// The time to live that the newest change set.
+    pub fn lease(&self) -> Option<Lease> {
+        self.annotation.as_ref()?.lease
     }
 
     /// The newest change, if any is known.

@@ -9,8 +9,8 @@
 use std::collections::BTreeMap;
 
 use super::{
-    AcceptorId, Call, Caller, Configuration, ListEntry, ListKind, ListPage, ListRequest, Quorum,
-    Request,
+    AcceptorId, Age, Annotation, Call, Caller, Configuration, Coverage, ListEntry, ListKind,
+    ListPage, ListRequest, Observe, Quorum, Request, Version,
 };
 use kv::{Key, Listed, MAX_LISTING_BYTES, Record, Refusal, Scope};
 
@@ -55,6 +55,8 @@ pub struct Listing {
     records: Vec<(Key, Record)>,
     bytes: usize,
     lost: Vec<AcceptorId>,
+    /// Of the keys in `open` and `records` that have a TTL; `None` unless they are wanted.
+    annotations: Option<BTreeMap<Key, Annotation>>,
 }
 
 /// What an acceptor has told.
@@ -87,7 +89,18 @@ impl Listing {
             records: Vec::new(),
             bytes: 0,
             lost: Vec::new(),
+            annotations: None,
         }
+    }
+
+    /// Makes it list TTLs too, which needs feature level 2. Pages go to [`Listing::on_scanned`].
+    pub fn with_leases(self) -> Self {
+        Listing { annotations: Some(BTreeMap::new()), ..self }
+    }
+
+    /// The age under which it runs.
+    pub fn age(&self) -> Age {
+        self.caller.age
     }
 
     /// The same listing from its beginning, for a proposer that has followed a
@@ -99,7 +112,8 @@ impl Listing {
 
     /// The same listing from its beginning.
     pub fn again(&self, caller: Caller, configuration: &Configuration) -> Listing {
-        Listing::new(caller, configuration.clone(), self.prefix.clone(), self.scope)
+        let listing = Listing::new(caller, configuration.clone(), self.prefix.clone(), self.scope);
+        if self.annotations.is_some() { listing.with_leases() } else { listing }
     }
 
     /// Whom to ask first.
@@ -109,12 +123,16 @@ impl Listing {
 
     /// The request for the page that starts after a key.
     pub fn request(&self, after: Option<Key>) -> Call {
-        self.caller.call(Request::List(ListRequest {
+        let request = ListRequest {
             kind: ListKind::Accepted,
             prefix: self.prefix.clone(),
             after,
             limit_bytes: Self::PAGE_BYTES,
-        }))
+        };
+        self.caller.call(match self.annotations {
+            None => Request::List(request),
+            Some(_) => Request::Observe(Observe::Scan(Coverage::All, request)),
+        })
     }
 
     /// Takes a page in, or `None` when the acceptor will not answer. Returns
@@ -124,6 +142,16 @@ impl Listing {
         from: AcceptorId,
         page: Option<ListPage>,
     ) -> Result<Option<Call>, ListingError> {
+        self.on_scanned(from, page, Vec::new())
+    }
+
+    /// As [`Listing::on_page`], with the annotation of each entry.
+    pub fn on_scanned(
+        &mut self,
+        from: AcceptorId,
+        page: Option<ListPage>,
+        annotations: Vec<Option<Annotation>>,
+    ) -> Result<Option<Call>, ListingError> {
         let Some(page) = page else {
             self.lost.push(from);
             if self.configuration.prepare.is_out_of_reach_without(&self.lost) {
@@ -132,14 +160,16 @@ impl Listing {
             return Ok(None);
         };
         let settled = self.told_by_quorum();
+        let annotations = annotations.into_iter().chain(std::iter::repeat(None));
+        let entries = page.entries.into_iter().zip(annotations);
         // No client may see the cluster's own keys.
-        for entry in page.entries.into_iter().filter(|entry| !entry.key.is_reserved()) {
+        for (entry, annotation) in entries.filter(|(entry, _)| !entry.key.is_reserved()) {
             let is_settled = settled.as_ref().is_some_and(|told| match told {
                 Told::UpTo(key) => entry.key <= *key,
                 Told::All => true,
             });
             if !is_settled {
-                self.merge(entry);
+                self.merge(entry, annotation);
             }
         }
         let next = page.more_after.clone().map(|after| self.request(Some(after)));
@@ -157,7 +187,7 @@ impl Listing {
     }
 
     /// Keeps the entry with the highest ballot of each key.
-    fn merge(&mut self, entry: ListEntry) {
+    fn merge(&mut self, entry: ListEntry, annotation: Option<Annotation>) {
         let size_bytes = |entry: &ListEntry| Listed::entry_bytes(&entry.key, &entry.record);
         match self.open.get(&entry.key) {
             Some(known) if known.accepted >= entry.accepted => return,
@@ -165,6 +195,12 @@ impl Listing {
             None => {}
         }
         self.bytes += size_bytes(&entry);
+        if let Some(annotations) = &mut self.annotations {
+            match annotation.filter(|annotation| annotation.lease.is_some()) {
+                Some(annotation) => annotations.insert(entry.key.clone(), annotation),
+                None => annotations.remove(&entry.key),
+            };
+        }
         self.open.insert(entry.key.clone(), entry);
     }
 
@@ -201,6 +237,16 @@ impl Listing {
     pub fn is_complete(&self) -> bool {
         let is_found = self.scope == Scope::Any && !self.records.is_empty();
         is_found || self.told_by_quorum() == Some(Told::All)
+    }
+
+    /// The live records with their leases, in key order.
+    pub fn into_versions(self) -> Vec<(Key, Version)> {
+        let annotations = self.annotations.unwrap_or_default();
+        let versions = self.records.into_iter().map(|(key, record)| {
+            let version = Version::new(record, annotations.get(&key).copied());
+            (key, version)
+        });
+        versions.collect()
     }
 
     /// The live records, in key order.

@@ -112,9 +112,10 @@ impl Membership {
             Request::Status => return None,
             Request::Membership(Admit { .. } | AdmitStore { .. } | Wipe) => (true, true),
             Request::Membership(Note { .. } | Confirm { .. } | RaiseFence { .. }) => (false, true),
-            Request::Membership(Mark { .. }) | Request::Register(..) | Request::List(_) => {
-                (false, false)
-            }
+            Request::Membership(Mark { .. })
+            | Request::Register(..)
+            | Request::List(_)
+            | Request::Observe(_) => (false, false),
         };
         match self.cluster {
             Some(held) if call.cluster != Some(held) => {
@@ -155,7 +156,10 @@ impl Membership {
             Request::Membership(Wipe) if self.cluster.is_none() => None,
             _ if is_behind => Some(Reply::Behind),
             Request::Register(_, request) => self.refuse_numbers(request),
-            Request::Membership(Mark { .. } | Wipe) | Request::List(_) | Request::Status => None,
+            Request::Membership(Mark { .. } | Wipe)
+            | Request::List(_)
+            | Request::Status
+            | Request::Observe(_) => None,
         }
     }
 

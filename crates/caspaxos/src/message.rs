@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    AcceptorId, Age, Ballot, Epoch, Fence, ListEntry, ListPage, ListRequest, RegisterValue,
-    StoreClaim, StoreVersion,
+    AcceptorId, Age, Ballot, Epoch, Fence, ListEntry, ListPage, ListRequest, Observe, Observed,
+    RegisterValue, StoreClaim, StoreVersion,
 };
 use identity::{ClusterId, Nonce};
 use kv::{Key, Record, Weighed};
@@ -54,6 +54,8 @@ pub enum Request {
     Membership(MembershipRequest),
     /// Asks how the acceptor stands; answered to every caller.
     Status,
+    /// Reads what expiry and watches need. Needs feature level 2.
+    Observe(Observe),
 }
 
 /// What is asked of one register; [`acceptor`](crate::acceptor) has the steps.
@@ -154,7 +156,9 @@ impl Request {
     pub fn key(&self) -> Option<&Key> {
         match self {
             Request::Register(key, _) => Some(key),
-            Request::List(_) | Request::Membership(_) | Request::Status => None,
+            Request::List(_) | Request::Membership(_) | Request::Status | Request::Observe(_) => {
+                None
+            }
         }
     }
 
@@ -162,7 +166,9 @@ impl Request {
     pub fn promise(&self) -> Option<(&Key, Ballot)> {
         match self {
             Request::Register(key, request) => Some((key, request.promise()?)),
-            Request::List(_) | Request::Membership(_) | Request::Status => None,
+            Request::List(_) | Request::Membership(_) | Request::Status | Request::Observe(_) => {
+                None
+            }
         }
     }
 
@@ -174,7 +180,7 @@ impl Request {
                 !key.is_reserved() && !matches!(request, RegisterRequest::Read)
             }
             Request::Membership(request) => matches!(request, MembershipRequest::Mark { .. }),
-            Request::List(_) | Request::Status => false,
+            Request::List(_) | Request::Status | Request::Observe(_) => false,
         }
     }
 
@@ -191,11 +197,12 @@ impl Request {
                     key.as_str().len() + value.size_bytes()
                 }
                 Request::Register(key, _) => key.as_str().len(),
-                Request::List(ListRequest { prefix, after, .. }) => {
+                Request::List(ListRequest { prefix, after, .. })
+                | Request::Observe(Observe::Scan(_, ListRequest { prefix, after, .. })) => {
                     prefix.len() + after.as_ref().map_or(0, |after| after.as_str().len())
                 }
                 Request::Membership(request) => request.size_bytes(),
-                Request::Status => 0,
+                Request::Status | Request::Observe(Observe::Feed(..)) => 0,
             }
     }
 }
@@ -309,9 +316,20 @@ pub enum Reply {
     Status(AcceptorStatus),
     /// The acceptor has no space for a change; it has made none.
     Full,
+    /// A reply of feature level 2.
+    Observed(Observed),
 }
 
 impl Reply {
+    /// The reply to a read of this value.
+    pub fn was_read(accepted: Ballot, value: &RegisterValue) -> Reply {
+        let record = value.record.clone();
+        match value.lineage.annotation() {
+            None => Reply::WasRead { accepted, record },
+            Some(annotation) => Reply::Observed(Observed::WasRead(accepted, record, annotation)),
+        }
+    }
+
     /// No less than what it takes in a message, in bytes.
     pub fn size_bytes(&self) -> usize {
         FRAME_BYTES
@@ -324,6 +342,7 @@ impl Reply {
                     let known = status.known.keys().map(|id| id.0.len() + StoreVersion::MAX_BYTES);
                     FENCE_BYTES + status.claim.size_bytes() + known.sum::<usize>()
                 }
+                Reply::Observed(observed) => observed.size_bytes(),
                 Reply::Unconfirmed(claim) => claim.size_bytes(),
                 Reply::Accepted
                 | Reply::Conflict { .. }

@@ -4,8 +4,8 @@ use std::ops::Bound;
 
 use serde::{Deserialize, Serialize};
 
-use super::Ballot;
 use super::register::Register;
+use super::{Annotation, Ballot, Observed};
 use kv::{Key, Record, Weighed};
 
 /// Asks for one page of registers under a prefix.
@@ -100,6 +100,7 @@ impl ListRequest {
 /// A page that is being filled, in key order.
 pub struct PageBuilder {
     page: ListPage,
+    annotations: Vec<Option<Annotation>>,
     bytes: usize,
     limit_bytes: usize,
     kind: ListKind,
@@ -109,7 +110,7 @@ impl PageBuilder {
     /// An empty page.
     pub fn new(request: &ListRequest) -> Self {
         let (page, limit_bytes) = (ListPage::default(), request.page_bytes());
-        PageBuilder { page, bytes: 0, limit_bytes, kind: request.kind }
+        PageBuilder { page, annotations: Vec::new(), bytes: 0, limit_bytes, kind: request.kind }
     }
 
     /// True once no more registers are wanted.
@@ -129,12 +130,18 @@ impl PageBuilder {
             let entry = ListEntry { key: key.clone(), accepted: register.accepted, record };
             self.bytes += entry.size_bytes();
             self.page.entries.push(entry);
+            self.annotations.push(register.value.lineage.annotation());
         } else {
             self.bytes += ListEntry::OVERHEAD_BYTES;
         }
         if self.bytes >= self.limit_bytes {
             self.page.more_after = Some(key.clone());
         }
+    }
+
+    /// The page with its annotations.
+    pub fn build_scanned(self) -> Observed {
+        Observed::Scanned(self.page, self.annotations)
     }
 
     /// The page.

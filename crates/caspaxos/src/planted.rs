@@ -35,6 +35,14 @@ pub enum Bug {
     StrangersRaiseFence,
     /// An admission names no store, so a late duplicate admits an acceptor that lost its disk.
     AdmitsAnyStore,
+    /// TTLs are timed without a margin for clock drift.
+    IgnoresDrift,
+    /// Expiry compares only the index, which a value that was never chosen may share.
+    ExpiresByIndex,
+    /// Expiry leaves a tombstone without an index, so the key's indices start over.
+    ExpiryResetsIndex,
+    /// Watched keys are not read again after a gap in a feed.
+    IgnoresFeedGaps,
 }
 
 /// The bug that is planted in a proposer or an acceptor, if one is.

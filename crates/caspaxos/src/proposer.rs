@@ -23,7 +23,7 @@
 //! ([`cluster`]): to find out which one it is ([`identification`]), to make sure
 //! that an acceptor's store is no old copy ([`confirmation`]), a step to another
 //! configuration ([`reconfiguration`]) and the removal of deleted registers
-//! ([`collection`]).
+//! ([`collection`]). An optional fifth expires keys and serves watches ([`observer`]).
 
 mod admission;
 mod backing_off;
@@ -31,8 +31,10 @@ mod cluster;
 mod collection;
 mod confirmation;
 mod context;
+mod coordination;
 mod finding;
 mod identification;
+mod observer;
 mod reconfiguration;
 mod round;
 mod settings;
@@ -58,11 +60,13 @@ use collection::Collection;
 use confirmation::Confirmation;
 use context::Context;
 use identification::Identification;
+use observer::Observer;
 use reconfiguration::Reconfiguration;
 use round::Round;
 use waiting::{Asker, Pending};
 use work::{Phase, Work};
 
+pub use observer::{Notice, ObserverSettings, WatcherId};
 pub use settings::{Counts, Load, Settings};
 
 /// A proposer. See the module's text.
@@ -77,6 +81,7 @@ pub struct Proposer {
     confirmations: BTreeMap<AcceptorId, Confirmation>,
     reconfiguration: Option<Reconfiguration>,
     collection: Option<Collection>,
+    observer: Option<Box<Observer>>,
 }
 
 /// All that decides what it does, but for the jitter; where two show the same,
@@ -115,6 +120,10 @@ impl Proposer {
             now: Instant::ZERO,
             effects: Vec::new(),
             decision: None,
+            leases: BTreeMap::new(),
+            reports: Vec::new(),
+            is_observed: false,
+            reports_all: false,
             last: Ballot { counter: 0, proposer: id, incarnation },
             cluster,
             configuration,
@@ -139,6 +148,7 @@ impl Proposer {
             confirmations: BTreeMap::new(),
             reconfiguration: None,
             collection: None,
+            observer: None,
         }
     }
 
@@ -214,20 +224,25 @@ impl Proposer {
     /// Takes one event in and appends what is to be done, in this order. `now`
     /// never goes back.
     pub fn handle(&mut self, now: Instant, event: Event, effects: &mut Vec<Effect>) {
+        self.step(now, effects, |proposer| proposer.take(event));
+    }
+
+    fn step(&mut self, now: Instant, effects: &mut Vec<Effect>, input: impl FnOnce(&mut Self)) {
         debug_assert!(now >= self.context.now, "time goes back");
         self.context.now = now;
         std::mem::swap(&mut self.context.effects, effects);
-        self.take(event);
+        if self.context.cluster.is_none() {
+            self.identify();
+        }
+        input(self);
         while let Some(result) = self.context.decision.take() {
             self.on_decided(result);
         }
+        self.advance_observer();
         std::mem::swap(&mut self.context.effects, effects);
     }
 
     fn take(&mut self, event: Event) {
-        if self.context.cluster.is_none() {
-            self.identify();
-        }
         match event {
             Event::Started if self.context.configuration.epoch == Epoch::FOUNDING => {
                 self.identify();
@@ -241,7 +256,10 @@ impl Proposer {
             Event::TurnedAway { by, reply } => drop(self.learn(&by, &reply)),
             Event::FenceLearned(fence) => drop(self.follow(&fence)),
             Event::MarkDue => self.context.mark(),
-            Event::Preempted { key, by } => self.context.on_preempted(key, by),
+            Event::Preempted { key, by } => {
+                self.observer.iter_mut().for_each(|it| it.on_preempted(&key, &self.context));
+                self.context.on_preempted(key, by);
+            }
             Event::Reconfigure { id, step, deadline } => self.reconfigure(id, step, deadline),
             Event::Collect { id, keys, deadline } => self.collect(id, keys, deadline),
             Event::TimerFired { token } => match self.task_of(&token) {

@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::{Ballot, Lineage};
+use identity::FeatureLevel;
 use kv::{Record, RequestTable, Weighed};
 
 /// What a register holds: the client's record, and how it came about.
@@ -17,6 +18,11 @@ pub struct RegisterValue {
 }
 
 impl RegisterValue {
+    /// The lowest feature level at which it may be stored or sent.
+    pub fn feature_level(&self) -> FeatureLevel {
+        self.lineage.annotation().map_or(FeatureLevel::BASE, |_| FeatureLevel::new(2))
+    }
+
     /// What grows with what clients store: the value and the requests, in bytes.
     pub fn size_bytes(&self) -> usize {
         self.record.size_bytes() + self.requests.size_bytes()

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::convert::Infallible;
 
 use super::register::Register;
-use super::{ListKind, ListPage, ListRequest, Membership, PageBuilder};
+use super::{Coverage, ListKind, ListPage, ListRequest, Membership, Observed, PageBuilder};
 use kv::Key;
 
 /// What an [`Acceptor`](super::acceptor::Acceptor) must not forget.
@@ -29,6 +29,19 @@ pub trait Registers {
 
     /// A page of the registers.
     fn list(&mut self, request: &ListRequest) -> Result<ListPage, Self::Error>;
+
+    /// A page of the registers with their annotations. The default reads each register again.
+    fn scan(&mut self, coverage: Coverage, request: &ListRequest) -> Result<Observed, Self::Error> {
+        let (mut page, mut annotations) = (self.list(request)?, Vec::new());
+        for entry in std::mem::take(&mut page.entries) {
+            let annotation = self.update(&entry.key, |it| (None, it.value.lineage.annotation()))?;
+            if coverage == Coverage::All || annotation.is_some_and(|it| it.lease.is_some()) {
+                page.entries.push(entry);
+                annotations.push(annotation);
+            }
+        }
+        Ok(Observed::Scanned(page, annotations))
+    }
 
     /// How many registers there are, and how many of them hold no live record.
     fn count(&mut self) -> Result<(u64, u64), Self::Error>;

@@ -10,10 +10,12 @@ use super::acceptor_identity::AcceptorIdentity;
 use super::acceptor_store::{AcceptorStore, StoreError, log_alarm};
 use caspaxos::acceptor::{Acceptor, Register};
 use caspaxos::{
-    AcceptorAddress, AcceptorId, Bug, Call, Configuration, ListKind, ListPage, ListRequest,
-    Membership, PageBuilder, RegisterRequest, Registers, Reply, Request,
+    AcceptorAddress, AcceptorId, Bug, Call, Configuration, Coverage, ListKind, ListPage,
+    ListRequest, Membership, Observed, PageBuilder, RegisterRequest, Registers, Reply, Request,
 };
-use disk::{Disk, Durability, OpenError, Pairs, Space, Writes, behind, claim, decode, encode};
+use disk::{
+    Disk, Durability, OpenError, Pairs, Space, Writes, behind, claim, decode, encode, encode_at,
+};
 use identity::{ClusterId, FeatureLevel, Nonce};
 use kv::{Cache, Key};
 
@@ -25,6 +27,9 @@ const COMMIT_BYTES: usize = 8 << 20;
 
 /// The name of the membership in [`Space::Acceptor`].
 const MEMBERSHIP: &str = "membership";
+
+/// Precedes each key with a TTL in [`Space::Acceptor`]. Nothing else there may sort before it.
+const LEASED: &[u8] = b"leased/";
 
 /// No byte of a key is as high.
 const BEHIND_KEYS: &[u8] = &[0xff];
@@ -190,6 +195,43 @@ impl DiskRegisters {
         StoreError::Broken { path: self.directory.display().to_string(), why }
     }
 
+    fn page(
+        &mut self,
+        coverage: Coverage,
+        request: &ListRequest,
+    ) -> Result<PageBuilder, StoreError> {
+        self.commit(Durability::Later)?;
+        let view = self.disk.view();
+        let (space, base): (_, &[u8]) = match (coverage, request.kind) {
+            (Coverage::All, ListKind::Accepted) => (Space::Registers, b""),
+            (Coverage::All, ListKind::Dead) => (Space::Dead, b""),
+            (Coverage::Leased, _) => (Space::Acceptor, LEASED),
+        };
+        let (least, is_excluded) = request.lower_bound();
+        let least = [base, least.as_bytes()].concat();
+        let from = if is_excluded { behind(&least) } else { least };
+        let to = [base, request.prefix.as_bytes(), BEHIND_KEYS].concat();
+        let mut page = PageBuilder::new(request);
+        for pair in Pairs::new(&view, space, from, Some(to)) {
+            let (name, value) = pair?;
+            let key = std::str::from_utf8(&name[base.len()..])
+                .ok()
+                .and_then(|name| Key::try_from(name).ok());
+            let key = key.ok_or_else(|| {
+                self.broken(format!("no key is like {:?}", String::from_utf8_lossy(&name)))
+            })?;
+            let register = match space {
+                Space::Registers => self.decode(key.as_str(), &value)?,
+                _ => self.read(&key)?,
+            };
+            page.push(&key, &register);
+            if page.is_full() {
+                break;
+            }
+        }
+        Ok(page)
+    }
+
     /// Commits what the calls have changed, all or none.
     fn commit(&mut self, durability: Durability) -> Result<(), StoreError> {
         if self.writes.is_empty() && durability == Durability::Later {
@@ -217,19 +259,26 @@ impl Registers for DiskRegisters {
             None => read.insert(self.read(key)?),
         };
         let was_dead = register.is_dead();
+        let was_leased = register.value.lineage.lease().is_some();
         let (written, told) = step(register);
         let Some(changed) = written else {
             read.into_iter().for_each(|register| self.known.insert(key.clone(), register));
             return Ok(told);
         };
-        let name = key.as_str();
+        let (name, level) = (key.as_str(), changed.value.feature_level());
         match changed.is_new() {
             true => self.writes.remove(Space::Registers, name),
-            false => self.writes.put(Space::Registers, name, encode(&changed)),
+            false => self.writes.put(Space::Registers, name, encode_at(level, &changed)),
         }
         match (was_dead, changed.is_dead()) {
             (false, true) => self.writes.put(Space::Dead, name, ""),
             (true, false) => self.writes.remove(Space::Dead, name),
+            _ => {}
+        }
+        let leased = || [LEASED, name.as_bytes()].concat();
+        match (was_leased, changed.value.lineage.lease().is_some()) {
+            (false, true) => self.writes.put(Space::Acceptor, leased(), ""),
+            (true, false) => self.writes.remove(Space::Acceptor, leased()),
             _ => {}
         }
         self.known.insert(key.clone(), changed);
@@ -249,32 +298,11 @@ impl Registers for DiskRegisters {
     }
 
     fn list(&mut self, request: &ListRequest) -> Result<ListPage, StoreError> {
-        self.commit(Durability::Later)?;
-        let view = self.disk.view();
-        let space = match request.kind {
-            ListKind::Accepted => Space::Registers,
-            ListKind::Dead => Space::Dead,
-        };
-        let (least, is_excluded) = request.lower_bound();
-        let from = if is_excluded { behind(least.as_bytes()) } else { least.into() };
-        let to = [request.prefix.as_bytes(), BEHIND_KEYS].concat();
-        let mut page = PageBuilder::new(request);
-        for pair in Pairs::new(&view, space, from, Some(to)) {
-            let (name, value) = pair?;
-            let key = std::str::from_utf8(&name).ok().and_then(|name| Key::try_from(name).ok());
-            let key = key.ok_or_else(|| {
-                self.broken(format!("no key is like {:?}", String::from_utf8_lossy(&name)))
-            })?;
-            let register = match request.kind {
-                ListKind::Accepted => self.decode(key.as_str(), &value)?,
-                ListKind::Dead => self.read(&key)?,
-            };
-            page.push(&key, &register);
-            if page.is_full() {
-                break;
-            }
-        }
-        Ok(page.build())
+        Ok(self.page(Coverage::All, request)?.build())
+    }
+
+    fn scan(&mut self, coverage: Coverage, request: &ListRequest) -> Result<Observed, StoreError> {
+        Ok(self.page(coverage, request)?.build_scanned())
     }
 
     /// A crash in between leaves registers, with which it cannot be admitted again.
@@ -282,6 +310,7 @@ impl Registers for DiskRegisters {
         self.known.clear();
         self.commit(Durability::Later)?;
         self.is_durable = false;
+        self.disk.remove_before(Space::Acceptor, &[LEASED, BEHIND_KEYS].concat())?;
         self.disk.remove_before(Space::Registers, BEHIND_KEYS)?;
         self.disk.remove_before(Space::Dead, BEHIND_KEYS)
     }

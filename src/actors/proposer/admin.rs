@@ -33,6 +33,7 @@ impl Proposer {
             );
         }
         self.view.set(configuration);
+        self.publish_level();
         self.keep();
     }
 

@@ -2,18 +2,59 @@
 
 use std::time::Duration;
 
-use actix::{Context, Handler};
+use actix::{Context, Handler, Message};
+use tokio::sync::oneshot;
 
 use super::{ListingUnderWay, Proposer};
-use crate::actors::service::List;
-use crate::caspaxos::{AcceptorId, Call, Listing, ListingError, Reply};
-use crate::kv::Listed;
+use crate::actors::keyspace::Admission;
+use crate::actors::{List, Permit};
+use crate::caspaxos::{AcceptorId, Call, Listing, ListingError, Observed, Reply};
+use crate::kv::v2::{Indexed, Node};
+use crate::kv::{Listed, Refusal, Scope};
 use crate::rpc::CallId;
 
 /// After so long a listing begins anew that too few acceptors have answered.
 const RETRY_AFTER: Duration = Duration::from_millis(50);
 
+type NodesSender = oneshot::Sender<Result<Indexed<Vec<Node>>, Refusal>>;
+
+/// Lists a directory with its TTLs, so that a watch can resume from the result.
+#[derive(Message)]
+#[rtype(result = "()")]
+pub(super) struct ListNodes {
+    pub name: String,
+    pub admission: Admission,
+    pub answer: NodesSender,
+}
+
+/// The client of a listing.
+pub(super) enum Lister {
+    Records(oneshot::Sender<Result<Listed, Refusal>>),
+    Nodes { name: String, connection: u64, answer: NodesSender },
+}
+
+impl Lister {
+    fn is_closed(&self) -> bool {
+        match self {
+            Lister::Records(answer) => answer.is_closed(),
+            Lister::Nodes { answer, .. } => answer.is_closed(),
+        }
+    }
+}
+
 impl Proposer {
+    fn respond_to_lister(&mut self, lister: Lister, result: Result<Listing, Refusal>) {
+        match lister {
+            Lister::Records(answer) => drop(answer.send(result.map(listed))),
+            Lister::Nodes { name, connection, answer } => {
+                let _ = answer.send(result.map(|listing| {
+                    let (now, age) = (self.now(), listing.age());
+                    self.core.listed(now, &name, connection, age, listing.into_versions())
+                }));
+            }
+        }
+    }
+
     fn start_listing(&mut self, under_way: ListingUnderWay, ctx: &mut Context<Self>) {
         let id = self.next_serial();
         for acceptor in under_way.listing.acceptors() {
@@ -56,7 +97,7 @@ impl Proposer {
 
     fn end_listing(&mut self, id: u64, error: ListingError) {
         if let Some(under_way) = self.listings.remove(&id) {
-            let _ = under_way.answer.send(Err(error.into()));
+            self.respond_to_lister(under_way.answer, Err(error.into()));
         }
     }
 
@@ -73,11 +114,12 @@ impl Proposer {
             return;
         }
         // Anything else is no answer to a listing.
-        let page = match reply {
-            Some(Reply::Listed(page)) => Some(page),
-            _ => None,
+        let (page, annotations) = match reply {
+            Some(Reply::Listed(page)) => (Some(page), Vec::new()),
+            Some(Reply::Observed(Observed::Scanned(page, all))) => (Some(page), all),
+            _ => (None, Vec::new()),
         };
-        match under_way.listing.on_page(from.clone(), page) {
+        match under_way.listing.on_scanned(from.clone(), page, annotations) {
             // A node comes back soon, or a step of the configuration ends.
             Err(ListingError::NoQuorum) if now + RETRY_AFTER < under_way.retries_until => {
                 let retries_at = now + RETRY_AFTER;
@@ -87,7 +129,7 @@ impl Proposer {
             Err(error) => self.end_listing(id, error),
             Ok(_) if under_way.listing.is_complete() => {
                 let Some(done) = self.listings.remove(&id) else { return };
-                let _ = done.answer.send(Ok(listed(done.listing)));
+                self.respond_to_lister(done.answer, Ok(done.listing));
             }
             // Nobody waits for it any more.
             Ok(_) if under_way.answer.is_closed() => drop(self.listings.remove(&id)),
@@ -111,6 +153,32 @@ impl Handler<List> for Proposer {
         let List { prefix, scope, timeout, answer, permit } = message;
         let configuration = self.core.configuration().clone();
         let listing = Listing::new(self.core.caller(), configuration, prefix, scope);
+        self.list(listing, Lister::Records(answer), timeout, permit, ctx);
+    }
+}
+
+impl Handler<ListNodes> for Proposer {
+    type Result = ();
+
+    fn handle(&mut self, message: ListNodes, ctx: &mut Context<Self>) {
+        let ListNodes { name, admission, answer } = message;
+        let prefix = if name.is_empty() { String::new() } else { format!("{name}/") };
+        let configuration = self.core.configuration().clone();
+        let listing = Listing::new(self.core.caller(), configuration, prefix, Scope::All);
+        let lister = Lister::Nodes { name, connection: admission.connection, answer };
+        self.list(listing.with_leases(), lister, admission.timeout, admission.permit, ctx);
+    }
+}
+
+impl Proposer {
+    fn list(
+        &mut self,
+        listing: Listing,
+        answer: Lister,
+        timeout: Duration,
+        permit: Permit,
+        ctx: &mut Context<Self>,
+    ) {
         let deadline = self.now() + timeout;
         let (retries_until, retries_at) = (deadline, None);
         let under_way = ListingUnderWay {

@@ -98,7 +98,7 @@ fn kind(reply: &Reply) -> usize {
         Reply::Unconfirmed(_) => 17,
         Reply::Full => unreachable!("there is space"),
         // How many there are, stores count differently.
-        Reply::Status(_) => unreachable!("nobody asks"),
+        Reply::Status(_) | Reply::Observed(_) => unreachable!("nobody asks"),
     }
 }
 

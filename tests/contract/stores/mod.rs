@@ -9,6 +9,7 @@ mod cases;
 mod differential;
 mod durable;
 mod embedded;
+mod feeds;
 mod killed;
 mod listing;
 mod log_capture;
@@ -30,14 +31,14 @@ fn run(cases: &[Case], mut fresh: impl FnMut() -> Box<dyn Subject>) {
 
 #[test]
 fn memory_keeps_the_rules() {
-    for cases in [cases::CASES, listing::CASES] {
+    for cases in [cases::CASES, listing::CASES, feeds::CASES] {
         run(cases, || Box::new(MemorySubject::new()));
     }
 }
 
 #[test]
 fn embedded_keeps_the_rules() {
-    for cases in [cases::CASES, listing::CASES, durable::CASES] {
+    for cases in [cases::CASES, listing::CASES, durable::CASES, feeds::CASES, feeds::DURABLE] {
         run(cases, || Box::new(EmbeddedSubject::new()));
     }
 }
@@ -45,7 +46,7 @@ fn embedded_keeps_the_rules() {
 #[test]
 fn redis_keeps_the_rules() {
     let server = crate::redis_server::RedisServer::start(&[]);
-    for cases in [cases::CASES, listing::CASES, durable::CASES] {
+    for cases in [cases::CASES, listing::CASES, durable::CASES, feeds::CASES, feeds::DURABLE] {
         run(cases, || Box::new(RedisSubject::new(server.clone())));
     }
 }

@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 
 use gryadka::caspaxos::{
-    AcceptorId, AcceptorStatus, Age, Ballot, Call as AcceptorCall, Configuration, Epoch, Fence,
-    ListKind, ListRequest, MAX_LEAP, MembershipRequest, Quorum, RegisterRequest, RegisterValue,
-    Reply as AcceptorReply, Request, StoreClaim, StoreVersion, TombstoneFloor,
+    AcceptorId, AcceptorStatus, Age, Ballot, Call as AcceptorCall, Configuration, Coverage, Epoch,
+    Fence, ListKind, ListRequest, MAX_LEAP, MembershipRequest, Observe, Quorum, RegisterRequest,
+    RegisterValue, Reply as AcceptorReply, Request, StoreClaim, StoreVersion, TombstoneFloor,
 };
 use gryadka::generation::Generation;
 use gryadka::kv::Record;
@@ -95,7 +95,8 @@ fn requests() -> Vec<Request> {
                 Request::Membership(MembershipRequest::Wipe)
             }
             Request::Membership(MembershipRequest::Wipe) => Request::Status,
-            Request::Status => return all,
+            Request::Status => Request::Observe(Observe::Feed(Coverage::All, None)),
+            Request::Observe(_) => return all,
         };
         all.push(next);
     }
@@ -140,6 +141,7 @@ fn kind(reply: &AcceptorReply) -> Option<Refused> {
         | AcceptorReply::NotEmpty
         | AcceptorReply::Removed { .. }
         | AcceptorReply::Wiped
+        | AcceptorReply::Observed(_)
         | AcceptorReply::Full => None,
     }
 }
@@ -153,6 +155,7 @@ fn answers(request: &Request) -> [Refused; 4] {
         | Request::Register(_, RegisterRequest::Accept { .. })
         | Request::Register(_, RegisterRequest::Read)
         | Request::List(_)
+        | Request::Observe(_)
         | Request::Membership(MembershipRequest::RaiseFence { .. })
         | Request::Membership(MembershipRequest::Admit { .. })
         | Request::Register(_, RegisterRequest::Remove { .. })
@@ -238,6 +241,7 @@ fn absurd(request: &Request) -> Vec<Request> {
         | Request::Membership(MembershipRequest::Mark { .. })
         | Request::Register(_, RegisterRequest::Remove { .. })
         | Request::Membership(MembershipRequest::Wipe)
+        | Request::Observe(_)
         | Request::Status => Vec::new(),
     }
 }

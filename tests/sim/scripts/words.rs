@@ -149,6 +149,7 @@ pub fn request(request: &Request) -> String {
         Request::Register(key, request) => on_register(name(key), request),
         Request::Membership(request) => on_membership(request),
         Request::Status => "status".into(),
+        Request::Observe(request) => format!("{request:?}"),
         Request::List(_) => unreachable!("proposers do not ask for it"),
     }
 }
@@ -215,7 +216,9 @@ pub fn reply(reply: &Reply) -> String {
             None => "of no cluster".into(),
         },
         Reply::Full => "no space".into(),
-        Reply::Listed(_) | Reply::TooHigh | Reply::Wiped => format!("{reply:?}"),
+        Reply::Listed(_) | Reply::TooHigh | Reply::Wiped | Reply::Observed(_) => {
+            format!("{reply:?}")
+        }
     }
 }
 

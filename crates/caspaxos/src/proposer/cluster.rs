@@ -23,6 +23,7 @@ pub enum Task {
     Confirmation(AcceptorId),
     Reconfiguration,
     Collection,
+    Observer,
 }
 
 impl Proposer {
@@ -35,6 +36,8 @@ impl Proposer {
             Some(Task::Confirmation(id.clone()))
         } else if self.reconfiguration.as_ref().is_some_and(|step| step.is_meant(token)) {
             Some(Task::Reconfiguration)
+        } else if self.observer.as_ref().is_some_and(|observer| observer.is_meant(token)) {
+            Some(Task::Observer)
         } else {
             let collection = self.collection.as_ref();
             collection.filter(|collection| collection.is_meant(token)).map(|_| Task::Collection)
@@ -150,6 +153,10 @@ impl Proposer {
         let context = &mut self.context;
         match task {
             Task::Identification => self.on_identity_reply(from, reply),
+            Task::Observer => {
+                let Some(observer) = &mut self.observer else { return };
+                observer.on_reply(token.round, &from, reply, context);
+            }
             Task::Confirmation(id) => {
                 self.go_on_confirming(&id, |task, context| task.on_reply(from, reply, context));
             }
@@ -169,6 +176,9 @@ impl Proposer {
     pub(super) fn on_task_timer(&mut self, task: Task) {
         match task {
             Task::Identification => self.on_identity_timer(),
+            Task::Observer => {
+                self.observer.iter_mut().for_each(|it| it.on_timer(&mut self.context))
+            }
             Task::Confirmation(id) => self.go_on_confirming(&id, Confirmation::on_timer),
             Task::Reconfiguration => {
                 let Some(step) = &mut self.reconfiguration else { return };

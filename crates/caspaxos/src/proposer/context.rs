@@ -1,17 +1,19 @@
 //! The state that the rounds and the tasks of a proposer share.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use rand::rngs::SmallRng;
 
 use super::super::planted::{Bug, Planted};
 use super::super::{
-    AcceptorId, Age, Ballot, Caller, Configuration, Effect, Failure, Fence, Instant, Quorum,
-    RegisterValue, Request, Settings, Token, TombstoneFloor,
+    AcceptorId, Age, Annotation, Ballot, Caller, CommandId, Configuration, Effect, Failure, Fence,
+    Instant, Leases, Quorum, RegisterValue, Request, Settings, Token, TombstoneFloor, Version,
 };
+use super::observer::Report;
 use super::settings::Counts;
 use identity::ClusterId;
-use kv::{Cache, Key, Outcome, Weighed};
+use kv::{Cache, Key, Outcome, Record, Weighed};
 
 /// No proposer counts this far: a million ballots a second take 146,000 years.
 const MAX_COUNTER: u64 = 1 << 62;
@@ -25,6 +27,14 @@ pub struct Context {
     pub effects: Vec<Effect>,
     /// How the command has ended by which a reconfiguration is decided.
     pub decision: Option<Result<Outcome, Failure>>,
+    /// The leases of answered commands, until their caller takes them.
+    pub leases: BTreeMap<CommandId, Leases>,
+    /// What the observer has yet to take in.
+    pub reports: Vec<Report>,
+    /// Whether there is an observer.
+    pub is_observed: bool,
+    /// Whether it also needs the chosen values that have no annotation.
+    pub reports_all: bool,
     /// The last ballot that was made.
     pub last: Ballot,
     /// The cluster that it is of, once it knows.
@@ -115,6 +125,14 @@ impl Context {
         let (full, Configuration { prepare, accept, .. }) = (&self.full[..], &self.configuration);
         let is_missed = |quorum: &Quorum| quorum.is_out_of_reach_without(full);
         (!full.is_empty() && (is_missed(prepare) || is_missed(accept))).then_some(full)
+    }
+
+    /// Reports a chosen value to the observer, if it may need it.
+    pub fn report_chosen(&mut self, key: &Key, record: &Record, annotation: Option<Annotation>) {
+        if self.reports_all || (self.is_observed && annotation.is_some()) {
+            self.reports
+                .push(Report::Chosen(key.clone(), Version::new(record.clone(), annotation)));
+        }
     }
 
     pub fn set_timer(&mut self, token: Token, after: Duration) {

@@ -5,11 +5,12 @@ use std::time::Duration;
 
 use super::super::planted::Bug;
 use super::super::{
-    AcceptorId, Ballot, Effect, RegisterRequest, RegisterValue, Reply, Request, Token,
+    AcceptorId, Ballot, Effect, Observed, RegisterRequest, RegisterValue, Reply, Request, Token,
+    Version,
 };
 use super::context::{CachedPromise, Context};
 use super::work::{Phase, Reading, Work, note};
-use kv::{Key, Outcome, Record, Verdict};
+use kv::{Key, Outcome, Verdict};
 
 /// How often a command looks whether the cluster is known.
 const PAUSE: Duration = Duration::from_millis(100);
@@ -171,7 +172,12 @@ impl Round<'_> {
         match reply {
             Some(Reply::Prepared { accepted, value }) => self.on_prepared(from, accepted, value),
             Some(Reply::Accepted) => self.on_accepted(from),
-            Some(Reply::WasRead { accepted, record }) => self.on_was_read(from, accepted, record),
+            Some(Reply::WasRead { accepted, record }) => {
+                self.on_was_read(from, accepted, Version::new(record, None));
+            }
+            Some(Reply::Observed(Observed::WasRead(accepted, record, annotation))) => {
+                self.on_was_read(from, accepted, Version::new(record, Some(annotation)));
+            }
             Some(Reply::Conflict { .. }) => {
                 self.context.counts.conflicts += 1;
                 self.context.cached.take(self.key);
@@ -187,17 +193,19 @@ impl Round<'_> {
         }
     }
 
-    fn on_was_read(&mut self, from: AcceptorId, accepted: Ballot, record: Record) {
-        let Round { work, context, .. } = self;
+    fn on_was_read(&mut self, from: AcceptorId, accepted: Ballot, version: Version) {
+        let Round { key, work, context } = self;
         let Phase::Reading(reading) = &mut work.phase else { return };
-        reading.note(from, accepted, record);
+        reading.note(from, accepted, version);
         let is_newest_seen = context.configuration.prepare.is_met_by(&reading.answered);
         let is_chosen = context.configuration.accept.is_met_by(&reading.holders);
         if (is_newest_seen && is_chosen) || context.is_planted(Bug::ReadsFromOne) {
-            let record = match reading.highest.is_zero() {
-                true => context.floor.record(),
-                false => std::mem::take(&mut reading.record),
+            let Version { record, annotation } = match reading.highest.is_zero() {
+                true => Version::new(context.floor.record(), None),
+                false => std::mem::take(&mut reading.version),
             };
+            context.report_chosen(key, &record, annotation);
+            work.waiting.found(annotation.and_then(|annotation| annotation.lease));
             let verdict = if record.is_live() { Verdict::Done } else { Verdict::NotFound };
             let outcome = Outcome { verdict, before: record.clone(), after: record };
             context.counts.reads += 1;
@@ -249,6 +257,7 @@ impl Round<'_> {
         context.note_round_trip(asked_at);
         context.counts.accepts += 1;
         context.counts.one_round_accepts += u64::from(work.is_on_cached_promise);
+        context.report_chosen(key, &value.record, value.lineage.annotation());
         // Rule 7: only a quorum that will also answer for the next prepare.
         if context.configuration.prepare.is_met_by(accepted) {
             let cached = CachedPromise { ballot: *next, value: std::mem::take(value) };

@@ -7,9 +7,14 @@ use std::time::Duration;
 use smallvec::SmallVec;
 
 use super::super::planted::Bug;
-use super::super::{Ballot, Change, CommandId, Effect, Failure, Fate, Instant, RegisterValue};
+use super::super::{
+    Annotation, Ballot, Change, CommandId, Effect, Failure, Fate, Instant, Lease, Leases, Lifetime,
+    RegisterValue, Version,
+};
 use super::context::Context;
-use kv::{Outcome, Submission, apply};
+use super::observer::Report;
+use kv::v2::Action;
+use kv::{Command, Outcome, Record, Submission, apply};
 
 /// To whom the answer to a command belongs.
 #[derive(Clone, Copy, Debug)]
@@ -18,6 +23,19 @@ pub enum Asker {
     Client(CommandId),
     /// The reconfiguration that it decides.
     Reconfiguration,
+    /// The observer, under this number.
+    Observer(u64),
+}
+
+/// What a command does beyond its effect on the record.
+#[derive(Clone, Debug)]
+pub enum Intent {
+    /// A change leaves no annotation, as at feature level 1.
+    Plain,
+    /// A change is annotated, and the client learns the key's leases.
+    Timed(Lifetime),
+    /// It deletes the key if that has this lease.
+    Expire(Box<Lease>),
 }
 
 /// A command that waits for its answer.
@@ -25,6 +43,9 @@ pub enum Asker {
 pub struct Pending {
     asker: Asker,
     submission: Submission,
+    intent: Intent,
+    /// As of its last application, if there were any.
+    leases: Option<Box<Leases>>,
     deadline: Instant,
     /// Where the command changed the record in a value that was sent to
     /// acceptors and not settled, and what it answered there.
@@ -46,6 +67,8 @@ impl Pending {
         Pending {
             asker,
             submission,
+            intent: Intent::Plain,
+            leases: None,
             deadline,
             attempts: SmallVec::new(),
             is_remembered: false,
@@ -53,9 +76,63 @@ impl Pending {
         }
     }
 
+    pub fn with_intent(self, intent: Intent) -> Self {
+        Pending { intent, ..self }
+    }
+
+    fn lifetime(&self) -> Lifetime {
+        match self.intent {
+            Intent::Timed(lifetime) => lifetime,
+            Intent::Plain | Intent::Expire(_) => Lifetime::Permanent,
+        }
+    }
+
+    fn note_leases(&mut self, before: Option<Lease>, after: Option<Lease>) {
+        let is_wanted = matches!(self.intent, Intent::Timed(_)) && before.or(after).is_some();
+        self.leases = is_wanted.then(|| Box::new(Leases { before, after }));
+    }
+
+    /// Applies the command to `current` as the change `index`.
+    fn apply(
+        &mut self,
+        current: &mut Version,
+        index: u64,
+        ballot: Ballot,
+        context: &Context,
+    ) -> Outcome {
+        let (command, before) = (&self.submission.command, current.lease());
+        let is_current = |lease: &Lease| match context.is_planted(Bug::ExpiresByIndex) {
+            true => current.index() == lease.index,
+            false => before == Some(*lease),
+        };
+        let (outcome, annotation) = match &self.intent {
+            Intent::Timed(lifetime) => current.apply(command, *lifetime, index, ballot),
+            Intent::Expire(lease) if is_current(lease) => {
+                let mut outcome = apply(&current.record, &Command::Delete, index);
+                if context.is_planted(Bug::ExpiryResetsIndex) {
+                    outcome.after = Record::default();
+                }
+                (outcome, Some(Annotation { action: Action::Expire, lease: None }))
+            }
+            Intent::Plain | Intent::Expire(_) => (apply(&current.record, command, index), None),
+        };
+        if outcome.after.modified_index != current.record.modified_index {
+            *current = Version::new(outcome.after.clone(), annotation);
+        }
+        self.note_leases(before, current.lease());
+        outcome
+    }
+
     fn answer(&self, result: Result<Outcome, Failure>, context: &mut Context) {
         match self.asker {
-            Asker::Client(id) => context.effects.push(Effect::Answer { id, result }),
+            Asker::Client(id) => {
+                context.leases.extend(self.leases.as_deref().map(|leases| (id, *leases)));
+                context.effects.push(Effect::Answer { id, result });
+            }
+            Asker::Observer(id) => {
+                let has_changed = result.ok().map(|outcome| outcome.before != outcome.after);
+                context.reports.push(Report::Ended(id, has_changed));
+            }
             Asker::Reconfiguration => context.decision = Some(result),
         }
     }
@@ -162,6 +239,12 @@ impl Waiting {
         self.0.retain(|pending| !pending.is_answered);
     }
 
+    /// A read without a write found this lease.
+    pub fn found(&mut self, lease: Option<Lease>) {
+        let reads = self.0.iter_mut().filter(|pending| pending.submission.is_read());
+        reads.for_each(|pending| pending.note_leases(lease, lease));
+    }
+
     /// Answers and takes out the first ones, one outcome each.
     pub fn answer_first(
         &mut self,
@@ -193,7 +276,7 @@ impl Waiting {
         ballot: Ballot,
         context: &mut Context,
     ) -> (RegisterValue, Vec<Outcome>) {
-        let (mut record, mut requests) = (base.record.clone(), base.requests.clone());
+        let (mut current, mut requests) = (Version::of(&base), base.requests.clone());
         let ignores_lineage = context.is_planted(Bug::ReappliesUnknown);
         let ignores_requests = context.is_planted(Bug::ForgetsRequests);
         let index_floor = context.configuration.index_floor();
@@ -201,9 +284,10 @@ impl Waiting {
         let mut outcomes = Vec::with_capacity(limit.min(self.0.len()));
         while outcomes.len() < limit.min(self.0.len()) {
             let pending = &mut self.0[outcomes.len()];
-            let submission = &pending.submission;
+            let (submission, lifetime) = (&pending.submission, pending.lifetime());
             let settled = pending.settled_by(&base).filter(|_| !ignores_lineage);
-            let remembered = || requests.recall(&record, submission).filter(|_| !ignores_requests);
+            let remembered =
+                || lifetime.recall(&requests, &current, submission).filter(|_| !ignores_requests);
             let outcome = if let Some(Ok(outcome)) = settled {
                 outcome
             } else if let Some(outcome) = remembered() {
@@ -214,21 +298,20 @@ impl Waiting {
                 self.0.remove(outcomes.len());
                 continue;
             } else {
-                let index = record.modified_index.max(index_floor) + 1;
-                let outcome = apply(&record, &submission.command, index);
-                requests.remember(submission, &outcome);
+                let index = current.record.modified_index.max(index_floor) + 1;
+                let outcome = pending.apply(&mut current, index, ballot, context);
+                let fingerprinted = lifetime.fingerprinted(&pending.submission);
+                requests.remember(fingerprinted.as_ref().unwrap_or(&pending.submission), &outcome);
                 outcome
             };
-            if outcome.after.modified_index > record.modified_index {
-                record = outcome.after.clone();
-            }
             outcomes.push(outcome);
         }
+        let Version { record, annotation } = current;
         if record == base.record {
             // A request that failed may be new in the table.
             return (RegisterValue { requests, ..base }, outcomes);
         }
-        let lineage = base.lineage.extended(ballot);
+        let lineage = base.lineage.extended(ballot).annotated(annotation);
         let change = lineage.last().expect("it was just extended");
         for (pending, outcome) in self.0.iter_mut().zip(&outcomes) {
             if outcome.before != outcome.after {

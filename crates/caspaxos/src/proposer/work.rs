@@ -1,8 +1,8 @@
 //! The state of the work on one key, and of its round.
 
-use super::super::{AcceptorId, Ballot, Instant, Quorum, RegisterValue};
+use super::super::{AcceptorId, Ballot, Instant, Quorum, RegisterValue, Version};
 use super::waiting::Waiting;
-use kv::{Outcome, Record};
+use kv::Outcome;
 
 /// What a round is doing.
 #[derive(Clone, Debug, Default)]
@@ -78,8 +78,8 @@ pub struct Reading {
     pub answered: Vec<AcceptorId>,
     /// The highest ballot that was reported.
     pub highest: Ballot,
-    /// The record under it.
-    pub record: Record,
+    /// The version under it.
+    pub version: Version,
     /// Who reported it.
     pub holders: Vec<AcceptorId>,
     /// A quorum has answered differently; it waits until then for the rest.
@@ -88,12 +88,12 @@ pub struct Reading {
 
 impl Reading {
     /// Takes an answer in.
-    pub fn note(&mut self, from: AcceptorId, accepted: Ballot, record: Record) {
+    pub fn note(&mut self, from: AcceptorId, accepted: Ballot, version: Version) {
         if self.answered.contains(&from) {
             return;
         }
         if accepted > self.highest || self.answered.is_empty() {
-            (self.highest, self.record) = (accepted, record);
+            (self.highest, self.version) = (accepted, version);
             self.holders.clear();
         }
         if accepted == self.highest {

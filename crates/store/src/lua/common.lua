@@ -38,10 +38,10 @@ local function below(a, b)
   end
 end
 
--- The ballots of the register: promise, accepted.
+-- The ballots of the register: promise, accepted; and whether its value has a TTL.
 local function ballots()
-  local fields = redis.call('HMGET', KEYS[1], 'promise', 'accepted')
-  return fields[1] or ZERO, fields[2] or ZERO
+  local fields = redis.call('HMGET', KEYS[1], 'promise', 'accepted', 'leased')
+  return fields[1] or ZERO, fields[2] or ZERO, fields[3]
 end
 
 local function conflict(promise, accepted, alarm)

@@ -9,7 +9,8 @@ if cluster and below(epoch, ARGV[1]) then
 end
 
 -- The others may never have come to that age.
-redis.call('HDEL', KEYS[3], 'cluster', 'acceptor', 'age', 'collected')
+redis.call('HDEL', KEYS[3], 'cluster', 'acceptor', 'age', 'collected', 'stop:all', 'stop:leased')
+redis.call('UNLINK', LEASED, feed_list('all'), feed_list('leased'))
 for _, set in ipairs({ KEYS[2], KEYS[4] }) do
   local keys = redis.call('ZRANGE', set, 0, CHUNK - 1)
   if #keys > 0 then

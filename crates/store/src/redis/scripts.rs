@@ -6,10 +6,12 @@ use redis::{Cmd, Connection, RedisResult, Script, Value as RedisValue};
 
 use crate::encoding::{decode, encode};
 use caspaxos::{
-    AcceptorId, AcceptorStatus, Age, Ballot, Call, CollectedKeys, Epoch, Fence, ListEntry,
-    ListKind, ListPage, ListRequest, MembershipRequest, RegisterRequest, RegisterValue, Reply,
-    Request, StoreClaim, StoreVersion, TombstoneFloor,
+    AcceptorId, AcceptorStatus, Age, Annotation, Ballot, Call, CollectedKeys, Coverage, Epoch,
+    FeedPosition, Fence, Hint, ListEntry, ListKind, ListPage, ListRequest, MembershipRequest,
+    Observe, Observed, RegisterRequest, RegisterValue, Reply, Request, StoreClaim, StoreVersion,
+    TombstoneFloor,
 };
+use disk::encode_at;
 use identity::generation::{Claim, Generation};
 use identity::{BadClusterId, FeatureLevel, Nonce};
 use kv::Key;
@@ -20,6 +22,7 @@ pub struct Scripts {
     accept: LuaScript,
     read: LuaScript,
     list: LuaScript,
+    feed: LuaScript,
     remove: LuaScript,
     raise: LuaScript,
     admit: LuaScript,
@@ -95,16 +98,17 @@ impl Scripts {
         }
         Scripts {
             prepare: serving!("current", "prepare"),
-            accept: serving!("current", "accept"),
+            accept: serving!("current", "feeds", "accept"),
             read: serving!("current", "read"),
-            list: serving!("current", "list"),
+            list: serving!("current", "feeds", "list"),
+            feed: serving!("current", "feeds", "feed"),
             remove: serving!("current", "remove"),
             raise: step!("common", "check", "member", "fenced", "told", "raise"),
             mark: serving!("current", "mark"),
             note: step!("common", "check", "member", "fenced", "note"),
             confirm: step!("common", "check", "member", "fenced", "confirm"),
             admit: step!("common", "check", "fenced", "same_store", "told", "admit"),
-            wipe: step!("common", "check", "fenced", "wipe"),
+            wipe: step!("common", "check", "fenced", "feeds", "wipe"),
             status: step!("common", "status"),
         }
     }
@@ -112,7 +116,7 @@ impl Scripts {
     /// Loads all of them, so that they can be named by their hashes.
     pub fn load(&self, connection: &mut Connection) -> RedisResult<()> {
         let registers = [&self.prepare, &self.accept, &self.read, &self.list, &self.remove];
-        let cluster = [&self.raise, &self.admit, &self.wipe, &self.status];
+        let cluster = [&self.raise, &self.admit, &self.wipe, &self.status, &self.feed];
         let confirmation = [&self.note, &self.confirm, &self.mark];
         let mut all = registers.iter().chain(&cluster).chain(&confirmation);
         all.try_for_each(|step| step.script.load(connection).map(drop))
@@ -142,13 +146,14 @@ impl Scripts {
         command.arg(cluster).arg(&names.acceptor);
         match &call.request {
             Request::Register(key, request) => add_register_step(&mut command, key, request),
-            Request::List(request) => {
-                let (from, to) = bounds(request);
-                command.arg(from).arg(to).arg(request.page_bytes());
-                command.arg(match request.kind {
-                    ListKind::Accepted => "accepted",
-                    ListKind::Dead => "dead",
-                });
+            Request::List(request) => add_listing(&mut command, Coverage::All, request, "listed"),
+            Request::Observe(Observe::Scan(coverage, request)) => {
+                add_listing(&mut command, *coverage, request, "scanned");
+            }
+            Request::Observe(Observe::Feed(coverage, from)) => {
+                let from = from.map(|it| [format!("{:016x}", it.feed), it.sequence.to_string()]);
+                command.arg(if *coverage == Coverage::All { "all" } else { "leased" });
+                command.arg(&from.unwrap_or_default()).arg(FeedPosition::PAGE_HINTS);
             }
             Request::Membership(request) => add_membership_step(&mut command, request),
             Request::Status => drop(command.arg(digits(rand::random()))),
@@ -162,7 +167,8 @@ impl Scripts {
             Request::Register(_, RegisterRequest::Accept { .. }) => &self.accept,
             Request::Register(_, RegisterRequest::Read) => &self.read,
             Request::Register(_, RegisterRequest::Remove { .. }) => &self.remove,
-            Request::List(_) => &self.list,
+            Request::List(_) | Request::Observe(Observe::Scan(..)) => &self.list,
+            Request::Observe(Observe::Feed(..)) => &self.feed,
             Request::Membership(MembershipRequest::RaiseFence { .. }) => &self.raise,
             Request::Membership(
                 MembershipRequest::Admit { .. } | MembershipRequest::AdmitStore { .. },
@@ -185,6 +191,16 @@ fn store_version(StoreVersion { epoch, generation }: StoreVersion) -> [String; 3
     [epoch.0, generation.count, generation.tag].map(digits)
 }
 
+fn add_listing(command: &mut Cmd, coverage: Coverage, request: &ListRequest, reply: &str) {
+    let (from, to) = bounds(request);
+    let set = match (coverage, request.kind) {
+        (Coverage::All, ListKind::Accepted) => "accepted",
+        (Coverage::All, ListKind::Dead) => "dead",
+        (Coverage::Leased, _) => "leased",
+    };
+    command.arg(from).arg(to).arg(request.page_bytes()).arg(set).arg(reply);
+}
+
 fn add_register_step(command: &mut Cmd, key: &Key, request: &RegisterRequest) {
     match request {
         RegisterRequest::Prepare { ballot } => {
@@ -192,9 +208,11 @@ fn add_register_step(command: &mut Cmd, key: &Key, request: &RegisterRequest) {
         }
         RegisterRequest::Accept { ballot, value, next } => {
             command.arg(ballot.to_sortable()).arg(next.to_sortable());
-            command.arg(encode(value)).arg(key.as_str());
-            command.arg(if value.record.is_live() { "live" } else { "dead" });
+            command.arg(encode_at(value.feature_level(), value)).arg(key.as_str());
+            let live = if value.lineage.lease().is_some() { "leased" } else { "live" };
+            command.arg(if value.record.is_live() { live } else { "dead" });
             command.arg(if request.is_consistent() { "consistent" } else { "" });
+            command.arg(encode(&Hint::new(key.clone(), *ballot, value)));
         }
         RegisterRequest::Read => {}
         RegisterRequest::Remove { accepted, floor } => {
@@ -275,11 +293,15 @@ pub fn parse(answer: RedisValue) -> Result<ScriptReply, String> {
             is_alarm = fields.text()? == "alarm";
             Reply::Conflict { seen }
         }
-        "was_read" => {
-            let accepted = fields.ballot()?;
-            Reply::WasRead { accepted, record: fields.value()?.record }
+        "was_read" => Reply::was_read(fields.ballot()?, &fields.value()?),
+        "listed" => Reply::Listed(fields.page()?.0),
+        "scanned" => {
+            let (page, annotations) = fields.page()?;
+            Reply::Observed(Observed::Scanned(page, annotations))
         }
-        "listed" => Reply::Listed(fields.page()?),
+        "gap" => Reply::Observed(Observed::Gap(fields.position()?)),
+        "hints" => Reply::Observed(fields.hints()?),
+        "full" => Reply::Full,
         "fenced" => Reply::Fenced(fields.fence()?),
         "raised" => {
             let is_aged = fields.text()? == "aged";
@@ -435,17 +457,33 @@ impl Fields {
         }
     }
 
-    fn page(&mut self) -> Result<ListPage, String> {
+    fn position(&mut self) -> Result<FeedPosition, String> {
+        let feed = u64::from_str_radix(&self.text()?, 16).map_err(|error| error.to_string())?;
+        Ok(FeedPosition::new(feed, self.integer()?))
+    }
+
+    fn hints(&mut self) -> Result<Observed, String> {
+        let next = self.position()?;
+        let hints = (0..self.0.len()).map(|_| decode(&self.bytes()?.unwrap_or_default()));
+        // A feed is expendable: a corrupt hint only costs a scan.
+        let hints: Result<Vec<Hint>, String> = hints.collect();
+        Ok(hints.map_or(Observed::Gap(next), |hints| Observed::Hints(hints, next)))
+    }
+
+    fn page(&mut self) -> Result<(ListPage, Vec<Option<Annotation>>), String> {
+        let mut annotations = Vec::new();
         let is_cut = self.text()? == "more";
         let mut entries = Vec::with_capacity(self.0.len() / 3);
         while self.0.len() > 0 {
             let text = self.text()?;
             let key = Key::try_from(text.as_str()).map_err(|error| error.to_string())?;
             let accepted = self.ballot()?;
-            entries.push(ListEntry { key, accepted, record: self.value()?.record });
+            let RegisterValue { record, lineage, .. } = self.value()?;
+            entries.push(ListEntry { key, accepted, record });
+            annotations.push(lineage.annotation());
         }
         let last = entries.last().map(|entry| entry.key.clone());
-        Ok(ListPage { entries, more_after: last.filter(|_| is_cut) })
+        Ok((ListPage { entries, more_after: last.filter(|_| is_cut) }, annotations))
     }
 }
 

@@ -1,0 +1,209 @@
+//! What a value records about its last change from feature level 2 on: the action and the TTL.
+
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+use super::{Ballot, RegisterValue};
+use kv::v2::Action;
+use kv::{Command, Outcome, Record, RequestTable, Submission, apply};
+
+/// The time to live of one version of a key.
+///
+/// The index alone does not identify the version: a value that was never chosen can share it
+/// with one that is chosen much later. Index and ballot together are unique (rule 5).
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct Lease {
+    ttl_ms: u64,
+    /// The ballot under which the version was first proposed.
+    pub(crate) ballot: Ballot,
+    pub(crate) index: u64,
+    /// The index of the last change that was not a refresh.
+    written_index: u64,
+}
+
+impl Lease {
+    /// The full time to live.
+    pub fn ttl(&self) -> Duration {
+        Duration::from_millis(self.ttl_ms)
+    }
+}
+
+/// The part of a change that its record does not show.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Annotation {
+    /// The last change that was not a refresh.
+    pub action: Action,
+    /// `None` if the key is permanent or deleted.
+    pub lease: Option<Lease>,
+}
+
+/// What a command does to the lifetime of its key.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub enum Lifetime {
+    /// A write removes the TTL.
+    Permanent,
+    /// A write sets this TTL.
+    Ttl(Duration),
+    /// A write sets this TTL and keeps the value. The key must exist.
+    Refresh(Duration),
+}
+
+/// The leases of a key around a command.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+#[non_exhaustive]
+pub struct Leases {
+    /// Before the command.
+    pub before: Option<Lease>,
+    /// After the command.
+    pub after: Option<Lease>,
+}
+
+/// A record with its annotation.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+#[non_exhaustive]
+pub struct Version {
+    /// The record.
+    pub record: Record,
+    /// `None` after a plain set or delete.
+    pub annotation: Option<Annotation>,
+}
+
+impl Version {
+    /// A record with this annotation.
+    pub fn new(record: Record, annotation: Option<Annotation>) -> Self {
+        Version { record, annotation }
+    }
+
+    /// The version that a register value holds.
+    pub fn of(value: &RegisterValue) -> Self {
+        Version::new(value.record.clone(), value.lineage.annotation())
+    }
+
+    /// Its time to live.
+    pub fn lease(&self) -> Option<Lease> {
+        self.annotation?.lease
+    }
+
+    /// Applies a client's command as the change `index`, proposed under `ballot`. The annotation
+    /// is meaningful only if the record changed.
+    pub fn apply(
+        &self,
+        command: &Command,
+        lifetime: Lifetime,
+        index: u64,
+        ballot: Ballot,
+    ) -> (Outcome, Option<Annotation>) {
+        let lease = |ttl: Duration, written_index| {
+            let ttl_ms = ttl.as_nanos().div_ceil(1_000_000).try_into().unwrap_or(u64::MAX);
+            Some(Lease { ttl_ms, ballot, index, written_index })
+        };
+        let (command, action, lease) = match lifetime {
+            Lifetime::Permanent => (command, action_of(command), None),
+            Lifetime::Ttl(ttl) => (command, action_of(command), lease(ttl, index)),
+            Lifetime::Refresh(ttl) => {
+                (&self.refresh(command), self.action(), lease(ttl, self.written_index()))
+            }
+        };
+        let outcome = apply(&self.record, command, index);
+        let lease = lease.filter(|_| outcome.after.is_live());
+        let is_needed = lease.is_some() || action != implied_action(&outcome.after);
+        (outcome, is_needed.then_some(Annotation { action, lease }))
+    }
+
+    /// The command that rewrites the current value under the condition of `command`.
+    fn refresh(&self, command: &Command) -> Command {
+        let value = self.record.value.clone().unwrap_or_default();
+        match command {
+            Command::CompareAndSwap(compare, _) => Command::CompareAndSwap(compare.clone(), value),
+            Command::Create(_) if self.record.is_live() => Command::Create(value),
+            _ => Command::Update(value),
+        }
+    }
+
+    pub(crate) fn action(&self) -> Action {
+        self.annotation.map_or_else(|| implied_action(&self.record), |noted| noted.action)
+    }
+
+    /// The index of the last change, refreshes included; 0 if none is recorded.
+    pub(crate) fn index(&self) -> u64 {
+        change_index(&self.record)
+    }
+
+    /// The index of the last change that watchers see.
+    pub(crate) fn written_index(&self) -> u64 {
+        self.lease().map_or(self.index(), |lease| lease.written_index)
+    }
+}
+
+/// The modified index, or 0 for an absent register: the tombstone floor is not a change.
+pub(crate) fn change_index(record: &Record) -> u64 {
+    if record.is_live() || record.created_index > 0 { record.modified_index } else { 0 }
+}
+
+fn implied_action(record: &Record) -> Action {
+    match record.is_live() {
+        false => Action::Delete,
+        true if record.created_index == record.modified_index => Action::Set,
+        true => Action::CompareAndSwap,
+    }
+}
+
+fn action_of(command: &Command) -> Action {
+    match command {
+        Command::Get | Command::Set(_) => Action::Set,
+        Command::Create(_) => Action::Create,
+        Command::Update(_) | Command::Add(_) => Action::Update,
+        Command::CompareAndSwap(..) | Command::WriteVersion(_) => Action::CompareAndSwap,
+        Command::Delete => Action::Delete,
+        Command::CompareAndDelete(_) => Action::CompareAndDelete,
+    }
+}
+
+impl Lifetime {
+    /// The request as a [`RequestTable`] fingerprints it, if that differs from `submission`.
+    /// Reusing its id with another TTL must be rejected.
+    pub(crate) fn fingerprinted(self, submission: &Submission) -> Option<Submission> {
+        let id = submission.id_to_remember()?;
+        let options = match self {
+            Lifetime::Permanent => return None,
+            Lifetime::Ttl(ttl) => (ttl, false),
+            Lifetime::Refresh(ttl) => (ttl, true),
+        };
+        let request = postcard::to_stdvec(&(&submission.command, options));
+        let command = Command::Set(request.expect("encoding into memory cannot fail").into());
+        Some(Submission::new(command, Some(id.clone())))
+    }
+
+    /// [`RequestTable::recall`] for a request with this lifetime.
+    pub(crate) fn recall(
+        self,
+        requests: &RequestTable,
+        current: &Version,
+        submission: &Submission,
+    ) -> Option<Outcome> {
+        let Some(fingerprinted) = self.fingerprinted(submission) else {
+            return requests.recall(&current.record, submission);
+        };
+        let mut outcome = requests.recall(&current.record, &fingerprinted)?;
+        if outcome.verdict != kv::Verdict::Done {
+            return Some(outcome);
+        }
+        let index = outcome.after.modified_index;
+        let command = match (self, &submission.command) {
+            // The table does not keep long values.
+            (Lifetime::Refresh(_), _) if current.written_index() < index => {
+                Command::Update(current.record.value.clone().unwrap_or_default())
+            }
+            (Lifetime::Refresh(_), _) => {
+                Command::Update(outcome.before.value.clone().unwrap_or_default())
+            }
+            (_, Command::CompareAndSwap(_, value)) => Command::Update(value.clone()),
+            (_, command) => command.clone(),
+        };
+        outcome.after = apply(&outcome.before, &command, index).after;
+        Some(outcome)
+    }
+}

@@ -1,0 +1,146 @@
+//! Change feeds: bounded lists of what an acceptor accepted recently.
+//!
+//! An accepted value may never be chosen, so a feed holds only hints. A feed need not survive a
+//! restart: a reader that finds a gap scans the registers. It records only while it has readers.
+
+use std::collections::VecDeque;
+
+use serde::{Deserialize, Serialize};
+
+use super::annotation::change_index;
+use super::{Annotation, Ballot, Lease, ListEntry, ListPage, ListRequest, RegisterValue};
+use kv::{Key, Record, Weighed};
+
+/// Which registers a feed or a scan covers.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
+pub enum Coverage {
+    /// Those with a TTL. The feed also reports the change that removes it.
+    Leased,
+    /// All of them.
+    All,
+}
+
+/// A value that one acceptor accepted.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Hint {
+    /// The key.
+    pub key: Key,
+    /// The ballot under which it was accepted.
+    pub accepted: Ballot,
+    /// The index of its last change; 0 if it records none.
+    pub index: u64,
+    /// Its time to live.
+    pub lease: Option<Lease>,
+}
+
+impl Hint {
+    /// The hint for an accepted value.
+    pub fn new(key: Key, accepted: Ballot, value: &RegisterValue) -> Self {
+        Hint { key, accepted, index: change_index(&value.record), lease: value.lineage.lease() }
+    }
+}
+
+/// A position in a feed.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct FeedPosition {
+    /// Identifies the feed; it changes when the store restarts.
+    pub feed: u64,
+    /// The number of the next hint.
+    pub sequence: u64,
+}
+
+impl FeedPosition {
+    /// How many hints a feed keeps.
+    pub const CAPACITY: u64 = 16_384;
+    /// The most hints in a reply. A reply with fewer reaches the end of the feed.
+    pub const PAGE_HINTS: usize = 512;
+
+    /// The position before hint `sequence` of a feed.
+    pub fn new(feed: u64, sequence: u64) -> Self {
+        FeedPosition { feed, sequence }
+    }
+}
+
+/// The read-only requests of feature level 2.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub enum Observe {
+    /// Reads a feed from a position. Without one, it asks for the end of the feed.
+    Feed(Coverage, Option<FeedPosition>),
+    /// Lists registers with their annotations.
+    Scan(Coverage, ListRequest),
+}
+
+/// The replies of feature level 2.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub enum Observed {
+    /// Hints in the order of acceptance, and the position after them.
+    Hints(Vec<Hint>, FeedPosition),
+    /// The feed does not contain the requested position. It ends at this one.
+    Gap(FeedPosition),
+    /// A page, and the annotation of each entry.
+    Scanned(ListPage, Vec<Option<Annotation>>),
+    /// [`Reply::WasRead`](crate::Reply::WasRead) for a value with an annotation.
+    WasRead(Ballot, Record, Annotation),
+}
+
+impl Observed {
+    /// An upper bound for what it adds to a message, in bytes.
+    pub(crate) fn size_bytes(&self) -> usize {
+        const ANNOTATION_BYTES: usize = 128;
+        match self {
+            Observed::Hints(hints, _) => {
+                hints.iter().map(|hint| ANNOTATION_BYTES + hint.key.as_str().len()).sum()
+            }
+            Observed::Gap(_) => 0,
+            Observed::Scanned(page, annotations) => {
+                let entries: usize = page.entries.iter().map(ListEntry::size_bytes).sum();
+                entries + ANNOTATION_BYTES * annotations.len()
+            }
+            Observed::WasRead(_, record, _) => record.size_bytes(),
+        }
+    }
+}
+
+/// A feed in memory. `crates/store/src/lua/feed.lua` is the same for Redis.
+#[derive(Clone, PartialEq, Debug, Default)]
+pub(crate) struct Feed {
+    /// `None` until it is first read.
+    id: Option<u64>,
+    hints: VecDeque<Hint>,
+    end: u64,
+    /// Recording stops here, where every reader would find a gap anyway.
+    stops_at: Option<u64>,
+}
+
+impl Feed {
+    pub fn record(&mut self, hint: impl FnOnce() -> Hint) {
+        let Some(stops_at) = self.stops_at else { return };
+        self.end += 1;
+        if self.end > stops_at {
+            (self.hints, self.stops_at) = (VecDeque::new(), None);
+            return;
+        }
+        if self.hints.len() as u64 == FeedPosition::CAPACITY {
+            self.hints.pop_front();
+        }
+        self.hints.push_back(hint());
+    }
+
+    /// `fresh_id` must differ between runs of the store.
+    pub fn read(&mut self, from: Option<FeedPosition>, fresh_id: u64) -> Observed {
+        let id = *self.id.get_or_insert(fresh_id);
+        self.stops_at = Some(self.end + FeedPosition::CAPACITY);
+        let start = self.end - self.hints.len() as u64;
+        match from {
+            Some(from) if from.feed == id && (start..=self.end).contains(&from.sequence) => {
+                let unread = self.hints.range((from.sequence - start) as usize..);
+                let hints: Vec<Hint> = unread.take(FeedPosition::PAGE_HINTS).cloned().collect();
+                let next = FeedPosition::new(id, from.sequence + hints.len() as u64);
+                Observed::Hints(hints, next)
+            }
+            Some(_) | None => Observed::Gap(FeedPosition::new(id, self.end)),
+        }
+    }
+}

@@ -1,0 +1,125 @@
+//! The proposer's interface for TTLs and watches. All of it needs feature level 2.
+
+use super::Proposer;
+use super::observer::{Notice, Observer, ObserverSettings, WatcherId};
+use super::waiting::{Asker, Intent, Pending};
+use crate::{Age, CommandId, Effect, Event, Instant, Lease, Leases, Lifetime, Version};
+use kv::Key;
+use kv::v2::{self, Cursor, Indexed, Node, Ttl, Watch};
+
+impl Proposer {
+    /// Makes this proposer expire keys and serve watches, from the next event on.
+    pub fn observe(&mut self, settings: ObserverSettings) {
+        self.context.is_observed = true;
+        self.observer = Some(Box::new(Observer::new(settings)));
+    }
+
+    /// As [`Proposer::handle`]. A submitted command gets this lifetime, and the caller must
+    /// call [`Proposer::take_leases`] when it is answered.
+    pub fn handle_with(
+        &mut self,
+        now: Instant,
+        event: Event,
+        lifetime: Lifetime,
+        effects: &mut Vec<Effect>,
+    ) {
+        self.step(now, effects, |proposer| match event {
+            Event::Submitted { id, key, submission, deadline } => {
+                let pending = Pending::new(Asker::Client(id), submission, deadline);
+                proposer.submit(key, pending.with_intent(Intent::Timed(lifetime)));
+            }
+            other => proposer.take(other),
+        });
+    }
+
+    /// The leases that an answered command found and left.
+    pub fn take_leases(&mut self, id: CommandId) -> Leases {
+        self.context.leases.remove(&id).unwrap_or_default()
+    }
+
+    /// The time that a lease has left on this proposer's clock.
+    pub fn remaining(&self, now: Instant, key: &Key, lease: Lease) -> Ttl {
+        let seen_at = self.observer.as_ref().and_then(|it| it.expiry.seen_at(key, lease));
+        let left = lease.ttl().saturating_sub(now.saturating_sub(seen_at.unwrap_or(now)));
+        // A key that is overdue still exists, and clients take 0 for "no TTL".
+        Ttl::from_millis((left.as_millis() as u64).max(1))
+    }
+
+    /// How many keys with a TTL it tracks, and how many it has expired.
+    pub fn ttl_counts(&self) -> (u64, u64) {
+        self.observer.as_ref().map_or((0, 0), |observer| observer.expiry.counts())
+    }
+
+    /// Starts a watch; a [`Notice::Started`] follows.
+    ///
+    /// # Panics
+    ///
+    /// Without a previous call of [`Proposer::observe`].
+    pub fn watch(&mut self, now: Instant, id: WatcherId, watch: Watch, effects: &mut Vec<Effect>) {
+        self.step(now, effects, |Proposer { observer, context, .. }| {
+            let observer = observer.as_mut().expect("the proposer observes");
+            observer.watching.add(id, watch, &mut observer.following, context);
+            observer.has_news = true;
+        });
+    }
+
+    /// Ends a watch.
+    pub fn unwatch(&mut self, id: WatcherId) {
+        if let Some(observer) = &mut self.observer {
+            observer.watching.remove(id, self.context.now);
+        }
+    }
+
+    /// What happened to watchers since the last call.
+    pub fn take_notices(&mut self) -> Vec<Notice> {
+        self.observer.as_mut().map_or(Vec::new(), |it| std::mem::take(&mut it.watching.notices))
+    }
+
+    /// The next event of a watcher, with a cursor if it watches a prefix. After `None`, a
+    /// [`Notice`] announces the next one.
+    pub fn next_event(&mut self, id: WatcherId) -> Option<(v2::Event, Option<Cursor>)> {
+        let now = self.context.now;
+        let (change, cursor) = self.observer.as_mut()?.watching.next(id, now)?;
+        let node = |version: &Version| self.node(now, change.key.clone(), version.clone());
+        let previous = change.before.as_ref().map(node);
+        Some((v2::Event::new(change.after.action(), node(&change.after), previous), cursor))
+    }
+
+    /// Turns the listing of directory `name`, begun at `age`, into nodes. Watches can resume
+    /// from its index or its cursor. `connection` is as in [`Watch`].
+    pub fn listed(
+        &mut self,
+        now: Instant,
+        name: &str,
+        connection: u64,
+        age: Age,
+        versions: Vec<(Key, Version)>,
+    ) -> Indexed<Vec<Node>> {
+        let index = versions.iter().map(|(_, version)| version.index()).max().unwrap_or(0);
+        let cursor = self.observer.as_mut().map(|observer| {
+            let bookmarks = &mut observer.watching.bookmarks;
+            let state = bookmarks.keep_snapshot(name, age, &versions);
+            bookmarks.hand_out(connection, name, index, &state, now);
+            state.cursor()
+        });
+        let nodes = versions.into_iter().map(|(key, version)| self.node(now, key, version));
+        Indexed::new(nodes.collect(), index, None).with_cursor(cursor)
+    }
+
+    fn node(&self, now: Instant, key: Key, version: Version) -> Node {
+        let ttl = version.lease().map(|lease| self.remaining(now, &key, lease));
+        Node::from_record(key, version.record).with_ttl(ttl)
+    }
+
+    pub(super) fn advance_observer(&mut self) {
+        while let Some(observer) = &mut self.observer
+            && (observer.has_news
+                || !self.context.reports.is_empty()
+                || observer.is_behind(&self.context))
+        {
+            for (key, pending) in observer.advance(&mut self.context) {
+                self.submit(key, pending);
+            }
+        }
+    }
+}

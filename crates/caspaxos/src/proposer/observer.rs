@@ -1,0 +1,218 @@
+//! The observer: the task of a proposer that expires keys and serves watches.
+//!
+//! ```text
+//! acceptors' feeds ─▶ following ─ hints ─┬▶ expiry ──▶ compare-and-delete
+//!                                        └▶ learning ─▶ quorum read ─▶ mirror ─▶ watching
+//! ```
+//!
+//! Every chosen value is in the feed or the registers of some acceptor of each prepare quorum,
+//! so following a prepare quorum misses none. Hints only cause work: keys are deleted by
+//! ordinary rounds, and watchers see only values that a round found chosen.
+
+mod bookmarks;
+mod cursor;
+mod expiry;
+mod following;
+mod learning;
+mod mirror;
+mod recent;
+mod resuming;
+mod watching;
+
+use std::time::Duration;
+
+use super::context::Context;
+use super::waiting::{Asker, Intent, Pending};
+use crate::{AcceptorId, Coverage, Epoch, Instant, Reply, Token, Version};
+use expiry::Expiry;
+use following::{Following, News};
+use identity::FeatureLevel;
+use kv::{Command, Compare, Key};
+use watching::Watching;
+
+pub use watching::{Notice, WatcherId};
+
+/// The timing of expiry and watches.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct ObserverSettings {
+    /// How much faster than real time the clock may run, in parts per million.
+    pub drift_ppm: u32,
+    /// The interval between polls for new TTLs while there are none.
+    pub idle_poll: Duration,
+    /// The interval between polls while there are TTLs or watches.
+    pub poll: Duration,
+    /// The interval between polls while keys are expiring.
+    pub fast_poll: Duration,
+    /// Whether the proposer learns of all writes to its nearest acceptor, by proposing them or
+    /// through [`Event::Preempted`](crate::Event::Preempted). Otherwise it polls that acceptor
+    /// at the fast interval while there are watchers.
+    pub is_notified: bool,
+    /// How long expiry is left to the proposer that wrote the TTL. Others wait once to twice this.
+    pub takeover: Duration,
+    /// The timeout of a call or a round. Establishing a watch may take five times as long.
+    pub timeout: Duration,
+    /// How long a key or prefix is followed after its last watcher left.
+    pub linger: Duration,
+}
+
+impl Default for ObserverSettings {
+    fn default() -> Self {
+        ObserverSettings {
+            drift_ppm: 500,
+            idle_poll: Duration::from_millis(400),
+            poll: Duration::from_millis(100),
+            fast_poll: Duration::from_millis(10),
+            is_notified: false,
+            takeover: Duration::from_millis(200),
+            timeout: Duration::from_secs(1),
+            linger: Duration::from_secs(30),
+        }
+    }
+}
+
+/// What rounds report to the observer, in order.
+#[derive(Clone, Debug)]
+pub enum Report {
+    /// The version is chosen, and no older than those reported before.
+    Chosen(Key, Version),
+    /// A command of the observer ended: whether it changed the key, or `None` without a quorum.
+    Ended(u64, Option<bool>),
+}
+
+/// Commands that the observer wants run.
+pub type Commands = Vec<(Key, Pending)>;
+
+#[derive(Clone)]
+pub struct Observer {
+    pub settings: ObserverSettings,
+    pub expiry: Expiry,
+    pub watching: Watching,
+    pub following: Following,
+    /// The configuration whose acceptors are followed.
+    epoch: Option<Epoch>,
+    /// The round and the time of the pending timer.
+    timer: Option<(u64, Instant)>,
+    /// Whether anything happened since the last [`Observer::advance`].
+    pub has_news: bool,
+}
+
+impl Observer {
+    pub fn new(settings: ObserverSettings) -> Self {
+        Observer {
+            expiry: Expiry::new(settings.clone()),
+            watching: Watching::new(settings.clone()),
+            following: Following::new(settings.clone()),
+            settings,
+            epoch: None,
+            timer: None,
+            has_news: true,
+        }
+    }
+
+    pub fn is_meant(&self, token: &Token) -> bool {
+        token.key.is_reserved()
+            && (self.timer.is_some_and(|(round, _)| round == token.round)
+                || self.following.awaits(token.round))
+    }
+
+    pub fn on_timer(&mut self, context: &mut Context) {
+        (self.timer, self.has_news) = (None, true);
+        self.watching.on_tick(&mut self.following, context);
+    }
+
+    /// Another proposer is writing the key.
+    pub fn on_preempted(&mut self, key: &Key, context: &Context) {
+        if self.watching.mirror.covers(key) {
+            self.following.poll_soon(context.settings.nearest.as_ref());
+            self.has_news = true;
+        }
+    }
+
+    pub fn on_reply(
+        &mut self,
+        round: u64,
+        from: &AcceptorId,
+        reply: Option<Reply>,
+        context: &mut Context,
+    ) {
+        self.has_news = true;
+        self.watching.check_soon();
+        match self.following.on_reply(round, reply, context.now) {
+            Some(News::Hints(Coverage::Leased, hints)) => {
+                hints.into_iter().for_each(|hint| self.expiry.on_hint(from, hint, context));
+            }
+            Some(News::Hints(Coverage::All, hints)) => {
+                hints.into_iter().for_each(|hint| self.watching.on_hint(hint, context));
+            }
+            Some(News::Gap) => self.watching.on_gap(from, &mut self.following, context),
+            None => {}
+        }
+    }
+
+    /// Takes in the reports of rounds and starts everything that is due.
+    pub fn advance(&mut self, context: &mut Context) -> Commands {
+        let mut commands = Commands::new();
+        for report in std::mem::take(&mut context.reports) {
+            self.on_report(report, context);
+        }
+        if self.is_behind(context) {
+            (self.epoch, self.has_news) = (Some(context.configuration.epoch), true);
+            self.following.reset(&context.configuration);
+            self.expiry.forget_holders();
+        }
+        if !std::mem::take(&mut self.has_news) {
+            return commands;
+        }
+        let mut due = vec![Some(context.now + self.settings.idle_poll)];
+        context.reports_all = !self.watching.mirror.is_empty();
+        if self.epoch.is_some() {
+            due.push(self.expiry.start_due(&mut commands, context));
+            due.push(self.watching.learning.start_due(&mut commands, context));
+            let lease_interval = self.expiry.poll_interval(context.now);
+            due.push(self.following.send_due(lease_interval, self.watching.demand(), context));
+        }
+        due.push(self.watching.next_tick(context.now));
+        let at = due.into_iter().flatten().min().expect("the first one is set").max(context.now);
+        if self.timer.is_none_or(|(_, pending)| at < pending) {
+            let round = context.next_round();
+            self.timer = Some((round, at));
+            context.set_timer(Token { key: Key::configuration(), round }, at - context.now);
+        }
+        commands
+    }
+
+    fn on_report(&mut self, report: Report, context: &mut Context) {
+        match report {
+            Report::Chosen(key, version) => {
+                self.has_news |= version.lease().is_some();
+                self.expiry.on_chosen(&key, &version, context);
+                self.watching.on_chosen(key, version);
+            }
+            Report::Ended(id, has_changed) => {
+                self.has_news = true;
+                self.expiry.on_ended(id, has_changed, context.now);
+                self.watching.learning.on_ended(id, has_changed.is_some(), context.now);
+                self.watching.check_soon();
+            }
+        }
+    }
+
+    /// Whether there is a new configuration with feeds to follow.
+    pub fn is_behind(&self, context: &Context) -> bool {
+        // The level is slow to look up, so without feeds it is checked only when there is news.
+        self.epoch.map_or(self.has_news, |epoch| epoch != context.configuration.epoch)
+            && context.cluster.is_some()
+            && context.configuration.feature_level() > FeatureLevel::BASE
+    }
+}
+
+/// A command that changes nothing but needs a full round. After it, no value that was accepted
+/// before can still become chosen.
+fn settling_command() -> Command {
+    Command::CompareAndDelete(Compare { value: None, index: Some(u64::MAX) })
+}
+
+fn pending(id: u64, command: Command, intent: Intent, deadline: Instant) -> Pending {
+    Pending::new(Asker::Observer(id), command.into(), deadline).with_intent(intent)
+}

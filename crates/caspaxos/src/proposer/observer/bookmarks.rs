@@ -1,0 +1,146 @@
+//! Remembers which state of a directory an index stood for when this node sent it.
+//!
+//! etcd's clients resume from an index, but here one index can stand for many states. The last
+//! response on the client's connection identifies its state exactly. A client on a new connection
+//! gets the oldest state from which somebody has yet to resume, so events may repeat.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use smol_str::SmolStr;
+
+use super::cursor::{Digest, State, fingerprint};
+use super::recent::Recent;
+use crate::{Age, Instant, Version};
+use kv::Key;
+
+const SNAPSHOT_BYTES: usize = 16 << 20;
+const BOOKMARK_BYTES: usize = 8 << 20;
+/// The most states per index, and the most clients counted per state. Both bound the repeats.
+const MAX_CLAIMS: usize = 4;
+/// How long a state waits for its clients once its index stands for a newer state too.
+const GRACE: Duration = Duration::from_secs(30);
+
+/// A key of a listing.
+#[derive(Clone)]
+pub struct Listed {
+    pub key: Key,
+    pub fingerprint: u64,
+    pub index: u64,
+}
+
+/// An index that was sent to a client, and its meaning.
+#[derive(Clone)]
+pub struct Bookmark {
+    pub index: u64,
+    pub state: Arc<State>,
+}
+
+#[derive(Clone)]
+struct Claim {
+    state: Arc<State>,
+    /// How many clients received the state and have not moved on.
+    clients: usize,
+    sent_at: Instant,
+}
+
+#[derive(Clone)]
+pub struct Bookmarks {
+    /// Listings in key order, by the sums of their digests.
+    snapshots: Recent<u64, Vec<Listed>>,
+    by_connection: Recent<(SmolStr, u64), Bookmark>,
+    /// The oldest state first.
+    by_index: Recent<(SmolStr, u64), Vec<Claim>>,
+}
+
+impl Bookmarks {
+    pub fn new() -> Self {
+        Bookmarks {
+            snapshots: Recent::new(SNAPSHOT_BYTES),
+            by_connection: Recent::new(BOOKMARK_BYTES),
+            by_index: Recent::new(BOOKMARK_BYTES),
+        }
+    }
+
+    pub fn snapshot(&self, state: &State) -> Option<&[Listed]> {
+        self.snapshots.get(&state.digest.sum).map(Vec::as_slice)
+    }
+
+    pub fn keep_snapshot(&mut self, name: &str, age: Age, keys: &[(Key, Version)]) -> Arc<State> {
+        let (mut digest, mut bytes) = (Digest::empty(name), 0);
+        let listed = keys.iter().map(|(key, version)| {
+            let fingerprint = fingerprint(key, version);
+            digest.replace(key, 0, fingerprint);
+            bytes += size_of::<Listed>() + key.as_str().len();
+            Listed { key: key.clone(), fingerprint, index: version.index() }
+        });
+        let listed = listed.collect();
+        if bytes < SNAPSHOT_BYTES {
+            self.snapshots.insert(digest.sum, listed, bytes);
+        }
+        State::new(digest, age)
+    }
+
+    /// A client receives `index` and then knows `state`. Connection 0 is unknown.
+    pub fn hand_out(
+        &mut self,
+        connection: u64,
+        name: &str,
+        index: u64,
+        state: &Arc<State>,
+        now: Instant,
+    ) -> Bookmark {
+        let bookmark = Bookmark { index, state: state.clone() };
+        if connection != 0 {
+            if let Some(previous) = self.by_connection.get(&(name.into(), connection)).cloned() {
+                self.release(connection, name, &previous);
+            }
+            let bytes = name.len() + size_of::<State>();
+            self.by_connection.insert((name.into(), connection), bookmark.clone(), bytes);
+        }
+        self.claim(name, &bookmark, 1, now);
+        bookmark
+    }
+
+    /// Adds a meaning of an index, for which this many clients are expected.
+    pub fn claim(&mut self, name: &str, bookmark: &Bookmark, clients: usize, now: Instant) {
+        let (key, state) = ((name.into(), bookmark.index), bookmark.state.clone());
+        let mut claims = self.by_index.remove(&key).unwrap_or_default();
+        claims.retain(|claim| claim.clients > 0 && now < claim.sent_at + GRACE);
+        match claims.iter_mut().find(|claim| claim.state.digest == state.digest) {
+            Some(claim) => {
+                let clients = MAX_CLAIMS.min(claim.clients + clients);
+                *claim = Claim { state, clients, sent_at: now };
+            }
+            None => {
+                claims.truncate(MAX_CLAIMS - 1);
+                claims.push(Claim { state, clients, sent_at: now });
+            }
+        }
+        self.by_index.insert(key, claims, name.len() + MAX_CLAIMS * size_of::<State>());
+    }
+
+    /// A client has moved on from a bookmark.
+    pub fn release(&mut self, connection: u64, name: &str, bookmark: &Bookmark) {
+        self.by_connection.remove(&(name.into(), connection));
+        let claims = self.by_index.get_mut(&(name.into(), bookmark.index)).into_iter().flatten();
+        for claim in claims.filter(|claim| claim.state.digest == bookmark.state.digest) {
+            claim.clients = claim.clients.saturating_sub(1);
+        }
+    }
+
+    /// What `wait_index` means on this connection. Clients pass an index or its successor.
+    pub fn of_connection(&self, connection: u64, name: &str, wait_index: u64) -> Option<Bookmark> {
+        let bookmark = self.by_connection.get(&(name.into(), connection))?;
+        matches!(wait_index.checked_sub(bookmark.index), Some(0 | 1)).then(|| bookmark.clone())
+    }
+
+    /// What `wait_index` means for a client on a new connection.
+    pub fn of_index(&self, name: &str, wait_index: u64, now: Instant) -> Option<Bookmark> {
+        [wait_index.saturating_sub(1), wait_index].into_iter().find_map(|index| {
+            let claims = self.by_index.get(&(name.into(), index))?;
+            let awaited = claims.iter().find(|it| it.clients > 0 && now < it.sent_at + GRACE);
+            Some(Bookmark { index, state: awaited.or(claims.last())?.state.clone() })
+        })
+    }
+}

@@ -1,0 +1,136 @@
+//! Finds out whether the hinted values of watched keys were chosen.
+//!
+//! A quorum read usually shows the hinted index. If it shows a lower one, the value may still
+//! become chosen at an acceptor that never reports it, so a full round settles the question.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::mirror::Scope;
+use super::{Commands, Context, Intent, ObserverSettings, pending, settling_command};
+use crate::Instant;
+use kv::{Command, Key};
+
+/// The most reads in flight.
+const MAX_RUNNING: usize = 256;
+/// With this many keys in doubt, no more hints are fetched.
+const MAX_DOUBTS: usize = 65_536;
+
+/// A key that may have changed.
+#[derive(Clone, Default)]
+struct Doubt {
+    /// The highest hinted index.
+    hinted: u64,
+    /// The highest index that was found chosen since.
+    found: u64,
+    /// How many more reads must finish, whatever they find.
+    reads_needed: u8,
+    /// Whether the next command is a full round.
+    settles: bool,
+    /// Whether a hint arrived after the last command started.
+    has_new_hint: bool,
+    /// `None` while a command is in flight.
+    due: Option<Instant>,
+}
+
+impl Doubt {
+    fn has_reached(&self, index: u64) -> bool {
+        self.found >= index && self.reads_needed == 0
+    }
+}
+
+#[derive(Clone)]
+pub struct Learning {
+    settings: ObserverSettings,
+    doubts: BTreeMap<Key, Doubt>,
+    queue: BTreeSet<(Instant, Key)>,
+    running: BTreeMap<u64, Key>,
+}
+
+impl Learning {
+    pub fn new(settings: ObserverSettings) -> Self {
+        let (doubts, queue, running) = Default::default();
+        Learning { settings, doubts, queue, running }
+    }
+
+    pub fn is_overloaded(&self) -> bool {
+        self.doubts.len() >= MAX_DOUBTS
+    }
+
+    /// The keys of a scope that are in doubt, with their hinted indices.
+    pub fn doubts_in(&self, scope: &Scope) -> Vec<(Key, u64)> {
+        scope.select(&self.doubts).map(|(key, doubt)| (key.clone(), doubt.hinted)).collect()
+    }
+
+    /// Whether an entry of [`Learning::doubts_in`] is resolved.
+    pub fn is_resolved(&self, key: &Key, hinted: u64) -> bool {
+        self.doubts.get(key).is_none_or(|doubt| doubt.has_reached(hinted))
+    }
+
+    pub fn on_hint(&mut self, key: Key, index: u64, now: Instant) {
+        let doubt = self.raise(key, now);
+        (doubt.hinted, doubt.has_new_hint) = (doubt.hinted.max(index), true);
+    }
+
+    /// Reads the key without a hint. A read that is already in flight does not count.
+    pub fn read(&mut self, key: Key, now: Instant) {
+        let doubt = self.raise(key, now);
+        doubt.reads_needed = if doubt.due.is_some() { 1 } else { 2 };
+    }
+
+    fn raise(&mut self, key: Key, now: Instant) -> &mut Doubt {
+        let new = Doubt { due: Some(Instant::MAX), ..Doubt::default() };
+        let doubt = self.doubts.entry(key.clone()).or_insert(new);
+        if let Some(due) = doubt.due.filter(|due| *due > now) {
+            self.queue.remove(&(due, key.clone()));
+            self.queue.insert((now, key));
+            (doubt.due, doubt.settles) = (Some(now), false);
+        }
+        doubt
+    }
+
+    pub fn on_chosen(&mut self, key: &Key, index: u64) {
+        if let Some(doubt) = self.doubts.get_mut(key) {
+            doubt.found = index;
+        }
+    }
+
+    /// Starts the reads that are due. Returns when the next one is.
+    pub fn start_due(&mut self, commands: &mut Commands, context: &mut Context) -> Option<Instant> {
+        while self.running.len() < MAX_RUNNING {
+            let due = self.queue.first()?.0;
+            if due > context.now {
+                return Some(due);
+            }
+            let (_, key) = self.queue.pop_first()?;
+            let doubt = self.doubts.get_mut(&key).expect("a queued key is in doubt");
+            if doubt.has_reached(doubt.hinted) || !context.reports_all {
+                self.doubts.remove(&key);
+                continue;
+            }
+            (doubt.due, doubt.has_new_hint) = (None, false);
+            let command = if doubt.settles { settling_command() } else { Command::Get };
+            let (id, deadline) = (context.next_round(), context.now + self.settings.timeout);
+            self.running.insert(id, key.clone());
+            commands.push((key, pending(id, command, Intent::Plain, deadline)));
+        }
+        None
+    }
+
+    pub fn on_ended(&mut self, id: u64, is_done: bool, now: Instant) {
+        let Some(key) = self.running.remove(&id) else { return };
+        let doubt = self.doubts.get_mut(&key).expect("a key stays in doubt while it is read");
+        doubt.reads_needed = doubt.reads_needed.saturating_sub(is_done.into());
+        let is_outdated = doubt.has_new_hint || doubt.reads_needed > 0;
+        if doubt.has_reached(doubt.hinted) || (is_done && doubt.settles && !is_outdated) {
+            self.doubts.remove(&key);
+            return;
+        }
+        if is_done {
+            doubt.settles = !is_outdated;
+        }
+        // The pause lets the writer finish undisturbed.
+        let due = if is_done && is_outdated { now } else { now + self.settings.poll };
+        doubt.due = Some(due);
+        self.queue.insert((due, key));
+    }
+}

@@ -1,0 +1,196 @@
+//! Decides where a watch starts.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use super::bookmarks::{Bookmark, Bookmarks, Listed};
+use super::cursor::{Digest, State};
+use super::mirror::{Change, Mirror, Scope, parents};
+use crate::{Age, Instant};
+use kv::Key;
+use kv::v2::{Error, ErrorCode, Indexed, Since, Watch};
+
+/// What a watcher has seen.
+#[derive(Clone)]
+pub enum Position {
+    /// The written index of its key; `None` if the current version is news.
+    Key(Option<u64>),
+    /// The state of its directory, and the index by which the client knows that state.
+    Tree(Bookmark),
+}
+
+/// The start of a watch, and the response that establishes it.
+pub type Start = Result<(Position, Indexed<()>), Error>;
+
+pub struct Resuming<'a> {
+    pub mirror: &'a mut Mirror,
+    pub bookmarks: &'a mut Bookmarks,
+    pub watch: &'a Watch,
+    pub scope: &'a Scope,
+    /// Whether the mirror has everything that was chosen before the watch arrived.
+    pub is_current: bool,
+    pub age: Age,
+    pub now: Instant,
+}
+
+impl Resuming<'_> {
+    /// `None` if the decision needs a current mirror.
+    pub fn start(&mut self) -> Option<Start> {
+        match self.scope {
+            Scope::Key(key) => self.start_at_key(key),
+            Scope::Tree(name) => self.start_in_tree(name),
+        }
+    }
+
+    fn start_at_key(&mut self, key: &Key) -> Option<Start> {
+        let known = self.mirror.keys.get(key)?.clone();
+        let (index, written) = (known.after.record.modified_index, known.after.written_index());
+        let start = |seen| Ok((Position::Key(seen), Indexed::new((), index, None)));
+        let wait_index = match self.watch.since {
+            Since::Now => return self.is_current.then(|| start(Some(written))),
+            Since::Index(wait_index) if wait_index <= written => return Some(start(None)),
+            Since::Index(wait_index) => wait_index,
+            Since::Cursor(_) => return Some(Err(invalid("a cursor needs recursive=true"))),
+        };
+        // An index that the key has not reached comes from a listing.
+        let is_foreign = wait_index > index + 1;
+        let listing = self.listing_above(key, wait_index, is_foreign);
+        if !self.is_current && (is_foreign || listing.is_some() || written == 0) {
+            return None;
+        }
+        let is_missed = match listing {
+            Some((name, bookmark, listed)) if listed != known.fingerprint => {
+                self.bookmarks.release(self.watch.connection, name, &bookmark);
+                true
+            }
+            Some(_) => false,
+            None => written == 0 && wait_index <= index,
+        };
+        Some(match is_missed {
+            false => start(Some(written)),
+            true if written > 0 => start(None),
+            true => Err(cleared("the key is absent and its history is gone; read it again", index)),
+        })
+    }
+
+    /// The listing to which `wait_index` refers, and the key's fingerprint in it.
+    fn listing_above<'k>(
+        &self,
+        key: &'k Key,
+        wait_index: u64,
+        is_foreign: bool,
+    ) -> Option<(&'k str, Bookmark, u64)> {
+        parents(key).find_map(|name| {
+            let own = self.bookmarks.of_connection(self.watch.connection, name, wait_index);
+            let any = || self.bookmarks.of_index(name, wait_index, self.now).filter(|_| is_foreign);
+            let bookmark = own.or_else(any)?;
+            let listed = self.bookmarks.snapshot(&bookmark.state)?;
+            let found = listed.binary_search_by(|each| each.key.cmp(key));
+            Some((name, bookmark, found.map_or(0, |at| listed[at].fingerprint)))
+        })
+    }
+
+    fn start_in_tree(&mut self, name: &str) -> Option<Start> {
+        let view = &self.mirror.views[self.scope];
+        let (current, index) = (view.state.clone()?, view.highest_index);
+        let connection = self.watch.connection;
+        let bookmark = match &self.watch.since {
+            Since::Now if !self.is_current => return None,
+            Since::Now => {
+                Some(self.bookmarks.hand_out(connection, name, index, &current, self.now))
+            }
+            Since::Cursor(cursor) => {
+                match State::parse(cursor).filter(|it| it.digest.is_of(name)) {
+                    Some(state) => Some(Bookmark { index, state }),
+                    None => return Some(Err(invalid("not a cursor of this directory"))),
+                }
+            }
+            Since::Index(wait_index) => self.bookmark_of(name, *wait_index),
+        };
+        if let Some(bookmark) = bookmark.as_ref().filter(|it| self.connect(&it.state, &current)) {
+            let cursor = Some(bookmark.state.cursor());
+            let started = Indexed::new((), bookmark.index, None).with_cursor(cursor);
+            return Some(Ok((Position::Tree(bookmark.clone()), started)));
+        }
+        if !self.is_current {
+            return None;
+        }
+        bookmark.iter().for_each(|unusable| self.bookmarks.release(connection, name, unusable));
+        // Some clients continue from the index of the error.
+        self.bookmarks.hand_out(connection, name, index, &current, self.now);
+        let why = "CASPaxos has no order across keys, and this node cannot resume from the given \
+                   index or cursor; list the directory again";
+        Some(Err(cleared(why, index)))
+    }
+
+    fn bookmark_of(&self, name: &str, wait_index: u64) -> Option<Bookmark> {
+        let own = self.bookmarks.of_connection(self.watch.connection, name, wait_index);
+        let empty = || Bookmark { index: 0, state: State::new(Digest::empty(name), self.age) };
+        // After an event, its own index does not mean the state that follows the event.
+        let is_meant = |bookmark: &Bookmark| {
+            bookmark.index < wait_index || self.bookmarks.snapshot(&bookmark.state).is_some()
+        };
+        own.filter(is_meant)
+            .or_else(|| (wait_index <= 1).then(empty))
+            .or_else(|| self.bookmarks.of_index(name, wait_index, self.now).filter(is_meant))
+    }
+
+    /// Makes the history lead from a client's state to the current one, if possible.
+    fn connect(&mut self, from: &State, current: &Arc<State>) -> bool {
+        let is_recorded =
+            |mirror: &Mirror| mirror.transition(&mirror.views[self.scope], from).is_some();
+        if from.digest == current.digest || is_recorded(self.mirror) {
+            return true;
+        }
+        let has_tombstones =
+            from.age == self.age && !self.mirror.views[self.scope].lacks_tombstones;
+        let changes = match self.bookmarks.snapshot(from) {
+            _ if !self.is_current => return false,
+            Some(listed) => self.changes_since(listed),
+            None if from.digest == Digest::empty(&self.watch.name) => self.changes_since(&[]),
+            None if has_tombstones => self.possible_changes(&from.digest, &current.digest),
+            None => return false,
+        };
+        let (mut digest, count) = (from.digest, changes.len());
+        for (number, (old, change)) in (1..).zip(changes) {
+            let before = digest;
+            digest.replace(&change.key, old, change.fingerprint);
+            let next = if number == count { current.clone() } else { State::new(digest, from.age) };
+            self.mirror.record(self.scope, &before, (change, next));
+        }
+        is_recorded(self.mirror)
+    }
+
+    /// The keys that differ from a listing, each with its listed fingerprint.
+    fn changes_since(&self, listed: &[Listed]) -> Vec<(u64, Arc<Change>)> {
+        let mut listed: BTreeMap<&Key, &Listed> = listed.iter().map(|it| (&it.key, it)).collect();
+        let known = self.scope.select(&self.mirror.keys).filter(|(_, it)| it.after.index() > 0);
+        let changed = known.filter_map(|(key, change)| {
+            let old = listed.remove(key).map_or(0, |listed| listed.fingerprint);
+            (old != change.fingerprint).then(|| (old, change.clone()))
+        });
+        let mut changes: Vec<_> = changed.collect();
+        for gone in listed.into_values() {
+            changes
+                .push((gone.fingerprint, Change::collected(gone.key.clone(), gone.index).into()));
+        }
+        changes
+    }
+
+    /// The keys and tombstones that may differ from a state that only another node has seen.
+    /// Their old fingerprints are unknown, so a bucket keeps differing until the last change.
+    fn possible_changes(&self, from: &Digest, current: &Digest) -> Vec<(u64, Arc<Change>)> {
+        let known = self.scope.select(&self.mirror.keys).filter(|(_, it)| it.after.index() > 0);
+        let suspects = known.filter(|(key, _)| from.may_differ_in(current, key));
+        let unknown = |key: &Key| xxhash_rust::xxh3::xxh3_64(key.as_str().as_bytes());
+        suspects.map(|(key, change)| (unknown(key), change.clone())).collect()
+    }
+}
+
+fn invalid(why: &str) -> Error {
+    Error::new(ErrorCode::InvalidField, why, 0)
+}
+
+fn cleared(why: &str, index: u64) -> Error {
+    Error::new(ErrorCode::EventIndexCleared, why, index)
+}

@@ -1,0 +1,297 @@
+//! Watchers. Each holds only a position and pulls its events from the mirror, so a slow one
+//! costs no memory.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use super::bookmarks::{Bookmark, Bookmarks};
+use super::cursor::State;
+use super::following::{Demand, Following};
+use super::learning::Learning;
+use super::mirror::{Change, MIRROR_BYTES, Mirror, Scope};
+use super::resuming::{Position, Resuming};
+use super::{Context, ObserverSettings};
+use crate::{AcceptorId, Age, Bug, Hint, Instant, Version};
+use kv::v2::{Cursor, Failure, Indexed, Since, Watch};
+use kv::{Key, Refusal};
+
+/// The most keys and prefixes that stay mirrored without a watcher.
+const MAX_LINGERING: usize = 16_384;
+
+/// Identifies a watcher; chosen by the caller.
+pub type WatcherId = u64;
+
+/// What happened to a watcher.
+#[derive(Clone, Debug)]
+pub enum Notice {
+    /// The watch is established and may have events, or it is rejected and gone.
+    Started(WatcherId, Box<Result<Indexed<()>, Failure>>),
+    /// It may have events.
+    Changed(WatcherId),
+    /// It fell too far behind, or its keys no longer fit in memory. It is gone.
+    Dropped(WatcherId),
+}
+
+#[derive(Clone)]
+struct Watcher {
+    watch: Watch,
+    scope: Scope,
+    /// `None` until it is established.
+    position: Option<Position>,
+}
+
+/// Holds a watch back until the mirror has everything that was chosen before it arrived.
+#[derive(Clone)]
+struct Barrier {
+    round: u64,
+    age: Age,
+    deadline: Instant,
+    /// The keys still to be read, once a prepare quorum has reported its hints.
+    doubts: Option<Vec<(Key, u64)>>,
+}
+
+#[derive(Clone)]
+pub struct Watching {
+    settings: ObserverSettings,
+    pub mirror: Mirror,
+    pub learning: Learning,
+    pub bookmarks: Bookmarks,
+    pub notices: Vec<Notice>,
+    watchers: BTreeMap<WatcherId, Watcher>,
+    barriers: BTreeMap<WatcherId, Barrier>,
+    should_check: bool,
+    swept_at: Instant,
+}
+
+impl Watching {
+    pub fn new(settings: ObserverSettings) -> Self {
+        Watching {
+            mirror: Mirror::new(),
+            learning: Learning::new(settings.clone()),
+            bookmarks: Bookmarks::new(),
+            settings,
+            notices: Vec::new(),
+            watchers: BTreeMap::new(),
+            barriers: BTreeMap::new(),
+            should_check: false,
+            swept_at: Instant::ZERO,
+        }
+    }
+
+    pub fn demand(&self) -> Demand {
+        match self.watchers.is_empty() {
+            _ if self.mirror.is_empty() || self.learning.is_overloaded() => Demand::None,
+            true => Demand::Lingering,
+            false => Demand::Watched,
+        }
+    }
+
+    pub fn add(
+        &mut self,
+        id: WatcherId,
+        watch: Watch,
+        feeds: &mut Following,
+        context: &mut Context,
+    ) {
+        let scope = match Key::try_from(watch.name.as_str()) {
+            Ok(key) if !watch.recursive => Scope::Key(key),
+            Ok(_) | Err(_) => Scope::Tree(watch.name.as_str().into()),
+        };
+        let (round, now) = (context.next_round(), context.now);
+        if !self.mirror.views.contains_key(&scope) {
+            self.mirror.open(&scope, round, now);
+            feeds.scan(&scope, None);
+            if let Scope::Key(key) = &scope {
+                self.learning.read(key.clone(), now);
+            }
+        }
+        let view = self.mirror.views.get_mut(&scope).expect("it is open");
+        view.watchers.insert(id);
+        self.watchers.insert(id, Watcher { watch, scope, position: None });
+        if !(view.is_loaded && self.try_start(id, false, context)) {
+            let deadline = now + self.settings.timeout * 5;
+            self.barriers.insert(id, Barrier { round, age: context.age, deadline, doubts: None });
+            feeds.poll_soon(None);
+        }
+    }
+
+    pub fn remove(&mut self, id: WatcherId, now: Instant) {
+        self.barriers.remove(&id);
+        let Some(watcher) = self.watchers.remove(&id) else { return };
+        if let Some(view) = self.mirror.views.get_mut(&watcher.scope) {
+            view.watchers.remove(&id);
+            view.used_at = now;
+        }
+    }
+
+    /// Establishes or rejects a watch. False if it has to wait.
+    fn try_start(&mut self, id: WatcherId, is_current: bool, context: &Context) -> bool {
+        let Watching { mirror, bookmarks, watchers, .. } = self;
+        let Watcher { watch, scope, position } = watchers.get_mut(&id).expect("it was added");
+        let (age, now) = (context.age, context.now);
+        let mut resuming = Resuming { mirror, bookmarks, watch, scope, is_current, age, now };
+        match resuming.start() {
+            None => return false,
+            Some(Ok((start, started))) => {
+                *position = Some(start);
+                self.notices.push(Notice::Started(id, Box::new(Ok(started))));
+            }
+            Some(Err(error)) => self.reject(id, error.into(), now),
+        }
+        true
+    }
+
+    fn reject(&mut self, id: WatcherId, why: Failure, now: Instant) {
+        self.remove(id, now);
+        self.notices.push(Notice::Started(id, Box::new(Err(why))));
+    }
+
+    pub fn on_hint(&mut self, hint: Hint, context: &Context) {
+        let known = || self.mirror.keys.get(&hint.key).map_or(0, |change| change.after.index());
+        if self.mirror.covers(&hint.key) && hint.index > known() {
+            self.learning.on_hint(hint.key, hint.index, context.now);
+        }
+    }
+
+    pub fn on_gap(&mut self, at: &AcceptorId, feeds: &mut Following, context: &Context) {
+        if context.is_planted(Bug::IgnoresFeedGaps) {
+            return;
+        }
+        self.mirror.views.keys().for_each(|scope| feeds.scan(scope, Some(at)));
+        // A scan does not show keys that were deleted and collected meanwhile.
+        let live = self.mirror.keys.iter().filter(|(_, change)| change.after.record.is_live());
+        live.for_each(|(key, _)| self.learning.read(key.clone(), context.now));
+    }
+
+    pub fn on_chosen(&mut self, key: Key, version: Version) {
+        self.learning.on_chosen(&key, version.index());
+        if !self.mirror.covers(&key) {
+            return;
+        }
+        for scope in self.mirror.update(key, version) {
+            let view = &self.mirror.views[&scope];
+            if self.mirror.bytes > MIRROR_BYTES {
+                self.evict(&scope);
+            } else if view.is_loaded {
+                self.notices.extend(view.watchers.iter().copied().map(Notice::Changed));
+            }
+        }
+    }
+
+    fn evict(&mut self, scope: &Scope) {
+        for id in self.mirror.close(scope).into_iter().flat_map(|view| view.watchers) {
+            let why = format!("watched keys exceed {MIRROR_BYTES} bytes; watch a narrower prefix");
+            self.watchers.remove(&id);
+            self.notices.push(match self.barriers.remove(&id) {
+                Some(_) => Notice::Started(id, Box::new(Err(Refusal::TooLarge(why).into()))),
+                None => Notice::Dropped(id),
+            });
+        }
+    }
+
+    /// Barriers are checked on a timer, so that a batch of replies costs one pass.
+    pub fn check_soon(&mut self) {
+        self.should_check = !self.barriers.is_empty();
+    }
+
+    pub fn next_tick(&self, now: Instant) -> Option<Instant> {
+        self.should_check.then_some(now)
+    }
+
+    pub fn on_tick(&mut self, feeds: &mut Following, context: &Context) {
+        self.should_check = false;
+        for (id, mut barrier) in std::mem::take(&mut self.barriers) {
+            if self.pass(id, &mut barrier, feeds, context) && self.try_start(id, true, context) {
+                continue;
+            }
+            if context.now < barrier.deadline {
+                self.barriers.insert(id, barrier);
+            } else {
+                let why = "could not read the watched keys from a quorum of acceptors in time";
+                self.reject(id, Refusal::Failed(why.into()).into(), context.now);
+            }
+        }
+        if context.now >= self.swept_at + self.settings.timeout {
+            self.sweep(feeds, context.now);
+        }
+    }
+
+    fn pass(
+        &mut self,
+        id: WatcherId,
+        barrier: &mut Barrier,
+        feeds: &Following,
+        context: &Context,
+    ) -> bool {
+        let (scope, quorum) = (&self.watchers[&id].scope, &context.configuration.prepare);
+        if barrier.doubts.is_none() && !feeds.has_reported(quorum, scope, barrier.round) {
+            return false;
+        }
+        let doubts = barrier.doubts.get_or_insert_with(|| self.learning.doubts_in(scope));
+        while doubts.pop_if(|(key, hinted)| self.learning.is_resolved(key, *hinted)).is_some() {}
+        if !doubts.is_empty() {
+            return false;
+        }
+        let view = self.mirror.views.get_mut(scope).expect("a watched scope is open");
+        view.is_loaded = true;
+        if let Some(state) = view.state.as_mut().filter(|state| state.age < barrier.age) {
+            *state = State::new(state.digest, barrier.age);
+        }
+        true
+    }
+
+    /// Stops mirroring what nobody watches.
+    fn sweep(&mut self, feeds: &mut Following, now: Instant) {
+        self.swept_at = now;
+        let is_crowded = self.mirror.views.len() > self.watchers.len() + MAX_LINGERING;
+        let unused = self.mirror.views.iter().filter(|(_, view)| {
+            view.watchers.is_empty() && (is_crowded || now >= view.used_at + self.settings.linger)
+        });
+        for scope in unused.map(|(scope, _)| scope.clone()).collect::<Vec<Scope>>() {
+            self.mirror.close(&scope);
+            feeds.cancel_scan(&scope);
+        }
+    }
+
+    /// Advances a watcher to its next event.
+    pub fn next(&mut self, id: WatcherId, now: Instant) -> Option<(Arc<Change>, Option<Cursor>)> {
+        let Watcher { watch, scope, position } = self.watchers.get_mut(&id)?;
+        let bookmark = match position.as_mut()? {
+            Position::Tree(bookmark) => bookmark,
+            Position::Key(seen) => {
+                let (_, change) = scope.select(&self.mirror.keys).next()?;
+                let written = change.after.written_index();
+                return (seen.replace(written) != Some(written)).then(|| (change.clone(), None));
+            }
+        };
+        let view = &self.mirror.views[scope];
+        while bookmark.state.digest != view.state.as_ref()?.digest {
+            let Some((change, state)) = self.mirror.transition(view, &bookmark.state) else {
+                self.remove(id, now);
+                self.notices.push(Notice::Dropped(id));
+                return None;
+            };
+            let is_visible = watch.covers(change.key.as_str());
+            let index = if is_visible { change.after.index() } else { bookmark.index };
+            let previous = std::mem::replace(bookmark, Bookmark { index, state: state.clone() });
+            move_bookmark(&mut self.bookmarks, watch, &previous, bookmark, now);
+            if is_visible {
+                return Some((change.clone(), Some(state.cursor())));
+            }
+        }
+        None
+    }
+}
+
+/// Lets a client that does not use cursors resume after an event.
+fn move_bookmark(all: &mut Bookmarks, watch: &Watch, from: &Bookmark, to: &Bookmark, now: Instant) {
+    if matches!(watch.since, Since::Cursor(_)) {
+        return;
+    }
+    all.release(watch.connection, &watch.name, from);
+    all.hand_out(watch.connection, &watch.name, to.index, &to.state, now);
+    if to.index < from.index {
+        // A client that keeps the highest index it has seen must advance too.
+        all.claim(&watch.name, &Bookmark { index: from.index, state: to.state.clone() }, 0, now);
+    }
+}

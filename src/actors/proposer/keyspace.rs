@@ -1,0 +1,247 @@
+//! The v2 keys API on CASPaxos.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::time::Duration;
+
+use actix::{Addr, Handler, Message};
+use futures::{StreamExt, stream};
+use tokio::sync::oneshot;
+
+use super::Proposer;
+use super::listings::ListNodes;
+use super::watchers::{Remaining, StartObserving, StartWatch};
+use crate::actors::keyspace::{Admission, Keyspace, Reply, TtlCounts};
+use crate::actors::subscription::Sink;
+use crate::actors::{AcceptorAdmin, Permit, Service, shard_of};
+use crate::caspaxos::{Lease, Leases, Lifetime, ObserverSettings};
+use crate::kv::v2::{
+    Action, Error, ErrorCode, Event, Failure, Indexed, Listing, Node, Operation, Ttl, Watch, Write,
+};
+use crate::kv::{Answer, Command, Consistency, Key, Refusal, Submission, Verdict};
+
+/// How many keys a recursive delete removes concurrently.
+const CONCURRENT_DELETES: usize = 128;
+
+const STOPPED: &str = "the node stopped before the request finished";
+
+/// A command that may set a TTL, and whose client wants to know the key's TTL.
+#[derive(Message)]
+#[rtype(result = "()")]
+pub(super) struct SubmitTimed {
+    pub key: Key,
+    pub submission: Submission,
+    pub lifetime: Lifetime,
+    pub timeout: Duration,
+    pub answer: oneshot::Sender<Result<(Answer, Leases), Refusal>>,
+    /// `None` for the reads of a backup, which limits its own concurrency.
+    pub permit: Option<Permit>,
+}
+
+/// What the first shard publishes to other threads.
+#[derive(Default)]
+pub(super) struct Published {
+    pub is_enabled: AtomicBool,
+    pub tracked: AtomicU64,
+    pub expired: AtomicU64,
+}
+
+/// The proposers of a node. The first one lists, expires and watches for all.
+#[derive(Clone, Copy)]
+pub(in crate::actors) struct Shards<'a>(pub &'a [Addr<Proposer>]);
+
+impl Shards<'_> {
+    async fn submit(
+        self,
+        key: Key,
+        submission: Submission,
+        lifetime: Lifetime,
+        admission: Option<&Admission>,
+    ) -> Result<(Answer, Leases), Refusal> {
+        let stopped = if submission.is_read() { Refusal::Failed } else { Refusal::Unknown };
+        let timeout = admission.map_or(Service::TIMEOUT, |admission| admission.timeout);
+        let permit = admission.map(|admission| admission.permit.clone());
+        let (answer, result) = oneshot::channel();
+        let shard = &self.0[shard_of(&key, self.0.len())];
+        shard.do_send(SubmitTimed { key, submission, lifetime, timeout, answer, permit });
+        let (answer, leases) = result.await.map_err(|_| stopped(STOPPED.into()))??;
+        Ok((answer.unless_refused()?, leases))
+    }
+
+    async fn ask_first<M, T>(
+        self,
+        message: impl FnOnce(oneshot::Sender<T>) -> M,
+    ) -> Result<T, Refusal>
+    where
+        M: Message<Result = ()> + Send + 'static,
+        Proposer: Handler<M> + actix::Actor<Context = actix::Context<Proposer>>,
+    {
+        let (answer, result) = oneshot::channel();
+        self.0[0].do_send(message(answer));
+        result.await.map_err(|_| Refusal::Failed(STOPPED.into()))
+    }
+
+    async fn remaining(self, key: &Key, lease: Option<Lease>) -> Option<Ttl> {
+        let lease = lease?;
+        let asked = self.ask_first(|answer| Remaining { key: key.clone(), lease, answer });
+        Some(asked.await.unwrap_or(Ttl::from_millis(lease.ttl().as_millis() as u64)))
+    }
+
+    pub async fn get(
+        self,
+        key: Key,
+        admission: Option<&Admission>,
+    ) -> Result<Indexed<Node>, Refusal> {
+        let read = self.submit(key.clone(), Command::Get.into(), Lifetime::Permanent, admission);
+        let (answer, leases) = read.await?;
+        let ttl = self.remaining(&key, leases.after).await;
+        let node = Node::from_record(key, answer.outcome.after).with_ttl(ttl);
+        Ok(Indexed::new(node, answer.index, None))
+    }
+
+    async fn write(self, write: &Write, admission: &Admission) -> Result<Indexed<Event>, Failure> {
+        let key = key_of(write)?;
+        let lifetime = match write.ttl_seconds.map(|ttl| Duration::from_secs(ttl.into())) {
+            None => Lifetime::Permanent,
+            Some(ttl) if write.refresh => Lifetime::Refresh(ttl),
+            Some(ttl) => Lifetime::Ttl(ttl),
+        };
+        let submission = Submission::new(write.command(), write.request_id.clone());
+        let (answer, leases) =
+            self.submit(key.clone(), submission, lifetime, Some(admission)).await?;
+        if answer.outcome.verdict != Verdict::Done {
+            return Err(Error::from_answer(&write.name, write.operation.compare(), &answer).into());
+        }
+        let mut event = Event::from_outcome(write.operation.action(), key, answer.outcome);
+        event.refresh = write.refresh;
+        event.node.ttl = write.ttl_seconds.map(Ttl::from_seconds);
+        if let Some(previous) = &mut event.prev_node {
+            previous.ttl = self.remaining(&previous.key, leases.before).await;
+        }
+        Ok(Indexed::new(event, answer.index, None))
+    }
+}
+
+fn key_of(write: &Write) -> Result<Key, Error> {
+    let key = Key::try_from(write.name.as_str());
+    key.map_err(|why| Error::new(ErrorCode::InvalidField, why.to_string(), 0))
+}
+
+/// The keys of a CASPaxos cluster, through the proposers of this node.
+#[derive(Clone)]
+pub(crate) struct ProposerKeyspace {
+    acceptors: AcceptorAdmin,
+    published: Arc<Published>,
+}
+
+impl ProposerKeyspace {
+    /// Makes the first shard expire keys and serve watches.
+    pub fn start(acceptors: AcceptorAdmin, has_own_acceptor: bool) -> Self {
+        let (Shards(shards), published) = (acceptors.shards(), Arc::<Published>::default());
+        let mut settings = ObserverSettings::default();
+        settings.is_notified = has_own_acceptor && shards.len() == 1;
+        shards[0].do_send(StartObserving { settings, published: published.clone() });
+        ProposerKeyspace { acceptors, published }
+    }
+
+    /// Deletes the keys below a name one by one, then the key of that name.
+    async fn delete_tree(
+        self,
+        write: Write,
+        admission: Admission,
+    ) -> Result<Indexed<Event>, Failure> {
+        let key = key_of(&write)?;
+        let mut highest_index = None;
+        let result = match self.delete_below(&write, &admission, &mut highest_index).await {
+            Ok(()) => self.acceptors.shards().write(&write, &admission).await,
+            Err(refusal) => Err(refusal.into()),
+        };
+        match (result, highest_index) {
+            (result, None) => result,
+            (Err(Failure::Refused(_)), Some(_)) => {
+                let why = "the directory may be partly deleted; repeat the request";
+                Err(Refusal::Unknown(why.into()).into())
+            }
+            (Ok(_) | Err(Failure::Rejected(_)), Some(index)) => {
+                let node = Node::directory(key, index, index);
+                Ok(Indexed::new(Event::new(Action::Delete, node.clone(), Some(node)), index, None))
+            }
+        }
+    }
+
+    /// Sets `highest_index` as soon as any key may have been deleted.
+    async fn delete_below(
+        &self,
+        write: &Write,
+        admission: &Admission,
+        highest_index: &mut Option<u64>,
+    ) -> Result<(), Refusal> {
+        let (prefix, mut after) = (format!("{}/", write.name), None);
+        loop {
+            let (keys, end) = self.acceptors.live_keys(&prefix, after).await?;
+            let deletes = stream::iter(keys).map(|key| {
+                let delete = Submission::new(Command::Delete, write.request_id.clone());
+                self.acceptors.shards().submit(key, delete, Lifetime::Permanent, Some(admission))
+            });
+            let mut deletes = deletes.buffer_unordered(CONCURRENT_DELETES);
+            while let Some(result) = deletes.next().await {
+                // Other deletes are still in flight when one fails.
+                let (answer, _) = result.inspect_err(|_| *highest_index = Some(0))?;
+                if answer.outcome.verdict == Verdict::Done {
+                    *highest_index = Some(answer.index).max(*highest_index);
+                }
+            }
+            after = end;
+            if after.is_none() {
+                return Ok(());
+            }
+        }
+    }
+}
+
+impl Keyspace for ProposerKeyspace {
+    fn is_enabled(&self) -> bool {
+        self.published.is_enabled.load(Ordering::Relaxed)
+    }
+
+    fn write(&self, write: Write, admission: Admission) -> Reply<'_, Event> {
+        if write.recursive && write.operation == Operation::Delete {
+            // It continues if the client disconnects.
+            let task = actix::spawn(self.clone().delete_tree(write, admission));
+            return Box::pin(async { task.await.map_err(|_| Refusal::Unknown(STOPPED.into()))? });
+        }
+        Box::pin(async move { self.acceptors.shards().write(&write, &admission).await })
+    }
+
+    fn get(&self, key: Key, _: Consistency, admission: Admission) -> Reply<'_, Option<Node>> {
+        Box::pin(async move {
+            let read = self.acceptors.shards().get(key, Some(&admission)).await?;
+            Ok(read.map(|node| node.value.is_some().then_some(node)))
+        })
+    }
+
+    fn list(
+        &self,
+        name: String,
+        _: bool,
+        _: Consistency,
+        admission: Admission,
+    ) -> Reply<'_, Listing> {
+        Box::pin(async move {
+            let list = |answer| ListNodes { name, admission, answer };
+            let listed = self.acceptors.shards().ask_first(list).await??;
+            Ok(listed.map(|nodes| Listing::new(None, nodes)))
+        })
+    }
+
+    fn watch(&self, watch: Watch, sink: Sink) -> Reply<'_, ()> {
+        let start = |answer| StartWatch { watch, sink, answer };
+        Box::pin(async move { self.acceptors.shards().ask_first(start).await? })
+    }
+
+    fn ttl_counts(&self) -> TtlCounts {
+        let Published { tracked, expired, .. } = &*self.published;
+        let [tracked, expired] = [tracked, expired].map(|count| count.load(Ordering::Relaxed));
+        TtlCounts { tracked, expired }
+    }
+}

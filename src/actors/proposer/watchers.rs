@@ -1,0 +1,163 @@
+//! Connects the watchers of the pure proposer to their clients.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use actix::{AsyncContext, Context, Handler, Message};
+use tokio::sync::oneshot;
+
+use super::Proposer;
+use super::keyspace::Published;
+use crate::actors::subscription::{Notification, Sink};
+use crate::caspaxos::{Event, Lease, Notice, ObserverSettings, WatcherId};
+use crate::identity::FeatureLevel;
+use crate::kv::Key;
+use crate::kv::v2::{self, Cursor, Failure, Indexed, Ttl, Watch};
+
+/// How soon a watcher whose queue is full is tried again.
+const RETRY_AFTER: Duration = Duration::from_millis(20);
+/// After this many tries in a row, the watcher gets events anyway, which drops it.
+const MAX_RETRIES: u32 = 250;
+
+/// Makes a proposer expire keys and serve watches.
+#[derive(Message)]
+#[rtype(result = "()")]
+pub(super) struct StartObserving {
+    pub settings: ObserverSettings,
+    pub published: Arc<Published>,
+}
+
+/// Asks how much of a lease is left.
+#[derive(Message)]
+#[rtype(result = "()")]
+pub(super) struct Remaining {
+    pub key: Key,
+    pub lease: Lease,
+    pub answer: oneshot::Sender<Ttl>,
+}
+
+#[derive(Message)]
+#[rtype(result = "()")]
+pub(super) struct StartWatch {
+    pub watch: Watch,
+    pub sink: Sink,
+    pub answer: oneshot::Sender<Result<Indexed<()>, Failure>>,
+}
+
+#[derive(Message)]
+#[rtype(result = "()")]
+struct EndWatch(WatcherId);
+
+pub(super) struct Watcher {
+    sink: Sink,
+    /// Taken when the watch is established.
+    answer: Option<oneshot::Sender<Result<Indexed<()>, Failure>>>,
+    retries: u32,
+    awaits_retry: bool,
+}
+
+/// The notifications of the previous watcher, which the next one usually shares.
+type Shared = Vec<((v2::Event, Option<Cursor>), Arc<Notification>)>;
+
+impl Proposer {
+    pub(super) fn publish_level(&self) {
+        let is_enabled = self.core.configuration().feature_level() > FeatureLevel::BASE;
+        self.published.is_enabled.store(is_enabled, Ordering::Relaxed);
+    }
+
+    /// Passes on what the core has for watchers and metrics.
+    pub(super) fn publish(&mut self, ctx: &mut Context<Self>) {
+        let (tracked, expired) = self.core.ttl_counts();
+        self.published.tracked.store(tracked, Ordering::Relaxed);
+        self.published.expired.store(expired, Ordering::Relaxed);
+        let mut shared = Shared::new();
+        for notice in self.core.take_notices() {
+            match notice {
+                Notice::Started(id, result) => {
+                    let answer = self.watchers.get_mut(&id).and_then(|it| it.answer.take());
+                    let is_established = result.is_ok();
+                    match answer.is_some_and(|it| it.send(*result).is_ok()) && is_established {
+                        true => self.deliver(id, &mut shared, ctx),
+                        false => self.end_watch(id),
+                    }
+                }
+                Notice::Changed(id) => self.deliver(id, &mut shared, ctx),
+                Notice::Dropped(id) => self.end_watch(id),
+            }
+        }
+    }
+
+    fn deliver(&mut self, id: WatcherId, shared: &mut Shared, ctx: &mut Context<Self>) {
+        let is_ready = |it: &&mut Watcher| it.answer.is_none() && !it.awaits_retry;
+        let Some(watcher) = self.watchers.get_mut(&id).filter(is_ready) else { return };
+        for number in 0.. {
+            if watcher.sink.is_closed() {
+                return self.end_watch(id);
+            } else if watcher.sink.has_room() {
+                watcher.retries = 0;
+            } else if watcher.retries < MAX_RETRIES {
+                break;
+            }
+            let Some(next) = self.core.next_event(id) else { return };
+            if shared.get(number).is_none_or(|(previous, _)| *previous != next) {
+                shared.truncate(number);
+                shared.push((next.clone(), Notification::new(next.0, next.1)));
+            }
+            if !watcher.sink.send(&shared[number].1) {
+                return self.end_watch(id);
+            }
+        }
+        (watcher.retries, watcher.awaits_retry) = (watcher.retries + 1, true);
+        ctx.run_later(RETRY_AFTER, move |proposer, ctx| {
+            proposer.watchers.entry(id).and_modify(|watcher| watcher.awaits_retry = false);
+            proposer.deliver(id, &mut Shared::new(), ctx);
+        });
+    }
+
+    fn end_watch(&mut self, id: WatcherId) {
+        self.watchers.remove(&id);
+        self.core.unwatch(id);
+    }
+}
+
+impl Handler<StartObserving> for Proposer {
+    type Result = ();
+
+    fn handle(&mut self, message: StartObserving, ctx: &mut Context<Self>) {
+        self.core.observe(message.settings);
+        self.published = message.published;
+        self.publish_level();
+        // Any event starts the observer.
+        self.handle_events([Event::MarkDue], ctx);
+    }
+}
+
+impl Handler<Remaining> for Proposer {
+    type Result = ();
+
+    fn handle(&mut self, Remaining { key, lease, answer }: Remaining, _: &mut Context<Self>) {
+        let _ = answer.send(self.core.remaining(self.now(), &key, lease));
+    }
+}
+
+impl Handler<StartWatch> for Proposer {
+    type Result = ();
+
+    fn handle(&mut self, StartWatch { watch, sink, answer }: StartWatch, ctx: &mut Context<Self>) {
+        let (id, proposer) = (sink.id(), ctx.address());
+        sink.on_close(move || proposer.do_send(EndWatch(id)));
+        let watcher = Watcher { sink, answer: Some(answer), retries: 0, awaits_retry: false };
+        self.watchers.insert(id, watcher);
+        self.core.watch(self.now(), id, watch, &mut self.effects);
+        self.handle_events([], ctx);
+    }
+}
+
+impl Handler<EndWatch> for Proposer {
+    type Result = ();
+
+    fn handle(&mut self, EndWatch(id): EndWatch, _: &mut Context<Self>) {
+        self.end_watch(id);
+    }
+}
