@@ -7,6 +7,7 @@
 //! | module | what it knows | what it must not know |
 //! |---|---|---|
 //! | [`kv`] | commands, records, `apply` | how a record is replicated |
+//! | [`tree`] | etcd v2's directories, TTLs and expiry | how nodes are stored, clocks |
 //! | [`identity`] | which cluster this is, which store is an old copy | how the others are asked |
 //! | [`caspaxos`] | ballots, the acceptor step, the proposer | clocks, sockets, disks |
 //! | [`config`] | cluster and deployment files, their validation | what the actors do |
