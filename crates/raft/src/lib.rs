@@ -74,8 +74,7 @@
 //!
 //! # What is left out
 //!
-//! Reads of a leader's lease, learners that stay learners, witnesses, and
-//! changing a member's address: remove it and add another.
+//! Reads of a leader's lease, learners that stay learners, and witnesses.
 
 mod machine;
 mod membership;

@@ -148,6 +148,13 @@ pub enum MemberChange {
         /// Its id.
         id: ReplicaId,
     },
+    /// Change the address of a member, which must then be restarted there.
+    Update {
+        /// Its id.
+        id: ReplicaId,
+        /// The new base URL of its peer listener.
+        peer_url: String,
+    },
 }
 
 /// How a change of members ended.
@@ -328,7 +335,9 @@ impl Call {
         match self {
             Call::Append(rpc) => rpc.entries.iter().map(level_of).max().unwrap_or_default(),
             Call::Raise { raise, .. } => raise.level(),
-            Call::Execute { .. } => TREE_LEVEL,
+            Call::Execute { .. } | Call::Change { change: MemberChange::Update { .. }, .. } => {
+                TREE_LEVEL
+            }
             Call::Vote(_)
             | Call::PreVote(_)
             | Call::TransferLeader(_)

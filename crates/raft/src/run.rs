@@ -88,6 +88,7 @@ impl Replica {
             let thrifty = Thrifty::new(settings.id, move || members.members());
             let network = Network {
                 peers: peers.clone(),
+                state: state.clone(),
                 snapshots: snapshots.clone(),
                 retention: retention.clone(),
                 quorum: quorum.clone(),

@@ -174,6 +174,7 @@ async fn change(world: &Rc<World>, asked: ReplicaId, change: MemberChange) {
                 counts.members_added += 1;
             }
             (MemberChange::Remove { .. }, _) => counts.members_removed += 1,
+            (MemberChange::Update { .. }, _) => unreachable!("simulated members do not move"),
         });
     }
 }

@@ -14,6 +14,7 @@ use openraft::metrics::RaftMetrics;
 use openraft::{ChangeMembers, Membership};
 use tokio::time::{Instant, sleep, timeout_at};
 
+use crate::machine::rows::TREE_LEVEL;
 use crate::machine::state::Members;
 use crate::message::{Call, ChangeError, Changed, Lane, MemberChange, NotLeader};
 use crate::replica::Replica;
@@ -65,6 +66,9 @@ impl Replica {
         match change {
             MemberChange::Add { id, peer_url } => self.add(*id, peer_url, &members, deadline).await,
             MemberChange::Remove { id } => self.remove(*id, &members, deadline).await,
+            MemberChange::Update { id, peer_url } => {
+                self.update(*id, peer_url, &members, deadline).await
+            }
         }
     }
 
@@ -166,6 +170,70 @@ impl Replica {
             }
         }
         self.commit_change(ChangeMembers::RemoveVoters(BTreeSet::from([id])), deadline).await
+    }
+
+    /// Changes an address. A member starts only at the address in its own log, so it must be
+    /// running to receive the entry; and the others must be a quorum until it has moved.
+    async fn update(
+        &self,
+        id: ReplicaId,
+        peer_url: &str,
+        members: &Members,
+        deadline: Instant,
+    ) -> ChangeResult {
+        if let Err(too_low) = self.state.feature_level().require(TREE_LEVEL) {
+            return conflict(&too_low.to_string());
+        }
+        let membership = members.membership.membership();
+        let Some(member) = membership.get_node(&id) else {
+            return Ok(Err(ChangeError::NotFound(format!("there is no member {id}"))));
+        };
+        match membership.nodes().find(|(_, member)| member.is_at(peer_url)) {
+            Some((other, _)) if *other != id => {
+                return conflict(&format!("{peer_url} is member {other} already"));
+            }
+            Some(_) if member.peer_url == peer_url => return Ok(Ok(Changed::Done)),
+            Some(_) | None => {}
+        }
+        let has_log_of_its_own = members.nonces.contains_key(&id);
+        if has_log_of_its_own && self.count_alive(&[id].into(), deadline).await == 0 {
+            return conflict(&format!(
+                "member {id} must be running to learn its new address; start it at {member}, or \
+                 remove it and add a new member"
+            ));
+        }
+        let voters = membership.voter_ids().count();
+        let rest: BTreeSet<ReplicaId> = membership.voter_ids().filter(|it| *it != id).collect();
+        if !rest.is_empty() && self.count_alive(&rest, deadline).await <= voters / 2 {
+            return conflict(&format!("the cluster would have no quorum while member {id} moves"));
+        }
+        if id == self.settings.id {
+            self.hand_over(deadline.min(Instant::now() + NEWCOMER_TIMEOUT)).await;
+            if let Some(leader) = self.leader().filter(|leader| *leader != id) {
+                return Err(NotLeader(Some(leader)));
+            }
+        }
+        let moved = Member { peer_url: peer_url.into(), nonce: member.nonce };
+        let changed =
+            self.commit_change(ChangeMembers::SetNodes([(id, moved)].into()), deadline).await?;
+        if changed.is_ok() && has_log_of_its_own && !self.receives_applied(id, deadline).await {
+            let why = format!(
+                "the address was changed, but member {id} may not have learned it; if it does not \
+                 start at {peer_url}, remove it and add a new member"
+            );
+            return Ok(Err(Refusal::Unknown(why).into()));
+        }
+        Ok(changed)
+    }
+
+    /// Waits until a member has all entries that are applied here; false at the deadline.
+    async fn receives_applied(&self, id: ReplicaId, deadline: Instant) -> bool {
+        let applied = self.state.summary().applied.last;
+        let matched = || self.metrics().replication?.get(&id).copied().flatten();
+        while matched() < applied && Instant::now() + TICK < deadline {
+            sleep(TICK).await;
+        }
+        matched() >= applied
     }
 
     /// How many of these voters live. They must be able to commit their own first

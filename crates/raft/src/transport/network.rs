@@ -1,7 +1,7 @@
 //! openraft's messages on their way to the other replicas.
 
 use std::io;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use futures::{Stream, StreamExt, stream};
@@ -19,10 +19,12 @@ use tokio::time::{Instant, sleep};
 use super::peers::{OwnPeers, RpcError};
 use super::reachability::QuorumCheck;
 use super::thrifty::{Append, MAX_DELAY, MAX_WAITING_BYTES, Thrifty};
+use crate::machine::state::State;
 use crate::machine::state_machine::SnapshotRows;
 use crate::message::{Call, Lane, Reply, SnapshotChunk, SnapshotReply};
 use crate::storage::compaction::Retention;
 use crate::storage::snapshot::Snapshots;
+use crate::support::lock::lock;
 use crate::support::told::Told;
 use crate::types::{Member, Types, Vote};
 use identity::{ClusterId, ReplicaId};
@@ -32,6 +34,8 @@ use identity::{ClusterId, ReplicaId};
 pub struct Network {
     /// Who carries the messages.
     pub peers: OwnPeers,
+    /// Knows the current addresses.
+    pub state: State,
     /// Reads the files that are sent.
     pub snapshots: Snapshots,
     /// Knows who gets a snapshot instead of entries.
@@ -48,7 +52,8 @@ pub struct Network {
 pub struct Way {
     network: Network,
     to: ReplicaId,
-    url: String,
+    /// openraft keeps a way when its member moves, so this is looked up again after a failure.
+    url: Mutex<Arc<str>>,
     lane: Lane,
 }
 
@@ -69,7 +74,7 @@ const LONGEST_BACKOFF: Duration = Duration::from_secs(2);
 
 impl Network {
     fn way(&self, to: ReplicaId, member: &Member, lane: Lane) -> Way {
-        Way { network: self.clone(), to, url: member.peer_url.clone(), lane }
+        Way { network: self.clone(), to, url: Mutex::new(member.peer_url.as_str().into()), lane }
     }
 }
 
@@ -102,7 +107,14 @@ impl Way {
                 "this leader has no quorum, or its disk hangs: it must not renew leases",
             ));
         }
-        match peers.call(self.to, &self.url, lane, call, timeout).await {
+        let url = lock(&self.url).clone();
+        let reply = peers.call(self.to, &url, lane, call, timeout).await;
+        if reply.is_err()
+            && let Some(url) = self.network.state.members().url(self.to)
+        {
+            *lock(&self.url) = url.into();
+        }
+        match reply {
             Ok(Reply::OtherCluster { held }) => {
                 Err(unreachable(&other_cluster(self.to, held, peers.cluster().get())))
             }
