@@ -1,0 +1,13 @@
+#!/usr/bin/env bash
+# 10,000 watchers, 100,000 TTL keys and lock renewal during a crash, compared with etcd
+#
+#   bin/campaign coordination [--only watchers expiry renewal] [--stores etcd raft caspaxos]
+#       [--watchers 10000] [--keys 100000] [--ttl 25]
+#
+# Needs an idle machine, and root or sudo.
+set -euo pipefail
+# shellcheck source=tests/campaigns/lib/run.sh
+source "$(dirname "${BASH_SOURCE[0]}")/lib/run.sh"
+
+help_if_asked "$@"
+run_isolated coordination.py "$@"

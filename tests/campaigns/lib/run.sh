@@ -1,0 +1,52 @@
+# shellcheck shell=bash
+# Shared by the campaign scripts.
+
+lib=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
+# shellcheck source=bin/lib.sh
+source "$lib/../../../bin/lib.sh"
+# shellcheck source=bin/packages.sh
+source "$root/bin/packages.sh"
+# The system's interpreter, which the postgres user can run too.
+python=/usr/bin/python3
+
+# install_python REQUIREMENT...: installs into CAMPAIGN_VENV, or into a temporary virtual
+# environment. It is outside the checkout because the postgres user must be able to read it.
+install_python() {
+  "$python" -c 'import ensurepip' 2>/dev/null || install_packages python3-venv:python3-venv
+  if [[ -z ${CAMPAIGN_VENV:-} ]]; then
+    CAMPAIGN_VENV=$(mktemp -d)
+    trap 'rm -rf "$CAMPAIGN_VENV"' EXIT
+    chmod 755 "$CAMPAIGN_VENV"
+  fi
+  python=$(absolute "$CAMPAIGN_VENV")/bin/python
+  [[ -x $python ]] || /usr/bin/python3 -m venv "$CAMPAIGN_VENV"
+  "$python" -m pip install --quiet --disable-pip-version-check "$@"
+}
+
+# run_isolated SCRIPT [ARGS]: runs as root in new namespaces, so that ports and firewall rules
+# are private and no server outlives the script. The shell stays as process 1 to reap orphans.
+run_isolated() {
+  local as_root=() server
+  ((EUID == 0)) || as_root=(sudo)
+  server=$(binary gryadka)
+  "${as_root[@]}" env "GRYADKA_BIN=$(dirname "$server")" PYTHONDONTWRITEBYTECODE=1 \
+    unshare --net --ipc --pid --mount-proc --kill-child \
+    bash -c '"$@"; exit' init "$python" -u "$lib/$1" "${@:2}"
+}
+
+# build_previous_release: sets GRYADKA_BEFORE to its binaries, unless that is set already.
+build_previous_release() {
+  local former=f643916 source
+  if [[ -z ${GRYADKA_BEFORE:-} ]]; then
+    source=$root/target/before
+    git -C "$root" cat-file -e "$former^{commit}" 2>/dev/null ||
+      refuse "this clone lacks commit $former: git fetch --unshallow"
+    [[ -e $source/.git ]] || git clone --quiet --no-checkout "$root" "$source"
+    git -C "$source" fetch --quiet
+    git -C "$source" checkout --quiet "$former"
+    cargo build --release --bin gryadka --bin gryadkactl --manifest-path "$source/Cargo.toml" \
+      --target-dir "$source/target"
+    GRYADKA_BEFORE=$source/target/release
+  fi
+  GRYADKA_BEFORE=$(absolute "$GRYADKA_BEFORE")
+}

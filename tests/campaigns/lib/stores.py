@@ -1,0 +1,165 @@
+"""Three-node clusters of etcd, Raft and CASPaxos with default settings, and faults for them."""
+
+import http.client
+import itertools
+import json
+import os
+import subprocess
+from collections.abc import Iterator
+from contextlib import closing, contextmanager
+from pathlib import Path
+from typing import Any, Self
+from urllib.parse import urlencode
+
+from harness import wait_for
+
+HOST = "127.0.0.1"
+KINDS = ["etcd", "raft", "caspaxos"]
+NODES = range(3)
+BASE_PORTS = itertools.count(20000, 100)
+
+
+def url(port: int) -> str:
+    return f"http://{HOST}:{port}"
+
+
+class Client:
+    """A keep-alive connection to one node's v2 keys API."""
+
+    def __init__(self, port: int, timeout: float = 10) -> None:
+        self.connection = http.client.HTTPConnection(HOST, port, timeout=timeout)
+
+    def request(self, method: str, key: str, **parameters: object) -> tuple[int, Any]:
+        """Returns the status and JSON body, or 0 and the error if there was no response."""
+        try:
+            self.connection.request(method, f"/v2/keys/{key}?{urlencode(parameters)}")
+            response = self.connection.getresponse()
+            return response.status, json.load(response)
+        except (OSError, http.client.HTTPException) as error:
+            self.close()
+            return 0, error
+
+    def close(self) -> None:
+        self.connection.close()
+
+
+class Store:
+    """A cluster that runs for the duration of a `with` block."""
+
+    def __init__(self, kind: str, parent: Path, binaries: Path | None = None) -> None:
+        self.kind = kind
+        self.binaries = binaries or Path(os.environ["GRYADKA_BIN"])
+        self.base_port = next(BASE_PORTS)
+        self.ports = [self.base_port + node for node in NODES]
+        self.peer_ports = [port + 10 for port in self.ports]
+        self.directory = parent / f"{kind}-{self.base_port}"
+        self.processes: dict[int, subprocess.Popen[bytes]] = {}
+
+    def __enter__(self) -> Self:
+        self.directory.mkdir()
+        if self.kind != "etcd":
+            (self.directory / "cluster.json").write_text(json.dumps(self._cluster_file()))
+            deploy = [str(self.binaries / "gryadkactl"), "deploy", "cluster.json", "--out", "."]
+            subprocess.run(deploy, cwd=self.directory, check=True, stdout=subprocess.DEVNULL)
+        for node in NODES:
+            self._start(node)
+        self._wait_until_healthy()
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        for node in NODES:
+            self._kill(node)
+
+    def request(self, node: int, method: str, key: str, **parameters: object) -> tuple[int, Any]:
+        with closing(Client(self.ports[node])) as client:
+            return client.request(method, key, **parameters)
+
+    @contextmanager
+    def killed(self, node: int) -> Iterator[None]:
+        self._kill(node)
+        yield
+        self._start(node)
+        self._wait_until_healthy()
+
+    @contextmanager
+    def partitioned(self, node: int) -> Iterator[None]:
+        """Drops the node's peer traffic. Clients still reach it, and must give up on it."""
+        self._firewall("--append", node)
+        status, _ = self.request(node, "PUT", "probe", value="partitioned")
+        assert status not in (200, 201), "a partitioned node acknowledged a write"
+        yield
+        self._firewall("--delete", node)
+        self._wait_until_healthy()
+
+    def memory_mib(self) -> float:
+        """Resident memory, summed over the nodes."""
+        return self._stat(24) * os.sysconf("SC_PAGE_SIZE") / 2**20
+
+    def cpu_seconds(self) -> float:
+        """User and system time, summed over the nodes."""
+        return (self._stat(14) + self._stat(15)) / os.sysconf("SC_CLK_TCK")
+
+    def _stat(self, field: int) -> int:
+        """Sums a field, numbered as in proc_pid_stat(5)."""
+        files = (Path(f"/proc/{process.pid}/stat") for process in self.processes.values())
+        return sum(int(file.read_text().split()[field - 1]) for file in files)
+
+    def _firewall(self, action: str, node: int) -> None:
+        inbound = f"--dport {self.peer_ports[node]}"
+        # Includes acknowledgements, so connections that the node opened stall in both directions.
+        outbound = f"! --sport {self.ports[node]} -m owner --gid-owner {self.ports[node]}"
+        for rule in (inbound, outbound):
+            command = f"iptables --wait {action} OUTPUT -p tcp {rule} -j DROP"
+            subprocess.run(command.split(), check=True)
+
+    def _wait_until_healthy(self) -> None:
+        def all_write() -> bool:
+            assert all(p.poll() is None for p in self.processes.values()), "a node exited"
+            return all(self.request(n, "PUT", "probe", value=n)[0] in (200, 201) for n in NODES)
+
+        wait_for(f"every {self.kind} node to accept writes", all_write)
+
+    def _start(self, node: int) -> None:
+        with (self.directory / f"n{node + 1}.log").open("a") as log:
+            # The group id identifies the node's outgoing packets to the firewall.
+            self.processes[node] = subprocess.Popen(
+                self._command(node),
+                cwd=self.directory,
+                stdout=log,
+                stderr=log,
+                group=self.ports[node],
+            )
+
+    def _kill(self, node: int) -> None:
+        self.processes[node].kill()
+        self.processes[node].wait()
+
+    def _command(self, node: int) -> list[str]:
+        if self.kind != "etcd":
+            return [str(self.binaries / "gryadka"), f"n{node + 1}.json"]
+        client, peer = url(self.ports[node]), url(self.peer_ports[node])
+        members = ",".join(f"n{n + 1}={url(self.peer_ports[n])}" for n in NODES)
+        return (
+            f"etcd --enable-v2 --name n{node + 1} --initial-cluster {members} "
+            f"--listen-client-urls {client} --advertise-client-urls {client} "
+            f"--listen-peer-urls {peer} --initial-advertise-peer-urls {peer}"
+        ).split()
+
+    def _cluster_file(self) -> dict[str, object]:
+        nodes = {
+            f"n{n + 1}": {
+                "listen": {
+                    "client": f"{HOST}:{self.ports[n]}",
+                    "peer": f"{HOST}:{self.peer_ports[n]}",
+                },
+                "data_dir": f"n{n + 1}",
+            }
+            for n in NODES
+        }
+        common = {"cluster": self.kind, "nodes": nodes}
+        if self.kind == "raft":
+            return {**common, "replicas": {name: {"node": name} for name in nodes}}
+        acceptors = {f"a{name}": {"node": name, "storage": {"embedded": {}}} for name in nodes}
+        proposer = {"acceptors": list(acceptors), "quorum": {"read": 2, "write": 2}}
+        proposers = {name: {"node": name, **proposer} for name in nodes}
+        return {**common, "acceptors": acceptors, "proposers": proposers}
