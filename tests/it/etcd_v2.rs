@@ -1,6 +1,12 @@
 //! The v2 keys API answers what a real etcd 3.4.23 answered to the same
 //! requests (`support/recorded.rs`), and what is ours besides.
 
+mod differential;
+mod members;
+mod ttl;
+mod watcher;
+mod watches;
+
 use crate::support::recorded::assert_answers_as_recorded;
 use crate::support::{Cluster, Protocol, form_request, get, put, request, wait_until, write};
 use gryadka::linearizability::IndexOrder;
@@ -86,11 +92,12 @@ fn directories_are_listed_flat_recursively_and_from_the_root(protocol: Protocol)
     assert!(root["node"]["key"].is_null() && root["node"]["dir"] == true);
     assert_eq!(keys(&root["node"]), ["/d", "/dx"]);
     assert_eq!(form_request("PUT", &format!("{}/v2/keys", cluster.url(0)), "value=1").status, 400);
-    // A key without its children is gone as a directory.
+    // On Raft, as in etcd, a directory outlives its keys.
     for key in ["d/b", "d/a", "d/sub/x", "d/_hidden"] {
         request("DELETE", &format!("{}/v2/keys/{key}", cluster.url(2)), None).unwrap();
     }
-    assert_eq!(get(&format!("{}/v2/keys/d", cluster.url(0))).status, 404);
+    let emptied = if protocol == Protocol::Raft { 200 } else { 404 };
+    assert_eq!(get(&format!("{}/v2/keys/d", cluster.url(0))).status, emptied);
 }
 
 fn the_raw_api_and_the_v2_api_see_the_same_keys(protocol: Protocol) {
@@ -230,18 +237,23 @@ fn an_unknown_parameter_or_another_body_is_refused_by_name(protocol: Protocol) {
 /// Some of etcd's clients take an answer without an error code for success.
 fn what_is_not_served_has_an_error_code(protocol: Protocol) {
     let cluster = Cluster::start(protocol, 1);
-    let members = if protocol == Protocol::Raft { 405 } else { 404 };
-    for (method, path, status) in [
-        ("POST", "/v2/keys", 405),
-        ("POST", "/v2/keys/k", 405),
+    let mut cases = vec![
         ("GET", "/v2", 404),
-        ("GET", "/v2/stats/self", 404),
+        ("GET", "/v2/stats/other", 404),
         ("PUT", "/v2/auth/enable", 404),
-        ("POST", "/v2/members", members),
         ("PUT", "/v2/machines", 405),
-        ("DELETE", "/v2/members/leader", members),
-        ("DELETE", "/v2/members/1", 404),
-    ] {
+        ("DELETE", "/v2/members/leader", 405),
+    ];
+    if protocol == Protocol::Caspaxos {
+        cases.extend([
+            ("POST", "/v2/keys", 405),
+            ("POST", "/v2/keys/k", 405),
+            ("GET", "/v2/stats/self", 404),
+            ("POST", "/v2/members", 405),
+            ("DELETE", "/v2/members/1", 405),
+        ]);
+    }
+    for (method, path, status) in cases {
         let url = format!("{}{path}", cluster.url(0));
         let form = ("application/x-www-form-urlencoded", &b"value=1"[..]);
         let answer = request(method, &url, Some(form)).unwrap();
@@ -286,7 +298,7 @@ fn what_is_not_stored_is_not_acknowledged_and_other_apis_are_not_keys(protocol: 
         ("/version", 405),
         ("/change", 405),
         ("/v2/auth/enable", 404),
-        ("/v2/members", if protocol == Protocol::Raft { 405 } else { 404 }),
+        ("/v2/members", 405),
         ("/v2", 404),
         ("/metrics", 405),
     ] {

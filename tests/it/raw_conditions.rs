@@ -107,9 +107,8 @@ fn exactly_one_concurrent_client_takes_a_lock(protocol: Protocol) {
 }
 
 const REJECTED_EVERYWHERE: &[&str] = &[
-    "?ttl=1",
+    "?ttl=soon",
     "?TTL=1",
-    "?dir=true",
     "?cas=1",
     "?nx",
     "?dry_run=true",
@@ -145,11 +144,12 @@ fn unsupported_options_are_rejected_and_change_nothing(protocol: Protocol) {
     put(&at("/k"), b"old");
     let state = || ["/v2/keys", "/v2/members", "/configuration"].map(|path| get(&at(path)).body);
     let before = state();
-    let conditions = &["If-Match: *", "If-None-Match: *", "?prevValue=old"][..];
+    let conditions =
+        &["If-Match: *", "If-None-Match: *", "?prevValue=old", "?ttl=1", "?dir=true"][..];
     let peer = format!("http://{}:8102", cluster.address);
     let mut routes = vec![
-        ("PUT", at("/k"), "new", &["?prevIndex=0", "?value=x"][..]),
-        ("PUT", at("/v2/keys/k"), "value=new", &[]),
+        ("PUT", at("/k"), "new", &["?prevIndex=0", "?value=x", "?dir=true"][..]),
+        ("PUT", at("/v2/keys/k"), "value=new", &["?dir=true"]),
         ("DELETE", at("/v2/keys/k"), "", &["?prevExist=false", "If-None-Match: *"]),
         ("POST", at("/change"), CHANGE, conditions),
         ("POST", format!("{}/chaos/kill", cluster.admin_url(0)), "{}", conditions),

@@ -85,7 +85,9 @@ impl Handler<ChangeMembers> for FakeReplica {
     /// The id says what happens.
     fn handle(&mut self, asked: ChangeMembers, _: &mut Self::Context) {
         self.changes.lock().unwrap().push(asked.change.clone());
-        let (MemberChange::Add { id, .. } | MemberChange::Remove { id }) = asked.change;
+        let (MemberChange::Add { id, .. }
+        | MemberChange::Remove { id }
+        | MemberChange::Update { id, .. }) = asked.change;
         let result = match id {
             4 => Ok(Changed::Done),
             5 => Ok(Changed::Learner { why: "node 5 does not answer".into() }),
@@ -322,11 +324,12 @@ async fn members_are_shown_as_etcd_shows_them() {
     }
     let leader = node.get("/v2/members/leader").await;
     assert_eq!((leader.status, leader.body), (200, format!("{first}\n").into()));
-    for uri in ["/v2/members", "/v2/members/leader"] {
+    for (uri, allowed) in [("/v2/members", "GET, HEAD, POST"), ("/v2/members/leader", "GET, HEAD")]
+    {
         let other = node.ask(Method::PUT, uri, "").await;
-        assert_eq!((other.status, other.header("Allow")), (405, Some("GET, HEAD")), "{uri}");
+        assert_eq!((other.status, other.header("Allow")), (405, Some(allowed)), "{uri}");
     }
-    assert_eq!(node.get("/v2/members/1").await.status, 404);
+    assert_eq!(node.get("/v2/members/1").await.status, 405);
     let election = Node::full(false).get("/v2/members/leader").await;
     assert_eq!((election.status, &election.json()["message"]), (503, &"During election".into()));
 }
@@ -408,8 +411,8 @@ async fn a_protocol_with_fixed_members_and_no_local_reads_answers_as_ever() {
     for (method, uri, status) in [
         (Method::POST, "/4", 405),
         (Method::DELETE, "/3", 405),
-        (Method::GET, "/v2/members", 404),
-        (Method::PUT, "/v2/members/leader", 404),
+        (Method::GET, "/v2/members", 200),
+        (Method::GET, "/v2/members/leader", 404),
     ] {
         assert_eq!(node.ask(method, uri, "").await.status, status, "{uri}");
     }
@@ -450,4 +453,21 @@ async fn a_service_that_is_closed_refuses_everything() {
     }
     assert_eq!(node.ask(Method::DELETE, "/4", "").await.status, 503);
     assert_eq!(node.admin("/raft/hash").await.status, 503);
+}
+
+#[actix_web::test]
+async fn ttls_directories_and_watches_wait_for_the_upgrade() {
+    let node = Node::full(true);
+    for (method, uri) in [
+        (Method::PUT, "/k?ttl=1"),
+        (Method::PUT, "/v2/keys/k?ttl=1"),
+        (Method::PUT, "/v2/keys/d?dir=true"),
+        (Method::POST, "/v2/keys/d"),
+        (Method::DELETE, "/v2/keys/d?recursive=true"),
+        (Method::GET, "/v2/keys/k?wait=true"),
+    ] {
+        let response = node.ask(method, uri, "").await;
+        assert_eq!(response.status, 409, "{uri}");
+        assert!(response.json().to_string().contains("gryadkactl upgrade finish"), "{uri}");
+    }
 }

@@ -50,12 +50,15 @@ async fn handle(
     write_options::check_unconditional(request)?;
     let change = match (request.method(), request.match_info().get("id")) {
         (&Method::POST, None) => return add(state, parse_address(request, &body)?).await,
+        (&Method::PUT, Some(id)) => {
+            MemberChange::Update { id: parse_id(id)?, peer_url: parse_address(request, &body)? }
+        }
         (&Method::DELETE, Some(id)) => {
             write_options::check_form(&body)?;
             MemberChange::Remove { id: parse_id(id)? }
         }
         (_, None) => return Err(ApiError::MethodNotAllowed("GET, HEAD, POST")),
-        (_, Some(_)) => return Err(ApiError::MethodNotAllowed("DELETE")),
+        (_, Some(_)) => return Err(ApiError::MethodNotAllowed("PUT, DELETE")),
     };
     state.service.change_members(change).await.ok_or_else(not_here)??;
     let mut response = HttpResponse::NoContent();
