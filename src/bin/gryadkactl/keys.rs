@@ -63,9 +63,19 @@ impl Target {
 
     fn endpoints(&self) -> Vec<Endpoint> {
         if !self.endpoints.is_empty() {
-            return self.endpoints.clone();
+            return chosen(&self.endpoints);
         }
         endpoints(&cluster(self.cluster.as_ref()))
+    }
+}
+
+/// The values of `--endpoints`, or else of `GRYADKA_ENDPOINTS`. clap appends the variable's to
+/// the option's, which would let a write fail over to a cluster that was not asked for.
+pub fn chosen(parsed: &[Endpoint]) -> Vec<Endpoint> {
+    let appended = std::env::var("GRYADKA_ENDPOINTS").map_or(0, |list| list.split(',').count());
+    match parsed.len().saturating_sub(appended) {
+        0 => parsed.to_vec(),
+        given => parsed[..given].to_vec(),
     }
 }
 

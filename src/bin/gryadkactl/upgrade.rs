@@ -39,7 +39,7 @@ pub fn run(command: Command) -> ! {
     let (Command::Status(nodes) | Command::Finish(nodes)) = &command;
     let endpoints = match nodes.endpoints.is_empty() {
         true => super::keys::endpoints_of(nodes.cluster.as_ref()),
-        false => nodes.endpoints.clone(),
+        false => super::keys::chosen(&nodes.endpoints),
     };
     let done = async {
         match command {
