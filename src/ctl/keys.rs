@@ -268,9 +268,11 @@ impl Keys {
             let why = format!("{directory:?} has a part that is empty, \".\" or \"..\"");
             return Err(KeyError::Arguments(why));
         }
-        let mut keys = self.until_done(async |keys| keys.list(directory, true, None).await).await?;
+        let listed = self.until_done(async |keys| keys.list(directory, true, None).await).await?;
         // Where there is no directory, a key of its name is listed.
-        keys.retain(|entry| !entry.is_directory && entry.key != name);
+        let (directories, mut keys): (_, Vec<_>) =
+            listed.into_iter().partition(|it| it.is_directory);
+        keys.retain(|entry| entry.key != name);
         if !is_confirmed {
             confirm(format!("delete {} keys in {directory:?}?", keys.len())).await?;
             (self.connection, self.deadline) = connect(&self.urls, self.timeout, &self.pin);
@@ -292,16 +294,22 @@ impl Keys {
             }
         }
         say(&format!("{deleted} keys deleted"));
-        self.delete_directories(name).await.map_err(|error| match error {
+        self.delete_directories(name, directories).await.map_err(|error| match error {
             KeyError::Failed(why) => KeyError::Silent(format!("empty directories remain: {why}")),
             error => error,
         })
     }
 
     /// Removes the explicit directories that are empty now, children first.
-    async fn delete_directories(&mut self, name: &str) -> Result<(), KeyError> {
+    async fn delete_directories(
+        &mut self,
+        name: &str,
+        listed_before: Vec<Entry>,
+    ) -> Result<(), KeyError> {
         let left = match self.until_done(async |keys| keys.list(name, true, None).await).await {
             Err(KeyError::Absent(_)) => return Ok(()),
+            // A key hides a directory of the same name that has no keys.
+            Ok(left) if left.iter().any(|it| it.key == name && !it.is_directory) => listed_before,
             left => left?,
         };
         let mut kept: Option<&Entry> = None;
@@ -318,7 +326,7 @@ impl Keys {
                 found => Ok(found.is_none()),
             };
             if !self.until_done(delete).await? {
-                warn(format!("warning: directory {name:?} stays: it has keys, or a key's name"));
+                warn(format!("note: {name:?} is kept: it is also a key, or has new contents"));
             }
         }
         Ok(())
@@ -354,8 +362,9 @@ impl Keys {
         all: bool,
         limit: Option<u64>,
     ) -> Result<Vec<Entry>, Trial> {
+        let name = directory.trim_matches('/');
         let directory_path =
-            percent_encoding::utf8_percent_encode(directory, percent_encoding::NON_ALPHANUMERIC)
+            percent_encoding::utf8_percent_encode(name, percent_encoding::NON_ALPHANUMERIC)
                 .to_string()
                 .replace("%2F", "/");
         let mut path = format!(

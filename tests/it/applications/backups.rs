@@ -89,6 +89,11 @@ fn a_backup_of_release_0_2_0_restores_without_expiring_other_keys() {
     put(&raft, "session/other", "value=4");
     assert!(restore(&raft, "--merge replace", &file).contains("\"session\" is not restored"));
     assert_eq!(contents(&raft)[3..], ["session/a 2", "session/other"]);
+
+    run(&raft, "put d namesake");
+    run(&raft, "del d --recursive --yes");
+    assert_eq!(run(&raft, "get d"), "namesake\n");
+    assert!(!run(&raft, "ls").contains("d/empty"));
 }
 
 #[test]

@@ -15,6 +15,7 @@ on_all_servers! {
 
 on_both_protocols! {
     a_watch_resumes_at_another_node
+    a_key_does_not_hide_its_directory_from_a_watcher
 }
 
 fn changes_are_printed_one_per_line(cluster: Cluster) {
@@ -84,4 +85,18 @@ fn a_watch_resumes_at_another_node(protocol: Protocol) {
         assert_eq!(watch.log().matches("set\td/a\t1\n").count(), 1);
     }
     wait_for_output(&watches[0], "delete\td/b\n");
+}
+
+fn a_key_does_not_hide_its_directory_from_a_watcher(protocol: Protocol) {
+    let cluster = Cluster::start(protocol, 1);
+    actix::System::new().block_on(async {
+        let mut store = Connection::new(&cluster.url(0), TIMEOUT);
+        for value in ["1", "2", "3"] {
+            store.set("d", value).await.unwrap();
+        }
+        let mut watcher = store.watch_directory("d").await.unwrap();
+        store.set("d/a", "1").await.unwrap();
+        let change = tokio::time::timeout(TIMEOUT, watcher.next()).await.unwrap().unwrap();
+        assert_eq!(change.entry.key, "d/a");
+    });
 }
