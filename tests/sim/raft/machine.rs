@@ -10,8 +10,8 @@ use std::time::Duration;
 
 use identity::{Nonce, OwnCluster};
 use raft::{
-    Blocking, End, Job, Jobs, Profile, ReplicaGenerations, ReplicaId, Settings, Snapshots, State,
-    Store,
+    Blocking, Clock, End, Job, Jobs, Profile, ReplicaGenerations, ReplicaId, Settings, Snapshots,
+    State, Store,
 };
 use rand::Rng;
 use store::{Disk, SimulatedDirectory};
@@ -20,6 +20,7 @@ use tokio::task::{AbortHandle, LocalSet};
 use tokio::time::{Instant, sleep};
 
 use super::network::{Caller, Line};
+use super::watcher::Watcher;
 use super::world::World;
 
 pub type Replica = raft::Replica;
@@ -46,6 +47,7 @@ pub struct Machine {
 pub struct Life {
     pub number: u64,
     pub disk: Disk,
+    pub watcher: Watcher,
     /// All that the replica does: what is not here has stopped.
     tasks: Rc<LocalSet>,
     runner: AbortHandle,
@@ -84,6 +86,9 @@ impl Machine {
 /// The longest of the times that a follower waits for a leader.
 pub const LONGEST_ELECTION: Duration = Duration::from_millis(300);
 
+/// How fast the clock of one life runs: up to the bound that expiry tolerates.
+const CLOCK_RATES: [f64; 4] = [0.5, 0.95, 1.0, Clock::MAX_RATE];
+
 pub fn url(id: ReplicaId) -> String {
     format!("http://replica-{id}")
 }
@@ -112,10 +117,13 @@ pub fn start(world: &Rc<World>, id: ReplicaId) {
     let nonce = Nonce(world.random().random());
     let disk = Disk::simulated(&machine.files, 64 << 10);
     let number = machine.lives;
-    let life =
-        Rc::new(Life { number, disk: disk.clone(), tasks, runner, replica: OnceCell::new() });
-    let store = Store::open(disk.clone(), nonce, world.bug);
-    let store = store.expect("a disk is right after a crash");
+    let clock = Clock::with_rate(CLOCK_RATES[nonce.0 as usize % CLOCK_RATES.len()]);
+    let store = Store::open_with_clock(disk.clone(), nonce, world.bug, clock);
+    let mut store = store.expect("a disk is right after a crash");
+    let watcher = Watcher::new(store.state().clone(), world.leases.clone(), id.is_multiple_of(2));
+    store.observe(watcher.clone());
+    let (replica, storage) = (OnceCell::new(), (disk.clone(), watcher.clone()));
+    let life = Rc::new(Life { number, disk, watcher, tasks, runner, replica });
     machine.generations = store.log().lock().expect("no panic").generations.clone();
     let cluster = OwnCluster::new(store.cluster());
     let directory = &machine.directory;
@@ -124,7 +132,7 @@ pub fn start(world: &Rc<World>, id: ReplicaId) {
     let (jobs, queue) = Jobs::queue();
     let shared = (store.state().clone(), store.log().clone());
     let caller = Caller { id, life: life.number };
-    life.spawn(write(world.clone(), caller, (store, disk), queue));
+    life.spawn(write(world.clone(), caller, store, storage, queue));
     let line = Line { from: caller, network: world.calls.clone() };
     let settings = settings(world, id, machine.founders.clone());
     world.note(|| format!("{id} starts, life {}", life.number));
@@ -183,7 +191,8 @@ fn settings(
 async fn write(
     world: Rc<World>,
     caller: Caller,
-    (mut store, disk): (Store, Disk),
+    mut store: Store,
+    (disk, watcher): (Disk, Watcher),
     mut queue: mpsc::Receiver<Job>,
 ) {
     let mut groups = 0;
@@ -196,6 +205,7 @@ async fn write(
         }
         world.note(|| format!("{} writes {}", caller.id, group.len()));
         observe_jobs(&world, caller.id, &group);
+        let installs = group.iter().any(|job| matches!(job, Job::Install(..)));
         groups += 1_u32;
         let written = store.run(group).and_then(|()| match groups.is_multiple_of(32) {
             true => disk.tidy(),
@@ -216,6 +226,9 @@ async fn write(
             machine.generations = generations;
         }
         observe_state(&world, caller.id, store.state());
+        if installs {
+            world.check(|_| watcher.check());
+        }
         world.observe(caller.id);
     }
 }

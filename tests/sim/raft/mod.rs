@@ -7,6 +7,8 @@
 //! be linearizable and the invariants must hold; once the faults end all
 //! members must come to hold the same. Bugs that are planted must be found.
 //!
+//! In half of the seeds clients also use locks, TTLs and directories, on clocks that drift.
+//!
 //! ```text
 //! cargo test -p sim raft::                                     # 64 seeds
 //! SIM_SEEDS=20000 cargo test --release -p sim raft::
@@ -14,17 +16,20 @@
 //! ```
 
 mod clients;
+mod coordination;
 mod faults;
 mod filling;
 mod healing;
 mod invariants;
 mod lasting;
+mod leases;
 mod machine;
 mod network;
 mod other_disks;
 mod parameters;
 mod runner;
 mod statistics;
+mod watcher;
 mod world;
 
 use raft::Bug;
@@ -56,6 +61,10 @@ fn every_seed_is_linearizable_and_comes_together_again() {
         ("unknown", seen.unknown),
         ("failed", seen.failed),
         ("retried and done", seen.retried_and_done),
+        ("locks", seen.locks),
+        ("refreshes", seen.refreshes),
+        ("expiries", seen.expiries),
+        ("recursive deletes", seen.recursive_deletes),
     ];
     for (path, count) in paths {
         assert!(count >= seeds / 8, "{path}: only {count} in {seeds} seeds");
@@ -149,4 +158,24 @@ fn finds_full_disks_that_end_reads() {
 #[test]
 fn finds_snapshots_over_newer_state() {
     is_found(Bug::SnapshotOverNewerState, &["holds", "not linearizable"]);
+}
+
+#[test]
+fn finds_ttls_that_a_restart_ends() {
+    is_found(Bug::RestartEndsTtls, &["expired early"]);
+}
+
+#[test]
+fn finds_refreshes_that_keep_the_deadline() {
+    is_found(Bug::RefreshKeepsDeadline, &["two holders"]);
+}
+
+#[test]
+fn finds_indices_that_an_expiry_frees() {
+    is_found(Bug::ExpiryFreesIndices, &["the token did not grow"]);
+}
+
+#[test]
+fn finds_snapshots_that_bypass_watchers() {
+    is_found(Bug::SnapshotBypassesWatchers, &["missed the final value"]);
 }

@@ -156,6 +156,8 @@ pub struct Parameters {
     pub lasting_cut: Option<LastingCut>,
     /// Whether all disks are full at the end.
     pub fills_disks: bool,
+    /// Whether clients use locks, TTLs and directories.
+    pub coordinates: bool,
 }
 
 impl Parameters {
@@ -198,7 +200,12 @@ impl Parameters {
                 None => random.random_bool(0.3),
                 Some(bug) => bug == Bug::FullDisksEndReads,
             },
+            coordinates: bug.map_or_else(|| random.random_bool(0.5), concerns_ttls),
         };
+        if drawn.coordinates {
+            // These clients take the place of others, so that a seed costs about the same.
+            drawn.clients = if bug.is_some() { 0 } else { (drawn.clients - 1).max(2) };
+        }
         if bug.is_some() {
             // What it shows is not mixed with what other disks do.
             drawn.other_disk = None;
@@ -238,4 +245,8 @@ impl Parameters {
         }
         drawn
     }
+}
+
+fn concerns_ttls(bug: Bug) -> bool {
+    matches!(bug, Bug::RestartEndsTtls | Bug::RefreshKeepsDeadline | Bug::ExpiryFreesIndices)
 }

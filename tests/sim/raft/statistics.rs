@@ -40,5 +40,11 @@ seeds::statistics! {
     members_added,
     members_removed,
     hand_overs,
+    locks,
+    refreshes,
+    expiries,
+    /// Expiries that a follower proposed because the leader did not.
+    forwarded_expiries,
+    recursive_deletes,
     virtual_milliseconds,
 }

@@ -5,10 +5,11 @@ use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::path::Path;
 use std::rc::Rc;
+use std::sync::{Arc, Mutex, MutexGuard};
 
 use kv::Key;
 use linearizability::{CheckError, History, check};
-use raft::{Bug, Call, Message, ReplicaId, Reply, Vote};
+use raft::{Bug, Call, MachineCommand, Message, ReplicaId, Reply, Vote};
 use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
 use tokio::sync::{Notify, mpsc, oneshot};
@@ -16,11 +17,13 @@ use tokio::task::{JoinHandle, spawn_local};
 use tokio::time::Instant;
 
 use super::clients::ask;
+use super::coordination::{change_directories, contend, settle};
 use super::faults::{blink, change_members, disturb};
 use super::filling::fill_disks;
 use super::healing::{READER, heal};
 use super::invariants::Invariants;
 use super::lasting::endure;
+use super::leases::Leases;
 use super::machine::{Machine, crash, start, url};
 use super::network::{Caller, Envelope, Network, carry};
 use super::other_disks::give_other_disks;
@@ -41,6 +44,7 @@ pub struct World {
     pub machines: RefCell<BTreeMap<ReplicaId, Machine>>,
     pub keys: Vec<Key>,
     pub history: RefCell<History>,
+    pub leases: Arc<Mutex<Leases>>,
     invariants: RefCell<Invariants>,
     statistics: RefCell<Statistics>,
     trace: RefCell<Trace>,
@@ -81,6 +85,7 @@ pub async fn run(seed: u64, bug: Option<Bug>, directory: &Path, is_printed: bool
         machines: RefCell::default(),
         keys: keys.collect::<Result<_, _>>().expect("these are good keys"),
         history: RefCell::default(),
+        leases: Arc::default(),
         invariants: RefCell::default(),
         statistics: RefCell::default(),
         trace: RefCell::new(Trace { is_printed, ..Trace::default() }),
@@ -115,6 +120,10 @@ impl World {
         let mut works: Vec<JoinHandle<()>> = (0..self.parameters.clients)
             .map(|client| spawn_local(ask(self.clone(), client)))
             .collect();
+        if self.parameters.coordinates {
+            works.extend((0..2).map(|_| spawn_local(contend(self.clone()))));
+            works.push(spawn_local(change_directories(self.clone())));
+        }
         works.push(spawn_local(disturb(self.clone())));
         works.push(spawn_local(give_other_disks(self.clone())));
         works.push(spawn_local(change_members(self.clone(), directory.into())));
@@ -131,12 +140,14 @@ impl World {
         if fill_disks(self, &members).await {
             heal(self).await;
         }
+        settle(self, &members).await;
         self.count(|counts| counts.virtual_milliseconds += self.now());
     }
 
     fn finish(&self) -> Run {
         let failure = self.failure.borrow_mut().take();
         let result = failure.map_or(Ok(()), Err).and_then(|()| self.check_history());
+        let result = result.and_then(|()| self.leases().check());
         let digest = self.trace.borrow().digest.finish();
         Run { statistics: self.counts(), digest, result }
     }
@@ -168,6 +179,10 @@ impl World {
         let replaced = self.machines.borrow_mut().insert(id, machine);
         assert!(replaced.is_none(), "machine {id} is there already");
         start(self, id);
+    }
+
+    pub fn leases(&self) -> MutexGuard<'_, Leases> {
+        self.leases.lock().expect("no panic")
     }
 
     pub fn random(&self) -> RefMut<'_, SmallRng> {
@@ -269,6 +284,9 @@ impl World {
         let life = machines.get(&to)?.life.as_ref()?;
         let replica = life.replica.get()?.clone();
         let (answer, answered) = oneshot::channel();
+        if let Call::Execute { command: MachineCommand::CountDown(_), .. } = message.call {
+            self.count(|counts| counts.forwarded_expiries += 1);
+        }
         let vote = match &message.call {
             Call::Vote(rpc) => Some(rpc.vote),
             _ => None,

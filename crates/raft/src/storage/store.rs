@@ -448,3 +448,5 @@ fn damaged(what: &str, why: String) -> StoreError {
 
 #[cfg(test)]
 mod tests;
+#[cfg(test)]
+mod tree_tests;
