@@ -52,7 +52,7 @@ pub use admin::{ConfigurationKeeper, ProposerView, Siblings};
 pub use collector::{Collector, CollectorStatus, CollectorView};
 pub(crate) use load::start_load;
 pub use location::Location;
-pub(crate) use proposer::ProposerKeyspace;
+pub(crate) use proposer::keyspace::ProposerKeyspace;
 pub use proposer::{LinkTo, Preempted, Proposer};
 pub(crate) use replica::keyspace::{Feed, ReplicaKeyspace};
 pub use replica::{Replica, start_replica_storage};

@@ -2,8 +2,9 @@
 //! [`Proposer`](crate::caspaxos::Proposer).
 
 mod admin;
-mod keyspace;
+pub(super) mod keyspace;
 mod listings;
+mod messages;
 mod watchers;
 
 use std::collections::{BTreeMap, HashMap};
@@ -14,11 +15,7 @@ use actix::fut::{self, ActorFutureExt};
 use actix::{Actor, Addr, ArbiterHandle, AsyncContext, Context, Handler, Message, Recipient};
 use tokio::sync::oneshot;
 
-pub(crate) use self::keyspace::ProposerKeyspace;
-pub(super) use self::keyspace::Shards;
-use self::keyspace::{Published, SubmitTimed};
-use self::listings::Lister;
-use self::watchers::Watcher;
+use self::messages::{Lister, Published, SubmitTimed, Watcher};
 use super::admin::{ConfigurationKeeper, Follow, ProposerView};
 use super::service::{Permit, Submit};
 use super::timers::Timers;

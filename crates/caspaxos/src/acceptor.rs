@@ -164,10 +164,11 @@ impl<R: Registers> Acceptor<R> {
     }
 
     fn observe(&mut self, request: &Observe) -> Result<Observed, R::Error> {
-        let tag = self.membership.claim().store_version().generation.tag;
+        let generation = self.membership.claim().store_version().generation;
+        let id = generation.tag ^ generation.count.rotate_left(32);
         match request {
-            Observe::Feed(Coverage::Leased, from) => Ok(self.leased_feed.read(*from, tag)),
-            Observe::Feed(Coverage::All, from) => Ok(self.full_feed.read(*from, tag)),
+            Observe::Feed(Coverage::Leased, from) => Ok(self.leased_feed.read(*from, id)),
+            Observe::Feed(Coverage::All, from) => Ok(self.full_feed.read(*from, id)),
             Observe::Scan(coverage, request) => self.registers.scan(*coverage, request),
         }
     }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use super::{Ballot, RegisterValue};
+use super::Ballot;
 use kv::v2::Action;
 use kv::{Command, Outcome, Record, RequestTable, Submission, apply};
 
@@ -75,11 +75,6 @@ impl Version {
     /// A record with this annotation.
     pub fn new(record: Record, annotation: Option<Annotation>) -> Self {
         Version { record, annotation }
-    }
-
-    /// The version that a register value holds.
-    pub fn of(value: &RegisterValue) -> Self {
-        Version::new(value.record.clone(), value.lineage.annotation())
     }
 
     /// Its time to live.

@@ -5,7 +5,7 @@ use std::ops::Bound;
 use serde::{Deserialize, Serialize};
 
 use super::register::Register;
-use super::{Annotation, Ballot, Observed};
+use super::{Annotation, Ballot};
 use kv::{Key, Record, Weighed};
 
 /// Asks for one page of registers under a prefix.
@@ -140,8 +140,8 @@ impl PageBuilder {
     }
 
     /// The page with its annotations.
-    pub fn build_scanned(self) -> Observed {
-        Observed::Scanned(self.page, self.annotations)
+    pub fn build_annotated(self) -> (ListPage, Vec<Option<Annotation>>) {
+        (self.page, self.annotations)
     }
 
     /// The page.

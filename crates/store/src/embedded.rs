@@ -302,7 +302,8 @@ impl Registers for DiskRegisters {
     }
 
     fn scan(&mut self, coverage: Coverage, request: &ListRequest) -> Result<Observed, StoreError> {
-        Ok(self.page(coverage, request)?.build_scanned())
+        let (page, annotations) = self.page(coverage, request)?.build_annotated();
+        Ok(Observed::Scanned(page, annotations))
     }
 
     /// A crash in between leaves registers, with which it cannot be admitted again.

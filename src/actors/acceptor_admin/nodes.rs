@@ -3,7 +3,7 @@
 use futures::stream::{self, StreamExt, TryStreamExt};
 
 use super::{AcceptorAdmin, RescanError};
-use crate::actors::proposer::Shards;
+use crate::actors::proposer::keyspace::Shards;
 use crate::kv::v2::Node;
 use crate::kv::{Key, Record, Refusal};
 

@@ -1,7 +1,7 @@
 //! The v2 keys API on CASPaxos.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use actix::{Addr, Handler, Message};
@@ -9,11 +9,11 @@ use futures::{StreamExt, stream};
 use tokio::sync::oneshot;
 
 use super::Proposer;
-use super::listings::ListNodes;
-use super::watchers::{Remaining, StartObserving, StartWatch};
+use super::messages::{ListNodes, Published, Remaining, StartObserving, StartWatch, SubmitTimed};
+use crate::actors::acceptor_admin::AcceptorAdmin;
 use crate::actors::keyspace::{Admission, Keyspace, Reply, TtlCounts};
+use crate::actors::service::{Service, shard_of};
 use crate::actors::subscription::Sink;
-use crate::actors::{AcceptorAdmin, Permit, Service, shard_of};
 use crate::caspaxos::{Lease, Leases, Lifetime, ObserverSettings};
 use crate::kv::v2::{
     Action, Error, ErrorCode, Event, Failure, Indexed, Listing, Node, Operation, Ttl, Watch, Write,
@@ -25,30 +25,9 @@ const CONCURRENT_DELETES: usize = 128;
 
 const STOPPED: &str = "the node stopped before the request finished";
 
-/// A command that may set a TTL, and whose client wants to know the key's TTL.
-#[derive(Message)]
-#[rtype(result = "()")]
-pub(super) struct SubmitTimed {
-    pub key: Key,
-    pub submission: Submission,
-    pub lifetime: Lifetime,
-    pub timeout: Duration,
-    pub answer: oneshot::Sender<Result<(Answer, Leases), Refusal>>,
-    /// `None` for the reads of a backup, which limits its own concurrency.
-    pub permit: Option<Permit>,
-}
-
-/// What the first shard publishes to other threads.
-#[derive(Default)]
-pub(super) struct Published {
-    pub is_enabled: AtomicBool,
-    pub tracked: AtomicU64,
-    pub expired: AtomicU64,
-}
-
 /// The proposers of a node. The first one lists, expires and watches for all.
 #[derive(Clone, Copy)]
-pub(in crate::actors) struct Shards<'a>(pub &'a [Addr<Proposer>]);
+pub(crate) struct Shards<'a>(pub &'a [Addr<Proposer>]);
 
 impl Shards<'_> {
     async fn submit(

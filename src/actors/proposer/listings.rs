@@ -2,45 +2,18 @@
 
 use std::time::Duration;
 
-use actix::{Context, Handler, Message};
-use tokio::sync::oneshot;
+use actix::{Context, Handler};
 
+use super::messages::{ListNodes, Lister};
 use super::{ListingUnderWay, Proposer};
-use crate::actors::keyspace::Admission;
-use crate::actors::{List, Permit};
+use crate::actors::permit::Permit;
+use crate::actors::service::List;
 use crate::caspaxos::{AcceptorId, Call, Listing, ListingError, Observed, Reply};
-use crate::kv::v2::{Indexed, Node};
 use crate::kv::{Listed, Refusal, Scope};
 use crate::rpc::CallId;
 
 /// After so long a listing begins anew that too few acceptors have answered.
 const RETRY_AFTER: Duration = Duration::from_millis(50);
-
-type NodesSender = oneshot::Sender<Result<Indexed<Vec<Node>>, Refusal>>;
-
-/// Lists a directory with its TTLs, so that a watch can resume from the result.
-#[derive(Message)]
-#[rtype(result = "()")]
-pub(super) struct ListNodes {
-    pub name: String,
-    pub admission: Admission,
-    pub answer: NodesSender,
-}
-
-/// The client of a listing.
-pub(super) enum Lister {
-    Records(oneshot::Sender<Result<Listed, Refusal>>),
-    Nodes { name: String, connection: u64, answer: NodesSender },
-}
-
-impl Lister {
-    fn is_closed(&self) -> bool {
-        match self {
-            Lister::Records(answer) => answer.is_closed(),
-            Lister::Nodes { answer, .. } => answer.is_closed(),
-        }
-    }
-}
 
 impl Proposer {
     fn respond_to_lister(&mut self, lister: Lister, result: Result<Listing, Refusal>) {

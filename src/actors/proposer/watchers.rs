@@ -5,57 +5,22 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use actix::{AsyncContext, Context, Handler, Message};
-use tokio::sync::oneshot;
 
 use super::Proposer;
-use super::keyspace::Published;
-use crate::actors::subscription::{Notification, Sink};
-use crate::caspaxos::{Event, Lease, Notice, ObserverSettings, WatcherId};
+use super::messages::{Remaining, StartObserving, StartWatch, Watcher};
+use crate::actors::subscription::Notification;
+use crate::caspaxos::{Event, Notice, WatcherId};
 use crate::identity::FeatureLevel;
-use crate::kv::Key;
-use crate::kv::v2::{self, Cursor, Failure, Indexed, Ttl, Watch};
+use crate::kv::v2::{self, Cursor};
 
 /// How soon a watcher whose queue is full is tried again.
 const RETRY_AFTER: Duration = Duration::from_millis(20);
 /// After this many tries in a row, the watcher gets events anyway, which drops it.
 const MAX_RETRIES: u32 = 250;
 
-/// Makes a proposer expire keys and serve watches.
-#[derive(Message)]
-#[rtype(result = "()")]
-pub(super) struct StartObserving {
-    pub settings: ObserverSettings,
-    pub published: Arc<Published>,
-}
-
-/// Asks how much of a lease is left.
-#[derive(Message)]
-#[rtype(result = "()")]
-pub(super) struct Remaining {
-    pub key: Key,
-    pub lease: Lease,
-    pub answer: oneshot::Sender<Ttl>,
-}
-
-#[derive(Message)]
-#[rtype(result = "()")]
-pub(super) struct StartWatch {
-    pub watch: Watch,
-    pub sink: Sink,
-    pub answer: oneshot::Sender<Result<Indexed<()>, Failure>>,
-}
-
 #[derive(Message)]
 #[rtype(result = "()")]
 struct EndWatch(WatcherId);
-
-pub(super) struct Watcher {
-    sink: Sink,
-    /// Taken when the watch is established.
-    answer: Option<oneshot::Sender<Result<Indexed<()>, Failure>>>,
-    retries: u32,
-    awaits_retry: bool,
-}
 
 /// The notifications of the previous watcher, which the next one usually shares.
 type Shared = Vec<((v2::Event, Option<Cursor>), Arc<Notification>)>;

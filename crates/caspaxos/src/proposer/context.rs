@@ -10,13 +10,21 @@ use super::super::{
     AcceptorId, Age, Annotation, Ballot, Caller, CommandId, Configuration, Effect, Failure, Fence,
     Instant, Leases, Quorum, RegisterValue, Request, Settings, Token, TombstoneFloor, Version,
 };
-use super::observer::Report;
 use super::settings::Counts;
 use identity::ClusterId;
 use kv::{Cache, Key, Outcome, Record, Weighed};
 
 /// No proposer counts this far: a million ballots a second take 146,000 years.
 const MAX_COUNTER: u64 = 1 << 62;
+
+/// What rounds report to the observer, in order.
+#[derive(Clone, Debug)]
+pub enum Report {
+    /// The version is chosen, and no older than those reported before.
+    Chosen(Key, Version),
+    /// A command of the observer ended: whether it changed the key, or `None` without a quorum.
+    Ended(u64, Option<bool>),
+}
 
 /// What all that a proposer does has in common.
 #[derive(Clone)]

@@ -10,6 +10,7 @@
 //! ordinary rounds, and watchers see only values that a round found chosen.
 
 mod bookmarks;
+mod commands;
 mod cursor;
 mod expiry;
 mod following;
@@ -17,71 +18,21 @@ mod learning;
 mod mirror;
 mod recent;
 mod resuming;
+mod settings;
 mod watching;
 
-use std::time::Duration;
-
-use super::context::Context;
-use super::waiting::{Asker, Intent, Pending};
-use crate::{AcceptorId, Coverage, Epoch, Instant, Reply, Token, Version};
+use super::context::{Context, Report};
+use crate::{AcceptorId, Coverage, Epoch, Instant, Reply, Token};
+use commands::Commands;
 use expiry::Expiry;
 use following::{Following, News};
 use identity::FeatureLevel;
-use kv::{Command, Compare, Key};
+use kv::Key;
 use watching::Watching;
 
-pub use watching::{Notice, WatcherId};
-
-/// The timing of expiry and watches.
-#[derive(Clone, Debug)]
-#[non_exhaustive]
-pub struct ObserverSettings {
-    /// How much faster than real time the clock may run, in parts per million.
-    pub drift_ppm: u32,
-    /// The interval between polls for new TTLs while there are none.
-    pub idle_poll: Duration,
-    /// The interval between polls while there are TTLs or watches.
-    pub poll: Duration,
-    /// The interval between polls while keys are expiring.
-    pub fast_poll: Duration,
-    /// Whether the proposer learns of all writes to its nearest acceptor, by proposing them or
-    /// through [`Event::Preempted`](crate::Event::Preempted). Otherwise it polls that acceptor
-    /// at the fast interval while there are watchers.
-    pub is_notified: bool,
-    /// How long expiry is left to the proposer that wrote the TTL. Others wait once to twice this.
-    pub takeover: Duration,
-    /// The timeout of a call or a round. Establishing a watch may take five times as long.
-    pub timeout: Duration,
-    /// How long a key or prefix is followed after its last watcher left.
-    pub linger: Duration,
-}
-
-impl Default for ObserverSettings {
-    fn default() -> Self {
-        ObserverSettings {
-            drift_ppm: 500,
-            idle_poll: Duration::from_millis(400),
-            poll: Duration::from_millis(100),
-            fast_poll: Duration::from_millis(10),
-            is_notified: false,
-            takeover: Duration::from_millis(200),
-            timeout: Duration::from_secs(1),
-            linger: Duration::from_secs(30),
-        }
-    }
-}
-
-/// What rounds report to the observer, in order.
-#[derive(Clone, Debug)]
-pub enum Report {
-    /// The version is chosen, and no older than those reported before.
-    Chosen(Key, Version),
-    /// A command of the observer ended: whether it changed the key, or `None` without a quorum.
-    Ended(u64, Option<bool>),
-}
-
-/// Commands that the observer wants run.
-pub type Commands = Vec<(Key, Pending)>;
+pub use mirror::WatcherId;
+pub use settings::ObserverSettings;
+pub use watching::Notice;
 
 #[derive(Clone)]
 pub struct Observer {
@@ -205,14 +156,4 @@ impl Observer {
             && context.cluster.is_some()
             && context.configuration.feature_level() > FeatureLevel::BASE
     }
-}
-
-/// A command that changes nothing but needs a full round. After it, no value that was accepted
-/// before can still become chosen.
-fn settling_command() -> Command {
-    Command::CompareAndDelete(Compare { value: None, index: Some(u64::MAX) })
-}
-
-fn pending(id: u64, command: Command, intent: Intent, deadline: Instant) -> Pending {
-    Pending::new(Asker::Observer(id), command.into(), deadline).with_intent(intent)
 }

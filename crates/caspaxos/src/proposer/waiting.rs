@@ -11,8 +11,7 @@ use super::super::{
     Annotation, Ballot, Change, CommandId, Effect, Failure, Fate, Instant, Lease, Leases, Lifetime,
     RegisterValue, Version,
 };
-use super::context::Context;
-use super::observer::Report;
+use super::context::{Context, Report};
 use kv::v2::Action;
 use kv::{Command, Outcome, Record, Submission, apply};
 
@@ -276,7 +275,8 @@ impl Waiting {
         ballot: Ballot,
         context: &mut Context,
     ) -> (RegisterValue, Vec<Outcome>) {
-        let (mut current, mut requests) = (Version::of(&base), base.requests.clone());
+        let mut current = Version::new(base.record.clone(), base.lineage.annotation());
+        let mut requests = base.requests.clone();
         let ignores_lineage = context.is_planted(Bug::ReappliesUnknown);
         let ignores_requests = context.is_planted(Bug::ForgetsRequests);
         let index_floor = context.configuration.index_floor();

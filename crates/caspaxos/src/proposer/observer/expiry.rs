@@ -10,8 +10,11 @@ use std::time::Duration;
 
 use rand::Rng;
 
+use super::commands::{Commands, pending, settling_command};
 use super::recent::Recent;
-use super::{Commands, Context, Intent, ObserverSettings, pending, settling_command};
+use super::settings::ObserverSettings;
+use crate::proposer::context::Context;
+use crate::proposer::waiting::Intent;
 use crate::{AcceptorId, Ballot, Bug, Hint, Instant, Lease, Version};
 use kv::Key;
 

@@ -4,7 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use super::mirror::Scope;
-use super::{Context, ObserverSettings};
+use super::settings::ObserverSettings;
+use crate::proposer::context::Context;
 use crate::{
     AcceptorId, Ballot, Configuration, Coverage, FeedPosition, Hint, Instant, ListKind,
     ListRequest, Observe, Observed, Quorum, RegisterRequest, Reply, Request, Token, Version,

@@ -5,9 +5,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::commands::{Commands, pending, settling_command};
 use super::mirror::Scope;
-use super::{Commands, Context, Intent, ObserverSettings, pending, settling_command};
+use super::settings::ObserverSettings;
 use crate::Instant;
+use crate::proposer::context::Context;
+use crate::proposer::waiting::Intent;
 use kv::{Command, Key};
 
 /// The most reads in flight.
@@ -66,9 +69,12 @@ impl Learning {
         self.doubts.get(key).is_none_or(|doubt| doubt.has_reached(hinted))
     }
 
+    /// An acceptor reported an index above that in the mirror.
     pub fn on_hint(&mut self, key: Key, index: u64, now: Instant) {
         let doubt = self.raise(key, now);
         (doubt.hinted, doubt.has_new_hint) = (doubt.hinted.max(index), true);
+        // The mirror may have dropped the key since it was found.
+        doubt.found = doubt.found.min(index - 1);
     }
 
     /// Reads the key without a hint. A read that is already in flight does not count.

@@ -6,7 +6,6 @@ use std::sync::Arc;
 
 use smol_str::SmolStr;
 
-use super::WatcherId;
 use super::cursor::{Digest, State, fingerprint};
 use super::recent::Recent;
 use crate::{Age, Instant, Version};
@@ -16,6 +15,9 @@ use kv::{Key, Record, Weighed};
 pub const MIRROR_BYTES: usize = 256 << 20;
 const HISTORY_BYTES: usize = 32 << 20;
 const MAX_TOMBSTONES: usize = 16_384;
+
+/// Identifies a watcher; chosen by the caller.
+pub type WatcherId = u64;
 
 /// What is watched.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]

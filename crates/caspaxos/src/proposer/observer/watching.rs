@@ -8,18 +8,16 @@ use super::bookmarks::{Bookmark, Bookmarks};
 use super::cursor::State;
 use super::following::{Demand, Following};
 use super::learning::Learning;
-use super::mirror::{Change, MIRROR_BYTES, Mirror, Scope};
+use super::mirror::{Change, MIRROR_BYTES, Mirror, Scope, WatcherId};
 use super::resuming::{Position, Resuming};
-use super::{Context, ObserverSettings};
+use super::settings::ObserverSettings;
+use crate::proposer::context::Context;
 use crate::{AcceptorId, Age, Bug, Hint, Instant, Version};
 use kv::v2::{Cursor, Failure, Indexed, Since, Watch};
 use kv::{Key, Refusal};
 
 /// The most keys and prefixes that stay mirrored without a watcher.
 const MAX_LINGERING: usize = 16_384;
-
-/// Identifies a watcher; chosen by the caller.
-pub type WatcherId = u64;
 
 /// What happened to a watcher.
 #[derive(Clone, Debug)]

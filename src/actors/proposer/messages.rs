@@ -1,0 +1,95 @@
+//! The messages of the v2 API to a proposer, and the clients that wait for them.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU64};
+use std::time::Duration;
+
+use actix::Message;
+use tokio::sync::oneshot;
+
+use crate::actors::keyspace::Admission;
+use crate::actors::permit::Permit;
+use crate::actors::subscription::Sink;
+use crate::caspaxos::{Lease, Leases, Lifetime, ObserverSettings};
+use crate::kv::v2::{Failure, Indexed, Node, Ttl, Watch};
+use crate::kv::{Answer, Key, Listed, Refusal, Submission};
+
+/// A command that may set a TTL, and whose client wants to know the key's TTL.
+#[derive(Message)]
+#[rtype(result = "()")]
+pub(super) struct SubmitTimed {
+    pub key: Key,
+    pub submission: Submission,
+    pub lifetime: Lifetime,
+    pub timeout: Duration,
+    pub answer: oneshot::Sender<Result<(Answer, Leases), Refusal>>,
+    /// `None` for the reads of a backup, which limits its own concurrency.
+    pub permit: Option<Permit>,
+}
+
+/// What the first shard publishes to other threads.
+#[derive(Default)]
+pub(super) struct Published {
+    pub is_enabled: AtomicBool,
+    pub tracked: AtomicU64,
+    pub expired: AtomicU64,
+}
+
+/// Makes a proposer expire keys and serve watches.
+#[derive(Message)]
+#[rtype(result = "()")]
+pub(super) struct StartObserving {
+    pub settings: ObserverSettings,
+    pub published: Arc<Published>,
+}
+
+/// Asks how much of a lease is left.
+#[derive(Message)]
+#[rtype(result = "()")]
+pub(super) struct Remaining {
+    pub key: Key,
+    pub lease: Lease,
+    pub answer: oneshot::Sender<Ttl>,
+}
+
+#[derive(Message)]
+#[rtype(result = "()")]
+pub(super) struct StartWatch {
+    pub watch: Watch,
+    pub sink: Sink,
+    pub answer: oneshot::Sender<Result<Indexed<()>, Failure>>,
+}
+
+pub(super) struct Watcher {
+    pub sink: Sink,
+    /// Taken when the watch is established.
+    pub answer: Option<oneshot::Sender<Result<Indexed<()>, Failure>>>,
+    pub retries: u32,
+    pub awaits_retry: bool,
+}
+
+type NodesSender = oneshot::Sender<Result<Indexed<Vec<Node>>, Refusal>>;
+
+/// Lists a directory with its TTLs, so that a watch can resume from the result.
+#[derive(Message)]
+#[rtype(result = "()")]
+pub(super) struct ListNodes {
+    pub name: String,
+    pub admission: Admission,
+    pub answer: NodesSender,
+}
+
+/// The client of a listing.
+pub(super) enum Lister {
+    Records(oneshot::Sender<Result<Listed, Refusal>>),
+    Nodes { name: String, connection: u64, answer: NodesSender },
+}
+
+impl Lister {
+    pub fn is_closed(&self) -> bool {
+        match self {
+            Lister::Records(answer) => answer.is_closed(),
+            Lister::Nodes { answer, .. } => answer.is_closed(),
+        }
+    }
+}
