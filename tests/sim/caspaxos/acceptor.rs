@@ -61,7 +61,10 @@ impl IdleDisk {
 fn may_write(call: &Call) -> bool {
     !matches!(
         call.request,
-        Request::Register(_, RegisterRequest::Read) | Request::List(_) | Request::Status
+        Request::Register(_, RegisterRequest::Read)
+            | Request::List(_)
+            | Request::Status
+            | Request::Observe(_)
     )
 }
 

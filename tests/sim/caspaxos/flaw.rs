@@ -29,7 +29,7 @@ pub enum Flaw {
 
 impl Flaw {
     /// All of them.
-    pub const ALL: [Flaw; 21] = [
+    pub const ALL: [Flaw; 25] = [
         Flaw::Proposer(Bug::CachedPromiseSurvivesTimeout),
         Flaw::Proposer(Bug::ReadsFromOne),
         Flaw::Proposer(Bug::ReappliesUnknown),
@@ -39,6 +39,10 @@ impl Flaw {
         Flaw::Proposer(Bug::ForgetsPromises),
         Flaw::Proposer(Bug::HidesValues),
         Flaw::Proposer(Bug::AdmitsAnyStore),
+        Flaw::Proposer(Bug::IgnoresDrift),
+        Flaw::Proposer(Bug::ExpiresByIndex),
+        Flaw::Proposer(Bug::ExpiryResetsIndex),
+        Flaw::Proposer(Bug::IgnoresFeedGaps),
         Flaw::Nothing,
         Flaw::Acceptor(Bug::PromiseNotDurable),
         Flaw::Acceptor(Bug::GrantsEqual),
@@ -66,6 +70,12 @@ impl Flaw {
             }
             Flaw::Proposer(Bug::CachedPromiseSurvivesConfiguration) => Focus::UnevenQuorums,
             Flaw::Proposer(Bug::AdmitsAnyStore) => Focus::DiskLoss,
+            Flaw::Proposer(
+                Bug::IgnoresDrift
+                | Bug::ExpiresByIndex
+                | Bug::ExpiryResetsIndex
+                | Bug::IgnoresFeedGaps,
+            ) => Focus::Coordination,
             Flaw::Proposer(Bug::HidesValues) => Focus::FromFiveToThree,
             Flaw::Proposer(Bug::CollectsWithoutAges | Bug::ForgetsPromises) => Focus::Collections,
             Flaw::Nothing

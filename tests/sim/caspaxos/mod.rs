@@ -58,6 +58,9 @@ fn every_seed_is_linearizable_and_goes_on_after_faults() {
         ("retried and done", seen.retried_and_done),
         ("steps to another configuration", seen.steps_made),
         ("upgrades", seen.upgrades * 4),
+        ("leases", seen.leases_granted),
+        ("events of watches", seen.events_watched),
+        ("expiries", seen.expiries_watched * 4),
         ("rescans", seen.rescans),
         ("calls that were turned away", seen.fenced),
         ("proposers that slept", seen.proposers_asleep),
@@ -225,6 +228,30 @@ fn finds_a_collection_without_ages() {
 #[test]
 fn finds_a_collected_register_that_forgets_its_promise() {
     is_found(Flaw::Proposer(Bug::ForgetsPromises));
+}
+
+fn shows_as(bug: Bug, sign: &str) {
+    seeds::assert_shows(bug, 5_000, &[sign], |seed| run_quietly(seed, Flaw::Proposer(bug)));
+}
+
+#[test]
+fn finds_expiry_that_ignores_clock_drift() {
+    shows_as(Bug::IgnoresDrift, "early expiry");
+}
+
+#[test]
+fn finds_expiry_that_mistakes_an_unchosen_value_for_a_later_one() {
+    shows_as(Bug::ExpiresByIndex, "two lock holders");
+}
+
+#[test]
+fn finds_expiry_that_resets_the_fencing_token() {
+    shows_as(Bug::ExpiryResetsIndex, "a token goes back");
+}
+
+#[test]
+fn finds_a_watch_that_ignores_a_gap_in_a_feed() {
+    shows_as(Bug::IgnoresFeedGaps, "missed the final value");
 }
 
 /// While every ballot is new, an acceptor can be asked for the one it has

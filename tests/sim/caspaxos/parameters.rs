@@ -61,6 +61,8 @@ pub enum Focus {
     DiskLoss,
     /// Acceptors leave after a collection, and are wiped to come back.
     Wipes,
+    /// Locks with a TTL and watches, under drifting clocks.
+    Coordination,
 }
 
 /// The parameters of one seed.
@@ -88,6 +90,7 @@ pub struct Parameters {
     pub outage: Span,
     pub only_acceptors_crash: bool,
     pub loses_a_disk: bool,
+    pub coordinates: bool,
     pub think: Span,
     pub deadline: Span,
     /// Whether an acceptor has a proposer beside it that hears what others ask for.
@@ -141,7 +144,9 @@ impl Parameters {
         let collects = match focus {
             Focus::Collections | Focus::Wipes => true,
             Focus::BallotsComeAgain | Focus::FromFiveToThree | Focus::UnevenQuorums => false,
-            Focus::Anything | Focus::Changes | Focus::DiskLoss => random.random_bool(0.35),
+            Focus::Anything | Focus::Changes | Focus::DiskLoss | Focus::Coordination => {
+                random.random_bool(0.35)
+            }
         };
         if collects {
             weights[5] += random.random_range(1..4);
@@ -171,6 +176,7 @@ impl Parameters {
             outage: Span(500, random.random_range(5_000..100_000)),
             only_acceptors_crash: false,
             loses_a_disk: focus == Focus::DiskLoss,
+            coordinates: focus == Focus::Coordination,
             think: Span(0, *pick(random, &[0, 1_000, 10_000])),
             deadline: Span(10_000, *pick(random, &[50_000, 200_000, 1_000_000])),
             has_neighbours: random.random_bool(0.5),
@@ -213,6 +219,13 @@ impl Parameters {
     fn keep_to(&mut self, focus: Focus, random: &mut SmallRng) {
         match focus {
             Focus::Anything | Focus::BallotsComeAgain => {}
+            Focus::Coordination => {
+                // One ordinary client, which sets the length of the run.
+                (self.clients, self.keys, self.operations) = (1, 1, 10);
+                (self.think, self.deadline) = (Span(30_000, 100_000), Span(10_000, 50_000));
+                self.only_acceptors_crash = false;
+                self.fault = Some(Span(5_000, *pick(random, &[50_000, 200_000])));
+            }
             Focus::Wipes => {
                 (self.fault, self.crash_point) = (None, 0.0);
                 (self.network.loss, self.network.slow) = (0.0, 0.0);
@@ -280,11 +293,11 @@ impl Parameters {
     fn draw_changes(random: &mut SmallRng, focus: Focus) -> Option<Changes> {
         let sizes = match focus {
             Focus::BallotsComeAgain | Focus::Collections => return None,
-            Focus::Anything if random.random_bool(0.55) => return None,
+            Focus::Anything | Focus::Coordination if random.random_bool(0.55) => return None,
             Focus::FromFiveToThree | Focus::Wipes => vec![3, 5],
             Focus::UnevenQuorums => vec![3],
             Focus::DiskLoss => pick(random, &[[2, 3], [2, 3], [3, 4], [4, 5]]).to_vec(),
-            Focus::Anything | Focus::Changes => {
+            Focus::Anything | Focus::Changes | Focus::Coordination => {
                 const WALKS: [&[usize]; 7] =
                     [&[3, 4], &[3, 5], &[3, 4, 5], &[1, 2, 3], &[2, 1, 4], &[5, 3, 7], &[4, 6, 3]];
                 pick(random, &WALKS).to_vec()
@@ -293,7 +306,11 @@ impl Parameters {
         let uneven = match focus {
             Focus::FromFiveToThree | Focus::DiskLoss | Focus::Wipes => 0.0,
             Focus::UnevenQuorums => 0.9,
-            Focus::Anything | Focus::BallotsComeAgain | Focus::Changes | Focus::Collections => 0.3,
+            Focus::Anything
+            | Focus::BallotsComeAgain
+            | Focus::Changes
+            | Focus::Collections
+            | Focus::Coordination => 0.3,
         };
         Some(Changes { sizes, uneven, pause: Span(500, *pick(random, &[2_000, 10_000, 50_000])) })
     }

@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use caspaxos::{
-    AcceptorId, Ballot, Caller, Change, CommandId, Configuration, Effect, Event, Fate, Proposer,
-    Quorum, RegisterRequest, RegisterValue, Reply, Request,
+    AcceptorId, Ballot, Caller, Change, CommandId, Configuration, Effect, Event, Fate, Lifetime,
+    Proposer, Quorum, RegisterRequest, RegisterValue, Reply, Request,
 };
 use identity::ClusterId;
 use kv::Key;
@@ -23,6 +23,8 @@ pub struct SimProposer {
     /// Grows with each restart.
     pub life: u64,
     pub is_down: bool,
+    /// The speed of its clock relative to real time.
+    pub clock_rate: f64,
     /// Until then its process stands still.
     pub sleeps_until: u64,
     /// The configuration that it keeps on its disk, and its cluster.
@@ -43,6 +45,7 @@ impl SimProposer {
             proposer,
             life: 0,
             is_down: false,
+            clock_rate: 1.0,
             sleeps_until: 0,
             kept_configuration: None,
             kept_cluster: None,
@@ -54,6 +57,14 @@ impl SimProposer {
 
     pub fn configuration(&self) -> &Configuration {
         self.proposer.configuration()
+    }
+
+    pub fn core(&mut self) -> &mut Proposer {
+        &mut self.proposer
+    }
+
+    pub fn local_time(&self, real: Duration) -> Duration {
+        real.mul_f64(self.clock_rate)
     }
 
     pub fn caller(&self) -> Caller {
@@ -81,7 +92,8 @@ impl SimProposer {
     pub fn handle(
         &mut self,
         now: Duration,
-        event: Event,
+        mut event: Event,
+        lifetime: Option<Lifetime>,
         is_running: impl Fn(&CommandId) -> bool,
         statistics: &mut Statistics,
     ) -> Vec<Effect> {
@@ -105,7 +117,17 @@ impl SimProposer {
             | Event::TimerFired { .. } => None,
         };
         let mut effects = Vec::new();
-        self.proposer.handle(now, event, &mut effects);
+        if let Event::Submitted { deadline, .. }
+        | Event::Reconfigure { deadline, .. }
+        | Event::Collect { deadline, .. } = &mut event
+        {
+            *deadline = self.local_time(*deadline);
+        }
+        let now = self.local_time(now);
+        match lifetime {
+            Some(lifetime) => self.proposer.handle_with(now, event, lifetime, &mut effects),
+            None => self.proposer.handle(now, event, &mut effects),
+        }
         for effect in &effects {
             if let Effect::Seeks(told) | Effect::Configured(told) = effect {
                 self.reached.extend(told.acceptors().cloned());

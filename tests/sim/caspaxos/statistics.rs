@@ -60,5 +60,10 @@ seeds::statistics! {
     collected,
     /// Registers that one acceptor has removed.
     registers_removed,
+    /// Locks that were acquired or renewed.
+    leases_granted,
+    watches_started,
+    events_watched,
+    expiries_watched,
     virtual_milliseconds,
 }

@@ -25,12 +25,16 @@ use super::statistics::Statistics;
 mod asking;
 mod disk_loss;
 mod faults;
+mod locking;
 mod messages;
 mod operating;
 mod strangers;
+mod watching;
 
 use disk_loss::DiskLoss;
+use locking::{DRIFT_PPM, Locking, observer_settings};
 use operating::Operator;
+use watching::Watcher;
 
 /// What is going to happen.
 enum Happening {
@@ -61,6 +65,8 @@ enum Happening {
         event: Event,
     },
     ClientWakes(usize),
+    LockerWakes(usize),
+    WatcherWakes(usize),
     OperatorWakes {
         attempt: u64,
     },
@@ -126,6 +132,8 @@ pub struct World {
     running: BTreeMap<CommandId, PendingOperation>,
     operator: Operator,
     disk_loss: DiskLoss,
+    locking: Locking,
+    watchers: Vec<Watcher>,
     invariants: Invariants,
     /// Names commands.
     commands: CommandId,
@@ -173,6 +181,8 @@ impl World {
             running: BTreeMap::new(),
             operator,
             disk_loss: DiskLoss::default(),
+            locking: Locking::default(),
+            watchers: Vec::new(),
             invariants: Invariants::default(),
             commands: 0,
             is_settling: false,
@@ -182,7 +192,11 @@ impl World {
         };
         for index in 0..world.parameters.proposers {
             let founding = world.parameters.configuration.clone();
-            let proposer = SimProposer::new(world.start_proposer(index, None, founding));
+            let mut proposer = SimProposer::new(world.start_proposer(index, None, founding));
+            if world.parameters.coordinates {
+                let drift = f64::from(DRIFT_PPM) / 1e6;
+                proposer.clock_rate += drift * seeds::pick(&mut world.random, &[-1.0, 0.0, 1.0]);
+            }
             world.proposers.push(proposer);
             let event = Event::Started;
             world.plan(0, Happening::Event { proposer: index, life: 0, event });
@@ -201,6 +215,9 @@ impl World {
         self.plan_operator();
         self.plan_collection();
         self.plan_marks();
+        if self.parameters.coordinates {
+            self.plan_coordination();
+        }
         while self.has_work() {
             self.advance()?;
         }
@@ -247,6 +264,9 @@ impl World {
             for key in self.keys.clone() {
                 self.settle_read(proposer, &key)?;
             }
+        }
+        if self.parameters.coordinates {
+            self.settle_coordination()?;
         }
         Ok(())
     }
@@ -331,6 +351,8 @@ impl World {
             Happening::Event { proposer, life, event } => self.give(proposer, life, event),
             Happening::GroupEnds { acceptor, life } => self.on_group_end(acceptor, life),
             Happening::ClientWakes(client) => self.on_client(client),
+            Happening::LockerWakes(locker) => self.on_locker(locker),
+            Happening::WatcherWakes(watcher) => self.on_watcher(watcher),
             Happening::OperatorWakes { attempt } => self.on_operator(attempt),
             Happening::OperatorAsksAgain { id } => self.on_operator_asks_again(id),
             Happening::Collects => self.on_collects(),
@@ -382,6 +404,9 @@ impl World {
         let settings = Settings { nearest, ..self.parameters.settings.clone() };
         let mut proposer = Proposer::new(id, cluster, configuration, settings, seed);
         proposer.confirm_cluster();
+        if self.parameters.coordinates {
+            proposer.observe(observer_settings());
+        }
         if let Flaw::Proposer(bug) = self.flaw {
             proposer.plant(bug);
         }
@@ -421,7 +446,13 @@ impl World {
         }
         self.note(|_| format!("p{proposer} takes {event:?}"));
         let is_running = |id: &CommandId| self.running.contains_key(id);
-        let effects = self.proposers[proposer].handle(now, event, is_running, &mut self.statistics);
+        let lifetime = match &event {
+            Event::Submitted { id, .. } => self.locking.lifetime_of(*id),
+            _ => None,
+        };
+        let host = &mut self.proposers[proposer];
+        let effects = host.handle(now, event, lifetime, is_running, &mut self.statistics);
+        self.notify_watchers(proposer)?;
         for effect in effects {
             if self.crashes_now() {
                 return self.crash_proposer_for_a_while(proposer);
@@ -444,6 +475,7 @@ impl World {
                 Ok(())
             }
             Effect::SetTimer { token, after } => {
+                let after = after.div_f64(self.proposers[proposer].clock_rate);
                 let after = u64::try_from(after.as_micros()).expect("it is short");
                 let event = Event::TimerFired { token };
                 // Never a moment before the time it was asked for.

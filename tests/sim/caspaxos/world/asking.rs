@@ -96,7 +96,9 @@ impl World {
         if World::is_of_operator(id) {
             return self.on_operator_answer(id, result.is_ok());
         }
-        let Some(running) = self.running.remove(&id) else { return Ok(()) };
+        let Some(running) = self.running.remove(&id) else {
+            return self.on_locker_answer(id, result);
+        };
         let PendingOperation { operation, client, retries, .. } = running;
         if let Ok(outcome) = &result {
             let indices = &mut self.invariants.indices_grow;
