@@ -19,15 +19,13 @@ struct EventJson<'a, A> {
     node: Option<NodeJson<'a>>,
     #[serde(skip_serializing_if = "Option::is_none")]
     prev_node: Option<NodeJson<'a>>,
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
-    refresh: bool,
     #[serde(skip_serializing_if = "Option::is_none")]
     cursor: Option<&'a Cursor>,
 }
 
 impl<'a, A> EventJson<'a, A> {
     fn new(action: A, node: Option<NodeJson<'a>>) -> Self {
-        EventJson { action, node, prev_node: None, refresh: false, cursor: None }
+        EventJson { action, node, prev_node: None, cursor: None }
     }
 }
 
@@ -98,12 +96,12 @@ pub fn line(body: &impl Serialize) -> String {
 pub fn event(event: &Event, cursor: Option<&Cursor>, time: Option<SystemTime>) -> String {
     let node = Some(NodeJson::new(&event.node, time));
     let prev_node = event.prev_node.as_ref().map(|node| NodeJson::new(node, time));
-    line(&EventJson { action: event.action, node, prev_node, refresh: event.refresh, cursor })
+    line(&EventJson { action: event.action, node, prev_node, cursor })
 }
 
 /// An event without its nodes.
 pub fn action(event: &Event) -> String {
-    line(&EventJson { refresh: event.refresh, ..EventJson::new(event.action, None) })
+    line(&EventJson::new(event.action, None))
 }
 
 /// A key that was read.
