@@ -26,19 +26,11 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::Xxh3;
 
+pub(crate) use self::item::Format;
 pub use self::item::Item;
 use self::item::Saved;
 use crate::kv::v2::Node;
 use crate::kv::{Key, MAX_VALUE_BYTES, Record};
-
-/// The version of the format.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Format {
-    /// Permanent keys only.
-    Plain = 1,
-    /// Any [`Item`].
-    Extended = 2,
-}
 
 const NEWEST_FORMAT: u32 = Format::Extended as u32;
 

@@ -9,9 +9,17 @@ use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use super::Format;
 use crate::kv::Key;
 use crate::kv::v2::Node;
+
+/// The version of the format.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Format {
+    /// Permanent keys only.
+    Plain = 1,
+    /// Any [`Item`].
+    Extended = 2,
+}
 
 /// A key or a directory.
 #[derive(Clone, PartialEq, Eq, Debug)]

@@ -1,73 +1,40 @@
 //! Backups: all keys of a running cluster in a file, and back.
 
 mod directories;
+mod input;
 mod listed;
 mod plan;
+mod writes;
 
 use std::cell::{Cell, RefCell};
-use std::fs::File;
-use std::io::{self, BufRead, BufReader, Write};
+use std::io::{self, Write};
 use std::path::{Path, PathBuf};
-use std::str::FromStr;
 use std::time::{Duration, Instant};
 
 use futures::future::try_join_all;
 use indicatif::{ProgressBar, ProgressStyle};
 use tempfile::NamedTempFile;
 
+use self::input::{bad, open};
 pub use self::listed::back_up_listed;
 use self::plan::Plan;
+pub use self::writes::{Merge, how_to_go_on};
+use self::writes::{RETRY_AFTER, TIMEOUT, is_misfit, retrying, stopped};
 use super::output::say;
 use super::upgrade::raise_index_floor;
 use super::{ControlError, require_one_cluster};
-use crate::backup::{BackupError, Origin, Reader};
+use crate::backup::Origin;
 use crate::client::{
-    ClientError, ClusterPin, Connection, Endpoint, Entry, ErrorKind, Operator, OperatorError,
-    Retries, Written,
+    ClusterPin, Connection, Endpoint, Entry, Operator, OperatorError, Retries, Written,
 };
 use crate::kv::DEFAULT_INDEX_BUMP;
 use crate::store::sync_directory;
-
-/// How long a node may send nothing.
-const TIMEOUT: Duration = Duration::from_secs(30);
-
-/// How long a key waits that was refused.
-const RETRY_AFTER: Duration = Duration::from_millis(50);
 
 /// How long a cluster that was just started may take to serve.
 const START_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// How many keys are written at once.
 const WRITERS: usize = 32;
-
-/// What becomes of a key that the cluster has already.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Merge {
-    /// It stays as it is.
-    Keep,
-    /// It gets the value of the backup.
-    Replace,
-}
-
-/// How to go on with a restore that was broken off.
-pub fn how_to_go_on(merge: Option<Merge>) -> &'static str {
-    match merge {
-        Some(Merge::Replace) => "restored keys are kept: rerun the command to resume",
-        Some(Merge::Keep) | None => "restored keys are kept: resume with --merge keep",
-    }
-}
-
-impl FromStr for Merge {
-    type Err = String;
-
-    fn from_str(text: &str) -> Result<Self, String> {
-        match text {
-            "keep" => Ok(Merge::Keep),
-            "replace" => Ok(Merge::Replace),
-            _ => Err(format!("\"{text}\" is not a merge mode; choose keep or replace")),
-        }
-    }
-}
 
 /// A compressed file that gets its name only once it is whole and was read again.
 struct Unfinished {
@@ -154,27 +121,6 @@ pub async fn back_up(admins: &[String], path: &Path) -> Result<u64, ControlError
         }
     }
     Err(last)
-}
-
-/// Opens a backup, or lines of keys, compressed or not: a node gives them as they are.
-fn open(path: &Path, are_lines: bool) -> Result<Reader<Box<dyn BufRead>>, ControlError> {
-    const ZSTD: &[u8] = &[0x28, 0xb5, 0x2f, 0xfd];
-    let opened = || -> io::Result<Box<dyn BufRead>> {
-        let mut file = BufReader::new(File::open(path)?);
-        Ok(match file.fill_buf()?.starts_with(ZSTD) {
-            true => Box::new(BufReader::new(zstd::Decoder::with_buffer(file)?)),
-            false => Box::new(file),
-        })
-    };
-    let begun = opened().map_err(BackupError::from).and_then(|file| match are_lines {
-        true => Ok(Reader::of_lines(file)),
-        false => Reader::begin(file),
-    });
-    begun.map_err(bad(path))
-}
-
-fn bad(path: &Path) -> impl Fn(BackupError) -> ControlError {
-    move |error| ControlError::Arguments(format!("{}: {error}", path.display()))
 }
 
 /// Reads a backup to its end. Tells how many keys it has.
@@ -273,21 +219,6 @@ pub async fn restore_with_bump(
     }
 }
 
-/// Repeats a request that failed from overload or a brief loss of quorum.
-async fn retrying<T>(
-    mut request: impl AsyncFnMut() -> Result<T, ClientError>,
-) -> Result<T, ClientError> {
-    let began = Instant::now();
-    loop {
-        match request().await {
-            Err(error) if !error.is_unknown() && error.may_pass() && began.elapsed() < TIMEOUT => {
-                tokio::time::sleep(RETRY_AFTER).await;
-            }
-            done => return done,
-        }
-    }
-}
-
 /// Whether clients may hold indices that the target cluster has not issued itself.
 async fn has_foreign_indices(origin: &Origin, endpoints: &[Endpoint]) -> bool {
     let Some(source) = &origin.cluster_id else { return origin.highest_index > 0 };
@@ -297,24 +228,6 @@ async fn has_foreign_indices(origin: &Origin, endpoints: &[Endpoint]) -> bool {
         }
     }
     true
-}
-
-/// Whether a key will never be taken: its value is too large for this cluster, or it is one
-/// of `a` and `a/b`, of which an etcd has only one.
-fn is_misfit(error: &ClientError) -> bool {
-    const NOT_A_FILE: u16 = 102;
-    const NOT_A_DIRECTORY: u16 = 104;
-    match &error.kind {
-        ErrorKind::Status { status, error_code, .. } => {
-            *status == 413 || matches!(error_code, Some(NOT_A_FILE | NOT_A_DIRECTORY))
-        }
-        ErrorKind::IsDirectory => true,
-        _ => false,
-    }
-}
-
-fn stopped(key: &str, error: &ClientError, merge: Option<Merge>) -> ControlError {
-    ControlError::NotNow(format!("{key:?}: {error}; {}", how_to_go_on(merge)))
 }
 
 /// The writers begin at the nodes in turn, and go on at another one when theirs is gone.

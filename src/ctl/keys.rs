@@ -9,40 +9,11 @@ use bytes::Bytes;
 use tokio::time::Instant;
 
 use super::output::{print, say, warn};
-use super::{listing, one_cluster};
+use super::{KeyFormat, listing, one_cluster};
 use crate::client::{
     ClientError, ClusterPin, Connection, Endpoint, Entry, Expected, KeyNode, Operator,
     OperatorError, Retries, Written,
 };
-
-/// How an answer is printed.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum KeyFormat {
-    /// The value, and the end of the line if it is a text.
-    Simple,
-    /// The value, and nothing else.
-    Raw,
-    /// An object of JSON.
-    Json,
-    /// A table with its indices.
-    Table,
-}
-
-impl std::str::FromStr for KeyFormat {
-    type Err = String;
-
-    fn from_str(text: &str) -> Result<KeyFormat, String> {
-        match text {
-            "simple" => Ok(KeyFormat::Simple),
-            "raw" => Ok(KeyFormat::Raw),
-            "json" => Ok(KeyFormat::Json),
-            "table" => Ok(KeyFormat::Table),
-            unknown => {
-                Err(format!("there is no format \"{unknown}\"; choose simple, raw, json or table"))
-            }
-        }
-    }
-}
 
 /// Why there is nothing to print.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]

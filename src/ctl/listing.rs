@@ -2,10 +2,38 @@
 
 use serde_json::{Value, json};
 
-use super::KeyFormat;
 use super::dump::{aligned, row};
 use super::output::say;
 use crate::client::Entry;
+
+/// How an answer is printed.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum KeyFormat {
+    /// The value, and the end of the line if it is a text.
+    Simple,
+    /// The value, and nothing else.
+    Raw,
+    /// An object of JSON.
+    Json,
+    /// A table with its indices.
+    Table,
+}
+
+impl std::str::FromStr for KeyFormat {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<KeyFormat, String> {
+        match text {
+            "simple" => Ok(KeyFormat::Simple),
+            "raw" => Ok(KeyFormat::Raw),
+            "json" => Ok(KeyFormat::Json),
+            "table" => Ok(KeyFormat::Table),
+            unknown => {
+                Err(format!("there is no format \"{unknown}\"; choose simple, raw, json or table"))
+            }
+        }
+    }
+}
 
 /// Keeps the keys, and the directories that are empty or expire. Each directory must be
 /// followed by its contents.

@@ -6,8 +6,8 @@ mod processes;
 use std::io;
 use std::time::Duration;
 
-use guard::Guard;
 pub use guard::run_if_lock_guard;
+use guard::{EXIT_LOST, Guard};
 use processes::{Signals, code_of_signal, is_from_terminal};
 use tokio::time::timeout;
 
@@ -16,8 +16,6 @@ use super::output::{say, warn};
 use super::watch::tolerate_outage;
 use crate::client::{Lease, Lock, LockLost};
 
-/// The exit code after losing a lock: `EX_TEMPFAIL` of sysexits.h.
-const EXIT_LOST: i32 = 75;
 const RELEASE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Acquires the lock at `key`, waiting at most `wait` for another holder, and runs `command`.

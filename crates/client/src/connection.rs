@@ -5,6 +5,7 @@ mod events;
 mod lease;
 mod lock;
 mod outage;
+mod position;
 mod ttl;
 mod watch;
 
@@ -20,7 +21,7 @@ use tokio::time::Instant;
 
 pub use self::lease::{Lease, LockLost};
 pub use self::lock::{Leader, Lock};
-use self::watch::Position;
+use self::position::Position;
 pub use self::watch::{Change, ChangeKind, Watcher};
 use super::answer::{HttpAnswer, KeyNode, Written};
 use super::cluster::{self, ClusterPin};

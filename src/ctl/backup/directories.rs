@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::plan::Plan;
-use super::{Merge, is_misfit, retrying, stopped};
+use super::writes::{Merge, is_misfit, retrying, stopped};
 use crate::client::Connection;
 use crate::ctl::ControlError;
 use crate::ctl::output::warn;

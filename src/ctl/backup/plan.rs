@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::time::Duration;
 
-use super::{bad, open};
+use super::input::{bad, open};
 use crate::backup::{Item, Origin};
 use crate::client::{ClusterPin, Endpoint};
 use crate::ctl::ControlError;

@@ -21,8 +21,8 @@ use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::{Instant, sleep};
 
 use super::processes::{Signals, adopt_orphans, reap, signal_descendants};
-use super::{EXIT_LOST, warn};
 use crate::client::Lease;
+use crate::ctl::output::warn;
 
 /// The `argv[0]` that makes the binary run as a guard.
 const NAME: &str = "gryadka-lock-guard";
@@ -32,6 +32,8 @@ const GRACE: Duration = Duration::from_secs(2);
 const MAX_SLEEP: Duration = Duration::from_millis(100);
 /// A process can fork while it is being killed, so SIGKILL is repeated.
 const KILL_INTERVAL: Duration = Duration::from_millis(10);
+/// The exit code after losing a lock: `EX_TEMPFAIL` of sysexits.h.
+pub const EXIT_LOST: i32 = 75;
 const EXIT_CANNOT_RUN: i32 = 126;
 const EXIT_NOT_FOUND: i32 = 127;
 

@@ -6,7 +6,7 @@ use awc::http::Method;
 use serde_json::Value;
 
 use super::outage::Outage;
-use super::watch::Position;
+use super::position::Position;
 use super::{Connection, Parameters, Request, Response, encoded, path, ttl};
 use crate::operator::MAX_BYTES;
 use crate::{ClientError, Entry, ErrorKind, Written};

@@ -4,39 +4,15 @@ use std::collections::{BTreeMap, VecDeque};
 use std::fmt;
 
 use awc::http::Method;
-use awc::http::header::HeaderMap;
 
 use super::directory::normalized;
 use super::events::{Event, Events};
 use super::outage::Outage;
-use super::{Connection, encoded, path};
+use super::position::Position;
+use super::{Connection, path};
 use crate::{ClientError, Entry, ErrorKind, Retries};
 
 const HISTORY_CLEARED: u16 = 401;
-
-/// The point after which a watch resumes.
-pub(super) enum Position {
-    Index(u64),
-    /// For directories on CASPaxos, where indices are per key.
-    Cursor(String),
-}
-
-impl Position {
-    pub(super) fn from_headers(headers: &HeaderMap) -> Option<Position> {
-        let text = |name| headers.get(name)?.to_str().ok();
-        match text("x-gryadka-cursor") {
-            Some(cursor) => Some(Position::Cursor(cursor.to_owned())),
-            None => text("x-etcd-index")?.parse().ok().map(Position::Index),
-        }
-    }
-
-    fn query(&self) -> String {
-        match self {
-            Position::Index(index) => format!("waitIndex={}", index.saturating_add(1)),
-            Position::Cursor(cursor) => encoded(vec![("cursor", cursor.as_str().into())]),
-        }
-    }
-}
 
 /// What happened to a key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
