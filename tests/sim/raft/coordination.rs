@@ -36,8 +36,9 @@ pub async fn contend(world: Rc<World>) {
         let (token, granted, at) = (node.created_index, Instant::now(), world.leases().holds.len());
         world.leases().holds.push(Hold { token, requested, granted, until: requested + TTL });
         let own = Compare { value: node.value, index: None };
-        while !world.is_over() && world.random().random_bool(0.4) {
-            pause(&world, WORK).await;
+        while !world.is_over() && world.random().random_bool(0.6) {
+            let work = *pick(&mut world.random(), &[PAUSE, PAUSE, WORK]);
+            pause(&world, work).await;
             let mut refresh = Write::new(LOCK, Operation::CompareAndSwap(own.clone()), "".into());
             refresh.refresh = true;
             let sent = Instant::now();

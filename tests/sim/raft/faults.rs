@@ -114,7 +114,7 @@ async fn cut_off(world: Rc<World>, id: ReplicaId, outage: Duration) {
 
 /// Members come, go, and hand leadership over until the time is over.
 pub async fn change_members(world: Rc<World>, directory: PathBuf) {
-    let mut next = world.parameters.founders + 1;
+    let mut next = world.machines.borrow().len() as ReplicaId + 1;
     loop {
         let pause = world.parameters.change.draw(&mut world.random());
         sleep(pause).await;

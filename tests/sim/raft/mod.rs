@@ -7,7 +7,8 @@
 //! be linearizable and the invariants must hold; once the faults end all
 //! members must come to hold the same. Bugs that are planted must be found.
 //!
-//! In half of the seeds clients also use locks, TTLs and directories, on clocks that drift.
+//! A quarter of the seeds have a second period of faults, in which clients use locks, TTLs and
+//! directories on clocks that drift.
 //!
 //! ```text
 //! cargo test -p sim raft::                                     # 64 seeds

@@ -200,11 +200,10 @@ impl Parameters {
                 None => random.random_bool(0.3),
                 Some(bug) => bug == Bug::FullDisksEndReads,
             },
-            coordinates: bug.map_or_else(|| random.random_bool(0.5), concerns_ttls),
+            coordinates: bug.map_or_else(|| random.random_bool(0.25), concerns_ttls),
         };
-        if drawn.coordinates {
-            // These clients take the place of others, so that a seed costs about the same.
-            drawn.clients = if bug.is_some() { 0 } else { (drawn.clients - 1).max(2) };
+        if bug.is_some_and(concerns_ttls) {
+            (drawn.clients, drawn.duration) = (0, Duration::ZERO);
         }
         if bug.is_some() {
             // What it shows is not mixed with what other disks do.

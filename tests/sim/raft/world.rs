@@ -14,7 +14,7 @@ use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
 use tokio::sync::{Notify, mpsc, oneshot};
 use tokio::task::{JoinHandle, spawn_local};
-use tokio::time::Instant;
+use tokio::time::{Duration, Instant};
 
 use super::clients::ask;
 use super::coordination::{change_directories, contend, settle};
@@ -30,12 +30,17 @@ use super::other_disks::give_other_disks;
 use super::parameters::Parameters;
 use super::statistics::Statistics;
 
+/// How long clients use locks and TTLs.
+const COORDINATION: Duration = Duration::from_secs(3);
+
 /// Everything in one seed; all of it runs on one thread.
 pub struct World {
     pub parameters: Parameters,
     pub bug: Option<Bug>,
     random: RefCell<SmallRng>,
     began: Instant,
+    /// The end of the current period of faults.
+    ends: Cell<Instant>,
     ticks: Cell<u64>,
     pub network: Network,
     pub calls: mpsc::UnboundedSender<Envelope>,
@@ -78,6 +83,7 @@ pub async fn run(seed: u64, bug: Option<Bug>, directory: &Path, is_printed: bool
         bug,
         random: RefCell::new(random),
         began: Instant::now(),
+        ends: Cell::new(Instant::now() + parameters.duration),
         ticks: Cell::default(),
         network: Network::new(parameters.network.clone()),
         calls,
@@ -120,20 +126,14 @@ impl World {
         let mut works: Vec<JoinHandle<()>> = (0..self.parameters.clients)
             .map(|client| spawn_local(ask(self.clone(), client)))
             .collect();
-        if self.parameters.coordinates {
-            works.extend((0..2).map(|_| spawn_local(contend(self.clone()))));
-            works.push(spawn_local(change_directories(self.clone())));
-        }
         works.push(spawn_local(disturb(self.clone())));
         works.push(spawn_local(give_other_disks(self.clone())));
         works.push(spawn_local(change_members(self.clone(), directory.into())));
-        for work in works {
-            if work.await.is_err() {
-                return self.fail("a panic; see above".into());
-            }
+        let mut healed = self.heal_after(works).await;
+        if healed.is_some() && self.parameters.coordinates {
+            healed = self.coordinate(directory).await;
         }
-        self.note(|| "healing".into());
-        let Some(members) = heal(self).await else { return };
+        let Some(members) = healed else { return };
         endure(self, &members).await;
         self.note(|| "healing again".into());
         let Some(members) = heal(self).await else { return };
@@ -144,10 +144,36 @@ impl World {
         self.count(|counts| counts.virtual_milliseconds += self.now());
     }
 
+    /// Crashes, partitions and membership changes while clients use locks and directories. It
+    /// starts from a healed cluster, so that there are TTLs for the faults to hit.
+    async fn coordinate(self: &Rc<Self>, directory: &Path) -> Option<Vec<ReplicaId>> {
+        self.ends.set(Instant::now() + COORDINATION);
+        let works = vec![
+            spawn_local(contend(self.clone())),
+            spawn_local(contend(self.clone())),
+            spawn_local(change_directories(self.clone())),
+            spawn_local(disturb(self.clone())),
+            spawn_local(change_members(self.clone(), directory.into())),
+        ];
+        self.heal_after(works).await
+    }
+
+    /// Waits for the tasks, then heals. Returns the members, unless the seed has failed.
+    async fn heal_after(self: &Rc<Self>, works: Vec<JoinHandle<()>>) -> Option<Vec<ReplicaId>> {
+        for work in works {
+            if work.await.is_err() {
+                self.fail("a panic; see above".into());
+                return None;
+            }
+        }
+        self.note(|| "healing".into());
+        heal(self).await
+    }
+
     fn finish(&self) -> Run {
         let failure = self.failure.borrow_mut().take();
         let result = failure.map_or(Ok(()), Err).and_then(|()| self.check_history());
-        let result = result.and_then(|()| self.leases().check());
+        let result = self.leases().check().and(result);
         let digest = self.trace.borrow().digest.finish();
         Run { statistics: self.counts(), digest, result }
     }
@@ -195,7 +221,7 @@ impl World {
     }
 
     pub fn is_over(&self) -> bool {
-        self.began.elapsed() >= self.parameters.duration
+        Instant::now() >= self.ends.get()
     }
 
     pub fn count(&self, change: impl FnOnce(&mut Statistics)) {
