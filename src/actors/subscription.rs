@@ -1,14 +1,14 @@
 //! The bounded queues between a protocol and its watchers.
 //!
 //! The protocol holds a watcher's [`Sink`], the HTTP response its [`Subscription`]. A watcher
-//! that falls behind receives what is queued and is then ended, so it never sees a gap.
+//! that falls behind is ended, so it never sees a gap.
 
 use std::collections::{HashMap, VecDeque};
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicU64, AtomicUsize};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
 use std::task::{Context, Poll, Waker};
-use std::time::SystemTime;
+use std::time::{Instant, SystemTime};
 
 use bytes::Bytes;
 
@@ -21,9 +21,12 @@ pub(crate) const MAX_WATCHERS: usize = 65_536;
 const MAX_QUEUED_EVENTS: usize = 4096;
 /// How many bytes a watcher may be behind.
 const MAX_QUEUED_BYTES: usize = 8 << 20;
-/// Above this size of all notifications, a watcher may be only [`SCARCE_QUEUED_BYTES`] behind.
+/// Above this size of all notifications, the watchers that have stalled longest are evicted.
 const MAX_TOTAL_BYTES: usize = 128 << 20;
-const SCARCE_QUEUED_BYTES: usize = 4 << 10;
+/// A queue up to this size is not worth evicting.
+const SMALL_QUEUE_BYTES: usize = 4 << 10;
+/// A large event stays shared between its watchers; each connection copies only a chunk.
+const CHUNK_BYTES: usize = 16 << 10;
 
 /// The size of all notifications in this process.
 static TOTAL_BYTES: AtomicUsize = AtomicUsize::new(0);
@@ -48,7 +51,7 @@ impl Notification {
     }
 
     /// Its wire form, which the first watcher renders for all.
-    pub fn rendered(&self, render: impl FnOnce(&Self) -> Bytes) -> &Bytes {
+    fn rendered(&self, render: impl FnOnce(&Self) -> Bytes) -> &Bytes {
         self.rendered.get_or_init(|| {
             let bytes = render(self);
             TOTAL_BYTES.fetch_add(bytes.len(), Relaxed);
@@ -68,8 +71,13 @@ impl Drop for Notification {
 struct Queue {
     events: VecDeque<Arc<Notification>>,
     bytes: usize,
+    /// How much of the first event has been taken.
+    sent_bytes: usize,
+    /// When the queue last became non-empty.
+    behind_since: Option<Instant>,
     /// No more events are accepted.
     is_closed: bool,
+    is_too_slow: bool,
     reader: Option<Waker>,
     on_close: Option<Box<dyn FnOnce() + Send>>,
 }
@@ -85,9 +93,7 @@ impl Queue {
     }
 
     fn fits(&self, bytes: usize) -> bool {
-        let is_scarce = TOTAL_BYTES.load(Relaxed) > MAX_TOTAL_BYTES;
-        let limit = if is_scarce { SCARCE_QUEUED_BYTES } else { MAX_QUEUED_BYTES };
-        self.events.len() < MAX_QUEUED_EVENTS && self.bytes + bytes <= limit
+        self.events.len() < MAX_QUEUED_EVENTS && self.bytes + bytes <= MAX_QUEUED_BYTES
     }
 }
 
@@ -133,6 +139,32 @@ impl Subscriptions {
         lock(&self.queues).values().for_each(|queue| lock(queue).close());
     }
 
+    /// Keeps the total size bounded by discarding the queues that have been behind longest.
+    fn evict_stalled(&self) {
+        if TOTAL_BYTES.load(Relaxed) <= MAX_TOTAL_BYTES {
+            return;
+        }
+        let queues = lock(&self.queues);
+        let mut large: Vec<_> =
+            queues.values().filter(|queue| lock(queue).bytes > SMALL_QUEUE_BYTES).collect();
+        large.sort_by_cached_key(|queue| lock(queue).behind_since);
+        // Frees a quarter, so that the next event does not scan again.
+        for queue in
+            large.iter().take_while(|_| TOTAL_BYTES.load(Relaxed) > MAX_TOTAL_BYTES / 4 * 3)
+        {
+            let mut queue = lock(queue);
+            (queue.events, queue.bytes) = (VecDeque::new(), 0);
+            self.drop_slow(&mut queue);
+        }
+    }
+
+    fn drop_slow(&self, queue: &mut Queue) {
+        if !std::mem::replace(&mut queue.is_too_slow, true) {
+            self.dropped.fetch_add(1, Relaxed);
+        }
+        queue.close();
+    }
+
     pub fn counts(&self) -> WatchCounts {
         WatchCounts {
             watchers: lock(&self.queues).len() as u64,
@@ -163,15 +195,21 @@ impl Sink {
             return false;
         }
         if !queue.fits(bytes) {
-            self.all.dropped.fetch_add(1, Relaxed);
-            queue.close();
+            self.all.drop_slow(&mut queue);
             return false;
         }
         self.all.events.fetch_add(1, Relaxed);
+        if queue.events.is_empty() {
+            queue.behind_since = Some(Instant::now());
+        }
         queue.events.push_back(notification.clone());
         queue.bytes += bytes;
         queue.is_closed = !self.is_stream;
         queue.wake();
+        if queue.bytes > SMALL_QUEUE_BYTES {
+            drop(queue);
+            self.all.evict_stalled();
+        }
         self.is_stream
     }
 
@@ -213,12 +251,33 @@ pub(crate) struct Subscription {
 }
 
 impl Subscription {
-    /// The next event, or `None` when the watch has ended.
-    pub fn poll_next(&self, context: &Context<'_>) -> Poll<Option<Arc<Notification>>> {
+    /// True unless an event has been taken in part.
+    pub fn is_between_events(&self) -> bool {
+        lock(&self.queue).sent_bytes == 0
+    }
+
+    /// The next part of the rendered events, or `None` when the watch has ended. An evicted
+    /// watcher can end inside an event.
+    pub fn poll_chunk(
+        &self,
+        context: &Context<'_>,
+        render: fn(&Notification) -> Bytes,
+    ) -> Poll<Option<Bytes>> {
         let mut queue = lock(&self.queue);
-        if let Some(next) = queue.events.pop_front() {
-            queue.bytes -= next.event.size_bytes();
-            return Poll::Ready(Some(next));
+        if let Some(first) = queue.events.front().cloned() {
+            let (line, start) = (first.rendered(render), queue.sent_bytes);
+            let end = line.len().min(start + CHUNK_BYTES);
+            queue.sent_bytes = end;
+            if end == line.len() {
+                queue.events.pop_front();
+                queue.bytes -= first.event.size_bytes();
+                queue.sent_bytes = 0;
+            } else if start == 0 {
+                // Rendering has added to the total.
+                drop(queue);
+                self.all.evict_stalled();
+            }
+            return Poll::Ready(Some(line.slice(start..end)));
         }
         if queue.is_closed {
             return Poll::Ready(None);

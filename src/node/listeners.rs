@@ -273,7 +273,7 @@ async fn accept(
     loop {
         tokio::select! {
             accepted = listener.accept() => match accepted {
-                Ok(_) if connections.len() >= most() => {}
+                Ok(_) if count_open(&mut connections) >= most() => {}
                 Ok((stream, peer)) => {
                     prepare(&stream);
                     let (server, tls) = (server.clone(), tls.as_ref());
@@ -306,6 +306,12 @@ async fn accept(
             Some(_) = connections.join_next() => {}
         }
     }
+}
+
+/// Forgets finished connections first: thousands of watchers may have left together.
+fn count_open(connections: &mut JoinSet<()>) -> usize {
+    while connections.try_join_next().is_some() {}
+    connections.len()
 }
 
 /// Those that are under way. Who only connects must not take the place of others: when

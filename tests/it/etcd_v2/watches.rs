@@ -181,3 +181,43 @@ fn roles_apply_to_watches_and_recursive_deletes(protocol: Protocol) {
     assert_eq!((value(kept.next()), revoked.next()), ("v".into(), None));
     assert_eq!(status(&jobs, "DELETE", "keys/app/jobs?recursive=true"), 200);
 }
+
+#[test]
+fn stalled_watchers_do_not_starve_others() {
+    let cluster = Cluster::start(Protocol::Raft, 1);
+    // JSON needs six bytes for each of these, so together the watchers exceed the node's budget.
+    write(&format!("{}/large", cluster.url(0)), &vec![1; 1 << 20]);
+    let stalled = Vec::from_iter((0..20).map(|_| Watcher::open(&cluster, "large?waitIndex=1")));
+    let mut healthy = Watcher::open(&cluster, "k?");
+    write(&format!("{}/k", cluster.url(0)), &[b'v'; 50_000]);
+    assert_eq!(value(healthy.next()), "v".repeat(50_000));
+    let has_timed_out = metric(&cluster, "gryadka_watchers") < stalled.len();
+    assert!(has_timed_out || metric(&cluster, "gryadka_watchers_dropped_total") > 0);
+}
+
+#[test]
+fn a_watch_ends_rather_than_skip_the_changes_in_a_snapshot() {
+    let mut cluster = Cluster::replicas(json!({ "snapshot_entries": 10, "keep_entries": 0 }));
+    let mut stream = None;
+    wait_until("it watches", || {
+        let stream = stream.insert(Watcher::connect(&cluster.host(0)));
+        stream.request("k?stream=true", "").status() == 200
+    });
+    cluster.node(0).signal("STOP");
+    let has_purged = |node| {
+        cluster
+            .ask(node, "/raft")
+            .is_some_and(|raft| raft["log"]["purgedIndex"].as_u64() > Some(100))
+    };
+    wait_until("the others have purged their logs", || {
+        write(&format!("{}/k", cluster.url(1)), b"v");
+        has_purged(1) && has_purged(2)
+    });
+    cluster.node(0).signal("CONT");
+    for (event, expected) in stream.unwrap().zip(1..) {
+        assert_eq!(event["node"]["modifiedIndex"], expected);
+    }
+    wait_until("the history is cleared", || {
+        send(&cluster, "GET k?wait=true&waitIndex=1").text().contains("\"errorCode\":401")
+    });
+}

@@ -1,8 +1,7 @@
 //! `GET /v2/keys/{key}?wait=true`: the headers immediately, then one line per event.
 
-use std::convert::Infallible;
+use std::io;
 use std::pin::Pin;
-use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 
 use actix_web::body::{BodySize, MessageBody};
@@ -17,9 +16,6 @@ use crate::http::request::authorization::Authorization;
 use crate::http::{ClientState, Connections};
 use crate::kv::v2::Watch;
 
-/// A large event stays shared between its watchers; each connection copies only a chunk.
-const CHUNK_BYTES: usize = 16 << 10;
-
 pub async fn start(
     request: &HttpRequest,
     state: &ClientState,
@@ -33,7 +29,6 @@ pub async fn start(
     let mut response = answerer.success(&started);
     Ok(response.body(Events {
         subscription: started.value,
-        unfinished: None,
         authorization: request.conn_data().cloned().map(|check| (check, request.clone())),
         _streaming: streaming,
     }))
@@ -41,8 +36,6 @@ pub async fn start(
 
 struct Events {
     subscription: Subscription,
-    /// An event, and how many of its bytes have been sent.
-    unfinished: Option<(Arc<Notification>, usize)>,
     /// Repeated for each event, because a watch can outlive its user.
     authorization: Option<(Authorization, HttpRequest)>,
     _streaming: Option<Streaming>,
@@ -55,30 +48,22 @@ impl Events {
 }
 
 impl MessageBody for Events {
-    type Error = Infallible;
+    type Error = io::Error;
 
     fn size(&self) -> BodySize {
         BodySize::Stream
     }
 
     fn poll_next(
-        mut self: Pin<&mut Self>,
+        self: Pin<&mut Self>,
         context: &mut Context<'_>,
-    ) -> Poll<Option<Result<Bytes, Infallible>>> {
-        let (notification, start) = match self.unfinished.take() {
-            Some(unfinished) => unfinished,
-            None => match ready!(self.subscription.poll_next(context)) {
-                Some(notification) if self.is_authorized() => (notification, 0),
-                _ => return Poll::Ready(None),
-            },
-        };
-        let line = notification.rendered(render);
-        let end = line.len().min(start + CHUNK_BYTES);
-        let chunk = line.slice(start..end);
-        if end < line.len() {
-            self.unfinished = Some((notification, end));
-        }
-        Poll::Ready(Some(Ok(chunk)))
+    ) -> Poll<Option<io::Result<Bytes>>> {
+        let is_between_events = self.subscription.is_between_events();
+        Poll::Ready(match ready!(self.subscription.poll_chunk(context, render)) {
+            Some(chunk) => (!is_between_events || self.is_authorized()).then_some(Ok(chunk)),
+            None if is_between_events => None,
+            None => Some(Err(io::Error::other("the watcher is too slow"))),
+        })
     }
 }
 
