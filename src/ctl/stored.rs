@@ -58,7 +58,9 @@ fn describe(space: Space, value: &[u8], is_whole: bool) -> String {
     let known = match space {
         Space::Registers => decode(value).map(|register: Register| {
             let Register { promise, accepted, value } = &register;
-            format!("{promise} promised, {} accepted under {accepted}", record(&value.record))
+            let ttl = value.lineage.lease().map(|lease| format!(" with TTL {:?}", lease.ttl()));
+            let shown = record(&value.record) + &ttl.unwrap_or_default();
+            format!("{promise} promised, {shown} accepted under {accepted}")
         }),
         Space::Log => decode(value).map(|entry: Entry| entry.to_string()),
         Space::State(_) => decode(value).map(|found: Record| record(&found)),

@@ -168,6 +168,13 @@ impl Connection {
         }
     }
 
+    /// Moves to the node that a fork has failed over to, to avoid repeating its timeouts.
+    fn follow(&mut self, fork: &Connection) {
+        if self.current != fork.current {
+            (self.current, self.is_verified) = (fork.current, false);
+        }
+    }
+
     /// Reads a key; `None` when it is absent. The read is linearizable
     /// (`quorum=true`) unless told otherwise.
     pub async fn get(&mut self, key: &str) -> Result<Option<KeyNode>, ClientError> {

@@ -47,7 +47,8 @@ pub struct Backup {
 /// Restore a backup into a running cluster
 ///
 /// The target cluster may have different nodes and use either protocol. TTLs restart with the
-/// time they had left. Directories that the target cannot store are reported before any write.
+/// time they had left (from a restarted CASPaxos node: up to the full TTL).
+/// Directories that the target cannot store are reported before any write.
 #[derive(StructOpt)]
 #[structopt(after_help = "EXAMPLES:
     gryadkactl restore --cluster new.json monday.backup

@@ -148,6 +148,8 @@ EXIT CODES:
         ttl: Option<Duration>,
     },
     /// Compare-and-swap: set KEY to NEW if its current value is OLD
+    ///
+    /// Like put without --ttl, this removes the key's TTL.
     #[structopt(setting = AppSettings::AllowNegativeNumbers)]
     Cas {
         #[structopt(flatten)]
@@ -193,6 +195,8 @@ EXIT CODES:
         limit: Option<u64>,
     },
     /// Atomically increment an integer value; a missing key becomes 1
+    ///
+    /// Like put without --ttl, this removes the key's TTL.
     Incr {
         #[structopt(flatten)]
         options: keys::KeyOptions,

@@ -67,7 +67,7 @@ fn ttls_and_directories_move_between_all_servers() {
     restore(&etcd, "", &file(&raft));
     assert_eq!(contents(&etcd), TREE);
 
-    let caspaxos = Cluster::start(Protocol::Caspaxos, 1);
+    let mut caspaxos = Cluster::start(Protocol::Caspaxos, 1);
     let warnings = restore(&caspaxos, "", &file(&raft));
     assert!(warnings.contains("1 empty directories") && warnings.contains("1 directory TTLs"));
     assert_eq!(contents(&caspaxos), FLATTENED);
@@ -76,6 +76,8 @@ fn ttls_and_directories_move_between_all_servers() {
     put(&raft, "d", "dir=true");
     restore(&raft, "", &file(&caspaxos));
     assert_eq!(contents(&raft), FLATTENED);
+    caspaxos.stop(0);
+    assert!(run(&caspaxos, "log dump data/p1/store").contains("\"2\" with TTL "));
 }
 
 #[test]

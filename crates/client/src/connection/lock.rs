@@ -98,6 +98,7 @@ impl Lock {
             while watcher.entries().any(|entry| entry.value != self.claim) {
                 watcher.next().await?;
             }
+            self.reader.follow(&watcher.connection);
         }
     }
 
@@ -106,6 +107,7 @@ impl Lock {
         let mut outage = Outage::default();
         loop {
             let current = self.reader.entry(&self.key).await?;
+            self.writer.follow(&self.reader);
             let (sent, mine) = (Instant::now(), Expected::Value(self.claim.as_bytes()));
             let written = match current {
                 Some(entry) if entry.is_directory => {
@@ -132,6 +134,7 @@ impl Lock {
                 Ok(Written::Conflict(_) | Written::NotFound { .. }) => continue,
                 Err(error) => error,
             };
+            self.reader.follow(&self.writer);
             outage.back_off(&self.reader, error).await?;
         }
     }

@@ -53,7 +53,7 @@ pub struct Change {
 /// intermediate values may be skipped; the latest never is. Removing a directory is reported
 /// as one change per key.
 pub struct Watcher {
-    connection: Connection,
+    pub(super) connection: Connection,
     name: String,
     is_recursive: bool,
     /// Reflects exactly the changes that were returned.
