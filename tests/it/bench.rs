@@ -21,7 +21,7 @@ fn a_round_measures_each_work_and_leaves_nothing() {
     let cells = cells.as_array().expect("cells");
     let figures = |metric: &str| cells.iter().filter(|cell| cell["metric"] == metric).count();
     for (metric, subjects) in
-        [("put", 3), ("get", 2), ("increments", 2), ("hot-errors", 1), ("start", 1)]
+        [("put", 3), ("v2-put", 1), ("get", 2), ("increments", 2), ("hot-errors", 1), ("start", 1)]
     {
         assert_eq!(figures(metric), subjects, "{metric}: {cells:#?}");
     }
@@ -110,7 +110,7 @@ fn bad_arguments_are_refused() {
     for (arguments, needle) in [
         (["growth", "--dimensions=mass"], "unknown variant `mass`"),
         (["soak", "mysql"], "unknown variant `mysql`"),
-        (["soak", "limits"], "one of caspaxos, raft, caspaxos-on-redis, etcd-v2"),
+        (["soak", "limits"], "caspaxos, raft, caspaxos-on-redis and etcd-v2"),
         (["--rounds=1", "growth"], "growth"),
         (["--subjects", "mysql"], "unknown variant `mysql`"),
         (["--subjects", "raft-before"], "--before DIR measures"),

@@ -138,6 +138,12 @@ const ROWS: &[Row] = &[
         goals: |subject| both(subject, Goal::AtMost(0.5)),
     },
     Row {
+        work: "v2 PUT/s, the same requests; beside etcd v2",
+        metric: Metric::V2Put,
+        beside: Beside::Subject(Metric::Put, Subject::EtcdV2),
+        goals: |subject| both(subject, Goal::AtLeast(3.5)),
+    },
+    Row {
         work: "linearizable GET/s; beside etcd v3 range",
         metric: Metric::Get,
         beside: Beside::Subject(Metric::Get, Subject::EtcdV3),

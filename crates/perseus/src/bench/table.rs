@@ -56,6 +56,8 @@ pub enum Metric {
     MemoryPerKey,
     /// How long nodes that were killed take until they serve many keys, in s.
     Start,
+    /// Durable writes of one node through the v2 API, each second.
+    V2Put,
 }
 
 /// All figures of a run.
@@ -139,6 +141,13 @@ impl Table {
                 let put = run(load(Work::Put, one, options)).await?;
                 self.note(Metric::Put, subject, put.per_second());
                 self.note(Metric::PutP99, subject, put.p99_us as f64 / 1e3);
+                if subject != Subject::EtcdV2 {
+                    // The same requests that etcd gets.
+                    let v2 = load(Work::Put, one, options)
+                        .run(Subject::EtcdV2, &cluster.directory)
+                        .await?;
+                    self.note(Metric::V2Put, subject, v2.per_second());
+                }
                 let spread = run(load(Work::Put, all, options)).await?;
                 self.note(Metric::SpreadPut, subject, spread.per_second());
                 let single = Load { connections: 1, ..load(Work::Put, one, options) };
