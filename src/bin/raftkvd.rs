@@ -78,6 +78,10 @@ struct Arguments {
     /// Confirm that writes stored only on other members are lost
     #[structopt(long, requires = "force-new-cluster")]
     yes_i_lose: bool,
+    /// Continue indices N above the highest known one. N must cover all lost writes and any
+    /// bump that this data missed; with 0, indices may be reused (default: 1000000000)
+    #[structopt(long, value_name = "N", requires = "force-new-cluster", parse(try_from_str = gryadka::ctl::parse_index_bump))]
+    bump_index: Option<u64>,
     /// Log format: text or json (default: text)
     #[structopt(long, value_name = "FORMAT")]
     log_format: Option<process::LogFormat>,
@@ -136,6 +140,7 @@ fn main() {
     process::start_log(arguments.log_format.unwrap_or_default());
     let (program, cluster) = (program(), arguments.rebuild.clone());
     let is_forced = arguments.force_new_cluster && arguments.yes_i_lose;
+    let bump = arguments.bump_index.unwrap_or(gryadka::kv::DEFAULT_INDEX_BUMP);
     let line = arguments.command_line(program);
     let mut deployment = deployment(line.clone());
     if let Some(cluster) = cluster {
@@ -145,7 +150,7 @@ fn main() {
     if is_forced {
         let found = actix::System::new().block_on(async {
             try_addresses(&deployment)?;
-            ctl::found_anew(&deployment)
+            ctl::recover(&deployment, bump)
         });
         let (cluster, others) = found.unwrap_or_else(|error| process::fail(1, error));
         log::warn!(

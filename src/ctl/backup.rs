@@ -88,7 +88,9 @@ fn unwritten(path: &Path) -> impl Fn(io::Error) -> ControlError {
 pub async fn back_up(admins: &[String], path: &Path) -> Result<u64, ControlError> {
     let progress = ProgressBar::new_spinner()
         .with_style(ProgressStyle::with_template("{spinner} {bytes} {elapsed}").expect("sound"));
-    let mut last = ControlError::Arguments("the cluster file has no admin listener".into());
+    let mut last = ControlError::Arguments(
+        "the cluster file has no admin listener; add one, or use --etcd HOST:PORT".into(),
+    );
     let pin = require_one_cluster(admins).await?;
     for admin in admins {
         let mut backup = Unfinished::new(path)?;
@@ -162,8 +164,10 @@ pub async fn restore_with_bump(
     let connection = || connect(endpoints, 0).with_pin(&pin);
     directories::check(&mut connection(), &mut plan).await?;
     let origin = &plan.origin;
-    if bump > 0 && has_foreign_indices(origin, endpoints).await {
-        raise_index_floor(endpoints, &pin, origin.highest_index.saturating_add(bump)).await?;
+    // The same cluster needs it too: its data directories may have been put back.
+    if bump > 0 && (origin.cluster_id.is_some() || origin.highest_index > 0) {
+        let floor = origin.highest_index.saturating_add(bump);
+        raise_index_floor(endpoints, &pin, floor, is_same_cluster(origin, endpoints).await).await?;
     }
     directories::create(&mut connection(), &plan, merge).await?;
     let reader = RefCell::new(open(path, are_lines)?);
@@ -219,15 +223,15 @@ pub async fn restore_with_bump(
     }
 }
 
-/// Whether clients may hold indices that the target cluster has not issued itself.
-async fn has_foreign_indices(origin: &Origin, endpoints: &[Endpoint]) -> bool {
-    let Some(source) = &origin.cluster_id else { return origin.highest_index > 0 };
+/// Whether the backup was taken from the target cluster.
+async fn is_same_cluster(origin: &Origin, endpoints: &[Endpoint]) -> bool {
+    let Some(source) = &origin.cluster_id else { return false };
     for endpoint in endpoints {
         if let Ok(Some(target)) = Operator::new(endpoint.url()).cluster_id(START_TIMEOUT).await {
-            return target != *source;
+            return target == *source;
         }
     }
-    true
+    false
 }
 
 /// The writers begin at the nodes in turn, and go on at another one when theirs is gone.

@@ -60,7 +60,7 @@ pub use one_cluster::require_one_cluster;
 pub use operate::{AcceptorControl, At, Pace};
 pub use output::{output_failure, say};
 pub use rebuild::{RebuildError, replace_member, write_members};
-pub use recover::{WHAT_MAY_BE_LOST, found_anew, recover};
+pub use recover::{WHAT_MAY_BE_LOST, found_anew, parse_index_bump, recover};
 pub use status::show_status;
 pub use stored::show_store;
 pub use top::show_top;

@@ -83,3 +83,11 @@ pub fn recover(
         false => Err("the node has neither an acceptor nor a replica".into()),
     }
 }
+
+/// Parses the value of `--bump-index`.
+pub fn parse_index_bump(text: &str) -> Result<u64, String> {
+    // Indices cannot be lowered again, so a typo must not use up their range.
+    const MAX_BUMP: u64 = 100 * DEFAULT_INDEX_BUMP;
+    let bump = text.parse().ok().filter(|bump| *bump <= MAX_BUMP);
+    bump.ok_or_else(|| format!("expected a whole number from 0 to {MAX_BUMP}"))
+}

@@ -77,12 +77,22 @@ pub async fn finish_upgrade(endpoints: &[Endpoint]) -> Result<(), ControlError> 
     Ok(())
 }
 
+/// The index that a server has reached, which its live keys may not show.
+pub(super) async fn reached_index(server: &Operator) -> Result<Option<u64>, OperatorError> {
+    match server.get(UPGRADE, TIMEOUT).await {
+        Ok(shown) => Ok(shown["index"].as_u64()),
+        Err(OperatorError::Refused { status: 401..=404, .. }) => server.etcd_index(TIMEOUT).await,
+        Err(error) => Err(error),
+    }
+}
+
 /// Makes all later changes get indices above `index`. Warns if the server is etcd or a release
-/// that cannot do so.
+/// that cannot do so, or if it refuses and the indices are its own (`is_same_cluster`).
 pub(super) async fn raise_index_floor(
     endpoints: &[Endpoint],
     pin: &ClusterPin,
     index: u64,
+    is_same_cluster: bool,
 ) -> Result<(), ControlError> {
     let releases = join_all(endpoints.iter().map(release_of)).await;
     let is_able = |release: &Release| release.supports >= FeatureLevel::INDEX_FLOOR;
@@ -92,6 +102,10 @@ pub(super) async fn raise_index_floor(
             if !releases.iter().flatten().any(is_able) =>
         {
             eprintln!("warning: this server cannot raise its indices; earlier ones may be reused");
+            Ok(())
+        }
+        Err(error @ OperatorError::Refused { status: 403 | 404 | 409, .. }) if is_same_cluster => {
+            eprintln!("warning: indices were not raised: {error}");
             Ok(())
         }
         Err(error @ OperatorError::Refused { status: 403 | 404 | 409, .. }) => {

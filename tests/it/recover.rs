@@ -81,18 +81,28 @@ fn indices_never_go_back(protocol: Protocol) {
     cluster.wait_ready(0);
 
     // No live key of this backup shows that the indices have jumped.
-    let backup = cluster.dir.path().join("backup");
-    std::fs::write(&backup, get(&format!("{}/backup", cluster.admin_url(0))).body).unwrap();
-    let restored = Cluster::start(protocol, 1);
-    let mut restore = Command::new(program("gryadkactl"));
-    let output =
-        restore.args(["restore", "--etcd", &restored.host(0)]).arg(backup).output().unwrap();
-    assert!(output.status.success(), "{output:?}");
-    for (key, lost) in lost {
-        let recovered = (0..9).map(|_| next_index(&cluster, 0, key)).collect::<Vec<_>>();
-        assert!(recovered[0] > lost, "{key}");
-        assert!(next_index(&restored, 0, key) > recovered[8], "{key}");
+    let [full, listed] = ["full", "listed"].map(|name| cluster.dir.path().join(name));
+    std::fs::write(&full, get(&format!("{}/backup", cluster.admin_url(0))).body).unwrap();
+    let run = |words: &[&str], target: &Cluster, file| {
+        let mut command = Command::new(program("gryadkactl"));
+        let output =
+            command.args(words).args(["--etcd", &target.host(0)]).arg(file).output().unwrap();
+        assert!(output.status.success(), "{output:?}");
+    };
+    run(&["backup"], &cluster, &listed);
+    let recovered = lost.map(|(key, lost)| {
+        assert!(next_index(&cluster, 0, key) > lost, "{key}");
+        (key, (0..9).map(|_| next_index(&cluster, 0, key)).max().unwrap())
+    });
+    for backup in [&full, &listed] {
+        let restored = Cluster::start(protocol, 1);
+        run(&["restore"], &restored, backup);
+        for (key, recovered) in recovered {
+            assert!(next_index(&restored, 0, key) > recovered, "{key} of {backup:?}");
+        }
     }
+    run(&["restore", "--merge=keep", "--bump-index=5000"], &cluster, &full);
+    assert!(next_index(&cluster, 0, "known") > 1_000_005_000, "also in the same cluster");
 
     for (route, body, status) in [
         ("index-floor", r#"{"index":18446744073709551615}"#, 409),
@@ -100,7 +110,7 @@ fn indices_never_go_back(protocol: Protocol) {
         ("upgrade", r#"{"featureLevel":1}"#, 409),
         ("upgrade", r#"{"featureLevel":99}"#, 409),
     ] {
-        let url = format!("{}/v2/admin/{route}", restored.url(0));
+        let url = format!("{}/v2/admin/{route}", cluster.url(0));
         let response = request("POST", &url, Some(("application/json", body.as_bytes()))).unwrap();
         assert_eq!(response.status, status, "{body}");
     }

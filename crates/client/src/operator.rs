@@ -111,6 +111,24 @@ impl Operator {
         self.answer(request.send(), timeout).await
     }
 
+    /// The `X-Etcd-Index` of a linearizable read; `None` if the response has none.
+    pub async fn etcd_index(&self, timeout: Duration) -> Result<Option<u64>, OperatorError> {
+        let sent =
+            self.request(Method::GET, "/v2/keys/_absent?quorum=true").timeout(timeout).send().await;
+        let silent = |kind: ErrorKind| OperatorError::Silent {
+            url: self.url.clone(),
+            why: kind.to_string(),
+        };
+        let response = sent.map_err(|error| silent(error.into()))?;
+        if response.status().is_server_error() {
+            return Err(self.refused(response.status().as_u16(), b"the index could not be read"));
+        }
+        Ok(response
+            .headers()
+            .get("x-etcd-index")
+            .and_then(|index| index.to_str().ok()?.parse().ok()))
+    }
+
     /// POST of a JSON value.
     pub async fn post(
         &self,

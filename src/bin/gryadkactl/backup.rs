@@ -8,10 +8,9 @@ use gryadka::ctl::{
     ControlError, Merge, back_up, back_up_listed, how_to_go_on, restore_with_bump, say,
     verify_backup,
 };
+use gryadka::kv::DEFAULT_INDEX_BUMP;
 use gryadka::process::fail;
 use structopt::StructOpt;
-
-use super::index_bump::IndexBump;
 
 /// Back up all keys of a running cluster to a file
 ///
@@ -79,8 +78,10 @@ pub struct Restore {
     /// "color", "value": "green"}
     #[structopt(long)]
     lines: bool,
-    #[structopt(flatten)]
-    bump: IndexBump,
+    /// Continue indices N above the highest known one. N must cover all lost writes and any
+    /// bump that this data missed; with 0, indices may be reused (default: 1000000000)
+    #[structopt(long, value_name = "N", parse(try_from_str = gryadka::ctl::parse_index_bump))]
+    bump_index: Option<u64>,
     /// The backup file
     #[structopt(name = "FILE", parse(from_os_str))]
     file: PathBuf,
@@ -108,13 +109,20 @@ pub fn run(Backup { cluster, etcd, verify, file }: Backup) -> ! {
 }
 
 /// Writes all keys back, and ends the process.
-pub fn run_restore(Restore { cluster, etcd, merge, lines, bump, file }: Restore) -> ! {
+pub fn run_restore(Restore { cluster, etcd, merge, lines, bump_index, file }: Restore) -> ! {
     let endpoints = match etcd {
         Some(etcd) => vec![etcd],
         None => super::keys::endpoints_of(cluster.as_ref()),
     };
     let done = async {
-        let written = restore_with_bump(&file, lines, &endpoints, merge, bump.get()).await?;
+        let written = restore_with_bump(
+            &file,
+            lines,
+            &endpoints,
+            merge,
+            bump_index.unwrap_or(DEFAULT_INDEX_BUMP),
+        )
+        .await?;
         say(&format!("{written} keys written"));
         Ok(())
     };

@@ -7,7 +7,6 @@ mod chaos;
 mod check;
 mod coordination;
 mod import;
-mod index_bump;
 mod keys;
 mod legacy;
 mod log;

@@ -4,11 +4,10 @@ use std::path::PathBuf;
 
 use gryadka::config::{Deployment, EXIT_BAD_CONFIG};
 use gryadka::ctl::{WHAT_MAY_BE_LOST, recover, say};
+use gryadka::kv::DEFAULT_INDEX_BUMP;
 use gryadka::node::try_addresses;
 use gryadka::process::fail;
 use structopt::StructOpt;
-
-use super::index_bump::IndexBump;
 
 /// Force a new cluster from one node after permanent quorum loss
 ///
@@ -32,19 +31,21 @@ pub struct Arguments {
     /// Confirm that writes stored only on other nodes may be lost
     #[structopt(long)]
     yes_i_lose: bool,
-    #[structopt(flatten)]
-    bump: IndexBump,
+    /// Continue indices N above the highest known one. N must cover all lost writes and any
+    /// bump that this data missed; with 0, indices may be reused (default: 1000000000)
+    #[structopt(long, value_name = "N", parse(try_from_str = gryadka::ctl::parse_index_bump))]
+    bump_index: Option<u64>,
 }
 
 /// Does it, and ends the process.
-pub fn run(Arguments { deployment: file, yes_i_lose, bump }: Arguments) -> ! {
+pub fn run(Arguments { deployment: file, yes_i_lose, bump_index }: Arguments) -> ! {
     let deployment = Deployment::load(&file).unwrap_or_else(|error| fail(EXIT_BAD_CONFIG, error));
     if !yes_i_lose {
         fail(EXIT_BAD_CONFIG, format!("{WHAT_MAY_BE_LOST}.\nTo do it, add --yes-i-lose"));
     }
     let found = || {
         try_addresses(&deployment)?;
-        recover(&deployment, bump.get())
+        recover(&deployment, bump_index.unwrap_or(DEFAULT_INDEX_BUMP))
     };
     let system = actix::System::new();
     match system.block_on(async { found() }) {

@@ -42,8 +42,10 @@ pub async fn back_up_listed(endpoint: &Endpoint, path: &Path) -> Result<u64, Con
         items.push(item);
     }
     let format = items.iter().map(Item::format).max().unwrap_or(Format::Plain);
+    let cluster_id = server.cluster_id(TIMEOUT).await?.unwrap_or_default();
+    let index = crate::ctl::upgrade::reached_index(&server).await?;
     let (mut writer, heading) =
-        Writer::begin_at(endpoint.name(), String::new(), "etcd", None, format);
+        Writer::begin_at(endpoint.name(), cluster_id, "etcd", index, format);
     let lines = [heading, writer.items(items), writer.end(None)].concat();
     backup.file.write_all(&lines).map_err(unwritten(path))?;
     backup.finish()

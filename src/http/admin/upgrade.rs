@@ -3,7 +3,7 @@
 use actix_web::{HttpResponse, web};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
-use serde_json::json;
+use serde_json::{Value, json};
 
 use crate::http::request::body;
 use crate::http::{ApiError, ClientState};
@@ -25,7 +25,11 @@ struct PostedFloor {
 
 /// `GET /v2/admin/upgrade`.
 pub async fn level(state: web::Data<ClientState>) -> Result<HttpResponse, ApiError> {
-    Ok(show(state.upgrader().level().await?))
+    let upgrader = state.upgrader();
+    let index = upgrader.index().await?;
+    let mut shown = show(upgrader.known_level());
+    shown["index"] = index.into();
+    Ok(HttpResponse::Ok().json(shown))
 }
 
 /// `POST /v2/admin/upgrade`.
@@ -35,7 +39,7 @@ pub async fn raise_level(
 ) -> Result<HttpResponse, ApiError> {
     let PostedLevel { feature_level } = read(payload).await?;
     state.upgrader().raise(Raise::FeatureLevel(feature_level)).await?;
-    Ok(show(feature_level))
+    Ok(HttpResponse::Ok().json(show(feature_level)))
 }
 
 /// `POST /v2/admin/index-floor`.
@@ -48,9 +52,8 @@ pub async fn raise_index_floor(
     Ok(HttpResponse::NoContent().finish())
 }
 
-fn show(level: FeatureLevel) -> HttpResponse {
-    HttpResponse::Ok()
-        .json(json!({ "featureLevel": level, "newestFeatureLevel": FeatureLevel::NEWEST }))
+fn show(level: FeatureLevel) -> Value {
+    json!({ "featureLevel": level, "newestFeatureLevel": FeatureLevel::NEWEST })
 }
 
 async fn read<T: DeserializeOwned>(payload: web::Payload) -> Result<T, ApiError> {
