@@ -63,6 +63,7 @@ pub async fn start_replica(
     let view = actors::Replica(replica.clone());
     let address = view.clone().start();
     let submit = vec![address.clone().recipient()];
+    actix::spawn(feed.clone().keep_prompt(replica.clone(), id));
     let keyspace = ReplicaKeyspace { replica: replica.clone(), actor: address.clone(), feed };
     let service = Service::new(submit, address.clone().recipient())
         .with_replica(Arc::new(view), address.clone().recipient())

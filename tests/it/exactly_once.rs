@@ -292,6 +292,11 @@ fn a_retry_gets_the_first_answer_of_every_kind(protocol: Protocol) {
             assert!(first.ends_with(&body), "{number} {method} {query}: {body} not {first}");
         }
     }
+    if protocol == Protocol::Raft {
+        // As in etcd, the directory outlives its keys. This removes it only if it is empty.
+        let directory = format!("{}/v2/keys/dir?dir=true", cluster.url(0));
+        assert_eq!(ask("DELETE", &directory, "rmdir", "").unwrap().status, 200);
+    }
     // What was deleted is not listed, and its directory is gone.
     for node in 0..3 {
         assert_eq!(get(&format!("{}/v2/keys/dir", cluster.url(node))).status, 404);

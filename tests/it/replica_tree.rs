@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 
-use crate::support::{Cluster, FORM, Protocol, get, request_with, wait_until, write};
+use crate::support::{Cluster, FORM, Protocol, get, request, request_with, wait_until, write};
 
 /// Retries a v2 request through elections, under one idempotency key.
 fn v2(method: &str, node_url: &str, path: &str) -> Value {
@@ -60,13 +60,13 @@ fn a_new_leader_continues_the_countdown() {
 }
 
 #[test]
-fn a_recursive_delete_larger_than_a_segment_survives_a_restart() {
-    // Each key has 15 parents and a lease. The names of these rows take 70 MiB.
+fn a_large_recursive_delete_survives_a_restart() {
+    // The names of the records and leases take about ten commits to remove.
     const KEYS: usize = 1_088;
     const WRITERS: usize = 16;
     let mut cluster = Cluster::start(Protocol::Raft, 1);
     let url = &cluster.url(0);
-    let name = |number: usize| format!("big/{number:04000}{}", "/x".repeat(15));
+    let name = |number: usize| format!("big/{number:04000}/x");
     std::thread::scope(|scope| {
         for writer in 0..WRITERS {
             scope.spawn(move || {
@@ -87,4 +87,15 @@ fn a_recursive_delete_larger_than_a_segment_survives_a_restart() {
     let left = left["node"]["nodes"].as_array().unwrap().iter().map(|node| &node["key"]);
     assert_eq!(Vec::from_iter(left), ["/big0"]);
     assert_eq!(get(&format!("{url}/v2/keys/{}?quorum=false", name(0))).status, 404);
+}
+
+#[test]
+fn an_index_floor_clears_the_watch_history() {
+    let cluster = Cluster::start(Protocol::Raft, 1);
+    let url = &cluster.url(0);
+    v2("PUT", url, "k?value=v");
+    let floor = Some(("application/json", &br#"{"index":1000}"#[..]));
+    let raise = || request("POST", &format!("{url}/v2/admin/index-floor"), floor).unwrap();
+    wait_until("the floor is raised", || raise().status < 300);
+    assert_eq!(v2("GET", url, "k?wait=true&waitIndex=5")["errorCode"], 401);
 }

@@ -69,6 +69,9 @@ pub trait NodesMut: Nodes {
     /// Stores or removes a directory, without its children.
     fn set_directory(&mut self, name: &str, directory: Option<Directory>);
 
+    /// The size of all stored directories, as a listing counts them.
+    fn directory_bytes(&self) -> usize;
+
     /// The lease of a node.
     fn lease(&self, kind: Kind, key: &Key) -> Option<Lease>;
 

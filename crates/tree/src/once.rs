@@ -98,7 +98,9 @@ pub fn write<N: NodesMut>(
     let acts_like_command = write.is_plain()
         && match (&result, result_of(&key, write, outcome.clone(), index)) {
             (Ok(_), Ok(_)) => true,
-            (Err(error), Err(Failure::Rejected(other))) => error.code == other.code,
+            (Err(error), Err(Failure::Rejected(other))) => {
+                error.code == other.code && error.cause == other.cause
+            }
             (Ok(_) | Err(_), _) => false,
         };
     if acts_like_command {

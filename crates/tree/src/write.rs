@@ -5,6 +5,10 @@ use crate::read::{directory, first_missing_parent, get, key_node, not_found, par
 use kv::v2::{Action, Error, ErrorCode, Event, Node, Operation, Ttl, Write};
 use kv::{BadKey, Key, Record};
 
+/// Parents are stored only while all directories take less than this. Clients that never remove
+/// directories would otherwise fill the memory and exceed the limit of a listing.
+const MAX_AUTOMATIC_BYTES: usize = 4 << 20;
+
 /// An event or a rejection, unless storage fails.
 type Written<E> = Result<Result<Event, Error>, E>;
 
@@ -143,13 +147,15 @@ fn store<N: NodesMut>(nodes: &mut N, write: &Write, mut event: Event) -> Result<
     let node = &event.node;
     let (key, index) = (&node.key, node.created_index);
     for parent in parents(key) {
-        if nodes.directory(parent)?.is_none() {
+        if nodes.directory_bytes() < MAX_AUTOMATIC_BYTES && nodes.directory(parent)?.is_none() {
             nodes.set_directory(parent, Some(Directory { index, is_explicit: false }));
         }
     }
     let kind = if node.dir { Kind::Directory } else { Kind::Key };
     match kind {
         Kind::Key => nodes.set_record(key, record_of(node)),
+        // It may have been meant for a key, whose name must stay available.
+        Kind::Directory if write.is_plain() => {}
         Kind::Directory => {
             nodes.set_directory(key.as_str(), Some(Directory { index, is_explicit: true }));
         }

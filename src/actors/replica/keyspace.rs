@@ -7,7 +7,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
 
 use actix::{Addr, Context, Handler, Message};
-use tokio::sync::oneshot;
+use tokio::sync::{Notify, oneshot};
 
 use super::{FAILED_PROPOSALS, Replica, deadline, name_silent};
 use crate::actors::keyspace::{Admission, Keyspace, Reply, TtlCounts};
@@ -21,6 +21,10 @@ use crate::raft::{self, Observer, Store, TREE_LEVEL};
 /// client returns for what it missed.
 const WATCHED_FOR: Duration = Duration::from_secs(60);
 
+/// How often a follower with watchers asks for a read index, and how many times after a change.
+const PROMPT_INTERVAL: Duration = Duration::from_millis(60);
+const PROMPTS: usize = 30;
+
 const STOPPED: &str = "the node stopped before it had a response";
 
 /// Passes the changes of a store to a watch hub.
@@ -30,20 +34,41 @@ pub(crate) struct Feed {
     /// Whether a watch has begun since the last batch of changes.
     has_new_watch: Arc<AtomicBool>,
     watched_at: Option<Instant>,
+    /// Signals a change while there are watchers.
+    activity: Arc<Notify>,
 }
 
 impl Feed {
     /// Starts a hub for a store that is not yet applying entries.
     pub fn attach(store: &mut Store) -> Self {
         let hub = WatchHub::start(store.state().summary().applied.changes);
-        let feed = Feed { hub, has_new_watch: Arc::default(), watched_at: None };
+        let feed =
+            Feed { hub, has_new_watch: Arc::default(), watched_at: None, activity: Arc::default() };
         store.observe(feed.clone());
         feed
+    }
+
+    /// A leader delays entries to followers that serve no reads. So a follower reads while it has
+    /// watchers and keys are changing.
+    pub async fn keep_prompt(self, replica: raft::Replica, id: raft::ReplicaId) {
+        loop {
+            self.activity.notified().await;
+            for _ in 0..PROMPTS {
+                if replica.leader() != Some(id) {
+                    // Only the request matters.
+                    let _ = replica.catch_up(deadline(PROMPT_INTERVAL)).await;
+                }
+                tokio::time::sleep(PROMPT_INTERVAL).await;
+            }
+        }
     }
 }
 
 impl Observer for Feed {
     fn changed(&mut self, events: Vec<Event>) {
+        if self.hub.has_watchers() {
+            self.activity.notify_one();
+        }
         self.hub.publish(events);
     }
 

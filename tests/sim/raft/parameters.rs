@@ -204,6 +204,9 @@ impl Parameters {
         };
         if bug.is_some_and(concerns_ttls) {
             (drawn.clients, drawn.duration) = (0, Duration::ZERO);
+        } else if drawn.coordinates {
+            // Both periods together take about as long as the one of other seeds.
+            drawn.duration /= 4;
         }
         if bug.is_some() {
             // What it shows is not mixed with what other disks do.

@@ -25,6 +25,8 @@ pub struct Application<'a> {
     summary: Summary,
     /// Whether the members have changed.
     pub are_members_changed: bool,
+    /// Whether the last entry raised the index over changes that a recovery may have lost.
+    pub has_skipped: bool,
     rows: Transaction<'a>,
 }
 
@@ -39,13 +41,13 @@ impl<'a> Application<'a> {
         let summary = state.summary();
         let mut rows = Transaction::new(state, &summary, resident, bug);
         rows.needs_previous = needs_previous;
-        Application { summary, are_members_changed: false, rows }
+        Application { summary, are_members_changed: false, has_skipped: false, rows }
     }
 
     /// Whether it must be committed before the next entry. A sweep changes request tables, so it
     /// has to run at the same point of the log on every replica.
     pub fn is_full(&self) -> bool {
-        self.rows.size_bytes() >= MAX_APPLIED_BYTES || self.rows.has_sweep()
+        self.rows.size_bytes() >= MAX_APPLIED_BYTES || self.rows.has_sweep() || self.has_skipped
     }
 
     /// Applies the next entry. Commands have outcomes only where the entry `is_awaited`.
@@ -67,6 +69,7 @@ impl<'a> Application<'a> {
             }
             EntryPayload::Normal(Request::Raise(raise)) => {
                 *level = raise.level().max(*level);
+                self.has_skipped = raise.index_floor() > self.rows.index;
                 self.rows.index = self.rows.index.max(raise.index_floor());
                 Ok(Response::Nothing)
             }

@@ -67,7 +67,7 @@ pub trait Observer: Send + Sync {
     /// These changes have become readable.
     fn changed(&mut self, events: Vec<Event>);
 
-    /// A snapshot has replaced the state: the changes up to `index` are not reported.
+    /// The changes up to `index` are not reported: a snapshot or an index floor skipped them.
     fn skipped_to(&mut self, index: u64);
 
     /// Whether the next events need their previous node even if that costs a disk read.

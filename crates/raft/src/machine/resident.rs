@@ -17,6 +17,8 @@ pub struct Resident {
     pub records: Cache<Record>,
     /// All stored directories.
     pub directories: BTreeMap<String, Directory>,
+    /// The sum of their [`directory_bytes`].
+    pub directory_bytes: usize,
     /// All leases.
     pub leases: BTreeMap<(Kind, Key), Lease>,
 }
@@ -26,13 +28,15 @@ impl Resident {
     pub fn load(view: &DiskView, state: u32) -> Result<Self, StoreError> {
         let directories = named_rows(view, state, DIRECTORY, "");
         let directories = directories.map(|row| row.map(|(key, it)| (key.as_str().into(), it)));
+        let directories: BTreeMap<String, _> = directories.collect::<Result<_, _>>()?;
         let leases = [Kind::Key, Kind::Directory].into_iter().flat_map(|kind| {
             let rows = named_rows(view, state, lease_tag(kind), "");
             rows.map(move |row| row.map(|(key, lease)| ((kind, key), lease)))
         });
         Ok(Resident {
             records: Cache::new(CACHE_BYTES),
-            directories: directories.collect::<Result<_, _>>()?,
+            directory_bytes: directories.keys().map(|name| directory_bytes(name)).sum(),
+            directories,
             leases: leases.collect::<Result<_, _>>()?,
         })
     }
@@ -41,4 +45,9 @@ impl Resident {
     pub fn leases(&self) -> impl Iterator<Item = (Kind, Key, Lease)> {
         self.leases.iter().map(|((kind, key), lease)| (*kind, key.clone(), *lease))
     }
+}
+
+/// What a directory counts towards the budget. Replicas must agree on it.
+pub fn directory_bytes(name: &str) -> usize {
+    64 + name.len()
 }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde::Serialize;
 
 use super::request_tables::{ABSENT_KEYS, RequestTables};
-use super::resident::Resident;
+use super::resident::{Resident, directory_bytes};
 use super::rows::{DIRECTORY, TREE_LEVEL, end_of, lease_tag, record, record_key, tagged};
 use super::state::{State, Summary};
 use super::sweep::Sweep;
@@ -216,11 +216,17 @@ impl NodesMut for Transaction<'_> {
     }
 
     fn set_directory(&mut self, name: &str, directory: Option<Directory>) {
-        match directory {
+        let previous = match directory {
             Some(directory) => self.resident.directories.insert(name.into(), directory),
             None => self.resident.directories.remove(name),
         };
+        self.resident.directory_bytes += directory.map_or(0, |_| directory_bytes(name));
+        self.resident.directory_bytes -= previous.map_or(0, |_| directory_bytes(name));
         self.set_row(tagged(DIRECTORY, name), directory);
+    }
+
+    fn directory_bytes(&self) -> usize {
+        self.resident.directory_bytes
     }
 
     fn lease(&self, kind: Kind, key: &Key) -> Option<Lease> {
@@ -243,11 +249,13 @@ impl NodesMut for Transaction<'_> {
 
     fn clear_below(&mut self, name: &str) {
         let Some((from, to)) = below(name) else { return };
-        let Resident { directories, leases, .. } = self.resident;
+        let Resident { directories, directory_bytes: total, leases, .. } = self.resident;
         self.effects.needs_isolation = true;
         self.effects.sweep.clear(from.as_str().into());
         self.effects.sweep.clear(tagged(DIRECTORY, from.as_str()));
-        directories.extract_if(from.to_string()..to.to_string(), |_, _| true).for_each(drop);
+        for (name, _) in directories.extract_if(from.to_string()..to.to_string(), |_, _| true) {
+            *total -= directory_bytes(&name);
+        }
         for kind in [Kind::Key, Kind::Directory] {
             self.effects.sweep.clear(tagged(lease_tag(kind), from.as_str()));
             let ended = leases.extract_if((kind, from.clone())..(kind, to.clone()), |_, _| true);

@@ -31,7 +31,7 @@ impl Store {
             let response = batch.apply(entry, responder.is_some())?;
             answers.extend(responder.map(|responder| (responder, response)));
         }
-        let are_members_changed = batch.are_members_changed;
+        let Application { are_members_changed, has_skipped, .. } = batch;
         let (summary, effects) = batch.finish();
         let Effects { mut writes, sweep, leases, events, needs_isolation } = effects;
         if summary.level > self.state.feature_level() {
@@ -54,7 +54,7 @@ impl Store {
         if !sweep.is_empty() {
             finish_sweep(&self.disk, summary.state_number, &mut self.resident.records)?;
         }
-        let applied = summary.applied.index();
+        let (applied, index) = (summary.applied.index(), summary.applied.changes);
         let expired = events.iter().filter(|event| event.action == Action::Expire).count();
         self.state.advance(summary, |expiry, now| {
             expiry.expired += expired as u64;
@@ -63,6 +63,9 @@ impl Store {
         // Before any response, so that a watch that follows a write does not report that write.
         if let Some(observer) = &mut self.observer {
             observer.changed(events);
+            if has_skipped {
+                observer.skipped_to(index);
+            }
         }
         self.state.wake(applied);
         answers.into_iter().for_each(|(responder, response)| responder.send(response));

@@ -96,12 +96,13 @@ fn directories_follow_etcd_and_keys_may_lie_below_keys() {
         (Set, "x/y", "", Ok("x/ x/y")),
         (Delete, "x/y", "", Ok("x/")),
         (Delete, "x", "", Err((NotAFile, "/x"))),
+        (Update, "x", "", Ok("x/")),
         (Create, "x", "", Ok("x")),
         (Set, "x", "dir", Ok("x/")),
         (Set, "x", "", Err((NotAFile, "/x"))),
         (Create, "x", "dir", Err((NodeExists, "/x"))),
-        (CreateInOrder, "x", "", Ok("x/ x/00000000000000000010")),
-        (Set, "x.y/z", "", Ok("x.y/ x.y/z x/ x/00000000000000000010")),
+        (CreateInOrder, "x", "", Ok("x/ x/00000000000000000011")),
+        (Set, "x.y/z", "", Ok("x.y/ x.y/z x/ x/00000000000000000011")),
     ];
     for (operation, name, options, expected) in steps {
         let (write, before) = (request(operation, name, options), store.state.hash().unwrap().hash);
@@ -197,6 +198,7 @@ fn the_rows_do_not_depend_on_batching_or_restarts() {
         commands.chunks(1).for_each(|command| apply(&mut single, command));
         assert_eq!(batched.state.hash().unwrap(), restarted.state.hash().unwrap());
         assert_eq!(batched.state.ttl_count(), restarted.state.ttl_count());
+        assert_eq!(batched.resident.directory_bytes, restarted.resident.directory_bytes);
         assert_eq!(names(&batched, true), names(&single, true));
     }
 }
@@ -261,4 +263,16 @@ fn the_highest_index_covers_unapplied_writes() {
     let highest = store.highest_index().unwrap();
     store.apply(vec![(entry, None)]).unwrap();
     assert_eq!((highest, store.state.summary().applied.changes), (4, 4));
+}
+
+#[test]
+fn abandoned_parents_stay_within_their_budget() {
+    let mut store = open(&SimulatedDirectory::default());
+    for number in 0..100 {
+        let name = format!("{number:04000}{}", "/x".repeat(16));
+        apply(&mut store, &[write(Set, &name, ""), write(Delete, &name, "")]);
+    }
+    assert_eq!(store.resident.directory_bytes >> 20, 4);
+    apply(&mut store, &[write(Set, "a/b", "")]);
+    assert!(store.state.get_node(&key("a")).unwrap().value.dir);
 }
