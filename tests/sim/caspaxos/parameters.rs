@@ -230,6 +230,7 @@ impl Parameters {
                 (self.fault, self.crash_point) = (None, 0.0);
                 (self.network.loss, self.network.slow) = (0.0, 0.0);
                 (self.clients, self.keys, self.think) = (2, 3, Span(0, 60_000));
+                self.changes.iter_mut().for_each(|changes| changes.pause = Span(500, 10_000));
             }
             Focus::DiskLoss => {
                 self.network.loss = *pick(random, &[0.0, 0.01, 0.05]);

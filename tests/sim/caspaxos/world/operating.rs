@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use caspaxos::{
-    AcceptorId, Caller, CommandId, Configuration, Epoch, Event, ListKind, ListRequest,
+    AcceptorId, Caller, CommandId, Configuration, Epoch, Event, Fence, ListKind, ListRequest,
     MembershipRequest, ReconfigurationError, Reply, Request, Token,
 };
 use identity::{FeatureLevel, Raise};
@@ -366,10 +366,17 @@ impl World {
         if configuration.acceptors().any(|member| member == id) {
             return Ok(());
         }
+        let configuration = Some(configuration.clone());
+        let fence = Fence { epoch: caller.epoch, configuration, ..Fence::default() };
+        let raise = caller.call(Request::Membership(MembershipRequest::RaiseFence { fence }));
         let call = caller.call(Request::Membership(MembershipRequest::Wipe));
         let acceptor = self.names.iter().position(|name| name == id).expect("it is listed");
         self.statistics.wipes += 1;
         let token = Token { key: Key::configuration(), round: 0 };
+        if self.flaw == Flaw::Nothing {
+            // As a node does when an acceptor that missed a step rejects the wipe.
+            self.on_request(self.operator_index(), 0, acceptor, token.clone(), raise)?;
+        }
         self.on_request(self.operator_index(), 0, acceptor, token, call)
     }
 
