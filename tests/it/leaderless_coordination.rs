@@ -93,7 +93,7 @@ fn ttls_are_shown_refreshed_and_cleared([a, b, c]: &[Client; 3]) {
 }
 
 /// Patroni passes the index of a listing, which the leader key may never reach.
-fn a_key_watch_resumes_from_a_listing([a, b, _]: &[Client; 3]) {
+fn a_key_watch_resumes_from_a_listing([a, b, c]: &[Client; 3]) {
     a.write("PUT", "p/leader?value=one&ttl=1000");
     (0..8).for_each(|n| drop(a.write("PUT", &format!("p/status?value={n}"))));
     let wait = || format!("p/leader?wait=true&waitIndex={}", b.list("p").0);
@@ -103,6 +103,8 @@ fn a_key_watch_resumes_from_a_listing([a, b, _]: &[Client; 3]) {
     let listed_before = wait();
     a.write("DELETE", "p/leader?prevValue=one");
     assert_eq!(body(b.get(&listed_before))["action"], "compareAndDelete");
+    // This node has not seen the listing.
+    assert_eq!(body(c.get(&listed_before))["action"], "compareAndDelete");
 }
 
 /// All new keys have the same index, which is below that of the listing.
@@ -134,7 +136,11 @@ fn a_cursor_shows_a_recursive_delete_at_another_node([a, b, c]: &[Client; 3]) {
         a.write("PUT", &format!("{key}?value=v"));
     }
     let (mut cursor, mut deleted) = (a.list("r").1, Vec::new());
-    assert_eq!(b.write("DELETE", "r?recursive=true")["node"]["dir"], true);
+    assert_eq!(b.send("DELETE", "r?recursive=true", "once").status, 400);
+    wait_until("the directory is deleted", || {
+        let url = format!("{}/r?recursive=true", b.base);
+        [200, 404].contains(&request_with("DELETE", &url, &[], None).unwrap().status)
+    });
     for _ in 0..2 {
         let event = body(c.get(&format!("r?wait=true&recursive=true&cursor={cursor}")));
         cursor = event["cursor"].as_str().unwrap().to_owned();

@@ -133,7 +133,7 @@ impl ProposerKeyspace {
         let mut highest_index = None;
         let result = match self.delete_below(&write, &admission, &mut highest_index).await {
             Ok(()) => self.acceptors.shards().write(&write, &admission).await,
-            Err(refusal) => Err(refusal.into()),
+            Err(failure) => Err(failure),
         };
         match (result, highest_index) {
             (result, None) => result,
@@ -154,12 +154,16 @@ impl ProposerKeyspace {
         write: &Write,
         admission: &Admission,
         highest_index: &mut Option<u64>,
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), Failure> {
         let (prefix, mut after) = (format!("{}/", write.name), None);
         loop {
             let (keys, end) = self.acceptors.live_keys(&prefix, after).await?;
+            if write.request_id.is_some() && !keys.is_empty() {
+                let why = "a recursive delete is not atomic on CASPaxos; omit the Idempotency-Key";
+                return Err(Error::new(ErrorCode::InvalidField, why, 0).into());
+            }
             let deletes = stream::iter(keys).map(|key| {
-                let delete = Submission::new(Command::Delete, write.request_id.clone());
+                let delete = Command::Delete.into();
                 self.acceptors.shards().submit(key, delete, Lifetime::Permanent, Some(admission))
             });
             let mut deletes = deletes.buffer_unordered(CONCURRENT_DELETES);

@@ -44,6 +44,12 @@ struct Claim {
     sent_at: Instant,
 }
 
+impl Claim {
+    fn is_awaited(&self, now: Instant) -> bool {
+        self.clients > 0 && now < self.sent_at + GRACE
+    }
+}
+
 #[derive(Clone)]
 pub struct Bookmarks {
     /// Listings in key order, by the sums of their digests.
@@ -106,7 +112,7 @@ impl Bookmarks {
     pub fn claim(&mut self, name: &str, bookmark: &Bookmark, clients: usize, now: Instant) {
         let (key, state) = ((name.into(), bookmark.index), bookmark.state.clone());
         let mut claims = self.by_index.remove(&key).unwrap_or_default();
-        claims.retain(|claim| claim.clients > 0 && now < claim.sent_at + GRACE);
+        claims.retain(|claim| claim.is_awaited(now));
         match claims.iter_mut().find(|claim| claim.state.digest == state.digest) {
             Some(claim) => {
                 let clients = MAX_CLAIMS.min(claim.clients + clients);
@@ -129,6 +135,12 @@ impl Bookmarks {
         }
     }
 
+    /// Whether some client has yet to resume from a bookmark.
+    pub fn is_awaited(&self, name: &str, bookmark: &Bookmark, now: Instant) -> bool {
+        let mut claims = self.by_index.get(&(name.into(), bookmark.index)).into_iter().flatten();
+        claims.any(|claim| claim.state.digest == bookmark.state.digest && claim.is_awaited(now))
+    }
+
     /// What `wait_index` means on this connection. Clients pass an index or its successor.
     pub fn of_connection(&self, connection: u64, name: &str, wait_index: u64) -> Option<Bookmark> {
         let bookmark = self.by_connection.get(&(name.into(), connection))?;
@@ -139,7 +151,7 @@ impl Bookmarks {
     pub fn of_index(&self, name: &str, wait_index: u64, now: Instant) -> Option<Bookmark> {
         [wait_index.saturating_sub(1), wait_index].into_iter().find_map(|index| {
             let claims = self.by_index.get(&(name.into(), index))?;
-            let awaited = claims.iter().find(|it| it.clients > 0 && now < it.sent_at + GRACE);
+            let awaited = claims.iter().find(|it| it.is_awaited(now));
             Some(Bookmark { index, state: awaited.or(claims.last())?.state.clone() })
         })
     }

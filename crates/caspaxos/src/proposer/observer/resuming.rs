@@ -15,6 +15,9 @@ use kv::v2::{Error, ErrorCode, Indexed, Since, Watch};
 pub enum Position {
     /// The written index of its key; `None` if the current version is news.
     Key(Option<u64>),
+    /// The client may not have seen this written index. Unless the key changes soon after the
+    /// given time, its current version is reported. The delay keeps clients from spinning.
+    Uncertain(u64, Instant),
     /// The state of its directory, and the index by which the client knows that state.
     Tree(Bookmark),
 }
@@ -55,8 +58,20 @@ impl Resuming<'_> {
         // An index that the key has not reached comes from a listing.
         let is_foreign = wait_index > index + 1;
         let listing = self.listing_above(key, wait_index, is_foreign);
+        let possible =
+            self.listing_above(key, wait_index, true).filter(|(name, bookmark, listed)| {
+                let is_awaited = self.bookmarks.is_awaited(name, bookmark, self.now);
+                is_awaited && bookmark.index == index && *listed != known.fingerprint
+            });
         if !self.is_current && (is_foreign || listing.is_some() || written == 0) {
             return None;
+        }
+        if listing.is_none() && written > 0 && (is_foreign || possible.is_some()) {
+            possible
+                .iter()
+                .for_each(|(name, bookmark, _)| self.bookmarks.release(0, name, bookmark));
+            let position = Position::Uncertain(written, self.now);
+            return Some(Ok((position, Indexed::new((), index, None))));
         }
         let is_missed = match listing {
             Some((name, bookmark, listed)) if listed != known.fingerprint => {
@@ -78,11 +93,11 @@ impl Resuming<'_> {
         &self,
         key: &'k Key,
         wait_index: u64,
-        is_foreign: bool,
+        any_client: bool,
     ) -> Option<(&'k str, Bookmark, u64)> {
         parents(key).find_map(|name| {
             let own = self.bookmarks.of_connection(self.watch.connection, name, wait_index);
-            let any = || self.bookmarks.of_index(name, wait_index, self.now).filter(|_| is_foreign);
+            let any = || self.bookmarks.of_index(name, wait_index, self.now).filter(|_| any_client);
             let bookmark = own.or_else(any)?;
             let listed = self.bookmarks.snapshot(&bookmark.state)?;
             let found = listed.binary_search_by(|each| each.key.cmp(key));

@@ -211,6 +211,7 @@ impl Watching {
         }
         if context.now >= self.swept_at + self.settings.timeout {
             self.sweep(feeds, context.now);
+            self.report_uncertain(context.now);
         }
     }
 
@@ -238,6 +239,17 @@ impl Watching {
         true
     }
 
+    fn report_uncertain(&mut self, now: Instant) {
+        for (id, watcher) in &mut self.watchers {
+            if let Some(Position::Uncertain(_, since)) = watcher.position
+                && now >= since + self.settings.timeout * 2
+            {
+                watcher.position = Some(Position::Key(None));
+                self.notices.push(Notice::Changed(*id));
+            }
+        }
+    }
+
     /// Stops mirroring what nobody watches.
     fn sweep(&mut self, feeds: &mut Following, now: Instant) {
         self.swept_at = now;
@@ -256,6 +268,12 @@ impl Watching {
         let Watcher { watch, scope, position } = self.watchers.get_mut(&id)?;
         let bookmark = match position.as_mut()? {
             Position::Tree(bookmark) => bookmark,
+            &mut Position::Uncertain(seen, _) => {
+                let (_, change) = scope.select(&self.mirror.keys).next()?;
+                let written = Some(change.after.written_index()).filter(|it| *it != seen)?;
+                *position = Some(Position::Key(Some(written)));
+                return Some((change.clone(), None));
+            }
             Position::Key(seen) => {
                 let (_, change) = scope.select(&self.mirror.keys).next()?;
                 let written = change.after.written_index();
