@@ -185,6 +185,10 @@ impl LocalView for Replica {
         self.0.has_caught_up()
     }
 
+    fn level_due(&self) -> Option<FeatureLevel> {
+        self.0.level_due()
+    }
+
     fn feature_level(&self) -> FeatureLevel {
         self.0.state().feature_level()
     }

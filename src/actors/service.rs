@@ -111,6 +111,11 @@ pub trait LocalView: Send + Sync {
         true
     }
 
+    /// The level of a new cluster, until it has applied that.
+    fn level_due(&self) -> Option<FeatureLevel> {
+        None
+    }
+
     /// The feature level that it has applied.
     fn feature_level(&self) -> FeatureLevel {
         FeatureLevel::BASE
@@ -201,6 +206,10 @@ impl Service {
 
     pub(crate) fn with_raises(self, raise: Recipient<RaiseNumber>) -> Self {
         Service { raise: Some(raise), ..self }
+    }
+
+    pub(super) fn level_due(&self) -> Option<FeatureLevel> {
+        self.replica.as_ref()?.view.level_due()
     }
 
     pub(super) fn replica_level(&self) -> FeatureLevel {

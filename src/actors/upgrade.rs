@@ -46,6 +46,11 @@ impl Upgrader<'_> {
     pub async fn index(&self) -> Result<u64, Refusal> {
         let absent = Key::try_from("\0absent").expect("a constant");
         let Some(acceptors) = self.acceptors else {
+            let index = self.service.submit(absent.clone(), Command::Get).await?.index;
+            let Some(level) = self.service.level_due() else { return Ok(index) };
+            // A new cluster can serve reads before its first leader has committed its level.
+            let raised = self.service.raise(Raise::FeatureLevel(level)).await;
+            raised.map_err(|error| Refusal::Failed(format!("the cluster is starting: {error}")))?;
             return Ok(self.service.submit(absent, Command::Get).await?.index);
         };
         let collected = acceptors.service().submit(absent, Command::Get).await?.index;

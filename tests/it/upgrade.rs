@@ -19,6 +19,7 @@ use crate::support::{
 
 on_both_protocols! {
     a_rolling_restart_fails_no_request
+    the_first_request_may_use_the_newest_features
 }
 
 fn a_rolling_restart_fails_no_request(protocol: Protocol) {
@@ -33,6 +34,18 @@ fn a_rolling_restart_fails_no_request(protocol: Protocol) {
     }
     load.wait_for_answers(100);
     load.finish_and_check(&cluster);
+}
+
+fn the_first_request_may_use_the_newest_features(protocol: Protocol) {
+    let address = own_address();
+    let mut cluster = Cluster::prepare(protocol, &file_at(&address, protocol, 3), address);
+    (0..3).for_each(|node| cluster.launch(node));
+    let url = format!("{}/v2/keys/k?value=v&ttl=100", cluster.url(0));
+    wait_until("the key is written", || {
+        let Ok(response) = request("PUT", &url, None) else { return false };
+        assert_ne!(response.status, 409, "{}", response.text());
+        response.status < 300
+    });
 }
 
 fn level(cluster: &Cluster, node: usize) -> u64 {

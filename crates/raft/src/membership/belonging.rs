@@ -319,6 +319,12 @@ impl Replica {
         Publication { id, nonce: self.nonce(), profile }
     }
 
+    /// The level that the cluster was bootstrapped at, if this replica has not applied it yet.
+    pub fn level_due(&self) -> Option<FeatureLevel> {
+        let Belonging { cluster, founders } = lock(&self.log).belonging.clone()?;
+        self.founding_level(cluster, &founders).filter(|level| *level > self.state.feature_level())
+    }
+
     /// Appends the note of a member.
     pub(crate) async fn publish(
         &self,
@@ -328,8 +334,7 @@ impl Replica {
         if let Some(refusal) = self.state.members().refusal_of(&publication) {
             return Ok(Ok(refusal));
         }
-        let belonging = lock(&self.log).belonging.clone();
-        if let Some(level) = belonging.and_then(|it| self.founding_level(it.cluster, &it.founders))
+        if let Some(level) = self.level_due()
             && let Err(error) = self.append_raise(Raise::FeatureLevel(level), deadline).await?
         {
             return Ok(Err(Refusal::Failed(error.to_string())));
