@@ -80,6 +80,7 @@ impl Replica {
             let why = format!("no space is left on the disk of {full}");
             return Ok(Err(Refusal::Full(why)));
         }
+        self.thrifty.note_queued(true);
         let (written, result) = oneshot::channel();
         // Nobody takes it when the replica has stopped.
         let _ = self.writes.send(WaitingWrite { command, deadline, written });
@@ -131,6 +132,7 @@ impl Replica {
     }
 
     async fn append(self, group: Vec<WaitingWrite>) {
+        self.thrifty.note_queued(false);
         let Some(deadline) = group.iter().map(|waiting| waiting.deadline).max() else { return };
         let split = |waiting: WaitingWrite| (waiting.command, waiting.written);
         let (commands, writers): (Vec<_>, Vec<_>) = group.into_iter().map(split).unzip();

@@ -8,9 +8,10 @@
 //! committed to be applied there.
 //!
 //! A new commit index waits as long for entries to go with, to any follower that serves no
-//! reads.
+//! reads, and to all of them while commands are queued for the next entry.
 
 use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -37,6 +38,7 @@ pub struct Thrifty {
     own: ReplicaId,
     members: Box<dyn Fn() -> Arc<Members> + Send + Sync>,
     followers: Mutex<BTreeMap<ReplicaId, Follower>>,
+    has_queued_commands: AtomicBool,
 }
 
 #[derive(Default)]
@@ -76,7 +78,12 @@ impl Thrifty {
         members: impl Fn() -> Arc<Members> + Send + Sync + 'static,
     ) -> Arc<Thrifty> {
         let followers = Mutex::default();
-        Arc::new(Thrifty { own, members: Box::new(members), followers })
+        Arc::new(Thrifty {
+            own,
+            members: Box::new(members),
+            followers,
+            has_queued_commands: false.into(),
+        })
     }
 
     /// Whether entries may wait: enough voters before their follower answer
@@ -120,12 +127,17 @@ impl Thrifty {
         let mut message = messages.next().await?;
         let now = Instant::now();
         while message.entries.is_empty()
-            && !self.serves_reads(now, to)
+            && (self.has_queued_commands.load(Ordering::Relaxed) || !self.serves_reads(now, to))
             && let Ok(Some(next)) = timeout_at(now + MAX_DELAY, messages.next()).await
         {
             message = next;
         }
         Some(message)
+    }
+
+    /// Whether commands wait for the next entry.
+    pub fn note_queued(&self, is_any: bool) {
+        self.has_queued_commands.store(is_any, Ordering::Relaxed);
     }
 
     /// Entries go to their follower.
@@ -215,6 +227,8 @@ mod tests {
         assert_eq!(next(&[0]).await, (0, MAX_DELAY));
         thrifty.note_reader(Instant::now(), 2);
         assert_eq!(next(&[0]).await, (0, Duration::ZERO), "its reads wait for it");
+        thrifty.note_queued(true);
+        assert_eq!(next(&[0, 1]).await, (1, Duration::ZERO), "the next entry carries it");
     }
 
     #[test]
