@@ -208,6 +208,8 @@ impl Proposer {
         for effect in effects.drain(..) {
             match effect {
                 Effect::Send { to, token, call, may_wait } => {
+                    // Watchers here suggest watchers at the other nodes, which wait for this accept.
+                    let may_wait = may_wait && self.watchers.is_empty();
                     self.links[&to].send(CallId::Round(token), call, may_wait);
                 }
                 Effect::SetTimer { token, after } if token.key.is_reserved() => {
