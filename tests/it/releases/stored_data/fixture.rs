@@ -27,6 +27,8 @@ pub type Expected = BTreeMap<String, Option<Record>>;
 pub struct Record {
     sha256: String,
     modified_index: u64,
+    #[serde(default)]
+    has_ttl: bool,
 }
 
 #[derive(Deserialize)]
