@@ -104,11 +104,17 @@ impl Suite {
         let connection = Connection::new(first, self.plan.request_timeout);
         let mut connection = others.iter().fold(connection, |all, url| all.with_other(url));
         let keys = self.recorder().written().cloned().collect::<Vec<_>>();
-        for key in keys {
+        for key in &keys {
             if let Err(error) = connection.delete(key.as_str()).await {
                 log::warn!("{key} and the keys beside it are not deleted: {error}");
-                break;
+                return revived.map(|_| ());
             }
+        }
+        // On Raft a directory outlives its keys.
+        if let Some((directory, _)) = keys.first().and_then(|key| key.as_str().rsplit_once('/'))
+            && let Err(error) = connection.delete_directory(directory).await
+        {
+            log::debug!("directory {directory} was not deleted: {error}");
         }
         revived.map(|_| ())
     }
