@@ -205,6 +205,7 @@ pub fn check_values(url: &str, expected: &Expected) -> BTreeMap<String, u64> {
         let path = format!("/{key}");
         let node = listed.remove(&*path).unwrap_or(&Value::Null);
         assert!(!node.is_null() || path.contains("/_"), "{url}: {key} is not listed");
+        assert_eq!(node["ttl"].is_u64(), record.has_ttl, "{url}: {key}");
         // Only hidden keys and binary values need requests of their own.
         let text = node["value"].as_str().filter(|text| text.is_ascii());
         let value = text.map_or_else(|| read(key, 200), Vec::from);
