@@ -1,0 +1,3 @@
+//! Generates the messages from `proto/`.
+
+fn main() {}

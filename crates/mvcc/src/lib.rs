@@ -1,0 +1,1 @@
+//! The etcd v3 keyspace as a pure state machine.
