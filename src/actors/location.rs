@@ -65,10 +65,8 @@ impl FromStr for Location {
         };
         let transient = server.strip_suffix(TRANSIENT);
         let server = transient.unwrap_or(server);
-        let bad = || format!("{text:?} is not {REDIS}HOST:PORT");
-        let (host, port) = server.rsplit_once(':').ok_or_else(bad)?;
-        let host = host.strip_prefix('[').and_then(|host| host.strip_suffix(']')).unwrap_or(host);
-        let address = RedisAddress::checked(host, port.parse().map_err(|_| bad())?)?;
+        let address =
+            server.parse().map_err(|why| format!("{text:?} is not {REDIS}HOST:PORT: {why}"))?;
         Ok(Location::Redis { address, is_transient: transient.is_some() })
     }
 }

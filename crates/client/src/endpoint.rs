@@ -4,6 +4,7 @@ use std::fmt;
 use std::str::FromStr;
 
 use awc::http::Uri;
+use awc::http::uri::Authority;
 
 use super::security::usual_scheme;
 
@@ -36,7 +37,8 @@ impl Endpoint {
     /// A node with this name at this address, `http://HOST:PORT`, `https://HOST:PORT` or
     /// `HOST:PORT`; a slash at the end is allowed.
     pub fn new(name: &str, address: &str) -> Result<Endpoint, BadEndpoint> {
-        let url = base_url(address)?;
+        let (scheme, authority) = parse_address(address)?;
+        let url = format!("{scheme}://{authority}");
         let is_plain = |c: char| c.is_alphanumeric() || "[].:-_".contains(c);
         if name.is_empty() || !name.chars().all(is_plain) {
             return Err(BadEndpoint::Name { name: name.to_owned() });
@@ -55,20 +57,23 @@ impl Endpoint {
     }
 }
 
-fn base_url(address: &str) -> Result<String, BadEndpoint> {
+/// Uses the HTTP client's own parser, which unlike the URL Standard allows IPv6 zone IDs.
+fn parse_address(address: &str) -> Result<(&'static str, Authority), BadEndpoint> {
     let bad = || BadEndpoint::Address { url: address.to_owned() };
-    let (scheme, authority) = match address.split_once("://") {
-        Some((scheme @ ("http" | "https"), authority)) => (scheme, authority),
-        _ => (usual_scheme(), address),
+    let text = address.strip_suffix('/').unwrap_or(address);
+    let uri: Uri = text.parse().map_err(|_| bad())?;
+    let scheme = match uri.scheme_str() {
+        Some("http") => "http",
+        Some("https") => "https",
+        Some(_) => return Err(bad()),
+        None => usual_scheme(),
     };
-    let authority = authority.strip_suffix('/').unwrap_or(authority);
-    if authority.contains(['/', '?', '#', '@']) {
-        return Err(bad());
-    }
-    let url = format!("{scheme}://{authority}");
-    let uri: Uri = url.parse().map_err(|_| bad())?;
-    let host_is_there = uri.host().is_some_and(|host| !host.is_empty());
-    if host_is_there && uri.port_u16().is_some_and(|port| port > 0) { Ok(url) } else { Err(bad()) }
+    let authority = uri.authority().ok_or_else(bad)?;
+    let is_bare = text == authority.as_str() || text == format!("{scheme}://{authority}");
+    let is_complete = !authority.host().is_empty() && uri.port_u16().is_some_and(|port| port > 0);
+    (is_bare && is_complete && !text.contains('@'))
+        .then(|| (scheme, authority.clone()))
+        .ok_or_else(bad)
 }
 
 /// `NAME=ADDRESS`, or an address alone, which is then named by its host and
@@ -80,9 +85,8 @@ impl FromStr for Endpoint {
         if let Some((name, address)) = text.split_once('=') {
             return Endpoint::new(name, address);
         }
-        let url = base_url(text)?;
-        let (_, name) = url.split_once("://").expect("it has a scheme");
-        Endpoint::new(name, &url)
+        let (_, authority) = parse_address(text)?;
+        Endpoint::new(authority.as_str(), text)
     }
 }
 
@@ -104,6 +108,7 @@ mod tests {
             ("http://localhost:80/", "localhost:80", "http://localhost:80"),
             ("localhost:8001", "localhost:8001", "http://localhost:8001"),
             ("https://node-1:8001", "node-1:8001", "https://node-1:8001"),
+            ("n1=[fe80::1%2]:1/", "n1", "http://[fe80::1%2]:1"),
             ("[::1]:8001", "[::1]:8001", "http://[::1]:8001"),
         ] {
             let endpoint: Endpoint = text.parse().unwrap();

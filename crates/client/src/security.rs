@@ -7,6 +7,8 @@ use std::path::PathBuf;
 use std::sync::{Arc, PoisonError, RwLock};
 use std::time::Duration;
 
+use address::Address;
+use awc::http::Uri;
 use tls::{Files, Tls, TlsError};
 
 /// The authority whose nodes are trusted: a file in PEM.
@@ -57,8 +59,8 @@ fn prepared() -> impl Deref<Target = Prepared> {
 /// Where a node asks another one that was said to be at this URL. All nodes of a
 /// cluster have certificates, or none; those that have them always speak TLS.
 pub fn peer_url(url: &str) -> String {
-    match url.strip_prefix("http://") {
-        Some(authority) if prepared().tls.is_some() => format!("https://{authority}"),
+    match Address::parse(url) {
+        Some(address) if prepared().tls.is_some() => format!("https://{}", address.authority()),
         _ => url.to_owned(),
     }
 }
@@ -98,11 +100,14 @@ pub(super) fn authorization(url: &str) -> Option<String> {
     Some(format!("Bearer {token}"))
 }
 
+/// Uses the HTTP client's own parser, so that both agree on the host.
 fn stays_secret(url: &str) -> bool {
-    let Some(authority) = url.strip_prefix("http://") else { return true };
-    let host = authority.rsplit_once(':').map_or(authority, |(host, _)| host);
+    let Ok(uri) = url.parse::<Uri>() else { return false };
+    let host = uri.host().unwrap_or_default();
     let address: Result<IpAddr, _> = host.trim_matches(['[', ']']).parse();
-    host == "localhost" || address.is_ok_and(|address| address.is_loopback())
+    uri.scheme_str() == Some("https")
+        || host == "localhost"
+        || address.is_ok_and(|address| address.is_loopback())
 }
 
 /// How nodes are asked whose address does not say it.

@@ -5,6 +5,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::num::NonZeroU16;
 use std::str::FromStr;
 
+use ::address::Address;
 use serde::de::{Deserializer, Error};
 use serde::{Deserialize, Serialize};
 
@@ -94,6 +95,22 @@ impl RedisAddress {
     }
 }
 
+/// Parses `HOST:PORT`.
+impl FromStr for RedisAddress {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        if let Some(address) = Address::parse(&format!("redis://{text}")) {
+            return RedisAddress::checked(&address.host, address.port);
+        }
+        // Redis prints IPv6 addresses without brackets (`::1:6379`), which no URL allows.
+        let (host, port) = text.rsplit_once(':').ok_or("use HOST:PORT")?;
+        let host = host.strip_prefix('[').and_then(|host| host.strip_suffix(']')).unwrap_or(host);
+        let port = port.parse().map_err(|_| format!("{port:?} is not a port; use 1 to 65535"))?;
+        RedisAddress::checked(host, port)
+    }
+}
+
 impl fmt::Display for RedisAddress {
     /// `host:port`; an IPv6 host stands in brackets.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -131,24 +148,13 @@ impl FromStr for HttpUrl {
 }
 
 fn parse_url(text: &str) -> Option<HttpUrl> {
-    let (scheme, authority) = text.split_once("://")?;
-    let is_tls = match scheme {
+    let Address { scheme, host, port, .. } = Address::parse(text)?;
+    let is_tls = match scheme.as_str() {
         "http" => false,
         "https" => true,
         _ => return None,
     };
-    let (host, port) = authority.rsplit_once(':')?;
-    let all_digits = !port.is_empty() && port.bytes().all(|byte| byte.is_ascii_digit());
-    let port = if all_digits { port.parse().ok().filter(|&port| port != 0)? } else { return None };
-    let host = match host.strip_prefix('[') {
-        Some(rest) => {
-            let address = rest.strip_suffix(']')?;
-            address.parse::<std::net::Ipv6Addr>().ok()?;
-            address
-        }
-        None => Some(host).filter(|host| is_host_name(host))?,
-    };
-    Some(HttpUrl { is_tls, host: host.to_owned(), port })
+    (port != 0 && check_host(&host).is_ok()).then_some(HttpUrl { is_tls, host, port })
 }
 
 impl HttpUrl {

@@ -21,7 +21,7 @@ pub fn leader(api: Api, cluster: &Cluster) -> Option<usize> {
 /// What a ZooKeeper server answers to the one word that it serves everybody.
 fn server_state(url: &str) -> Option<String> {
     const TIMEOUT: Duration = Duration::from_secs(2);
-    let address = url.strip_prefix("http://")?.parse().ok()?;
+    let address = address::Address::parse(url)?.authority().parse().ok()?;
     let mut stream = TcpStream::connect_timeout(&address, TIMEOUT).ok()?;
     stream.set_read_timeout(Some(TIMEOUT)).ok()?;
     stream.write_all(b"srvr").ok()?;

@@ -46,7 +46,9 @@ impl Member {
     /// Whether a URL leads to its listener. How it is spoken to does not count: nodes that
     /// have certificates use them, whatever was said when one was added.
     pub fn is_at(&self, url: &str) -> bool {
-        let authority = |url: &str| url.split_once("://").map(|(_, it)| it.to_owned());
+        let authority = |url: &str| {
+            address::Address::parse(url).map_or_else(|| url.to_owned(), |url| url.authority())
+        };
         authority(&self.peer_url) == authority(url)
     }
 }

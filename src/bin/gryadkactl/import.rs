@@ -31,7 +31,7 @@ pub struct Arguments {
     #[structopt(flatten)]
     cluster: ClusterFile,
     /// The Redis address (HOST:PORT) of every source acceptor
-    #[structopt(name = "ACCEPTOR", required = true, parse(try_from_str = address))]
+    #[structopt(name = "ACCEPTOR", required = true)]
     acceptors: Vec<RedisAddress>,
     /// Number of source acceptors that must respond (default: a majority)
     #[structopt(long, value_name = "N")]
@@ -42,13 +42,6 @@ pub struct Arguments {
     /// Request timeout (default: 10s)
     #[structopt(long, value_name = "TIME", parse(try_from_str = parse_duration))]
     timeout: Option<Duration>,
-}
-
-fn address(text: &str) -> Result<RedisAddress, String> {
-    let (host, port) = text.rsplit_once(':').ok_or("use HOST:PORT")?;
-    let host = host.strip_prefix('[').and_then(|host| host.strip_suffix(']')).unwrap_or(host);
-    let port = port.parse().map_err(|_| format!("{port:?} is not a port; use 1 to 65535"))?;
-    RedisAddress::checked(host, port)
 }
 
 /// How long a node may take, unless the command line says it.

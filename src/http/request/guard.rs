@@ -31,6 +31,7 @@ use actix_web::http::Method;
 use actix_web::http::header::{
     CONTENT_TYPE, HOST, HeaderMap, HeaderName, ORIGIN, REFERER, USER_AGENT,
 };
+use actix_web::http::uri::Authority;
 
 use crate::http::ApiError;
 use crate::rpc::BATCH_CONTENT_TYPE;
@@ -110,13 +111,14 @@ fn host(head: &RequestHead) -> Option<&str> {
 /// Whether it is an IP address, localhost or a name without a dot, with a port or
 /// without one: nothing that somebody else can have lead here.
 fn is_an_address(host: &str) -> bool {
-    if let Some((address, port)) = host.strip_prefix('[').and_then(|rest| rest.split_once(']')) {
-        let port = port.strip_prefix(':').unwrap_or(port);
-        return address.parse::<Ipv6Addr>().is_ok() && is_port(port);
-    }
-    let (name, port) = host.rsplit_once(':').unwrap_or((host, ""));
+    let Ok(authority) = host.parse::<Authority>() else { return false };
+    let name = authority.host();
+    // Anything before the name is a user name.
+    let Some(port) = host.strip_prefix(name) else { return false };
+    let port = port.strip_prefix(':').unwrap_or(port);
     let is_label = |byte: u8| byte.is_ascii_alphanumeric() || b"-_".contains(&byte);
     let is_known = name.parse::<Ipv4Addr>().is_ok()
+        || name.trim_matches(['[', ']']).parse::<Ipv6Addr>().is_ok()
         || !name.is_empty() && name.bytes().all(is_label)
         || name.to_ascii_lowercase().ends_with(".localhost");
     is_known && is_port(port)

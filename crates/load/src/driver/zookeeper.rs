@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use address::Address;
 use client::{ClientError, ErrorKind};
 use kv::{Command, Key, Verdict};
 use zookeeper_client::{Acls, Client, CreateMode, Error, Stat};
@@ -22,7 +23,7 @@ pub struct ZooKeeper {
 impl ZooKeeper {
     /// With the server at `http://HOST:PORT`.
     pub fn new(url: &str, timeout: Duration) -> ZooKeeper {
-        let address = url.trim_start_matches("http://").to_owned();
+        let address = Address::parse(url).map_or_else(|| url.to_owned(), |url| url.authority());
         ZooKeeper { address, timeout, session: None, read: (None, 0) }
     }
 

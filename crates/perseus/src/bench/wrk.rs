@@ -106,8 +106,8 @@ impl Load<'_> {
             .urls
             .iter()
             .map(|url| {
-                let address = url.trim_start_matches("http://");
-                let (host, port) = address.rsplit_once(':').unwrap_or((address, "80"));
+                let address = address::Address::parse(url).expect("a cluster's URLs are valid");
+                let (host, port) = (address.host, address.port);
                 format!("{{\"{host}\", \"{port}\"}}")
             })
             .collect();

@@ -204,7 +204,7 @@ pub fn written_to_disk_of(directory: &Path) -> Option<u64> {
 /// The JSON that a server answers with 200 to a GET.
 fn get(url: &str, path: &str) -> Option<Value> {
     const TIMEOUT: Duration = Duration::from_secs(2);
-    let host = url.strip_prefix("http://")?;
+    let host = address::Address::parse(url)?.authority();
     let mut stream = TcpStream::connect_timeout(&host.parse().ok()?, TIMEOUT).ok()?;
     stream.set_read_timeout(Some(TIMEOUT)).ok()?;
     write!(stream, "GET {path} HTTP/1.1\r\nHost: {host}\r\nConnection: close\r\n\r\n").ok()?;
