@@ -1,1 +1,29 @@
-//! The messages of the etcd v3 API.
+//! The messages and errors of the etcd v3 API.
+//!
+//! Messages implement [`prost::Message`] for gRPC. Their serde implementation is the JSON mapping
+//! of etcd's gateway (bytes as base64, 64-bit integers as strings, defaults omitted), and does not
+//! suit binary formats.
+
+mod error;
+
+macro_rules! packages {
+    ($($package:ident),*) => {$(
+        #[allow(missing_docs, clippy::all, reason = "generated code")]
+        mod $package {
+            include!(concat!(env!("OUT_DIR"), "/", stringify!($package), ".rs"));
+            include!(concat!(env!("OUT_DIR"), "/", stringify!($package), ".serde.rs"));
+        }
+        pub use $package::*;
+    )*};
+}
+
+packages!(mvccpb, etcdserverpb, v3lockpb, v3electionpb);
+
+pub use error::{Code, Error};
+
+/// The etcd release whose behavior the server follows. Clients enable features by it: Kubernetes
+/// trusts watch progress only from 3.5.13 on.
+pub const SERVER_VERSION: &str = "3.5.30";
+
+/// The cluster version that goes with [`SERVER_VERSION`].
+pub const CLUSTER_VERSION: &str = "3.5.0";
