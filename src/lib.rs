@@ -10,6 +10,7 @@
 //! | [`tree`] | etcd v2's directories, TTLs and expiry | how nodes are stored, clocks |
 //! | [`identity`] | which cluster this is, which store is an old copy | how the others are asked |
 //! | [`caspaxos`] | ballots, the acceptor step, the proposer | clocks, sockets, disks |
+//! | [`files`] | how an operator's file is locked and replaced | its contents |
 //! | [`config`] | cluster and deployment files, their validation | what the actors do |
 //! | [`tls`] | certificates, and whose they are | what their owners may do |
 //! | [`client`] | how a client speaks to a node | how a node answers |

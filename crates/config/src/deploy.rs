@@ -1,8 +1,8 @@
 //! Writing a cluster's files, for `gryadkactl deploy`.
 
 use std::collections::BTreeSet;
-use std::fs::{self, File};
-use std::io::{self, Write};
+use std::fs;
+use std::io;
 use std::path::{Path, PathBuf};
 
 use super::cluster::Cluster;
@@ -104,26 +104,10 @@ fn write_redis_conf(cluster: &Cluster, name: &str, dir: &Path) -> Result<PathBuf
     Ok(path)
 }
 
-/// Writes a file beside its place, then moves it there.
+/// Replaces a file atomically, creating its directory if needed.
 pub(super) fn replace(path: &Path, text: &str) -> Result<(), DeployError> {
-    let mut beside = path.as_os_str().to_owned();
-    beside.push(format!(".{}.tmp", std::process::id()));
-    let beside = PathBuf::from(beside);
-    let attempt = || -> io::Result<()> {
-        if let Some(dir) = path.parent() {
-            fs::create_dir_all(dir)?;
-        }
-        let mut file = File::create(&beside)?;
-        if let Ok(former) = fs::metadata(path) {
-            file.set_permissions(former.permissions())?;
-        }
-        file.write_all(text.as_bytes())?;
-        file.sync_all()?;
-        fs::rename(&beside, path)
-    };
-    attempt().map_err(|error| {
-        // Best effort: the error that matters is the first one.
-        let _ = fs::remove_file(&beside);
-        DeployError::Write { path: path.to_path_buf(), error }
-    })
+    path.parent()
+        .map_or(Ok(()), fs::create_dir_all)
+        .and_then(|()| files::replace(path, text.as_bytes(), 0o666))
+        .map_err(|error| DeployError::Write { path: path.to_path_buf(), error })
 }

@@ -45,6 +45,9 @@ pub struct Arguments {
 
 /// Changes the file, and ends the process.
 pub fn run(Arguments { name, file, role, keys, remove }: Arguments) -> ! {
+    let _lock = files::lock(&file).unwrap_or_else(|error| {
+        fail(1, format!("{}: cannot be written: {error}; check its directory", file.display()))
+    });
     let mut users = match file.exists() {
         true => Users::load(&file).unwrap_or_else(|error| fail(EXIT_BAD_CONFIG, error)),
         false => Users::default(),
