@@ -109,7 +109,10 @@ fn version() -> String {
 /// Reads a time as people write it on the command line: 10s, 2m, 500ms.
 /// The error says what was wrong and how to write it.
 pub fn parse_duration(text: &str) -> Result<Duration, String> {
+    /// 100 years. Much longer times overflow when added to the clock.
+    const MAX: Duration = Duration::from_secs(36_525 * 86_400);
     match humantime::parse_duration(text) {
+        Ok(duration) if duration > MAX => Err(format!("\"{text}\" is too long; the limit is 100y")),
         Ok(duration) if !duration.is_zero() => Ok(duration),
         Ok(_) => Err(format!("\"{text}\" is too short; use more than zero, such as 10s")),
         Err(error) => Err(format!("\"{text}\" is not a time ({error}); write 10s, 2m or 500ms")),
@@ -144,7 +147,7 @@ fn with_whole_usage<Arguments: StructOpt>(message: String) -> String {
 
 /// Ends the process with a message on standard error.
 pub fn fail(status: i32, error: impl Display) -> ! {
-    eprintln!("{error}");
+    crate::ctl::warn(error);
     std::process::exit(status)
 }
 

@@ -6,7 +6,7 @@ use futures::future::join_all;
 use serde_json::{Value, json};
 
 use super::operate::{at, is_unknown_place};
-use super::output::say;
+use super::output::{escaped, say};
 use super::plan::{Lists, listed};
 use super::survey::Survey;
 use super::{AcceptorControl, ControlError};
@@ -175,11 +175,13 @@ pub(super) fn row<const N: usize>(cells: [&str; N]) -> Vec<String> {
 pub(super) fn aligned(table: &[Vec<String>]) -> Vec<String> {
     let width = |column: usize| {
         let cells = table.iter().filter(|row| row.len() > column + 1).map(|row| &row[column]);
-        cells.map(|cell| cell.chars().count()).max().unwrap_or(0)
+        cells.map(|cell| escaped(cell).chars().count()).max().unwrap_or(0)
     };
+    let columns = table.iter().map(Vec::len).max().unwrap_or(0);
+    let widths: Vec<usize> = (0..columns).map(width).collect();
     let line = |row: &Vec<String>| {
-        let cells = row.iter().enumerate();
-        let line = cells.map(|(at, cell)| format!("{cell:<width$}  ", width = width(at)));
+        let cells = row.iter().map(|cell| escaped(cell)).enumerate();
+        let line = cells.map(|(at, cell)| format!("{cell:<width$}  ", width = widths[at]));
         line.collect::<String>().trim_end().to_owned()
     };
     table.iter().map(line).collect()

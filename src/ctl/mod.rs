@@ -58,6 +58,7 @@ pub use listing::KeyFormat;
 pub use lock::{hold_lock, run_if_lock_guard};
 pub use one_cluster::require_one_cluster;
 pub use operate::{AcceptorControl, At, Pace};
+pub(crate) use output::warn;
 pub use output::{output_failure, say};
 pub use rebuild::{RebuildError, replace_member, write_members};
 pub use recover::{WHAT_MAY_BE_LOST, found_anew, parse_index_bump, recover};
