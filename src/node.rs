@@ -2,6 +2,7 @@
 //! to a quiet process.
 
 mod caspaxos;
+mod certificate;
 mod disk;
 mod error;
 mod listeners;
@@ -20,7 +21,7 @@ use tokio::time::Instant;
 
 pub use error::StartError;
 pub use listeners::try_addresses;
-pub use security::{secure_connections, tls_files};
+pub use security::{check_security, secure_connections, tls_files};
 
 use self::caspaxos::{start_own_acceptor, start_proposer};
 use self::disk::NodeDisk;

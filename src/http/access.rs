@@ -21,6 +21,9 @@ use super::routes::{RAW_KEYS, Route, V2_KEYS};
 use crate::config::{Role, User, Users};
 use crate::tls::Caller;
 
+/// Clients read these to fail over, so a restriction to keys does not apply.
+const DISCOVERY: [&str; 4] = ["/v2/machines", "/v2/members", "/v2/members/", "/v2/members/leader"];
+
 /// Who may use a listener. The users may change.
 #[derive(Clone)]
 pub struct Access {
@@ -53,6 +56,7 @@ impl Access {
             return Err(ApiError::Forbidden(why.to_lowercase()));
         }
         match user.keys.as_ref() {
+            Some(_) if needed == Role::Read && DISCOVERY.contains(&path) => Ok(()),
             Some(own) if !key(route, request).is_some_and(|key| user.may_use(&key)) => {
                 Err(ApiError::Forbidden(format!(
                     "this user may use {own:?} and what is below it, at /v2/keys/ and /, and \
@@ -80,7 +84,9 @@ fn user<'a>(request: &ServiceRequest, users: &'a Users) -> Result<Option<&'a Use
     } else if scheme.eq_ignore_ascii_case("basic") {
         let decoded = STANDARD.decode(proof.trim()).ok();
         let decoded = decoded.and_then(|bytes| String::from_utf8(bytes).ok()).unwrap_or_default();
-        decoded.split_once(':').and_then(|(name, token)| users.by_name(name, token))
+        decoded.split_once(':').and_then(|(name, token)| {
+            users.by_name(name, token).or_else(|| users.by_name(name, token.trim_end()))
+        })
     } else {
         None
     };
@@ -89,8 +95,7 @@ fn user<'a>(request: &ServiceRequest, users: &'a Users) -> Result<Option<&'a Use
 
 /// Whom the certificate names.
 fn named<'a>(caller: Option<&Caller>, users: &'a Users) -> Option<&'a User> {
-    let caller = caller?;
-    users.0.iter().find(|(name, _)| caller.has_name(name)).map(|(_, user)| user)
+    caller?.user(&users.0).map(|(_, user)| user)
 }
 
 /// The key or directory that a request is about, read as its handler reads it.
@@ -202,6 +207,7 @@ mod tests {
         };
         let all = ["reader:r", "reader:w", "reader:", ":r", "reader", ""].map(ask);
         assert_eq!(all, [200, 401, 401, 401, 401, 401]);
+        assert_eq!(ask("reader:r\r\n"), 200, "a token read from a file");
         for bad in ["", "Bearer", "Basic %", "Digest r", "bearer  r"] {
             let expected = if bad == "bearer  r" { 200 } else { 401 };
             assert_eq!(status(Method::GET, "/k", Some(bad.into())), expected, "{bad:?}");
@@ -221,7 +227,11 @@ mod tests {
             ("/v2/keys/shop%2F..%2Fk", 403),
             ("/v2/keys", 403),
             ("/%76%32/keys/shop", 403),
-            ("/v2/members", 403),
+            ("/v2/members", 200),
+            ("/v2/members/leader", 200),
+            ("/v2/machines", 200),
+            ("/v2/machines/k", 403),
+            ("/v2/stats/store", 403),
             ("/metrics", 403),
             ("/change", 403),
             ("/health", 200),

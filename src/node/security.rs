@@ -11,11 +11,12 @@ use std::time::{Duration, SystemTime};
 use prometheus::{IntGauge, register_int_gauge};
 use tokio::signal::unix::Signal;
 
+use super::certificate;
 use super::error::StartError;
 use crate::client::{self, TOKEN_VARIABLE};
-use crate::config::{ConfigError, Deployment, TlsFiles, Users};
+use crate::config::{Deployment, TlsFiles, Users};
 use crate::http::{Access, Route};
-use crate::tls::{Files, Tls};
+use crate::tls::{Files, Purpose, Tls};
 
 /// When its certificate ends, in seconds since 1970. There is none without a certificate.
 static CERTIFICATE_END: LazyLock<IntGauge> = LazyLock::new(|| {
@@ -42,9 +43,7 @@ pub fn tls_files(deployment: &Deployment) -> Option<Files> {
 /// The certificates and the users of a node. Clones share them.
 #[derive(Clone)]
 pub struct Security {
-    node: String,
-    /// The nodes that the deployment names, this one included.
-    nodes: Vec<String>,
+    deployment: Rc<Deployment>,
     /// Its certificates, if its listeners speak TLS.
     pub tls: Option<Tls>,
     users: Option<(PathBuf, Rc<RefCell<Users>>)>,
@@ -54,39 +53,63 @@ pub struct Security {
 /// token in the environment.
 pub fn secure_connections(deployment: &Deployment) -> Result<Option<Tls>, StartError> {
     let tls = tls_files(deployment).map(Tls::load).transpose();
-    let tls = tls.map_err(|error| StartError::Security(error.to_string()))?;
+    let tls = tls.map_err(unusable)?;
     client::secure(client::Security { tls: tls.clone(), token: env::var(TOKEN_VARIABLE).ok() });
     Ok(tls)
+}
+
+/// Validates a deployment's users and certificates for a node called `name`. Returns warnings.
+#[doc(hidden)]
+pub fn check_security(deployment: &Deployment, name: &str) -> Result<Vec<String>, StartError> {
+    let tls = tls_files(deployment).map(Tls::load).transpose().map_err(unusable)?;
+    let users = read_users(deployment)?;
+    let Some(tls) = tls else { return Ok(Vec::new()) };
+    certificate::share_names(&tls, deployment, &users);
+    let mut warnings = certificate::require(&tls, deployment, name).map_err(unusable)?;
+    warnings.extend(tls.expires().and_then(expiry_warning));
+    Ok(warnings)
+}
+
+fn read_users(deployment: &Deployment) -> Result<Users, StartError> {
+    deployment.users.as_deref().map_or(Ok(Users::default()), Users::load).map_err(unusable)
+}
+
+fn unusable(error: impl ToString) -> StartError {
+    StartError::Security(error.to_string())
+}
+
+fn expiry_warning(end: SystemTime) -> Option<String> {
+    let date = humantime::format_rfc3339_seconds(end);
+    match end.duration_since(SystemTime::now()) {
+        Ok(left) if left > WARNING_TIME => None,
+        Ok(_) => Some(format!("the certificate expires soon, at {date}: renew it or its CA")),
+        Err(_) => Some(format!("the certificate expired at {date}: renew it or its CA")),
+    }
 }
 
 impl Security {
     /// Reads what the deployment names. All connections of the process use it from now on.
     pub fn load(deployment: &Deployment) -> Result<Security, StartError> {
         let tls = secure_connections(deployment)?;
-        if let Some(Err(error)) = tls.as_ref().map(Tls::check_node_certificate) {
-            let listen = &deployment.listen;
-            if listen.peer.is_some() {
-                return Err(StartError::Security(error.to_string()));
-            }
-            // Third-party clients still accept it.
-            if listen.client.or(listen.admin).is_some() {
-                log::error!("{}: {error}", deployment.node);
+        let (node, users) = (&deployment.node, read_users(deployment)?);
+        if let Some(tls) = &tls {
+            certificate::share_names(tls, deployment, &users);
+            match certificate::require(tls, deployment, node) {
+                Ok(warnings) => warnings.iter().for_each(|warning| log::warn!("{node}: {warning}")),
+                Err(error) if certificate::purpose(deployment) == Purpose::Peer => {
+                    return Err(unusable(error));
+                }
+                // Its clients may trust a different CA.
+                Err(error) => log::error!("{node}: {error}"),
             }
         }
-        let users = deployment.users.as_ref().map(|path| {
-            let users = Users::load(path)?;
-            Ok((path.clone(), Rc::new(RefCell::new(users))))
-        });
-        let users = users.transpose();
-        let users = users.map_err(|error: ConfigError| StartError::Security(error.to_string()))?;
-        let nodes = deployment.peers.keys().chain([&deployment.node]).cloned().collect();
-        let security = Security { node: deployment.node.clone(), nodes, tls, users };
-        security.share_names();
+        let users = deployment.users.clone().map(|path| (path, Rc::new(RefCell::new(users))));
+        let security = Security { deployment: Rc::new(deployment.clone()), tls, users };
         security.tell();
         let open = deployment.open_listeners();
         OPEN_LISTENERS.set(open.len() as i64);
         for address in open {
-            log::warn!("{}: insecure: everybody who reaches {address} may use it", security.node);
+            log::warn!("{node}: insecure: everybody who reaches {address} may use it");
         }
         Ok(security)
     }
@@ -103,9 +126,9 @@ impl Security {
         }
     }
 
-    /// What cannot be read stays as it was.
+    /// Unreadable or invalid files leave the previous contents in use.
     fn reload(&self) {
-        let node = &self.node;
+        let node = &self.deployment.node;
         match self.tls.as_ref().map(Tls::reload) {
             Some(Ok(())) => self.tell(),
             Some(Err(error)) => log::error!("{node}: keeping the previous certificates: {error}"),
@@ -115,17 +138,12 @@ impl Security {
         match Users::load(path) {
             Ok(read) => {
                 log::info!("{node}: {} users in {}", read.0.len(), path.display());
+                if let Some(tls) = &self.tls {
+                    certificate::share_names(tls, &self.deployment, &read);
+                }
                 users.replace(read);
-                self.share_names();
             }
             Err(error) => log::error!("{node}: keeping the previous users: {error}"),
-        }
-    }
-
-    /// Lets the TLS layer recognise the certificates of users.
-    fn share_names(&self) {
-        if let (Some(tls), Some((_, users))) = (&self.tls, &self.users) {
-            tls.set_names(users.borrow().0.keys().cloned().collect(), self.nodes.clone());
         }
     }
 
@@ -134,13 +152,10 @@ impl Security {
         let Some(end) = self.tls.as_ref().and_then(Tls::expires) else { return };
         let since_1970 = end.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
         CERTIFICATE_END.set(since_1970.as_secs() as i64);
-        let (node, date) = (&self.node, humantime::format_rfc3339_seconds(end));
-        match end.duration_since(SystemTime::now()) {
-            Ok(left) if left > WARNING_TIME => {
-                log::info!("{node}: the certificate is valid until {date}");
-            }
-            Ok(_) => log::warn!("{node}: the certificate expires soon, at {date}: renew it"),
-            Err(_) => log::error!("{node}: the certificate expired at {date}: renew it"),
+        let (node, date) = (&self.deployment.node, humantime::format_rfc3339_seconds(end));
+        match expiry_warning(end) {
+            None => log::info!("{node}: the certificate is valid until {date}"),
+            Some(warning) => log::warn!("{node}: {warning}"),
         }
     }
 }

@@ -1,20 +1,26 @@
-//! An authority to begin with, which signs the certificates of one cluster.
+//! Issues certificates with an existing CA, or with one created on first use.
 
-use std::fs::{self, OpenOptions};
+use std::fs::File;
 use std::io::{self, Write};
-use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 use std::time::{Duration, SystemTime};
 
+use files::Replacement;
 use rcgen::{
     BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa,
-    Issuer, KeyPair, KeyUsagePurpose, PKCS_ECDSA_P256_SHA256, SignatureAlgorithm, date_time_ymd,
+    Issuer, KeyPair, KeyUsagePurpose, PKCS_ECDSA_P256_SHA256, PublicKeyData, SignatureAlgorithm,
+    date_time_ymd,
 };
+use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 
-use super::TlsError;
-use super::nodes::LOOPBACK_NAMES;
+use super::error::TlsError;
+use super::fields::parse;
+use super::nodes::{LOOPBACK_NAMES, Names};
+use super::pem_file::certificates;
+use super::signer::Signer;
+use super::validation::{Chain, Purpose, check_period};
 
-/// What it is called. Its key can sign on another day, since nothing else was drawn.
+/// The common name of a new CA.
 const NAME: &str = "gryadka";
 /// Of the curve P-256: with P-384, which is larger, a node takes 9 ms for each new
 /// connection, and all others wait.
@@ -23,7 +29,10 @@ const ALGORITHM: &SignatureAlgorithm = &PKCS_ECDSA_P256_SHA256;
 const AUTHORITY_LIFE: Duration = Duration::from_secs(10 * 365 * 86_400);
 
 /// Signs certificates.
-pub struct Authority(Issuer<'static, KeyPair>);
+pub struct Authority {
+    issuer: Issuer<'static, Signer>,
+    certificate: CertificateDer<'static>,
+}
 
 /// Whose certificate it is.
 pub enum Holder<'a> {
@@ -47,12 +56,9 @@ impl Authority {
     pub fn open(certificate: &Path) -> Result<Authority, TlsError> {
         let key = certificate.with_extension("key");
         let failed = |error: rcgen::Error| TlsError::new(&key, error);
-        let (is_certified, has_key) = (certificate.exists(), key.exists());
-        let pair = match (is_certified, has_key) {
-            (true, true) => {
-                let text = fs::read_to_string(&key).map_err(|error| TlsError::new(&key, error))?;
-                KeyPair::from_pem(&text).map_err(failed)?
-            }
+        let _lock = lock(certificate)?;
+        match (certificate.exists(), key.exists()) {
+            (true, true) => {}
             (true, false) => {
                 let why =
                     "not found; issue certificates where the CA key is, or use another directory";
@@ -66,16 +72,19 @@ impl Authority {
             (false, false) => {
                 let pair = KeyPair::generate_for(ALGORITHM).map_err(failed)?;
                 let made = authority(AUTHORITY_LIFE).self_signed(&pair).map_err(failed)?;
-                write(&key, &pair.serialize_pem(), true)?;
-                write(certificate, &made.pem(), false)?;
-                pair
+                write_pair((certificate, &key), &made.pem(), &pair)?;
             }
-        };
-        Ok(Authority(Issuer::new(authority(AUTHORITY_LIFE), pair)))
+        }
+        let signer = Signer::read(&key)?;
+        let own = find_authority(certificates(certificate)?, &signer)
+            .map_err(|why| TlsError::new(certificate, why))?;
+        let issuer = Issuer::from_ca_cert_der(&own, signer)
+            .map_err(|error| TlsError::new(certificate, error))?;
+        Ok(Authority { issuer, certificate: own })
     }
 
     /// Makes a certificate that is good from now on for so long, and its key. They replace
-    /// what is in their files.
+    /// what is in their files, unless the certificate fails verification.
     pub fn issue(
         &self,
         holder: &Holder<'_>,
@@ -94,17 +103,65 @@ impl Authority {
         }
         names
             .extend(hosts.iter().filter(|host| !names.contains(host)).cloned().collect::<Vec<_>>());
-        let mut params = CertificateParams::new(names).map_err(failed)?;
+        let purpose = match holder {
+            Holder::Node { .. } => Purpose::Peer,
+            Holder::Client { .. } => {
+                // The common name alone identifies a user such as system:apiserver.
+                names.retain(|name| ServerName::try_from(name.as_str()).is_ok());
+                Purpose::Client
+            }
+        };
+        let mut params = CertificateParams::new(names.clone()).map_err(failed)?;
         params.distinguished_name = called(name);
         params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
         params.extended_key_usages = usages;
         params.use_authority_key_identifier_extension = true;
         set_life(&mut params, life);
         let pair = KeyPair::generate_for(ALGORITHM).map_err(failed)?;
-        let signed = params.signed_by(&pair, &self.0).map_err(failed)?;
-        write(key, &pair.serialize_pem(), true)?;
-        write(certificate, &signed.pem(), false)
+        let signed = params.signed_by(&pair, &self.issuer).map_err(failed)?;
+        self.verify(signed.der(), purpose, &names)
+            .map_err(|why| TlsError::new(certificate, format!("not issued: {why}")))?;
+        let _lock = lock(certificate)?;
+        write_pair((certificate, key), &signed.pem(), &pair)
     }
+
+    fn verify(
+        &self,
+        leaf: &CertificateDer<'_>,
+        purpose: Purpose,
+        names: &[String],
+    ) -> Result<(), String> {
+        if let Some((leaf, ca)) = parse(leaf).zip(parse(&self.certificate))
+            && leaf.issuer().as_raw() != ca.subject().as_raw()
+        {
+            return Err("the CA's subject repeats an attribute; use the CA's own tool".into());
+        }
+        let authorities = std::slice::from_ref(&self.certificate);
+        Chain { leaf, intermediates: &[], authorities }.validate(purpose, names, &Names::default())
+    }
+}
+
+/// The usable CA certificate of this key. During a rotation, a bundle holds several CAs.
+fn find_authority(
+    bundle: Vec<CertificateDer<'static>>,
+    key: &Signer,
+) -> Result<CertificateDer<'static>, String> {
+    let mut why = "no certificate in it matches the CA key".to_owned();
+    for der in &bundle {
+        let Some(ca) = parse(der) else { continue };
+        if *ca.public_key().subject_public_key.data != *key.der_bytes() {
+            continue;
+        }
+        // A version 1 root has no extensions.
+        let may_sign = (ca.is_ca() || ca.extensions().is_empty())
+            && ca.key_usage().is_ok_and(|usage| usage.is_none_or(|it| it.value.key_cert_sign()));
+        why = match check_period(der, UnixTime::now()) {
+            Ok(()) if may_sign => return Ok(der.clone()),
+            Ok(()) => "not a CA certificate: it needs CA:TRUE and keyCertSign".into(),
+            Err(why) => why,
+        };
+    }
+    Err(why)
 }
 
 fn authority(life: Duration) -> CertificateParams {
@@ -130,17 +187,27 @@ fn set_life(params: &mut CertificateParams, life: Duration) {
     params.not_after = epoch + now + life;
 }
 
-/// Writes a file, whole or not at all; a key only its owner can read.
-fn write(path: &Path, text: &str, is_secret: bool) -> Result<(), TlsError> {
-    let written = || -> io::Result<()> {
-        fs::create_dir_all(path.parent().unwrap_or(Path::new("")))?;
-        let new = path.with_extension("new");
-        let _ = fs::remove_file(&new);
-        let mode = if is_secret { 0o600 } else { 0o644 };
-        let mut file = OpenOptions::new().write(true).create_new(true).mode(mode).open(&new)?;
-        file.write_all(text.as_bytes())?;
-        file.sync_all()?;
-        fs::rename(&new, path)
+fn lock(path: &Path) -> Result<File, TlsError> {
+    files::lock(path).map_err(unwritable(path))
+}
+
+/// Stages both files before replacing either, so that a failed write leaves a matching pair.
+fn write_pair(
+    (certificate, key): (&Path, &Path),
+    pem: &str,
+    pair: &KeyPair,
+) -> Result<(), TlsError> {
+    let stage = |path: &Path, text: &str, mode| {
+        path.parent().map_or(Ok(()), std::fs::create_dir_all)?;
+        let mut staged = Replacement::begin(path, mode)?;
+        staged.write_all(text.as_bytes()).map(|()| staged)
     };
-    written().map_err(|error| TlsError::new(path, format!("cannot be written: {error}")))
+    let new_key = stage(key, &pair.serialize_pem(), 0o600).map_err(unwritable(key))?;
+    let new_certificate = stage(certificate, pem, 0o644).map_err(unwritable(certificate))?;
+    new_key.commit().map_err(unwritable(key))?;
+    new_certificate.commit().map_err(unwritable(certificate))
+}
+
+fn unwritable(path: &Path) -> impl Fn(io::Error) -> TlsError {
+    move |error| TlsError::new(path, format!("cannot be written: {error}"))
 }

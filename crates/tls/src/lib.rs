@@ -3,34 +3,45 @@
 //!
 //! One authority signs for a cluster. It signs two kinds of certificates: with that of a
 //! *node* a process can serve under the node's name, and with that of a *client* it can
-//! only ask. On both ends of a connection, a certificate belongs to a node only if it
-//! explicitly lists `serverAuth` and does not identify a user ([`Caller::is_node`]).
+//! only ask. [`Caller::is_node`] distinguishes them, and [`Tls::require`] applies the same
+//! rules to the process's own certificate.
 
 mod authority;
 mod caller;
+mod error;
+mod fields;
 mod nodes;
+mod pem_file;
+mod provider;
+mod signer;
+#[cfg(test)]
+mod third_party_tests;
+mod validation;
 
-use std::io;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::{Arc, RwLock};
-use std::time::{Duration, SystemTime};
+use std::time::SystemTime;
 
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::{ResolvesClientCert, Resumption, WebPkiServerVerifier};
-use rustls::crypto::ring::kx_group::{SECP256R1, X25519};
-use rustls::crypto::{CryptoProvider, ring};
-use rustls::pki_types::pem::{self, PemObject};
-use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
+use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
+use rustls::server::danger::ClientCertVerifier;
 use rustls::server::{NoServerSessionStorage, WebPkiClientVerifier};
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::{
     CertificateError, ClientConfig, DigitallySignedStruct, Error, RootCertStore, ServerConfig,
     SignatureScheme,
 };
+use tokio::sync::watch;
 
 pub use authority::{Authority, Holder};
 pub use caller::Caller;
+pub use error::TlsError;
 use nodes::Names;
+use pem_file::{certificates, private_key};
+use provider::provider;
+use validation::Chain;
+pub use validation::Purpose;
 
 /// Where a process has its certificates: files in PEM.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -39,22 +50,6 @@ pub struct Files {
     pub authorities: PathBuf,
     /// Its own, with those between it and an authority behind it, and the private key.
     pub own: Option<(PathBuf, PathBuf)>,
-}
-
-/// Why certificates cannot be used.
-#[derive(Debug, thiserror::Error)]
-#[error("{}: {why}", .path.display())]
-pub struct TlsError {
-    /// The file.
-    pub path: PathBuf,
-    /// What is wrong with it.
-    pub why: String,
-}
-
-impl TlsError {
-    fn new(path: &Path, why: impl ToString) -> Self {
-        TlsError { path: path.to_path_buf(), why: why.to_string() }
-    }
 }
 
 /// The certificates of a process. Clones share them.
@@ -66,13 +61,19 @@ struct Shared {
     files: Files,
     loaded: RwLock<Arc<Loaded>>,
     names: RwLock<Arc<Names>>,
+    /// The purpose and names that a reloaded certificate must have.
+    required: RwLock<Option<(Purpose, Vec<String>)>>,
+    /// Counts changes of `loaded` and `names`.
+    generation: watch::Sender<u64>,
 }
 
 /// What connections use that begin now.
 #[derive(Debug)]
 struct Loaded {
     own: Option<Arc<CertifiedKey>>,
+    authorities: Vec<CertificateDer<'static>>,
     verifier: Arc<WebPkiServerVerifier>,
+    client_verifier: Arc<dyn ClientCertVerifier>,
     /// For those who serve; none without a certificate of its own.
     servers: Option<Servers>,
 }
@@ -81,6 +82,7 @@ struct Loaded {
 struct Servers {
     for_nodes: Arc<ServerConfig>,
     for_all: Arc<ServerConfig>,
+    with_http2: Arc<ServerConfig>,
 }
 
 /// Who may connect to a listener.
@@ -96,30 +98,69 @@ impl Tls {
     /// Reads the files.
     pub fn load(files: Files) -> Result<Tls, TlsError> {
         let loaded = RwLock::new(Arc::new(Loaded::read(&files)?));
-        Ok(Tls(Arc::new(Shared { files, loaded, names: RwLock::default() })))
+        let (names, required, generation) = Default::default();
+        Ok(Tls(Arc::new(Shared { files, loaded, names, required, generation })))
     }
 
-    /// Reads them again. Connections that are there go on; after an error, so does all.
+    /// Reads the files again. After an error, the previous certificates stay in use.
     pub fn reload(&self) -> Result<(), TlsError> {
         let loaded = Arc::new(Loaded::read(&self.0.files)?);
-        if self.check_node_certificate().is_ok() {
-            loaded.check_node_certificate(&self.0.files)?;
+        if let Some((purpose, names)) = &*self.0.required.read().expect(UNPOISONED) {
+            self.0.validate(&loaded, *purpose, names)?;
         }
         *self.0.loaded.write().expect(UNPOISONED) = loaded;
+        self.0.generation.send_modify(|generation| *generation += 1);
         Ok(())
     }
 
-    /// Fails if this process has a certificate without `serverAuth`, which nodes and tools
-    /// would reject as a user's. Expiry and the issuer are not checked.
-    pub fn check_node_certificate(&self) -> Result<(), TlsError> {
-        self.0.loaded().check_node_certificate(&self.0.files)
+    /// Verifies the chain, validity period, usages and `names` of this process's certificate, if
+    /// it has one. After a success, every [reload](Tls::reload) must pass the same check.
+    pub fn require(&self, purpose: Purpose, names: Vec<String>) -> Result<(), TlsError> {
+        self.0.validate(&self.0.loaded(), purpose, &names)?;
+        *self.0.required.write().expect(UNPOISONED) = Some((purpose, names));
+        Ok(())
     }
 
-    /// Sets the known users and nodes for new connections. A certificate that names a user
-    /// and no node does not pass as a node, even if it lists `serverAuth`. Node certificates
-    /// issued by [`Authority`] always pass.
+    /// Whether this process's certificate is valid for a name or IP address.
+    pub fn has_name(&self, name: &str) -> bool {
+        self.0.loaded().chain().is_some_and(|chain| fields::has_name(chain.leaf, name))
+    }
+
+    /// Sets the known users and nodes. A certificate that names a user and no node does not pass
+    /// as a node, even if it lists `serverAuth`. One without extendedKeyUsage passes only if it
+    /// names a node and no user. Node certificates issued by [`Authority`] always pass.
     pub fn set_names(&self, users: Vec<String>, nodes: Vec<String>) {
         *self.0.names.write().expect(UNPOISONED) = Arc::new(Names { users, nodes });
+        self.0.generation.send_modify(|generation| *generation += 1);
+    }
+
+    /// Changes whenever outgoing connections should be reopened, to be verified again.
+    pub fn generation(&self) -> u64 {
+        *self.0.generation.borrow()
+    }
+
+    /// Completes when an accepted connection that presented `chain` must be closed, because a
+    /// reload no longer trusts it. Never completes for an empty chain.
+    pub fn distrusted(&self, chain: &[CertificateDer<'_>]) -> impl Future<Output = Error> + use<> {
+        let chain: Vec<_> = chain.iter().map(|it| it.clone().into_owned()).collect();
+        let (shared, mut changes) = (self.0.clone(), self.0.generation.subscribe());
+        let was_node = chain.first().is_some_and(|leaf| shared.names().is_node(leaf));
+        async move {
+            let Some((leaf, others)) = chain.split_first() else {
+                return std::future::pending().await;
+            };
+            // The first pass covers a reload during the handshake.
+            loop {
+                let verifier = shared.loaded().client_verifier.clone();
+                if let Err(error) = verifier.verify_client_cert(leaf, others, UnixTime::now()) {
+                    return error;
+                }
+                if shared.names().is_node(leaf) != was_node {
+                    return CertificateError::InvalidPurpose.into();
+                }
+                changes.changed().await.expect("`shared` holds the sender");
+            }
+        }
     }
 
     /// For connections to others, those after a [reload](Tls::reload) too.
@@ -142,68 +183,51 @@ impl Tls {
         })
     }
 
+    /// Like [`Tls::server`] for [`Callers::All`], but clients that offer only HTTP/2 get that.
+    pub fn server_with_http2(&self) -> Option<Arc<ServerConfig>> {
+        self.0.loaded().servers.as_ref().map(|servers| servers.with_http2.clone())
+    }
+
     /// Who has shown these certificates on a connection that was accepted.
     pub fn caller(&self, certificates: &[CertificateDer<'_>]) -> Option<Caller> {
         Caller::new(certificates, self.0.loaded().verifier.clone(), self.0.names())
     }
 
-    /// Until when its own certificate is good. None if it has none, or one that its
-    /// authorities do not know.
+    /// When its own certificate or one of its issuers expires. None if it has no certificate, or
+    /// an untrusted one.
     pub fn expires(&self) -> Option<SystemTime> {
-        let loaded = self.0.loaded();
-        let (first, others) = loaded.own.as_ref()?.cert.split_first()?;
-        // Who checks it says until when it was good, if that is over.
-        let never = UnixTime::since_unix_epoch(Duration::from_secs(u32::MAX.into()) * 60);
-        let name = ServerName::try_from("localhost").expect("a name");
-        match loaded.verifier.verify_server_cert(first, others, &name, &[], never) {
-            Err(Error::InvalidCertificate(CertificateError::ExpiredContext {
-                not_after, ..
-            })) => Some(SystemTime::UNIX_EPOCH + Duration::from_secs(not_after.as_secs())),
-            Ok(_) | Err(_) => None,
-        }
+        self.0.loaded().chain()?.expires()
     }
 }
 
 const UNPOISONED: &str = "nothing panics while it is held";
 
-/// That of ring: the other one that rustls has takes as long to build as half of the rest.
-/// Without the group P-384: a handshake with that takes ten times as long, and all other
-/// connections of a node wait.
-#[expect(deprecated, reason = "it has no algorithms against quantum computers")]
-fn provider() -> Arc<CryptoProvider> {
-    let kx_groups = vec![X25519, SECP256R1];
-    Arc::new(CryptoProvider { kx_groups, ..ring::default_provider() })
-}
-
 impl Loaded {
-    fn check_node_certificate(&self, files: &Files) -> Result<(), TlsError> {
-        let (Some(own), Some((path, _))) = (&self.own, &files.own) else { return Ok(()) };
-        match own.cert.first().and_then(|leaf| nodes::lists_server_auth(leaf, UnixTime::now())) {
-            Some(false) => Err(TlsError::new(
-                path,
-                "not a node certificate; reissue it with gryadkactl certs, or with \
-                 extendedKeyUsage=serverAuth,clientAuth",
-            )),
-            Some(true) | None => Ok(()),
-        }
+    fn chain(&self) -> Option<Chain<'_>> {
+        let (leaf, intermediates) = self.own.as_ref()?.cert.split_first()?;
+        Some(Chain { leaf, intermediates, authorities: &self.authorities })
     }
 
     fn read(files: &Files) -> Result<Loaded, TlsError> {
         let path = &files.authorities;
         let failed = |error: Error| TlsError::new(path, error);
         let mut roots = RootCertStore::empty();
-        for certificate in certificates(path)? {
-            roots.add(certificate).map_err(failed)?;
+        let authorities = certificates(path)?;
+        for certificate in &authorities {
+            roots.add(certificate.clone()).map_err(failed)?;
         }
         let (roots, provider) = (Arc::new(roots), provider());
         let verifier =
             WebPkiServerVerifier::builder_with_provider(roots.clone(), provider.clone()).build();
         let verifier = verifier.map_err(|error| TlsError::new(path, error))?;
+        let clients =
+            || WebPkiClientVerifier::builder_with_provider(roots.clone(), provider.clone());
+        let client_verifier = clients().build().map_err(|error| TlsError::new(path, error))?;
         let Some((certificate, key)) = &files.own else {
-            return Ok(Loaded { own: None, verifier, servers: None });
+            return Ok(Loaded { own: None, authorities, verifier, client_verifier, servers: None });
         };
         let chain = certificates(certificate)?;
-        let read = PrivateKeyDer::from_pem_file(key).map_err(|error| unreadable(key, error))?;
+        let read = private_key(key)?;
         let own = CertifiedKey::from_der(chain, read, &provider).map_err(|error| match error {
             Error::InconsistentKeys(_) => {
                 TlsError::new(key, format!("is not the key of {}", certificate.display()))
@@ -211,8 +235,6 @@ impl Loaded {
             error => TlsError::new(key, error),
         })?;
         let own = Arc::new(own);
-        let clients =
-            || WebPkiClientVerifier::builder_with_provider(roots.clone(), provider.clone());
         let server = |verifier| {
             let builder = ServerConfig::builder_with_provider(provider.clone());
             let builder = builder.with_safe_default_protocol_versions().expect("ring has both");
@@ -225,39 +247,29 @@ impl Loaded {
             config.send_tls13_tickets = 0;
             Arc::new(config)
         };
-        let built = |built: Result<_, rustls::server::VerifierBuilderError>| {
-            built.map(server).map_err(|error| TlsError::new(path, error))
-        };
-        let for_nodes = built(clients().build())?;
-        let for_all = built(clients().allow_unauthenticated().build())?;
-        Ok(Loaded { own: Some(own), verifier, servers: Some(Servers { for_nodes, for_all }) })
-    }
-}
-
-/// The certificates in a file, one at least.
-fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, TlsError> {
-    let read = CertificateDer::pem_file_iter(path).and_then(|found| found.collect());
-    let found: Vec<_> = read.map_err(|error| unreadable(path, error))?;
-    match found.is_empty() {
-        true => Err(unreadable(path, pem::Error::NoItemsFound)),
-        false => Ok(found),
-    }
-}
-
-fn unreadable(path: &Path, error: pem::Error) -> TlsError {
-    match error {
-        pem::Error::Io(error) if error.kind() == io::ErrorKind::NotFound => {
-            TlsError::new(path, "not found; create certificates with gryadkactl certs")
-        }
-        pem::Error::Io(error) => TlsError::new(path, format!("cannot be read: {error}")),
-        pem::Error::NoItemsFound => {
-            TlsError::new(path, "lacks the expected PEM certificate or key")
-        }
-        error => TlsError::new(path, format!("is not PEM: {error}")),
+        let optional = clients().allow_unauthenticated().build();
+        let for_all = server(optional.map_err(|error| TlsError::new(path, error))?);
+        let mut with_http2 = for_all.clone();
+        Arc::make_mut(&mut with_http2).alpn_protocols.push(b"h2".to_vec());
+        let servers =
+            Some(Servers { for_nodes: server(client_verifier.clone()), for_all, with_http2 });
+        Ok(Loaded { own: Some(own), authorities, verifier, client_verifier, servers })
     }
 }
 
 impl Shared {
+    fn validate(
+        &self,
+        loaded: &Loaded,
+        purpose: Purpose,
+        names: &[String],
+    ) -> Result<(), TlsError> {
+        let (Some(chain), Some((path, _))) = (loaded.chain(), &self.files.own) else {
+            return Ok(());
+        };
+        chain.validate(purpose, names, &self.names()).map_err(|why| TlsError::new(path, why))
+    }
+
     fn names(&self) -> Arc<Names> {
         self.names.read().expect(UNPOISONED).clone()
     }
@@ -286,10 +298,18 @@ impl ServerCertVerifier for Shared {
         ocsp_response: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
-        let verifier = &self.loaded().verifier;
-        verifier
-            .verify_server_cert(end_entity, intermediates, server_name, ocsp_response, now)
-            .and_then(|verified| self.names().require_node(end_entity, now).map(|()| verified))
+        let (verifier, names) = (&self.loaded().verifier, self.names());
+        let verified = verifier.verify_server_cert(
+            end_entity,
+            intermediates,
+            server_name,
+            ocsp_response,
+            now,
+        )?;
+        match names.is_empty() || names.is_node(end_entity) {
+            true => Ok(verified),
+            false => Err(CertificateError::InvalidPurpose.into()),
+        }
     }
 
     fn verify_tls12_signature(
@@ -318,15 +338,17 @@ impl ServerCertVerifier for Shared {
 #[cfg(test)]
 mod tests {
     use std::fs;
+    use std::path::Path;
+    use std::time::Duration;
 
     use rustls::{ClientConnection, ServerConnection};
 
     use super::*;
 
-    const DAY: Duration = Duration::from_secs(86_400);
+    pub(crate) const DAY: Duration = Duration::from_secs(86_400);
 
     /// A directory with an authority, the node p1 and the client ann.
-    fn directory() -> tempfile::TempDir {
+    pub(crate) fn directory() -> tempfile::TempDir {
         let directory = tempfile::tempdir().unwrap();
         let at = |file: &str| directory.path().join(file);
         // What is there signs on another day too.
@@ -342,7 +364,7 @@ mod tests {
         directory
     }
 
-    fn load(directory: &Path, name: Option<&str>) -> Tls {
+    pub(crate) fn load(directory: &Path, name: Option<&str>) -> Tls {
         let own = name.map(|name| {
             (directory.join(format!("{name}.pem")), directory.join(format!("{name}.key")))
         });
@@ -350,7 +372,7 @@ mod tests {
     }
 
     /// Has one connect to the other under a name, and gives whom the server sees.
-    fn connect(
+    pub(crate) fn connect(
         client: &Tls,
         server: &Tls,
         callers: Callers,

@@ -4,19 +4,18 @@ use std::collections::BTreeSet;
 use std::path::PathBuf;
 
 use gryadka::config::{
-    AcceptorPlace, ConfigError, Deployment, Described, EXIT_BAD_CONFIG, RedisAddress, Users,
+    AcceptorPlace, ConfigError, Deployment, Described, EXIT_BAD_CONFIG, RedisAddress,
     check_together,
 };
 use gryadka::ctl::say;
-use gryadka::node::tls_files;
+use gryadka::node::{StartError, check_security};
 use gryadka::process::fail;
 use gryadka::store::RedisStore;
-use gryadka::tls::Tls;
 use structopt::StructOpt;
 
 /// Validate cluster and deployment files without changing anything
 ///
-/// Also reads the certificates and users files that they name, compares the deployment files
+/// Also checks the certificates and users files that they name, compares the deployment files
 /// of a cluster, and looks for data that needs gryadka-migrate in their data directories and
 /// Redis servers.
 #[derive(StructOpt)]
@@ -81,15 +80,10 @@ fn old_data(node: &Deployment, asked: &mut BTreeSet<(String, RedisAddress)>) -> 
     found
 }
 
-/// Reads what a deployment names.
-fn named_files(node: &Deployment) -> Result<(), String> {
-    if let Some(files) = tls_files(node) {
-        let tls = Tls::load(files).map_err(|error| error.to_string())?;
-        if node.listen.peer.is_some() {
-            tls.check_node_certificate().map_err(|error| error.to_string())?;
-        }
+/// Validates the certificates and users that a deployment names.
+fn named_files(node: &Deployment) -> Result<(), StartError> {
+    for warning in check_security(node, &node.node)? {
+        eprintln!("warning: {}: {warning}", node.node);
     }
-    node.users
-        .as_ref()
-        .map_or(Ok(()), |users| Users::load(users).map(|_| ()).map_err(|error| error.to_string()))
+    Ok(())
 }

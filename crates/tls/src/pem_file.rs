@@ -1,0 +1,58 @@
+//! Reads certificates and keys from PEM files.
+
+use std::fs::File;
+use std::io::{self, Read};
+use std::path::Path;
+
+use rustls::pki_types::pem::{self, PemObject};
+use rustls::pki_types::{CertificateDer, PrivateKeyDer};
+
+use super::error::TlsError;
+
+/// Far more than a bundle of all public CAs.
+const MAX_FILE_BYTES: u64 = 16 << 20;
+
+/// The certificates in a file; at least one.
+pub(crate) fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, TlsError> {
+    let found: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(read(path)?.as_bytes()).collect();
+    match found {
+        Ok(found) if found.is_empty() => Err(unreadable(path, pem::Error::NoItemsFound)),
+        found => found.map_err(|error| unreadable(path, error)),
+    }
+}
+
+pub(crate) fn private_key(path: &Path) -> Result<PrivateKeyDer<'static>, TlsError> {
+    let text = read(path)?;
+    PrivateKeyDer::from_pem_slice(text.as_bytes()).map_err(|error| {
+        match text.contains("ENCRYPTED") {
+            true => TlsError::new(path, "is encrypted; decrypt it with openssl pkey"),
+            false => unreadable(path, error),
+        }
+    })
+}
+
+/// Drops indentation and byte order marks, which would hide a certificate of a bundle.
+fn read(path: &Path) -> Result<String, TlsError> {
+    let mut bytes = Vec::new();
+    File::open(path)
+        .and_then(|file| file.take(MAX_FILE_BYTES + 1).read_to_end(&mut bytes))
+        .map_err(|error| unreadable(path, pem::Error::Io(error)))?;
+    if bytes.len() as u64 > MAX_FILE_BYTES {
+        return Err(TlsError::new(path, "is larger than the limit of 16 MiB"));
+    }
+    let text = String::from_utf8_lossy(&bytes).replace('\u{feff}', "");
+    Ok(text.lines().flat_map(|line| [line.trim(), "\n"]).collect())
+}
+
+fn unreadable(path: &Path, error: pem::Error) -> TlsError {
+    match error {
+        pem::Error::Io(error) if error.kind() == io::ErrorKind::NotFound => {
+            TlsError::new(path, "not found; create certificates with gryadkactl certs")
+        }
+        pem::Error::Io(error) => TlsError::new(path, format!("cannot be read: {error}")),
+        pem::Error::NoItemsFound => {
+            TlsError::new(path, "lacks the expected PEM certificate or key")
+        }
+        error => TlsError::new(path, format!("is not PEM: {error}")),
+    }
+}

@@ -1,0 +1,61 @@
+//! What a deployment requires of its node's certificate.
+
+use std::net::IpAddr;
+
+use crate::config::{Deployment, Users};
+use crate::tls::{Purpose, Tls, TlsError};
+
+pub fn purpose(deployment: &Deployment) -> Purpose {
+    let listen = &deployment.listen;
+    if listen.peer.is_some() || deployment.actors.proposer.is_some() && !deployment.peers.is_empty()
+    {
+        Purpose::Peer
+    } else if listen.client.or(listen.admin).is_some() {
+        Purpose::Server
+    } else {
+        Purpose::Client
+    }
+}
+
+/// Lets the TLS layer distinguish the certificates of users and nodes.
+pub fn share_names(tls: &Tls, deployment: &Deployment, users: &Users) {
+    let Deployment { node, peers, clients, actors, .. } = deployment;
+    let mut nodes: Vec<String> =
+        peers.keys().chain(clients.keys()).chain([node]).cloned().collect();
+    // These programs name their members by id.
+    if let (Some((program @ ("raftkvd" | "raftexample"), _)), Some(raft)) =
+        (node.split_once('-'), &actors.raft)
+    {
+        nodes.extend(raft.members.keys().map(|id| format!("{program}-{id}")));
+    }
+    tls.set_names(users.0.keys().cloned().collect(), nodes);
+}
+
+/// Verifies the certificate for a node called `name`, now and on every reload.
+///
+/// Returns a warning for each other advertised host that it lacks, since clients may use a name
+/// that the deployment does not know. A reload must not lose the hosts that it has.
+pub fn require(tls: &Tls, deployment: &Deployment, name: &str) -> Result<Vec<String>, TlsError> {
+    let urls = [deployment.peer_url(), deployment.client_url(), deployment.admin_url()];
+    let hosts = urls.iter().flatten().map(|url| url.host().to_owned());
+    let (mut names, mut missing): (Vec<_>, Vec<_>) = hosts.partition(|host| tls.has_name(host));
+    let purpose = purpose(deployment);
+    if purpose == Purpose::Peer {
+        names.push(name.to_owned());
+        names.extend(dialed_host(deployment));
+    }
+    tls.require(purpose, names)?;
+    missing.dedup();
+    let warning =
+        |host| format!("the certificate lacks {host}; clients using that address will reject it");
+    Ok(missing.iter().map(warning).collect())
+}
+
+/// The host that peers connect to, unless they may know this node by an unlisted DNS name.
+fn dialed_host(deployment: &Deployment) -> Option<String> {
+    let uses_addresses = !deployment.listen.peer?.ip().is_unspecified()
+        && !deployment.peers.is_empty()
+        && deployment.peers.values().all(|url| url.host().parse::<IpAddr>().is_ok());
+    let is_known = uses_addresses || deployment.actors.raft.is_some() || deployment.host.is_some();
+    deployment.peer_url().filter(|_| is_known).map(|url| url.host().to_owned())
+}
