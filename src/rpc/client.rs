@@ -1,6 +1,6 @@
 //! The way of a batch to another node and of its replies back, over HTTP.
 
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
 use std::convert::Infallible;
 use std::pin::{Pin, pin};
 use std::rc::Rc;
@@ -17,7 +17,7 @@ use super::batch::{
     WIRE_HEADER, WIRE_VERSION, decode, encode_in, level_of_version,
 };
 use super::link::MAX_BATCHES;
-use crate::client::{Bounds, ErrorKind, http_client, peer_url};
+use crate::client::{Bounds, ErrorKind, http_client, peer_url, tls_generation};
 use crate::identity::FeatureLevel;
 use crate::raft::RpcError;
 
@@ -42,9 +42,31 @@ const IDLE: Duration = Duration::from_secs(15);
 #[derive(Clone)]
 pub struct PeerClient {
     url: String,
-    client: awc::Client,
+    pool: Rc<RefCell<Pool>>,
     /// The newest wire version that both nodes read, as its last answer told.
     version: Rc<Cell<u8>>,
+}
+
+/// Connections made with the same certificates.
+struct Pool {
+    client: awc::Client,
+    generation: Option<u64>,
+}
+
+impl Pool {
+    fn new() -> Pool {
+        let (connections, connect) = (MAX_BATCHES, CONNECT_TIMEOUT);
+        let bounds = Bounds { connections, connect, handshake: HANDSHAKE_TIMEOUT, idle: IDLE };
+        Pool { generation: tls_generation(), client: http_client(bounds) }
+    }
+
+    /// Reconnects after a reload, so that both ends verify again. Batches in flight finish.
+    fn client(&mut self) -> &awc::Client {
+        if self.generation.is_some() && self.generation != tls_generation() {
+            *self = Pool::new();
+        }
+        &self.client
+    }
 }
 
 /// Why there are no replies.
@@ -59,10 +81,8 @@ enum Failure {
 impl PeerClient {
     /// To the peer listener at this base URL.
     pub fn new(url: &str) -> Self {
-        let (connections, connect) = (MAX_BATCHES, CONNECT_TIMEOUT);
-        let bounds = Bounds { connections, connect, handshake: HANDSHAKE_TIMEOUT, idle: IDLE };
         let version = Rc::new(Cell::new(WIRE_VERSION));
-        PeerClient { url: peer_url(url), client: http_client(bounds), version }
+        PeerClient { url: peer_url(url), pool: Rc::new(RefCell::new(Pool::new())), version }
     }
 
     /// Where it leads.
@@ -114,7 +134,7 @@ impl PeerClient {
     }
 
     async fn post(&self, body: BatchBody) -> Result<BatchReplies, Failure> {
-        let request = self.client.post(format!("{}{BATCH_PATH}", self.url));
+        let request = self.pool.borrow_mut().client().post(format!("{}{BATCH_PATH}", self.url));
         let request = request.content_type(BATCH_CONTENT_TYPE);
         let sent = request.send_body(body).await.map_err(ErrorKind::from);
         let mut response = sent.map_err(|kind| Failure::MaybeServed(kind.to_string()))?;

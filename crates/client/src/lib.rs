@@ -38,7 +38,9 @@ pub use entry::Entry;
 pub use error::{ClientError, ErrorKind, StatedOutcome};
 pub use operator::{Operator, OperatorError};
 pub use retries::Retries;
-pub use security::{Bounds, Security, TOKEN_VARIABLE, http_client, peer_url, secure};
+pub use security::{
+    Bounds, Security, TOKEN_VARIABLE, http_client, peer_url, secure, tls_generation,
+};
 
 /// The longest answer that is read, in bytes. One to a change shows a value of a megabyte
 /// and the one before it, and JSON may write each of their bytes in six.

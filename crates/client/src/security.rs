@@ -40,15 +40,18 @@ impl Security {
 }
 
 struct Prepared {
+    source: Option<Tls>,
     tls: Option<Arc<rustls::ClientConfig>>,
     token: Option<String>,
 }
 
-static PREPARED: RwLock<Prepared> = RwLock::new(Prepared { tls: None, token: None });
+static PREPARED: RwLock<Prepared> = RwLock::new(Prepared { source: None, tls: None, token: None });
 
 /// Says it for all clients that are made from now on.
 pub fn secure(Security { tls, token }: Security) {
-    let prepared = Prepared { tls: tls.map(|tls| tls.client()), token };
+    // A token read from a file ends with a newline, which a header cannot hold.
+    let token = token.map(|token| token.trim().to_owned()).filter(|token| !token.is_empty());
+    let prepared = Prepared { tls: tls.as_ref().map(Tls::client), source: tls, token };
     *PREPARED.write().unwrap_or_else(PoisonError::into_inner) = prepared;
 }
 
@@ -63,6 +66,12 @@ pub fn peer_url(url: &str) -> String {
         Some(address) if prepared().tls.is_some() => format!("https://{}", address.authority()),
         _ => url.to_owned(),
     }
+}
+
+/// Changes when certificates are reloaded; see [`Tls::generation`].
+#[doc(hidden)]
+pub fn tls_generation() -> Option<u64> {
+    prepared().source.as_ref().map(Tls::generation)
 }
 
 /// The bounds of an [`http_client`].
