@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use gryadka::config::{Cluster, Deployment, EXIT_BAD_CONFIG, HttpUrl, TlsFiles};
+use gryadka::config::{Cluster, Deployment, EXIT_BAD_CONFIG, HttpUrl, Role, TlsFiles, User, Users};
 use gryadka::ctl::say;
 use gryadka::process::fail;
 use gryadka::tls::{Authority, Holder, TlsError};
@@ -12,8 +12,8 @@ use structopt::StructOpt;
 /// Generate TLS certificates for nodes and users
 ///
 /// Certificates are written to the directory set in the cluster file ("tls": {"directory":
-/// "certs"}). They are signed by the cluster's own certificate authority (CA), which is created
-/// on first use. Nodes do not need the CA's private key, ca.key.
+/// "certs"}). They are signed by the certificate authority (CA) in ca.pem, which is created
+/// if missing. Nodes do not need the CA's private key, ca.key.
 #[derive(StructOpt)]
 #[structopt(after_help = "EXAMPLES:
     gryadkactl certs cluster.json
@@ -59,6 +59,15 @@ pub fn run(arguments: Certificates) -> ! {
         && (name == "ca" || cluster.deployments().contains_key(name))
     {
         refuse(format!("{name:?} cannot be a user name: the CA or a node already uses it"));
+    }
+    if let Some(name) = &arguments.client {
+        let user = User { role: Role::Read, keys: None, token: None };
+        Users([(name.clone(), user)].into())
+            .check()
+            .unwrap_or_else(|why| fail(EXIT_BAD_CONFIG, why));
+    }
+    if arguments.days == Some(0) {
+        fail(EXIT_BAD_CONFIG, "error: --days must be at least 1");
     }
     let life = Duration::from_secs(86_400) * arguments.days.unwrap_or(365).into();
     match make(&arguments, &cluster, first, life) {

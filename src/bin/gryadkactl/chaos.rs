@@ -1,5 +1,7 @@
 //! `gryadkactl chaos`: cut connections and dead nodes, on purpose.
 
+use std::fs::File;
+use std::io::Read;
 use std::path::{Path, PathBuf};
 
 use gryadka::config::wrong_beginning;
@@ -150,8 +152,15 @@ async fn perform(command: Chaos) -> Result<String, ControlError> {
 }
 
 fn read(file: &Path) -> Result<String, ControlError> {
+    const MAX_FILE_BYTES: u64 = 1 << 20;
     let wrong = |why: String| ControlError::Arguments(format!("{}: {why}", file.display()));
-    let text = std::fs::read(file).map_err(|error| wrong(error.to_string()))?;
+    let mut text = Vec::new();
+    File::open(file)
+        .and_then(|file| file.take(MAX_FILE_BYTES + 1).read_to_end(&mut text))
+        .map_err(|error| wrong(error.to_string()))?;
+    if text.len() as u64 > MAX_FILE_BYTES {
+        return Err(wrong("is larger than the limit of 1 MiB".into()));
+    }
     match wrong_beginning(&text) {
         Some(why) => Err(wrong(why)),
         None => String::from_utf8(text).map_err(|_| wrong("is not UTF-8".into())),

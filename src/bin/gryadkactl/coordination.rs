@@ -102,8 +102,16 @@ struct Contender {
     #[structopt(long, value_name = "TIME", parse(try_from_str = parse_ttl))]
     ttl: Option<Duration>,
     /// Wait at most this long for another holder (default: forever)
-    #[structopt(long, value_name = "TIME", parse(try_from_str = humantime::parse_duration))]
+    #[structopt(long, value_name = "TIME", parse(try_from_str = parse_wait))]
     wait: Option<Duration>,
+}
+
+/// Unlike other times, this may be zero.
+fn parse_wait(text: &str) -> Result<Duration, String> {
+    match humantime::parse_duration(text) {
+        Ok(Duration::ZERO) => Ok(Duration::ZERO),
+        _ => gryadka::process::parse_duration(text),
+    }
 }
 
 /// Parses a TTL. A bare number means seconds, as in etcdctl.

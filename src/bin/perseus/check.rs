@@ -13,8 +13,11 @@ const MAX_FILE_BYTES: u64 = 1 << 30;
 
 fn read(file: &Path) -> Result<History, Box<dyn Error>> {
     let mut bytes = Vec::new();
-    File::open(file)?.take(MAX_FILE_BYTES + 1).read_to_end(&mut bytes)?;
-    if bytes.len() as u64 > MAX_FILE_BYTES {
+    let file = File::open(file)?;
+    // A pipe has no length, so reading is bounded too.
+    if file.metadata()?.len() > MAX_FILE_BYTES
+        || file.take(MAX_FILE_BYTES + 1).read_to_end(&mut bytes)? as u64 > MAX_FILE_BYTES
+    {
         return Err("the file is larger than 1 GiB; split it by key".into());
     }
     let text = String::from_utf8(bytes).map_err(|error| format!("{error}; save it as UTF-8"))?;
