@@ -3,6 +3,7 @@
 
 mod caspaxos;
 mod certificate;
+mod directories;
 mod disk;
 mod error;
 mod listeners;
@@ -19,6 +20,7 @@ use sd_notify::NotifyState;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::Instant;
 
+pub use directories::{check_directories, is_volume, snapshot_dir};
 pub use error::StartError;
 pub use listeners::try_addresses;
 pub use security::{check_security, secure_connections, tls_files};
@@ -67,6 +69,17 @@ pub fn run(
     }
     log::info!("{}: stopped", deployment.node);
     Ok(())
+}
+
+/// Checks that a node is stopped and could start, before recovery changes its data.
+#[doc(hidden)]
+pub fn preflight(deployment: &Deployment) -> Result<(), Box<dyn std::error::Error>> {
+    if let Some(old) = deployment.old_data() {
+        return Err(StartError::OldData(old).into());
+    }
+    try_addresses(deployment)?;
+    check_security(deployment, &deployment.node)?;
+    Ok(check_directories(deployment)?)
 }
 
 struct Node {

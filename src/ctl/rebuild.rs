@@ -7,6 +7,7 @@
 
 use std::collections::BTreeMap;
 use std::io;
+use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use serde_json::Value;
@@ -28,7 +29,8 @@ pub enum RebuildError {
     Refused(#[from] OperatorError),
     /// It was another one that was asked, or this member is elsewhere.
     #[error(
-        "{asked} does not belong to the cluster of member {id} at {url}: its members are {members}"
+        "{asked} does not belong to the cluster of member {id} at {url}: its members are {members}; \
+         to move this member to a new address, remove it first (DELETE /{id})"
     )]
     AnotherCluster {
         /// Who was asked.
@@ -68,39 +70,79 @@ pub async fn replace_member(
     known: &BTreeMap<ReplicaId, HttpUrl>,
     remove_data: impl FnOnce() -> io::Result<()>,
 ) -> Result<(ReplicaId, Members), RebuildError> {
-    let url = peer_url(&known[&former].to_string());
-    let mut members = members(cluster).await?;
-    if let Some(id) = members.iter().find_map(|(id, at)| (*at == url).then_some(*id))
-        && id != former
-    {
-        return Ok((id, members));
-    }
-    let is_known = |(id, at): (&ReplicaId, &String)| {
-        known.get(id).is_some_and(|url| peer_url(&url.to_string()) == *at)
-    };
-    match members.remove(&former) {
-        Some(at) if at == url => {
-            cluster.delete(&format!("/{former}"), TIMEOUT).await?;
-        }
-        None if members.iter().any(is_known) => {}
-        at => {
-            members.extend(at.map(|at| (former, at)));
+    RebuildPlan::new(cluster, former, known).await?.execute(cluster, remove_data).await
+}
+
+/// [`replace_member`] in two steps, so that a caller can check the successor in between.
+#[doc(hidden)]
+pub struct RebuildPlan {
+    former: ReplicaId,
+    url: String,
+    /// Without `former`.
+    members: Members,
+}
+
+impl RebuildPlan {
+    /// Checks that `cluster` has a quorum and is the member's cluster. Changes nothing.
+    pub async fn new(
+        cluster: &Operator,
+        former: ReplicaId,
+        known: &BTreeMap<ReplicaId, HttpUrl>,
+    ) -> Result<RebuildPlan, RebuildError> {
+        let url = peer_url(&known[&former].to_string());
+        let mut members = members(cluster).await?;
+        let is_known = |(id, at): (&ReplicaId, &String)| {
+            known.get(id).is_some_and(|url| peer_url(&url.to_string()) == *at)
+        };
+        let is_listed = members.values().any(|at| *at == url);
+        let is_removed = !members.contains_key(&former) && members.iter().any(is_known);
+        if !is_listed && !is_removed {
             let (asked, members) = (cluster.url().into(), write_members(&members));
             return Err(RebuildError::AnotherCluster { asked, id: former, url, members });
         }
+        members.remove(&former);
+        Ok(RebuildPlan { former, url, members })
     }
-    remove_data()?;
-    let mut id = members.keys().copied().fold(former, ReplicaId::max) + 1;
-    let last = id + MAX_IDS;
-    loop {
-        match cluster.post_text(&format!("/{id}"), &url, TIMEOUT).await {
-            Err(OperatorError::Refused { status: 409, .. }) if id < last => id += 1,
+
+    /// The successor, if an earlier run has added it.
+    pub fn added(&self) -> Option<ReplicaId> {
+        self.members.iter().find_map(|(id, at)| (*at == self.url).then_some(*id))
+    }
+
+    /// The successor gets the first of these ids that was never used.
+    pub fn ids(&self) -> RangeInclusive<ReplicaId> {
+        let next = self.members.keys().copied().fold(self.former, ReplicaId::max).saturating_add(1);
+        self.added().map_or(next..=next.saturating_add(MAX_IDS), |id| id..=id)
+    }
+
+    /// The members once the successor has joined as `id`.
+    pub fn members_with(&self, id: ReplicaId) -> Members {
+        self.members.clone().into_iter().chain([(id, self.url.clone())]).collect()
+    }
+
+    /// Performs the remaining steps. Returns the successor's id and all members.
+    pub async fn execute(
+        &self,
+        cluster: &Operator,
+        remove_data: impl FnOnce() -> io::Result<()>,
+    ) -> Result<(ReplicaId, Members), RebuildError> {
+        if let Some(id) = self.added() {
+            return Ok((id, self.members.clone()));
+        }
+        // Even if the member is gone, this proves the right to add one before data is deleted.
+        match cluster.delete(&format!("/{}", self.former), TIMEOUT).await {
+            Ok(_) | Err(OperatorError::Refused { status: 404, .. }) => remove_data()?,
             Err(error) => return Err(error.into()),
-            Ok(_) => break,
+        }
+        let (mut id, last) = self.ids().into_inner();
+        loop {
+            match cluster.post_text(&format!("/{id}"), &self.url, TIMEOUT).await {
+                Err(OperatorError::Refused { status: 409, .. }) if id < last => id += 1,
+                Err(error) => return Err(error.into()),
+                Ok(_) => return Ok((id, self.members_with(id))),
+            }
         }
     }
-    members.insert(id, url);
-    Ok((id, members))
 }
 
 /// Members as `--cluster` takes them.

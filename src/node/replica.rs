@@ -7,6 +7,7 @@ use std::time::Duration;
 use actix::{Actor, Recipient};
 use serde_json::json;
 
+use super::directories::snapshot_dir;
 use super::disk::NodeDisk;
 use super::error::StartError;
 use crate::actors::{self, Feed, ReplicaKeyspace, Service, start_replica_storage};
@@ -45,7 +46,8 @@ pub async fn start_replica(
     let store = Store::open(opened, Nonce(rand::random()), None);
     let mut store = store.map_err(|error| StartError::ReplicaData { id, error })?;
     let cluster = OwnCluster::new(store.cluster());
-    let snapshots = Snapshots::open(&actor.snapshot_dir, cluster.clone(), Blocking::OnThreads);
+    let snapshots =
+        Snapshots::open(&snapshot_dir(deployment, actor), cluster.clone(), Blocking::OnThreads);
     let snapshots = snapshots.map_err(StartError::Snapshots)?;
     let (state, log) = (store.state().clone(), store.log().clone());
     let feed = Feed::attach(&mut store);
@@ -114,7 +116,7 @@ fn settings(deployment: &Deployment, actor: &RaftActor) -> Settings {
 
 /// What an operator reads when the member was removed and ends.
 pub fn farewell(deployment: &Deployment, actor: &RaftActor) -> String {
-    let (id, data, snapshots) = (actor.id, &deployment.data_dir, &actor.snapshot_dir);
+    let (id, data, snapshots) = (actor.id, &deployment.data_dir, snapshot_dir(deployment, actor));
     format!(
         "member {id} was removed from the cluster for good; its data in {} and {} is of no more use",
         data.display(),

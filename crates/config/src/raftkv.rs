@@ -21,6 +21,11 @@ pub fn parse_id(text: &str) -> Result<ReplicaId, String> {
     parse_replica_id(text)
 }
 
+/// `--name` from its text.
+pub fn parse_name(text: &str) -> Result<String, String> {
+    super::names::check(text).map(|()| text.to_owned())
+}
+
 /// `--host` from its text.
 pub fn parse_host(text: &str) -> Result<IpAddr, String> {
     text.parse().map_err(|_| {

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use gryadka::config::{Deployment, EXIT_BAD_CONFIG};
 use gryadka::ctl::{WHAT_MAY_BE_LOST, recover, say};
 use gryadka::kv::DEFAULT_INDEX_BUMP;
-use gryadka::node::try_addresses;
+use gryadka::node::preflight;
 use gryadka::process::fail;
 use structopt::StructOpt;
 
@@ -44,7 +44,7 @@ pub fn run(Arguments { deployment: file, yes_i_lose, bump_index }: Arguments) ->
         fail(EXIT_BAD_CONFIG, format!("{WHAT_MAY_BE_LOST}.\nTo do it, add --yes-i-lose"));
     }
     let found = || {
-        try_addresses(&deployment)?;
+        preflight(&deployment)?;
         recover(&deployment, bump_index.unwrap_or(DEFAULT_INDEX_BUMP))
     };
     let system = actix::System::new();

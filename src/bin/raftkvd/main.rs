@@ -1,20 +1,17 @@
 //! A member of a Raft cluster, described by its command line alone.
 
+mod rebuild;
+
 use std::env;
-use std::error::Error;
-use std::fs;
-use std::io;
 use std::net::{IpAddr, Ipv4Addr};
 use std::num::NonZeroU16;
 use std::path::{Path, PathBuf};
 
-use gryadka::client::Operator;
 use gryadka::config::raftkv::{self, CommandLine};
-use gryadka::config::{Deployment, EXIT_BAD_CONFIG, HttpUrl, TlsFiles};
-use gryadka::ctl::{self, replace_member};
-use gryadka::node::{secure_connections, try_addresses};
+use gryadka::config::{EXIT_BAD_CONFIG, HttpUrl, TlsFiles};
+use gryadka::ctl;
+use gryadka::node::preflight;
 use gryadka::process;
-use gryadka::store::StoppedStore;
 use structopt::StructOpt;
 
 /// Run a member of a Raft cluster.
@@ -52,6 +49,9 @@ struct Arguments {
     /// Member ID, 1 or greater (default: 1)
     #[structopt(long, value_name = "ID", parse(try_from_str = raftkv::parse_id))]
     id: Option<u64>,
+    /// Member name, which its certificate must contain (default: raftkvd-ID)
+    #[structopt(long, value_name = "NAME", parse(try_from_str = raftkv::parse_name))]
+    name: Option<String>,
     /// Comma-separated peer URLs, in member ID order or as ID=URL. This member listens at its
     /// own URL, or on all interfaces if that URL has a hostname other than localhost (default:
     /// http://127.0.0.1:9021)
@@ -100,7 +100,8 @@ struct Arguments {
     /// Allow non-loopback addresses without TLS or authentication
     #[structopt(long)]
     insecure: bool,
-    /// Store data in DIR and snapshots in DIR-snap (default: raftkvd-ID)
+    /// Store data in DIR and snapshots in DIR-snap, or in DIR/snapshots if DIR is a volume
+    /// (default: raftkvd-ID)
     #[structopt(long, value_name = "DIR", parse(from_os_str))]
     data_dir: Option<PathBuf>,
 }
@@ -141,15 +142,18 @@ fn main() {
     let (program, cluster) = (program(), arguments.rebuild.clone());
     let is_forced = arguments.force_new_cluster && arguments.yes_i_lose;
     let bump = arguments.bump_index.unwrap_or(gryadka::kv::DEFAULT_INDEX_BUMP);
+    let name = arguments.name.clone();
     let line = arguments.command_line(program);
-    let mut deployment = deployment(line.clone());
+    let mut deployment = raftkv::deployment(line.clone())
+        .unwrap_or_else(|error| process::fail(EXIT_BAD_CONFIG, error));
+    deployment.node = name.unwrap_or(deployment.node);
     if let Some(cluster) = cluster {
-        let rebuilt = actix::System::new().block_on(rebuild(line, &deployment, &cluster));
+        let rebuilt = actix::System::new().block_on(rebuild::run(line, &deployment, &cluster));
         deployment = rebuilt.unwrap_or_else(|error| process::fail(1, error));
     }
     if is_forced {
         let found = actix::System::new().block_on(async {
-            try_addresses(&deployment)?;
+            preflight(&deployment)?;
             ctl::recover(&deployment, bump)
         });
         let (cluster, others) = found.unwrap_or_else(|error| process::fail(1, error));
@@ -164,60 +168,13 @@ fn main() {
     process::run_node(program, deployment, false);
 }
 
-fn deployment(line: CommandLine) -> Deployment {
-    raftkv::deployment(line).unwrap_or_else(|error| process::fail(EXIT_BAD_CONFIG, error))
-}
-
-/// Replaces the member of a deployment by a new one, which has nothing stored. Gives the
-/// deployment of that.
-async fn rebuild(
-    line: CommandLine,
-    former: &Deployment,
-    cluster: &HttpUrl,
-) -> Result<Deployment, Box<dyn Error>> {
-    secure_connections(former)?;
-    // It must not run, here or in another directory.
-    try_addresses(former)?;
-    let store = former.data_dir.join("store");
-    let store = store.try_exists()?.then(|| StoppedStore::open(&store)).transpose()?;
-    let raft = former.actors.raft.as_ref().expect("raftkvd runs a replica");
-    let remove_data = || {
-        store.map_or(Ok(()), StoppedStore::remove).map_err(io::Error::other)?;
-        clear(&raft.snapshot_dir)
-    };
-    let cluster = Operator::new(&cluster.to_string());
-    let (id, members) = replace_member(&cluster, line.id, &raft.members, remove_data).await?;
-    let members = ctl::write_members(&members);
-    log::warn!(
-        "member {} is replaced by member {id}: start it with --id {id} --join --cluster {members} \
-         from now on",
-        line.id
-    );
-    Ok(deployment(CommandLine { id, join: true, cluster: members, ..line }))
-}
-
-/// Removes the files of a directory, which may be a mount point and stays.
-fn clear(directory: &Path) -> io::Result<()> {
-    let failed = |path: &Path, error: io::Error| {
-        io::Error::new(error.kind(), format!("{}: {error}", path.display()))
-    };
-    if !directory.try_exists()? {
-        return Ok(());
-    }
-    for entry in fs::read_dir(directory).map_err(|error| failed(directory, error))? {
-        let path = entry?.path();
-        fs::remove_file(&path).map_err(|error| failed(&path, error))?;
-    }
-    Ok(())
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
     fn the_procfile_starts_three_members_of_one_cluster() {
-        let procfile = include_str!("../../configs/Procfile");
+        let procfile = include_str!("../../../configs/Procfile");
         let lines: Vec<&str> = procfile.lines().filter(|line| !line.starts_with('#')).collect();
         assert_eq!(lines.len(), 3);
         for (id, line) in (1..).zip(lines) {

@@ -101,9 +101,7 @@ impl Snapshots {
         blocking: Blocking,
     ) -> Result<Self, SnapshotError> {
         let (lock, files) = prepare_snapshots(directory)?;
-        let is_snapshot =
-            |path: &&PathBuf| path.extension().is_some_and(|extension| extension == EXTENSION);
-        files.iter().filter(is_snapshot).try_for_each(|path| remove_snapshot(path))?;
+        files.iter().filter(|path| is_snapshot(path)).try_for_each(|path| remove_snapshot(path))?;
         Ok(Snapshots {
             directory: directory.into(),
             cluster,
@@ -231,6 +229,14 @@ fn remove(file: &SnapshotFile) {
     if let Err(error) = remove_snapshot(&file.path) {
         log::debug!("{error}");
     }
+}
+
+/// Whether [`name`] could have produced this file name. Other files are the operator's.
+fn is_snapshot(path: &Path) -> bool {
+    let is_number = |text: &str| text.len() == 16 && u64::from_str_radix(text, 16).is_ok();
+    let numbers = path.file_stem().and_then(|stem| stem.to_str()?.split_once('-'));
+    path.extension().is_some_and(|extension| extension == EXTENSION)
+        && numbers.is_some_and(|(term, index)| is_number(term) && is_number(index))
 }
 
 /// The name of a snapshot's file, in the order of the log.

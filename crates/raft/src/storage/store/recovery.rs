@@ -34,6 +34,17 @@ impl Store {
         cluster: ClusterId,
         index_floor: u64,
     ) -> Result<Option<BTreeSet<ReplicaId>>, StoreError> {
+        self.recover_at(id, None, cluster, index_floor)
+    }
+
+    /// As [`Store::recover`], and moves the member to `peer_url` if one is given.
+    pub fn recover_at(
+        &mut self,
+        id: ReplicaId,
+        peer_url: Option<String>,
+        cluster: ClusterId,
+        index_floor: u64,
+    ) -> Result<Option<BTreeSet<ReplicaId>>, StoreError> {
         let (written, vote) = {
             let log = lock(&self.log);
             (log.last, log.vote)
@@ -46,7 +57,8 @@ impl Store {
                 members = membership;
             }
         })?;
-        let Some(own) = members.get_node(&id).cloned() else { return Ok(None) };
+        let Some(mut own) = members.get_node(&id).cloned() else { return Ok(None) };
+        own.peer_url = peer_url.unwrap_or(own.peer_url);
         let alone = Membership::new(vec![BTreeSet::from([id])], BTreeMap::from([(id, own)]));
         let alone = alone.expect("the voter is a member");
         let last_term = last.map_or(0, |last| **last.committed_leader_id());

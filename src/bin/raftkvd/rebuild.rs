@@ -1,0 +1,80 @@
+//! `--rebuild`: checks that a successor could start, then replaces this member with it.
+
+use std::error::Error;
+use std::io;
+
+use gryadka::client::Operator;
+use gryadka::config::raftkv::{self, CommandLine};
+use gryadka::config::{Deployment, HttpUrl};
+use gryadka::ctl::{RebuildPlan, lock_own_store, write_members};
+use gryadka::identity::{OwnCluster, ReplicaId};
+use gryadka::node::{
+    check_directories, check_security, is_volume, secure_connections, snapshot_dir, try_addresses,
+};
+use gryadka::raft::{Blocking, Snapshots};
+use gryadka::store::StoppedStore;
+use gryadka::tls::Tls;
+
+/// Returns the successor's deployment. `cluster` is another member's client URL.
+pub async fn run(
+    mut line: CommandLine,
+    former: &Deployment,
+    cluster: &HttpUrl,
+) -> Result<Deployment, Box<dyn Error>> {
+    let tls = secure_connections(former)?;
+    // It must not run, here or in another directory.
+    try_addresses(former)?;
+    check_directories(former)?;
+    let raft = former.actors.raft.as_ref().expect("raftkvd runs a replica");
+    let cluster = Operator::new(&cluster.to_string());
+    let plan = RebuildPlan::new(&cluster, line.id, &raft.members).await?;
+    let name = successor_name(&line, former, &plan, tls.as_ref());
+    check_security(former, name.as_ref().unwrap_or(&former.node))?;
+
+    let mut options = name.as_ref().map_or(String::new(), |name| format!(" --name {name}"));
+    if line.data_dir.is_none() && is_volume(&former.data_dir) {
+        options += &format!(" --data-dir {}", former.data_dir.display());
+        line.data_dir = Some(former.data_dir.clone());
+    }
+    let successor = |id| {
+        let cluster = write_members(&plan.members_with(id));
+        raftkv::deployment(CommandLine { id, join: true, cluster, ..line.clone() })
+    };
+    let expected = successor(*plan.ids().start())?;
+    check_directories(&expected)?;
+    if expected.data_dir != former.data_dir {
+        lock_own_store(&expected)?;
+    }
+    let store = if plan.added().is_some() { None } else { lock_own_store(former)? };
+    // Takes the directory's lock and drops unfinished transfers, as any start does.
+    let _snapshots =
+        Snapshots::open(&snapshot_dir(former, raft), OwnCluster::new(None), Blocking::OnThreads)?;
+
+    let remove_data = || store.map_or(Ok(()), StoppedStore::remove).map_err(io::Error::other);
+    let (id, members) = plan.execute(&cluster, remove_data).await?;
+    log::warn!(
+        "member {} is replaced by member {id}: start it with --id {id} --join --cluster {}{options} \
+         from now on",
+        line.id,
+        write_members(&members)
+    );
+    let mut deployment = successor(id)?;
+    deployment.node = name.unwrap_or(deployment.node);
+    Ok(deployment)
+}
+
+/// Peers know a member by the name in its certificate, so with TLS the successor keeps the old
+/// name unless the certificate was issued for a new id. `None` means the new id's default name.
+fn successor_name(
+    line: &CommandLine,
+    former: &Deployment,
+    plan: &RebuildPlan,
+    tls: Option<&Tls>,
+) -> Option<String> {
+    let default = |id: ReplicaId| format!("{}-{id}", line.program);
+    if former.node != default(line.id) {
+        return Some(former.node.clone());
+    }
+    let tls = tls?;
+    [line.id].into_iter().chain(plan.ids()).map(default).find(|name| tls.has_name(name))
+}
