@@ -1,1 +1,45 @@
-//! The etcd v3 keyspace as a pure state machine.
+//! The etcd v3 keyspace as a pure state machine: no clock, no I/O, no randomness.
+//!
+//! Every change appends a row at its *position*: its revision and its number within that
+//! revision. An index in memory lists the versions of each key; values stay in the rows. A range
+//! deletion is one row however many keys it deletes, so every command fits into one atomic commit.
+//!
+//! One thread applies [`Command`]s to the [`Machine`] in a [`Batch`], commits the rows, and
+//! publishes a [`Moment`]. [`Reader`]s on other threads share the index, lock it for one chunk of
+//! keys at a time, and ignore versions that are newer than their moment.
+//!
+//! Applying a command yields only a small [`Output`]. The node that the client asked renders the
+//! response from history, so large responses neither occupy the writer nor travel between nodes.
+//!
+//! Compaction only raises a number. Each replica then removes obsolete rows in bounded steps
+//! ([`Machine::reclaim`]), once no moment from before the compaction is held.
+
+mod batch;
+mod changes;
+mod command;
+mod export;
+mod hash;
+mod history;
+mod index;
+mod key_range;
+mod machine;
+mod query;
+mod reader;
+mod reclaim;
+mod response;
+mod rows;
+mod txn;
+mod validation;
+
+pub use batch::Batch;
+pub use changes::{Changes, Observer};
+pub use command::{Command, CountDown, Import, Lease, Output, Proposal};
+pub use etcd_proto::Error;
+pub use export::Export;
+pub use history::History;
+pub use key_range::KeyRange;
+pub use machine::{Machine, Moment, Status};
+pub use query::over_budget;
+pub use reader::Reader;
+pub use rows::{HISTORY_ROWS, RowWrite, Rows, storage_error};
+pub use validation::{MAX_REQUEST_BYTES, check_range, check_txn, is_read_only, is_serializable};

@@ -1,0 +1,122 @@
+//! Applying commands. Each is checked completely before its first change, so none is rolled back.
+
+mod dispatch;
+mod import;
+mod keys;
+mod leases;
+
+use bytes::Bytes;
+use etcd_proto::{Error, Event};
+
+use crate::changes::Changes;
+use crate::command::Lease;
+use crate::machine::Machine;
+use crate::query::{Query, over_budget};
+use crate::rows::{Meta, Position, RowWrite, Rows, write_lease};
+
+/// What a batch may read and copy for its events. Beyond that, observers read the history.
+const MAX_EVENT_BYTES: usize = 8 << 20;
+/// What the store adds to a row, roughly.
+const ROW_BYTES: usize = 32;
+
+/// Commands whose rows are committed together.
+pub struct Batch<'a, R> {
+    machine: &'a mut Machine,
+    rows: Pending<R>,
+    before: Meta,
+    /// The position of the current command's next change.
+    next: Position,
+    row_bytes: usize,
+    event_bytes: usize,
+    changes: Changes,
+}
+
+/// Committed rows, and the history that a batch has appended to them.
+struct Pending<R> {
+    committed: R,
+    history: Vec<RowWrite>,
+}
+
+impl<R: Rows> Rows for Pending<R> {
+    fn get(&self, row: &[u8]) -> Result<Option<Bytes>, Error> {
+        match self.history.binary_search_by_key(&row, |(row, _)| row) {
+            Ok(at) => Ok(self.history[at].1.clone()),
+            Err(_) => self.committed.get(row),
+        }
+    }
+
+    fn keys(&self, from: &[u8], to: &[u8], limit: usize) -> Vec<Vec<u8>> {
+        let pending = self.history.iter().map(|(row, _)| row);
+        let pending = pending.filter(|row| (from..to).contains(&row.as_slice())).cloned();
+        self.committed.keys(from, to, limit).into_iter().chain(pending).take(limit).collect()
+    }
+}
+
+impl<'a, R: Rows> Batch<'a, R> {
+    /// Begins a batch. With `has_previous`, its events carry `prev_kv`.
+    pub fn new(machine: &'a mut Machine, rows: R, has_previous: bool) -> Self {
+        Batch {
+            before: machine.meta,
+            machine,
+            rows: Pending { committed: rows, history: Vec::new() },
+            next: Position::default(),
+            row_bytes: 0,
+            event_bytes: 0,
+            changes: Changes { events: Some(Vec::new()), has_previous, ..Changes::default() },
+        }
+    }
+
+    /// Roughly what its rows and events take.
+    pub fn size_bytes(&self) -> usize {
+        self.row_bytes + self.event_bytes
+    }
+
+    /// The rows to commit atomically, and what changed; `None` if nothing did.
+    pub fn finish(self) -> Option<(Vec<RowWrite>, Changes)> {
+        let meta @ Meta { revision, compacted, .. } = self.machine.meta;
+        if meta == self.before && self.changes.leases.is_empty() {
+            return None;
+        }
+        let mut writes = self.rows.history;
+        writes.extend(self.changes.leases.iter().map(|(id, lease)| write_lease(*id, *lease)));
+        writes.push(meta.write());
+        Some((writes, Changes { revision, compacted, ..self.changes }))
+    }
+
+    fn query(&self, budget_bytes: usize) -> Query<'_> {
+        Query { index: &self.machine.index, rows: &self.rows, budget_bytes }
+    }
+
+    /// Adds the row of the change at the next position.
+    fn append(&mut self, (row, value): RowWrite) {
+        self.row_bytes += ROW_BYTES + row.len() + value.as_ref().map_or(0, Bytes::len);
+        self.rows.history.push((row, value));
+        self.machine.meta.revision = self.next.revision;
+        self.next.sub += 1;
+    }
+
+    fn set_lease(&mut self, id: i64, lease: Option<Lease>) {
+        match lease {
+            Some(lease) => self.machine.index.write().leases.insert(id, lease),
+            None => self.machine.index.write().leases.remove(&id),
+        };
+        self.row_bytes += ROW_BYTES + size_of::<Lease>();
+        self.changes.leases.push((id, lease));
+    }
+
+    /// Records an event, unless the events have become too large.
+    fn emit(
+        &mut self,
+        event: impl FnOnce(&mut Query, bool) -> Result<Event, Error>,
+    ) -> Result<(), Error> {
+        let Some(mut events) = self.changes.events.take() else { return Ok(()) };
+        let mut query = self.query(MAX_EVENT_BYTES - self.event_bytes);
+        match event(&mut query, self.changes.has_previous) {
+            Err(error) if error == over_budget() => return Ok(()),
+            event => events.push(event?),
+        }
+        self.event_bytes = MAX_EVENT_BYTES - query.budget_bytes;
+        self.changes.events = Some(events);
+        Ok(())
+    }
+}

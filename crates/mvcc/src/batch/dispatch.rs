@@ -1,0 +1,44 @@
+//! From a proposal to its output.
+
+use etcd_proto::{Code, Error};
+
+use super::Batch;
+use crate::command::{Command, Output, Proposal};
+use crate::query::check_revision;
+use crate::rows::{Position, Rows};
+
+impl<R: Rows> Batch<'_, R> {
+    /// Applies a command. The inner error is a rejection: it is the same on every replica and
+    /// changes nothing. After the outer error, a storage failure, the machine is unusable.
+    pub fn apply(&mut self, proposal: &Proposal) -> Result<Result<Output, Error>, Error> {
+        match proposal.command().and_then(|command| self.execute(&command)) {
+            Err(error) if error.code() == Code::DataLoss => Err(error),
+            result => Ok(result),
+        }
+    }
+
+    fn execute(&mut self, command: &Command) -> Result<Output, Error> {
+        let mut output = Output { base: self.machine.meta.revision, ..Output::default() };
+        self.next = Position::after(output.base);
+        match command {
+            Command::Txn(txn) => self.txn(txn, &mut output)?,
+            Command::Put(put) => {
+                self.check_lease(put.lease)?;
+                self.put(put)?;
+            }
+            Command::DeleteRange(delete) => output.deleted.push(self.delete_range(delete)?),
+            Command::Compact(revision) => {
+                check_revision(*revision, self.machine.meta.compacted + 1, output.base)?;
+                self.machine.meta.compacted = *revision;
+            }
+            Command::Grant(grant) => output.ttl = self.grant(grant)?,
+            Command::Revoke(id) => self.revoke(*id)?,
+            Command::Renew(id) => output.ttl = self.renew(*id)?,
+            Command::CountDown(countdown) => self.count_down(*countdown)?,
+            Command::Import(import) => output.imported = self.import(import),
+            Command::Skip(count) => self.skip(*count),
+        }
+        output.revision = self.machine.meta.revision;
+        Ok(output)
+    }
+}

@@ -1,0 +1,47 @@
+//! Changes without events: imports, and revisions skipped after a recovery.
+
+use etcd_proto::KeyValue;
+
+use super::Batch;
+use crate::command::{Import, MAX_REVISION};
+use crate::rows::{Attributes, Rows};
+
+impl<R: Rows> Batch<'_, R> {
+    /// Returns the number of keys written.
+    pub(super) fn import(&mut self, import: &Import) -> u64 {
+        for lease in &import.leases {
+            if self.machine.index.lease(lease.id).is_none() {
+                let remaining_ms = Some(lease.remaining_ms).filter(|ms| *ms > 0);
+                self.start_lease(lease.id, lease.ttl, remaining_ms);
+            }
+        }
+        let mut floor = import.revision_floor;
+        for kv in &import.kvs {
+            let KeyValue { create_revision, mod_revision, version, lease, .. } = *kv;
+            let is_kept = !import.replace && self.machine.index.get(&kv.key, self.next).is_some();
+            if is_kept || self.check_lease(lease).is_err() {
+                continue;
+            }
+            let value_bytes = kv.value.len();
+            let given = Attributes { create_revision, mod_revision, version, lease, value_bytes };
+            let version = self.machine.index.write().push(&kv.key, self.next, |_| given);
+            self.append(version.write(&kv.key, kv.value.clone()));
+            floor = floor.max(mod_revision);
+        }
+        if self.next.sub > 0 || floor >= self.next.revision {
+            self.jump_to(floor);
+        }
+        self.next.sub.into()
+    }
+
+    pub(super) fn skip(&mut self, count: i64) {
+        self.jump_to((self.machine.meta.revision + count).min(MAX_REVISION));
+    }
+
+    /// Compacts beyond the command's own revision, which watchers wait for, so that they all end.
+    fn jump_to(&mut self, floor: i64) {
+        self.machine.meta.revision = floor.max(self.next.revision + 1);
+        self.machine.meta.compacted = self.machine.meta.revision;
+        self.changes.events = None;
+    }
+}

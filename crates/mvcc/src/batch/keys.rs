@@ -1,0 +1,91 @@
+//! Puts, deletions and transactions.
+
+use bytes::Bytes;
+use etcd_proto::request_op::Request;
+use etcd_proto::{DeleteRangeRequest, Error, PutRequest, TxnRequest};
+
+use super::Batch;
+use crate::command::Output;
+use crate::key_range::Span;
+use crate::query::key_value;
+use crate::rows::{Attributes, Change, Position, Rows, Version};
+use crate::txn::Plan;
+use crate::validation::require;
+
+/// The most bytes that one transaction copies for `ignore_value`. It bounds the size of a commit.
+const MAX_REWRITTEN_BYTES: usize = 3 << 20;
+
+impl<R: Rows> Batch<'_, R> {
+    pub(super) fn txn(&mut self, txn: &TxnRequest, output: &mut Output) -> Result<(), Error> {
+        // No budget: the cost depends on what a replica has reclaimed, and the result must not.
+        let plan = Plan::new(txn, &mut self.query(usize::MAX), output.base)?;
+        let mut rewritten_bytes = 0;
+        for operation in &plan.operations {
+            if let Request::RequestPut(put) = operation {
+                let inherited = self.inherited(put)?.attributes;
+                rewritten_bytes += if put.ignore_value { inherited.value_bytes } else { 0 };
+                self.check_lease(put.lease)?;
+            }
+        }
+        plan.check_ranges(self.machine.meta.compacted, output.base)?;
+        require(rewritten_bytes <= MAX_REWRITTEN_BYTES, Error::RequestTooLarge)?;
+        for operation in plan.operations {
+            match operation {
+                Request::RequestPut(put) => self.put(put)?,
+                Request::RequestDeleteRange(it) => output.deleted.push(self.delete_range(it)?),
+                Request::RequestRange(_) | Request::RequestTxn(_) => {}
+            }
+        }
+        output.branches = plan.branches;
+        self.machine.counters.txns += 1;
+        Ok(())
+    }
+
+    /// The version, from before the command, whose value or lease a put keeps.
+    fn inherited(&self, put: &PutRequest) -> Result<Version, Error> {
+        if !put.ignore_value && !put.ignore_lease {
+            return Ok(Version::default());
+        }
+        let before = Position::start_of(self.next.revision);
+        self.machine.index.get(&put.key, before).ok_or(Error::KeyNotFound)
+    }
+
+    pub(super) fn put(&mut self, put: &PutRequest) -> Result<(), Error> {
+        let inherited = self.inherited(put)?;
+        let value = match put.ignore_value {
+            true => inherited.value(&put.key, &self.rows)?,
+            false => put.value.clone(),
+        };
+        let revision = self.next.revision;
+        let version = self.machine.index.write().push(&put.key, self.next, |latest| Attributes {
+            create_revision: if latest.version == 0 { revision } else { latest.create_revision },
+            mod_revision: revision,
+            version: latest.version + 1,
+            lease: if put.ignore_lease { inherited.attributes.lease } else { put.lease },
+            value_bytes: value.len(),
+        });
+        self.append(version.write(&put.key, value.clone()));
+        self.machine.counters.puts += 1;
+        let kv = key_value(put.key.clone(), version.attributes, value);
+        self.emit(|query, with_previous| query.put_event(kv, with_previous))
+    }
+
+    pub(super) fn delete_range(&mut self, delete: &DeleteRangeRequest) -> Result<i64, Error> {
+        self.machine.counters.deletes += 1;
+        self.delete(Span::new(&delete.key, &delete.range_end), None)
+    }
+
+    /// Deletes keys with one row, and returns their number.
+    pub(super) fn delete(&mut self, span: Span, lease: Option<i64>) -> Result<i64, Error> {
+        let (index, at, mut count) = (self.machine.index.clone(), self.next, 0);
+        for key in index.delete(span, lease, at) {
+            count += 1;
+            self.emit(|query, with_previous| query.delete_event(&key, at.revision, with_previous))?;
+        }
+        if count > 0 {
+            let Span { key, end } = span;
+            self.append(Change::Delete { key, end, lease }.write(at, Bytes::new()));
+        }
+        Ok(count)
+    }
+}

@@ -1,0 +1,74 @@
+//! Granting, renewing and ending leases. Time is measured elsewhere and arrives in commands.
+
+use etcd_proto::{Error, LeaseGrantRequest};
+
+use super::{Batch, ROW_BYTES};
+use crate::command::{CountDown, Lease};
+use crate::key_range::Span;
+use crate::rows::Rows;
+use crate::validation::require;
+
+/// Shorter TTLs are raised to this, as by etcd with its default election timeout.
+const MIN_TTL_SECONDS: i64 = 2;
+/// Up to this size, a revocation has a row per key. Beyond it, one row spans all of its keys,
+/// which bounds the commit but costs a scan of that span.
+const MAX_LISTED_BYTES: usize = if cfg!(test) { 80 } else { 32 << 10 };
+/// The longest bound of such a span.
+const MAX_BOUND_BYTES: usize = 400;
+
+impl<R: Rows> Batch<'_, R> {
+    fn lease(&self, id: i64) -> Result<Lease, Error> {
+        self.machine.index.lease(id).ok_or(Error::LeaseNotFound)
+    }
+
+    /// Checks that a key can be attached to a lease; 0 means none.
+    pub(super) fn check_lease(&self, id: i64) -> Result<(), Error> {
+        if id == 0 { Ok(()) } else { self.lease(id).map(drop) }
+    }
+
+    pub(super) fn grant(&mut self, grant: &LeaseGrantRequest) -> Result<i64, Error> {
+        require(self.lease(grant.id).is_err(), Error::LeaseExists)?;
+        Ok(self.start_lease(grant.id, grant.ttl, None))
+    }
+
+    pub(super) fn renew(&mut self, id: i64) -> Result<i64, Error> {
+        Ok(self.start_lease(id, self.lease(id)?.ttl, None))
+    }
+
+    /// Starts a countdown, by default from the full TTL, and returns the TTL.
+    pub(super) fn start_lease(&mut self, id: i64, ttl: i64, remaining_ms: Option<u64>) -> i64 {
+        let ttl = ttl.max(MIN_TTL_SECONDS);
+        let remaining_ms = remaining_ms.unwrap_or(u64::MAX).min(ttl.unsigned_abs() * 1000);
+        self.machine.meta.stamp += 1;
+        self.set_lease(id, Some(Lease { id, ttl, stamp: self.machine.meta.stamp, remaining_ms }));
+        ttl
+    }
+
+    pub(super) fn count_down(&mut self, countdown: CountDown) -> Result<(), Error> {
+        let CountDown { id, stamp, remaining_ms } = countdown;
+        let Some(lease) = self.lease(id).ok().filter(|it| it.stamp == stamp) else { return Ok(()) };
+        if remaining_ms == 0 {
+            self.machine.counters.expired_leases += 1;
+            self.revoke(id)?;
+        } else if remaining_ms < lease.remaining_ms {
+            self.set_lease(id, Some(Lease { remaining_ms, ..lease }));
+        }
+        Ok(())
+    }
+
+    pub(super) fn revoke(&mut self, id: i64) -> Result<(), Error> {
+        self.lease(id)?;
+        self.set_lease(id, None);
+        let keys = self.machine.index.attached(id);
+        if keys.iter().map(|key| ROW_BYTES + key.len()).sum::<usize>() <= MAX_LISTED_BYTES {
+            return keys.iter().try_for_each(|key| self.delete(Span::new(key, &[]), None).map(drop));
+        }
+        let (first, last) = (&keys[0], &keys[keys.len() - 1]);
+        let end = match last.len() < MAX_BOUND_BYTES {
+            true => [&last[..], b"\0"].concat(),
+            false => Span::ALL.end.into(),
+        };
+        let start = &first[..first.len().min(MAX_BOUND_BYTES)];
+        self.delete(Span::new(start, &end), Some(id)).map(drop)
+    }
+}

@@ -1,0 +1,34 @@
+//! What watchers and the lessor learn from the state machine.
+
+use etcd_proto::Event;
+
+use crate::command::Lease;
+
+/// What one batch of commands changed.
+#[derive(Clone, Debug, Default, PartialEq)]
+#[non_exhaustive]
+pub struct Changes {
+    /// The revision after the batch.
+    pub revision: i64,
+    /// The compacted revision after the batch.
+    pub compacted: i64,
+    /// All events in order. `None` if they were too large or revisions were skipped: the
+    /// observer must then read the history.
+    pub events: Option<Vec<Event>>,
+    /// Whether the events carry `prev_kv`.
+    pub has_previous: bool,
+    /// The leases that were written or, with `None`, removed, in order.
+    pub leases: Vec<(i64, Option<Lease>)>,
+}
+
+/// Receives the changes that a replica applies. It runs on the storage thread and must not wait.
+pub trait Observer: Send + Sync {
+    /// These changes have become readable. No client has received a response to them from here.
+    fn changed(&mut self, changes: Changes);
+
+    /// The whole state was loaded or replaced.
+    fn reset(&mut self, revision: i64, compacted: i64, leases: Vec<Lease>);
+
+    /// Whether the next events need `prev_kv`, which costs a disk read each.
+    fn needs_previous(&mut self) -> bool;
+}

@@ -1,0 +1,232 @@
+//! Commands, their stored form, and their results.
+
+use bytes::Bytes;
+use etcd_proto::request_op::Request;
+use etcd_proto::{
+    Code, DeleteRangeRequest, Error, KeyValue, LeaseGrantRequest, PutRequest, TxnRequest,
+};
+use prost::{Message, Oneof};
+use serde::{Deserialize, Serialize};
+use smallvec::SmallVec;
+
+use crate::validation::{
+    MAX_REQUEST_BYTES, any_operation, check_key, check_put, check_txn, require,
+};
+
+/// The longest TTL, as in etcd.
+const MAX_TTL_SECONDS: i64 = 9_000_000_000;
+/// An import has room for the largest key and value, with their revisions and some leases.
+const MAX_IMPORT_BYTES: usize = 7 << 18;
+/// No import or skip goes beyond this, so that counting on cannot overflow.
+pub const MAX_REVISION: i64 = 1 << 61;
+
+/// A change to the keyspace. The Raft log stores it as protobuf.
+#[derive(Clone, PartialEq, Oneof)]
+#[non_exhaustive]
+pub enum Command {
+    /// Runs a transaction.
+    #[prost(message, tag = "1")]
+    Txn(TxnRequest),
+    /// Writes a key.
+    #[prost(message, tag = "2")]
+    Put(PutRequest),
+    /// Deletes keys.
+    #[prost(message, tag = "3")]
+    DeleteRange(DeleteRangeRequest),
+    /// Discards the history before a revision.
+    #[prost(int64, tag = "4")]
+    Compact(i64),
+    /// Creates a lease. The proposer has chosen its ID.
+    #[prost(message, tag = "5")]
+    Grant(LeaseGrantRequest),
+    /// Ends a lease and deletes its keys.
+    #[prost(int64, tag = "6")]
+    Revoke(i64),
+    /// Restarts the TTL of a lease.
+    #[prost(int64, tag = "7")]
+    Renew(i64),
+    /// Expires or checkpoints a lease.
+    #[prost(message, tag = "8")]
+    CountDown(CountDown),
+    /// Adds data from another store.
+    #[prost(message, tag = "9")]
+    Import(Import),
+    /// Skips this many revisions, which a recovery may have lost, and compacts.
+    #[prost(int64, tag = "10")]
+    Skip(i64),
+}
+
+#[derive(Message)]
+struct Envelope {
+    #[prost(oneof = "Command", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10")]
+    command: Option<Command>,
+}
+
+/// The replicated state of a lease.
+#[derive(Clone, Copy, PartialEq, Eq, Message)]
+pub struct Lease {
+    /// Its ID; never 0.
+    #[prost(int64, tag = "1")]
+    pub id: i64,
+    /// The granted TTL in seconds.
+    #[prost(int64, tag = "2")]
+    pub ttl: i64,
+    /// Identifies its latest grant or renewal; never reused.
+    #[prost(uint64, tag = "3")]
+    pub stamp: u64,
+    /// The time left at the latest grant, renewal or checkpoint.
+    #[prost(uint64, tag = "4")]
+    pub remaining_ms: u64,
+}
+
+/// Reports how much of a lease's TTL is left.
+#[derive(Clone, Copy, PartialEq, Eq, Message)]
+pub struct CountDown {
+    /// The lease.
+    #[prost(int64, tag = "1")]
+    pub id: i64,
+    /// Nothing happens unless the lease still has this stamp.
+    #[prost(uint64, tag = "2")]
+    pub stamp: u64,
+    /// 0 revokes the lease.
+    #[prost(uint64, tag = "3")]
+    pub remaining_ms: u64,
+}
+
+/// Keys that retain their revisions, versions and leases. They have no events: the import
+/// compacts, so that watchers list again.
+#[derive(Clone, PartialEq, Message)]
+pub struct Import {
+    /// Granted unless they exist. Stamps are ignored; `remaining_ms` 0 means the full TTL.
+    #[prost(message, repeated, tag = "1")]
+    pub leases: Vec<Lease>,
+    /// A key whose lease does not exist is skipped.
+    #[prost(message, repeated, tag = "2")]
+    pub kvs: Vec<KeyValue>,
+    /// The revision rises to at least this.
+    #[prost(int64, tag = "3")]
+    pub revision_floor: i64,
+    /// Whether existing keys are replaced rather than kept.
+    #[prost(bool, tag = "4")]
+    pub replace: bool,
+}
+
+impl Import {
+    fn check(&self) -> Result<(), Error> {
+        self.leases.iter().try_for_each(|lease| check_grant(lease.id, lease.ttl))?;
+        check_number("revision", self.revision_floor, 0)?;
+        self.kvs.iter().try_for_each(|kv| {
+            check_key(&kv.key)?;
+            check_number("create_revision", kv.create_revision, 1)?;
+            check_number("mod_revision", kv.mod_revision, kv.create_revision)?;
+            check_number("version", kv.version, 1)
+        })
+    }
+}
+
+fn check_number(name: &str, number: i64, least: i64) -> Result<(), Error> {
+    if (least..=MAX_REVISION).contains(&number) {
+        return Ok(());
+    }
+    let message = format!("{name} {number} is not between {least} and {MAX_REVISION}");
+    Err(Error::new(Code::InvalidArgument, message))
+}
+
+fn check_grant(id: i64, ttl: i64) -> Result<(), Error> {
+    require(id != 0, Error::LeaseNotFound)?;
+    require(ttl <= MAX_TTL_SECONDS, Error::LeaseTtlTooLarge)
+}
+
+impl Command {
+    fn check(&self, size_bytes: usize) -> Result<(), Error> {
+        let mut max_bytes = MAX_REQUEST_BYTES;
+        match self {
+            Command::Txn(txn) => check_txn(txn)?,
+            Command::Put(put) => check_put(put)?,
+            Command::DeleteRange(delete) => check_key(&delete.key)?,
+            Command::Grant(grant) => check_grant(grant.id, grant.ttl)?,
+            Command::Import(import) => {
+                max_bytes = MAX_IMPORT_BYTES;
+                import.check()?;
+            }
+            Command::Skip(count) => check_number("revision bump", *count, 1)?,
+            Command::Compact(_) | Command::Revoke(_) | Command::Renew(_) | Command::CountDown(_) => {}
+        }
+        require(size_bytes <= max_bytes, Error::RequestTooLarge)
+    }
+}
+
+/// An encoded [`Command`], which Raft clones, measures and copies cheaply.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Proposal {
+    may_grow: bool,
+    rewrites_value: bool,
+    encoded: Bytes,
+}
+
+impl Proposal {
+    /// Validates and encodes a command.
+    pub fn new(command: &Command) -> Result<Self, Error> {
+        let size_bytes = command.encoded_len();
+        command.check(size_bytes)?;
+        let mut encoded = Vec::with_capacity(size_bytes);
+        command.encode(&mut encoded);
+        let (may_grow, rewrites_value) = match command {
+            Command::Put(put) => (true, put.ignore_value),
+            Command::Txn(txn) => (
+                any_operation(txn, |it| matches!(it, Request::RequestPut(_))),
+                any_operation(txn, |it| matches!(it, Request::RequestPut(it) if it.ignore_value)),
+            ),
+            other => (matches!(other, Command::Grant(_) | Command::Import(_)), false),
+        };
+        Ok(Proposal { may_grow, rewrites_value, encoded: encoded.into() })
+    }
+
+    /// Its encoded size.
+    pub fn size_bytes(&self) -> usize {
+        self.encoded.len()
+    }
+
+    /// Whether it may add keys, values or leases, so that a full disk must reject it.
+    pub fn may_grow(&self) -> bool {
+        self.may_grow
+    }
+
+    /// Whether it may store values that it does not carry.
+    pub fn rewrites_value(&self) -> bool {
+        self.rewrites_value
+    }
+
+    /// Decodes and validates the command, which may have come from another node.
+    pub(crate) fn command(&self) -> Result<Command, Error> {
+        let command = Envelope::decode(self.encoded.clone()).ok().and_then(|it| it.command);
+        let command = command.ok_or_else(|| Error::new(Code::InvalidArgument, "invalid command"))?;
+        command.check(self.size_bytes())?;
+        Ok(command)
+    }
+}
+
+/// The result of a command. A [`Reader`](crate::Reader) renders the full response from it.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Output {
+    /// The revision after the command.
+    pub revision: i64,
+    /// The TTL in seconds of the lease that was granted or renewed.
+    pub ttl: i64,
+    /// How many keys an import wrote.
+    pub imported: u64,
+    /// The revision before the command.
+    pub(crate) base: i64,
+    /// Whether the comparisons held, for each transaction that ran, in order.
+    pub(crate) branches: SmallVec<[bool; 16]>,
+    /// How many keys each deletion that ran removed.
+    pub(crate) deleted: SmallVec<[i64; 2]>,
+}
+
+impl Output {
+    /// Whether the comparisons of the outermost transaction held.
+    pub fn succeeded(&self) -> bool {
+        self.branches.first() == Some(&true)
+    }
+}

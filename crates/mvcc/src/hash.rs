@@ -1,0 +1,46 @@
+//! Hashes of the readable history. They do not depend on what a replica has reclaimed.
+
+use etcd_proto::{Error, HashKvResponse, ResponseHeader};
+use xxhash_rust::xxh3::Xxh3;
+
+use crate::index::live_before;
+use crate::key_range::Span;
+use crate::query::check_revision;
+use crate::reader::Reader;
+use crate::rows::{Meta, Position, Version};
+
+impl Reader {
+    /// Hashes the history up to a revision; 0 means the current one. Replicas with the same
+    /// compacted revision agree on the hash. It is not comparable with etcd's.
+    pub fn hash_kv(&self, revision: i64) -> Result<HashKvResponse, Error> {
+        let (compact_revision, current) = (self.compacted(), self.revision());
+        let hash_revision = if revision > 0 { revision } else { current };
+        check_revision(hash_revision, compact_revision, current)?;
+        let mut hash = Xxh3::new();
+        self.feed(compact_revision, hash_revision, &mut |bytes| hash.update(bytes))?;
+        let header = Some(ResponseHeader { revision: current, ..ResponseHeader::default() });
+        Ok(HashKvResponse { header, hash: hash.digest() as u32, compact_revision, hash_revision })
+    }
+
+    /// Passes the readable contents of its [history rows](crate::HISTORY_ROWS) to a hash function.
+    pub fn hash_history(&self, update: &mut dyn FnMut(&[u8])) -> Result<(), Error> {
+        let meta = Meta::load(self.query().rows)?;
+        self.feed(meta.compacted, meta.revision, update)
+    }
+
+    fn feed(&self, from: i64, to: i64, update: &mut dyn FnMut(&[u8])) -> Result<(), Error> {
+        let query = self.query();
+        let readable = |versions: &[Version]| {
+            let first = live_before(versions, Position::after(from));
+            let older = first.filter(|version| version.position.revision < from);
+            let newer = versions.iter().filter(|it| (from..=to).contains(&it.position.revision));
+            Vec::from_iter(older.into_iter().chain(newer.copied()))
+        };
+        for (key, version) in query.index.scan(Span::ALL).select(readable) {
+            let (row, value) = version.write(&key, version.value(&key, query.rows)?);
+            update(&row);
+            update(&value.unwrap_or_default());
+        }
+        Ok(())
+    }
+}

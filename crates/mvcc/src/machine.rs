@@ -1,0 +1,155 @@
+//! The writer's state, and the moments that it publishes to readers.
+
+use std::collections::VecDeque;
+use std::fmt;
+use std::sync::Arc;
+
+use etcd_proto::Error;
+
+use crate::index::SharedIndex;
+use crate::key_range::Span;
+use crate::reclaim::Pass;
+use crate::rows::{Change, Meta, Position, RowWrite, Rows, history, load_leases};
+
+/// Revisions and counts. Operations are counted since the replica started.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Status {
+    /// The current revision.
+    pub revision: i64,
+    /// The oldest readable revision; -1 before the first compaction.
+    pub compacted: i64,
+    /// The revision up to which this replica has removed compacted versions.
+    pub reclaimed: i64,
+    /// Live keys.
+    pub keys: u64,
+    /// Versions of all keys, including tombstones.
+    pub versions: u64,
+    /// Leases.
+    pub leases: u64,
+    /// Applied puts, including those in transactions.
+    pub puts: u64,
+    /// Applied range deletions, including those in transactions.
+    pub deletes: u64,
+    /// Applied transactions.
+    pub txns: u64,
+    /// Leases that expired.
+    pub expired_leases: u64,
+}
+
+/// The keyspace between two batches. While it is held, the revisions that were readable then,
+/// and all later ones, are not reclaimed.
+#[derive(Clone)]
+pub struct Moment(Arc<Published>);
+
+struct Published {
+    index: SharedIndex,
+    status: Status,
+    _pin: Option<Arc<i64>>,
+}
+
+impl Moment {
+    /// Its revisions and counts.
+    pub fn status(&self) -> Status {
+        self.0.status
+    }
+
+    pub(crate) fn index(&self) -> &SharedIndex {
+        &self.0.index
+    }
+}
+
+impl Default for Moment {
+    fn default() -> Self {
+        Machine::default().moment()
+    }
+}
+
+impl fmt::Debug for Moment {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.status().fmt(f)
+    }
+}
+
+/// The state that one writer keeps in memory beside the rows.
+pub struct Machine {
+    pub(crate) index: SharedIndex,
+    pub(crate) meta: Meta,
+    /// Only the counts of operations are kept here.
+    pub(crate) counters: Status,
+    /// The compacted revisions of published moments, which share them, oldest first.
+    pins: VecDeque<Arc<i64>>,
+    reclaimed: i64,
+    pass: Option<Pass>,
+}
+
+impl Default for Machine {
+    fn default() -> Self {
+        Machine {
+            index: SharedIndex::default(),
+            meta: Meta::INITIAL,
+            counters: Status::default(),
+            pins: VecDeque::new(),
+            reclaimed: Meta::INITIAL.compacted,
+            pass: None,
+        }
+    }
+}
+
+impl Machine {
+    /// Replaces the state by the one that `rows` hold. Earlier moments keep the previous state.
+    pub fn load(&mut self, rows: &dyn Rows) -> Result<(), Error> {
+        let (index, meta) = (SharedIndex::default(), Meta::load(rows)?);
+        index.write().leases = load_leases(rows)?.into_iter().map(|it| (it.id, it)).collect();
+        index.write().floor = meta.compacted;
+        for stored in history(rows, Position::default()..Position::after(meta.revision)) {
+            let stored = stored?;
+            match stored.change()? {
+                Change::Put { key, attributes } => {
+                    index.write().push(key, stored.position, |_| attributes);
+                }
+                Change::Delete { key, end, lease } => {
+                    index.delete(Span::new(key, end), lease, stored.position).for_each(drop);
+                }
+            }
+        }
+        *self = Machine { index, meta, counters: self.counters, ..Machine::default() };
+        Ok(())
+    }
+
+    /// The current state. Readers may have it once the rows of all batches are committed.
+    pub fn moment(&mut self) -> Moment {
+        let Meta { revision, compacted, .. } = self.meta;
+        if self.pins.back().is_none_or(|pin| **pin != compacted) {
+            self.pins.push_back(Arc::new(compacted));
+        }
+        let index = self.index.read();
+        let status = Status {
+            revision,
+            compacted,
+            reclaimed: self.reclaimed,
+            keys: index.live_count,
+            versions: index.version_count,
+            leases: index.leases.len() as u64,
+            ..self.counters
+        };
+        let _pin = self.pins.back().cloned();
+        Moment(Arc::new(Published { index: self.index.clone(), status, _pin }))
+    }
+
+    /// Does one bounded step of physical compaction between batches, and returns the rows to
+    /// commit atomically. `None` if there is nothing to do, or moments still hold it back.
+    pub fn reclaim(&mut self, rows: &dyn Rows) -> Result<Option<Vec<RowWrite>>, Error> {
+        self.pins.retain(|pin| Arc::strong_count(pin) > 1);
+        let horizon = self.pins.front().map_or(self.meta.compacted, |pin| **pin);
+        if horizon <= self.reclaimed {
+            return Ok(None);
+        }
+        let pass = self.pass.get_or_insert_with(|| Pass::new(self.reclaimed, horizon));
+        let writes = pass.step(&self.index, rows)?;
+        if let Some(pass) = self.pass.take_if(|pass| pass.is_done()) {
+            self.reclaimed = pass.revision;
+        }
+        Ok(Some(writes))
+    }
+}

@@ -1,0 +1,154 @@
+//! Reading versions and ranges within a budget.
+
+use bytes::Bytes;
+use etcd_proto::event::EventType;
+use etcd_proto::range_request::{SortOrder, SortTarget};
+use etcd_proto::{Code, Error, Event, KeyValue, RangeRequest, RangeResponse};
+
+use crate::index::{Key, SharedIndex, live_before};
+use crate::key_range::Span;
+use crate::rows::{Attributes, Position, Rows, Version};
+use crate::validation::require;
+
+/// The default budget: the largest message that gRPC clients accept.
+pub const MAX_BUDGET_BYTES: usize = i32::MAX as usize;
+/// What passing over a key in the index costs.
+pub const SCAN_BYTES: usize = 16;
+/// What a result costs besides its key and value.
+pub const ITEM_BYTES: usize = 192;
+
+/// The error of a read that exceeds its [budget](crate::Reader::set_budget).
+pub fn over_budget() -> Error {
+    Error::new(Code::ResourceExhausted, "the response is too large; use a limit or a smaller range")
+}
+
+/// Rejects a revision outside `compacted..=current`.
+pub fn check_revision(revision: i64, compacted: i64, current: i64) -> Result<(), Error> {
+    require(revision <= current, Error::FutureRevision)?;
+    require(revision >= compacted, Error::Compacted)
+}
+
+pub fn key_value(key: Bytes, attributes: Attributes, value: Bytes) -> KeyValue {
+    let Attributes { create_revision, mod_revision, version, lease, .. } = attributes;
+    KeyValue { key, create_revision, mod_revision, version, value, lease }
+}
+
+/// The reads of one request.
+pub struct Query<'a> {
+    pub index: &'a SharedIndex,
+    pub rows: &'a dyn Rows,
+    /// What is left. Work is counted in bytes too.
+    pub budget_bytes: usize,
+}
+
+impl Query<'_> {
+    pub fn charge(&mut self, bytes: usize) -> Result<(), Error> {
+        self.budget_bytes = self.budget_bytes.checked_sub(bytes).ok_or_else(over_budget)?;
+        Ok(())
+    }
+
+    pub fn read(&mut self, key: &[u8], version: Version) -> Result<KeyValue, Error> {
+        self.charge(ITEM_BYTES + key.len() + version.attributes.value_bytes)?;
+        let value = version.value(key, self.rows)?;
+        Ok(key_value(Bytes::copy_from_slice(key), version.attributes, value))
+    }
+
+    /// The event of a put. Its `prev_kv` is the key as of the preceding revision.
+    pub fn put_event(&mut self, kv: KeyValue, with_previous: bool) -> Result<Event, Error> {
+        let with_previous = with_previous && kv.create_revision != kv.mod_revision;
+        self.event(EventType::Put, kv, with_previous)
+    }
+
+    pub fn delete_event(
+        &mut self,
+        key: &[u8],
+        mod_revision: i64,
+        with_previous: bool,
+    ) -> Result<Event, Error> {
+        self.charge(ITEM_BYTES + key.len())?;
+        let kv = KeyValue { key: Bytes::copy_from_slice(key), mod_revision, ..KeyValue::default() };
+        self.event(EventType::Delete, kv, with_previous)
+    }
+
+    fn event(&mut self, kind: EventType, kv: KeyValue, with_previous: bool) -> Result<Event, Error> {
+        let previous = || self.index.get(&kv.key, Position::start_of(kv.mod_revision));
+        let previous = with_previous.then(previous).flatten();
+        let prev_kv = previous.map(|version| self.read(&kv.key, version)).transpose()?;
+        Ok(Event { r#type: kind.into(), kv: Some(kv), prev_kv })
+    }
+
+    /// The response, without its header, as of just before a position.
+    pub fn range(&mut self, range: &RangeRequest, before: Position) -> Result<RangeResponse, Error> {
+        let limit = usize::try_from(range.limit).ok().filter(|it| *it > 0).unwrap_or(usize::MAX);
+        let (target, descends) = (range.sort_target(), range.sort_order() == SortOrder::Descend);
+        let wanted = match (range.count_only, target, descends) {
+            (true, ..) => 0,
+            (false, SortTarget::Key, false) => limit.saturating_add(1),
+            (false, ..) => usize::MAX,
+        };
+        let (mut found, count) = self.find(range, before, wanted)?;
+        self.sort(&mut found, target)?;
+        if descends {
+            found.reverse();
+        }
+        let more = found.len() > limit;
+        found.truncate(limit);
+        if range.keys_only {
+            found.iter_mut().for_each(|(_, version)| version.attributes.value_bytes = 0);
+        }
+        let values = self.values(&found)?;
+        let kvs = found.into_iter().zip(values).map(|((key, version), value)| {
+            key_value(key.into_boxed_slice().into(), version.attributes, value)
+        });
+        Ok(RangeResponse { header: None, kvs: kvs.collect(), more, count })
+    }
+
+    /// The first `wanted` keys that pass the filters, and the number of all keys in the range.
+    fn find(
+        &mut self,
+        range: &RangeRequest,
+        before: Position,
+        wanted: usize,
+    ) -> Result<(Vec<(Key, Version)>, i64), Error> {
+        let (mut found, mut count, mut bytes) = (Vec::new(), 0, 0);
+        let mut scan = self.index.scan(Span::new(&range.key, &range.range_end));
+        while let Some(scanned) = scan.visit_chunk(|key, versions| {
+            let Some(version) = live_before(versions, before) else { return };
+            count += 1;
+            if found.len() < wanted && passes_filters(range, version.attributes) {
+                bytes += ITEM_BYTES + key.len();
+                found.push((key.clone(), version));
+            }
+        }) {
+            self.charge(scanned * SCAN_BYTES + std::mem::take(&mut bytes))?;
+        }
+        Ok((found, count))
+    }
+
+    fn sort(&mut self, found: &mut Vec<(Key, Version)>, target: SortTarget) -> Result<(), Error> {
+        match target {
+            SortTarget::Key => {}
+            SortTarget::Version => found.sort_by_key(|(_, it)| it.attributes.version),
+            SortTarget::Create => found.sort_by_key(|(_, it)| it.attributes.create_revision),
+            SortTarget::Mod => found.sort_by_key(|(_, it)| it.attributes.mod_revision),
+            SortTarget::Value => {
+                let mut pairs = Vec::from_iter(self.values(found)?.into_iter().zip(found.drain(..)));
+                pairs.sort_by(|(one, _), (other, _)| one.cmp(other));
+                found.extend(pairs.into_iter().map(|(_, item)| item));
+            }
+        }
+        Ok(())
+    }
+
+    /// Reads nothing unless all values fit the budget.
+    fn values(&mut self, found: &[(Key, Version)]) -> Result<Vec<Bytes>, Error> {
+        self.charge(found.iter().map(|(_, version)| version.attributes.value_bytes).sum())?;
+        found.iter().map(|(key, version)| version.value(key, self.rows)).collect()
+    }
+}
+
+fn passes_filters(range: &RangeRequest, attributes: Attributes) -> bool {
+    let within = |revision, min, max| min <= revision && (max == 0 || revision <= max);
+    within(attributes.mod_revision, range.min_mod_revision, range.max_mod_revision)
+        && within(attributes.create_revision, range.min_create_revision, range.max_create_revision)
+}

@@ -1,0 +1,57 @@
+//! Reading one moment of the keyspace.
+
+use bytes::Bytes;
+
+use crate::command::Lease;
+use crate::machine::Moment;
+use crate::query::{MAX_BUDGET_BYTES, Query};
+use crate::rows::Rows;
+
+/// The keys and their history as of one [`Moment`]. It delays physical compaction: drop it soon.
+pub struct Reader {
+    moment: Moment,
+    rows: Box<dyn Rows + Send + Sync>,
+    budget_bytes: usize,
+}
+
+impl Reader {
+    /// `rows` must not change, and must be no older than `moment`.
+    pub fn new(moment: Moment, rows: impl Rows + Send + Sync + 'static) -> Self {
+        Reader { moment, rows: Box::new(rows), budget_bytes: MAX_BUDGET_BYTES }
+    }
+
+    /// Makes each read fail with [`over_budget`](crate::over_budget) rather than handle more than
+    /// about this many bytes. The default and maximum is 2 GiB.
+    pub fn set_budget(&mut self, bytes: usize) {
+        self.budget_bytes = bytes.min(MAX_BUDGET_BYTES);
+    }
+
+    /// The newest readable revision.
+    pub fn revision(&self) -> i64 {
+        self.moment.status().revision
+    }
+
+    /// The oldest readable revision; -1 before the first compaction.
+    pub fn compacted(&self) -> i64 {
+        self.moment.status().compacted
+    }
+
+    /// A lease. Leases have no history, so this may be newer than the moment.
+    pub fn lease(&self, id: i64) -> Option<Lease> {
+        self.moment.index().lease(id)
+    }
+
+    /// All leases, as recent as [`Reader::lease`].
+    pub fn leases(&self) -> Vec<Lease> {
+        self.moment.index().read().leases.values().copied().collect()
+    }
+
+    /// The keys of a lease in order, as recent as [`Reader::lease`].
+    pub fn lease_keys(&self, id: i64) -> Vec<Bytes> {
+        self.moment.index().attached(id).into_iter().map(|key| key.into_vec().into()).collect()
+    }
+
+    pub(crate) fn query(&self) -> Query<'_> {
+        Query { index: self.moment.index(), rows: &*self.rows, budget_bytes: self.budget_bytes }
+    }
+}

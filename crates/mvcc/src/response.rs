@@ -1,0 +1,145 @@
+//! Rendering responses. Their headers carry only the revision.
+
+use std::slice::Iter;
+
+use bytes::Bytes;
+use etcd_proto::request_op::Request;
+use etcd_proto::response_op::Response;
+use etcd_proto::{
+    Code, DeleteRangeRequest, DeleteRangeResponse, Error, KeyValue, PutRequest, PutResponse,
+    RangeRequest, RangeResponse, ResponseHeader, ResponseOp, TxnRequest, TxnResponse,
+};
+
+use crate::command::Output;
+use crate::query::{Query, check_revision};
+use crate::reader::Reader;
+use crate::rows::Position;
+use crate::txn::{Plan, branch};
+use crate::validation::{check_range, check_txn, is_read_only};
+
+impl Reader {
+    /// Reads a range.
+    pub fn range(&self, range: &RangeRequest) -> Result<RangeResponse, Error> {
+        check_range(range)?;
+        let revision = if range.revision > 0 { range.revision } else { self.revision() };
+        check_revision(revision, self.compacted(), self.revision())?;
+        let response = self.query().range(range, Position::after(revision))?;
+        Ok(RangeResponse { header: header(self.revision()), ..response })
+    }
+
+    /// Runs a transaction that [does not write](is_read_only).
+    pub fn txn(&self, txn: &TxnRequest) -> Result<TxnResponse, Error> {
+        check_txn(txn)?;
+        if !is_read_only(txn) {
+            return Err(Error::new(Code::Internal, "a reader cannot write"));
+        }
+        let revision = self.revision();
+        let plan = Plan::new(txn, &mut self.query(), revision)?;
+        plan.check_ranges(self.compacted(), revision)?;
+        let branches = plan.branches;
+        self.txn_response(txn, &Output { revision, base: revision, branches, ..Output::default() })
+    }
+
+    /// The response to an applied transaction.
+    ///
+    /// If the response contains keys, this reader must include the transaction, and the history
+    /// must not be reclaimed: hold a [`Moment`](crate::Moment) from before proposing it.
+    pub fn txn_response(&self, txn: &TxnRequest, output: &Output) -> Result<TxnResponse, Error> {
+        Ok(TxnResponse { header: header(output.revision), ..self.replay(output).txn(txn)? })
+    }
+
+    /// The response to an applied put; see [`Reader::txn_response`].
+    pub fn put_response(&self, put: &PutRequest, output: &Output) -> Result<PutResponse, Error> {
+        self.replay(output).put(put)
+    }
+
+    /// The response to an applied deletion; see [`Reader::txn_response`].
+    pub fn delete_response(
+        &self,
+        delete: &DeleteRangeRequest,
+        output: &Output,
+    ) -> Result<DeleteRangeResponse, Error> {
+        self.replay(output).delete(delete)
+    }
+
+    fn replay<'a>(&'a self, output: &'a Output) -> Replay<'a> {
+        Replay {
+            query: self.query(),
+            is_applied: output.revision <= self.revision(),
+            next: Position::after(output.base),
+            branches: output.branches.iter(),
+            deleted: output.deleted.iter(),
+        }
+    }
+}
+
+fn header(revision: i64) -> Option<ResponseHeader> {
+    Some(ResponseHeader { revision, ..ResponseHeader::default() })
+}
+
+/// Follows an applied command through history, and reads what each operation saw.
+struct Replay<'a> {
+    query: Query<'a>,
+    is_applied: bool,
+    /// The position of the command's next change.
+    next: Position,
+    branches: Iter<'a, bool>,
+    deleted: Iter<'a, i64>,
+}
+
+impl Replay<'_> {
+    /// The revision rises with the first change.
+    fn header(&self) -> Option<ResponseHeader> {
+        header(self.next.revision - i64::from(self.next.sub == 0))
+    }
+
+    fn txn(&mut self, txn: &TxnRequest) -> Result<TxnResponse, Error> {
+        let succeeded = self.branches.next() == Some(&true);
+        let responses = branch(txn, succeeded).map(|request| {
+            let response = match request {
+                Request::RequestRange(it) => Response::ResponseRange(self.range(it)?),
+                Request::RequestPut(it) => Response::ResponsePut(self.put(it)?),
+                Request::RequestDeleteRange(it) => Response::ResponseDeleteRange(self.delete(it)?),
+                Request::RequestTxn(it) => Response::ResponseTxn(self.txn(it)?),
+            };
+            Ok(ResponseOp { response: Some(response) })
+        });
+        let responses = responses.collect::<Result<_, Error>>()?;
+        // etcd leaves the header of a nested transaction empty.
+        Ok(TxnResponse { header: header(0), succeeded, responses })
+    }
+
+    fn range(&mut self, range: &RangeRequest) -> Result<RangeResponse, Error> {
+        if !self.is_applied {
+            return Err(Error::new(Code::Unavailable, "this member has fallen behind"));
+        }
+        let before = if range.revision > 0 { Position::after(range.revision) } else { self.next };
+        let response = self.query.range(range, before);
+        // Checked afterwards, because the floor may rise during the read.
+        if before.revision <= self.query.index.read().floor {
+            return Err(Error::Compacted);
+        }
+        Ok(RangeResponse { header: self.header(), ..response? })
+    }
+
+    fn put(&mut self, put: &PutRequest) -> Result<PutResponse, Error> {
+        let prev_kv = if put.prev_kv { self.kvs(&put.key, &Bytes::new())?.pop() } else { None };
+        self.next.sub += 1;
+        Ok(PutResponse { header: self.header(), prev_kv })
+    }
+
+    fn delete(&mut self, delete: &DeleteRangeRequest) -> Result<DeleteRangeResponse, Error> {
+        let deleted = self.deleted.next().copied().unwrap_or(0);
+        let prev_kvs = match delete.prev_kv && deleted > 0 {
+            true => self.kvs(&delete.key, &delete.range_end)?,
+            false => Vec::new(),
+        };
+        self.next.sub += u32::from(deleted > 0);
+        Ok(DeleteRangeResponse { header: self.header(), deleted, prev_kvs })
+    }
+
+    fn kvs(&mut self, key: &Bytes, end: &Bytes) -> Result<Vec<KeyValue>, Error> {
+        let range = RangeRequest { key: key.clone(), range_end: end.clone(), ..Default::default() };
+        Ok(self.range(&range)?.kvs)
+    }
+}

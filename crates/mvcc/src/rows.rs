@@ -1,0 +1,231 @@
+//! The stored format.
+//!
+//! | row key | value |
+//! |---|---|
+//! | `0xf5` | [`Meta`] |
+//! | `0xf6`, lease ID | [`Lease`] |
+//! | `0xf7`, [`Position`], [`Change`] | the value of a put |
+//!
+//! The store keeps row keys in memory, so loading the index and filtering history read nothing
+//! from disk. A change that is too long for a row key precedes the value instead.
+
+use std::fmt::Display;
+use std::ops::Range;
+
+use bytes::Bytes;
+use etcd_proto::{Code, Error};
+use prost::Message;
+use serde::{Deserialize, Serialize};
+
+use crate::command::Lease;
+
+const META: u8 = 0xf5;
+const LEASE: u8 = 0xf6;
+const HISTORY: u8 = 0xf7;
+/// The rows that differ between replicas until each has reclaimed what is compacted.
+pub const HISTORY_ROWS: Range<&[u8]> = &[HISTORY]..&[HISTORY + 1];
+
+const PREFIX_BYTES: usize = 1 + 8 + 4;
+const MAX_ROW_KEY_BYTES: usize = 1024;
+const PAGE_ROWS: usize = 256;
+
+/// An ordered map that holds the state.
+pub trait Rows {
+    /// The value of a row. It fails only with a [`storage_error`].
+    fn get(&self, row: &[u8]) -> Result<Option<Bytes>, Error>;
+
+    /// The first `limit` row keys in `from..to`.
+    fn keys(&self, from: &[u8], to: &[u8], limit: usize) -> Vec<Vec<u8>>;
+}
+
+/// A row key and its new value; `None` removes the row.
+pub type RowWrite = (Vec<u8>, Option<Bytes>);
+
+/// A failure of this replica's storage. Unlike all other errors, it is not deterministic.
+pub fn storage_error(why: impl Display) -> Error {
+    Error::new(Code::DataLoss, why.to_string())
+}
+
+fn corrupt(row: &[u8]) -> Error {
+    storage_error(format_args!("row \"{}\" is missing or corrupt", row.escape_ascii()))
+}
+
+fn read(rows: &dyn Rows, row: &[u8]) -> Result<Bytes, Error> {
+    rows.get(row)?.ok_or_else(|| corrupt(row))
+}
+
+fn keys(rows: &dyn Rows, mut from: Vec<u8>, to: Vec<u8>) -> impl Iterator<Item = Vec<u8>> {
+    let next_page = move || {
+        let page = rows.keys(&from, &to, PAGE_ROWS);
+        from = [page.last()?.as_slice(), b"\0"].concat();
+        Some(page)
+    };
+    std::iter::from_fn(next_page).flatten()
+}
+
+/// The counters of the keyspace. The row is absent until they change.
+#[derive(Clone, Copy, PartialEq, Eq, Message)]
+pub struct Meta {
+    #[prost(int64, tag = "1")]
+    pub revision: i64,
+    #[prost(sint64, tag = "2")]
+    pub compacted: i64,
+    /// The latest stamp of any lease.
+    #[prost(uint64, tag = "3")]
+    pub stamp: u64,
+}
+
+impl Meta {
+    pub const INITIAL: Meta = Meta { revision: 1, compacted: -1, stamp: 0 };
+
+    pub fn load(rows: &dyn Rows) -> Result<Self, Error> {
+        rows.get(&[META])?.map_or(Ok(Self::INITIAL), Self::decode).map_err(|_| corrupt(&[META]))
+    }
+
+    pub fn write(self) -> RowWrite {
+        (vec![META], Some(self.encode_to_vec().into()))
+    }
+}
+
+pub fn load_leases(rows: &dyn Rows) -> Result<Vec<Lease>, Error> {
+    let decode = |row: Vec<u8>| Lease::decode(read(rows, &row)?).map_err(|_| corrupt(&row));
+    keys(rows, vec![LEASE], vec![LEASE + 1]).map(decode).collect()
+}
+
+pub fn write_lease(id: i64, lease: Option<Lease>) -> RowWrite {
+    ([&[LEASE], &id.to_be_bytes()[..]].concat(), lease.map(|lease| lease.encode_to_vec().into()))
+}
+
+/// The place of a change in history.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Position {
+    pub revision: i64,
+    pub sub: u32,
+}
+
+impl Position {
+    /// The first position of a revision.
+    pub fn start_of(revision: i64) -> Self {
+        Position { revision: revision.max(0), sub: 0 }
+    }
+
+    /// The first position that a read at `revision` does not see.
+    pub fn after(revision: i64) -> Self {
+        Self::start_of(revision + 1)
+    }
+
+    fn prefix(self) -> Vec<u8> {
+        let mut row = Vec::with_capacity(128);
+        row.push(HISTORY);
+        row.extend(self.revision.to_be_bytes());
+        row.extend(self.sub.to_be_bytes());
+        row
+    }
+
+    fn of(row: &[u8]) -> Option<Self> {
+        let (revision, rest) = row.get(1..)?.split_first_chunk()?;
+        let sub = u32::from_be_bytes(*rest.first_chunk()?);
+        Some(Position { revision: i64::from_be_bytes(*revision), sub })
+    }
+}
+
+/// Everything about a version but its key and value. All zero in a tombstone.
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+pub struct Attributes {
+    pub create_revision: i64,
+    /// The revision of its position, unless it was imported.
+    pub mod_revision: i64,
+    pub version: i64,
+    pub lease: i64,
+    pub value_bytes: usize,
+}
+
+/// What happened at a position.
+#[derive(Clone, Copy, Serialize, Deserialize)]
+pub enum Change<'a> {
+    Put {
+        key: &'a [u8],
+        attributes: Attributes,
+    },
+    /// Deletes the live keys of a range; with a lease, only those attached to it.
+    Delete {
+        key: &'a [u8],
+        end: &'a [u8],
+        lease: Option<i64>,
+    },
+}
+
+impl Change<'_> {
+    pub fn write(self, position: Position, value: Bytes) -> RowWrite {
+        let mut row = postcard::to_extend(&self, position.prefix()).expect("it encodes to memory");
+        if row.len() <= MAX_ROW_KEY_BYTES {
+            return (row, Some(value));
+        }
+        let mut stored = row.split_off(PREFIX_BYTES);
+        stored.extend_from_slice(&value);
+        (position.prefix(), Some(stored.into()))
+    }
+}
+
+/// One state of a key.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Version {
+    pub position: Position,
+    pub attributes: Attributes,
+}
+
+impl Version {
+    pub fn is_live(&self) -> bool {
+        self.attributes.version > 0
+    }
+
+    pub fn write(&self, key: &[u8], value: Bytes) -> RowWrite {
+        Change::Put { key, attributes: self.attributes }.write(self.position, value)
+    }
+
+    pub fn row(&self, key: &[u8]) -> Vec<u8> {
+        self.write(key, Bytes::new()).0
+    }
+
+    pub fn value(&self, key: &[u8], rows: &dyn Rows) -> Result<Bytes, Error> {
+        if self.attributes.value_bytes == 0 {
+            return Ok(Bytes::new());
+        }
+        let row = self.row(key);
+        let mut stored = read(rows, &row)?;
+        let start = stored.len().checked_sub(self.attributes.value_bytes);
+        Ok(stored.split_off(start.ok_or_else(|| corrupt(&row))?))
+    }
+}
+
+/// A stored change.
+pub struct HistoryRow {
+    pub row: Vec<u8>,
+    pub position: Position,
+    /// The value of the row, if the change is stored there.
+    overflow: Option<Bytes>,
+}
+
+impl HistoryRow {
+    pub fn change(&self) -> Result<Change<'_>, Error> {
+        let encoded = self.overflow.as_deref().unwrap_or(&self.row[PREFIX_BYTES..]);
+        postcard::from_bytes(encoded).map_err(|_| corrupt(&self.row))
+    }
+
+    /// The bytes that were read for it.
+    pub fn size_bytes(&self) -> usize {
+        self.row.len() + self.overflow.as_ref().map_or(0, Bytes::len)
+    }
+}
+
+/// The stored changes at these positions, in order.
+pub fn history(
+    rows: &dyn Rows,
+    positions: Range<Position>,
+) -> impl Iterator<Item = Result<HistoryRow, Error>> {
+    keys(rows, positions.start.prefix(), positions.end.prefix()).map(move |row| {
+        let position = Position::of(&row).ok_or_else(|| corrupt(&row))?;
+        let overflow = (row.len() == PREFIX_BYTES).then(|| read(rows, &row)).transpose()?;
+        Ok(HistoryRow { row, position, overflow })
+    })
+}
