@@ -19,6 +19,7 @@
 //! | `admin`, `acceptor_admin` | messages from operators to a proposer, and who sends them |
 //! | `keyspace` | the interface of both protocols for TTLs, directories and watches |
 //! | `watch_hub`, `subscription`, `quorum_monitor` | pass events to watchers, and end them |
+//! | `v3` | reads and writes of the etcd v3 keyspace |
 //! | `upgrade` | raises the feature level and the index floor |
 //! | `collector` | removes what acceptors hold of deleted keys |
 //! | `load` | starts the load generator that a deployment file asks for |
@@ -33,6 +34,7 @@ mod acceptor_admin;
 mod admin;
 mod admission_limit;
 mod collector;
+mod failed_proposals;
 mod keyspace;
 mod load;
 mod location;
@@ -44,6 +46,7 @@ mod service;
 mod subscription;
 mod timers;
 mod upgrade;
+mod v3;
 mod watch_hub;
 
 pub use acceptor::{Acceptor, end_with_broken_disk};
@@ -59,5 +62,6 @@ pub use replica::{Replica, start_replica_storage};
 pub use service::{ChangeMembers, List, LocalView, MemberView, Permit, Service, Submit, shard_of};
 pub(crate) use subscription::{MAX_WATCHERS, Notification, Subscription};
 pub(crate) use upgrade::Upgrader;
+pub use v3::{V3, v3_error};
 
 pub use crate::aliases::actors::*;

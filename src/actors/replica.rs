@@ -10,12 +10,12 @@ use std::thread::JoinHandle;
 use std::time::Duration;
 
 use actix::{Actor, AsyncContext, Context, Handler, ResponseFuture, WrapFuture};
-use prometheus::{IntCounter, register_int_counter};
 use serde_json::{Value, json};
 use tokio::sync::mpsc::Receiver;
 use tokio::time::Instant;
 
 use super::acceptor::end_with_broken_disk;
+use super::failed_proposals::FAILED_PROPOSALS;
 use super::service::{ChangeMembers, List, LocalView, MemberView, RaiseNumber, Service, Submit};
 use crate::identity::FeatureLevel;
 use crate::kv::v2::Node;
@@ -26,13 +26,6 @@ use crate::rpc::ServeReplica;
 /// The actor through which a node's replica is asked.
 #[derive(Clone)]
 pub struct Replica(pub raft::Replica);
-
-/// Changes that came to nothing, or may have.
-static FAILED_PROPOSALS: LazyLock<IntCounter> = LazyLock::new(|| {
-    let help = "Writes submitted at this node that failed or have an unknown outcome.";
-    register_int_counter!("etcd_server_proposals_failed_total", help)
-        .expect("it is registered once")
-});
 
 impl Actor for Replica {
     type Context = Context<Self>;

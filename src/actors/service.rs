@@ -2,6 +2,7 @@
 //! takes, what can be read without one, and how much may be under way.
 
 mod nodes;
+mod v3;
 
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::Arc;
@@ -16,6 +17,7 @@ use super::keyspace::Keyspace;
 pub use super::permit::Permit;
 use super::quorum_monitor::QuorumMonitor;
 use super::subscription::Subscriptions;
+use super::v3::V3;
 use crate::identity::{FeatureLevel, Raise};
 use crate::kv::v2::Node;
 use crate::kv::{Answer, Command, Consistency, Key, Listed, Record, Refusal, Scope, Submission};
@@ -149,6 +151,7 @@ pub struct Service {
     replica: Option<Local>,
     raise: Option<Recipient<RaiseNumber>>,
     keyspace: Option<Arc<dyn Keyspace>>,
+    v3: Option<V3>,
     subscriptions: Arc<Subscriptions>,
     quorum: QuorumMonitor,
     commands: Arc<Semaphore>,
@@ -184,6 +187,7 @@ impl Service {
             replica: None,
             raise: None,
             keyspace: None,
+            v3: None,
             subscriptions: Arc::default(),
             quorum: QuorumMonitor::default(),
             commands: Arc::new(Semaphore::new(Self::MAX_COMMANDS)),

@@ -70,6 +70,7 @@ pub async fn start_replica(
     let service = Service::new(submit, address.clone().recipient())
         .with_replica(Arc::new(view), address.clone().recipient())
         .with_keyspace(Arc::new(keyspace))
+        .with_v3(replica.clone(), cluster.clone())
         .with_raises(address.clone().recipient());
     let clients = ClientState {
         service,

@@ -150,7 +150,10 @@ impl Command {
                 import.check()?;
             }
             Command::Skip(count) => check_number("revision bump", *count, 1)?,
-            Command::Compact(_) | Command::Revoke(_) | Command::Renew(_) | Command::CountDown(_) => {}
+            Command::Compact(_)
+            | Command::Revoke(_)
+            | Command::Renew(_)
+            | Command::CountDown(_) => {}
         }
         require(size_bytes <= max_bytes, Error::RequestTooLarge)
     }
@@ -200,7 +203,8 @@ impl Proposal {
     /// Decodes and validates the command, which may have come from another node.
     pub(crate) fn command(&self) -> Result<Command, Error> {
         let command = Envelope::decode(self.encoded.clone()).ok().and_then(|it| it.command);
-        let command = command.ok_or_else(|| Error::new(Code::InvalidArgument, "invalid command"))?;
+        let command =
+            command.ok_or_else(|| Error::new(Code::InvalidArgument, "invalid command"))?;
         command.check(self.size_bytes())?;
         Ok(command)
     }

@@ -70,7 +70,12 @@ impl Query<'_> {
         self.event(EventType::Delete, kv, with_previous)
     }
 
-    fn event(&mut self, kind: EventType, kv: KeyValue, with_previous: bool) -> Result<Event, Error> {
+    fn event(
+        &mut self,
+        kind: EventType,
+        kv: KeyValue,
+        with_previous: bool,
+    ) -> Result<Event, Error> {
         let previous = || self.index.get(&kv.key, Position::start_of(kv.mod_revision));
         let previous = with_previous.then(previous).flatten();
         let prev_kv = previous.map(|version| self.read(&kv.key, version)).transpose()?;
@@ -78,7 +83,11 @@ impl Query<'_> {
     }
 
     /// The response, without its header, as of just before a position.
-    pub fn range(&mut self, range: &RangeRequest, before: Position) -> Result<RangeResponse, Error> {
+    pub fn range(
+        &mut self,
+        range: &RangeRequest,
+        before: Position,
+    ) -> Result<RangeResponse, Error> {
         let limit = usize::try_from(range.limit).ok().filter(|it| *it > 0).unwrap_or(usize::MAX);
         let (target, descends) = (range.sort_target(), range.sort_order() == SortOrder::Descend);
         let wanted = match (range.count_only, target, descends) {
@@ -132,7 +141,8 @@ impl Query<'_> {
             SortTarget::Create => found.sort_by_key(|(_, it)| it.attributes.create_revision),
             SortTarget::Mod => found.sort_by_key(|(_, it)| it.attributes.mod_revision),
             SortTarget::Value => {
-                let mut pairs = Vec::from_iter(self.values(found)?.into_iter().zip(found.drain(..)));
+                let mut pairs =
+                    Vec::from_iter(self.values(found)?.into_iter().zip(found.drain(..)));
                 pairs.sort_by(|(one, _), (other, _)| one.cmp(other));
                 found.extend(pairs.into_iter().map(|(_, item)| item));
             }

@@ -18,6 +18,7 @@
 //! | `log_tail`, `log_sizes`, `log` | what of the log is in memory |
 //! | `rows`, `request_tables` | what keys remember of requests, and how long |
 //! | `resident`, `sweep` | which rows stay in memory; how large ranges are removed |
+//! | `v3_rows` | how [`mvcc`] reaches its rows |
 //! | `state`, `reading` | what readers see, and at which index |
 //! | `transaction`, `application` | what entries do to rows, by the rules of [`tree`] |
 //! | `snapshot` | files of all records, for members that are far behind |
@@ -37,6 +38,7 @@
 //! | `callers` | what another replica cannot honestly say |
 //! | `serve` | what other replicas ask, and what is asked of the leader |
 //! | `clients` | what clients ask |
+//! | `v3` | v3 commands, and the pace of physical compaction |
 //! | `expiring` | which replica proposes the end of a TTL, and when |
 //! | `run` | start, and what a replica does by itself |
 //!
@@ -119,3 +121,4 @@ pub use types::{
 };
 
 pub use identity::ReplicaId;
+pub use mvcc::Reader as V3Reader;

@@ -131,6 +131,7 @@ impl Replica {
             tokio::task::spawn_local(replica.clone().ask_for_reads(reading));
             tokio::task::spawn_local(replica.clone().append_waiting(writing));
             tokio::task::spawn_local(replica.clone().expire());
+            tokio::task::spawn_local(replica.clone().reclaim());
             Ok(replica)
         })
     }

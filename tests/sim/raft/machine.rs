@@ -252,6 +252,7 @@ fn observe_jobs(world: &World, id: ReplicaId, jobs: &[Job]) {
             | Job::SaveVote(..)
             | Job::Truncate(..)
             | Job::Purge(..)
+            | Job::Reclaim(..)
             | Job::Look(_)
             | Job::Read(..) => {}
         }

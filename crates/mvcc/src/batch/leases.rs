@@ -61,7 +61,9 @@ impl<R: Rows> Batch<'_, R> {
         self.set_lease(id, None);
         let keys = self.machine.index.attached(id);
         if keys.iter().map(|key| ROW_BYTES + key.len()).sum::<usize>() <= MAX_LISTED_BYTES {
-            return keys.iter().try_for_each(|key| self.delete(Span::new(key, &[]), None).map(drop));
+            return keys
+                .iter()
+                .try_for_each(|key| self.delete(Span::new(key, &[]), None).map(drop));
         }
         let (first, last) = (&keys[0], &keys[keys.len() - 1]);
         let end = match last.len() < MAX_BOUND_BYTES {

@@ -9,6 +9,7 @@ use super::command::{Command, Output};
 use super::resident::Resident;
 use super::state::{State, Summary};
 use super::transaction::{Effects, Transaction};
+use super::v3_rows::{Current, add_rows, broken};
 use crate::planted::Bug;
 use crate::types::{Entry, Published, Request, Response};
 use disk::StoreError;
@@ -16,7 +17,7 @@ use kv::v2::Operation;
 use kv::{Key, Submission};
 
 /// When applied entries have changed so much, in bytes, it is written. One entry more may
-/// change 256 keys that remember 128 KiB each and refresh 8 values of 1 MiB, and all of it must
+/// change 256 keys that remember 128 KiB each and copy 8 times 3 MiB of values, and all of it must
 /// fit into a segment of the log.
 const MAX_APPLIED_BYTES: usize = 4 << 20;
 
@@ -28,6 +29,7 @@ pub struct Application<'a> {
     /// Whether the last entry raised the index over changes that a recovery may have lost.
     pub has_skipped: bool,
     rows: Transaction<'a>,
+    v3: mvcc::Batch<'a, Current<'a>>,
 }
 
 impl<'a> Application<'a> {
@@ -36,18 +38,21 @@ impl<'a> Application<'a> {
         state: &'a State,
         resident: &'a mut Resident,
         needs_previous: bool,
+        v3: mvcc::Batch<'a, Current<'a>>,
         bug: Option<Bug>,
     ) -> Self {
         let summary = state.summary();
         let mut rows = Transaction::new(state, &summary, resident, bug);
         rows.needs_previous = needs_previous;
-        Application { summary, are_members_changed: false, has_skipped: false, rows }
+        Application { summary, are_members_changed: false, has_skipped: false, rows, v3 }
     }
 
     /// Whether it must be committed before the next entry. A sweep changes request tables, so it
     /// has to run at the same point of the log on every replica.
     pub fn is_full(&self) -> bool {
-        self.rows.size_bytes() >= MAX_APPLIED_BYTES || self.rows.has_sweep() || self.has_skipped
+        self.rows.size_bytes() + self.v3.size_bytes() >= MAX_APPLIED_BYTES
+            || self.rows.has_sweep()
+            || self.has_skipped
     }
 
     /// Applies the next entry. Commands have outcomes only where the entry `is_awaited`.
@@ -105,6 +110,7 @@ impl<'a> Application<'a> {
             Command::CountDown(countdown) => {
                 tree::count_down(rows, countdown).map(|()| Output::CountedDown)
             }
+            Command::V3(proposal) => self.v3.apply(proposal).map(Output::V3).map_err(broken),
         }
     }
 
@@ -123,7 +129,7 @@ impl<'a> Application<'a> {
                 }
             }
             Command::CountDown(due) if due.remaining_ms == 0 => self.rows.prefetch(&due.key),
-            Command::CountDown(_) => {}
+            Command::CountDown(_) | Command::V3(_) => {}
         }
     }
 
@@ -134,9 +140,12 @@ impl<'a> Application<'a> {
     }
 
     /// The summary after these entries, and what they changed.
-    pub fn finish(mut self) -> (Summary, Effects) {
+    pub fn finish(mut self) -> (Summary, Effects, Option<mvcc::Changes>) {
         self.summary.applied.changes = self.rows.index;
-        (self.summary, self.rows.finish())
+        let mut effects = self.rows.finish();
+        let (rows, v3_changes) = self.v3.finish().unzip();
+        add_rows(&mut effects.writes, self.summary.state_number, rows.unwrap_or_default());
+        (self.summary, effects, v3_changes)
     }
 }
 
@@ -174,12 +183,14 @@ mod tests {
             self.entries += 1;
             let log_id = LogId::new_term_index(1, self.entries);
             let state = self.state();
-            let mut application = Application::new(&state, &mut self.resident, false, None);
+            let mut machine = mvcc::Machine::default();
+            let v3 = mvcc::Batch::new(&mut machine, Current(&self.disk, 0), false);
+            let mut application = Application::new(&state, &mut self.resident, false, v3, None);
             let entry = Entry { log_id, payload: EntryPayload::Normal(request) };
             let Response::Applied(applied) = application.apply(entry, self.leads).unwrap() else {
                 panic!("a command has an outcome");
             };
-            let (summary, effects) = application.finish();
+            let (summary, effects, _) = application.finish();
             self.disk.commit(effects.writes, Durability::Now).unwrap();
             self.summary = summary;
             applied.into_iter().map(|(outcome, _)| outcome).collect()

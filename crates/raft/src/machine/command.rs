@@ -29,6 +29,8 @@ pub enum Command {
     Write(Write),
     /// The expiry or checkpoint of a TTL.
     CountDown(Countdown),
+    /// A command of the v3 keyspace.
+    V3(mvcc::Proposal),
 }
 
 impl Command {
@@ -41,12 +43,14 @@ impl Command {
             Command::Submit(key, submission) => key.as_str().len() + submission.size_bytes(),
             Command::Write(write) => write.name.len() + write.size_bytes(),
             Command::CountDown(countdown) => countdown.key.as_str().len(),
+            Command::V3(proposal) => proposal.size_bytes(),
         }
     }
 
     /// Whether it may store a value that it does not carry, so that its size understates it.
     pub(crate) fn rewrites_value(&self) -> bool {
         matches!(self, Command::Write(write) if write.refresh)
+            || matches!(self, Command::V3(proposal) if proposal.rewrites_value())
     }
 }
 
@@ -60,6 +64,8 @@ pub enum Output {
     Written(Result<Event, Failure>),
     /// Of [`Command::CountDown`].
     CountedDown,
+    /// Of [`Command::V3`].
+    V3(Result<mvcc::Output, mvcc::Error>),
 }
 
 /// Receives the changes that a replica applies. It runs on the storage thread and must not wait.

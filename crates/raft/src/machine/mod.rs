@@ -10,3 +10,4 @@ pub mod state;
 pub mod state_machine;
 pub mod sweep;
 pub mod transaction;
+pub mod v3_rows;

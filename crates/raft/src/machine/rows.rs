@@ -2,7 +2,7 @@
 //!
 //! A record stands under its key as it is. No key, being UTF-8, begins with one
 //! of the bytes that stand in front of the other rows, and these are behind all
-//! records. The bytes `0xf5` to `0xfa` are free for other state machines.
+//! records. The bytes `0xf5` to `0xf7` belong to [`mvcc`]; `0xf8` to `0xfa` are free.
 
 use bytes::Bytes;
 use serde::de::DeserializeOwned;

@@ -15,6 +15,7 @@ use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::Xxh3;
 
 use super::rows::{AFTER_RECORDS, decode_row, record};
+use super::v3_rows::{Viewed, broken};
 use crate::support::clock::Clock;
 use crate::support::watch;
 use crate::types::{
@@ -122,6 +123,8 @@ pub struct Summary {
     pub state_number: u32,
     /// The feature level of the cluster.
     pub level: FeatureLevel,
+    /// The v3 keyspace.
+    pub(crate) v3: mvcc::Moment,
 }
 
 impl Summary {
@@ -381,13 +384,38 @@ impl State {
         (isolated.clone().unwrap_or_else(|| Arc::new(self.disk.view())), summary.clone())
     }
 
+    /// [`State::isolated_view`], with a reader of the v3 keyspace on the same view.
+    pub(crate) fn full_view(&self) -> (Arc<DiskView>, Summary, mvcc::Reader) {
+        let (view, summary) = self.isolated_view();
+        let v3 = mvcc::Reader::new(summary.v3.clone(), Viewed(view.clone(), summary.state_number));
+        (view, summary, v3)
+    }
+
+    /// The v3 keyspace as it is now. The reader holds a view of the disk: drop it soon.
+    pub fn v3(&self) -> mvcc::Reader {
+        self.full_view().2
+    }
+
+    /// Keeps the currently readable v3 history on the disk for as long as the result is held.
+    pub fn pin_v3(&self) -> mvcc::Moment {
+        self.read().summary.v3.clone()
+    }
+
+    /// The revisions and counts of the v3 keyspace.
+    pub fn v3_status(&self) -> mvcc::Status {
+        self.read().summary.v3.status()
+    }
+
     /// A number that is the same on all replicas that hold the same records and
     /// remember the same requests. Reads all of them.
     pub fn hash(&self) -> Result<StateHash, StoreError> {
-        let (view, summary) = self.isolated_view();
+        let (view, summary, v3) = self.full_view();
         let mut hash = Xxh3::new();
         let mut keys = 0;
-        for row in rows(&view, summary.state_number) {
+        v3.hash_history(&mut |bytes| hash.update(bytes)).map_err(broken)?;
+        let (space, history) = (Space::State(summary.state_number), mvcc::HISTORY_ROWS);
+        let before = Pairs::new(&view, space, Vec::new(), Some(history.start.into()));
+        for row in before.chain(Pairs::new(&view, space, history.end.into(), None)) {
             let (key, value) = row?;
             keys += u64::from(&key[..] < AFTER_RECORDS);
             hash.update(&encode(&(key, value)));

@@ -65,7 +65,9 @@ impl Replica {
                     Err(error.into())
                 }
                 Output::Written(Err(refused)) => Err(refused),
-                Output::Submitted(_) | Output::CountedDown => Err(unexpected(&value).into()),
+                Output::Submitted(_) | Output::CountedDown | Output::V3(_) => {
+                    Err(unexpected(&value).into())
+                }
             }
         })
     }
@@ -94,7 +96,7 @@ impl Replica {
     ) -> Result<Indexed<Output>, Refusal> {
         let call = |timeout_ms| match command.clone() {
             Command::Submit(key, submission) => Call::Submit { key, submission, timeout_ms },
-            command @ (Command::Write(_) | Command::CountDown(_)) => {
+            command @ (Command::Write(_) | Command::CountDown(_) | Command::V3(_)) => {
                 Call::Execute { command, timeout_ms }
             }
         };

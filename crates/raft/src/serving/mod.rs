@@ -9,4 +9,5 @@ pub mod leader;
 pub mod raising;
 pub mod receiving;
 pub mod serve;
+pub mod v3;
 pub mod writes;

@@ -239,6 +239,6 @@ pub fn to_answer(output: Indexed<Output>) -> Result<Answer, Refusal> {
     let Indexed { value, index, position, .. } = output;
     match value {
         Output::Submitted(outcome) => Ok(Answer { outcome, index, position }),
-        Output::Written(_) | Output::CountedDown => Err(unexpected(&value)),
+        Output::Written(_) | Output::CountedDown | Output::V3(_) => Err(unexpected(&value)),
     }
 }

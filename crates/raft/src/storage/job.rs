@@ -39,6 +39,8 @@ pub enum Job {
     Look(Box<dyn FnOnce() + Send>),
     /// Replace all records by those of a snapshot.
     Install(SnapshotMeta, SnapshotFile, oneshot::Sender<()>),
+    /// Remove some compacted v3 versions; responds whether there was anything to do.
+    Reclaim(oneshot::Sender<bool>),
 }
 
 /// The way to the thread that writes.

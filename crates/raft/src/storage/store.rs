@@ -18,6 +18,7 @@
 
 mod applying;
 mod recovery;
+mod v3;
 
 use std::ops::Range;
 use std::sync::{Arc, Mutex};
@@ -37,6 +38,7 @@ use crate::machine::command::Observer;
 use crate::machine::resident::Resident;
 use crate::machine::state::{Applied, Members, State, Summary};
 use crate::machine::sweep::Sweep;
+use crate::machine::v3_rows::{Current, broken};
 use crate::membership::generations::{ReplicaGenerations, StoredGeneration};
 use crate::planted::{Bug, is_planted};
 use crate::support::clock::Clock;
@@ -76,6 +78,8 @@ pub struct Store {
     bug: Option<Bug>,
     resident: Resident,
     observer: Option<Box<dyn Observer>>,
+    v3: mvcc::Machine,
+    v3_observer: Option<Box<dyn mvcc::Observer>>,
 }
 
 impl Store {
@@ -133,7 +137,10 @@ impl Store {
         let applied: Applied = read_fact(&view, fact::APPLIED)?.unwrap_or_default();
         let members: Members = read_fact(&view, fact::MEMBERS)?.unwrap_or_default();
         let level = read_fact(&view, fact::LEVEL)?.unwrap_or_default();
-        let summary = Summary { applied, members: Arc::new(members), state_number, level };
+        let mut v3 = mvcc::Machine::default();
+        v3.load(&Current(&disk, state_number)).map_err(broken)?;
+        let summary =
+            Summary { applied, members: Arc::new(members), state_number, level, v3: v3.moment() };
         drop(view);
         finish_sweep(&disk, state_number, &mut Cache::new(0))?;
         let resident = Resident::load(&disk.view(), state_number)?;
@@ -145,7 +152,8 @@ impl Store {
             (kind, key, lease)
         });
         state.advance(summary, |expiry, now| expiry.timers.replace(leases, now));
-        Ok(Store { disk, state, log: Arc::new(Mutex::new(log)), bug, resident, observer: None })
+        let log = Arc::new(Mutex::new(log));
+        Ok(Store { disk, state, log, bug, resident, observer: None, v3, v3_observer: None })
     }
 
     /// Reports all later changes to `observer`, in place of any previous one.
@@ -223,6 +231,7 @@ impl Store {
                     tell(done, ());
                 }
                 Job::Look(look) => look(),
+                Job::Reclaim(done) => self.reclaim(done, &mut group)?,
                 Job::Install(meta, file, done) => {
                     self.finish(&mut group)?;
                     self.install(meta, &file)?;
@@ -346,6 +355,7 @@ impl Store {
         }
         self.disk.commit(std::mem::take(&mut writes), Durability::Later)?;
         self.resident = Resident::load(&self.disk.view(), state_number)?;
+        self.v3.load(&Current(&self.disk, state_number)).map_err(broken)?;
         let applied = Applied { last: meta.last_log_id, changes: header.changes };
         put_fact(&mut writes, fact::APPLIED, &applied);
         put_fact(&mut writes, fact::MEMBERS, &header.members);
@@ -354,7 +364,8 @@ impl Store {
         }
         put_fact(&mut writes, fact::STATE_NUMBER, &state_number);
         self.commit_marked(writes, true)?;
-        let summary = Summary { applied, members: Arc::new(header.members), state_number, level };
+        let (members, v3) = (Arc::new(header.members), self.v3.moment());
+        let summary = Summary { applied, members, state_number, level, v3 };
         let leases = self.resident.leases();
         self.state.advance(summary, |expiry, now| expiry.timers.replace(leases, now));
         if let Some(observer) = &mut self.observer
@@ -362,6 +373,7 @@ impl Store {
         {
             observer.skipped_to(header.changes);
         }
+        self.reset_v3_observer();
         self.state.wake(meta.last_log_id.map(|id| id.index));
         // Nobody reads the old records any more: readers hold the lock.
         self.disk.drop_state(before.state_number)?;

@@ -5,6 +5,7 @@ use std::vec::IntoIter;
 use super::{Store, fact, finish_sweep, put_fact};
 use crate::machine::application::Application;
 use crate::machine::transaction::Effects;
+use crate::machine::v3_rows::Current;
 use crate::planted::{Bug, is_planted};
 use crate::storage::job::Committed;
 use disk::{Durability, StoreError};
@@ -23,7 +24,11 @@ impl Store {
     /// Applies as many entries as fit into one commit: short ones may change much.
     fn apply_some(&mut self, entries: &mut IntoIter<Committed>) -> Result<(), StoreError> {
         let needs_previous = self.observer.as_mut().is_some_and(|it| it.needs_previous());
-        let mut batch = Application::new(&self.state, &mut self.resident, needs_previous, self.bug);
+        let needs_prev_kv = self.v3_observer.as_mut().is_some_and(|it| it.needs_previous());
+        let rows = Current(&self.disk, self.state.summary().state_number);
+        let v3 = mvcc::Batch::new(&mut self.v3, rows, needs_prev_kv);
+        let mut batch =
+            Application::new(&self.state, &mut self.resident, needs_previous, v3, self.bug);
         let mut answers = Vec::with_capacity(entries.len());
         while !batch.is_full()
             && let Some((entry, responder)) = entries.next()
@@ -32,7 +37,8 @@ impl Store {
             answers.extend(responder.map(|responder| (responder, response)));
         }
         let Application { are_members_changed, has_skipped, .. } = batch;
-        let (summary, effects) = batch.finish();
+        let (mut summary, effects, v3_changes) = batch.finish();
+        summary.v3 = self.v3.moment();
         let Effects { mut writes, sweep, leases, events, needs_isolation } = effects;
         if summary.level > self.state.feature_level() {
             put_fact(&mut writes, fact::LEVEL, &summary.level);
@@ -66,6 +72,9 @@ impl Store {
             if has_skipped {
                 observer.skipped_to(index);
             }
+        }
+        if let Some((observer, changes)) = self.v3_observer.as_mut().zip(v3_changes) {
+            observer.changed(changes);
         }
         self.state.wake(applied);
         answers.into_iter().for_each(|(responder, response)| responder.send(response));

@@ -66,9 +66,13 @@ impl Store {
         let index = last.map_or(0, |last| last.index + 1);
         let raises = [Raise::FeatureLevel(FeatureLevel::NEWEST), Raise::IndexFloor(index_floor)];
         let raises = raises.map(|raise| EntryPayload::Normal(Request::Raise(raise)));
+        // v3 revisions are a separate counter. They skip as far as the indices do, if at all.
+        let bump = index_floor.saturating_sub(self.highest_index()?);
+        let skip = mvcc::Proposal::new(&mvcc::Command::Skip(bump as i64)).ok();
+        let skip = skip.map(|skip| EntryPayload::Normal(Request::Execute(vec![Command::V3(skip)])));
         let mut writes = Writes::default();
         for (index, payload) in
-            (index..).zip([EntryPayload::Membership(alone)].into_iter().chain(raises))
+            (index..).zip([EntryPayload::Membership(alone)].into_iter().chain(raises).chain(skip))
         {
             self.put_entry(
                 &mut writes,

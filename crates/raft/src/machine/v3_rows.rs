@@ -1,0 +1,49 @@
+//! The rows of the v3 keyspace on the disk.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+
+use disk::{Disk, DiskView, Space, StoreError, Writes};
+use mvcc::{Error, RowWrite, Rows, storage_error};
+
+/// The current rows of a state, for the storage thread.
+pub struct Current<'a>(pub &'a Disk, pub u32);
+
+impl Rows for Current<'_> {
+    fn get(&self, row: &[u8]) -> Result<Option<Bytes>, Error> {
+        self.0.get(Space::State(self.1), row).map_err(storage_error)
+    }
+
+    fn keys(&self, from: &[u8], to: &[u8], limit: usize) -> Vec<Vec<u8>> {
+        self.0.view().keys(Space::State(self.1), from, to, limit)
+    }
+}
+
+/// The rows of a state at one moment, for readers.
+pub struct Viewed(pub Arc<DiskView>, pub u32);
+
+impl Rows for Viewed {
+    fn get(&self, row: &[u8]) -> Result<Option<Bytes>, Error> {
+        self.0.get(Space::State(self.1), row).map_err(storage_error)
+    }
+
+    fn keys(&self, from: &[u8], to: &[u8], limit: usize) -> Vec<Vec<u8>> {
+        self.0.keys(Space::State(self.1), from, to, limit)
+    }
+}
+
+/// Adds rows of a state to a commit.
+pub fn add_rows(writes: &mut Writes, state: u32, rows: Vec<RowWrite>) {
+    for (row, value) in rows {
+        match value {
+            Some(value) => writes.put(Space::State(state), row, value),
+            None => writes.remove(Space::State(state), row),
+        }
+    }
+}
+
+/// Converts a [`storage_error`] back.
+pub fn broken(error: Error) -> StoreError {
+    StoreError::Broken { path: "the v3 keyspace".into(), why: error.to_string() }
+}

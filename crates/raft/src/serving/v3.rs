@@ -1,0 +1,73 @@
+//! Commands of the v3 keyspace, and the pace of its physical compaction.
+
+use std::time::Duration;
+
+use futures::future::LocalBoxFuture;
+use openraft::async_runtime::watch::WatchReceiver;
+use tokio::time::{Instant, sleep, timeout_at};
+
+use super::serve::unexpected;
+use crate::machine::command::{Command, Output};
+use crate::replica::Replica;
+use crate::storage::job::Job;
+use kv::Refusal;
+use mvcc::Proposal;
+
+/// How often an idle replica looks for versions to reclaim.
+const RECLAIM_INTERVAL: Duration = Duration::from_millis(100);
+
+/// The output of a command, its rejection by the state machine, or why neither is known.
+type Executed = Result<Result<mvcc::Output, mvcc::Error>, Refusal>;
+
+impl Replica {
+    /// Validates and runs a command, if it can be done before the deadline.
+    pub fn execute_v3(
+        &self,
+        command: &mvcc::Command,
+        deadline: Instant,
+    ) -> LocalBoxFuture<'_, Executed> {
+        match Proposal::new(command) {
+            Ok(proposal) => self.propose_v3(proposal, deadline),
+            Err(error) => Box::pin(async { Ok(Err(error)) }),
+        }
+    }
+
+    /// Runs a command, and waits until this replica can render its response or the deadline passes.
+    pub fn propose_v3(
+        &self,
+        proposal: Proposal,
+        deadline: Instant,
+    ) -> LocalBoxFuture<'_, Executed> {
+        Box::pin(async move {
+            let executed = self.execute(Command::V3(proposal), deadline).await?;
+            let Output::V3(result) = executed.value else {
+                return Err(unexpected(&executed.value));
+            };
+            if let (Ok(output), Some(position)) = (&result, executed.position)
+                && output.revision > self.state.v3_status().revision
+            {
+                // The command is done either way.
+                let _ = timeout_at(deadline, self.state.applied(position.index)).await;
+            }
+            Ok(result)
+        })
+    }
+
+    /// The current term. Unlike [`Replica::metrics`], it is cheap enough for every response.
+    pub fn term(&self) -> u64 {
+        self.raft.server_metrics().borrow_watched().vote.leader_id().term
+    }
+
+    /// Removes compacted versions step by step, using at most half of the storage thread's time.
+    pub(crate) async fn reclaim(self) {
+        loop {
+            let (status, began) = (self.state.v3_status(), Instant::now());
+            // Removals take space before they free any.
+            let is_due = status.reclaimed < status.compacted
+                && (!self.state.is_disk_full() || self.state.has_space_for(0));
+            let has_worked = is_due && self.jobs.run(Job::Reclaim).await.unwrap_or(false);
+            let pause = if has_worked { began.elapsed() } else { RECLAIM_INTERVAL };
+            sleep(pause.min(RECLAIM_INTERVAL)).await;
+        }
+    }
+}

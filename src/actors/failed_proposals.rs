@@ -1,0 +1,12 @@
+//! A counter that all APIs of a replica share.
+
+use std::sync::LazyLock;
+
+use prometheus::{IntCounter, register_int_counter};
+
+/// Changes that came to nothing, or may have.
+pub static FAILED_PROPOSALS: LazyLock<IntCounter> = LazyLock::new(|| {
+    let help = "Writes submitted at this node that failed or have an unknown outcome.";
+    register_int_counter!("etcd_server_proposals_failed_total", help)
+        .expect("it is registered once")
+});

@@ -1,0 +1,35 @@
+//! The v3 keyspace of a [`Service`]. It shares the admission limits of the other APIs.
+
+use std::time::Duration;
+
+use futures::future::BoxFuture;
+
+use super::Service;
+use crate::actors::permit::Permit;
+use crate::actors::v3::{Limits, V3};
+use crate::identity::OwnCluster;
+use crate::kv::Refusal;
+use crate::raft::Replica;
+
+impl Service {
+    pub(crate) fn with_v3(self, replica: Replica, cluster: OwnCluster) -> Self {
+        Service { v3: Some(V3::new(replica, cluster, self.clone())), ..self }
+    }
+
+    /// The etcd v3 keyspace; `None` unless the protocol is Raft.
+    pub fn v3(&self) -> Option<V3> {
+        self.v3.clone()
+    }
+}
+
+impl Limits for Service {
+    fn admit_request(&self, bytes: usize) -> Result<(Permit, Duration), Refusal> {
+        let timeout = Self::TIMEOUT + Self::TIME_PER_BYTE * bytes as u32;
+        Ok((self.permit(&self.commands, bytes)?, timeout))
+    }
+
+    fn admit_large_read(&self) -> BoxFuture<'_, Permit> {
+        let turn = self.listings.clone().acquire_owned();
+        Box::pin(async { Permit::new(turn.await.expect("nobody closes it"), None) })
+    }
+}

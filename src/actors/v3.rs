@@ -1,0 +1,172 @@
+//! The etcd v3 keyspace of a Raft replica, as the services use it.
+
+mod requests;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use etcd_proto::{Code, Error, ResponseHeader};
+use futures::future::BoxFuture;
+use mvcc::{Command, Output, Proposal, Reader, Status, over_budget};
+use tokio::task::{spawn_blocking, spawn_local};
+use tokio::time::Instant;
+
+use super::failed_proposals::FAILED_PROPOSALS;
+use super::permit::Permit;
+use crate::identity::{ClusterId, OwnCluster};
+use crate::kv::Refusal;
+use crate::raft::{Replica, ReplicaId};
+
+/// A read that handles more than this starts over on the blocking pool.
+const INLINE_BYTES: usize = 32 << 10;
+/// A read that handles more than this also waits for its turn among the listings.
+const LARGE_BYTES: usize = 2 << 20;
+
+/// Bounds the work in flight.
+pub(super) trait Limits: Send + Sync + 'static {
+    /// Admits a request of this size, and returns how long it may wait for a quorum.
+    fn admit_request(&self, bytes: usize) -> Result<(Permit, Duration), Refusal>;
+
+    /// Waits until an admitted request may read much.
+    fn admit_large_read(&self) -> BoxFuture<'_, Permit>;
+}
+
+/// Validates, admits and runs v3 requests. Callers check permissions and the feature level, and
+/// poll its futures on the node's event loop.
+#[derive(Clone)]
+pub struct V3(Arc<Member>);
+
+struct Member {
+    replica: Replica,
+    id: ReplicaId,
+    cluster: OwnCluster,
+    limits: Box<dyn Limits>,
+}
+
+impl V3 {
+    pub(super) fn new(replica: Replica, cluster: OwnCluster, limits: impl Limits) -> Self {
+        V3(Arc::new(Member {
+            id: replica.metrics().id,
+            replica,
+            cluster,
+            limits: Box::new(limits),
+        }))
+    }
+
+    /// The replica that holds the keyspace.
+    pub fn replica(&self) -> &Replica {
+        &self.0.replica
+    }
+
+    /// The revisions and counts that this replica has applied.
+    pub fn status(&self) -> Status {
+        self.replica().state().v3_status()
+    }
+
+    /// The header of a response from this member.
+    pub fn header(&self, revision: i64) -> ResponseHeader {
+        let cluster_id = self.0.cluster.get().map_or(0, ClusterId::number);
+        let raft_term = self.replica().term();
+        ResponseHeader { cluster_id, member_id: self.0.id, revision, raft_term }
+    }
+
+    /// Runs a command. Once it is admitted, dropping the future does not cancel it.
+    pub async fn execute(&self, command: Command) -> Result<Output, Error> {
+        Ok(self.propose(Proposal::new(&command)?).await?.0)
+    }
+
+    /// Waits until this replica has applied all writes that completed before the call.
+    pub async fn catch_up(&self) -> Result<(), Error> {
+        self.prepare_read(false).await.map(drop)
+    }
+
+    async fn propose(&self, proposal: Proposal) -> Result<(Output, Permit), Error> {
+        // Large values in flight must not hold up lease renewals or deletions.
+        let is_light = !proposal.may_grow() && proposal.size_bytes() < INLINE_BYTES;
+        let bytes = if is_light { 0 } else { proposal.size_bytes() };
+        let (permit, timeout) = self.0.limits.admit_request(bytes).map_err(v3_error)?;
+        let replica = self.replica().clone();
+        let task = spawn_local(async move {
+            let result = replica.propose_v3(proposal, Instant::now() + timeout).await;
+            let result = result.inspect_err(|_| FAILED_PROPOSALS.inc());
+            Ok((result.map_err(|refusal| explain(&replica, refusal))??, permit))
+        });
+        task.await.map_err(|_| Error::Stopped)?
+    }
+
+    /// Admits a read, and waits until the applied state is recent enough.
+    async fn prepare_read(&self, is_serializable: bool) -> Result<Permit, Error> {
+        let (permit, timeout) = self.0.limits.admit_request(0).map_err(v3_error)?;
+        if is_serializable && self.replica().has_caught_up() {
+            return Ok(permit);
+        }
+        let replica = self.replica().clone();
+        let task = spawn_local(async move {
+            let result = replica.catch_up(Instant::now() + timeout).await;
+            result.map(|()| permit).map_err(|refusal| explain(&replica, refusal))
+        });
+        task.await.map_err(|_| Error::Stopped)?
+    }
+
+    /// Reads the applied state, on the event loop if that turns out to be cheap.
+    async fn read<T: Send + 'static>(
+        &self,
+        permit: Permit,
+        read: impl Fn(&Reader) -> Result<T, Error> + Send + Sync + 'static,
+    ) -> Result<T, Error> {
+        let is_final =
+            |result: &Result<T, _>| !result.as_ref().is_err_and(|it| *it == over_budget());
+        let result = read(&self.reader(INLINE_BYTES));
+        if is_final(&result) {
+            return result;
+        }
+        let read = Arc::new(read);
+        let result = self.read_blocking(permit.clone(), LARGE_BYTES, read.clone()).await;
+        if is_final(&result) {
+            return result;
+        }
+        self.read_blocking(self.0.limits.admit_large_read().await, usize::MAX, read).await
+    }
+
+    async fn read_blocking<T: Send + 'static>(
+        &self,
+        permit: Permit,
+        budget_bytes: usize,
+        read: Arc<impl Fn(&Reader) -> Result<T, Error> + Send + Sync + 'static>,
+    ) -> Result<T, Error> {
+        let v3 = self.clone();
+        let task = spawn_blocking(move || {
+            let _permit = permit;
+            read(&v3.reader(budget_bytes))
+        });
+        task.await.map_err(|_| Error::Stopped)?
+    }
+
+    fn reader(&self, budget_bytes: usize) -> Reader {
+        let mut reader = self.replica().state().v3();
+        reader.set_budget(budget_bytes);
+        reader
+    }
+}
+
+fn explain(replica: &Replica, refusal: Refusal) -> Error {
+    match refusal {
+        Refusal::Failed(_) if replica.leader().is_none() => Error::NoLeader,
+        refusal => v3_error(refusal),
+    }
+}
+
+/// The etcd error for a request that Raft did not complete. An unknown outcome is a timeout.
+pub fn v3_error(refusal: Refusal) -> Error {
+    match refusal {
+        Refusal::Failed(why) => Error::new(Code::Unavailable, why),
+        Refusal::Unknown(_) => Error::Timeout,
+        Refusal::Stopping => Error::Stopped,
+        Refusal::Overloaded => Error::TooManyRequests,
+        Refusal::Full(_) => Error::NoSpace,
+        Refusal::TooLarge(why) => Error::new(Code::ResourceExhausted, why),
+        Refusal::IdReused | Refusal::Superseded => {
+            Error::new(Code::InvalidArgument, refusal.to_string())
+        }
+    }
+}

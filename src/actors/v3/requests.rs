@@ -1,0 +1,121 @@
+//! One method per etcd request.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use etcd_proto::{
+    Code, CompactionRequest, CompactionResponse, DeleteRangeRequest, DeleteRangeResponse, Error,
+    HashKvResponse, LeaseGrantRequest, LeaseGrantResponse, LeaseRevokeRequest, LeaseRevokeResponse,
+    PutRequest, PutResponse, RangeRequest, RangeResponse, ResponseHeader, TxnRequest, TxnResponse,
+};
+use mvcc::{Command, Output, Proposal, Reader};
+use tokio::time::{sleep, timeout};
+
+use super::V3;
+
+/// How long a physical compaction waits for its versions to be removed, and how often it looks.
+const RECLAIM_TIMEOUT: Duration = Duration::from_secs(600);
+const RECLAIM_POLL: Duration = Duration::from_millis(10);
+
+impl V3 {
+    /// Reads keys.
+    pub async fn range(&self, range: RangeRequest) -> Result<RangeResponse, Error> {
+        mvcc::check_range(&range)?;
+        let permit = self.prepare_read(range.serializable).await?;
+        let response = self.read(permit, move |reader| reader.range(&range)).await?;
+        Ok(RangeResponse { header: self.complete(response.header), ..response })
+    }
+
+    /// Writes a key.
+    pub async fn put(&self, put: PutRequest) -> Result<PutResponse, Error> {
+        if !put.prev_kv {
+            let revision = self.execute(Command::Put(put)).await?.revision;
+            return Ok(PutResponse { header: Some(self.header(revision)), prev_kv: None });
+        }
+        let response = self.write(put, Command::Put, Reader::put_response).await?;
+        Ok(PutResponse { header: self.complete(response.header), ..response })
+    }
+
+    /// Deletes keys.
+    pub async fn delete_range(
+        &self,
+        delete: DeleteRangeRequest,
+    ) -> Result<DeleteRangeResponse, Error> {
+        let response = self.write(delete, Command::DeleteRange, Reader::delete_response).await?;
+        Ok(DeleteRangeResponse { header: self.complete(response.header), ..response })
+    }
+
+    /// Runs a transaction. One that cannot write does not enter the Raft log.
+    pub async fn txn(&self, txn: TxnRequest) -> Result<TxnResponse, Error> {
+        let response = if mvcc::is_read_only(&txn) {
+            mvcc::check_txn(&txn)?;
+            let permit = self.prepare_read(mvcc::is_serializable(&txn)).await?;
+            self.read(permit, move |reader| reader.txn(&txn)).await?
+        } else {
+            self.write(txn, Command::Txn, Reader::txn_response).await?
+        };
+        Ok(TxnResponse { header: self.complete(response.header), ..response })
+    }
+
+    /// Discards the history before a revision.
+    pub async fn compact(&self, request: CompactionRequest) -> Result<CompactionResponse, Error> {
+        let revision = self.execute(Command::Compact(request.revision)).await?.revision;
+        let reclaimed = async {
+            while request.physical && self.status().reclaimed < request.revision {
+                sleep(RECLAIM_POLL).await;
+            }
+        };
+        timeout(RECLAIM_TIMEOUT, reclaimed).await.map_err(|_| Error::Timeout)?;
+        Ok(CompactionResponse { header: Some(self.header(revision)) })
+    }
+
+    /// Creates a lease, with a random ID unless the request has one.
+    pub async fn lease_grant(&self, grant: LeaseGrantRequest) -> Result<LeaseGrantResponse, Error> {
+        let id = if grant.id == 0 { rand::random_range(1..=i64::MAX) } else { grant.id };
+        let output = self.execute(Command::Grant(LeaseGrantRequest { id, ..grant })).await?;
+        let header = Some(self.header(output.revision));
+        Ok(LeaseGrantResponse { header, id, ttl: output.ttl, error: String::new() })
+    }
+
+    /// Ends a lease and deletes its keys.
+    pub async fn lease_revoke(
+        &self,
+        revoke: LeaseRevokeRequest,
+    ) -> Result<LeaseRevokeResponse, Error> {
+        let revision = self.execute(Command::Revoke(revoke.id)).await?.revision;
+        Ok(LeaseRevokeResponse { header: Some(self.header(revision)) })
+    }
+
+    /// Hashes this replica's history up to a revision; 0 means its current one.
+    pub async fn hash_kv(&self, revision: i64) -> Result<HashKvResponse, Error> {
+        let _admitted = self.prepare_read(true).await?;
+        let turn = self.0.limits.admit_large_read().await;
+        let hash = Arc::new(move |reader: &Reader| reader.hash_kv(revision));
+        let response = self.read_blocking(turn, usize::MAX, hash).await?;
+        Ok(HashKvResponse { header: self.complete(response.header), ..response })
+    }
+
+    /// Runs a request as a command, then renders its response from this replica's history.
+    async fn write<Request: Clone + Send + Sync + 'static, Response: Send + 'static>(
+        &self,
+        request: Request,
+        command: fn(Request) -> Command,
+        render: fn(&Reader, &Request, &Output) -> Result<Response, Error>,
+    ) -> Result<Response, Error> {
+        let proposal = Proposal::new(&command(request.clone()))?;
+        let _history = self.replica().state().pin_v3();
+        let (output, permit) = self.propose(proposal).await?;
+        let revision = output.revision;
+        let response = self.read(permit, move |reader| render(reader, &request, &output)).await;
+        // The original code and text would tell clients that the write had failed.
+        response.map_err(|error| {
+            let message =
+                format!("applied at revision {revision}, but the response is unavailable: {error}");
+            Error::new(Code::Unknown, message)
+        })
+    }
+
+    fn complete(&self, header: Option<ResponseHeader>) -> Option<ResponseHeader> {
+        header.map(|header| self.header(header.revision))
+    }
+}
