@@ -1,5 +1,6 @@
 //! What operators can do about the acceptors of a node's proposer.
 
+mod merged;
 mod nodes;
 
 use std::collections::BTreeMap;
@@ -351,19 +352,8 @@ impl AcceptorAdmin {
         configuration: &Configuration,
         after: Option<Key>,
     ) -> Result<(Vec<Key>, Option<Key>), RescanError> {
-        self.next_keys_where(configuration, "", after, |_| true).await
-    }
-
-    /// The same under a prefix, for keys of which some acceptor holds a wanted record.
-    async fn next_keys_where(
-        &self,
-        configuration: &Configuration,
-        prefix: &str,
-        after: Option<Key>,
-        is_wanted: fn(&Record) -> bool,
-    ) -> Result<(Vec<Key>, Option<Key>), RescanError> {
         let (kind, limit_bytes) = (ListKind::Accepted, Self::PAGE_BYTES);
-        let request = ListRequest { kind, prefix: prefix.into(), after, limit_bytes };
+        let request = ListRequest { kind, prefix: String::new(), after, limit_bytes };
         let asked = configuration
             .prepare
             .acceptors
@@ -375,8 +365,7 @@ impl AcceptorAdmin {
             let Some((id, page)) = pages.next().await else { return Err(RescanError::NoQuorum) };
             let Ok(page) = page else { continue };
             told.push(id);
-            let wanted = page.entries.into_iter().filter(|entry| is_wanted(&entry.record));
-            keys.extend(wanted.map(|entry| entry.key));
+            keys.extend(page.entries.into_iter().map(|entry| entry.key));
             // Beyond the first end, one of them has not told.
             end = match (end, page.more_after) {
                 (Some(one), Some(other)) => Some(one.min(other)),

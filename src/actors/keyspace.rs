@@ -6,7 +6,7 @@ use futures::future::LocalBoxFuture;
 
 use super::permit::Permit;
 use super::subscription::Sink;
-use crate::kv::v2::{Event, Failure, Indexed, Listing, Node, Watch, Write};
+use crate::kv::v2::{Event, Failure, Indexed, Listing, Node, Page, PageRequest, Watch, Write};
 use crate::kv::{Consistency, Key};
 
 /// The eventual result of a request. Dropping it must not cancel a write.
@@ -57,6 +57,14 @@ pub(crate) trait Keyspace: Send + Sync {
         consistency: Consistency,
         admission: Admission,
     ) -> Reply<'_, Listing>;
+
+    /// Lists part of a directory. It works at every feature level.
+    fn page(
+        &self,
+        request: PageRequest,
+        consistency: Consistency,
+        admission: Admission,
+    ) -> Reply<'_, Page>;
 
     /// Starts a watch, and resolves once no later change can be missed.
     fn watch(&self, watch: Watch, sink: Sink) -> Reply<'_, ()>;

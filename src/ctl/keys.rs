@@ -1,18 +1,18 @@
 //! Keys, as a person asks for them: at whichever node answers, again until the
 //! outcome is known, and told as what it is when it stays unknown.
 
-use std::io::{IsTerminal, Write, stderr, stdin};
+mod directory;
+
 use std::path::PathBuf;
 use std::time::Duration;
 
 use bytes::Bytes;
 use tokio::time::Instant;
 
-use super::output::{print, say, warn};
+use super::output::{print, print_value, say};
 use super::{KeyFormat, listing, one_cluster};
 use crate::client::{
-    ClientError, ClusterPin, Connection, Endpoint, Entry, Expected, KeyNode, Operator,
-    OperatorError, Retries, Written,
+    ClientError, ClusterPin, Connection, Endpoint, Entry, Expected, KeyNode, Retries, Written,
 };
 
 /// Why there is nothing to print.
@@ -160,6 +160,7 @@ impl Keys {
             KeyCommand::DeleteAll { directory, is_confirmed } => {
                 self.delete_all(&directory, is_confirmed).await
             }
+            KeyCommand::List { directory, all, limit } => self.list(&directory, all, limit).await,
             command => self.until_done(async |keys| keys.try_to(&command).await).await,
         }
     }
@@ -221,83 +222,9 @@ impl Keys {
                 let node = done(key, connection.delete(key).await?)?;
                 self.show(key, &node, false);
             }
-            KeyCommand::List { directory, all, limit } => {
-                let entries = self.list(directory, *all, *limit).await?;
-                listing::show(&listing::without_implied_directories(entries), self.format);
-            }
             KeyCommand::Increment(key) => self.increment(key).await?,
-            KeyCommand::DeleteAll { .. } => unreachable!("it is many of these"),
-        }
-        Ok(())
-    }
-
-    /// Deletes the keys in a directory one by one, and tells how many there were.
-    async fn delete_all(&mut self, directory: &str, is_confirmed: bool) -> Result<(), KeyError> {
-        let name = directory.trim_matches('/');
-        // Nodes leave them out, so that another directory would be meant.
-        if !name.is_empty() && name.split('/').any(|part| matches!(part, "" | "." | "..")) {
-            let why = format!("{directory:?} has a part that is empty, \".\" or \"..\"");
-            return Err(KeyError::Arguments(why));
-        }
-        let listed = self.until_done(async |keys| keys.list(directory, true, None).await).await?;
-        // Where there is no directory, a key of its name is listed.
-        let (directories, mut keys): (_, Vec<_>) =
-            listed.into_iter().partition(|it| it.is_directory);
-        keys.retain(|entry| entry.key != name);
-        if !is_confirmed {
-            confirm(format!("delete {} keys in {directory:?}?", keys.len())).await?;
-            (self.connection, self.deadline) = connect(&self.urls, self.timeout, &self.pin);
-        }
-        let mut deleted = 0;
-        for Entry { key, .. } in &keys {
-            let delete = async |keys: &mut Keys| Ok(keys.connection.delete(key).await?);
-            match self.until_done(delete).await {
-                Ok(Written::Done { .. }) => deleted += 1,
-                // Somebody else was faster.
-                Ok(Written::NotFound { .. } | Written::Conflict(_)) => {}
-                Err(error) => {
-                    let so_far = format!("{deleted} of {} keys are deleted; {key:?}", keys.len());
-                    return Err(match error {
-                        KeyError::Unknown(why) => KeyError::Unknown(format!("{so_far}: {why}")),
-                        error => KeyError::Silent(format!("{so_far}: {error}")),
-                    });
-                }
-            }
-        }
-        say(&format!("{deleted} keys deleted"));
-        self.delete_directories(name, directories).await.map_err(|error| match error {
-            KeyError::Failed(why) => KeyError::Silent(format!("empty directories remain: {why}")),
-            error => error,
-        })
-    }
-
-    /// Removes the explicit directories that are empty now, children first.
-    async fn delete_directories(
-        &mut self,
-        name: &str,
-        listed_before: Vec<Entry>,
-    ) -> Result<(), KeyError> {
-        let left = match self.until_done(async |keys| keys.list(name, true, None).await).await {
-            Err(KeyError::Absent(_)) => return Ok(()),
-            // A key hides a directory of the same name that has no keys.
-            Ok(left) if left.iter().any(|it| it.key == name && !it.is_directory) => listed_before,
-            left => left?,
-        };
-        let mut kept: Option<&Entry> = None;
-        for entry in left.iter().rev() {
-            let name = &entry.key;
-            if !entry.is_directory || kept.is_some_and(|kept| kept.is_inside(name)) {
-                kept = Some(entry);
-                continue;
-            }
-            let delete = async |keys: &mut Keys| match keys.connection.entry(name).await? {
-                Some(found) if found.is_directory => {
-                    Ok(keys.connection.delete_directory(name).await?)
-                }
-                found => Ok(found.is_none()),
-            };
-            if !self.until_done(delete).await? {
-                warn(format!("note: {name:?} is kept: it is also a key, or has new contents"));
+            KeyCommand::DeleteAll { .. } | KeyCommand::List { .. } => {
+                unreachable!("it is many of these")
             }
         }
         Ok(())
@@ -327,51 +254,8 @@ impl Keys {
         }
     }
 
-    async fn list(
-        &self,
-        directory: &str,
-        all: bool,
-        limit: Option<u64>,
-    ) -> Result<Vec<Entry>, Trial> {
-        let name = directory.trim_matches('/');
-        let directory_path =
-            percent_encoding::utf8_percent_encode(name, percent_encoding::NON_ALPHANUMERIC)
-                .to_string()
-                .replace("%2F", "/");
-        let mut path = format!(
-            "/v2/keys/{directory_path}?recursive=true&sorted=true&quorum=true&dir=true&hidden={all}"
-        );
-        if let Some(limit) = limit {
-            path += &format!("&limit={limit}");
-        }
-        let mut last = String::new();
-        for url in &self.urls {
-            let timeout = self.time_left().min(Self::NODE_TIMEOUT);
-            match Operator::new(url).with_pin(&self.pin).get(&path, timeout).await {
-                Ok(answer) => {
-                    let keys = Entry::from_listing(&answer["node"]);
-                    return Ok(keys.map_err(KeyError::Arguments)?);
-                }
-                Err(OperatorError::Refused { status: 404, .. }) => {
-                    return Err(KeyError::Absent(directory.to_owned()).into());
-                }
-                Err(OperatorError::Refused { code, message, .. }) if code == "OtherCluster" => {
-                    last = message;
-                }
-                Err(error @ OperatorError::Refused { status: 400..429, .. }) => {
-                    return Err(KeyError::Arguments(error.to_string()).into());
-                }
-                Err(error) => last = error.to_string(),
-            }
-        }
-        Err(Trial::Again(last))
-    }
-
     fn show_value(&self, value: &[u8]) {
-        match std::str::from_utf8(value) {
-            Ok(text) if self.format == KeyFormat::Simple && is_readable(text) => say(text),
-            Ok(_) | Err(_) => print(value),
-        }
+        if self.format == KeyFormat::Simple { print_value(value) } else { print(value) }
     }
 
     /// `asks_for_value`: whether the value is what was asked for.
@@ -388,30 +272,6 @@ impl Keys {
             }
         }
     }
-}
-
-/// Asks the person at the terminal, who must say yes.
-async fn confirm(question: String) -> Result<(), KeyError> {
-    let refused = |why: &str| Err(KeyError::Arguments(format!("{question} {why}")));
-    if !stdin().is_terminal() {
-        return refused("stdin is not a terminal; pass --yes to confirm");
-    }
-    let asked = question.clone();
-    // Not here, where it would keep Ctrl-C from being noticed.
-    let answer = tokio::task::spawn_blocking(move || {
-        let mut answer = String::new();
-        write!(stderr(), "{asked} [y/N] ").and_then(|()| stdin().read_line(&mut answer))?;
-        std::io::Result::Ok(answer)
-    });
-    match answer.await {
-        Ok(Ok(answer)) if ["y", "Y", "yes"].contains(&answer.trim()) => Ok(()),
-        _ => refused("cancelled; nothing was changed"),
-    }
-}
-
-/// Whether a value is for people, who want a line of it.
-fn is_readable(text: &str) -> bool {
-    !text.contains(|c: char| c.is_control() && !"\t\n\r".contains(c))
 }
 
 fn done(key: &str, written: Written) -> Result<KeyNode, KeyError> {

@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use super::dump::{aligned, row};
-use super::output::say;
+use super::output::{escaped, print, say, warn};
 use crate::client::Entry;
 
 /// How an answer is printed.
@@ -35,24 +35,53 @@ impl std::str::FromStr for KeyFormat {
     }
 }
 
-/// Keeps the keys, and the directories that are empty or expire. Each directory must be
-/// followed by its contents.
-pub fn without_implied_directories(entries: Vec<Entry>) -> Vec<Entry> {
-    let mut kept: Vec<Entry> = Vec::new();
-    for entry in entries {
-        kept.pop_if(|last| last.is_directory && last.ttl.is_none() && entry.is_inside(&last.key));
-        kept.push(entry);
+/// Filters a listing down to its keys and the directories that are empty or expire.
+#[derive(Default)]
+pub struct ImpliedDirectories {
+    /// A directory whose contents may follow on the next page.
+    undecided: Option<Entry>,
+}
+
+impl ImpliedDirectories {
+    /// Filters the next page. Each directory must be followed by its contents.
+    pub fn remove(&mut self, entries: Vec<Entry>, is_last: bool) -> Vec<Entry> {
+        let mut kept = Vec::with_capacity(entries.len());
+        for entry in entries {
+            kept.extend(self.undecided.take().filter(|last| !entry.is_inside(&last.key)));
+            match entry.is_directory && entry.ttl.is_none() {
+                true => self.undecided = Some(entry),
+                false => kept.push(entry),
+            }
+        }
+        kept.extend(self.undecided.take_if(|_| is_last));
+        kept
     }
-    kept
 }
 
 /// Prints one line per entry. Names of directories end with a slash, except in JSON.
 pub fn show(entries: &[Entry], format: KeyFormat) {
+    let lines: Vec<String> = match format {
+        KeyFormat::Simple => entries.iter().map(|entry| escaped(&name(entry)).into()).collect(),
+        KeyFormat::Raw => entries.iter().map(name).collect(),
+        KeyFormat::Json => entries.iter().map(|entry| to_json(entry).to_string()).collect(),
+        KeyFormat::Table => aligned(&table(entries)),
+    };
     match format {
-        KeyFormat::Simple | KeyFormat::Raw => entries.iter().for_each(|entry| say(&name(entry))),
-        KeyFormat::Json => entries.iter().for_each(|entry| say(&to_json(entry).to_string())),
-        KeyFormat::Table => aligned(&table(entries)).iter().for_each(|line| say(line)),
+        _ if lines.is_empty() => {}
+        KeyFormat::Raw => print((lines.join("\n") + "\n").as_bytes()),
+        KeyFormat::Simple | KeyFormat::Json | KeyFormat::Table => say(&lines.join("\n")),
     }
+    for entry in entries.iter().filter(|entry| format == KeyFormat::Json && is_lossy(entry)) {
+        warn(format!(
+            "warning: the value of {:?} may be inexact: JSON shows invalid UTF-8 as U+FFFD. Use \
+             `get -w raw` or `backup`",
+            entry.key
+        ));
+    }
+}
+
+fn is_lossy(entry: &Entry) -> bool {
+    entry.value.contains(char::REPLACEMENT_CHARACTER)
 }
 
 pub fn to_json(entry: &Entry) -> Value {
@@ -65,6 +94,9 @@ pub fn to_json(entry: &Entry) -> Value {
     shown["modifiedIndex"] = entry.modified_index.into();
     if let Some(ttl) = entry.ttl {
         shown["ttl"] = ttl.as_secs().into();
+    }
+    if is_lossy(entry) {
+        shown["lossy"] = true.into();
     }
     shown
 }

@@ -5,6 +5,7 @@ mod events;
 mod lease;
 mod lock;
 mod outage;
+mod pages;
 mod position;
 mod ttl;
 mod watch;
@@ -21,6 +22,7 @@ use tokio::time::Instant;
 
 pub use self::lease::{Lease, LockLost};
 pub use self::lock::{Leader, Lock};
+pub use self::pages::Pages;
 use self::position::Position;
 pub use self::watch::{Change, ChangeKind, Watcher};
 use super::answer::{HttpAnswer, KeyNode, Written};
@@ -148,6 +150,11 @@ impl Connection {
     pub fn with_deadline(mut self, deadline: Instant) -> Connection {
         self.deadline = Some(deadline);
         self
+    }
+
+    /// Moves the deadline, for work that should time out only if it makes no progress.
+    pub fn set_deadline(&mut self, deadline: Instant) {
+        self.deadline = Some(deadline);
     }
 
     /// Reads what the node has by itself, which may be old (`quorum=false`).

@@ -31,7 +31,7 @@ mod security;
 pub use answer::{Conflict, ConflictReason, KeyNode, Written};
 pub use cluster::ClusterPin;
 pub use connection::{
-    Change, ChangeKind, Connection, Expected, Leader, Lease, Lock, LockLost, Watcher,
+    Change, ChangeKind, Connection, Expected, Leader, Lease, Lock, LockLost, Pages, Watcher,
 };
 pub use endpoint::{BadEndpoint, Endpoint};
 pub use entry::Entry;

@@ -6,11 +6,13 @@
 mod error;
 mod event;
 mod history;
+mod page;
 mod watch;
 mod write;
 
 pub use error::{Error, ErrorCode, Failure};
 pub use event::{Action, Cursor, Event, Indexed, Listing, Node, Ttl};
 pub use history::History;
+pub use page::{Page, PageBuilder, PageRequest};
 pub use watch::{Since, Watch};
 pub use write::{MAX_TTL_SECONDS, Operation, Write};

@@ -16,7 +16,8 @@ use crate::actors::service::{Service, shard_of};
 use crate::actors::subscription::Sink;
 use crate::caspaxos::{Lease, Leases, Lifetime, ObserverSettings};
 use crate::kv::v2::{
-    Action, Error, ErrorCode, Event, Failure, Indexed, Listing, Node, Operation, Ttl, Watch, Write,
+    Action, Error, ErrorCode, Event, Failure, Indexed, Listing, Node, Operation, Page, PageRequest,
+    Ttl, Watch, Write,
 };
 use crate::kv::{Answer, Command, Consistency, Key, Refusal, Submission, Verdict};
 
@@ -60,7 +61,7 @@ impl Shards<'_> {
         result.await.map_err(|_| Refusal::Failed(STOPPED.into()))
     }
 
-    async fn remaining(self, key: &Key, lease: Option<Lease>) -> Option<Ttl> {
+    pub async fn remaining(self, key: &Key, lease: Option<Lease>) -> Option<Ttl> {
         let lease = lease?;
         let asked = self.ask_first(|answer| Remaining { key: key.clone(), lease, answer });
         Some(asked.await.unwrap_or(Ttl::from_millis(lease.ttl().as_millis() as u64)))
@@ -214,6 +215,15 @@ impl Keyspace for ProposerKeyspace {
             let list = |answer| ListNodes { name, admission, answer };
             let listed = self.acceptors.shards().ask_first(list).await??;
             Ok(listed.map(|nodes| Listing::new(None, nodes)))
+        })
+    }
+
+    fn page(&self, request: PageRequest, _: Consistency, admission: Admission) -> Reply<'_, Page> {
+        Box::pin(async move {
+            let _admission = admission;
+            let page = self.acceptors.directory_page(request).await?;
+            let index = page.nodes.iter().map(|node| node.modified_index).max().unwrap_or(0);
+            Ok(Indexed::new(page, index, None))
         })
     }
 

@@ -13,7 +13,7 @@ use super::{FAILED_PROPOSALS, Replica, deadline, name_silent};
 use crate::actors::keyspace::{Admission, Keyspace, Reply, TtlCounts};
 use crate::actors::subscription::Sink;
 use crate::actors::watch_hub::WatchHub;
-use crate::kv::v2::{Event, Failure, Indexed, Listing, Node, Watch, Write};
+use crate::kv::v2::{Event, Failure, Indexed, Listing, Node, Page, PageRequest, Watch, Write};
 use crate::kv::{Consistency, Key, Refusal};
 use crate::raft::{self, Observer, Store, TREE_LEVEL};
 
@@ -24,6 +24,9 @@ const WATCHED_FOR: Duration = Duration::from_secs(60);
 /// How often a follower with watchers asks for a read index, and how many times after a change.
 const PROMPT_INTERVAL: Duration = Duration::from_millis(60);
 const PROMPTS: usize = 30;
+
+/// A recursive delete is one atomic step without visible progress, and may remove every row.
+const TIME_PER_DELETED_ROW: Duration = Duration::from_micros(50);
 
 const STOPPED: &str = "the node stopped before it had a response";
 
@@ -105,6 +108,22 @@ impl ReplicaKeyspace {
         self.actor.do_send(CatchUp { admission, response });
         result.await.map_err(|_| Refusal::Failed(STOPPED.into()))?
     }
+
+    /// Runs a large read on a thread that may block.
+    async fn scan<T: Send + 'static>(
+        &self,
+        consistency: Consistency,
+        admission: Admission,
+        read: impl FnOnce(raft::State) -> Result<T, Failure> + Send + 'static,
+    ) -> Result<T, Failure> {
+        let permit = self.prepare_read(consistency, admission).await?.permit;
+        let state = self.replica.state().clone();
+        let result = tokio::task::spawn_blocking(move || {
+            let _permit = permit;
+            read(state)
+        });
+        result.await.map_err(|_| Refusal::Stopping)?
+    }
 }
 
 impl Keyspace for ReplicaKeyspace {
@@ -112,7 +131,11 @@ impl Keyspace for ReplicaKeyspace {
         self.replica.state().feature_level() >= TREE_LEVEL
     }
 
-    fn write(&self, write: Write, admission: Admission) -> Reply<'_, Event> {
+    fn write(&self, write: Write, mut admission: Admission) -> Reply<'_, Event> {
+        if write.recursive {
+            let rows = self.replica.state().row_count().try_into().unwrap_or(u32::MAX);
+            admission.timeout += TIME_PER_DELETED_ROW * rows;
+        }
         let (response, result) = oneshot::channel();
         self.actor.do_send(WriteNode { write, admission, response });
         Box::pin(async { result.await.map_err(|_| Refusal::Unknown(STOPPED.into()))? })
@@ -137,15 +160,16 @@ impl Keyspace for ReplicaKeyspace {
         consistency: Consistency,
         admission: Admission,
     ) -> Reply<'_, Listing> {
-        Box::pin(async move {
-            let permit = self.prepare_read(consistency, admission).await?.permit;
-            let state = self.replica.state().clone();
-            let listing = tokio::task::spawn_blocking(move || {
-                let _permit = permit;
-                state.list_nodes(&name, recursive)
-            });
-            listing.await.map_err(|_| Refusal::Stopping)?
-        })
+        Box::pin(self.scan(consistency, admission, move |state| state.list_nodes(&name, recursive)))
+    }
+
+    fn page(
+        &self,
+        request: PageRequest,
+        consistency: Consistency,
+        admission: Admission,
+    ) -> Reply<'_, Page> {
+        Box::pin(self.scan(consistency, admission, move |state| Ok(state.page(request)?)))
     }
 
     fn watch(&self, watch: Watch, sink: Sink) -> Reply<'_, ()> {

@@ -5,11 +5,15 @@ use std::sync::Arc;
 
 use tokio::sync::Semaphore;
 
-use super::{Service, blocking};
+use super::{Permit, Service, blocking};
 use crate::actors::keyspace::{Admission, Keyspace, TtlCounts};
 use crate::actors::subscription::{Subscription, WatchCounts};
-use crate::kv::v2::{Error, Event, Failure, Indexed, Listing, Node, Watch, Write};
-use crate::kv::{Command, Consistency, Key, Listed, Refusal, Submission, Verdict};
+use crate::kv::v2::{
+    Error, Event, Failure, Indexed, Listing, Node, Page, PageRequest, Watch, Write,
+};
+use crate::kv::{
+    Command, Consistency, Key, Listed, MAX_LISTING_BYTES, Refusal, Submission, Verdict,
+};
 
 impl Service {
     pub(crate) fn with_keyspace(self, keyspace: Arc<dyn Keyspace>) -> Self {
@@ -72,6 +76,64 @@ impl Service {
         let admission = Admission { timeout: Self::TIMEOUT, permit: permit.clone(), connection };
         let listing = keyspace.list(name, recursive, consistency, admission).await?;
         Ok(blocking(permit, move || Ok(render(listing))).await?)
+    }
+
+    /// Lists part of a directory and renders it on a thread that may block.
+    pub(crate) async fn page<T: Send + 'static>(
+        &self,
+        request: PageRequest,
+        consistency: Consistency,
+        render: impl FnOnce(Page) -> T + Send + 'static,
+    ) -> Result<Indexed<T>, Failure> {
+        let permit = self.listing_permit().await?;
+        let page = self.page_with(request, consistency, permit.clone()).await?;
+        Ok(blocking(permit, move || Ok(page.map(render))).await?)
+    }
+
+    /// Like [`Service::list_nodes`], but only what is listed counts towards the size limit.
+    pub(crate) async fn join_pages<T: Send + 'static>(
+        &self,
+        mut request: PageRequest,
+        consistency: Consistency,
+        render: impl FnOnce(Indexed<Listing>) -> T + Send + 'static,
+    ) -> Result<T, Failure> {
+        let permit = self.listing_permit().await?;
+        // On Raft this normally makes it one page, and so a snapshot.
+        request.max_bytes = MAX_LISTING_BYTES;
+        let first = self.page_with(request.clone(), consistency, permit.clone()).await?;
+        let mut all = Indexed::new(Listing::default(), first.index, first.position);
+        let (mut page, mut bytes) = (first.value, 0);
+        loop {
+            request.limit -= page.nodes.iter().filter(|node| request.counts(node)).count();
+            bytes += page.nodes.iter().map(Node::size_bytes).sum::<usize>();
+            if bytes > MAX_LISTING_BYTES {
+                let why = format!("the listing exceeds {MAX_LISTING_BYTES} bytes");
+                return Err(Refusal::TooLarge(why).into());
+            }
+            all.value.directory = all.value.directory.or(page.directory);
+            all.value.nodes.append(&mut page.nodes);
+            let is_satisfied =
+                request.limit == 0 && (request.name.is_empty() || all.value.directory.is_some());
+            let Some(next) = page.next.filter(|_| !is_satisfied) else { break };
+            request.after = next;
+            page = self.page_with(request.clone(), consistency, permit.clone()).await?.value;
+        }
+        Ok(blocking(permit, move || Ok(render(all))).await?)
+    }
+
+    async fn page_with(
+        &self,
+        request: PageRequest,
+        consistency: Consistency,
+        permit: Permit,
+    ) -> Result<Indexed<Page>, Failure> {
+        let admission = Admission { timeout: Self::TIMEOUT, permit, connection: 0 };
+        self.keyspace()?.page(request, consistency, admission).await
+    }
+
+    /// Whether it can list in pages. A service that is assembled from public parts cannot.
+    pub(crate) fn has_pages(&self) -> bool {
+        self.keyspace.is_some()
     }
 
     /// Starts a watch, which takes no permit. The caller has checked the feature level.

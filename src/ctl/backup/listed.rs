@@ -23,7 +23,7 @@ pub async fn back_up_listed(endpoint: &Endpoint, path: &Path) -> Result<u64, Con
     let is_gryadka = version.is_ok_and(|version| version["gryadka"].is_string());
     let mut connection = Connection::new(endpoint.url(), TIMEOUT);
     let mut items = Vec::new();
-    for entry in listing::without_implied_directories(entries) {
+    for entry in listing::ImpliedDirectories::default().remove(entries, true) {
         let mut item = item_of(entry)?;
         let name = item.key.as_str();
         if item.is_lossy && !is_gryadka {

@@ -8,8 +8,9 @@
 //!
 //! Beyond etcd's: a read that accepts `application/octet-stream` is answered with the
 //! value alone, byte for byte; `dir=true` asks for the directory where a key has the
-//! same name; `hidden=true` lists the hidden keys too.
+//! same name; `hidden=true` lists the hidden keys too; `after` lists in pages.
 
+mod listing;
 mod parameters;
 mod watch;
 
@@ -20,14 +21,14 @@ use actix_web::{HttpRequest, HttpResponse, web};
 use self::parameters::Parameters;
 use super::indices;
 use super::v2_answer::{Answerer, BYTES, EtcdError, put_cursor};
-use super::v2_json::{self, MAX_LISTING_DEPTH, Shown};
+use super::v2_json;
 use crate::http::request::body::{self, MAX_FORM_BYTES};
 use crate::http::request::form::Form;
 use crate::http::request::guard;
 use crate::http::resources::not_here;
-use crate::http::{ClientState, Connections, Protocol};
+use crate::http::{ClientState, Protocol};
 use crate::kv::Consistency;
-use crate::kv::v2::{Error, ErrorCode, Event, Failure, Indexed, Listing, Operation, Write};
+use crate::kv::v2::{Error, ErrorCode, Event, Failure, Indexed, Operation, Write};
 
 const NO_IN_ORDER_KEYS: &str = "in-order keys need an order across keys, which CASPaxos does not \
                                 have; use PUT with prevExist=false, or a Raft cluster";
@@ -125,6 +126,11 @@ async fn get(
     let service = &state.service;
     let consistency = parameters.consistency(state.v2_reads);
     let has_any = async || service.has_any(format!("{name}/"), consistency).await;
+    if let Some(after) = &parameters.after {
+        let mut page = Box::pin(listing::page(state, name, after, parameters)).await?;
+        let text = page.value.take().ok_or_else(|| not_found(name, &page))?;
+        return Ok(answerer.read(&page, text)?);
+    }
     let wants_bytes = request.headers().get(ACCEPT).is_some_and(|media| media == BYTES);
     if !(name.is_empty() || parameters.dir && has_any().await?) {
         let found = service.get_node(body::key(name)?, consistency).await?;
@@ -138,39 +144,13 @@ async fn get(
             None => return Err(not_found(name, &found)),
         }
     }
-    let mut listed = list(request, state, name, parameters).await?;
+    let mut listed = Box::pin(listing::whole(request, state, name, parameters)).await?;
     if let Some(text) = listed.value.take() {
         return Ok(answerer.read(&listed, text)?);
     }
     let mut response = answerer.error(&not_found(name, &listed));
     put_cursor(listed.cursor.as_ref(), &mut response);
     Ok(response)
-}
-
-/// A directory as JSON, if it exists.
-async fn list(
-    request: &HttpRequest,
-    state: &ClientState,
-    name: &str,
-    parameters: &Parameters,
-) -> Result<Indexed<Option<String>>, Failure> {
-    let &Parameters { recursive, hidden, limit, .. } = parameters;
-    let depth = if recursive { MAX_LISTING_DEPTH } else { 1 };
-    let shown = Shown { depth, hidden, limit: limit.map_or(usize::MAX, |limit| limit as usize) };
-    let own = name.to_owned();
-    let render = move |listed: Indexed<Listing>| {
-        listed.map(|listing| {
-            let exists = own.is_empty() || listing.directory.is_some() || !listing.nodes.is_empty();
-            exists.then(|| v2_json::listing(&own, &listing, shown))
-        })
-    };
-    // The limit counts the keys of all levels.
-    let is_deep = recursive || limit.is_some();
-    let consistency = parameters.consistency(state.v2_reads);
-    state
-        .service
-        .list_nodes(name.to_owned(), is_deep, consistency, Connections::id(request), render)
-        .await
 }
 
 fn not_found<T>(name: &str, read: &Indexed<T>) -> EtcdError {

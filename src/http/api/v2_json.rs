@@ -6,7 +6,7 @@ use std::time::{Duration, SystemTime};
 
 use serde::{Serialize, Serializer};
 
-use crate::kv::v2::{Cursor, Event, Listing, MAX_TTL_SECONDS, Node, Ttl};
+use crate::kv::v2::{Cursor, Event, Listing, MAX_TTL_SECONDS, Node, Page, Ttl};
 
 /// How deep a recursive listing goes; deeper directories appear empty.
 pub const MAX_LISTING_DEPTH: usize = 64;
@@ -107,6 +107,35 @@ pub fn action(event: &Event) -> String {
 /// A key that was read.
 pub fn key(node: &Node) -> String {
     line(&EventJson::new("get", Some(NodeJson::new(node, None))))
+}
+
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+struct PageJson<'a> {
+    action: &'static str,
+    node: NodeJson<'a>,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    omits_hidden: bool,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    next: Option<&'a str>,
+}
+
+/// Part of a directory, without nesting.
+pub fn page(name: &str, page: &Page, with_values: bool) -> String {
+    let mut node = match &page.directory {
+        Some(directory) => NodeJson::new(directory, None),
+        None => NodeJson { key: name, dir: true, ..NodeJson::default() },
+    };
+    node.nodes = page.nodes.iter().map(|node| NodeJson::new(node, None)).collect();
+    if !with_values {
+        node.nodes.iter_mut().for_each(|node| node.value = None);
+    }
+    line(&PageJson {
+        action: "get",
+        node,
+        omits_hidden: page.omits_hidden,
+        next: page.next.as_deref(),
+    })
 }
 
 /// Which part of a directory is shown.

@@ -14,7 +14,7 @@ const MAX_PARAMETERS: usize = 100;
 /// clients of it: its own Go client and `etcdctl`, go-etcd, python-etcd, node-etcd.
 /// All others are refused, where etcd ignores them: a condition with a misspelt name
 /// would become a write without one.
-const KNOWN: [&str; 20] = [
+const KNOWN: [&str; 22] = [
     "value",
     "prevExist",
     "prevIndex",
@@ -36,6 +36,8 @@ const KNOWN: [&str; 20] = [
     "cursor",
     "hidden",
     "limit",
+    "after",
+    "values",
     // The cache buster of jQuery and others; ignored.
     "_",
 ];

@@ -6,6 +6,7 @@ use awc::http::Method;
 use serde_json::Value;
 
 use super::outage::Outage;
+use super::pages::Pages;
 use super::position::Position;
 use super::{Connection, Parameters, Request, Response, encoded, path, ttl};
 use crate::operator::MAX_BYTES;
@@ -16,10 +17,11 @@ const DIRECTORY_NOT_EMPTY: u16 = 108;
 impl Connection {
     /// Lists the keys and directories inside `directory`, recursively and parents first,
     /// without hidden names. A missing directory is empty. The read is linearizable, and fails
-    /// over to other nodes for [`Retries::within`](crate::Retries::within).
+    /// over to other nodes for [`Retries::within`](crate::Retries::within). A directory
+    /// that is too large or deep for one response is read with [`Connection::next_page`].
     pub async fn list(&mut self, directory: &str) -> Result<Vec<Entry>, ClientError> {
         let name = normalized(directory);
-        let (mut entries, _) = self.read_tree(&name, true).await?;
+        let mut entries = self.read_any_size(&name, true).await?;
         entries.retain(|entry| entry.is_inside(&name));
         Ok(entries)
     }
@@ -30,7 +32,7 @@ impl Connection {
         if name.is_empty() {
             return Ok(Some(Entry { is_directory: true, ..Entry::default() }));
         }
-        let (entries, _) = self.read_tree(&name, false).await?;
+        let entries = self.read_any_size(&name, false).await?;
         Ok(entries.into_iter().find(|entry| entry.key == name))
     }
 
@@ -76,6 +78,26 @@ impl Connection {
         let request = Request::of(method, format!("{}?{}", path(name), encoded(query)));
         let written = self.mutate(Request { is_for_directory: true, ..request }).await?;
         Ok(matches!(written, Written::Done { .. }))
+    }
+
+    async fn read_any_size(
+        &mut self,
+        name: &str,
+        is_recursive: bool,
+    ) -> Result<Vec<Entry>, ClientError> {
+        match self.read_tree(name, is_recursive).await {
+            Err(ClientError {
+                kind: ErrorKind::Status { status: 413, .. } | ErrorKind::BadBody(_),
+                ..
+            }) => {}
+            read => return read.map(|(entries, _)| entries),
+        }
+        let mut pages = Pages::of(name).with_limit((!is_recursive).then_some(1));
+        let mut entries = Vec::new();
+        while let Some(page) = self.next_page(&mut pages).await? {
+            entries.extend(page);
+        }
+        Ok(entries)
     }
 
     /// Reads a node and its children, and the position from which to watch them.

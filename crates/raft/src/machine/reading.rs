@@ -1,6 +1,8 @@
 //! Reads of the v2 tree on this replica. Each reports an index at which its result was exactly
 //! the state, so a watch from the next index neither misses nor repeats a change.
 
+mod page;
+
 use std::sync::Arc;
 
 use serde::de::DeserializeOwned;
@@ -18,6 +20,11 @@ use tree::{Directory, Kind, Nodes};
 const PART_BYTES: usize = 128 << 10;
 
 impl State {
+    /// How many rows of any kind it has.
+    pub fn row_count(&self) -> usize {
+        self.disk().key_count(Space::State(self.summary().state_number))
+    }
+
     /// Reads the key of this name, or else the directory.
     pub fn get_node(&self, key: &Key) -> Result<Indexed<Node>, Failure> {
         let (record, ttl, applied) = self.record(key).map_err(unreadable)?;

@@ -10,13 +10,15 @@ use crate::http::request::condition::{self, Condition};
 use crate::http::request::form::{Form, parse_flag, parse_number, parse_ttl};
 use crate::http::request::idempotency::request_id;
 use crate::kv::v2::{Cursor, MAX_TTL_SECONDS, Operation, Since, Watch, Write};
-use crate::kv::{Compare, Consistency};
+use crate::kv::{Compare, Consistency, Key};
 
 pub struct Parameters {
     pub recursive: bool,
     pub dir: bool,
     pub hidden: bool,
     pub limit: Option<u64>,
+    pub after: Option<String>,
+    pub values: bool,
     pub no_value_on_success: bool,
     pub wait: bool,
     condition: Condition,
@@ -70,6 +72,8 @@ impl Parameters {
             dir,
             hidden,
             limit,
+            after: after(form)?,
+            values: flag(form, "values")?.unwrap_or(true),
             no_value_on_success,
             wait,
             condition,
@@ -88,7 +92,14 @@ impl Parameters {
     fn check_effective(&self, method: &Method, has_value: bool) -> Result<(), EtcdError> {
         let stores = *method == Method::PUT || *method == Method::POST;
         let has_cursor = matches!(self.since, Since::Cursor(_));
+        let lists = !self.wait && (*method == Method::GET || *method == Method::HEAD);
         reject_any([
+            (self.after.is_some() && !lists, "\"after\" can only be used with a listing"),
+            (
+                self.after.is_some() && self.limit == Some(0),
+                "the limit of a page must be at least 1",
+            ),
+            (self.after.is_none() && !self.values, "\"values\" requires \"after\""),
             (self.stream && !self.wait, "\"stream\" requires wait=true"),
             (has_cursor && !(self.wait && self.recursive), "\"cursor\" requires a recursive watch"),
             (self.wait && self.limit.is_some(), "\"limit\" cannot be used with a watch"),
@@ -160,6 +171,13 @@ impl Parameters {
 fn reject_any<const N: usize>(rules: [(bool, &str); N]) -> Result<(), EtcdError> {
     let broken = rules.into_iter().find(|(is_broken, _)| *is_broken);
     broken.map_or(Ok(()), |(_, why)| Err(invalid(209, why)))
+}
+
+fn after(form: &Form) -> Result<Option<String>, EtcdError> {
+    let Some(cursor) = form.get("after") else { return Ok(None) };
+    // A directory's cursor ends with a slash.
+    let text = str::from_utf8(cursor).ok().filter(|text| text.len() <= Key::MAX_BYTES + 1);
+    text.map(|text| Some(text.into())).ok_or_else(|| invalid(209, "invalid value for \"after\""))
 }
 
 fn since(form: &Form) -> Result<Since, EtcdError> {
@@ -240,6 +258,11 @@ mod tests {
     fn options_without_effect_are_rejected() {
         for (query, method) in [
             ("stream=true", Method::GET),
+            ("after=a", Method::DELETE),
+            ("after=&wait=true", Method::GET),
+            ("after=&limit=0", Method::GET),
+            ("after=%FF", Method::GET),
+            ("values=false", Method::GET),
             ("ttl=5", Method::DELETE),
             ("dir=true&value=v", Method::PUT),
             ("recursive=true", Method::PUT),

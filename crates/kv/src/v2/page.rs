@@ -1,0 +1,224 @@
+//! Listing a directory of any size, one bounded page at a time.
+//!
+//! A node's *path* is its name relative to the listed directory, followed by a slash if it is a
+//! directory. Pages are in the byte order of paths, so a directory directly precedes its contents.
+//! The cursor is the last path that a page covers. Any node can continue from it at any time.
+
+use super::Node;
+use crate::Key;
+
+/// Selects a page.
+#[derive(Clone, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub struct PageRequest {
+    /// The directory; empty for the root.
+    pub name: String,
+    /// The cursor; empty for the first page.
+    pub after: String,
+    /// Whether to list the contents of subdirectories.
+    pub recursive: bool,
+    /// Whether to list names that start with an underscore.
+    pub hidden: bool,
+    /// The maximum number of keys, or of children if it is not recursive.
+    pub limit: usize,
+    /// The page ends after examining this much, listed or not.
+    pub max_bytes: usize,
+}
+
+impl PageRequest {
+    /// The first page of the visible children of a directory.
+    pub fn new(name: impl Into<String>) -> Self {
+        PageRequest {
+            name: name.into(),
+            after: String::new(),
+            recursive: false,
+            hidden: false,
+            limit: usize::MAX,
+            max_bytes: 1 << 20,
+        }
+    }
+
+    /// What the names inside the directory start with.
+    pub fn prefix(&self) -> String {
+        if self.name.is_empty() { String::new() } else { format!("{}/", self.name) }
+    }
+
+    /// Whether a listed node counts towards the limit.
+    pub fn counts(&self, node: &Node) -> bool {
+        !(node.dir && self.recursive)
+    }
+
+    /// The part of a path at which the listing stops descending, if any.
+    fn cut<'a>(&self, path: &'a str) -> Option<&'a str> {
+        let mut end = 0;
+        let last = path.split_inclusive('/').find(|segment| {
+            end += segment.len();
+            !self.recursive || self.hides(segment)
+        });
+        last.map(|_| &path[..end])
+    }
+
+    fn hides(&self, segment: &str) -> bool {
+        !self.hidden && segment.starts_with('_')
+    }
+}
+
+/// Part of a directory.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+#[non_exhaustive]
+pub struct Page {
+    /// The directory itself, if it is stored or this page found anything in it.
+    pub directory: Option<Node>,
+    /// Keys and directories. A directory may be left out if its contents imply it.
+    pub nodes: Vec<Node>,
+    /// Whether hidden names were skipped.
+    pub omits_hidden: bool,
+    /// The cursor of the next page; `None` after the last one.
+    pub next: Option<String>,
+}
+
+/// Fills a [`Page`] from nodes in path order.
+pub struct PageBuilder {
+    /// Its cursor, limit and size advance with the page.
+    rest: PageRequest,
+    prefix: String,
+    page: Page,
+}
+
+impl PageBuilder {
+    /// An empty page of a directory, which may be stored.
+    pub fn new(request: PageRequest, directory: Option<Node>) -> Self {
+        let page = Page { directory, ..Page::default() };
+        PageBuilder { prefix: request.prefix(), rest: request, page }
+    }
+
+    /// Where storage should continue: after this name, and if true also after all its contents.
+    pub fn position(&self) -> (String, bool) {
+        (format!("{}{}", self.prefix, self.rest.after), self.skips_contents())
+    }
+
+    /// Whether the page has ended before the directory.
+    pub fn is_full(&self) -> bool {
+        self.page.next.is_some()
+    }
+
+    /// Adds the next node, unless the page is full or has passed it.
+    pub fn push(&mut self, node: Node) {
+        let path = [&node.key.as_str()[self.prefix.len()..], if node.dir { "/" } else { "" }];
+        let path = path.concat();
+        if self.page.directory.is_none() {
+            self.page.directory = self.implied_directory("", &node);
+        }
+        if !self.admits(&path, node.size_bytes()) {
+            return;
+        }
+        let cut = self.rest.cut(&path).unwrap_or(&path);
+        let parent_bytes = cut.trim_end_matches('/').rfind('/').map_or(0, |slash| slash + 1);
+        let (parent, segment) = cut.split_at(parent_bytes);
+        let shown = if self.rest.hides(segment) {
+            self.page.omits_hidden = true;
+            // As in etcd, a directory with only hidden contents is listed.
+            self.implied_directory(parent, &node).filter(|_| *parent > *self.rest.after)
+        } else if cut == path {
+            Some(node)
+        } else {
+            self.implied_directory(cut, &node)
+        };
+        self.rest.limit -= usize::from(shown.as_ref().is_some_and(|it| self.rest.counts(it)));
+        self.page.nodes.extend(shown);
+        cut.clone_into(&mut self.rest.after);
+    }
+
+    /// Ends the page early, after storage was read up to `key`, which may be a deleted one.
+    pub fn end_after(&mut self, key: &Key) {
+        if self.is_full() {
+            return;
+        }
+        let path = &key.as_str()[self.prefix.len()..];
+        let cursor = if self.has_passed(path) { &self.rest.after } else { path };
+        self.page.next = Some(cursor.to_owned());
+    }
+
+    /// The page. Unless it is full, storage must have nothing more.
+    pub fn finish(self) -> Page {
+        self.page
+    }
+
+    fn admits(&mut self, path: &str, bytes: usize) -> bool {
+        if self.is_full() || self.has_passed(path) {
+            return false;
+        }
+        if self.rest.limit == 0 || self.rest.max_bytes == 0 {
+            self.page.next = Some(self.rest.after.clone());
+        }
+        self.rest.max_bytes = self.rest.max_bytes.saturating_sub(bytes);
+        !self.is_full()
+    }
+
+    fn has_passed(&self, path: &str) -> bool {
+        *path <= *self.rest.after || self.skips_contents() && path.starts_with(&self.rest.after)
+    }
+
+    fn skips_contents(&self) -> bool {
+        self.rest.after.ends_with('/') && self.rest.cut(&self.rest.after).is_some()
+    }
+
+    /// `None` for the root.
+    fn implied_directory(&self, path: &str, content: &Node) -> Option<Node> {
+        let name = format!("{}{path}", self.prefix);
+        let key = Key::try_from(name.trim_end_matches('/')).ok()?;
+        Some(Node::directory(key, content.created_index, content.created_index))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const PATHS: [&str; 9] = ["_h", "a", "a-b/c", "a/", "a/_x/y", "a/b/c", "a/d", "e/_f", "g/"];
+
+    fn key(path: &str) -> Key {
+        Key::try_from(format!("top/{}", path.trim_end_matches('/')).as_str()).unwrap()
+    }
+
+    fn list(mut request: PageRequest) -> String {
+        let mut paths = Vec::new();
+        loop {
+            let mut builder = PageBuilder::new(request.clone(), None);
+            for path in PATHS {
+                builder.push(Node { dir: path.ends_with('/'), ..Node::directory(key(path), 1, 1) });
+            }
+            let page = builder.finish();
+            assert!(page.nodes.iter().filter(|node| request.counts(node)).count() <= request.limit);
+            let path = |it: &Node| [&it.key.as_str()[4..], if it.dir { "/" } else { "" }].concat();
+            paths.extend(page.nodes.iter().map(path));
+            let Some(next) = page.next else { return paths.join(" ") };
+            assert!(next > request.after);
+            request.after = next;
+        }
+    }
+
+    #[test]
+    fn the_result_does_not_depend_on_where_pages_end() {
+        for (recursive, hidden, expected) in [
+            (true, true, PATHS.join(" ").as_str()),
+            (true, false, "a a-b/c a/ a/b/c a/d e/ g/"),
+            (false, true, "_h a a-b/ a/ e/ g/"),
+            (false, false, "a a-b/ a/ e/ g/"),
+        ] {
+            for (limit, max_bytes) in [(1, 999), (2, 999), (99, 1), (99, 150), (99, 999)] {
+                let request =
+                    PageRequest { recursive, hidden, limit, max_bytes, ..PageRequest::new("top") };
+                assert_eq!(list(request.clone()), expected, "{request:?}");
+            }
+        }
+    }
+
+    #[test]
+    fn a_page_that_ends_amid_deleted_keys_does_not_skip_their_directory() {
+        let mut builder = PageBuilder::new(PageRequest::new("top"), None);
+        builder.end_after(&key("a-b/a"));
+        let after = builder.finish().next.unwrap();
+        assert_eq!(list(PageRequest { after, ..PageRequest::new("top") }), "a-b/ a/ e/ g/");
+    }
+}

@@ -1,0 +1,89 @@
+//! Merges records and stored directories into one page of a listing.
+
+use super::Reader;
+use crate::machine::rows::{AFTER_RECORDS, DIRECTORY, end_of, record_key};
+use crate::machine::state::{State, to_record, unreadable};
+use disk::{StoreError, behind};
+use kv::v2::{Indexed, Page, PageBuilder, PageRequest};
+use kv::{Key, Refusal};
+use tree::Nodes;
+
+/// How much is read between seeks. This much of each skipped subdirectory may be read in vain.
+const SCAN_BYTES: usize = 8 << 10;
+
+impl State {
+    /// Lists part of a directory, as of one index.
+    pub fn page(&self, request: PageRequest) -> Result<Indexed<Page>, Refusal> {
+        let mut reader = Reader::new(self);
+        let page = reader.page(request).map_err(unreadable)?;
+        let newest = page.nodes.iter().map(|node| node.modified_index).max().unwrap_or(0);
+        Ok(reader.indexed(newest, page))
+    }
+}
+
+impl Reader<'_> {
+    fn page(&mut self, request: PageRequest) -> Result<Page, StoreError> {
+        let prefix = request.prefix();
+        let end = if prefix.is_empty() { AFTER_RECORDS.into() } else { end_of(prefix.as_bytes()) };
+        let own = Key::try_from(request.name.as_str()).ok();
+        let own = own.map(|key| tree::directory(self, &key)).transpose()?.flatten();
+        let mut page = PageBuilder::new(request, own);
+        let mut directory = self.next_directory(&prefix, &start(&page))?;
+        while !page.is_full() {
+            let rows = self.view.scan(self.space(), &start(&page), Some(&end), SCAN_BYTES)?;
+            if rows.is_empty() {
+                self.push_directories(&mut page, &prefix, &mut directory, &end)?;
+                break;
+            }
+            for (row, value) in rows {
+                self.push_directories(&mut page, &prefix, &mut directory, &row)?;
+                page.push(self.key_node(to_record(&row, &value)?)?);
+            }
+        }
+        Ok(page.finish())
+    }
+
+    /// Adds `next` and the directories after it, as far as they precede a row.
+    fn push_directories(
+        &mut self,
+        page: &mut PageBuilder,
+        prefix: &str,
+        next: &mut Option<Key>,
+        row: &[u8],
+    ) -> Result<(), StoreError> {
+        while !page.is_full()
+            && let Some(key) = next.take_if(|key| *path(key) < *row)
+        {
+            tree::directory(self, &key)?.into_iter().for_each(|node| page.push(node));
+            *next = self.next_directory(prefix, &start(page))?;
+        }
+        Ok(())
+    }
+
+    /// The stored directory with the least path at or after `from`. Rows are ordered by name,
+    /// which differs where a name is continued by a byte below the slash: `a-b/` precedes `a/`.
+    fn next_directory(&self, prefix: &str, from: &[u8]) -> Result<Option<Key>, StoreError> {
+        let first_between = |from: &[u8], to: &[u8]| {
+            let [from, to] = [from, to].map(|name| [&[DIRECTORY], name].concat());
+            record_key(&self.view.keys(self.space(), &from, &to, 1).pop()?[1..])
+        };
+        let continued = |key: &Key| first_between(&behind(key.as_str().as_bytes()), &path(key));
+        let first = first_between(from, &end_of(prefix.as_bytes()));
+        let mut candidates = Vec::from_iter(std::iter::successors(first, continued).last());
+        let ends = (prefix.len()..from.len()).filter(|end| from[*end] < b'/');
+        for shorter in ends.filter_map(|end| record_key(&from[..end])) {
+            candidates.extend(self.directory(shorter.as_str())?.map(|_| shorter));
+        }
+        Ok(candidates.into_iter().min_by_key(path))
+    }
+}
+
+/// The least path that a page has not passed.
+fn start(page: &PageBuilder) -> Vec<u8> {
+    let (name, skips_contents) = page.position();
+    if skips_contents { end_of(name.as_bytes()) } else { behind(name.as_bytes()) }
+}
+
+fn path(directory: &Key) -> Vec<u8> {
+    [directory.as_str().as_bytes(), b"/"].concat()
+}

@@ -1,0 +1,83 @@
+//! Directories as JSON: nested in one response as in etcd, or in flat pages.
+
+use actix_web::HttpRequest;
+
+use super::parameters::Parameters;
+use crate::http::api::v2_answer::EtcdError;
+use crate::http::api::v2_json::{self, MAX_LISTING_DEPTH, Shown};
+use crate::http::request::body;
+use crate::http::{ClientState, Connections};
+use crate::kv::Refusal;
+use crate::kv::v2::{Failure, Indexed, Listing, Page, PageRequest};
+
+/// A whole directory, or its first `limit` keys; `None` if it does not exist.
+pub async fn whole(
+    request: &HttpRequest,
+    state: &ClientState,
+    name: &str,
+    parameters: &Parameters,
+) -> Result<Indexed<Option<String>>, Failure> {
+    let (service, consistency) = (&state.service, parameters.consistency(state.v2_reads));
+    let mut pages = page_request(name, parameters);
+    let depth = if parameters.recursive { MAX_LISTING_DEPTH } else { 1 };
+    let shown = Shown { depth, hidden: pages.hidden, limit: pages.limit };
+    let own = name.to_owned();
+    let render = move |listed: Indexed<Listing>| {
+        listed.map(|listing| {
+            let exists = own.is_empty() || listing.directory.is_some() || !listing.nodes.is_empty();
+            exists.then(|| v2_json::listing(&own, &listing, shown))
+        })
+    };
+    // The limit counts the keys of all levels.
+    pages.recursive |= parameters.limit.is_some();
+    // Only a complete listing yields a cursor for watches on CASPaxos, so that is tried first.
+    if parameters.limit.is_none() || !service.has_pages() {
+        let (name, connection) = (name.to_owned(), Connections::id(request));
+        match service
+            .list_nodes(name, pages.recursive, consistency, connection, render.clone())
+            .await
+        {
+            Err(Failure::Refused(Refusal::TooLarge(_))) if service.has_pages() => {}
+            listed => return listed,
+        }
+    }
+    service.join_pages(pages, consistency, render).await.map_err(|failure| match failure {
+        Failure::Refused(Refusal::TooLarge(why)) => {
+            Refusal::TooLarge(format!("{why}; add after= to list it in pages")).into()
+        }
+        failure => failure,
+    })
+}
+
+/// The page after a cursor. If the directory has no contents, the first page is the key of that
+/// name; `None` if there is neither.
+pub async fn page(
+    state: &ClientState,
+    name: &str,
+    after: &str,
+    parameters: &Parameters,
+) -> Result<Indexed<Option<String>>, EtcdError> {
+    let key = (!name.is_empty()).then(|| body::key(name)).transpose()?;
+    let consistency = parameters.consistency(state.v2_reads);
+    let mut request = page_request(name, parameters);
+    request.after = after.to_owned();
+    let (own, values) = (name.to_owned(), parameters.values);
+    let render = move |page: Page| {
+        let is_empty = page.nodes.is_empty() && page.next.is_none() && !page.omits_hidden;
+        (v2_json::page(&own, &page, values), is_empty)
+    };
+    let page = state.service.page(request, consistency, render).await?;
+    let (_, is_empty) = page.value;
+    if let Some(key) = key.filter(|_| is_empty && after.is_empty()) {
+        let found = state.service.get_node(key, consistency).await?;
+        return Ok(found.map(|node| node.as_ref().map(v2_json::key)));
+    }
+    Ok(page.map(|(text, _)| Some(text)))
+}
+
+fn page_request(name: &str, parameters: &Parameters) -> PageRequest {
+    let mut request = PageRequest::new(name);
+    (request.recursive, request.hidden) = (parameters.recursive, parameters.hidden);
+    request.limit = parameters.limit.and_then(|limit| limit.try_into().ok()).unwrap_or(usize::MAX);
+    request
+}
