@@ -17,6 +17,8 @@
 //! Nothing else of that is particular to gryadka: a real etcd is spoken to
 //! alike, and never asked again. Only an [`Operator`] speaks to the admin
 //! listener of our own nodes.
+//!
+//! [`v3`] is a separate client for the gRPC API.
 
 mod answer;
 mod cluster;
@@ -27,6 +29,7 @@ mod error;
 mod operator;
 mod retries;
 mod security;
+pub mod v3;
 
 pub use answer::{Conflict, ConflictReason, KeyNode, Written};
 pub use cluster::ClusterPin;

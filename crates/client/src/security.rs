@@ -59,6 +59,10 @@ fn prepared() -> impl Deref<Target = Prepared> {
     PREPARED.read().unwrap_or_else(PoisonError::into_inner)
 }
 
+pub(super) fn tls_config() -> Option<Arc<rustls::ClientConfig>> {
+    prepared().tls.clone()
+}
+
 /// Where a node asks another one that was said to be at this URL. All nodes of a
 /// cluster have certificates, or none; those that have them always speak TLS.
 pub fn peer_url(url: &str) -> String {
@@ -110,7 +114,7 @@ pub(super) fn authorization(url: &str) -> Option<String> {
 }
 
 /// Uses the HTTP client's own parser, so that both agree on the host.
-fn stays_secret(url: &str) -> bool {
+pub(super) fn stays_secret(url: &str) -> bool {
     let Ok(uri) = url.parse::<Uri>() else { return false };
     let host = uri.host().unwrap_or_default();
     let address: Result<IpAddr, _> = host.trim_matches(['[', ']']).parse();

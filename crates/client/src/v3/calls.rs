@@ -1,0 +1,204 @@
+//! Unary calls and streams, with credentials and a timeout.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use etcd_proto as pb;
+use futures::SinkExt;
+use futures::channel::mpsc;
+use hyper::Uri;
+use hyper::http::uri::PathAndQuery;
+use prost::Message;
+use rustls::ClientConfig;
+use tonic::client::Grpc;
+use tonic::metadata::{AsciiMetadataValue, MetadataMap};
+use tonic::{Extensions, Request, Response, Status, Streaming};
+use tonic_prost::ProstCodec;
+
+use super::methods::{Bidirectional, Unary};
+use super::transport::Transport;
+use crate::security::{self, Security};
+
+const DEFAULT_TIMEOUT: Duration = Duration::from_secs(30);
+/// The same limit as etcd's own client.
+const MAX_RESPONSE_BYTES: usize = i32::MAX as usize;
+/// How many requests a [`Duplex`] buffers before `send` waits.
+const QUEUED_REQUESTS: usize = 16;
+
+/// A connection to one node. Clones share it and may call concurrently.
+#[derive(Clone, Debug)]
+pub struct Client {
+    grpc: Grpc<Transport>,
+    metadata: MetadataMap,
+    timeout: Duration,
+}
+
+impl Client {
+    /// Connects to `http://HOST:PORT` or `https://HOST:PORT` with the credentials that were
+    /// given to [`secure`](crate::secure).
+    pub async fn connect(url: &str) -> Result<Client, Status> {
+        Self::dial(url, security::tls_config(), security::authorization(url)).await
+    }
+
+    /// Connects with these credentials instead. The token is sent only over TLS or loopback.
+    pub async fn connect_with(url: &str, credentials: &Security) -> Result<Client, Status> {
+        let token = credentials.token.as_ref().filter(|_| security::stays_secret(url));
+        let tls = credentials.tls.as_ref().map(|tls| tls.client());
+        Self::dial(url, tls, token.map(|token| format!("Bearer {token}"))).await
+    }
+
+    async fn dial(
+        url: &str,
+        tls: Option<Arc<ClientConfig>>,
+        authorization: Option<String>,
+    ) -> Result<Client, Status> {
+        let origin: Uri =
+            url.parse().map_err(|error| Status::invalid_argument(format!("{url}: {error}")))?;
+        let mut metadata = MetadataMap::new();
+        if let Some(authorization) = authorization {
+            metadata.insert("authorization", secret(&authorization)?);
+        }
+        let transport = Transport::connect(&origin, tls)
+            .await
+            .map_err(|error| Status::unavailable(format!("cannot connect: {error}")))?;
+        let grpc =
+            Grpc::with_origin(transport, origin).max_decoding_message_size(MAX_RESPONSE_BYTES);
+        Ok(Client { grpc, metadata, timeout: DEFAULT_TIMEOUT })
+    }
+
+    /// Logs in, and sends the resulting token with later calls.
+    pub async fn authenticate(mut self, name: &str, password: &str) -> Result<Client, Status> {
+        self.metadata.remove("authorization");
+        self.metadata.remove("token");
+        let login = pb::AuthenticateRequest { name: name.into(), password: password.into() };
+        let token = secret(&self.call(login).await?.token)?;
+        self.metadata.insert("token", token);
+        Ok(self)
+    }
+
+    /// Limits each unary call and the opening of each stream (default: 30 s).
+    pub fn with_timeout(self, timeout: Duration) -> Client {
+        Client { timeout, ..self }
+    }
+
+    /// Sends a header with every call, such as `hasleader: true`. Panics if it is invalid.
+    pub fn with_metadata(mut self, name: &'static str, value: &'static str) -> Client {
+        self.metadata.insert(name, AsciiMetadataValue::from_static(value));
+        self
+    }
+
+    /// Calls the method that takes this request. After a timeout or a broken connection, a
+    /// write may or may not take effect.
+    pub async fn call<Q: Unary>(&self, request: Q) -> Result<Q::Response, Status> {
+        self.call_at(Q::PATH, request).await
+    }
+
+    /// Calls the unary method at `/package.Service/Method`.
+    pub async fn call_at<Q: Message + 'static, R: Message + Default + 'static>(
+        &self,
+        path: &'static str,
+        request: Q,
+    ) -> Result<R, Status> {
+        let (mut grpc, path) = (self.ready().await?, PathAndQuery::from_static(path));
+        self.in_time(grpc.unary(self.request(request), path, ProstCodec::default())).await
+    }
+
+    /// Calls the server-streaming method at `/package.Service/Method`.
+    pub async fn stream_at<Q: Message + 'static, R: Message + Default + 'static>(
+        &self,
+        path: &'static str,
+        request: Q,
+    ) -> Result<Streaming<R>, Status> {
+        let (mut grpc, path) = (self.ready().await?, PathAndQuery::from_static(path));
+        let request = self.request(request);
+        self.in_time(grpc.server_streaming(request, path, ProstCodec::default())).await
+    }
+
+    /// Opens a bidirectional stream. It takes the first request because etcd sends no headers
+    /// until it has a response.
+    pub async fn open<Q: Bidirectional>(&self, first: Q) -> Result<Duplex<Q>, Status> {
+        let (mut grpc, path) = (self.ready().await?, PathAndQuery::from_static(Q::PATH));
+        let (mut requests, queue) = mpsc::channel(QUEUED_REQUESTS);
+        requests.try_send(first).expect("a new queue has room");
+        let opening = grpc.streaming(self.request(queue), path, ProstCodec::default());
+        Ok(Duplex { requests, responses: self.in_time(opening).await? })
+    }
+
+    /// Opens a watch stream with one watcher. The first response confirms its creation.
+    pub async fn watch(
+        &self,
+        create: pb::WatchCreateRequest,
+    ) -> Result<Duplex<pb::WatchRequest>, Status> {
+        let create = pb::watch_request::RequestUnion::CreateRequest(create);
+        self.open(pb::WatchRequest { request_union: Some(create) }).await
+    }
+
+    /// Sets a key, without a lease.
+    pub async fn put(
+        &self,
+        key: impl Into<Bytes>,
+        value: impl Into<Bytes>,
+    ) -> Result<pb::PutResponse, Status> {
+        let (key, value) = (key.into(), value.into());
+        self.call(pb::PutRequest { key, value, ..Default::default() }).await
+    }
+
+    /// Reads a key linearizably.
+    pub async fn get(&self, key: impl Into<Bytes>) -> Result<Option<pb::KeyValue>, Status> {
+        let range = pb::RangeRequest { key: key.into(), ..Default::default() };
+        Ok(self.call(range).await?.kvs.pop())
+    }
+
+    async fn ready(&self) -> Result<Grpc<Transport>, Status> {
+        let mut grpc = self.grpc.clone();
+        grpc.ready().await?;
+        Ok(grpc)
+    }
+
+    fn request<T>(&self, message: T) -> Request<T> {
+        Request::from_parts(self.metadata.clone(), Extensions::new(), message)
+    }
+
+    async fn in_time<T>(
+        &self,
+        call: impl Future<Output = Result<Response<T>, Status>>,
+    ) -> Result<T, Status> {
+        let Ok(response) = tokio::time::timeout(self.timeout, call).await else {
+            let timeout = humantime::format_duration(self.timeout);
+            return Err(Status::deadline_exceeded(format!("no response within {timeout}")));
+        };
+        response.map(Response::into_inner)
+    }
+}
+
+/// A header value that `Debug` does not show.
+fn secret(text: &str) -> Result<AsciiMetadataValue, Status> {
+    let invalid = |_| Status::invalid_argument("the token contains control characters");
+    let mut value: AsciiMetadataValue = text.parse().map_err(invalid)?;
+    value.set_sensitive(true);
+    Ok(value)
+}
+
+/// A bidirectional stream. Dropping it cancels the call.
+#[derive(Debug)]
+pub struct Duplex<Q: Bidirectional> {
+    requests: mpsc::Sender<Q>,
+    responses: Streaming<Q::Response>,
+}
+
+impl<Q: Bidirectional> Duplex<Q> {
+    /// Queues a request.
+    pub async fn send(&mut self, request: Q) -> Result<(), Status> {
+        self.requests.send(request).await.map_err(|_| ended())
+    }
+
+    /// Waits for the next response, without a timeout. Cancel-safe.
+    pub async fn next(&mut self) -> Result<Q::Response, Status> {
+        self.responses.message().await?.ok_or_else(ended)
+    }
+}
+
+fn ended() -> Status {
+    Status::unavailable("the server ended the stream")
+}

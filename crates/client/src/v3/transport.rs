@@ -1,0 +1,94 @@
+//! One HTTP/2 connection, plain or TLS, as the service that tonic calls.
+
+use std::error::Error;
+use std::sync::Arc;
+use std::task::{Context, Poll};
+use std::time::Duration;
+
+use futures::future::BoxFuture;
+use hyper::body::Incoming;
+use hyper::client::conn::http2::{Builder, SendRequest};
+use hyper::{Request, Response, Uri};
+use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
+use rustls::ClientConfig;
+use rustls::pki_types::ServerName;
+use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::net::TcpStream;
+use tokio_rustls::TlsConnector;
+use tonic::Status;
+use tonic::body::Body;
+use tonic::codegen::{Service, StdError};
+
+use crate::security::AUTHORITIES_VARIABLE;
+
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
+/// Pings end the streams of a dead node. etcd allows one every five seconds.
+const PING_INTERVAL: Duration = Duration::from_secs(10);
+
+#[derive(Clone, Debug)]
+pub(super) struct Transport(SendRequest<Body>);
+
+impl Transport {
+    pub(super) async fn connect(
+        origin: &Uri,
+        tls: Option<Arc<ClientConfig>>,
+    ) -> Result<Transport, StdError> {
+        tokio::time::timeout(CONNECT_TIMEOUT, Self::dial(origin, tls)).await?
+    }
+
+    async fn dial(origin: &Uri, tls: Option<Arc<ClientConfig>>) -> Result<Transport, StdError> {
+        let (Some(scheme @ ("http" | "https")), Some(host), Some(port)) =
+            (origin.scheme_str(), origin.host(), origin.port_u16())
+        else {
+            return Err("expected http://HOST:PORT or https://HOST:PORT".into());
+        };
+        let host = host.trim_matches(['[', ']']);
+        let socket = TcpStream::connect((host, port)).await?;
+        socket.set_nodelay(true)?;
+        if scheme == "http" {
+            return Self::handshake(socket).await;
+        }
+        let missing = || format!("https needs a trusted CA certificate ({AUTHORITIES_VARIABLE})");
+        let mut tls = Arc::unwrap_or_clone(tls.ok_or_else(missing)?);
+        tls.alpn_protocols = vec![b"h2".to_vec()];
+        let name = ServerName::try_from(host.to_owned())?;
+        Self::handshake(TlsConnector::from(Arc::new(tls)).connect(name, socket).await?).await
+    }
+
+    async fn handshake(
+        socket: impl AsyncRead + AsyncWrite + Send + Unpin + 'static,
+    ) -> Result<Transport, StdError> {
+        // Boxed, so that HTTP/2 is compiled once for both kinds of socket.
+        let socket: Box<dyn Socket> = Box::new(socket);
+        let mut builder = Builder::new(TokioExecutor::new());
+        builder.timer(TokioTimer::new()).keep_alive_interval(PING_INTERVAL);
+        let (sender, connection) = builder.handshake(TokioIo::new(socket)).await?;
+        // The connection's failure reaches each request in flight.
+        tokio::spawn(connection);
+        Ok(Transport(sender))
+    }
+}
+
+trait Socket: AsyncRead + AsyncWrite + Send + Unpin {}
+
+impl<T: AsyncRead + AsyncWrite + Send + Unpin> Socket for T {}
+
+impl Service<Request<Body>> for Transport {
+    type Response = Response<Incoming>;
+    type Error = Status;
+    type Future = BoxFuture<'static, Result<Self::Response, Status>>;
+
+    fn poll_ready(&mut self, context: &mut Context<'_>) -> Poll<Result<(), Status>> {
+        self.0.poll_ready(context).map_err(broken)
+    }
+
+    fn call(&mut self, request: Request<Body>) -> Self::Future {
+        let response = self.0.send_request(request);
+        Box::pin(async { response.await.map_err(broken) })
+    }
+}
+
+fn broken(error: hyper::Error) -> Status {
+    let cause = error.source().unwrap_or(&error);
+    Status::unavailable(format!("the gRPC connection broke: {cause}"))
+}
