@@ -19,7 +19,7 @@
 //! | `admin`, `acceptor_admin` | messages from operators to a proposer, and who sends them |
 //! | `keyspace` | the interface of both protocols for TTLs, directories and watches |
 //! | `watch_hub`, `subscription`, `quorum_monitor` | pass events to watchers, and end them |
-//! | `v3` | reads and writes of the etcd v3 keyspace |
+//! | `v3` | the etcd v3 keyspace, its watch hub and its lessor |
 //! | `upgrade` | raises the feature level and the index floor |
 //! | `collector` | removes what acceptors hold of deleted keys |
 //! | `load` | starts the load generator that a deployment file asks for |
@@ -63,5 +63,6 @@ pub use service::{ChangeMembers, List, LocalView, MemberView, Permit, Service, S
 pub(crate) use subscription::{MAX_WATCHERS, Notification, Subscription};
 pub(crate) use upgrade::Upgrader;
 pub use v3::{V3, v3_error};
+pub(crate) use v3::{V3Feed, WatchStream};
 
 pub use crate::aliases::actors::*;

@@ -1,6 +1,9 @@
 //! The etcd v3 keyspace of a Raft replica, as the services use it.
 
+mod feed;
+mod leases;
 mod requests;
+mod watches;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,6 +14,10 @@ use mvcc::{Command, Output, Proposal, Reader, Status, over_budget};
 use tokio::task::{spawn_blocking, spawn_local};
 use tokio::time::Instant;
 
+pub(crate) use self::feed::V3Feed;
+use self::leases::Leases;
+pub(crate) use self::watches::WatchStream;
+use self::watches::Watches;
 use super::failed_proposals::FAILED_PROPOSALS;
 use super::permit::Permit;
 use crate::identity::{ClusterId, OwnCluster};
@@ -40,15 +47,22 @@ struct Member {
     replica: Replica,
     id: ReplicaId,
     cluster: OwnCluster,
+    feed: V3Feed,
     limits: Box<dyn Limits>,
 }
 
 impl V3 {
-    pub(super) fn new(replica: Replica, cluster: OwnCluster, limits: impl Limits) -> Self {
+    pub(super) fn new(
+        replica: Replica,
+        cluster: OwnCluster,
+        feed: V3Feed,
+        limits: impl Limits,
+    ) -> Self {
         V3(Arc::new(Member {
             id: replica.metrics().id,
             replica,
             cluster,
+            feed,
             limits: Box::new(limits),
         }))
     }
@@ -56,6 +70,14 @@ impl V3 {
     /// The replica that holds the keyspace.
     pub fn replica(&self) -> &Replica {
         &self.0.replica
+    }
+
+    pub(crate) fn watches(&self) -> &Watches {
+        &self.0.feed.watches
+    }
+
+    pub(crate) fn leases(&self) -> &Leases {
+        &self.0.feed.leases
     }
 
     /// The revisions and counts that this replica has applied.
@@ -78,6 +100,15 @@ impl V3 {
     /// Waits until this replica has applied all writes that completed before the call.
     pub async fn catch_up(&self) -> Result<(), Error> {
         self.prepare_read(false).await.map(drop)
+    }
+
+    /// Reads leases linearizably, on the blocking pool because their lists may be long.
+    pub(crate) async fn read_leases<T: Send + 'static>(
+        &self,
+        read: impl Fn(&Reader) -> T + Send + Sync + 'static,
+    ) -> Result<T, Error> {
+        let read = Arc::new(move |reader: &Reader| Ok(read(reader)));
+        self.read_blocking(self.prepare_read(false).await?, usize::MAX, read).await
     }
 
     async fn propose(&self, proposal: Proposal) -> Result<(Output, Permit), Error> {

@@ -10,7 +10,7 @@ use serde_json::json;
 use super::directories::snapshot_dir;
 use super::disk::NodeDisk;
 use super::error::StartError;
-use crate::actors::{self, Feed, ReplicaKeyspace, Service, start_replica_storage};
+use crate::actors::{self, Feed, ReplicaKeyspace, Service, V3Feed, start_replica_storage};
 use crate::chaos::Chaos;
 use crate::config::{Deployment, RaftActor, ReadDefault};
 use crate::http::{ClientState, Configurations, Metrics, Protocol};
@@ -51,6 +51,7 @@ pub async fn start_replica(
     let snapshots = snapshots.map_err(StartError::Snapshots)?;
     let (state, log) = (store.state().clone(), store.log().clone());
     let feed = Feed::attach(&mut store);
+    let v3_feed = V3Feed::attach(&mut store, feed.activity.clone());
     let (jobs, queue) = Jobs::queue();
     let thread = start_replica_storage(store, queue);
     let of = || format!("replica {id}");
@@ -66,11 +67,12 @@ pub async fn start_replica(
     let address = view.clone().start();
     let submit = vec![address.clone().recipient()];
     actix::spawn(feed.clone().keep_prompt(replica.clone(), id));
+    actix::spawn(v3_feed.leases.clone().expire(replica.clone(), id));
     let keyspace = ReplicaKeyspace { replica: replica.clone(), actor: address.clone(), feed };
     let service = Service::new(submit, address.clone().recipient())
         .with_replica(Arc::new(view), address.clone().recipient())
         .with_keyspace(Arc::new(keyspace))
-        .with_v3(replica.clone(), cluster.clone())
+        .with_v3(replica.clone(), cluster.clone(), v3_feed)
         .with_raises(address.clone().recipient());
     let clients = ClientState {
         service,

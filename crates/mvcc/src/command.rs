@@ -201,7 +201,7 @@ impl Proposal {
     }
 
     /// Decodes and validates the command, which may have come from another node.
-    pub(crate) fn command(&self) -> Result<Command, Error> {
+    pub fn command(&self) -> Result<Command, Error> {
         let command = Envelope::decode(self.encoded.clone()).ok().and_then(|it| it.command);
         let command =
             command.ok_or_else(|| Error::new(Code::InvalidArgument, "invalid command"))?;

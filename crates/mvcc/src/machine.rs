@@ -8,6 +8,7 @@ use etcd_proto::Error;
 
 use crate::index::SharedIndex;
 use crate::key_range::Span;
+use crate::planted::{Bug, is_planted};
 use crate::reclaim::Pass;
 use crate::rows::{Change, Meta, Position, RowWrite, Rows, history, load_leases};
 
@@ -81,6 +82,7 @@ pub struct Machine {
     pins: VecDeque<Arc<i64>>,
     reclaimed: i64,
     pass: Option<Pass>,
+    bug: Option<Bug>,
 }
 
 impl Default for Machine {
@@ -92,11 +94,17 @@ impl Default for Machine {
             pins: VecDeque::new(),
             reclaimed: Meta::INITIAL.compacted,
             pass: None,
+            bug: None,
         }
     }
 }
 
 impl Machine {
+    /// An empty machine, in which the simulator may plant a bug.
+    pub fn with_bug(bug: Option<Bug>) -> Self {
+        Machine { bug, ..Machine::default() }
+    }
+
     /// Replaces the state by the one that `rows` hold. Earlier moments keep the previous state.
     pub fn load(&mut self, rows: &dyn Rows) -> Result<(), Error> {
         let (index, meta) = (SharedIndex::default(), Meta::load(rows)?);
@@ -113,7 +121,12 @@ impl Machine {
                 }
             }
         }
-        *self = Machine { index, meta, counters: self.counters, ..Machine::default() };
+        *self = Machine { index, meta, counters: self.counters, ..Machine::with_bug(self.bug) };
+        if is_planted(self.bug, Bug::RestartLowersRevision) && meta.revision == meta.compacted {
+            let index = self.index.read();
+            let live = index.keys.values().filter_map(|it| it.last().filter(|it| it.is_live()));
+            self.meta.revision = live.map(|it| it.position.revision).max().unwrap_or(1);
+        }
         Ok(())
     }
 
@@ -145,7 +158,7 @@ impl Machine {
         if horizon <= self.reclaimed {
             return Ok(None);
         }
-        let pass = self.pass.get_or_insert_with(|| Pass::new(self.reclaimed, horizon));
+        let pass = self.pass.get_or_insert_with(|| Pass::new(self.reclaimed, horizon, self.bug));
         let writes = pass.step(&self.index, rows)?;
         if let Some(pass) = self.pass.take_if(|pass| pass.is_done()) {
             self.reclaimed = pass.revision;

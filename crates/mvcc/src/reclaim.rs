@@ -8,6 +8,7 @@ use bytes::Bytes;
 use etcd_proto::Error;
 
 use crate::index::{CHUNK_KEYS, Key, SharedIndex, Versions};
+use crate::planted::{Bug, is_planted};
 use crate::rows::{Change, Position, RowWrite, Rows, history};
 
 /// The most rows that one step writes, roughly.
@@ -24,6 +25,7 @@ pub struct Pass {
     next_key: Option<Key>,
     /// Where the search for deletions continues.
     next_position: Option<Position>,
+    bug: Option<Bug>,
 }
 
 #[derive(Default)]
@@ -31,13 +33,14 @@ struct Step {
     writes: Vec<RowWrite>,
     examined: usize,
     bytes: usize,
+    bug: Option<Bug>,
 }
 
 impl Pass {
     /// A pass that follows a complete one up to `reclaimed`.
-    pub fn new(reclaimed: i64, revision: i64) -> Self {
+    pub fn new(reclaimed: i64, revision: i64, bug: Option<Bug>) -> Self {
         let next_position = Some(Position::start_of(reclaimed));
-        Pass { revision, next_key: Some(Key::new()), next_position }
+        Pass { revision, next_key: Some(Key::new()), next_position, bug }
     }
 
     pub fn is_done(&self) -> bool {
@@ -45,11 +48,12 @@ impl Pass {
     }
 
     pub fn step(&mut self, index: &SharedIndex, rows: &dyn Rows) -> Result<Vec<RowWrite>, Error> {
-        let mut step = Step::default();
+        let mut step = Step { bug: self.bug, ..Step::default() };
         if let Some(from) = self.next_key.take() {
             self.next_key = step.remove_puts(index, from, self.revision);
         } else if let Some(from) = self.next_position {
-            self.next_position = step.remove_deletions(rows, from, self.revision)?;
+            let end = self.revision + i64::from(is_planted(self.bug, Bug::CompactionDropsDeletes));
+            self.next_position = step.remove_deletions(rows, from, end)?;
         }
         Ok(step.writes)
     }
@@ -92,7 +96,9 @@ impl Step {
                 let Some(successor) = successor else { break };
                 // A deletion at the compacted revision stays watchable. Its row does not list
                 // its keys, so their last puts remain, without values.
-                let keeps_key = !successor.is_live() && successor.position.revision == revision;
+                let keeps_key = !successor.is_live()
+                    && successor.position.revision == revision
+                    && !is_planted(self.bug, Bug::CompactionDropsDeletes);
                 if keeps_key && version.attributes.value_bytes == 0 {
                     break;
                 }

@@ -41,6 +41,15 @@ pub enum Bug {
     ExpiryFreesIndices,
     /// Watchers are not told that a snapshot has skipped changes.
     SnapshotBypassesWatchers,
+    /// A bug in etcd v3's store, watches or leases.
+    V3(mvcc::Bug),
+}
+
+impl Bug {
+    /// The bug to plant in the v3 components.
+    pub fn v3(self) -> Option<mvcc::Bug> {
+        if let Bug::V3(bug) = self { Some(bug) } else { None }
+    }
 }
 
 /// Whether a test has planted this bug.

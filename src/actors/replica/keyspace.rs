@@ -38,7 +38,7 @@ pub(crate) struct Feed {
     has_new_watch: Arc<AtomicBool>,
     watched_at: Option<Instant>,
     /// Signals a change while there are watchers.
-    activity: Arc<Notify>,
+    pub activity: Arc<Notify>,
 }
 
 impl Feed {

@@ -6,14 +6,14 @@ use futures::future::BoxFuture;
 
 use super::Service;
 use crate::actors::permit::Permit;
-use crate::actors::v3::{Limits, V3};
+use crate::actors::v3::{Limits, V3, V3Feed};
 use crate::identity::OwnCluster;
 use crate::kv::Refusal;
 use crate::raft::Replica;
 
 impl Service {
-    pub(crate) fn with_v3(self, replica: Replica, cluster: OwnCluster) -> Self {
-        Service { v3: Some(V3::new(replica, cluster, self.clone())), ..self }
+    pub(crate) fn with_v3(self, replica: Replica, cluster: OwnCluster, feed: V3Feed) -> Self {
+        Service { v3: Some(V3::new(replica, cluster, feed, self.clone())), ..self }
     }
 
     /// The etcd v3 keyspace; `None` unless the protocol is Raft.

@@ -137,7 +137,7 @@ impl Store {
         let applied: Applied = read_fact(&view, fact::APPLIED)?.unwrap_or_default();
         let members: Members = read_fact(&view, fact::MEMBERS)?.unwrap_or_default();
         let level = read_fact(&view, fact::LEVEL)?.unwrap_or_default();
-        let mut v3 = mvcc::Machine::default();
+        let mut v3 = mvcc::Machine::with_bug(bug.and_then(Bug::v3));
         v3.load(&Current(&disk, state_number)).map_err(broken)?;
         let summary =
             Summary { applied, members: Arc::new(members), state_number, level, v3: v3.moment() };

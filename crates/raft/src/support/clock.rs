@@ -21,7 +21,8 @@ impl Clock {
         Clock { origin: Instant::now(), rate }
     }
 
-    pub(crate) fn now(&self) -> Duration {
+    /// The time that has certainly passed since its creation.
+    pub fn now(&self) -> Duration {
         self.origin.elapsed().mul_f64(self.rate / Self::MAX_RATE)
     }
 }

@@ -1,0 +1,24 @@
+//! Bugs that the simulator plants to show that it finds them. They have no effect without the
+//! `planted-bugs` feature, which only tests enable.
+
+/// A way to break the guarantees of watches and leases.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub enum Bug {
+    /// A snapshot moves a watcher that was ahead of its member back (etcd issue 15271).
+    SnapshotRewindsWatchers,
+    /// Events that a starved stream has not taken are dropped (etcd issue 17529).
+    SlowStreamLosesEvents,
+    /// A restart derives the revision from the versions that compaction left (etcd issue 17780).
+    RestartLowersRevision,
+    /// Compaction drops the deletes at the compacted revision (etcd issues 18089 and 19179).
+    CompactionDropsDeletes,
+    /// A progress request is answered before earlier events (etcd issue 15220).
+    EarlyProgress,
+    /// A renewal is acknowledged, but the previous countdown continues.
+    RenewalKeepsDeadline,
+}
+
+pub(crate) fn is_planted(planted: Option<Bug>, bug: Bug) -> bool {
+    cfg!(feature = "planted-bugs") && planted == Some(bug)
+}

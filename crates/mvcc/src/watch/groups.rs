@@ -1,0 +1,174 @@
+//! Watchers grouped by selector, and the recent events of each group.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::ops::Bound::{Included, Unbounded};
+
+use bytes::Bytes;
+use etcd_proto::Event;
+
+use super::response::{encode, revision_of};
+use super::selector::{Selector, shared_length};
+use super::{StreamId, WatchId};
+use crate::planted::{Bug, is_planted};
+
+/// The memory that a group needs for an event, apart from the encoding.
+const ENTRY_BYTES: usize = 96;
+/// Bounds the total size of the watched ranges.
+const MAX_SELECTOR_BYTES: usize = 64 << 20;
+/// An event is compared with each group of a prefix in turn, so their number is bounded. Only
+/// ranges that are neither a key nor a prefix can reach this.
+const MAX_GROUPS_PER_PREFIX: usize = 4096;
+
+pub(super) type GroupId = u64;
+
+pub(super) struct Group {
+    pub selector: Selector,
+    /// `events` is complete from this revision on.
+    pub since: i64,
+    pub idle: BTreeSet<(StreamId, WatchId)>,
+    events: VecDeque<(i64, Bytes)>,
+    watchers: usize,
+}
+
+impl Group {
+    /// Whole revisions from `from` on, until `budget_bytes` is spent, and the first one left out.
+    pub fn read(&self, from: i64, budget_bytes: &mut usize) -> (Vec<Bytes>, Option<i64>) {
+        let first = self.events.partition_point(|(revision, _)| *revision < from);
+        let (mut events, mut last) = (Vec::new(), 0);
+        for (revision, event) in self.events.range(first..) {
+            if *budget_bytes == 0 && *revision != last {
+                return (events, Some(*revision));
+            }
+            *budget_bytes = budget_bytes.saturating_sub(event.len());
+            events.push(event.clone());
+            last = *revision;
+        }
+        (events, None)
+    }
+}
+
+#[derive(Default)]
+pub(super) struct Groups {
+    by_id: BTreeMap<GroupId, Group>,
+    by_prefix: BTreeMap<Bytes, Vec<GroupId>>,
+    last_id: GroupId,
+    /// The group and cost of every retained event, oldest first.
+    retained: VecDeque<(GroupId, usize)>,
+    retained_bytes: usize,
+    selector_bytes: usize,
+    pub watchers: usize,
+    pub watchers_with_previous: usize,
+}
+
+impl Groups {
+    pub fn get(&mut self, id: GroupId) -> &mut Group {
+        self.by_id.get_mut(&id).expect("a group outlives its watchers")
+    }
+
+    /// Adds a watcher, unless a limit is reached. A new group starts after `revision`.
+    pub fn join(&mut self, selector: Selector, revision: i64) -> Option<GroupId> {
+        let with_previous = selector.with_previous;
+        let siblings = self.by_prefix.get(&selector.prefix).map_or(&[][..], Vec::as_slice);
+        let has_room = siblings.len() < MAX_GROUPS_PER_PREFIX
+            && self.selector_bytes + selector.size_bytes <= MAX_SELECTOR_BYTES;
+        let existing = siblings.iter().copied().find(|id| self.by_id[id].selector == selector);
+        let id = existing.or_else(|| has_room.then(|| self.insert(selector, revision + 1)))?;
+        self.get(id).watchers += 1;
+        self.watchers += 1;
+        self.watchers_with_previous += usize::from(with_previous);
+        Some(id)
+    }
+
+    fn insert(&mut self, selector: Selector, since: i64) -> GroupId {
+        self.last_id += 1;
+        self.selector_bytes += selector.size_bytes;
+        // A copy, because the entry may outlive this selector's longer key.
+        let prefix = Bytes::copy_from_slice(&selector.prefix);
+        self.by_prefix.entry(prefix).or_default().push(self.last_id);
+        let (idle, events) = Default::default();
+        self.by_id.insert(self.last_id, Group { selector, since, idle, events, watchers: 0 });
+        self.last_id
+    }
+
+    /// Removes a watcher, and the group with its last one.
+    pub fn leave(&mut self, id: GroupId, watcher: (StreamId, WatchId)) {
+        let group = self.by_id.get_mut(&id).expect("a group outlives its watchers");
+        group.idle.remove(&watcher);
+        group.watchers -= 1;
+        self.watchers -= 1;
+        self.watchers_with_previous -= usize::from(group.selector.with_previous);
+        if group.watchers > 0 {
+            return;
+        }
+        self.selector_bytes -= group.selector.size_bytes;
+        let siblings = self.by_prefix.get_mut(&group.selector.prefix).expect("groups are indexed");
+        siblings.retain(|sibling| *sibling != id);
+        if siblings.is_empty() {
+            self.by_prefix.remove(&group.selector.prefix);
+        }
+        self.by_id.remove(&id);
+    }
+
+    /// Appends an event to the groups that select it, and wakes their idle watchers.
+    pub fn append(&mut self, event: &Event, mut wake: impl FnMut((StreamId, WatchId))) {
+        let Some(kv) = &event.kv else { return };
+        let mut encodings = [None, None];
+        for id in candidates(&self.by_prefix, &kv.key) {
+            let group = self.by_id.get_mut(&id).expect("indexed groups exist");
+            if !group.selector.matches(event) {
+                continue;
+            }
+            let (with_previous, mut cost) = (group.selector.with_previous, ENTRY_BYTES);
+            let encoded = encodings[usize::from(with_previous)].get_or_insert_with(|| {
+                let encoded = encode(event.clone(), with_previous);
+                cost += encoded.len();
+                encoded
+            });
+            group.events.push_back((revision_of(event), encoded.clone()));
+            self.retained.push_back((id, cost));
+            self.retained_bytes += cost;
+            std::mem::take(&mut group.idle).into_iter().for_each(&mut wake);
+        }
+    }
+
+    /// Drops the oldest events until the rest fit into `max_bytes`.
+    pub fn evict(&mut self, max_bytes: usize, bug: Option<Bug>) {
+        while self.retained_bytes > max_bytes
+            && let Some((id, cost)) = self.retained.pop_front()
+        {
+            self.retained_bytes -= cost;
+            let Some(group) = self.by_id.get_mut(&id) else { continue };
+            let (revision, _) = group.events.pop_front().expect("both queues have every event");
+            if !is_planted(bug, Bug::SlowStreamLosesEvents) {
+                group.since = revision + 1;
+            }
+            if group.events.len() < group.events.capacity() / 4 {
+                group.events.shrink_to_fit();
+            }
+        }
+    }
+
+    /// Restarts all groups after `revision`, and wakes all idle watchers.
+    pub fn restart(&mut self, revision: i64, mut wake: impl FnMut((StreamId, WatchId))) {
+        self.evict(0, None);
+        for group in self.by_id.values_mut() {
+            group.since = revision + 1;
+            std::mem::take(&mut group.idle).into_iter().for_each(&mut wake);
+        }
+    }
+}
+
+/// The groups indexed under any prefix of `key`. Each lookup finds one such prefix, or shortens the
+/// key to what it shares with its predecessor.
+fn candidates(index: &BTreeMap<Bytes, Vec<GroupId>>, key: &[u8]) -> impl Iterator<Item = GroupId> {
+    let mut length = Some(key.len());
+    let lookups = std::iter::from_fn(move || {
+        let rest = &key[..length?];
+        let (prefix, groups) = index.range::<[u8], _>((Unbounded, Included(rest))).next_back()?;
+        let shared = shared_length(prefix, rest);
+        let is_prefix = shared == prefix.len();
+        length = shared.checked_sub(usize::from(is_prefix));
+        Some(if is_prefix { groups.as_slice() } else { &[] })
+    });
+    lookups.flatten().copied()
+}

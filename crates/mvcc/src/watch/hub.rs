@@ -1,0 +1,173 @@
+//! Routes changes and requests to streams, and serves the streams in turn.
+
+use std::collections::{BTreeMap, VecDeque};
+
+use etcd_proto::watch_request::RequestUnion;
+
+use super::StreamId;
+use super::fetch::Page;
+use super::limits::Limits;
+use super::response::revision_of;
+use super::stream::{Delivery, Shared, Stream};
+use crate::Changes;
+use crate::planted::{Bug, is_planted};
+
+/// All watchers of a replica. Calls that name a closed stream have no effect.
+pub struct Hub {
+    shared: Shared,
+    streams: Streams,
+}
+
+/// The metrics of a hub.
+#[derive(Clone, Copy, Default, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub struct Counts {
+    /// Open streams.
+    pub streams: usize,
+    /// Watchers on those streams.
+    pub watchers: usize,
+    /// Watchers that are reading history from the store.
+    pub lagging: usize,
+    /// Events sent, counted for each watcher.
+    pub events_sent: u64,
+}
+
+#[derive(Default)]
+struct Streams {
+    by_id: BTreeMap<StreamId, Stream>,
+    /// The streams with both demand and work.
+    ready: VecDeque<StreamId>,
+}
+
+impl Streams {
+    /// Changes a stream, and queues it if that made it ready.
+    fn update<T>(&mut self, id: StreamId, change: impl FnOnce(&mut Stream) -> T) -> Option<T> {
+        let stream = self.by_id.get_mut(&id)?;
+        let result = change(stream);
+        if stream.has_demand && stream.has_work() {
+            stream.has_demand = false;
+            self.ready.push_back(id);
+        }
+        Some(result)
+    }
+}
+
+impl Hub {
+    /// An empty hub. Call [`Self::skip_to`] with the store's revision before opening a stream.
+    pub fn new(limits: Limits, bug: Option<Bug>) -> Self {
+        Hub { shared: Shared { limits, bug, ..Shared::default() }, streams: Streams::default() }
+    }
+
+    /// Opens a stream, without demand.
+    pub fn open(&mut self, id: StreamId) {
+        self.streams.by_id.entry(id).or_insert_with(|| Stream::new(id));
+    }
+
+    /// Closes a stream and removes its watchers.
+    pub fn close(&mut self, id: StreamId) {
+        if let Some(stream) = self.streams.by_id.remove(&id) {
+            stream.close(&mut self.shared.groups);
+        }
+    }
+
+    /// Handles a request. Its response waits for demand, so stop reading requests without demand.
+    pub fn request(&mut self, id: StreamId, request: &RequestUnion) {
+        let shared = &mut self.shared;
+        self.streams.update(id, |stream| match request {
+            RequestUnion::CreateRequest(create) => {
+                if let Err(reason) = stream.create(create, shared) {
+                    stream.reject(reason, shared.revision);
+                }
+            }
+            RequestUnion::CancelRequest(cancel) => stream.cancel(cancel.watch_id, None, shared),
+            RequestUnion::ProgressRequest(_) => stream.owes_progress = true,
+        });
+    }
+
+    /// Responds to a create request that the caller rejected. Clients match responses by order.
+    pub fn reject(&mut self, id: StreamId, reason: String) {
+        self.streams.update(id, |stream| stream.reject(reason, self.shared.revision));
+    }
+
+    /// Allows one more batch of responses. Call it again only after that batch was delivered.
+    pub fn demand(&mut self, id: StreamId) {
+        self.streams.update(id, |stream| stream.has_demand = true);
+    }
+
+    /// Completes the fetch of a stream.
+    pub fn fetched(&mut self, id: StreamId, page: Page) {
+        self.streams.update(id, |stream| stream.fetched(page, &mut self.shared));
+    }
+
+    /// Takes the next changes of the store.
+    pub fn publish(&mut self, changes: &Changes) {
+        let is_complete = changes.has_previous || !self.needs_previous();
+        let Some(events) = changes.events.as_ref().filter(|_| is_complete) else {
+            return self.skip_to(changes.revision, changes.compacted);
+        };
+        let Hub { shared, streams } = self;
+        for event in events {
+            shared.groups.append(event, |(stream, id)| {
+                streams.update(stream, |it| it.wake(id, |next| next.max(revision_of(event))));
+            });
+            shared.groups.evict(shared.limits.recent_bytes, shared.bug);
+        }
+        (shared.revision, shared.compacted) = (changes.revision, changes.compacted);
+    }
+
+    /// Advances without events, as after a snapshot. Watchers read what they missed from the store.
+    pub fn skip_to(&mut self, revision: i64, compacted: i64) {
+        let Hub { shared, streams } = self;
+        let missed = shared.revision + 1;
+        if revision >= missed {
+            let rewinds = is_planted(shared.bug, Bug::SnapshotRewindsWatchers);
+            let advance = |next: i64| if rewinds { missed } else { next.max(missed) };
+            shared.groups.restart(revision, |(stream, id)| {
+                streams.update(stream, |stream| stream.wake(id, advance));
+            });
+        }
+        (shared.revision, shared.compacted) = (revision, compacted);
+    }
+
+    /// Sends the periodic progress notifications.
+    pub fn notify_progress(&mut self) {
+        for id in Vec::from_iter(self.streams.by_id.keys().copied()) {
+            self.streams.update(id, |stream| stream.notify_progress(&mut self.shared));
+        }
+    }
+
+    /// Serves the stream that has waited longest.
+    pub fn next_delivery(&mut self) -> Option<Delivery> {
+        loop {
+            let id = self.streams.ready.pop_front()?;
+            let delivery = self.streams.update(id, |stream| {
+                let delivery = stream.deliver(&mut self.shared);
+                stream.has_demand = delivery.responses.is_empty();
+                delivery
+            });
+            if delivery.is_some() {
+                return delivery;
+            }
+        }
+    }
+
+    /// Whether changes need their events.
+    pub fn has_watchers(&self) -> bool {
+        self.shared.groups.watchers > 0
+    }
+
+    /// Whether events need their previous version.
+    pub fn needs_previous(&self) -> bool {
+        self.shared.groups.watchers_with_previous > 0
+    }
+
+    /// The current metrics. Visits every stream.
+    pub fn counts(&self) -> Counts {
+        Counts {
+            streams: self.streams.by_id.len(),
+            watchers: self.shared.groups.watchers,
+            lagging: self.streams.by_id.values().map(Stream::lagging).sum(),
+            events_sent: self.shared.events_sent,
+        }
+    }
+}

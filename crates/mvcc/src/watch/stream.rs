@@ -1,0 +1,273 @@
+//! The watchers of one stream, and the order of its responses.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use bytes::Bytes;
+use etcd_proto::{Error, WatchCreateRequest};
+
+use super::fetch::{Contents, Fetch, Page};
+use super::groups::{GroupId, Groups};
+use super::limits::Limits;
+use super::response::{Response, WHOLE_STREAM};
+use super::selector::Selector;
+use super::{StreamId, WatchId};
+use crate::planted::{Bug, is_planted};
+
+/// Serving a watcher counts this much against a delivery's budget, even without events.
+const WATCHER_BYTES: usize = 64;
+const TOO_MANY_WATCHERS: &str =
+    "too many watchers on this member; cancel some or use another member";
+
+/// What to do for a stream.
+#[derive(Debug)]
+#[non_exhaustive]
+pub struct Delivery {
+    /// The stream.
+    pub stream: StreamId,
+    /// To send, in order. If there are any, they use up the stream's demand.
+    pub responses: Vec<Response>,
+    /// A read to start. A stream has at most one in flight.
+    pub fetch: Option<Fetch>,
+}
+
+/// The part of a hub that all streams use.
+#[derive(Default)]
+pub(super) struct Shared {
+    pub revision: i64,
+    pub compacted: i64,
+    pub groups: Groups,
+    pub limits: Limits,
+    pub events_sent: u64,
+    pub bug: Option<Bug>,
+}
+
+struct Watcher {
+    group: GroupId,
+    /// The first revision not yet sent. While idle it is not advanced past unrelated revisions.
+    next: i64,
+    allows_fragments: bool,
+    wants_progress: bool,
+    /// Whether it got an event since the last periodic progress notification was due.
+    was_active: bool,
+}
+
+#[derive(Default, PartialEq)]
+enum Fetching {
+    #[default]
+    Nothing,
+    For(WatchId),
+    /// The watcher was canceled, and its ID may since have been reused.
+    Abandoned,
+}
+
+#[derive(Default)]
+pub(super) struct Stream {
+    id: StreamId,
+    watchers: BTreeMap<WatchId, Watcher>,
+    next_id: WatchId,
+    /// Both sets are ordered by cursor, so that a busy watcher cannot starve the others.
+    pending: BTreeSet<(i64, WatchId)>,
+    lagging: BTreeSet<(i64, WatchId)>,
+    fetching: Fetching,
+    outbox: Vec<Response>,
+    /// The start revisions of watchers that were created ahead of the hub.
+    ahead: BTreeMap<WatchId, i64>,
+    pub owes_progress: bool,
+    /// Whether the client has room, and the stream is not already queued for a delivery.
+    pub has_demand: bool,
+}
+
+impl Stream {
+    pub fn new(id: StreamId) -> Self {
+        Stream { id, ..Stream::default() }
+    }
+
+    pub fn close(self, groups: &mut Groups) {
+        self.watchers.iter().for_each(|(id, watcher)| groups.leave(watcher.group, (self.id, *id)));
+    }
+
+    pub fn lagging(&self) -> usize {
+        self.lagging.len() + usize::from(matches!(self.fetching, Fetching::For(_)))
+    }
+
+    /// Adds a watcher, or fails with the reason for [`Self::reject`].
+    pub fn create(
+        &mut self,
+        request: &WatchCreateRequest,
+        shared: &mut Shared,
+    ) -> Result<(), String> {
+        let next = match request.start_revision {
+            ..0 => return Err(Error::Compacted.to_string()),
+            0 => shared.revision + 1,
+            start => start,
+        };
+        let selector = Selector::new(request)?;
+        let id = self.choose_id(request.watch_id)?;
+        if shared.groups.watchers >= shared.limits.watchers {
+            return Err(TOO_MANY_WATCHERS.into());
+        }
+        let group = shared.groups.join(selector, shared.revision).ok_or(TOO_MANY_WATCHERS)?;
+        let (allows_fragments, wants_progress) = (request.fragment, request.progress_notify);
+        let watcher = Watcher { group, next, allows_fragments, wants_progress, was_active: false };
+        self.watchers.insert(id, watcher);
+        if next > shared.revision {
+            shared.groups.get(group).idle.insert((self.id, id));
+            self.ahead.extend((next > shared.revision + 1).then_some((id, next)));
+        } else {
+            self.pending.insert((next, id));
+        }
+        let mut response = Response::new(id, shared.revision);
+        response.head.created = true;
+        self.outbox.push(response);
+        if next < shared.compacted {
+            self.cancel(id, Some(shared.compacted), shared);
+        }
+        Ok(())
+    }
+
+    fn choose_id(&mut self, requested: WatchId) -> Result<WatchId, &'static str> {
+        match requested {
+            WHOLE_STREAM => Err("watch ID -1 is reserved"),
+            0 => {
+                while self.watchers.contains_key(&self.next_id) {
+                    self.next_id += 1;
+                }
+                self.next_id += 1;
+                Ok(self.next_id - 1)
+            }
+            id if self.watchers.contains_key(&id) => {
+                Err("mvcc: duplicate watch ID provided on the WatchStream")
+            }
+            id => Ok(id),
+        }
+    }
+
+    pub fn reject(&mut self, reason: String, revision: i64) {
+        let mut response = Response::new(WHOLE_STREAM, revision);
+        (response.head.created, response.head.canceled) = (true, true);
+        response.head.cancel_reason = reason;
+        self.outbox.push(response);
+    }
+
+    /// Removes a watcher. As in etcd, an unknown ID gets no response: cancellations may cross.
+    pub fn cancel(&mut self, id: WatchId, compacted: Option<i64>, shared: &mut Shared) {
+        let Some(watcher) = self.watchers.remove(&id) else { return };
+        shared.groups.leave(watcher.group, (self.id, id));
+        self.pending.remove(&(watcher.next, id));
+        self.lagging.remove(&(watcher.next, id));
+        self.ahead.remove(&id);
+        if self.fetching == Fetching::For(id) {
+            self.fetching = Fetching::Abandoned;
+        }
+        let mut response = Response::new(id, shared.revision);
+        response.head.canceled = true;
+        response.head.compact_revision = compacted.unwrap_or_default();
+        self.outbox.push(response);
+    }
+
+    /// Makes a watcher pending, with the cursor that `advance` derives from its current one.
+    pub fn wake(&mut self, id: WatchId, advance: impl FnOnce(i64) -> i64) {
+        let watcher = self.watchers.get_mut(&id).expect("canceled watchers leave their group");
+        watcher.next = advance(watcher.next);
+        self.pending.insert((watcher.next, id));
+    }
+
+    pub fn fetched(&mut self, Page(contents): Page, shared: &mut Shared) {
+        let Fetching::For(id) = std::mem::take(&mut self.fetching) else { return };
+        match contents {
+            Contents::Events { events, next } => {
+                self.send(id, events, shared);
+                self.wake(id, |_| next);
+            }
+            Contents::Compacted(revision) => self.cancel(id, Some(revision), shared),
+        }
+    }
+
+    /// Reports the revision to the idle watchers that asked for it and had no recent event.
+    pub fn notify_progress(&mut self, shared: &mut Shared) {
+        // Notifications must not pile up for a client that does not read.
+        if !self.outbox.is_empty() {
+            return;
+        }
+        for (id, watcher) in self.watchers.iter_mut().filter(|(_, it)| it.wants_progress) {
+            if !std::mem::take(&mut watcher.was_active)
+                && watcher.next <= shared.revision + 1
+                && shared.groups.get(watcher.group).idle.contains(&(self.id, *id))
+            {
+                self.outbox.push(Response::new(*id, shared.revision));
+            }
+        }
+    }
+
+    pub fn has_work(&self) -> bool {
+        !self.outbox.is_empty()
+            || !self.pending.is_empty()
+            || (self.fetching == Fetching::Nothing && !self.lagging.is_empty())
+            || (self.owes_progress && self.is_idle())
+    }
+
+    fn is_idle(&self) -> bool {
+        self.pending.is_empty() && self.lagging() == 0
+    }
+
+    pub fn deliver(&mut self, shared: &mut Shared) -> Delivery {
+        self.serve_pending(shared);
+        if self.owes_progress && (self.is_idle() || is_planted(shared.bug, Bug::EarlyProgress)) {
+            self.owes_progress = false;
+            // Clients resume after the reported revision, which would move these watchers back.
+            self.ahead.retain(|_, start| *start > shared.revision + 1);
+            if self.ahead.is_empty() {
+                self.outbox.push(Response::new(WHOLE_STREAM, shared.revision));
+            }
+        }
+        let fetch = self.start_fetch(shared);
+        Delivery { stream: self.id, responses: std::mem::take(&mut self.outbox), fetch }
+    }
+
+    fn serve_pending(&mut self, shared: &mut Shared) {
+        let mut budget_bytes = shared.limits.delivery_bytes;
+        while budget_bytes > 0
+            && let Some((next, id)) = self.pending.pop_first()
+        {
+            let group = shared.groups.get(self.watchers[&id].group);
+            if next < group.since {
+                self.lagging.insert((next, id));
+            } else {
+                let (events, rest) = group.read(next, &mut budget_bytes);
+                match rest {
+                    Some(rest) => self.wake(id, |_| rest),
+                    None => _ = group.idle.insert((self.id, id)),
+                }
+                self.send(id, events, shared);
+            }
+            budget_bytes = budget_bytes.saturating_sub(WATCHER_BYTES);
+        }
+    }
+
+    fn start_fetch(&mut self, shared: &mut Shared) -> Option<Fetch> {
+        if self.fetching != Fetching::Nothing {
+            return None;
+        }
+        let (next, id) = self.lagging.pop_first()?;
+        self.fetching = Fetching::For(id);
+        Some(Fetch {
+            selector: shared.groups.get(self.watchers[&id].group).selector.clone(),
+            revisions: next..shared.revision + 1,
+            max_bytes: shared.limits.delivery_bytes,
+        })
+    }
+
+    fn send(&mut self, id: WatchId, events: Vec<Bytes>, shared: &mut Shared) {
+        if events.is_empty() {
+            return;
+        }
+        let watcher = self.watchers.get_mut(&id).expect("canceled watchers are not served");
+        watcher.was_active = true;
+        shared.events_sent += events.len() as u64;
+        let response = Response { events, ..Response::new(id, shared.revision) };
+        match watcher.allows_fragments {
+            true => response.split_into(shared.limits.fragment_bytes, &mut self.outbox),
+            false => self.outbox.push(response),
+        }
+    }
+}

@@ -1,0 +1,52 @@
+//! Passes the v3 changes of a store to the watch hub and the lessor.
+
+use std::sync::Arc;
+
+use mvcc::{Changes, Lease, Observer};
+use tokio::sync::Notify;
+
+use super::leases::Leases;
+use super::watches::Watches;
+use crate::raft::Store;
+
+#[derive(Clone)]
+pub(crate) struct V3Feed {
+    pub watches: Watches,
+    pub leases: Leases,
+    activity: Arc<Notify>,
+}
+
+impl V3Feed {
+    /// Starts both actors for a store that is not yet applying entries. `activity` is notified of
+    /// changes while there are watchers.
+    pub fn attach(store: &mut Store, activity: Arc<Notify>) -> Self {
+        let watches = Watches::start(store.state().clone());
+        let feed = V3Feed { watches, leases: Leases::start(), activity };
+        store.observe_v3(feed.clone());
+        feed
+    }
+}
+
+impl Observer for V3Feed {
+    fn changed(&mut self, mut changes: Changes) {
+        if !changes.leases.is_empty() {
+            self.leases.change(std::mem::take(&mut changes.leases));
+        }
+        if !self.watches.has_watchers() {
+            return self.watches.skip_to(changes.revision, changes.compacted);
+        }
+        if changes.events.as_ref().is_none_or(|events| !events.is_empty()) {
+            self.activity.notify_one();
+        }
+        self.watches.publish(changes);
+    }
+
+    fn reset(&mut self, revision: i64, compacted: i64, leases: Vec<Lease>) {
+        self.leases.reset(leases);
+        self.watches.skip_to(revision, compacted);
+    }
+
+    fn needs_previous(&mut self) -> bool {
+        self.watches.needs_previous()
+    }
+}
