@@ -97,13 +97,13 @@ fn with_ttl(mut write: Write) -> Write {
     write
 }
 
-async fn pause(world: &World, span: Span) {
+pub async fn pause(world: &World, span: Span) {
     let pause = span.draw(&mut world.random());
     sleep(pause).await;
 }
 
 /// Any replica that believes in a leader, which may be a deposed one.
-fn knowing_a_leader(world: &World) -> Option<ReplicaId> {
+pub fn knowing_a_leader(world: &World) -> Option<ReplicaId> {
     let machines = world.machines.borrow();
     let ids = machines.iter().filter_map(|(id, it)| it.replica()?.leader().map(|_| *id));
     ids.choose(&mut *world.random())

@@ -22,6 +22,9 @@ const LAST_ID: ReplicaId = 9;
 const MAX_MEMBERS: usize = 5;
 /// Shorter than most messages take.
 const MOMENT: Span = Span(1, 5);
+const BETWEEN_PAUSES: Span = Span(300, 1_500);
+/// Often longer than an election.
+const PAUSE: Span = Span(50, 700);
 /// How long an operator waits.
 const TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -49,6 +52,26 @@ pub async fn disturb(world: Rc<World>) {
                 spawn_local(cut_off(world.clone(), id, outage));
             }
         }
+    }
+}
+
+/// Suspends one replica at a time, like SIGSTOP: its clock runs on and calls to it queue up.
+pub async fn pause_replicas(world: Rc<World>) {
+    loop {
+        let interval = BETWEEN_PAUSES.draw(&mut world.random());
+        sleep(interval).await;
+        if world.is_over() {
+            return;
+        }
+        let duration = PAUSE.draw(&mut world.random());
+        if let Some((id, machine)) = world.machines.borrow().iter().choose(&mut *world.random())
+            && let Some(life) = &machine.life
+        {
+            world.note(|| format!("{id} pauses for {duration:?}"));
+            world.count(|counts| counts.pauses += 1);
+            life.pause(duration);
+        }
+        sleep(duration).await;
     }
 }
 

@@ -20,6 +20,7 @@ use tokio::task::{AbortHandle, LocalSet};
 use tokio::time::{Instant, sleep};
 
 use super::network::{Caller, Line};
+use super::v3::{Services, expire};
 use super::watcher::Watcher;
 use super::world::World;
 
@@ -48,6 +49,9 @@ pub struct Life {
     pub number: u64,
     pub disk: Disk,
     pub watcher: Watcher,
+    /// Only in seeds that use etcd v3.
+    pub v3: Option<Services>,
+    pauses: mpsc::UnboundedSender<Duration>,
     /// All that the replica does: what is not here has stopped.
     tasks: Rc<LocalSet>,
     runner: AbortHandle,
@@ -59,6 +63,11 @@ impl Life {
     /// Does something within the replica; it ends with it.
     pub fn spawn(&self, work: impl Future<Output = ()> + 'static) {
         self.tasks.spawn_local(work);
+    }
+
+    /// Suspends all its tasks.
+    pub fn pause(&self, duration: Duration) {
+        self.pauses.send(duration).expect("the runner lasts as long as the life");
     }
 }
 
@@ -112,7 +121,12 @@ pub fn start(world: &Rc<World>, id: ReplicaId) {
     machine.lives += 1;
     let tasks = Rc::new(LocalSet::new());
     let running = tasks.clone();
-    let run = async move { running.run_until(std::future::pending::<()>()).await };
+    let (pauses, mut next_pause) = mpsc::unbounded_channel();
+    let run = async move {
+        while let Some(duration) = running.run_until(next_pause.recv()).await {
+            sleep(duration).await;
+        }
+    };
     let runner = tokio::task::spawn_local(run).abort_handle();
     let nonce = Nonce(world.random().random());
     let disk = Disk::simulated(&machine.files, 64 << 10);
@@ -122,8 +136,10 @@ pub fn start(world: &Rc<World>, id: ReplicaId) {
     let mut store = store.expect("a disk is right after a crash");
     let watcher = Watcher::new(store.state().clone(), world.leases.clone(), id.is_multiple_of(2));
     store.observe(watcher.clone());
+    let v3 = world.parameters.uses_v3.then(|| Services::attach(world, &mut store, clock));
+    check_v3(world, store.state());
     let (replica, storage) = (OnceCell::new(), (disk.clone(), watcher.clone()));
-    let life = Rc::new(Life { number, disk, watcher, tasks, runner, replica });
+    let life = Rc::new(Life { number, disk, watcher, v3, pauses, tasks, runner, replica });
     machine.generations = store.log().lock().expect("no panic").generations.clone();
     let cluster = OwnCluster::new(store.cluster());
     let directory = &machine.directory;
@@ -144,6 +160,9 @@ pub fn start(world: &Rc<World>, id: ReplicaId) {
                 Ok(replica) => {
                     if let Some(life) = life.upgrade() {
                         let _ = life.replica.set(replica.clone());
+                        if let Some(services) = life.v3.clone() {
+                            life.spawn(expire(services, replica.clone(), id));
+                        }
                     }
                     match replica.ended().await {
                         End::Removed => leave(&world, id),
@@ -241,6 +260,7 @@ fn observe_jobs(world: &World, id: ReplicaId, jobs: &[Job]) {
                     world.count(|counts| counts.applied += 1);
                     world.check(|invariants| {
                         invariants.leaders_make_progress.applies(entry.log_id.index);
+                        world.model.borrow_mut().apply(entry)?;
                         invariants.entries_never_change.applies(id, entry)
                     });
                 }
@@ -259,7 +279,14 @@ fn observe_jobs(world: &World, id: ReplicaId, jobs: &[Job]) {
     }
 }
 
+fn check_v3(world: &World, state: &State) {
+    if world.parameters.uses_v3 {
+        world.check(|_| world.model.borrow().check_state(state));
+    }
+}
+
 fn observe_state(world: &World, id: ReplicaId, state: &State) {
+    check_v3(world, state);
     let hash = state.hash().expect("the disk can be read");
     world.check(|invariants| invariants.states_agree.holds(id, &hash));
 }

@@ -8,7 +8,7 @@
 //! members must come to hold the same. Bugs that are planted must be found.
 //!
 //! A quarter of the seeds have a second period of faults, in which clients use locks, TTLs and
-//! directories on clocks that drift.
+//! directories on clocks that drift. Every fifth seed uses etcd v3 instead, and also pauses replicas.
 //!
 //! ```text
 //! cargo test -p sim raft::                                     # 64 seeds
@@ -30,6 +30,7 @@ mod other_disks;
 mod parameters;
 mod runner;
 mod statistics;
+mod v3;
 mod watcher;
 mod world;
 
@@ -66,6 +67,13 @@ fn every_seed_is_linearizable_and_comes_together_again() {
         ("refreshes", seen.refreshes),
         ("expiries", seen.expiries),
         ("recursive deletes", seen.recursive_deletes),
+        ("pauses", seen.pauses),
+        ("v3 transactions", seen.v3_transactions),
+        ("v3 events", seen.v3_events),
+        ("v3 progress responses", seen.v3_progress_responses),
+        ("v3 history pages", seen.v3_history_pages),
+        ("v3 compacted watchers", seen.v3_compacted_watchers),
+        ("v3 expiries", seen.v3_expiries),
     ];
     for (path, count) in paths {
         assert!(count >= seeds / 8, "{path}: only {count} in {seeds} seeds");
@@ -86,7 +94,7 @@ fn replay() {
 
 #[test]
 fn a_seed_repeats_itself() {
-    for seed in 0..3 {
+    for seed in [0, 1, 2, 4] {
         let (first, second) = (run(seed, None, false), run(seed, None, false));
         assert_eq!(first.statistics, second.statistics, "seed {seed}");
         assert_eq!(first.digest, second.digest, "seed {seed}");
@@ -179,4 +187,34 @@ fn finds_indices_that_an_expiry_frees() {
 #[test]
 fn finds_snapshots_that_bypass_watchers() {
     is_found(Bug::SnapshotBypassesWatchers, &["missed the final value"]);
+}
+
+#[test]
+fn finds_v3_watches_that_go_backwards_after_a_partition() {
+    is_found(Bug::V3(mvcc::Bug::SnapshotRewindsWatchers), &["went backwards"]);
+}
+
+#[test]
+fn finds_v3_events_lost_on_a_starved_stream() {
+    is_found(Bug::V3(mvcc::Bug::SlowStreamLosesEvents), &["lost events"]);
+}
+
+#[test]
+fn finds_v3_revisions_that_decrease_after_compaction() {
+    is_found(Bug::V3(mvcc::Bug::RestartLowersRevision), &["revision decreased"]);
+}
+
+#[test]
+fn finds_v3_deletes_lost_at_the_compacted_revision() {
+    is_found(Bug::V3(mvcc::Bug::CompactionDropsDeletes), &["lost events"]);
+}
+
+#[test]
+fn finds_v3_progress_that_overtakes_events() {
+    is_found(Bug::V3(mvcc::Bug::EarlyProgress), &["progress overtook"]);
+}
+
+#[test]
+fn finds_v3_renewals_that_keep_the_deadline() {
+    is_found(Bug::V3(mvcc::Bug::RenewalKeepsDeadline), &["expired early"]);
 }

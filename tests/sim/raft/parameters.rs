@@ -71,6 +71,8 @@ impl Scenario {
             None => *pick(random, &Self::ALL),
             Some(Bug::VoteNotDurable | Bug::RestartEndsTtls) => Scenario::Blinking,
             Some(Bug::SnapshotOverNewerState | Bug::SnapshotBypassesWatchers) => Scenario::Behind,
+            Some(Bug::V3(mvcc::Bug::RestartLowersRevision)) => Scenario::Blinking,
+            Some(Bug::V3(_)) => Scenario::Behind,
             Some(Bug::ReadWithoutReadIndex) => Scenario::Parted,
             Some(
                 Bug::AppliedIndexApart
@@ -158,10 +160,12 @@ pub struct Parameters {
     pub fills_disks: bool,
     /// Whether clients use locks, TTLs and directories.
     pub coordinates: bool,
+    /// Whether clients use etcd v3 instead.
+    pub uses_v3: bool,
 }
 
 impl Parameters {
-    pub fn draw(random: &mut SmallRng, bug: Option<Bug>) -> Parameters {
+    pub fn draw(seed: u64, random: &mut SmallRng, bug: Option<Bug>) -> Parameters {
         let scenario = Scenario::draw(random, bug);
         let mut weights = [0; 9];
         weights.iter_mut().for_each(|weight| *weight = random.random_range(0..4));
@@ -201,8 +205,9 @@ impl Parameters {
                 Some(bug) => bug == Bug::FullDisksEndReads,
             },
             coordinates: bug.map_or_else(|| random.random_bool(0.25), concerns_ttls),
+            uses_v3: bug.map_or(seed % 5 == 4, |bug| bug.v3().is_some()),
         };
-        if bug.is_some_and(concerns_ttls) {
+        if drawn.uses_v3 || bug.is_some_and(concerns_ttls) {
             (drawn.clients, drawn.duration) = (0, Duration::ZERO);
         } else if drawn.coordinates {
             // Both periods together take about as long as the one of other seeds.

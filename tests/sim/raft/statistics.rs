@@ -46,5 +46,14 @@ seeds::statistics! {
     /// Expiries that a follower proposed because the leader did not.
     forwarded_expiries,
     recursive_deletes,
+    pauses,
+    v3_transactions,
+    v3_events,
+    v3_progress_responses,
+    v3_history_pages,
+    v3_compacted_watchers,
+    v3_expiries,
+    /// Expiries that had no effect because a renewal came first.
+    v3_outdated_expiries,
     virtual_milliseconds,
 }

@@ -29,8 +29,9 @@ use super::network::{Caller, Envelope, Network, carry};
 use super::other_disks::give_other_disks;
 use super::parameters::Parameters;
 use super::statistics::Statistics;
+use super::v3::{self, Model};
 
-/// How long clients use locks and TTLs.
+/// How long clients use locks and TTLs, or etcd v3.
 const COORDINATION: Duration = Duration::from_secs(3);
 
 /// Everything in one seed; all of it runs on one thread.
@@ -50,6 +51,7 @@ pub struct World {
     pub keys: Vec<Key>,
     pub history: RefCell<History>,
     pub leases: Arc<Mutex<Leases>>,
+    pub model: RefCell<Model>,
     invariants: RefCell<Invariants>,
     statistics: RefCell<Statistics>,
     trace: RefCell<Trace>,
@@ -75,7 +77,7 @@ pub struct Run {
 /// Runs a seed; its snapshots go into the directory.
 pub async fn run(seed: u64, bug: Option<Bug>, directory: &Path, is_printed: bool) -> Run {
     let mut random = SmallRng::seed_from_u64(seed);
-    let parameters = Parameters::draw(&mut random, bug);
+    let parameters = Parameters::draw(seed, &mut random, bug);
     let (calls, queue) = mpsc::unbounded_channel();
     let (blinking, blinkers) = mpsc::unbounded_channel();
     let keys = (0..parameters.keys).map(|i| Key::try_from(format!("k{i}").as_str()));
@@ -92,6 +94,7 @@ pub async fn run(seed: u64, bug: Option<Bug>, directory: &Path, is_printed: bool
         keys: keys.collect::<Result<_, _>>().expect("these are good keys"),
         history: RefCell::default(),
         leases: Arc::default(),
+        model: RefCell::default(),
         invariants: RefCell::default(),
         statistics: RefCell::default(),
         trace: RefCell::new(Trace { is_printed, ..Trace::default() }),
@@ -130,7 +133,10 @@ impl World {
         works.push(spawn_local(give_other_disks(self.clone())));
         works.push(spawn_local(change_members(self.clone(), directory.into())));
         let mut healed = self.heal_after(works).await;
-        if healed.is_some() && self.parameters.coordinates {
+        if healed.is_some() && self.parameters.uses_v3 {
+            self.ends.set(Instant::now() + COORDINATION);
+            healed = v3::exercise(self, directory).await;
+        } else if healed.is_some() && self.parameters.coordinates {
             healed = self.coordinate(directory).await;
         }
         let Some(members) = healed else { return };
@@ -159,7 +165,7 @@ impl World {
     }
 
     /// Waits for the tasks, then heals. Returns the members, unless the seed has failed.
-    async fn heal_after(self: &Rc<Self>, works: Vec<JoinHandle<()>>) -> Option<Vec<ReplicaId>> {
+    pub async fn heal_after(self: &Rc<Self>, works: Vec<JoinHandle<()>>) -> Option<Vec<ReplicaId>> {
         for work in works {
             if work.await.is_err() {
                 self.fail("a panic; see above".into());

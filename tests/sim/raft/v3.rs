@@ -1,0 +1,68 @@
+//! etcd v3 under faults: transactions, compaction, watches and leases.
+//!
+//! The replicas run the shipped state machine, watch hub and lessor. An independent [`Model`]
+//! applies each entry just before the first replica does, and every response is compared with it.
+
+mod clients;
+mod model;
+mod services;
+mod watchers;
+
+use std::cell::OnceCell;
+use std::path::Path;
+use std::rc::Rc;
+use std::time::Duration;
+
+use futures::future::join_all;
+use raft::ReplicaId;
+use tokio::task::spawn_local;
+use tokio::time::{sleep, timeout};
+
+pub use model::Model;
+pub use services::{Services, expire};
+
+use super::faults::{change_members, disturb, pause_replicas};
+use super::world::World;
+
+/// How long leases may take to expire in a healed cluster, on the slowest clock too.
+const EXPIRY_DEADLINE: Duration = Duration::from_secs(6);
+const CATCH_UP_DEADLINE: Duration = Duration::from_secs(30);
+
+/// A period of faults. Afterwards all leases must expire and all watchers catch up. Returns the
+/// members, unless the seed has failed.
+pub async fn exercise(world: &Rc<World>, directory: &Path) -> Option<Vec<ReplicaId>> {
+    let healed = Rc::new(OnceCell::new());
+    let watchers = [(); 3].map(|()| spawn_local(watchers::follow(world.clone(), healed.clone())));
+    let works = vec![
+        spawn_local(clients::transact(world.clone())),
+        spawn_local(clients::transact(world.clone())),
+        spawn_local(clients::transact(world.clone())),
+        spawn_local(clients::hold_lease(world.clone(), 1)),
+        spawn_local(clients::hold_lease(world.clone(), 2)),
+        spawn_local(disturb(world.clone())),
+        spawn_local(pause_replicas(world.clone())),
+        spawn_local(change_members(world.clone(), directory.into())),
+    ];
+    world.heal_after(works).await?;
+    let expired = async {
+        while world.model.borrow().has_leases() {
+            sleep(Duration::from_millis(50)).await;
+        }
+    };
+    if timeout(EXPIRY_DEADLINE, expired).await.is_err() {
+        world.fail("a lease does not expire".into());
+    }
+    let members = world.heal_after(Vec::new()).await?;
+    healed.get_or_init(|| members.clone());
+    match timeout(CATCH_UP_DEADLINE, join_all(watchers)).await {
+        Ok(results) if results.iter().all(Result::is_ok) => {}
+        Ok(_) => world.fail("a panic; see above".into()),
+        Err(_) => world.fail("a watcher does not catch up".into()),
+    }
+    let model = world.model.borrow();
+    world.count(|counts| {
+        counts.v3_expiries += model.expiries;
+        counts.v3_outdated_expiries += model.outdated_expiries;
+    });
+    Some(members)
+}

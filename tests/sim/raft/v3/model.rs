@@ -1,0 +1,207 @@
+//! A sequential v3 store that forgets nothing, for the commands that simulated clients send.
+//!
+//! A write is strictly serializable if the model applied it once, before its response, and with the
+//! same result. A read must match a revision no older than any that a client had seen before it.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use bytes::Bytes;
+use etcd_proto::compare::TargetUnion;
+use etcd_proto::event::EventType;
+use etcd_proto::request_op::Request;
+use etcd_proto::{Compare, Event, KeyValue, PutRequest, TxnRequest};
+use mvcc::{Command, CountDown};
+use openraft::EntryPayload;
+use raft::{Entry, MachineCommand, State};
+use tokio::time::Instant;
+
+/// The TTL of all simulated leases, and the shortest possible.
+pub const TTL: Duration = Duration::from_secs(2);
+
+/// The result of a transaction that ends by reading all keys.
+#[derive(Clone, PartialEq, Debug)]
+pub struct Outcome {
+    pub revision: i64,
+    pub succeeded: bool,
+    pub kvs: Vec<KeyValue>,
+}
+
+#[derive(Default)]
+pub struct Model {
+    keys: BTreeMap<Bytes, KeyValue>,
+    /// The keys after each revision.
+    states: BTreeMap<i64, Vec<KeyValue>>,
+    events: BTreeMap<i64, Vec<Event>>,
+    /// The stamp of each lease, and when it got it.
+    leases: BTreeMap<i64, (u64, Instant)>,
+    last_stamp: u64,
+    /// The revision and number of leases after each log index.
+    applied: BTreeMap<u64, (i64, u64)>,
+    /// By transaction ID. `None` if its client was told that it failed.
+    outcomes: BTreeMap<i64, Option<Outcome>>,
+    pub compactions: BTreeSet<i64>,
+    /// The highest revision in any response so far.
+    pub acknowledged: i64,
+    pub expiries: u64,
+    pub outdated_expiries: u64,
+}
+
+impl Model {
+    pub fn revision(&self) -> i64 {
+        self.states.len() as i64 + 1
+    }
+
+    pub fn has_leases(&self) -> bool {
+        !self.leases.is_empty()
+    }
+
+    /// The events of the revisions `first..=last`.
+    pub fn events(&self, first: i64, last: i64) -> impl Iterator<Item = &Event> {
+        let revisions = self.events.range(first..).take_while(move |(at, _)| **at <= last);
+        revisions.flat_map(|(_, events)| events)
+    }
+
+    /// Applies a committed entry, unless it has already.
+    pub fn apply(&mut self, entry: &Entry) -> Result<(), String> {
+        if self.applied.contains_key(&entry.log_id.index) {
+            return Ok(());
+        }
+        if let EntryPayload::Normal(raft::Request::Execute(commands)) = &entry.payload {
+            for command in commands.iter() {
+                if let MachineCommand::V3(proposal) = command {
+                    self.execute(proposal.command().expect("clients send valid commands"))?;
+                }
+            }
+        }
+        self.applied.insert(entry.log_id.index, (self.revision(), self.leases.len() as u64));
+        Ok(())
+    }
+
+    fn execute(&mut self, command: Command) -> Result<(), String> {
+        match command {
+            Command::Txn(txn) => self.txn(txn)?,
+            Command::Put(put) if self.leases.contains_key(&put.lease) => self.put(put),
+            Command::Grant(grant) if !self.leases.contains_key(&grant.id) => self.stamp(grant.id),
+            Command::Renew(id) if self.leases.contains_key(&id) => self.stamp(id),
+            Command::Put(_) | Command::Grant(_) | Command::Renew(_) => {}
+            Command::Compact(revision) => _ = self.compactions.insert(revision),
+            Command::CountDown(countdown) => self.expire(countdown)?,
+            other => unreachable!("no client sends {other:?}"),
+        }
+        self.end_revision();
+        Ok(())
+    }
+
+    fn txn(&mut self, txn: TxnRequest) -> Result<(), String> {
+        let holds = |compare: &Compare| {
+            let revision = self.keys.get(&compare.key).map_or(0, |kv| kv.mod_revision);
+            compare.target_union == Some(TargetUnion::ModRevision(revision))
+        };
+        let (succeeded, mut id) = (txn.compare.iter().all(holds), 0);
+        for operation in if succeeded { txn.success } else { txn.failure } {
+            match operation.request {
+                Some(Request::RequestPut(put)) => self.put(put),
+                Some(Request::RequestDeleteRange(it)) => {
+                    self.delete(|kv| it.key <= kv.key && kv.key < it.range_end);
+                }
+                Some(Request::RequestRange(range)) => id = range.limit,
+                other => unreachable!("no client sends {other:?}"),
+            }
+        }
+        self.end_revision();
+        let (revision, kvs) = (self.revision(), self.keys.values().cloned().collect());
+        match self.outcomes.insert(id, Some(Outcome { revision, succeeded, kvs })) {
+            None => Ok(()),
+            Some(None) => Err(format!("transaction {id} failed and then took effect")),
+            Some(Some(_)) => Err(format!("transaction {id} was applied twice")),
+        }
+    }
+
+    fn put(&mut self, PutRequest { key, value, lease, .. }: PutRequest) {
+        let (mod_revision, previous) = (self.revision() + 1, self.keys.get(&key));
+        let create_revision = previous.map_or(mod_revision, |kv| kv.create_revision);
+        let version = previous.map_or(1, |kv| kv.version + 1);
+        let kv = KeyValue { key, create_revision, mod_revision, version, value, lease };
+        let prev_kv = self.keys.insert(kv.key.clone(), kv.clone());
+        let event = Event { r#type: EventType::Put.into(), kv: Some(kv), prev_kv };
+        self.events.entry(mod_revision).or_default().push(event);
+    }
+
+    fn delete(&mut self, selects: impl Fn(&KeyValue) -> bool) {
+        let mod_revision = self.revision() + 1;
+        for (key, previous) in self.keys.extract_if(.., |_, kv| selects(kv)) {
+            let kv = Some(KeyValue { key, mod_revision, ..KeyValue::default() });
+            let event = Event { r#type: EventType::Delete.into(), kv, prev_kv: Some(previous) };
+            self.events.entry(mod_revision).or_default().push(event);
+        }
+    }
+
+    fn end_revision(&mut self) {
+        if self.events.len() > self.states.len() {
+            self.states.insert(self.revision() + 1, self.keys.values().cloned().collect());
+        }
+    }
+
+    fn stamp(&mut self, id: i64) {
+        self.last_stamp += 1;
+        self.leases.insert(id, (self.last_stamp, Instant::now()));
+    }
+
+    fn expire(&mut self, CountDown { id, stamp, remaining_ms }: CountDown) -> Result<(), String> {
+        assert_eq!(remaining_ms, 0, "short leases have no checkpoints");
+        let Some(&(current, renewed)) = self.leases.get(&id) else { return Ok(()) };
+        if current != stamp {
+            self.outdated_expiries += 1;
+            return Ok(());
+        }
+        if renewed.elapsed() < TTL {
+            return Err(format!("lease {id} expired early, after {:?}", renewed.elapsed()));
+        }
+        self.expiries += 1;
+        self.leases.remove(&id);
+        self.delete(|kv| kv.lease == id);
+        Ok(())
+    }
+
+    /// A replica must have the model's revision and leases for its applied index.
+    pub fn check_state(&self, state: &State) -> Result<(), String> {
+        let Some(index) = state.summary().applied.index() else { return Ok(()) };
+        let (status, expected) = (state.v3_status(), self.applied[&index]);
+        match (status.revision, status.leases) {
+            found if found == expected => Ok(()),
+            (revision, _) if revision < expected.0 => {
+                Err(format!("the revision decreased from {} to {revision}", expected.0))
+            }
+            found => {
+                Err(format!("revision and leases at index {index} are {found:?}, not {expected:?}"))
+            }
+        }
+    }
+
+    /// Checks what a client was told of a transaction; `None` is a definite failure.
+    pub fn check_write(&mut self, id: i64, found: Option<&Outcome>) -> Result<(), String> {
+        self.acknowledged = self.acknowledged.max(found.map_or(0, |found| found.revision));
+        match self.outcomes.entry(id).or_default().as_ref() {
+            expected if expected == found => Ok(()),
+            expected => Err(format!("not strictly serializable: {found:?} should be {expected:?}")),
+        }
+    }
+
+    /// Checks a read that must be at revision `least` or later.
+    pub fn check_read(
+        &mut self,
+        least: i64,
+        revision: i64,
+        kvs: &[KeyValue],
+    ) -> Result<(), String> {
+        self.acknowledged = self.acknowledged.max(revision);
+        let expected = self.states.get(&revision).map_or(&[][..], Vec::as_slice);
+        if (least..=self.revision()).contains(&revision) && kvs == expected {
+            return Ok(());
+        }
+        Err(format!(
+            "not strictly serializable: read {kvs:?} at {revision}, after revision {least}"
+        ))
+    }
+}
