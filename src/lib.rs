@@ -26,6 +26,7 @@
 //! | [`ctl`] | how operators change the acceptors, step by step | who serves |
 //! | [`actors`] | who runs what on which thread | HTTP |
 //! | [`http`] | one file per API: parse, send one message, answer | protocols |
+//! | [`grpc`] | the etcd v3 API: its transports, permissions and handlers | how keys are stored |
 //! | [`node`] | the composition root: a deployment file in, a running node out | the laboratory |
 //! | [`perseus`] | suites, the laboratory, benchmarks, processes | what a node is made of |
 //! | [`demo`] | three local nodes under load | |
@@ -43,6 +44,7 @@ pub mod backup;
 pub mod chaos;
 pub mod ctl;
 pub mod demo;
+pub mod grpc;
 pub mod http;
 pub mod node;
 pub mod process;

@@ -194,6 +194,7 @@ impl Node {
         };
         log::info!("{}: {why}; finishing what is under way", self.name);
         let _ = sd_notify::notify(false, &[NotifyState::Stopping]);
+        self.listeners.iter().for_each(Listener::drain);
         self.services.iter().for_each(Service::close);
         let drained = self.services.iter().map(|service| service.drained(DRAIN_TIMEOUT));
         futures::future::join_all(drained).await;

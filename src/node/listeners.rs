@@ -1,11 +1,10 @@
 //! The listeners of a node.
 
-use std::cell::Cell;
-use std::collections::VecDeque;
+mod accept;
+
 use std::io;
 use std::net::SocketAddr;
 use std::rc::Rc;
-use std::sync::Arc;
 use std::time::Duration;
 
 use actix_http::{ConnectionType, HttpService};
@@ -14,32 +13,26 @@ use actix_web::dev::{AppConfig, Service, ServiceFactory};
 use actix_web::{App, web};
 use futures::FutureExt;
 use futures::future::Either;
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::{TcpListener, TcpSocket, TcpStream};
-use tokio::task::{AbortHandle, JoinSet};
-use tokio_rustls::TlsAcceptor;
-use tokio_rustls::rustls::ServerConfig;
+use tokio::net::{TcpListener, TcpSocket};
 
+use self::accept::{HEAD_TIMEOUT, Servers};
 use super::error::StartError;
 use super::security::Security;
 use crate::actors::MAX_WATCHERS;
 use crate::chaos::Chaos;
 use crate::config::{Deployment, Listen};
+use crate::grpc::{self, gateway};
 use crate::http::{
     self, Access, Activity, Authorization, ClientState, Connections, Guard, Metrics, PeerState,
-    Portions, Stream,
+    Portions,
 };
 use crate::store::Disk;
 use crate::tls::{Callers, Tls};
 
-/// How long a client may take to send the head of a request.
-const HEAD_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a connection may take to end.
 const DISCONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long an idle connection is kept open.
 const KEEP_ALIVE: Duration = Duration::from_secs(75);
-/// How much of its answers the system keeps for a connection before it is sent.
-const UNSENT_BYTES: u32 = 128 << 10;
 /// How many connections may wait to be accepted.
 const BACKLOG: u32 = 1024;
 /// Listeners of a node.
@@ -48,8 +41,6 @@ const LISTENERS: usize = 3;
 const RESERVED_DESCRIPTORS: u64 = 256;
 /// What a system usually allows that does not say it.
 const USUAL_DESCRIPTORS: u64 = 1024;
-/// How long nothing is accepted after an error.
-const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
 /// A listener that is to be, and who may use it.
 struct Planned {
@@ -65,6 +56,8 @@ struct Planned {
     metrics: Option<Metrics>,
     /// How many watchers the node may have.
     watch_cap: usize,
+    /// The v3 API, on the client listener.
+    grpc: Option<Rc<grpc::Server>>,
 }
 
 /// Listens to other nodes, where the deployment says so.
@@ -80,8 +73,8 @@ pub fn listen_for_peers(
         config.app_data(state.clone()).app_data(disk.clone()).configure(http::peer_routes);
     };
     let tls = security.tls.clone().map(|tls| (tls, Callers::Certified));
-    let (access, chaos, metrics) = (None, Chaos::default(), None);
-    let planned = Planned { name: "peer", address, tls, access, chaos, metrics, watch_cap: 0 };
+    let (access, chaos, metrics, watch_cap, grpc) = (None, Chaos::default(), None, 0, None);
+    let planned = Planned { name: "peer", address, tls, access, chaos, metrics, watch_cap, grpc };
     serve(planned, routes).map(Some)
 }
 
@@ -96,6 +89,7 @@ pub fn listen_for_clients(
     let listen = |name, address, routes| {
         let state = state.clone();
         let is_counted = name == "client";
+        let users = security.access(routes).map(|access| access.users);
         let planned = Planned {
             name,
             address,
@@ -104,6 +98,7 @@ pub fn listen_for_clients(
             chaos: if is_counted { state.chaos.clone() } else { Chaos::default() },
             metrics: is_counted.then(|| state.metrics.clone()),
             watch_cap: watch_cap(deployment.chaos != Default::default()),
+            grpc: is_counted.then(|| grpc::Server::start(state.get_ref().clone(), users)),
         };
         serve(planned, move |config| {
             config.app_data(state.clone());
@@ -125,11 +120,23 @@ pub fn listen_for_clients(
 
 /// A listener at work on the event loop of its node; dropping it closes it and
 /// all of its connections.
-pub struct Listener(tokio::task::JoinHandle<()>);
+pub struct Listener {
+    task: tokio::task::JoinHandle<()>,
+    grpc: Option<Rc<grpc::Server>>,
+}
+
+impl Listener {
+    /// Tells v3 clients to move to another node.
+    pub fn drain(&self) {
+        if let Some(grpc) = &self.grpc {
+            grpc.stop();
+        }
+    }
+}
 
 impl Drop for Listener {
     fn drop(&mut self) {
-        self.0.abort();
+        self.task.abort();
     }
 }
 
@@ -143,7 +150,7 @@ fn serve(
     planned: Planned,
     routes: impl Fn(&mut web::ServiceConfig),
 ) -> Result<Listener, StartError> {
-    let Planned { name, address, tls, access, chaos, metrics, watch_cap } = planned;
+    let Planned { name, address, tls, access, chaos, metrics, watch_cap, grpc } = planned;
     let failed = |error| StartError::Listen { listener: name, address, error };
     let listener = bind(address).map_err(failed)?;
     let gauge = metrics.as_ref().map(Metrics::connections);
@@ -151,17 +158,24 @@ fn serve(
     let most = socket_limit(connections.clone());
     let authorization = access.clone().map(Authorization::from);
     let guard = Guard::new(address, tls.is_some());
+    let v3 = grpc.clone();
     let app = App::new()
         .wrap_fn(move |mut request, service| {
             let activity = request.conn_data::<Rc<Activity>>().expect("each has one").clone();
             activity.begin(&mut request);
+            // The gateway checks access and records metrics per v3 method.
+            let v3 = v3.as_ref().filter(|_| gateway::path(request.head()).is_some());
+            let (access, metrics) = if v3.is_none() { (&access, &metrics) } else { (&None, &None) };
             let measured = metrics.as_ref().map(|metrics| metrics.begin(request.head()));
             let (version, offers_upgrade) = (request.version(), request.head().upgrade());
             let checked = Connections::check(request.request())
                 .and_then(|()| guard.check(request.head()))
                 .and_then(|()| access.as_ref().map_or(Ok(()), |access| access.check(&request)));
             let answer = match checked {
-                Ok(()) => Either::Left(service.call(request)),
+                Ok(()) => Either::Left(match v3 {
+                    Some(v3) => gateway::respond(v3.clone(), request).map(Ok).boxed_local(),
+                    None => service.call(request),
+                }),
                 Err(error) => {
                     let answer = http::refuse(request.path(), error);
                     let answer = request.into_response(answer);
@@ -189,6 +203,7 @@ fn serve(
         })
         .configure(&routes);
     let callers = tls.as_ref().map(|(tls, _)| tls.clone());
+    let shared = (connections.clone(), chaos.clone(), grpc.clone());
     let server = HttpService::build()
         .on_connect_ext(move |stream: &Portions, extensions| {
             if let Some(caller) = callers.as_ref().and_then(|tls| tls.caller(stream.certificates()))
@@ -207,10 +222,17 @@ fn serve(
         .keep_alive(KEEP_ALIVE)
         .local_addr(address)
         .h1(map_config(app, |()| AppConfig::default()));
-    Ok(Listener(actix::spawn(async move {
+    let task = actix::spawn(async move {
         let server = server.new_service(()).await.expect("the routes are fixed");
-        accept(name, listener, tls, Rc::new(server), most).await;
-    })))
+        let http1 = Box::new(move |stream, peer| {
+            server.call((Portions::new(stream), Some(peer))).map(drop).boxed_local()
+        });
+        let (connections, chaos, grpc) = shared;
+        Rc::new(Servers { name, tls, connections, chaos, http1, grpc })
+            .accept(listener, most)
+            .await;
+    });
+    Ok(Listener { task, grpc })
 }
 
 fn bind(address: SocketAddr) -> io::Result<TcpListener> {
@@ -258,113 +280,4 @@ pub fn try_addresses(deployment: &Deployment) -> Result<(), StartError> {
         bind(address).map_err(|error| StartError::Listen { listener, address, error })?;
     }
     Ok(())
-}
-
-/// Serves connections side by side until it is dropped, and they with it: so many at
-/// `most`, and those beyond are not even told so.
-async fn accept(
-    name: &'static str,
-    listener: TcpListener,
-    tls: Option<(Tls, Callers)>,
-    server: Rc<impl Service<(Portions, Option<SocketAddr>), Future: 'static> + 'static>,
-    most: impl Fn() -> usize,
-) {
-    let (mut connections, mut handshakes) = (JoinSet::new(), Handshakes::default());
-    loop {
-        tokio::select! {
-            accepted = listener.accept() => match accepted {
-                Ok(_) if count_open(&mut connections) >= most() => {}
-                Ok((stream, peer)) => {
-                    prepare(&stream);
-                    let (server, tls) = (server.clone(), tls.as_ref());
-                    let tls = tls.and_then(|(tls, callers)| tls.server(*callers));
-                    let is_shaken = Rc::new(Cell::new(tls.is_none()));
-                    let is_over = is_shaken.clone();
-                    let task = connections.spawn_local(async move {
-                        let stream = match tls {
-                            None => Ok(Stream::Left(stream)),
-                            Some(tls) => shake_hands(stream, tls).await,
-                        };
-                        is_shaken.set(true);
-                        match stream {
-                            Ok(stream) => {
-                                let _ = server.call((Portions::new(stream), Some(peer))).await;
-                            }
-                            Err(error) => log::debug!("{name}: {peer} does not speak TLS: {error}"),
-                        }
-                    });
-                    handshakes.note(task, is_over);
-                    // Those that are served go on between two that come.
-                    tokio::task::yield_now().await;
-                }
-                // Of that connection, or of the process: then others have to end.
-                Err(error) => {
-                    log::debug!("{name}: a connection was not accepted: {error}");
-                    tokio::time::sleep(ACCEPT_PAUSE).await;
-                }
-            },
-            Some(_) = connections.join_next() => {}
-        }
-    }
-}
-
-/// Forgets finished connections first: thousands of watchers may have left together.
-fn count_open(connections: &mut JoinSet<()>) -> usize {
-    while connections.try_join_next().is_some() {}
-    connections.len()
-}
-
-/// Those that are under way. Who only connects must not take the place of others: when
-/// there are too many, the oldest gives way.
-#[derive(Default)]
-struct Handshakes(VecDeque<(AbortHandle, Rc<Cell<bool>>)>);
-
-impl Handshakes {
-    const MOST: usize = 256;
-
-    fn note(&mut self, task: AbortHandle, is_over: Rc<Cell<bool>>) {
-        self.0.push_back((task, is_over));
-        while self.0.front().is_some_and(|(_, is_over)| is_over.get()) {
-            self.0.pop_front();
-        }
-        if self.0.len() > Self::MOST
-            && let Some((oldest, _)) = self.0.pop_front()
-        {
-            oldest.abort();
-        }
-    }
-}
-
-/// Begins TLS on a connection. Who speaks HTTP without it is told so.
-async fn shake_hands(mut stream: TcpStream, tls: Arc<ServerConfig>) -> io::Result<Stream> {
-    const REFUSAL: &[u8] = b"HTTP/1.1 400 Bad Request\r\nConnection: close\r\n\
-        Content-Type: text/plain\r\nContent-Length: 43\r\n\r\n\
-        This listener speaks TLS: ask it by https.\n";
-    let shaken = async {
-        let mut first = [0];
-        stream.peek(&mut first).await?;
-        if first[0].is_ascii_uppercase() {
-            stream.write_all(REFUSAL).await?;
-            stream.shutdown().await?;
-            // So that the system does not throw away the answer.
-            tokio::io::copy(&mut stream.take(1 << 20), &mut tokio::io::sink()).await?;
-            return Err(io::Error::other("it speaks HTTP"));
-        }
-        let stream = TlsAcceptor::from(tls).accept(stream).await?;
-        Ok(Stream::Right(Box::new(stream)))
-    };
-    tokio::time::timeout(HEAD_TIMEOUT, shaken).await.unwrap_or(Err(io::ErrorKind::TimedOut.into()))
-}
-
-/// Has the system send each answer at once, and end a connection whose other side
-/// takes nothing more.
-fn prepare(stream: &TcpStream) {
-    let socket = socket2::SockRef::from(stream);
-    let prepared = socket
-        .set_tcp_nodelay(true)
-        .and_then(|()| socket.set_tcp_user_timeout(Some(http::SEND_TIMEOUT)))
-        .and_then(|()| socket.set_tcp_notsent_lowat(UNSENT_BYTES));
-    if let Err(error) = prepared {
-        log::debug!("a connection without its options: {error}");
-    }
 }

@@ -66,8 +66,15 @@ async fn handle(
     Ok(response.finish())
 }
 
-/// Adds a member under the lowest id that was never used.
 async fn add(state: &ClientState, peer_url: String) -> Result<HttpResponse, ApiError> {
+    let member = add_member(state, peer_url).await?;
+    let mut response = HttpResponse::Created();
+    put_cluster(&state.cluster_id, &mut response);
+    Ok(response.json(Member::from(member)))
+}
+
+/// Adds a member under the lowest id that was never used.
+pub async fn add_member(state: &ClientState, peer_url: String) -> Result<MemberView, ApiError> {
     // After a linearizable read, this node knows every earlier member.
     state.upgrader().index().await?;
     let members = state.service.members().unwrap_or_default();
@@ -78,10 +85,7 @@ async fn add(state: &ClientState, peer_url: String) -> Result<HttpResponse, ApiE
     let change = MemberChange::Add { id, peer_url: peer_url.clone() };
     let changed = state.service.change_members(change).await.ok_or_else(not_here)??;
     let (name, is_voter) = (String::new(), changed == Changed::Done);
-    let member = MemberView { id, name, peer_url, client_url: None, is_voter, is_leader: false };
-    let mut response = HttpResponse::Created();
-    put_cluster(&state.cluster_id, &mut response);
-    Ok(response.json(Member::from(member)))
+    Ok(MemberView { id, name, peer_url, client_url: None, is_voter, is_leader: false })
 }
 
 fn parse_id(text: &str) -> Result<ReplicaId, ApiError> {

@@ -7,13 +7,14 @@ use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::rc::Rc;
+use std::task::Poll;
 
 use actix_web::HttpRequest;
 use actix_web::dev::Extensions;
 use actix_web::http::Method;
 use prometheus::IntGauge;
 
-use super::activity::Streaming;
+use super::activity::{Stage, Streaming};
 use crate::http::{Activity, ApiError};
 use crate::kv::Refusal;
 
@@ -75,7 +76,7 @@ enum Slot {
 }
 
 /// Lives as long as its connection.
-struct Connection {
+pub(crate) struct Connection {
     listed: Rc<Listed>,
     activity: Rc<Activity>,
     /// `None` when it is beyond the cap.
@@ -83,6 +84,37 @@ struct Connection {
 }
 
 impl Connection {
+    /// Fails if it is beyond the cap.
+    pub fn check(&self) -> Result<(), ApiError> {
+        self.slot.get().map(drop).ok_or(ApiError::TooManyConnections(self.listed.cap))
+    }
+
+    /// Moves it to the watchers, unless it is there already.
+    pub fn join_watchers(&self) -> Result<(), Refusal> {
+        if !self.is_watching() {
+            let number = self.listed.watching.join(&self.activity, self.listed.watch_cap);
+            self.move_to(Some(Slot::Watching(number.ok_or(Refusal::Overloaded)?)));
+        }
+        Ok(())
+    }
+
+    /// A busy connection is never dismissed.
+    pub fn set_busy(&self, is_busy: bool) {
+        match is_busy {
+            _ if self.activity.is_dismissed() => {}
+            true => self.activity.enter(Stage::Answering),
+            false => self.activity.end(false),
+        }
+    }
+
+    /// Resolves when it must close to make room for another.
+    pub fn dismissed(&self) -> impl Future<Output = ()> {
+        std::future::poll_fn(|context| {
+            self.activity.wakes(context.waker());
+            if self.activity.is_dismissed() { Poll::Ready(()) } else { Poll::Pending }
+        })
+    }
+
     fn is_watching(&self) -> bool {
         matches!(self.slot.get(), Some(Slot::Watching(_)))
     }
@@ -139,9 +171,18 @@ impl Connections {
     /// Notes a new connection in its extensions. When all are in use, the one that has
     /// waited longest for a request ends in favour of it.
     pub fn note(&self, extensions: &mut Extensions, activity: Rc<Activity>) {
+        extensions.insert(self.admit(activity));
+    }
+
+    /// Counts a connection that the HTTP/1 server does not handle, until the result is dropped.
+    pub(crate) fn track(&self) -> Connection {
+        self.admit(Activity::new())
+    }
+
+    fn admit(&self, activity: Rc<Activity>) -> Connection {
         let connection = Connection { listed: self.0.clone(), activity, slot: Cell::new(None) };
         connection.join_served();
-        extensions.insert(connection);
+        connection
     }
 
     /// An error for a request on a connection beyond the cap.
@@ -152,7 +193,7 @@ impl Connections {
         if connection.is_watching() && !may_watch() {
             connection.join_served();
         }
-        connection.slot.get().map(drop).ok_or(ApiError::TooManyConnections(connection.listed.cap))
+        connection.check()
     }
 
     /// Identifies the request's connection; 0 if it is unknown.
@@ -164,12 +205,8 @@ impl Connections {
     /// Moves the request's connection to the watchers. `None` if no listener tracks it.
     pub(crate) fn begin_watch(request: &HttpRequest) -> Result<Option<Streaming>, Refusal> {
         let Some(connection) = request.conn_data::<Connection>() else { return Ok(None) };
-        let Connection { listed, activity, .. } = connection;
-        if !connection.is_watching() {
-            let number = listed.watching.join(activity, listed.watch_cap);
-            connection.move_to(Some(Slot::Watching(number.ok_or(Refusal::Overloaded)?)));
-        }
-        Ok(Some(Streaming::begin(activity.clone())))
+        connection.join_watchers()?;
+        Ok(Some(Streaming::begin(connection.activity.clone())))
     }
 }
 

@@ -88,10 +88,14 @@ pub async fn live() -> HttpResponse {
 
 /// `GET /version`.
 pub async fn version(state: web::Data<ClientState>) -> HttpResponse {
+    // etcd's clients choose an API by these. 2.3 was the last release with the v2 API alone.
+    let (server, cluster) = match state.service.v3() {
+        Some(_) => (etcd_proto::SERVER_VERSION, etcd_proto::CLUSTER_VERSION),
+        None => ("2.3.8", "2.3.0"),
+    };
     HttpResponse::Ok().json(json!({
-        // Clients of etcd look for these: its last releases that had the v2 API alone.
-        "etcdserver": "2.3.8",
-        "etcdcluster": "2.3.0",
+        "etcdserver": server,
+        "etcdcluster": cluster,
         "gryadka": env!("CARGO_PKG_VERSION"),
         "wire": crate::rpc::WIRE_VERSION,
         "cluster": state.cluster,

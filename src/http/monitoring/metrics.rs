@@ -88,6 +88,22 @@ impl Metrics {
         &self.operations
     }
 
+    /// The histogram for an API, a method and an outcome.
+    pub(crate) fn latency(&self, labels: [&str; 3]) -> Histogram {
+        self.requests.with_label_values(&labels)
+    }
+
+    /// Logs a slow request that has no URL to show.
+    pub(crate) fn warn_if_slow(&self, [api, method, outcome]: [&str; 3], took: Duration) {
+        if took >= self.slow && api != "admin" {
+            let mut slow = self.slow_ones.lock().expect("nothing panics while it holds it");
+            let seconds = took.as_secs_f64();
+            slow.say(&format_args!(
+                "slow: {api} {method} took {seconds:.1} s (outcome: {outcome})"
+            ));
+        }
+    }
+
     /// For how long it has measured: since the node started.
     pub fn age(&self) -> Duration {
         self.since.elapsed()

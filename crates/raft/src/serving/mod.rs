@@ -6,6 +6,7 @@ pub mod clients;
 pub mod expiring;
 pub mod gathering;
 pub mod leader;
+pub mod leadership;
 pub mod raising;
 pub mod receiving;
 pub mod serve;

@@ -1,0 +1,118 @@
+//! The context of a handler.
+
+use std::cell::{Ref, RefCell};
+use std::collections::BTreeSet;
+use std::rc::Rc;
+
+use etcd_proto::request_op::Request;
+use etcd_proto::{Error, ResponseHeader, TxnRequest};
+use futures::stream::LocalBoxStream;
+
+use super::codec::{Format, offload};
+use super::identity::{Identity, is_within};
+use crate::actors::V3;
+use crate::config::{Role, Users};
+use crate::http::ClientState;
+
+/// The requests or responses of a stream. An error ends it.
+pub type Messages<T> = LocalBoxStream<'static, Result<T, Error>>;
+
+/// What all calls on a Raft node share.
+pub struct Node {
+    pub state: ClientState,
+    pub v3: V3,
+    /// `None` if the node does not authenticate its clients.
+    pub users: Option<Rc<RefCell<Users>>>,
+}
+
+/// One call: who makes it, and on which node. Clones are cheap.
+#[derive(Clone)]
+pub struct Call {
+    pub(super) node: Rc<Node>,
+    /// `None` if the node or the method needs no authentication.
+    pub(super) identity: Option<Rc<Identity>>,
+    pub(super) format: Format,
+}
+
+impl Call {
+    pub fn v3(&self) -> &V3 {
+        &self.node.v3
+    }
+
+    pub fn state(&self) -> &ClientState {
+        &self.node.state
+    }
+
+    pub fn users(&self) -> Option<Ref<'_, Users>> {
+        self.node.users.as_ref().map(|users| users.borrow())
+    }
+
+    /// A header with this member's current revision.
+    pub fn header(&self) -> ResponseHeader {
+        self.v3().header(self.v3().status().revision)
+    }
+
+    /// Fails if the user was removed or changed after the call began.
+    pub fn check_user(&self) -> Result<(), Error> {
+        match self.identity.as_ref().zip(self.users()) {
+            Some((identity, users)) if !identity.is_current(&users) => Err(Error::InvalidAuthToken),
+            _ => Ok(()),
+        }
+    }
+
+    pub fn require_role(&self, role: Role) -> Result<(), Error> {
+        permit(self.identity.as_ref().is_none_or(|identity| identity.user.role >= role))
+    }
+
+    /// Requires `role` on every key that the range can hold.
+    pub fn authorize(&self, role: Role, key: &[u8], range_end: &[u8]) -> Result<(), Error> {
+        self.require_role(role)?;
+        permit(self.directory().is_none_or(|directory| is_within(directory, key, range_end)))
+    }
+
+    /// Checks the comparisons and both branches, and collects the leases that they put keys on.
+    pub fn authorize_txn(&self, txn: &TxnRequest, leases: &mut Vec<i64>) -> Result<(), Error> {
+        for compare in &txn.compare {
+            self.authorize(Role::Read, &compare.key, &compare.range_end)?;
+        }
+        let operations = txn.success.iter().chain(&txn.failure);
+        operations.flat_map(|operation| &operation.request).try_for_each(|request| match request {
+            Request::RequestRange(it) => self.authorize(Role::Read, &it.key, &it.range_end),
+            Request::RequestDeleteRange(it) => self.authorize(Role::Write, &it.key, &it.range_end),
+            Request::RequestPut(put) => {
+                leases.extend((put.lease != 0).then_some(put.lease));
+                self.authorize(Role::Write, &put.key, &[])
+            }
+            Request::RequestTxn(nested) => self.authorize_txn(nested, leases),
+        })
+    }
+
+    /// Requires that all keys attached to a lease are the user's. 0 means no lease.
+    pub async fn authorize_lease(&self, id: i64) -> Result<(), Error> {
+        self.authorize_leases((id != 0).then_some(id).as_slice()).await
+    }
+
+    /// Like [`Call::authorize_lease`], with one read for several leases.
+    pub async fn authorize_leases(&self, ids: &[i64]) -> Result<(), Error> {
+        let Some(directory) = self.directory().filter(|_| !ids.is_empty()) else { return Ok(()) };
+        // Boxed to keep the futures of ordinary requests small.
+        Box::pin(self.v3().catch_up()).await?;
+        let (replica, directory) = (self.v3().replica().clone(), directory.to_owned());
+        let ids: BTreeSet<i64> = ids.iter().copied().collect();
+        offload(move || {
+            let reader = replica.state().v3();
+            ids.into_iter().try_for_each(|id| {
+                permit(reader.lease_keys(id).iter().all(|key| is_within(&directory, key, &[])))
+            })
+        })
+        .await
+    }
+
+    fn directory(&self) -> Option<&str> {
+        self.identity.as_ref()?.user.keys.as_deref()
+    }
+}
+
+fn permit(is_permitted: bool) -> Result<(), Error> {
+    if is_permitted { Ok(()) } else { Err(Error::PermissionDenied) }
+}

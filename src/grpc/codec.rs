@@ -1,0 +1,226 @@
+//! Messages to bytes and back. Large ones are converted off the event loop, which also sends
+//! Raft's heartbeats.
+
+use std::collections::VecDeque;
+
+use bytes::Bytes;
+use etcd_proto::{Code, Error};
+use futures::future::LocalBoxFuture;
+use prost::Message;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use serde_json::Value;
+use tokio::sync::Semaphore;
+
+/// Messages up to this size are converted on the event loop.
+const INLINE_BYTES: usize = 64 << 10;
+/// Smaller pieces are cheaper to copy than to send as chunks of their own.
+const SHARED_BYTES: usize = 8 << 10;
+/// gRPC's prefix of a message: a compression flag and the length.
+pub const PREFIX_BYTES: usize = 5;
+/// The largest message that gRPC clients accept.
+const MAX_RESPONSE_BYTES: usize = i32::MAX as usize;
+
+/// Bounds the threads, and the memory, that large messages use at once.
+static WORKERS: Semaphore = Semaphore::const_new(4);
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Format {
+    Protobuf,
+    Json,
+    /// The gateway's streams: one `{"result": message}` per line.
+    JsonLines,
+}
+
+pub trait Request: Message + Default + DeserializeOwned + 'static {}
+
+impl<T: Message + Default + DeserializeOwned + 'static> Request for T {}
+
+pub trait Response: Send + 'static {
+    fn protobuf_len(&self) -> usize;
+    fn write_protobuf(&self, output: &mut Output);
+    fn write_json(&self, output: &mut Output);
+
+    /// Whether writing protobuf only passes on bytes that are already encoded.
+    fn is_encoded(&self) -> bool {
+        false
+    }
+}
+
+impl<T: Message + Serialize + 'static> Response for T {
+    fn protobuf_len(&self) -> usize {
+        self.encoded_len()
+    }
+
+    fn write_protobuf(&self, output: &mut Output) {
+        self.encode(output.buffer()).expect("a vector grows");
+    }
+
+    fn write_json(&self, output: &mut Output) {
+        serde_json::to_writer(output.buffer(), self)
+            .expect("responses hold only known enum values");
+    }
+}
+
+/// Encoded responses, as the chunks of a body.
+#[derive(Default)]
+pub struct Output {
+    chunks: VecDeque<Bytes>,
+    tail: Vec<u8>,
+}
+
+impl Output {
+    /// The end of the output, to append to.
+    pub fn buffer(&mut self) -> &mut Vec<u8> {
+        &mut self.tail
+    }
+
+    /// Appends bytes, without a copy if they are large.
+    pub fn share(&mut self, bytes: &Bytes) {
+        if bytes.len() < SHARED_BYTES {
+            return self.tail.extend_from_slice(bytes);
+        }
+        let tail = self.take_tail();
+        self.chunks.extend(tail.into_iter().chain([bytes.clone()]));
+    }
+
+    /// Whether to wait for the transport before appending more.
+    pub fn is_full(&self) -> bool {
+        !self.chunks.is_empty() || self.tail.len() >= INLINE_BYTES
+    }
+
+    pub fn pop(&mut self) -> Option<Bytes> {
+        self.chunks.pop_front().or_else(|| self.take_tail())
+    }
+
+    /// Appends a message with its framing.
+    pub async fn push(&mut self, format: Format, message: Box<dyn Response>) -> Result<(), Error> {
+        let length = message.protobuf_len();
+        if length > MAX_RESPONSE_BYTES {
+            let why = "the request was executed, but its response exceeds 2 GiB; read fewer keys";
+            return Err(Error::new(Code::ResourceExhausted, why));
+        }
+        if length <= INLINE_BYTES || format == Format::Protobuf && message.is_encoded() {
+            self.write(format, &*message, length);
+        } else {
+            let mut output = std::mem::take(self);
+            *self = offload(move || {
+                output.write(format, &*message, length);
+                Ok(output)
+            })
+            .await?;
+        }
+        Ok(())
+    }
+
+    fn write(&mut self, format: Format, message: &dyn Response, length: usize) {
+        let copied = if message.is_encoded() { length.min(SHARED_BYTES) } else { length };
+        self.tail.reserve(PREFIX_BYTES + copied);
+        match format {
+            Format::Protobuf => {
+                self.tail.push(0);
+                self.tail.extend((length as u32).to_be_bytes());
+                message.write_protobuf(self);
+            }
+            Format::Json => message.write_json(self),
+            Format::JsonLines => {
+                self.tail.extend(b"{\"result\":");
+                message.write_json(self);
+                self.tail.extend(b"}\n");
+            }
+        }
+    }
+
+    fn take_tail(&mut self) -> Option<Bytes> {
+        (!self.tail.is_empty()).then(|| std::mem::take(&mut self.tail).into())
+    }
+}
+
+pub async fn decode<T: Request>(format: Format, bytes: Bytes) -> Result<T, Error> {
+    let is_small = bytes.len() <= INLINE_BYTES;
+    let decode = move || match format {
+        Format::Protobuf => T::decode(bytes).map_err(malformed),
+        Format::Json | Format::JsonLines => T::deserialize(parse_json(&bytes)?).map_err(malformed),
+    };
+    if is_small { decode() } else { offload(decode).await }
+}
+
+/// The error is cut short because it may quote the request.
+pub fn malformed(error: impl ToString) -> Error {
+    Error::new(Code::InvalidArgument, format!("malformed request: {:.200}", error.to_string()))
+}
+
+fn parse_json(bytes: &[u8]) -> Result<Value, Error> {
+    let bytes = if bytes.trim_ascii().is_empty() { b"{}" } else { bytes };
+    let mut value = serde_json::from_slice(bytes).map_err(malformed)?;
+    remove_nulls(&mut value);
+    Ok(value)
+}
+
+/// In protobuf's JSON mapping `null` stands for a field's default, which pbjson does not accept.
+fn remove_nulls(value: &mut Value) {
+    match value {
+        Value::Object(fields) => fields.retain(|_, field| {
+            remove_nulls(field);
+            !field.is_null()
+        }),
+        Value::Array(items) => items.iter_mut().for_each(remove_nulls),
+        _ => {}
+    }
+}
+
+/// Runs `work` on the blocking pool.
+pub async fn offload<T: Send + 'static>(
+    work: impl FnOnce() -> Result<T, Error> + Send + 'static,
+) -> Result<T, Error> {
+    let result = run_blocking(Box::new(|| Ok(Box::new(work()?)))).await?;
+    Ok(*result.downcast().expect("the work returned this type"))
+}
+
+type Erased = Result<Box<dyn std::any::Any + Send>, Error>;
+
+/// Not generic, so that tokio's task machinery is compiled once rather than per message type.
+fn run_blocking(work: Box<dyn FnOnce() -> Erased + Send>) -> LocalBoxFuture<'static, Erased> {
+    Box::pin(async {
+        let permit = WORKERS.acquire().await;
+        let task = tokio::task::spawn_blocking(move || (work(), permit));
+        task.await.map_err(|_| Error::Stopped)?.0
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use etcd_proto::{KeyValue, RangeRequest};
+
+    use super::*;
+
+    #[actix_web::test]
+    async fn json_accepts_every_spelling_that_etcds_gateway_does() {
+        let parse = |text: &'static str| decode::<RangeRequest>(Format::Json, text.into());
+        let expected =
+            RangeRequest { range_end: "a".into(), limit: 2, sort_order: 2, ..Default::default() };
+        for text in [
+            r#"{"range_end":"YQ==","limit":"2","sort_order":"DESCEND"}"#,
+            r#"{"rangeEnd":"YQ","limit":2,"sortOrder":2,"key":null,"newer":1}"#,
+        ] {
+            assert_eq!(parse(text).await, Ok(expected.clone()));
+        }
+        assert_eq!(parse(" ").await, Ok(RangeRequest::default()));
+        for text in ["{", "{}{}", "[]", r#"{"key":"*"}"#, r#"{"sort_order":"UP"}"#] {
+            assert_eq!(parse(text).await.unwrap_err().code(), Code::InvalidArgument, "{text}");
+        }
+    }
+
+    #[actix_web::test]
+    async fn output_keeps_the_order_of_small_large_and_shared_pieces() {
+        let (mut output, mut expected) = (Output::default(), Vec::new());
+        for length in [1, SHARED_BYTES, 0, 2 * INLINE_BYTES, 3] {
+            let message = KeyValue { value: vec![7; length].into(), ..Default::default() };
+            expected.extend(&(message.encoded_len() as u64).to_be_bytes()[3..]);
+            expected.extend(message.encode_to_vec().iter().chain(&message.value));
+            output.push(Format::Protobuf, Box::new(message.clone())).await.unwrap();
+            output.share(&message.value);
+        }
+        assert!(std::iter::from_fn(|| output.pop()).flatten().eq(expected));
+    }
+}

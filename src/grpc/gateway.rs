@@ -1,0 +1,155 @@
+//! etcd's JSON gateway: `POST /v3/kv/range` and the like, over HTTP/1.
+
+use std::convert::Infallible;
+use std::rc::Rc;
+
+use actix_web::body::SizedStream;
+use actix_web::dev::{RequestHead, ServiceRequest, ServiceResponse};
+use actix_web::http::header::{ContentType, HeaderValue};
+use actix_web::http::{Method, StatusCode};
+use actix_web::{HttpResponse, web};
+use bytes::Bytes;
+use etcd_proto::{Code, Error};
+use futures::{StreamExt, TryStreamExt, stream};
+use serde::de::IgnoredAny;
+use serde_json::{Deserializer, json};
+
+use super::call::Messages;
+use super::codec::{Format, malformed};
+use super::error::api_error;
+use super::identity::IdentityCache;
+use super::method::Shape;
+use super::requests::{MAX_MESSAGE_BYTES, too_large};
+use super::server::{Endpoint, Metadata, Reply, Server};
+use super::unsent::{SMALL_BYTES, Unsent};
+use crate::http::{ApiError, Connections, check_json, read_body};
+
+/// The largest message, in base64.
+const MAX_BODY_BYTES: usize = MAX_MESSAGE_BYTES / 3 * 4;
+
+/// The path below `/v3/` if this is a gateway request. Other methods address raw keys.
+pub fn path(head: &RequestHead) -> Option<&str> {
+    let path = (head.method == Method::POST).then(|| head.uri.path())?;
+    ["/v3/", "/v3beta/", "/v3alpha/"].iter().find_map(|prefix| path.strip_prefix(prefix))
+}
+
+pub async fn respond(server: Rc<Server>, mut request: ServiceRequest) -> ServiceResponse {
+    let mut format = Format::Json;
+    let response = async {
+        let body = read(&mut request).await?;
+        let endpoint = server.find(path(request.head()).unwrap_or_default())?;
+        if matches!(endpoint.method.shape, Shape::ServerStream | Shape::Duplex) {
+            format = Format::JsonLines;
+        }
+        call(endpoint, &request, body, format).await
+    };
+    let response = response.await.unwrap_or_else(|error| {
+        let mut response = HttpResponse::build(http_status(error.code()));
+        response.insert_header(ContentType::json()).body(error_body(format, &error))
+    });
+    request.into_response(response)
+}
+
+async fn read(request: &mut ServiceRequest) -> Result<Bytes, Error> {
+    check_json(request.headers()).map_err(api_error)?;
+    let payload = request.extract::<web::Payload>().await.map_err(malformed)?;
+    let body = read_body(payload, MAX_BODY_BYTES).await.map_err(|error| match error {
+        ApiError::TooLarge(_) => too_large(),
+        error => api_error(error),
+    })?;
+    // These protect writes on the other APIs, so a client may count on them.
+    let options = ["idempotency-key", "if-match", "if-none-match"];
+    match options.into_iter().find(|name| request.headers().contains_key(*name)) {
+        Some(name) => Err(malformed(format!("v3 does not support {name}; use a transaction"))),
+        None => Ok(body),
+    }
+}
+
+async fn call(
+    endpoint: &Endpoint,
+    request: &ServiceRequest,
+    body: Bytes,
+    format: Format,
+) -> Result<HttpResponse, Error> {
+    let header = |name| request.headers().get(name).map(HeaderValue::as_bytes);
+    let metadata = Metadata {
+        format,
+        credentials: header("grpc-metadata-token").or_else(|| header("authorization")),
+        certificate: request.conn_data(),
+        identities: &IdentityCache::default(),
+        requires_leader: header("grpc-metadata-hasleader") == Some(b"true"),
+    };
+    let mut streaming = None;
+    if endpoint.method.shape != Shape::Unary {
+        streaming = Connections::begin_watch(request.request()).map_err(api_error)?;
+        // Lets the connection start listening for a disconnect.
+        tokio::task::yield_now().await;
+    }
+    let requests = match endpoint.method.shape {
+        Shape::Duplex => split(body),
+        _ => Box::pin(stream::iter([Ok(body)])),
+    };
+    let reply = endpoint.call(metadata, requests).await?;
+    let mut response = HttpResponse::Ok();
+    response.insert_header(ContentType::json());
+    Ok(match reply {
+        Reply::Message(message) if message.len() <= SMALL_BYTES => response.body(message),
+        Reply::Message(message) => {
+            let length = message.len() as u64;
+            let chunks = Unsent::default().track(message)?.map(Ok::<_, Infallible>);
+            response.body(SizedStream::new(length, stream::iter(chunks)))
+        }
+        Reply::Stream(mut lines) => {
+            // An error before the first message sets the HTTP status.
+            let Some(first) = lines.try_next().await? else { return Ok(response.finish()) };
+            response.streaming(stream::iter([Ok(first)]).chain(lines).map(move |line| {
+                let _held = &streaming;
+                Ok::<_, Infallible>(line.unwrap_or_else(|error| error_body(format, &error)))
+            }))
+        }
+    })
+}
+
+/// The JSON values in a body, one after another.
+fn split(body: Bytes) -> Messages<Bytes> {
+    Box::pin(stream::try_unfold(body, |mut rest| async {
+        tokio::task::coop::consume_budget().await;
+        let mut values = Deserializer::from_slice(&rest).into_iter::<IgnoredAny>();
+        let value = values.next().transpose().map_err(malformed)?;
+        let length = values.byte_offset();
+        Ok(value.map(|_| (rest.split_to(length), rest)))
+    }))
+}
+
+fn error_body(format: Format, error: &Error) -> Bytes {
+    let (code, message, status) =
+        (error.code() as i32, error.to_string(), http_status(error.code()));
+    let body = match format {
+        Format::JsonLines => json!({ "error": {
+            "grpc_code": code,
+            "http_code": status.as_u16(),
+            "message": message,
+            "http_status": status.canonical_reason(),
+        }}),
+        _ => json!({ "error": message, "code": code, "message": message }),
+    };
+    format!("{body}\n").into()
+}
+
+fn http_status(code: Code) -> StatusCode {
+    match code {
+        Code::InvalidArgument | Code::FailedPrecondition | Code::OutOfRange => {
+            StatusCode::BAD_REQUEST
+        }
+        Code::Unauthenticated => StatusCode::UNAUTHORIZED,
+        Code::PermissionDenied => StatusCode::FORBIDDEN,
+        Code::NotFound => StatusCode::NOT_FOUND,
+        Code::Canceled => StatusCode::REQUEST_TIMEOUT,
+        Code::AlreadyExists | Code::Aborted => StatusCode::CONFLICT,
+        Code::ResourceExhausted => StatusCode::TOO_MANY_REQUESTS,
+        Code::Unimplemented => StatusCode::NOT_IMPLEMENTED,
+        Code::Unavailable => StatusCode::SERVICE_UNAVAILABLE,
+        Code::DeadlineExceeded => StatusCode::GATEWAY_TIMEOUT,
+        _ => StatusCode::INTERNAL_SERVER_ERROR,
+    }
+}

@@ -1,0 +1,120 @@
+//! A row of the method table: a typed handler behind an interface of bytes.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use etcd_proto::{Code, Error};
+use futures::future::LocalBoxFuture;
+use futures::{StreamExt, TryStreamExt};
+
+use super::call::{Call, Messages};
+use super::codec::{Request, Response, decode, malformed};
+use crate::config::Role;
+
+/// How long a client may take to send the request of a call that has only one.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Who may call a method on a node that has users.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Access {
+    Anyone,
+    AnyUser,
+    /// Users with this role, once the cluster serves v3 keys. The handler checks which keys.
+    Keys(Role),
+    /// Admins.
+    Operator,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Shape {
+    Unary,
+    /// Unary, but it may wait indefinitely, so it is counted and interrupted like a stream.
+    Waiting,
+    ServerStream,
+    Duplex,
+}
+
+/// What a handler returns.
+pub enum Responses {
+    One(Box<dyn Response>),
+    Many(Messages<Box<dyn Response>>),
+}
+
+type Handler = dyn Fn(Call, Messages<Bytes>) -> LocalBoxFuture<'static, Result<Responses, Error>>;
+
+pub struct Method {
+    /// `/package.Service/Method`.
+    pub path: &'static str,
+    /// Paths below `/v3/`.
+    pub gateway_paths: &'static [&'static str],
+    pub access: Access,
+    pub shape: Shape,
+    pub handler: Box<Handler>,
+}
+
+impl Method {
+    pub fn waiting(self) -> Method {
+        Method { shape: Shape::Waiting, ..self }
+    }
+}
+
+pub fn unary<Q: Request, R: Response>(
+    path: &'static str,
+    gateway_paths: &'static [&'static str],
+    access: Access,
+    handle: impl AsyncFn(Call, Q) -> Result<R, Error> + Copy + 'static,
+) -> Method {
+    let handler: Box<Handler> = Box::new(move |call, requests| {
+        Box::pin(async move {
+            let request = decode(call.format, only(requests).await?).await?;
+            Ok(Responses::One(Box::new(handle(call, request).await?)))
+        })
+    });
+    Method { path, gateway_paths, access, shape: Shape::Unary, handler }
+}
+
+pub fn server_stream<Q: Request, R: Response>(
+    path: &'static str,
+    gateway_paths: &'static [&'static str],
+    access: Access,
+    handle: impl AsyncFn(Call, Q) -> Result<Messages<R>, Error> + Copy + 'static,
+) -> Method {
+    let handler: Box<Handler> = Box::new(move |call, requests| {
+        Box::pin(async move {
+            let request = decode(call.format, only(requests).await?).await?;
+            handle(call, request).await.map(many)
+        })
+    });
+    Method { path, gateway_paths, access, shape: Shape::ServerStream, handler }
+}
+
+pub fn duplex<Q: Request, R: Response>(
+    path: &'static str,
+    gateway_paths: &'static [&'static str],
+    access: Access,
+    handle: impl AsyncFn(Call, Messages<Q>) -> Result<Messages<R>, Error> + Copy + 'static,
+) -> Method {
+    let handler: Box<Handler> = Box::new(move |call, requests| {
+        let format = call.format;
+        let requests = requests.and_then(move |bytes| decode(format, bytes)).fuse().boxed_local();
+        Box::pin(async move { handle(call, requests).await.map(many) })
+    });
+    Method { path, gateway_paths, access, shape: Shape::Duplex, handler }
+}
+
+fn many<R: Response>(responses: Messages<R>) -> Responses {
+    Responses::Many(responses.map_ok(|it| Box::new(it) as Box<dyn Response>).boxed_local())
+}
+
+async fn only(mut requests: Messages<Bytes>) -> Result<Bytes, Error> {
+    let read = async {
+        match requests.try_next().await? {
+            Some(request) if requests.try_next().await?.is_none() => Ok(request),
+            _ => Err(malformed("this method takes exactly one message")),
+        }
+    };
+    tokio::time::timeout(REQUEST_TIMEOUT, read).await.map_err(|_| {
+        let why = format!("the request did not arrive within {REQUEST_TIMEOUT:?}");
+        Error::new(Code::DeadlineExceeded, why)
+    })?
+}

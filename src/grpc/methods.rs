@@ -1,0 +1,56 @@
+//! Every v3 method: its gRPC path, its gateway paths, who may call it, and its handler.
+
+use etcd_proto::{Code, Error};
+
+use super::method::Access::{AnyUser, Anyone, Keys, Operator};
+use super::method::{Method, unary};
+use super::services::{auth, cluster, kv, maintenance};
+use crate::config::Role::{Read, Write};
+
+#[rustfmt::skip]
+pub fn all() -> Vec<Method> {
+    vec![
+        unary("/etcdserverpb.KV/Range", &["kv/range"], Keys(Read), kv::range),
+        unary("/etcdserverpb.KV/Put", &["kv/put"], Keys(Write), kv::put),
+        unary("/etcdserverpb.KV/Txn", &["kv/txn"], Keys(Read), kv::txn),
+        unary("/etcdserverpb.KV/DeleteRange", &["kv/deleterange"], Keys(Write), kv::delete_range),
+        unary("/etcdserverpb.KV/Compact", &["kv/compaction"], Keys(Write), kv::compact),
+
+        unary("/etcdserverpb.Auth/Authenticate", &["auth/authenticate"],
+            Anyone, auth::authenticate),
+        unary("/etcdserverpb.Auth/AuthStatus", &["auth/status"], AnyUser, auth::status),
+
+        unary("/etcdserverpb.Cluster/MemberList", &["cluster/member/list"], AnyUser, cluster::list),
+        unary("/etcdserverpb.Cluster/MemberAdd", &["cluster/member/add"], Operator, cluster::add),
+        unary("/etcdserverpb.Cluster/MemberRemove", &["cluster/member/remove"],
+            Operator, cluster::remove),
+        unary("/etcdserverpb.Cluster/MemberUpdate", &["cluster/member/update"],
+            Operator, cluster::update),
+        unary("/etcdserverpb.Cluster/MemberPromote", &["cluster/member/promote"],
+            Operator, cluster::promote),
+
+        unary("/etcdserverpb.Maintenance/Status", &["maintenance/status"],
+            AnyUser, maintenance::status),
+        unary("/etcdserverpb.Maintenance/Alarm", &["maintenance/alarm"],
+            AnyUser, maintenance::alarm),
+        unary("/etcdserverpb.Maintenance/Hash", &["maintenance/hash"], Operator, maintenance::hash),
+        unary("/etcdserverpb.Maintenance/HashKV", &["maintenance/hashkv"],
+            Operator, maintenance::hash_kv),
+        unary("/etcdserverpb.Maintenance/Defragment", &["maintenance/defragment"],
+            Operator, maintenance::defragment),
+        unary("/etcdserverpb.Maintenance/MoveLeader", &["maintenance/transfer-leadership"],
+            Operator, maintenance::move_leader),
+    ]
+}
+
+/// The error for a gRPC or gateway path that is not in the table.
+pub fn unimplemented(path: &str) -> Error {
+    let why = if path.starts_with("/etcdserverpb.Auth/") || path.starts_with("auth/") {
+        "users and roles are kept in the users file: change it with `gryadkactl user`, then send \
+         SIGHUP to each node"
+            .into()
+    } else {
+        format!("unknown method {path:.100}; docs/etcd-v3.md lists the supported methods")
+    };
+    Error::new(Code::Unimplemented, why)
+}

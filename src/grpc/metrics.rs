@@ -1,0 +1,105 @@
+//! Counts calls under etcd's metric names, and adds unary calls to the node's latency histogram.
+
+use std::cell::OnceCell;
+use std::rc::Rc;
+use std::sync::LazyLock;
+use std::time::Instant;
+
+use etcd_proto::{Code, Error};
+use prometheus::{Histogram, IntCounter, IntCounterVec, register_int_counter_vec};
+
+use super::method::{Access, Method, Shape};
+use crate::http::Metrics;
+
+const LABELS: [&str; 4] = ["grpc_type", "grpc_service", "grpc_method", "grpc_code"];
+
+static STARTED: LazyLock<IntCounterVec> = LazyLock::new(|| {
+    register_int_counter_vec!("grpc_server_started_total", "v3 calls started.", &LABELS[..3])
+        .expect("it is registered once")
+});
+
+static HANDLED: LazyLock<IntCounterVec> = LazyLock::new(|| {
+    register_int_counter_vec!("grpc_server_handled_total", "v3 calls completed.", &LABELS)
+        .expect("it is registered once")
+});
+
+/// The metrics of one method. A successful call looks up no labels.
+pub struct MethodMetrics {
+    node: Metrics,
+    labels: [&'static str; 3],
+    /// The histogram's `api` label; `None` if the client decides how long a call lasts.
+    api: Option<&'static str>,
+    started: OnceCell<IntCounter>,
+    succeeded: OnceCell<IntCounter>,
+    latency: OnceCell<Histogram>,
+}
+
+impl MethodMetrics {
+    pub fn new(method: &Method, node: Metrics) -> Rc<Self> {
+        let (service, name) = method.path[1..].split_once('/').expect("a gRPC path");
+        let kind = match method.shape {
+            Shape::Unary | Shape::Waiting => "unary",
+            Shape::ServerStream => "server_stream",
+            Shape::Duplex => "bidi_stream",
+        };
+        let api = if matches!(method.access, Access::Keys(_)) { "v3" } else { "admin" };
+        let (labels, api) = ([kind, service, name], (method.shape == Shape::Unary).then_some(api));
+        let (started, succeeded, latency) = Default::default();
+        Rc::new(MethodMetrics { node, labels, api, started, succeeded, latency })
+    }
+
+    pub fn begin(self: &Rc<Self>) -> Measurement {
+        self.started.get_or_init(|| STARTED.with_label_values(&self.labels)).inc();
+        Measurement { method: self.clone(), began: Instant::now(), has_ended: false }
+    }
+
+    fn handled(&self, code: &str) -> IntCounter {
+        let [kind, service, name] = self.labels;
+        HANDLED.with_label_values(&[kind, service, name, code])
+    }
+}
+
+/// A call in flight. If it is dropped before its end, the client has canceled it.
+pub struct Measurement {
+    method: Rc<MethodMetrics>,
+    began: Instant,
+    has_ended: bool,
+}
+
+impl Measurement {
+    pub fn end(mut self, error: Option<&Error>) {
+        self.has_ended = true;
+        let method = &self.method;
+        match error {
+            None => method.succeeded.get_or_init(|| method.handled("OK")).inc(),
+            Some(error) => method.handled(&format!("{:?}", error.code())).inc(),
+        }
+        let (Some(api), [.., name]) = (method.api, method.labels) else { return };
+        let took = self.began.elapsed();
+        let labels = [api, name, error.map_or("done", outcome)];
+        let latency = || method.node.latency(labels);
+        match error {
+            None => method.latency.get_or_init(latency).observe(took.as_secs_f64()),
+            Some(_) => latency().observe(took.as_secs_f64()),
+        }
+        method.node.warn_if_slow(labels, took);
+    }
+}
+
+impl Drop for Measurement {
+    fn drop(&mut self) {
+        if !self.has_ended {
+            self.method.handled("Canceled").inc();
+        }
+    }
+}
+
+/// The same outcomes as on the HTTP APIs.
+fn outcome(error: &Error) -> &'static str {
+    match (error, error.code()) {
+        (Error::Timeout | Error::Stopped, _) => "unknown",
+        (Error::NoSpace, _) | (_, Code::Unavailable | Code::Internal | Code::DataLoss) => "failed",
+        (_, Code::NotFound | Code::FailedPrecondition | Code::OutOfRange) => "precondition",
+        _ => "refused",
+    }
+}

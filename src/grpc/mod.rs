@@ -1,0 +1,36 @@
+//! The etcd v3 API: gRPC and its JSON gateway, on the client listener and the node's event loop.
+//!
+//! ```text
+//!  http2 (protobuf) ─┐
+//!                    ├─▶ server ─▶ methods ─▶ services ─▶ actors::V3
+//!  gateway (JSON) ───┘
+//! ```
+//!
+//! | file | job |
+//! |---|---|
+//! | `http2`, `requests`, `gateway` | the two transports |
+//! | `server` | admits a call, runs its handler and encodes the result |
+//! | `methods`, `method` | the table of methods, and the shape of a row |
+//! | `services` | the handlers, which know nothing of transports |
+//! | `call`, `identity` | a handler's context: the node, the caller and its permissions |
+//! | `interrupts` | ends streams on shutdown, leader loss or revoked access |
+//! | `codec`, `unsent` | encoding, and the memory limit for responses |
+//! | `metrics` | counts calls by method and outcome |
+//! | `error` | maps errors shared with the HTTP APIs to gRPC codes |
+
+mod call;
+mod codec;
+mod error;
+pub(crate) mod gateway;
+pub(crate) mod http2;
+mod identity;
+mod interrupts;
+mod method;
+mod methods;
+mod metrics;
+mod requests;
+mod server;
+mod services;
+mod unsent;
+
+pub(crate) use server::Server;

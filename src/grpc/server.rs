@@ -1,0 +1,208 @@
+//! Runs a call for either transport: admission, the handler, encoding and metrics.
+
+use std::cell::RefCell;
+use std::rc::Rc;
+use std::task::Poll;
+
+use bytes::Bytes;
+use etcd_proto::{Code, Error};
+use futures::future::LocalBoxFuture;
+use futures::{StreamExt, stream};
+use tokio_util::sync::CancellationToken;
+
+use super::call::{Call, Messages, Node};
+use super::codec::{Format, Output, Response};
+use super::error::api_error;
+use super::identity::IdentityCache;
+use super::interrupts::Interrupts;
+use super::method::{Access, Method, Responses, Shape};
+use super::methods;
+use super::metrics::{Measurement, MethodMetrics};
+use crate::config::{Role, Users};
+use crate::http::ClientState;
+use crate::tls::Caller;
+
+/// The v3 API of a node.
+pub struct Server {
+    /// Empty on CASPaxos.
+    endpoints: Vec<Endpoint>,
+    pub(super) stopping: CancellationToken,
+}
+
+impl Server {
+    pub fn start(state: ClientState, users: Option<Rc<RefCell<Users>>>) -> Rc<Server> {
+        let (mut endpoints, stopping) = (Vec::new(), CancellationToken::new());
+        if let Some(v3) = state.service.v3() {
+            let node = Rc::new(Node { state, v3, users });
+            let interrupts = Rc::new(Interrupts::start(node.clone(), stopping.clone()));
+            endpoints.extend(methods::all().into_iter().map(|method| Endpoint {
+                metrics: MethodMetrics::new(&method, node.state.metrics.clone()),
+                method,
+                node: node.clone(),
+                interrupts: interrupts.clone(),
+            }));
+        }
+        Rc::new(Server { endpoints, stopping })
+    }
+
+    /// Ends all streams and sends clients elsewhere. Unary calls in flight complete.
+    pub fn stop(&self) {
+        self.stopping.cancel();
+    }
+
+    /// The endpoint with this gRPC or gateway path.
+    pub(super) fn find(&self, path: &str) -> Result<&Endpoint, Error> {
+        if self.endpoints.is_empty() {
+            let why = "the etcd v3 API needs a Raft cluster; this one runs CASPaxos, so use the v2 \
+                       API at /v2/keys/";
+            return Err(Error::new(Code::Unimplemented, why));
+        }
+        let matches = |it: &Method| it.path == path || it.gateway_paths.contains(&path);
+        let found = self.endpoints.iter().find(|endpoint| matches(&endpoint.method));
+        found.ok_or_else(|| methods::unimplemented(path))
+    }
+}
+
+/// What a transport knows about a call, apart from its messages.
+pub(super) struct Metadata<'a> {
+    pub format: Format,
+    pub credentials: Option<&'a [u8]>,
+    pub certificate: Option<&'a Caller>,
+    pub identities: &'a IdentityCache,
+    pub requires_leader: bool,
+}
+
+/// The encoded result of a call.
+pub(super) enum Reply {
+    Message(Bytes),
+    Stream(Messages<Bytes>),
+}
+
+/// A method on this node.
+pub(super) struct Endpoint {
+    pub method: Method,
+    node: Rc<Node>,
+    interrupts: Rc<Interrupts>,
+    metrics: Rc<MethodMetrics>,
+}
+
+impl Endpoint {
+    pub async fn call(
+        &self,
+        metadata: Metadata<'_>,
+        requests: Messages<Bytes>,
+    ) -> Result<Reply, Error> {
+        let measurement = self.metrics.begin();
+        match self.run(metadata, requests).await {
+            Ok(Reply::Stream(chunks)) => Ok(Reply::Stream(measured(chunks, measurement))),
+            result => {
+                measurement.end(result.as_ref().err());
+                result
+            }
+        }
+    }
+
+    async fn run(&self, metadata: Metadata<'_>, requests: Messages<Bytes>) -> Result<Reply, Error> {
+        let call = self.admit(&metadata).await?;
+        let mut interrupt = match self.method.shape {
+            Shape::Unary => Box::pin(std::future::pending()),
+            _ => self.interrupts.register(call.clone(), metadata.requires_leader)?,
+        };
+        let responses = tokio::select! {
+            biased;
+            error = &mut interrupt => return Err(error),
+            responses = (self.method.handler)(call.clone(), requests) => responses?,
+        };
+        let mut output = Output::default();
+        Ok(match responses {
+            Responses::One(response) => {
+                output.push(call.format, response).await?;
+                Reply::Message(output.pop().unwrap_or_default())
+            }
+            Responses::Many(responses) => {
+                let encoder = Box::new(Encoder { call, responses, interrupt, output, end: None });
+                Reply::Stream(Box::pin(stream::try_unfold(encoder, |mut encoder| async {
+                    Ok(encoder.next_chunk().await?.map(|chunk| (chunk, encoder)))
+                })))
+            }
+        })
+    }
+
+    async fn admit(&self, metadata: &Metadata<'_>) -> Result<Call, Error> {
+        let Metadata { format, credentials, certificate, identities, requires_leader } = *metadata;
+        if requires_leader && !self.node.v3.replica().hears_leader() {
+            return Err(Error::NoLeader);
+        }
+        let users = self.node.users.as_ref().filter(|_| self.method.access != Access::Anyone);
+        let identity =
+            users.map(|it| identities.authenticate(&it.borrow(), credentials, certificate));
+        let call = Call { node: self.node.clone(), identity: identity.transpose()?, format };
+        match self.method.access {
+            Access::Anyone | Access::AnyUser => {}
+            Access::Operator => call.require_role(Role::Admin)?,
+            Access::Keys(role) => {
+                call.require_role(role)?;
+                call.state().require_keyspace().await.map_err(api_error)?;
+            }
+        }
+        Ok(call)
+    }
+}
+
+/// Turns the responses of a stream into chunks, as fast as the client reads them.
+struct Encoder {
+    call: Call,
+    responses: Messages<Box<dyn Response>>,
+    interrupt: LocalBoxFuture<'static, Error>,
+    output: Output,
+    /// How the stream ends once the output is sent.
+    end: Option<Result<(), Error>>,
+}
+
+impl Encoder {
+    async fn next_chunk(&mut self) -> Result<Option<Bytes>, Error> {
+        loop {
+            if let Some(chunk) = self.output.pop() {
+                return Ok(Some(chunk));
+            }
+            if let Some(end) = self.end.take() {
+                return end.map(|()| None);
+            }
+            if let Err(error) = self.fill().await {
+                self.end = Some(Err(error));
+            }
+        }
+    }
+
+    /// Waits for a response, and encodes it together with those that are ready too.
+    async fn fill(&mut self) -> Result<(), Error> {
+        let mut next = tokio::select! {
+            biased;
+            error = &mut self.interrupt => return Err(error),
+            next = self.responses.next() => next,
+        };
+        while let Some(response) = next {
+            self.call.check_user()?;
+            self.output.push(self.call.format, response?).await?;
+            // Some gateway clients parse each HTTP chunk as one message.
+            if self.call.format != Format::Protobuf || self.output.is_full() {
+                return Ok(());
+            }
+            let Poll::Ready(ready) = futures::poll!(self.responses.next()) else { return Ok(()) };
+            next = ready;
+        }
+        self.end = Some(Ok(()));
+        Ok(())
+    }
+}
+
+fn measured(mut chunks: Messages<Bytes>, measurement: Measurement) -> Messages<Bytes> {
+    let mut measurement = Some(measurement);
+    Box::pin(stream::poll_fn(move |context| {
+        let next = std::task::ready!(chunks.poll_next_unpin(context));
+        if let Some(measurement) = measurement.take_if(|_| !matches!(next, Some(Ok(_)))) {
+            measurement.end(next.as_ref().and_then(|next| next.as_ref().err()));
+        }
+        Poll::Ready(next)
+    }))
+}

@@ -1,0 +1,41 @@
+//! The KV service: checks permissions and passes the request on.
+
+use etcd_proto::{
+    CompactionRequest, CompactionResponse, DeleteRangeRequest, DeleteRangeResponse, Error,
+    PutRequest, PutResponse, RangeRequest, RangeResponse, TxnRequest, TxnResponse,
+};
+
+use crate::config::Role::{Read, Write};
+use crate::grpc::call::Call;
+
+pub async fn range(call: Call, request: RangeRequest) -> Result<RangeResponse, Error> {
+    call.authorize(Read, &request.key, &request.range_end)?;
+    call.v3().range(request).await
+}
+
+pub async fn put(call: Call, request: PutRequest) -> Result<PutResponse, Error> {
+    call.authorize(Write, &request.key, &[])?;
+    call.authorize_lease(request.lease).await?;
+    call.v3().put(request).await
+}
+
+pub async fn delete_range(
+    call: Call,
+    request: DeleteRangeRequest,
+) -> Result<DeleteRangeResponse, Error> {
+    call.authorize(Write, &request.key, &request.range_end)?;
+    call.v3().delete_range(request).await
+}
+
+pub async fn txn(call: Call, request: TxnRequest) -> Result<TxnResponse, Error> {
+    let mut leases = Vec::new();
+    call.authorize_txn(&request, &mut leases)?;
+    call.authorize_leases(&leases).await?;
+    call.v3().txn(request).await
+}
+
+/// Compaction discards the history of all keys, so it needs write access to all of them.
+pub async fn compact(call: Call, request: CompactionRequest) -> Result<CompactionResponse, Error> {
+    call.authorize(Write, b"\0", b"\0")?;
+    call.v3().compact(request).await
+}

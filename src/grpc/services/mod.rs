@@ -1,0 +1,6 @@
+//! The handlers, one file per service.
+
+pub mod auth;
+pub mod cluster;
+pub mod kv;
+pub mod maintenance;
