@@ -48,7 +48,7 @@ fn the_leader_is_killed_again_and_again() {
         writers.expect_service(&cluster, &[0, 1, 2]);
     }
     writers.finish_and_check(&cluster);
-    judge_longest("leader killed: gap of the others' connections", &gaps, 1000);
+    judge_longest("leader killed: gap of the others' connections", &gaps, 450);
 }
 
 #[test]

@@ -52,6 +52,7 @@ pub type WaitingRead = oneshot::Sender<Result<LogPosition, Refusal>>;
 /// What the handles of a replica share.
 pub struct Inner {
     pub(super) settings: Settings,
+    pub(super) started: Instant,
     pub(super) raft: Raft<Types, StateMachine>,
     pub(super) state: State,
     pub(super) log: SharedLog,

@@ -92,6 +92,7 @@ impl Replica {
                 snapshots: snapshots.clone(),
                 retention: retention.clone(),
                 quorum: quorum.clone(),
+                heartbeat: settings.heartbeat,
                 thrifty: thrifty.clone(),
                 told_of_snapshot: Arc::default(),
             };
@@ -104,6 +105,7 @@ impl Replica {
                 (mpsc::unbounded_channel(), mpsc::unbounded_channel());
             let replica = Replica(Arc::new(Inner {
                 settings,
+                started: Instant::now(),
                 raft,
                 state,
                 log,
@@ -127,6 +129,7 @@ impl Replica {
             }));
             replica.check_address().await?;
             tokio::task::spawn_local(replica.clone().tend());
+            tokio::task::spawn_local(replica.clone().keep_time());
             tokio::task::spawn_local(replica.clone().check_quorum());
             tokio::task::spawn_local(replica.clone().ask_for_reads(reading));
             tokio::task::spawn_local(replica.clone().append_waiting(writing));
@@ -166,7 +169,7 @@ impl Replica {
         let mut leader_shown = None;
         let mut publishing = Instant::now();
         loop {
-            sleep(TICK).await;
+            self.tick(TICK).await;
             let metrics = self.metrics();
             if let Err(error) = &metrics.running_state {
                 return self.peers.end(End::Broken(error.to_string()));
@@ -211,7 +214,10 @@ impl Replica {
         known.remove(&self.settings.id);
         for (id, url) in known {
             // One that was removed is told so, whatever it asks.
-            let _ = self.peers.call(id, url, Lane::Control, Call::Hello, TICK).await;
+            let _ = self
+                .peers
+                .call(id, url, Lane::Control, Call::Hello, self.settings.election.1)
+                .await;
         }
     }
 

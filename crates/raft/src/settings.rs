@@ -64,5 +64,13 @@ pub fn config(settings: &Settings) -> Result<Config, String> {
         install_snapshot_timeout: Duration::from_secs(3600).as_millis() as u64,
         ..Config::default()
     };
-    config.validate().map_err(|error| error.to_string())
+    let config = config.validate().map_err(|error| error.to_string())?;
+    // `serving::timing` replaces openraft's timer. The two durations then only limit how long
+    // openraft waits for a heartbeat or a vote, and get the largest values that it accepts.
+    Ok(Config {
+        enable_tick: false,
+        heartbeat_interval: config.election_timeout_max - 2,
+        election_timeout_min: config.election_timeout_max - 1,
+        ..config
+    })
 }

@@ -93,7 +93,7 @@ impl Replica {
         let mut due = Instant::now() + MARK_EVERY;
         let mut announced = self.generation();
         loop {
-            sleep(TICK).await;
+            self.tick(TICK).await;
             let is_due = Instant::now() >= due;
             if is_due {
                 due = Instant::now() + MARK_EVERY;

@@ -24,7 +24,7 @@ use std::time::Duration;
 use openraft::async_runtime::Instant as _;
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::metrics::RaftMetrics;
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 
 use crate::message::{Call, Lane, Probed, Reply};
 use crate::planted::{Bug, is_planted};
@@ -42,7 +42,8 @@ const HOLD_ELECTIONS: u32 = 8;
 struct Looks {
     /// The term in which this replica leads, and since when at the earliest.
     leads: Option<(u64, Instant)>,
-    probes_at: Instant,
+    /// When it last probed, and its last log index then.
+    probed: Option<(Instant, Option<u64>)>,
     hands_over_at: Instant,
     /// Since when there are others that should stand for election instead.
     yields_since: Option<Instant>,
@@ -51,19 +52,19 @@ struct Looks {
 }
 
 impl Replica {
-    /// Checks the quorum as often as heartbeats go out, as long as the replica
-    /// runs.
+    /// Checks the quorum periodically until the replica stops.
     pub(crate) async fn check_quorum(self) {
         let now = Instant::now();
         let mut looks = Looks {
             leads: None,
-            probes_at: now,
+            probed: None,
             hands_over_at: now,
             yields_since: None,
             leader: None,
         };
         loop {
-            sleep(self.settings.heartbeat).await;
+            let leads = self.elected() == Some(self.settings.id);
+            self.tick(self.settings.heartbeat * if leads { 1 } else { 2 }).await;
             let metrics = self.metrics();
             if metrics.running_state.is_err() {
                 return;
@@ -80,8 +81,9 @@ impl Replica {
             if !voters.contains(&me) && metrics.current_leader != Some(me) {
                 continue;
             }
-            if now >= looks.probes_at {
-                looks.probes_at = now + self.settings.election.1 / 2;
+            let is_due = |(at, index)| now >= at + self.probe_interval(&metrics, index);
+            if looks.probed.is_none_or(is_due) {
+                looks.probed = Some((now, metrics.last_log_index));
                 self.probe(now, &voters);
             }
             self.check_heard(now, &metrics, &mut looks);
@@ -89,11 +91,22 @@ impl Replica {
         }
     }
 
+    /// A healthy cluster whose log has not grown beyond `probed_index` is probed less often.
+    fn probe_interval(&self, metrics: &RaftMetrics<Types>, probed_index: Option<u64>) -> Duration {
+        let (me, (shortest, longest)) = (self.settings.id, self.settings.election);
+        let mut voters = metrics.membership_config.membership().voter_ids();
+        let is_idle = metrics.last_log_index == probed_index
+            && (self.leader() == Some(me) || lock(&self.led_at).elapsed() < shortest)
+            && voters.all(|id| id == me || self.quorum.reachability.is_healthy(id));
+        if is_idle { 2 * longest } else { longest / 2 }
+    }
+
     /// Probes all other voters.
     fn probe(&self, now: Instant, voters: &[ReplicaId]) {
         for id in voters.iter().copied().filter(|id| *id != self.settings.id) {
             let Some(url) = self.url_of(id) else { continue };
-            let timeout = self.settings.election.1;
+            // A probe may have to connect first.
+            let timeout = 2 * self.settings.election.1;
             let reply = self.peers.call(id, &url, Lane::Control, Call::Probe, timeout);
             self.quorum.reachability.note_sent(now, id);
             let replica = self.clone();
@@ -176,7 +189,7 @@ impl Replica {
         let held_until = looks
             .yields_since
             .map(|since| since.max(*lock(&self.led_at)) + HOLD_ELECTIONS * longest);
-        self.raft.runtime_config().elect(held_until.is_none_or(|until| now >= until));
+        self.quorum.allow_campaigns(held_until.is_none_or(|until| now >= until));
         // One that lacks entries would refuse, and wait for them in vain.
         let may_hand_over = is_uncalled || self.is_successor_caught_up();
         if yields && self.leader() == Some(me) && now >= looks.hands_over_at && may_hand_over {

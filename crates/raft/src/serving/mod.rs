@@ -10,5 +10,6 @@ pub mod leadership;
 pub mod raising;
 pub mod receiving;
 pub mod serve;
+pub mod timing;
 pub mod v3;
 pub mod writes;

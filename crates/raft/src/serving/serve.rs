@@ -15,6 +15,7 @@ use crate::planted::{Bug, is_planted};
 use crate::replica::Replica;
 use crate::support::lock::lock;
 use crate::transport::peers::RpcError;
+use crate::transport::reachability::Contact;
 use crate::types::{Entry, Publication, Published, Request};
 use identity::ReplicaId;
 use kv::v2::Indexed;
@@ -189,7 +190,11 @@ impl Replica {
         let before = self.elected();
         let deposed = async {
             self.until_elected(|now| now.is_some() && now != before && now != Some(leader)).await;
-            sleep(LAST_ANSWERS).await;
+            // One that has stopped answering probes will not answer this either.
+            let is_silent = |it: &Contact| it.silence > self.settings.heartbeat + it.round_trip;
+            if !self.contacts().get(&leader).is_some_and(is_silent) {
+                sleep(LAST_ANSWERS).await;
+            }
         };
         tokio::select! {
             biased;

@@ -42,6 +42,8 @@ pub struct Network {
     pub retention: Arc<Retention>,
     /// Tells when what renews leases is withheld.
     pub quorum: Arc<QuorumCheck>,
+    /// The interval between heartbeats.
+    pub heartbeat: Duration,
     /// Knows which entries may wait for later ones.
     pub thrifty: Arc<Thrifty>,
     /// Whether the log has said that no snapshot can be written.
@@ -204,7 +206,10 @@ impl RaftNetworkV2<Types> for Way {
         match self.lane {
             Lane::Log => self.append_to_log(rpc).await,
             Lane::Control | Lane::Read | Lane::Forward | Lane::Members | Lane::Snapshot => {
-                self.append(Call::Append(rpc), option.hard_ttl()).await
+                // The next heartbeat waits for this one, so a lost one is abandoned early.
+                let Network { quorum, heartbeat, .. } = &self.network;
+                let timeout = *heartbeat + 2 * quorum.reachability.round_trip(self.to);
+                self.append(Call::Append(rpc), timeout.min(option.hard_ttl())).await
             }
         }
     }

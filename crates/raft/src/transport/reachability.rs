@@ -79,6 +79,19 @@ impl Reachability {
         lock(&self.others).iter().map(|(id, other)| (*id, contact(other))).collect()
     }
 
+    /// How long the last answered probe to a member took.
+    pub fn round_trip(&self, id: ReplicaId) -> Duration {
+        lock(&self.others).get(&id).map_or(Duration::ZERO, |other| other.round_trip)
+    }
+
+    /// Whether a member answered its last probe and reported no problem.
+    pub fn is_healthy(&self, id: ReplicaId) -> bool {
+        lock(&self.others).get(&id).is_some_and(|other| {
+            other.silent_since.is_none()
+                && other.answered.is_some_and(|(_, said)| said.is_eligible && said.reaches_prober)
+        })
+    }
+
     /// Whether this replica can call another one, as long as nothing is known to
     /// the contrary.
     pub fn reaches(&self, now: Instant, id: ReplicaId) -> bool {
@@ -150,6 +163,7 @@ pub struct QuorumCheck {
     pub leader_changes: AtomicU64,
     is_lost: AtomicBool,
     is_silent: AtomicBool,
+    may_campaign: AtomicBool,
 }
 
 impl QuorumCheck {
@@ -160,6 +174,7 @@ impl QuorumCheck {
             leader_changes: AtomicU64::new(0),
             is_lost: AtomicBool::new(false),
             is_silent: AtomicBool::new(false),
+            may_campaign: AtomicBool::new(true),
         }
     }
 
@@ -174,7 +189,17 @@ impl QuorumCheck {
         self.is_silent.load(Ordering::Relaxed)
     }
 
-    /// Notes both; tells whether it was withheld before.
+    /// False while this replica leaves elections to others that are better off.
+    pub fn may_campaign(&self) -> bool {
+        self.may_campaign.load(Ordering::Relaxed)
+    }
+
+    /// Sets [`Self::may_campaign`].
+    pub fn allow_campaigns(&self, is_allowed: bool) {
+        self.may_campaign.store(is_allowed, Ordering::Relaxed);
+    }
+
+    /// Notes whether the quorum is lost and heartbeats are withheld; tells whether it was withheld before.
     pub fn set(&self, is_lost: bool, is_silent: bool) -> bool {
         self.is_lost.store(is_lost, Ordering::Relaxed);
         self.is_silent.swap(is_silent, Ordering::Relaxed)

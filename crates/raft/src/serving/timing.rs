@@ -1,0 +1,144 @@
+//! When a replica sends heartbeats and when it campaigns.
+//!
+//! openraft's own timer is off. It adds the election timeout to the leader's lease, which doubles
+//! failover time; it abandons a heartbeat after one interval, which excludes distant members; and
+//! it wakes an idle node a hundred times a second. No safety rule depends on timing.
+
+use std::time::Duration;
+
+use openraft::async_runtime::Instant as _;
+use openraft::async_runtime::watch::WatchReceiver;
+use openraft::{RaftState, ServerState};
+use rand::rngs::SmallRng;
+use rand::{Rng, SeedableRng};
+use tokio::time::{Instant, sleep, sleep_until, timeout_at};
+
+use crate::replica::Replica;
+use crate::types::Types;
+use identity::ReplicaId;
+
+/// What the time of the next campaign depends on.
+struct Standing {
+    role: ServerState,
+    /// When it last heard from a leader or voted.
+    since: Option<Instant>,
+    leader: Option<ReplicaId>,
+    voters: Vec<ReplicaId>,
+}
+
+impl Standing {
+    fn of(state: &RaftState<Types>) -> Standing {
+        let vote = state.vote_ref();
+        Standing {
+            role: state.server_state,
+            since: state.vote_last_modified().map(|at| Instant::now() - at.elapsed()),
+            leader: vote.committed.then_some(vote.leader_id.voted_for),
+            voters: state.membership_state.effective().voter_ids().collect(),
+        }
+    }
+
+    /// How long after `since` the replica campaigns, for a `random` number in `0..1`.
+    ///
+    /// Followers grant no vote until the leader's lease, `max`, has expired. They then campaign in
+    /// id order, in separate time slots, so that the first attempt does not split the vote.
+    fn patience(
+        &self,
+        me: ReplicaId,
+        (min, max): (Duration, Duration),
+        round_trip: Duration,
+        random: f64,
+    ) -> Duration {
+        let spread = max - min + 6 * round_trip;
+        let Some(leader) = self.leader else { return min + spread.mul_f64(random) };
+        let rivals = self.voters.iter().filter(|id| ![me, leader].contains(id));
+        let rank = rivals.clone().filter(|id| **id < me).count();
+        let slot = (rank as f64 + 0.5 + random / 2.0) / (rivals.count() + 1) as f64;
+        max + spread.mul_f64(slot * 2.0 / 3.0)
+    }
+}
+
+impl Replica {
+    /// Sleeps until the next multiple of `period`, so that periodic tasks share wakeups.
+    pub(crate) async fn tick(&self, period: Duration) {
+        let now = Instant::now();
+        let elapsed = (now - self.started).as_nanos() % period.as_nanos().max(1);
+        sleep_until(now + period - Duration::from_nanos(elapsed as u64)).await;
+    }
+
+    /// Sends heartbeats or campaigns until the replica stops.
+    pub(crate) async fn keep_time(self) {
+        let (me, election) = (self.settings.id, self.settings.election);
+        let mut dice = SmallRng::seed_from_u64(self.settings.seed);
+        let (mut random, mut retry_at) = (dice.random(), Instant::now());
+        while let Ok(standing) = self.raft.with_raft_state(Standing::of).await {
+            if standing.role == ServerState::Leader {
+                self.send_heartbeats().await;
+                continue;
+            }
+            let mut rivals = self.contacts();
+            rivals.retain(|id, _| Some(*id) != standing.leader);
+            let round_trip = rivals.values().map(|it| it.round_trip).min().unwrap_or_default();
+            let is_alone = standing.voters == [me];
+            let patience = match is_alone {
+                true => Duration::ZERO,
+                false => standing.patience(me, election, round_trip, random),
+            };
+            let due = retry_at.max(standing.since.unwrap_or(self.started) + patience);
+            if Instant::now() < due {
+                self.follow_until(due).await;
+                continue;
+            }
+            // A lone candidate only waits for its disk.
+            if self.quorum.may_campaign() && !(is_alone && standing.role == ServerState::Candidate)
+            {
+                // openraft ignores this on a learner, and fails once it has stopped.
+                let _ = self.raft.trigger().elect(!is_alone).await;
+            }
+            random = dice.random();
+            retry_at = Instant::now() + round_trip + dice.random_range(election.0..election.1);
+        }
+    }
+
+    async fn send_heartbeats(&self) {
+        let metrics = self.raft.server_metrics();
+        loop {
+            self.tick(self.settings.heartbeat).await;
+            let leads = metrics.borrow_watched().state == ServerState::Leader;
+            if !leads || self.raft.trigger().heartbeat().await.is_err() {
+                return;
+            }
+        }
+    }
+
+    /// Waits until `due`, unless this replica becomes leader first.
+    async fn follow_until(&self, due: Instant) {
+        let mut metrics = self.raft.server_metrics();
+        let leads = metrics.wait_until(|metrics| metrics.state == ServerState::Leader);
+        // A process that was stalled first reads the heartbeats that arrived meanwhile.
+        if timeout_at(due, leads).await.is_err() && due.elapsed() > self.settings.heartbeat / 2 {
+            sleep(self.settings.heartbeat).await;
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const ELECTION: (Duration, Duration) = (Duration::from_millis(150), Duration::from_millis(300));
+
+    #[test]
+    fn followers_campaign_in_separate_slots_soon_after_the_lease() {
+        for count in [3, 5, 7] {
+            let (role, voters) = (ServerState::Follower, (1..=count).collect());
+            let standing = Standing { role, since: None, leader: Some(2), voters };
+            let mut previous = ELECTION.1;
+            for id in (1..=count).filter(|id| *id != 2) {
+                let at = |random| standing.patience(id, ELECTION, Duration::ZERO, random);
+                assert!(at(0.0) > previous + Duration::from_millis(5), "{id} of {count}");
+                previous = at(1.0);
+            }
+            assert!(previous <= Duration::from_millis(400));
+        }
+    }
+}
