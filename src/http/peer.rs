@@ -1,5 +1,7 @@
 //! The peer API: batches of calls from other nodes.
 
+mod once;
+
 use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::future::pending;
@@ -8,6 +10,7 @@ use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
 use actix::Recipient;
+use actix_web::http::StatusCode;
 use actix_web::web::{self, Bytes};
 use actix_web::{HttpRequest, HttpResponse, ResponseError};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, SemaphorePermit};
@@ -82,6 +85,17 @@ pub async fn batch(
     if let Err(why) = check_release(&request, version) {
         return HttpResponse::BadRequest().body(format!("{why}\n"));
     }
+    once::respond(&request, process(request.clone(), state, version, batch, held)).await
+}
+
+/// Serves a batch that has passed all checks.
+async fn process(
+    request: HttpRequest,
+    state: web::Data<PeerState>,
+    version: u8,
+    batch: Batch,
+    held: Held,
+) -> once::Response {
     let timeout = Duration::from_millis(batch.timeout_ms.into());
     let answer = async {
         silent_if_dead(&state.chaos).await;
@@ -92,13 +106,9 @@ pub async fn batch(
         check_release(&request, version).and(answer)
     };
     match tokio::time::timeout(timeout, answer).await {
-        Ok(Ok(Some(replies))) => HttpResponse::Ok()
-            .content_type("application/octet-stream")
-            .body(encode_replies(version, replies)),
-        Ok(Err(why)) => HttpResponse::Conflict().body(format!("{why}\n")),
-        Ok(Ok(None)) | Err(_) => {
-            HttpResponse::ServiceUnavailable().body("the calls were not answered in time\n")
-        }
+        Ok(Ok(Some(replies))) => (StatusCode::OK, encode_replies(version, replies).into()),
+        Ok(Err(why)) => (StatusCode::CONFLICT, format!("{why}\n").into()),
+        Ok(Ok(None)) | Err(_) => once::UNANSWERED,
     }
 }
 

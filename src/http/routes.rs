@@ -16,7 +16,7 @@ use super::peer;
 use super::request::guard;
 use super::resources::{JSON, json, otherwise, readable, writable};
 use crate::config::Role::{self, Admin, Read, Write};
-use crate::rpc::{BATCH_CONTENT_TYPE, BATCH_PATH, WIRE_HEADER, WIRE_VERSION};
+use crate::rpc::{BATCH_CONTENT_TYPE, BATCH_PATH, TICKET_PATH, WIRE_HEADER, WIRE_VERSION};
 
 /// A resource, and which role each request for it needs.
 pub struct Route {
@@ -234,7 +234,7 @@ where
 
 /// The routes of the peer listener.
 pub fn peer_routes(config: &mut web::ServiceConfig) {
-    let batch = web::resource(BATCH_PATH);
+    let batch = web::resource([BATCH_PATH, TICKET_PATH]);
     let batch = batch.route(web::post().guard(fn_guard(guard::is_batch)).to(peer::batch));
     let version = DefaultHeaders::new().add((WIRE_HEADER, WIRE_VERSION.to_string()));
     config.service(batch.default_service(otherwise("POST", BATCH_CONTENT_TYPE)).wrap(version));

@@ -5,7 +5,7 @@ use std::convert::Infallible;
 use std::pin::{Pin, pin};
 use std::rc::Rc;
 use std::task::{Context, Poll};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use actix_web::body::{BodySize, MessageBody};
 use actix_web::http::StatusCode;
@@ -16,22 +16,13 @@ use super::batch::{
     BATCH_CONTENT_TYPE, BATCH_PATH, Batch, BatchReplies, FORMER_WIRE_VERSION, MAX_REPLY_BYTES,
     WIRE_HEADER, WIRE_VERSION, decode, encode_in, level_of_version,
 };
-use super::link::MAX_BATCHES;
-use crate::client::{Bounds, ErrorKind, http_client, peer_url, tls_generation};
+use super::pool::Pool;
+use super::resending::{MAX_RESENT_BYTES, Resend, Resender};
+use super::session::{SESSION_HEADER, Ticket};
+use super::window::MAX_BATCHES;
+use crate::client::{ErrorKind, peer_url};
 use crate::identity::FeatureLevel;
 use crate::raft::RpcError;
-
-/// How long a connection may take to be made, its name to be looked up
-/// included. It is short because a network that drops packets silently makes
-/// the system wait ever longer before it tries again; a new attempt does not.
-const CONNECT_TIMEOUT: Duration = Duration::from_millis(200);
-
-/// How long the other node may take for TLS on it: it is busy with other things too.
-const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(1);
-
-/// How long a connection is kept without a batch, which is less than the other node keeps
-/// it.
-const IDLE: Duration = Duration::from_secs(15);
 
 /// The way to the peer listener of another node. Clones share its connections,
 /// which are enough for one link.
@@ -42,31 +33,20 @@ const IDLE: Duration = Duration::from_secs(15);
 #[derive(Clone)]
 pub struct PeerClient {
     url: String,
-    pool: Rc<RefCell<Pool>>,
+    pool: Rc<Pool>,
     /// The newest wire version that both nodes read, as its last answer told.
     version: Rc<Cell<u8>>,
+    copies: Option<Rc<Copies>>,
 }
 
-/// Connections made with the same certificates.
-struct Pool {
-    client: awc::Client,
-    generation: Option<u64>,
-}
-
-impl Pool {
-    fn new() -> Pool {
-        let (connections, connect) = (MAX_BATCHES, CONNECT_TIMEOUT);
-        let bounds = Bounds { connections, connect, handshake: HANDSHAKE_TIMEOUT, idle: IDLE };
-        Pool { generation: tls_generation(), client: http_client(bounds) }
-    }
-
-    /// Reconnects after a reload, so that both ends verify again. Batches in flight finish.
-    fn client(&mut self) -> &awc::Client {
-        if self.generation.is_some() && self.generation != tls_generation() {
-            *self = Pool::new();
-        }
-        &self.client
-    }
+/// What a client needs to resend batches.
+struct Copies {
+    needs_ticket: bool,
+    resender: Resender,
+    /// Keeps no connections.
+    pool: Pool,
+    /// The next ticket of each idle session.
+    tickets: RefCell<Vec<Ticket>>,
 }
 
 /// Why there are no replies.
@@ -75,14 +55,26 @@ enum Failure {
     NotSent(String),
     /// The node could not read it.
     Unread(String),
+    /// The node does not know the ticket or the path.
+    NotFound(String),
     MaybeServed(String),
 }
 
 impl PeerClient {
     /// To the peer listener at this base URL.
     pub fn new(url: &str) -> Self {
+        PeerClient::resending(url, Resend::Never)
+    }
+
+    /// Like [`Self::new`], for batches that may be resent.
+    pub(super) fn resending(url: &str, resend: Resend) -> Self {
+        let copies = (resend != Resend::Never).then(|| {
+            let (resender, tickets) = Default::default();
+            let needs_ticket = resend == Resend::InSession;
+            Rc::new(Copies { needs_ticket, resender, pool: Pool::new(), tickets })
+        });
         let version = Rc::new(Cell::new(WIRE_VERSION));
-        PeerClient { url: peer_url(url), pool: Rc::new(RefCell::new(Pool::new())), version }
+        PeerClient { url: peer_url(url), pool: Rc::new(Pool::new()), version, copies }
     }
 
     /// Where it leads.
@@ -111,15 +103,93 @@ impl PeerClient {
             let named = |why| format!("{}: {why}", self.url);
             match failure {
                 Failure::NotSent(why) | Failure::Unread(why) => RpcError::NotSent(named(why)),
-                Failure::MaybeServed(why) => RpcError::MaybeDelivered(named(why)),
+                Failure::NotFound(why) | Failure::MaybeServed(why) => {
+                    RpcError::MaybeDelivered(named(why))
+                }
             }
         })
     }
 
     async fn exchange_in(&self, version: u8, batch: &Batch) -> Result<BatchReplies, Failure> {
         let timeout = Duration::from_millis(batch.timeout_ms.into());
-        let (body, mut leaves) = BatchBody::new(encode_in(version, batch));
-        let mut replies = pin!(self.post(body));
+        let body = Bytes::from(encode_in(version, batch));
+        let is_resent = version > FORMER_WIRE_VERSION && body.len() <= MAX_RESENT_BYTES;
+        let copies = self.copies.as_deref().filter(|_| is_resent);
+        if let Some(copies) = copies {
+            if !copies.needs_ticket {
+                return self.send_with_copies(copies, None, &body, timeout).await;
+            }
+            let ticket = copies.tickets.borrow_mut().pop();
+            if let Some(ticket) = ticket {
+                let result = self.send_with_copies(copies, Some(ticket), &body, timeout).await;
+                if !matches!(result, Err(Failure::NotFound(_))) {
+                    let next = Ticket { number: ticket.number + 1, ..ticket };
+                    copies.tickets.borrow_mut().push(next);
+                    return result;
+                }
+                copies.tickets.borrow_mut().clear();
+            }
+        }
+        let mut request = self.pool.post(&self.batch_url(None));
+        if copies.is_some() {
+            request = request.insert_header((SESSION_HEADER, "new"));
+        }
+        self.send(request, body, timeout, None).await
+    }
+
+    fn batch_url(&self, ticket: Option<Ticket>) -> String {
+        match ticket {
+            Some(Ticket { session, number }) => {
+                format!("{}{BATCH_PATH}/{session}/{number}", self.url)
+            }
+            None => format!("{}{BATCH_PATH}", self.url),
+        }
+    }
+
+    /// Sends a batch, and copies of it while its response is overdue.
+    async fn send_with_copies(
+        &self,
+        Copies { resender, pool, .. }: &Copies,
+        ticket: Option<Ticket>,
+        body: &Bytes,
+        timeout: Duration,
+    ) -> Result<BatchReplies, Failure> {
+        let (url, began, sent) = (self.batch_url(ticket), Instant::now(), Rc::new(Cell::new(0)));
+        let copy = async || {
+            let request = pool.post(&url).force_close();
+            Box::pin(self.send(request, body.clone(), timeout, Some(sent.clone()))).await.ok()
+        };
+        let (result, took) = tokio::select! {
+            biased;
+            result = self.send(self.pool.post(&url), body.clone(), timeout, None) => {
+                (result, Some(began.elapsed()))
+            }
+            replies = resender.resend(&sent, copy) => (Ok(replies), None),
+        };
+        match result {
+            Ok(replies) => {
+                resender.note_response(took);
+                Ok(replies)
+            }
+            Err(Failure::NotSent(why) | Failure::Unread(why) | Failure::NotFound(why))
+                if sent.get() > 0 =>
+            {
+                Err(Failure::MaybeServed(why))
+            }
+            Err(failure) => Err(failure),
+        }
+    }
+
+    /// Sends one request. `sent` is incremented when a connection takes the body.
+    async fn send(
+        &self,
+        request: awc::ClientRequest,
+        body: Bytes,
+        timeout: Duration,
+        sent: Option<Rc<Cell<u32>>>,
+    ) -> Result<BatchReplies, Failure> {
+        let (body, mut leaves) = BatchBody::new(body, sent);
+        let mut replies = pin!(self.post(request, body));
         tokio::select! {
             biased;
             result = &mut replies => result.map_err(|failure| match (failure, leaves.try_recv()) {
@@ -133,21 +203,34 @@ impl PeerClient {
         }
     }
 
-    async fn post(&self, body: BatchBody) -> Result<BatchReplies, Failure> {
-        let request = self.pool.borrow_mut().client().post(format!("{}{BATCH_PATH}", self.url));
+    async fn post(
+        &self,
+        request: awc::ClientRequest,
+        body: BatchBody,
+    ) -> Result<BatchReplies, Failure> {
         let request = request.content_type(BATCH_CONTENT_TYPE);
         let sent = request.send_body(body).await.map_err(ErrorKind::from);
         let mut response = sent.map_err(|kind| Failure::MaybeServed(kind.to_string()))?;
         let told = response.headers().get(WIRE_HEADER).and_then(|told| told.to_str().ok());
         let told = told.and_then(|told| told.parse().ok()).unwrap_or(FORMER_WIRE_VERSION);
         self.version.set(told.clamp(FORMER_WIRE_VERSION, WIRE_VERSION));
+        let opened = response.headers().get(SESSION_HEADER);
+        if let Some(session) = opened.and_then(|it| it.to_str().ok()?.parse().ok())
+            && let Some(Copies { tickets, .. }) = self.copies.as_deref()
+            && tickets.borrow().len() < MAX_BATCHES
+        {
+            tickets.borrow_mut().push(Ticket { session, number: 1 });
+        }
         let body = response.body().limit(MAX_REPLY_BYTES + 1024).await;
         let body = body.map_err(|error| Failure::MaybeServed(error.to_string()))?;
         if !response.status().is_success() {
             let start: String = String::from_utf8_lossy(&body).chars().take(300).collect();
             let why = format!("{}: {}", response.status(), start.trim_end());
-            let is_unread = response.status() == StatusCode::BAD_REQUEST;
-            return Err(if is_unread { Failure::Unread(why) } else { Failure::MaybeServed(why) });
+            return Err(match response.status() {
+                StatusCode::BAD_REQUEST => Failure::Unread(why),
+                StatusCode::NOT_FOUND => Failure::NotFound(why),
+                _ => Failure::MaybeServed(why),
+            });
         }
         decode(&body).map_err(|error| Failure::MaybeServed(error.to_string()))
     }
@@ -160,12 +243,13 @@ impl PeerClient {
 struct BatchBody {
     bytes: Bytes,
     leaves: Option<oneshot::Sender<()>>,
+    sent: Option<Rc<Cell<u32>>>,
 }
 
 impl BatchBody {
-    fn new(bytes: Vec<u8>) -> (BatchBody, oneshot::Receiver<()>) {
+    fn new(bytes: Bytes, sent: Option<Rc<Cell<u32>>>) -> (BatchBody, oneshot::Receiver<()>) {
         let (leaves, receiver) = oneshot::channel();
-        (BatchBody { bytes: bytes.into(), leaves: Some(leaves) }, receiver)
+        (BatchBody { bytes, leaves: Some(leaves), sent }, receiver)
     }
 }
 
@@ -181,6 +265,7 @@ impl MessageBody for BatchBody {
         _: &mut Context<'_>,
     ) -> Poll<Option<Result<Bytes, Infallible>>> {
         let Some(leaves) = self.leaves.take() else { return Poll::Ready(None) };
+        self.sent.iter().for_each(|sent| sent.set(sent.get() + 1));
         // Who no longer listens has given the batch up.
         let _ = leaves.send(());
         Poll::Ready(Some(Ok(std::mem::take(&mut self.bytes))))

@@ -16,6 +16,7 @@ use tokio::time::sleep;
 
 use super::batch::{BATCH_BYTES, MAX_BATCH_CALLS};
 use super::warning::RepeatedWarning;
+use super::window::Window;
 use crate::chaos::{Chaos, Delivery};
 use crate::raft::{RpcError, gather};
 
@@ -64,9 +65,6 @@ pub trait Destination: 'static {
 /// The longest that a call is held back that was sent with `may_wait`.
 const LONGEST_WAIT: Duration = Duration::from_millis(3);
 
-/// How many batches of a link are under way at once.
-pub const MAX_BATCHES: usize = 2;
-
 /// How many calls may wait for a batch, and how many be delayed; more are turned away.
 const MAX_QUEUE: usize = 16_384;
 
@@ -113,7 +111,9 @@ struct State<D: Destination> {
     due: Option<Instant>,
     /// How many calls are held back, on their way to the queue.
     delayed: usize,
-    batches_under_way: usize,
+    window: Window,
+    /// A timer is set for when the window opens.
+    awaits_window: bool,
     /// Batches are sent once calls are gathered.
     sends_soon: bool,
     round_trip: Duration,
@@ -141,7 +141,8 @@ impl<D: Destination> Link<D> {
             queue: VecDeque::new(),
             due: None,
             delayed: 0,
-            batches_under_way: 0,
+            window: Window::default(),
+            awaits_window: false,
             sends_soon: false,
             round_trip: Duration::ZERO,
             silent_since: None,
@@ -154,7 +155,8 @@ impl<D: Destination> Link<D> {
     /// How busy it is.
     pub fn load(&self) -> LinkLoad {
         let state = self.0.state.borrow();
-        let State { batches_under_way, round_trip, silent_since, .. } = *state;
+        let batches_under_way = state.window.in_flight();
+        let State { round_trip, silent_since, .. } = *state;
         let silence = silent_since.map_or(Duration::ZERO, |since| since.elapsed());
         LinkLoad { queued: state.queue.len(), batches_under_way, round_trip, silence }
     }
@@ -249,13 +251,13 @@ impl<D: Destination> Link<D> {
             if calls.is_empty() {
                 continue;
             }
-            self.0.state.borrow_mut().batches_under_way += 1;
+            self.0.state.borrow_mut().window.begin(Instant::now());
             let link = self.clone();
             actix::spawn(async move {
                 let began = Instant::now();
                 let result = link.0.destination.exchange(calls, bytes, timeout).await;
                 let mut state = link.0.state.borrow_mut();
-                state.batches_under_way -= 1;
+                state.window.end(result.is_ok().then(|| began.elapsed()));
                 if result.is_ok() {
                     state.round_trip = began.elapsed();
                     let took = state.round_trip.as_secs_f64();
@@ -277,7 +279,14 @@ impl<D: Destination> Link<D> {
         let now = Instant::now();
         let is_due = state.due.is_some_and(|due| due <= now);
         let is_full = state.queue.len() >= MAX_BATCH_CALLS;
-        if state.batches_under_way >= MAX_BATCHES || !(is_due || is_full) {
+        let wait = state.window.wait(now).filter(|_| is_due || is_full)?;
+        if !wait.is_zero() {
+            if !std::mem::replace(&mut state.awaits_window, true) {
+                self.later(wait, |link| {
+                    link.0.state.borrow_mut().awaits_window = false;
+                    link.send_batches();
+                });
+            }
             return None;
         }
         let count = state.queue.len().min(MAX_BATCH_CALLS);

@@ -3,7 +3,7 @@
 //! 1. An actor gives its **call** to the [`Link`] to the call's **destination**, with a
 //!    **call id** by which it will know the **reply**.
 //! 2. The link sends what came in one turn of the event loop as one **batch**. While
-//!    two are under way the next one collects, and leaves when one of them is back.
+//!    its window is full, the next one collects.
 //! 3. [`PeerClient`] posts the batch to the peer listener of the other node. There,
 //!    `http/peer.rs` decodes it and sends [`ServeAcceptor`] or [`ServeReplica`] to
 //!    the actor that is meant. The HTTP answer has the replies, in the order of the
@@ -24,8 +24,12 @@ mod acceptor;
 mod batch;
 mod client;
 mod link;
+mod pool;
 mod replica;
+mod resending;
+mod session;
 mod warning;
+mod window;
 
 pub use acceptor::{
     AcceptorDestination, AcceptorLink, AcceptorRoute, CallId, Replies, ServeAcceptor,
@@ -39,6 +43,7 @@ pub use batch::{
 pub use client::PeerClient;
 pub use link::{Link, LinkLoad};
 pub use replica::{OtherReplicas, ReplicaLinks, ServeReplica};
+pub(crate) use session::{Arrival, SESSION_HEADER, Sessions, TICKET_PATH, Ticket};
 pub use warning::RepeatedWarning;
 
 // Replicas define it, since they know nothing of this module.

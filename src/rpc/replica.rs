@@ -12,6 +12,7 @@ use tokio::sync::oneshot;
 use super::batch::{Batch, BatchCalls, BatchReplies, Held};
 use super::client::PeerClient;
 use super::link::{Destination, Ended, Link};
+use super::resending::Resend;
 use crate::chaos::Chaos;
 use crate::raft::{Lane, Message, Peers, ReplicaId, Reply, RpcError};
 
@@ -120,7 +121,7 @@ struct ReplicaLink {
 
 impl ReplicaLinks {
     /// The longest that a call may take on [`Lane::Control`] and [`Lane::Read`]: a link
-    /// has two batches under way at most, and on a connection that died silently each
+    /// has few batches in flight, and on a connection that died silently each
     /// takes as long as its calls wait. A read index that is lost may be asked
     /// for again.
     pub const CONTROL_TIMEOUT: Duration = Duration::from_millis(500);
@@ -140,11 +141,19 @@ impl ReplicaLinks {
             node: self.node.clone(),
             from: self.replica,
             to,
-            client: PeerClient::new(&url),
+            client: PeerClient::resending(&url, resend(lane)),
         };
         let name = format!("replica {to} ({})", describe(lane));
         let link = Link::new(Some(name), destination, self.chaos.clone());
         ReplicaLink { url, link, last_used: Instant::now() }
+    }
+}
+
+fn resend(lane: Lane) -> Resend {
+    match lane {
+        Lane::Log | Lane::Control | Lane::Read => Resend::Freely,
+        Lane::Forward => Resend::InSession,
+        Lane::Members | Lane::Snapshot => Resend::Never,
     }
 }
 

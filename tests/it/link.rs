@@ -40,6 +40,12 @@ impl Handler<ServeReplica> for FakeReplica {
         assert_eq!(from, 1);
         Box::pin(join_all(calls.into_iter().map(|message| async move {
             match message.call {
+                Call::Submit { key, .. } if key.as_str() == "slow" => {
+                    static SERVED: AtomicUsize = AtomicUsize::new(0);
+                    SERVED.fetch_add(1, Ordering::SeqCst);
+                    tokio::time::sleep(10 * SHORT).await;
+                    Reply::Refused(format!("served {}", SERVED.load(Ordering::SeqCst)))
+                }
                 Call::Submit { key, .. } => Reply::Refused(key.to_string()),
                 Call::ReadIndex => futures::future::pending().await,
                 Call::Hello => Reply::Noted,
@@ -226,6 +232,21 @@ async fn a_dead_connection_takes_no_second_batch_with_it() {
     for lost in hanging.await.unwrap() {
         assert!(matches!(&lost, Err(RpcError::MaybeDelivered(_))), "{lost:?}");
     }
+}
+
+#[actix::test]
+async fn a_command_on_a_dead_connection_is_resent_and_served_once() {
+    let (address, _server) = serve(any_port());
+    let network = Network::to(address);
+    let (peers, url) = (peers(), format!("http://{}", network.address));
+    let forward = |key| peers.call(2, &url, Lane::Forward, submit(key), LONG);
+    for _ in 0..20 {
+        forward("warm-up").await.unwrap();
+    }
+    network.cut();
+    network.heal();
+    let reply = forward("slow").await;
+    assert!(matches!(&reply, Ok(Reply::Refused(count)) if count == "served 1"), "{reply:?}");
 }
 
 /// A listener whose backlog is full drops what asks for a connection, as a cut

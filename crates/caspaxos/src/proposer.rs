@@ -134,6 +134,7 @@ impl Proposer {
             rounds: 0,
             counts: Counts::default(),
             round_trip: settings.round_trip,
+            fastest_round_trip: None,
             awaited: Vec::new(),
             full: Vec::new(),
             settings,

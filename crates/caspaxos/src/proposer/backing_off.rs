@@ -87,6 +87,7 @@ impl Context {
     /// 3); that an accept waited for other calls does.
     pub(super) fn note_round_trip(&mut self, asked_at: Instant) {
         let took = self.now.saturating_sub(asked_at);
+        self.fastest_round_trip = Some(self.fastest_round_trip.map_or(took, |it| it.min(took)));
         self.round_trip = ((self.round_trip * 7 + took) / 8).max(self.settings.round_trip);
     }
 }

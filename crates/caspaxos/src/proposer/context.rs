@@ -61,6 +61,8 @@ pub struct Context {
     pub counts: Counts,
     /// How long a quorum takes to answer, smoothed.
     pub round_trip: Duration,
+    /// The fastest response of a quorum, which unlike `round_trip` does not grow with load.
+    pub fastest_round_trip: Option<Duration>,
     /// Acceptors that were asked, and since when they owe an answer.
     pub awaited: Vec<(AcceptorId, Instant)>,
     /// Acceptors that refused the last change for want of space.

@@ -18,6 +18,8 @@ use super::work::Phase;
 const PROMPT: Duration = Duration::from_millis(2);
 /// How long an acceptor is left out that does not answer; then it is tried again.
 const AVOIDED_FOR: Duration = Duration::from_secs(1);
+/// From this round trip on, all acceptors are asked at once, so that the nearest quorum decides.
+const DISTANT: Duration = Duration::from_millis(10);
 
 impl Context {
     /// An acceptor has answered, or it is known that it will not.
@@ -35,7 +37,8 @@ impl Context {
         let mut all = if accepts { accept } else { prepare }.acceptors.clone();
         // While they change, all of them are asked.
         let is_settled = prepare.acceptors == accept.acceptors;
-        let Some(nearest) = self.settings.nearest.as_ref().filter(|_| is_settled) else {
+        let is_near = self.fastest_round_trip.is_none_or(|fastest| fastest < DISTANT);
+        let Some(nearest) = self.settings.nearest.as_ref().filter(|_| is_settled && is_near) else {
             return (all, Vec::new());
         };
         let needed = prepare.size.max(accept.size);

@@ -1,0 +1,63 @@
+//! Responding to all copies of a batch while serving only the first.
+
+use actix_web::http::StatusCode;
+use actix_web::web::Bytes;
+use actix_web::{HttpRequest, HttpResponse};
+
+use crate::rpc::{Arrival, SESSION_HEADER, Sessions, Ticket};
+
+/// A status and a body.
+pub type Response = (StatusCode, Bytes);
+
+/// The batch may have been served.
+pub const UNANSWERED: Response =
+    (StatusCode::SERVICE_UNAVAILABLE, Bytes::from_static(b"the calls were not answered in time\n"));
+/// The batch was not served.
+const UNKNOWN: Response = (StatusCode::NOT_FOUND, Bytes::from_static(b"unknown session\n"));
+/// A larger response is not kept for copies.
+const MAX_KEPT_BYTES: usize = 256 << 10;
+
+static SESSIONS: Sessions<Response> = Sessions::new();
+
+/// Runs `process`, unless the request has a ticket that is used or unknown.
+pub async fn respond(
+    request: &HttpRequest,
+    process: impl Future<Output = Response> + 'static,
+) -> HttpResponse {
+    let path = request.match_info();
+    let (status, body) = match (!path.is_empty()).then(|| path.load()) {
+        None => process.await,
+        Some(Ok(ticket)) => process_once(ticket, process).await,
+        Some(Err(_)) => UNKNOWN,
+    };
+    let mut response = HttpResponse::build(status);
+    if status.is_success() {
+        response.content_type("application/octet-stream");
+        if request.headers().contains_key(SESSION_HEADER) {
+            response.insert_header((SESSION_HEADER, SESSIONS.open()));
+        }
+    }
+    response.body(body)
+}
+
+async fn process_once(
+    ticket: Ticket,
+    process: impl Future<Output = Response> + 'static,
+) -> Response {
+    match SESSIONS.arrive(ticket) {
+        Arrival::First(copies) => {
+            // The work must outlive this connection, which the sender may abandon for another.
+            let task = actix::spawn(async move {
+                let response = process.await;
+                copies.send_replace((response.1.len() <= MAX_KEPT_BYTES).then(|| response.clone()));
+                response
+            });
+            task.await.unwrap_or(UNANSWERED)
+        }
+        Arrival::Copy(mut first) => {
+            let response = first.wait_for(Option::is_some).await;
+            response.ok().and_then(|response| response.clone()).unwrap_or(UNANSWERED)
+        }
+        Arrival::Unknown => UNKNOWN,
+    }
+}

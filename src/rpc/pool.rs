@@ -1,0 +1,48 @@
+//! The connections to another node.
+
+use std::cell::{Cell, RefCell};
+use std::time::Duration;
+
+use super::window::MAX_BATCHES;
+use crate::client::{Bounds, http_client, tls_generation};
+
+/// How long a connection may take to be made, its name to be looked up
+/// included. It is short because a network that drops packets silently makes
+/// the system wait ever longer before it tries again; a new attempt does not.
+const CONNECT_TIMEOUT: Duration = Duration::from_millis(200);
+
+/// How long the other node may take for TLS on it: it is busy with other things too.
+const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// How long a connection is kept without a batch, which is less than the other node keeps
+/// it.
+const IDLE: Duration = Duration::from_secs(15);
+
+const BOUNDS: Bounds = Bounds {
+    connections: MAX_BATCHES,
+    connect: CONNECT_TIMEOUT,
+    handshake: HANDSHAKE_TIMEOUT,
+    idle: IDLE,
+};
+
+/// Connections made with the same certificates.
+pub struct Pool {
+    generation: Cell<Option<u64>>,
+    client: RefCell<awc::Client>,
+}
+
+impl Pool {
+    /// No connections yet.
+    pub fn new() -> Pool {
+        Pool { generation: tls_generation().into(), client: http_client(BOUNDS).into() }
+    }
+
+    /// Reconnects after a reload, so that both ends verify again. Batches in flight finish.
+    pub fn post(&self, url: &str) -> awc::ClientRequest {
+        if self.generation.get().is_some() && self.generation.get() != tls_generation() {
+            self.generation.set(tls_generation());
+            self.client.replace(http_client(BOUNDS));
+        }
+        self.client.borrow().post(url)
+    }
+}

@@ -1,0 +1,97 @@
+//! Serving a batch at most once, however many copies of it arrive.
+//!
+//! The receiver opens a session on request. The sender has one batch per session in flight and
+//! posts it, and every copy, to the path of its [`Ticket`]. A receiver that does not know the
+//! session (it restarted, evicted it, or runs an older release) responds 404 and serves nothing.
+
+use std::collections::VecDeque;
+use std::sync::{Mutex, MutexGuard};
+
+use serde::Deserialize;
+use tokio::sync::watch;
+
+/// In a request, asks for a new session; in the response, names it.
+pub const SESSION_HEADER: &str = "gryadka-session";
+/// The path of a batch with a ticket.
+pub const TICKET_PATH: &str = "/peer/v1/batch/{session}/{number}";
+/// Beyond this many sessions, the least recently used one is evicted.
+const MAX_SESSIONS: usize = 256;
+
+/// Identifies a batch.
+#[derive(Clone, Copy, Debug, Deserialize)]
+pub struct Ticket {
+    /// Drawn at random by the receiver.
+    pub session: u64,
+    /// Counts the session's batches from 1.
+    pub number: u64,
+}
+
+/// What to do with a batch that has a ticket.
+pub enum Arrival<Response> {
+    /// Serve it, and publish the response here.
+    First(watch::Sender<Option<Response>>),
+    /// Respond with what the first arrival publishes.
+    Copy(watch::Receiver<Option<Response>>),
+    /// Reject it: it may have been served before.
+    Unknown,
+}
+
+type Latest<Response> = (Ticket, watch::Receiver<Option<Response>>);
+
+/// The latest batch of each session, most recently used first.
+pub struct Sessions<Response>(Mutex<VecDeque<Latest<Response>>>);
+
+impl<Response> Sessions<Response> {
+    /// No sessions.
+    pub const fn new() -> Self {
+        Sessions(Mutex::new(VecDeque::new()))
+    }
+
+    /// Opens a session.
+    pub fn open(&self) -> u64 {
+        let (mut sessions, session) = (self.lock(), rand::random());
+        sessions.push_front((Ticket { session, number: 0 }, watch::channel(None).1));
+        sessions.truncate(MAX_SESSIONS);
+        session
+    }
+
+    /// Records that a batch has arrived.
+    pub fn arrive(&self, ticket: Ticket) -> Arrival<Response> {
+        let mut sessions = self.lock();
+        let is_current = |(latest, _): &Latest<Response>| {
+            latest.session == ticket.session && latest.number <= ticket.number
+        };
+        let Some(place) = sessions.iter().position(is_current) else { return Arrival::Unknown };
+        if sessions[place].0.number == ticket.number {
+            return Arrival::Copy(sessions[place].1.clone());
+        }
+        let (sender, receiver) = watch::channel(None);
+        sessions.remove(place);
+        sessions.push_front((ticket, receiver));
+        Arrival::First(sender)
+    }
+
+    fn lock(&self) -> MutexGuard<'_, VecDeque<Latest<Response>>> {
+        self.0.lock().expect("nothing panics while it is held")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn no_ticket_is_served_twice() {
+        let sessions = Sessions::new();
+        let session = sessions.open();
+        let arrive = |number| sessions.arrive(Ticket { session, number });
+        let (Arrival::First(first), Arrival::Copy(copy)) = (arrive(1), arrive(1)) else { panic!() };
+        first.send_replace(Some("done"));
+        assert_eq!(*copy.borrow(), Some("done"));
+        assert!(matches!([arrive(2), arrive(1)], [Arrival::First(_), Arrival::Unknown]));
+        for _ in 0..MAX_SESSIONS {
+            sessions.open();
+        }
+        assert!(matches!([arrive(2), arrive(3)], [Arrival::Unknown, Arrival::Unknown]));
+    }
+}

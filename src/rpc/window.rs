@@ -1,0 +1,78 @@
+//! How many batches a link may have in flight.
+//!
+//! Two suffice nearby, where waiting for one of them makes the next batch larger. On a distant
+//! link that wait would add up to a round trip, so more are sent, evenly spaced.
+
+use std::time::{Duration, Instant};
+
+/// The window of a nearby link.
+const NEAR_BATCHES: usize = 2;
+/// The window of a distant link.
+pub const MAX_BATCHES: usize = 16;
+/// A link is distant if no batch has returned sooner than this.
+const DISTANT: Duration = Duration::from_millis(10);
+/// How many batches a distant link sends per round trip.
+const BATCHES_PER_ROUND_TRIP: u32 = 12;
+
+/// The batches of one link.
+#[derive(Default)]
+pub struct Window {
+    in_flight: usize,
+    last_sent: Option<Instant>,
+    fastest: Option<Duration>,
+}
+
+impl Window {
+    /// How many batches have not ended.
+    pub fn in_flight(&self) -> usize {
+        self.in_flight
+    }
+
+    /// How long the next batch must wait; `None` means until another one ends.
+    pub fn wait(&self, now: Instant) -> Option<Duration> {
+        if self.in_flight < NEAR_BATCHES {
+            return Some(Duration::ZERO);
+        }
+        let fastest = self.fastest.filter(|it| *it >= DISTANT && self.in_flight < MAX_BATCHES)?;
+        Some((self.last_sent? + fastest / BATCHES_PER_ROUND_TRIP).saturating_duration_since(now))
+    }
+
+    /// A batch leaves.
+    pub fn begin(&mut self, now: Instant) {
+        self.in_flight += 1;
+        self.last_sent = Some(now);
+    }
+
+    /// A batch has ended, with its round trip if it was answered.
+    pub fn end(&mut self, round_trip: Option<Duration>) {
+        self.in_flight -= 1;
+        self.fastest = self.fastest.into_iter().chain(round_trip).min();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The waits before each batch that fits, after responses that took so many milliseconds.
+    fn waits(round_trips: &[u64]) -> Vec<u128> {
+        let (mut window, mut now, mut waits) = (Window::default(), Instant::now(), Vec::new());
+        for milliseconds in round_trips {
+            window.begin(now);
+            window.end(Some(Duration::from_millis(*milliseconds)));
+        }
+        while let Some(wait) = window.wait(now) {
+            now += wait;
+            window.begin(now);
+            waits.push(wait.as_millis());
+        }
+        waits
+    }
+
+    #[test]
+    fn distance_widens_the_window_and_load_does_not() {
+        assert_eq!(waits(&[]), [0, 0]);
+        assert_eq!(waits(&[1, 120]), [0, 0]);
+        assert_eq!(waits(&[240, 120]), [&[0; 2][..], &[10; 14]].concat());
+    }
+}
