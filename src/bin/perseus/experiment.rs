@@ -179,7 +179,8 @@ pub fn compare(one: &Path, other: &Path) -> ExitCode {
     shown(both)
 }
 
-fn shown(text: Result<String, LabError>) -> ExitCode {
+/// Prints a report, or why there is none.
+pub fn shown(text: Result<String, LabError>) -> ExitCode {
     match text.map_err(|error| error.to_string()).and_then(|text| show(&text)) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => failed(&error),

@@ -3,6 +3,7 @@
 mod check;
 mod experiment;
 mod playground;
+mod regions;
 mod suite;
 
 use std::fs::File;
@@ -52,6 +53,8 @@ enum Arguments {
     Suite(suite::Arguments),
     /// Inject faults and measure availability, latency and consistency
     Experiment(experiment::Arguments),
+    /// Measure latency with the nodes in three distant regions
+    Regions(regions::Arguments),
     /// Regenerate an experiment's report
     Report {
         /// The results directory
@@ -196,6 +199,7 @@ fn main() -> ExitCode {
         Arguments::Run(run) => run,
         Arguments::Suite(arguments) => return suite::run(arguments),
         Arguments::Experiment(arguments) => return experiment::run(arguments),
+        Arguments::Regions(arguments) => return regions::run(arguments),
         Arguments::Report { directory } => return experiment::report(&directory),
         Arguments::Compare { one, other } => return experiment::compare(&one, &other),
         Arguments::Check { file } => return check::run(&file),

@@ -132,3 +132,20 @@ fn a_silence_is_measured_as_long_as_it_is() {
         judge("ms more than the 700 that a silence lasted", silence - 700.0, 20.0);
     }
 }
+
+/// Every round trip is longer than a heartbeat interval.
+#[test]
+fn both_protocols_serve_across_regions() {
+    let directory = tempfile::tempdir().unwrap();
+    let mut perseus = Command::new(env!("CARGO_BIN_EXE_perseus"));
+    perseus.args(["regions", "--target", "caspaxos", "--target", "raft", "--duration", "1s"]);
+    perseus.args(["--round-trips", "70ms,70ms,140ms", "--out"]).arg(directory.path());
+    let output = perseus.output().unwrap();
+    assert!(output.status.success(), "{output:?}");
+    let table = String::from_utf8(output.stdout).unwrap();
+    let round_trips = |row: &str| row.split('|').nth(4)?.trim().parse::<f64>().ok();
+    // On any machine, a write takes at least one round trip.
+    assert_eq!(table.lines().filter_map(round_trips).filter(|it| *it >= 1.0).count(), 6, "{table}");
+    let plot = std::fs::read_to_string(directory.path().join("regions.svg")).unwrap();
+    assert!(plot.contains("region C"));
+}

@@ -8,7 +8,7 @@ mod fill;
 mod goals;
 mod growth;
 mod limits;
-mod picture;
+pub(crate) mod picture;
 mod soak;
 mod table;
 mod wrk;

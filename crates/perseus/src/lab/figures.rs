@@ -53,6 +53,16 @@ pub struct Latency {
     pub p999: f64,
 }
 
+impl Latency {
+    /// Of durations in nanoseconds, if there are any.
+    pub(super) fn of(mut took: Vec<u64>) -> Option<Latency> {
+        took.sort_unstable();
+        let last = took.len().checked_sub(1)?;
+        let quantile = |q: f64| took[(last as f64 * q).round() as usize] as f64 / 1e6;
+        Some(Latency { p50: quantile(0.5), p99: quantile(0.99), p999: quantile(0.999) })
+    }
+}
+
 impl Increments {
     fn within(&self, window: Window) -> &[Increment] {
         let from = self.0.partition_point(|increment| increment.at < window.from);
@@ -99,11 +109,7 @@ impl Increments {
     /// How long those took that came in a window; `None` when none did.
     pub fn latency(&self, window: Window) -> Option<Latency> {
         let took = self.within(window).iter().map(|increment| increment.at - increment.called);
-        let mut took: Vec<u64> = took.collect();
-        took.sort_unstable();
-        let last = took.len().checked_sub(1)?;
-        let quantile = |q: f64| took[(last as f64 * q).round() as usize] as f64 / 1e6;
-        Some(Latency { p50: quantile(0.5), p99: quantile(0.99), p999: quantile(0.999) })
+        Latency::of(took.collect())
     }
 
     /// How many came in each tenth of a second of a window.

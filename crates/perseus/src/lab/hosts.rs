@@ -95,6 +95,11 @@ impl Host {
         Ok(Host { address, namespace })
     }
 
+    /// Sends its packets for another host through this process's namespace.
+    pub(super) fn route_through_hub(&self, to: &Host) -> Result<(), HostError> {
+        ip(&format!("-n {} route add {} via 198.18.0.254", self.namespace, to.address))
+    }
+
     /// The command of a program that runs there.
     pub fn command(&self, program: impl AsRef<OsStr>) -> Command {
         let mut command = Command::new("ip");

@@ -7,6 +7,7 @@
 //! were right. In a [`Playground`] somebody else says what happens.
 
 mod clients;
+mod distance;
 mod experiment;
 mod fault;
 mod figures;
@@ -16,6 +17,7 @@ mod pictures;
 mod plan;
 mod playground;
 mod product;
+mod regions;
 mod results;
 mod run;
 mod site;
@@ -33,6 +35,7 @@ pub use hosts::{Direction, Host, HostError, isolated};
 pub use plan::{Plan, Victim};
 pub use playground::{Playground, tell};
 pub use product::Product;
+pub use regions::Regions;
 pub use results::{Results, Tried};
 pub use run::{NodeFigures, Run, Usage};
 pub use target::Target;

@@ -1,0 +1,73 @@
+//! Delaying the packets between hosts, TCP handshakes included.
+//!
+//! Hosts are routed to each other through this process's namespace, where a netfilter queue holds
+//! each packet for half a round trip. Traffic between this process and a host is not delayed.
+
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+use std::{fs, io, thread};
+
+use nfq::{Queue, Verdict};
+
+use super::hosts::{Host, HostError, run};
+
+/// How often the queue is polled, which bounds the error of a delay.
+const RESOLUTION: Duration = Duration::from_micros(100);
+/// How many packets may travel in one direction.
+const MAX_PACKETS: u32 = 1 << 16;
+
+/// Separates hosts by `round_trip(from, to)` for the rest of this process's life.
+pub fn separate(
+    hosts: &[Host],
+    round_trip: impl Fn(usize, usize) -> Duration,
+) -> Result<(), HostError> {
+    let failed = |error: io::Error| HostError::Failed {
+        what: "setting up a netfilter queue".into(),
+        said: error.to_string(),
+    };
+    for (setting, value) in
+        [("ip_forward", "1"), ("conf/all/send_redirects", "0"), ("conf/hub/send_redirects", "0")]
+    {
+        fs::write(format!("/proc/sys/net/ipv4/{setting}"), value).map_err(failed)?;
+    }
+    let (mut queue, mut delays) = (Queue::open().map_err(failed)?, Vec::new());
+    for (i, from) in hosts.iter().enumerate() {
+        for (j, to) in hosts.iter().enumerate().filter(|(j, _)| *j != i) {
+            let number = delays.len() as u16;
+            delays.push(round_trip(i, j) / 2);
+            queue.bind(number).map_err(failed)?;
+            queue.set_copy_range(number, 0).map_err(failed)?;
+            queue.set_queue_max_len(number, MAX_PACKETS).map_err(failed)?;
+            from.route_through_hub(to)?;
+            let (from, to) = (&from.address, &to.address);
+            let rule = format!("-A FORWARD -s {from} -d {to} -j NFQUEUE --queue-num {number}");
+            run("iptables", &rule.split(' ').collect::<Vec<_>>())?;
+        }
+    }
+    queue.set_nonblocking(true);
+    thread::spawn(move || {
+        if let Err(error) = delay_packets(queue, &delays) {
+            log::error!("packets between hosts are no longer delivered: {error}");
+        }
+    });
+    Ok(())
+}
+
+fn delay_packets(mut queue: Queue, delays: &[Duration]) -> io::Result<()> {
+    let mut held = BTreeMap::new();
+    for turn in 0_u64.. {
+        match queue.recv() {
+            Ok(mut packet) => {
+                packet.set_verdict(Verdict::Accept);
+                let due = Instant::now() + delays[usize::from(packet.get_queue_num())];
+                held.insert((due, turn), packet);
+            }
+            Err(error) if error.kind() == io::ErrorKind::WouldBlock => thread::sleep(RESOLUTION),
+            Err(error) => return Err(error),
+        }
+        while let Some(first) = held.first_entry().filter(|it| it.key().0 <= Instant::now()) {
+            queue.verdict(first.remove())?;
+        }
+    }
+    Ok(())
+}
