@@ -17,6 +17,7 @@
 mod batch;
 mod changes;
 mod command;
+mod compactor;
 mod export;
 mod hash;
 mod history;
@@ -30,6 +31,8 @@ mod reader;
 mod reclaim;
 mod response;
 mod rows;
+#[cfg(test)]
+mod tests;
 mod txn;
 mod validation;
 pub mod watch;
@@ -37,6 +40,7 @@ pub mod watch;
 pub use batch::Batch;
 pub use changes::{Changes, Observer};
 pub use command::{Command, CountDown, Import, Lease, Output, Proposal};
+pub use compactor::Compactor;
 pub use etcd_proto::Error;
 pub use export::Export;
 pub use history::History;
