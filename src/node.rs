@@ -32,7 +32,7 @@ use self::replica::start_replica;
 use self::security::Security;
 use crate::actors::{Service, end_with_broken_disk, start_load};
 use crate::chaos::Chaos;
-use crate::config::{ChaosAccess, Deployment, Serving};
+use crate::config::{ChaosAccess, Deployment, NodeOptions, Serving};
 use crate::http::PeerState;
 use crate::raft::{self, Replica};
 
@@ -52,11 +52,23 @@ pub fn run(
     deployment: Deployment,
     stop: impl Future<Output = &'static str>,
 ) -> Result<(), StartError> {
+    run_with(deployment, NodeOptions::default(), stop)
+}
+
+/// As [`run`], with options.
+pub fn run_with(
+    deployment: Deployment,
+    options: NodeOptions,
+    stop: impl Future<Output = &'static str>,
+) -> Result<(), StartError> {
     let (mut threads, Deployment { node, cluster, .. }) = (Vec::new(), &deployment);
     let (release, wire) = (env!("CARGO_PKG_VERSION"), crate::rpc::WIRE_VERSION);
     log::info!("{node}: of cluster {cluster}, release {release}, wire version {wire}");
     actix::System::new().block_on(async {
         let node = Node::start(&deployment, &mut threads).await?;
+        if let Some(v3) = node.services.iter().find_map(Service::v3) {
+            actix::spawn(v3.compact_automatically(options.auto_compaction));
+        }
         // Without systemd there is nobody to be told.
         let _ = sd_notify::notify(false, &[NotifyState::Ready]);
         node.run_until(stop).await

@@ -12,7 +12,7 @@ use structopt::clap::ErrorKind;
 use tokio::signal::unix::{SignalKind, signal};
 
 use crate::client;
-use crate::config::{Deployment, EXIT_BAD_CONFIG};
+use crate::config::{Deployment, EXIT_BAD_CONFIG, NodeOptions};
 use crate::node;
 use crate::rpc::WIRE_VERSION;
 use crate::store::STORE_FORMAT;
@@ -164,9 +164,19 @@ pub fn secure_connections() {
 /// cannot start, the process ends with a message that begins with `source`,
 /// which is where the deployment is from.
 pub fn run_node(source: impl Display, deployment: Deployment, exits_with_stdin: bool) {
+    run_node_with(source, deployment, NodeOptions::default(), exits_with_stdin);
+}
+
+/// As [`run_node`], with options.
+pub fn run_node_with(
+    source: impl Display,
+    deployment: Deployment,
+    options: NodeOptions,
+    exits_with_stdin: bool,
+) {
     end_on_panic();
     allow_descriptors();
-    if let Err(error) = node::run(deployment, told_to_stop(exits_with_stdin)) {
+    if let Err(error) = node::run_with(deployment, options, told_to_stop(exits_with_stdin)) {
         fail(EXIT_BAD_CONFIG, format!("{source}: {error}"));
     }
 }

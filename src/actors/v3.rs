@@ -1,5 +1,6 @@
 //! The etcd v3 keyspace of a Raft replica, as the services use it.
 
+mod auto_compaction;
 mod feed;
 mod leases;
 mod requests;

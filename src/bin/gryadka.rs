@@ -80,9 +80,10 @@ fn main() {
 }
 
 fn run_node(file: PathBuf, exits_with_stdin: bool) {
-    let deployment = Deployment::load(&file);
-    let deployment = deployment.unwrap_or_else(|error| process::fail(EXIT_BAD_CONFIG, error));
-    process::run_node(file.display(), deployment, exits_with_stdin);
+    let loaded = Deployment::load_with_options(&file);
+    let (deployment, options) =
+        loaded.unwrap_or_else(|error| process::fail(EXIT_BAD_CONFIG, error));
+    process::run_node_with(file.display(), deployment, options, exits_with_stdin);
 }
 
 fn run_demo(arguments: Arguments) {

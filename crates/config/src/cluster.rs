@@ -11,6 +11,7 @@ use super::deployment::{AcceptorPlace, Deployment};
 use super::error::{ConfigError, Problem};
 use super::expand::expand;
 use super::json;
+use super::options::NodeOptions;
 
 /// A cluster that fits together.
 #[derive(Debug, Clone, PartialEq)]
@@ -27,6 +28,8 @@ pub struct Cluster {
     acceptors: BTreeMap<AcceptorId, AcceptorPlace>,
     /// The node of each proposer, by the proposer's name.
     proposers: BTreeMap<String, String>,
+    /// The options of each node that has a replica.
+    options: BTreeMap<String, NodeOptions>,
 }
 
 impl Cluster {
@@ -50,12 +53,21 @@ impl Cluster {
             ProposerHome::Listener(_) => (name.clone(), name.clone()),
         };
         let proposers = file.proposers.iter().map(home).collect();
+        let document: serde_json::Value = json::parse(text)?;
+        let shared = NodeOptions::default().with(&document["raft"]);
+        let options = BTreeMap::from_iter(file.replicas.iter().map(|(name, replica)| {
+            (replica.node.clone(), shared.with(&document["replicas"][name]["settings"]))
+        }));
         let mut order: Vec<String> = file.nodes.keys().cloned().collect();
         let (deployments, redis) = expand(file)?;
         // Those that only proposers and loads speak of.
         let implied: Vec<_> = deployments.keys().filter(|name| !order.contains(name)).collect();
         order.extend(implied.into_iter().cloned());
-        Ok(Cluster { name, order, deployments, redis, acceptors, proposers })
+        Ok(Cluster { name, order, deployments, redis, acceptors, proposers, options })
+    }
+
+    pub(super) fn options(&self, node: &str) -> NodeOptions {
+        self.options.get(node).copied().unwrap_or_default()
     }
 
     /// Its name.

@@ -46,7 +46,9 @@ pub fn write_deployment(
     let mut written = Vec::new();
     for node in nodes {
         let path = out.join(format!("{node}.json"));
-        let text = serde_json::to_string_pretty(&cluster.deployments()[node])
+        let text = cluster
+            .options(node)
+            .render(&cluster.deployments()[node])
             .map_err(|error| DeployError::Write { path: path.clone(), error: error.into() })?;
         replace(&path, &format!("{text}\n"))?;
         written.push(path);

@@ -30,6 +30,7 @@
 //! writing these files.
 
 mod address;
+mod auto_compaction;
 mod chaos;
 mod check;
 mod check_cluster;
@@ -47,6 +48,7 @@ mod listen;
 mod load;
 mod names;
 mod nodes;
+mod options;
 mod original;
 mod raft;
 pub mod raftkv;
@@ -57,6 +59,7 @@ mod tests;
 mod users;
 
 pub use address::{BadUrl, HttpUrl, RedisAddress};
+pub use auto_compaction::AutoCompaction;
 pub use chaos::ChaosAccess;
 pub use check_cluster::check_together;
 pub use cluster::Cluster;
@@ -72,5 +75,6 @@ pub use legacy::OldData;
 pub use listen::Listen;
 pub use load::Described;
 pub use names::parse_acceptor_id;
+pub use options::NodeOptions;
 pub use raft::{ElectionTimes, RaftActor, RaftSettings, ReadDefault};
 pub use users::{Role, Token, User, Users};

@@ -5,6 +5,7 @@ use std::path::Path;
 use super::cluster::Cluster;
 use super::deployment::Deployment;
 use super::error::{ConfigError, Problem};
+use super::options::NodeOptions;
 use super::{json, original};
 
 /// What a configuration file describes.
@@ -34,6 +35,16 @@ impl Deployment {
     /// Reads and checks a deployment file, or the original proposer's flat one.
     pub fn load(file: &Path) -> Result<Deployment, ConfigError> {
         json::read(file).and_then(|text| Self::read(&text)).map_err(|problem| problem.in_file(file))
+    }
+
+    /// As [`Deployment::load`], with the settings that a `Deployment` does not hold.
+    pub fn load_with_options(file: &Path) -> Result<(Deployment, NodeOptions), ConfigError> {
+        let loaded = json::read(file).and_then(|text| {
+            let deployment = Self::read(&text)?;
+            let document: serde_json::Value = json::parse(&text)?;
+            Ok((deployment, NodeOptions::default().with(&document["actors"]["raft"]["settings"])))
+        });
+        loaded.map_err(|problem| problem.in_file(file))
     }
 
     pub(super) fn read(text: &[u8]) -> Result<Deployment, Problem> {

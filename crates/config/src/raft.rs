@@ -9,6 +9,7 @@ use serde::de::{Deserializer, Error};
 use serde::{Deserialize, Serialize};
 
 use super::address::HttpUrl;
+use super::auto_compaction::AutoCompaction;
 
 /// A raft replica and the members of its cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -133,6 +134,9 @@ pub(super) struct RaftSettingsFields {
     keep_entries: Option<u64>,
     keep_bytes: Option<u64>,
     v2_default: Option<ReadDefault>,
+    /// Only validated here; `NodeOptions` holds it.
+    #[serde(rename = "auto_compaction")]
+    _auto_compaction: Option<AutoCompaction>,
 }
 
 impl RaftSettingsFields {

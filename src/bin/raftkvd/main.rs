@@ -8,7 +8,7 @@ use std::num::NonZeroU16;
 use std::path::{Path, PathBuf};
 
 use gryadka::config::raftkv::{self, CommandLine};
-use gryadka::config::{EXIT_BAD_CONFIG, HttpUrl, TlsFiles};
+use gryadka::config::{AutoCompaction, EXIT_BAD_CONFIG, HttpUrl, NodeOptions, TlsFiles};
 use gryadka::ctl;
 use gryadka::node::preflight;
 use gryadka::process;
@@ -82,6 +82,13 @@ struct Arguments {
     /// bump that this data missed; with 0, indices may be reused (default: 1000000000)
     #[structopt(long, value_name = "N", requires = "force-new-cluster", parse(try_from_str = gryadka::ctl::parse_index_bump))]
     bump_index: Option<u64>,
+    /// How to read --auto-compaction-retention: periodic or revision (default: periodic)
+    #[structopt(long, value_name = "MODE")]
+    auto_compaction_mode: Option<String>,
+    /// The v3 history to keep: hours or a duration such as 30m, or a number of revisions
+    /// (default: 0, which keeps everything)
+    #[structopt(long, value_name = "AMOUNT")]
+    auto_compaction_retention: Option<String>,
     /// Log format: text or json (default: text)
     #[structopt(long, value_name = "FORMAT")]
     log_format: Option<process::LogFormat>,
@@ -107,6 +114,14 @@ struct Arguments {
 }
 
 impl Arguments {
+    fn options(&self) -> Result<NodeOptions, String> {
+        let retention = self.auto_compaction_retention.as_deref().unwrap_or("0");
+        let setting = AutoCompaction::parse(self.auto_compaction_mode.as_deref(), retention);
+        let mut options = NodeOptions::default();
+        options.auto_compaction = setting.map_err(|why| format!("auto-compaction: {why}"))?;
+        Ok(options)
+    }
+
     /// The defaults are raftexample's. They stand here because clap takes an
     /// option that lacks its value for its default.
     fn command_line(self, program: &'static str) -> CommandLine {
@@ -139,6 +154,7 @@ fn program() -> &'static str {
 fn main() {
     let arguments: Arguments = process::arguments();
     process::start_log(arguments.log_format.unwrap_or_default());
+    let options = arguments.options().unwrap_or_else(|error| process::fail(EXIT_BAD_CONFIG, error));
     let (program, cluster) = (program(), arguments.rebuild.clone());
     let is_forced = arguments.force_new_cluster && arguments.yes_i_lose;
     let bump = arguments.bump_index.unwrap_or(gryadka::kv::DEFAULT_INDEX_BUMP);
@@ -165,7 +181,7 @@ fn main() {
         // Whoever starts it again with the same command would lose what came since.
         return;
     }
-    process::run_node(program, deployment, false);
+    process::run_node_with(program, deployment, options, false);
 }
 
 #[cfg(test)]

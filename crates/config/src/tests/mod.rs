@@ -1,5 +1,6 @@
 //! Files in, values or messages out.
 
+mod auto_compaction;
 mod cluster;
 mod deployment;
 mod raft;

@@ -462,3 +462,5 @@ fn damaged(what: &str, why: String) -> StoreError {
 mod tests;
 #[cfg(test)]
 mod tree_tests;
+#[cfg(test)]
+mod v3_tests;

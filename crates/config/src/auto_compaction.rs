@@ -1,0 +1,68 @@
+//! How much v3 history a cluster keeps, in etcd's notation.
+
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+/// The history that automatic compaction keeps.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(try_from = "Fields", into = "Fields")]
+#[non_exhaustive]
+pub enum AutoCompaction {
+    /// All of it, until a client compacts.
+    #[default]
+    Off,
+    /// The changes of this long.
+    Periodic(Duration),
+    /// This many revisions.
+    Revision(u64),
+}
+
+impl AutoCompaction {
+    /// Parses etcd's `--auto-compaction-mode` (default: periodic) and `--auto-compaction-retention`.
+    pub fn parse(mode: Option<&str>, retention: &str) -> Result<Self, String> {
+        let invalid = |expected| format!("invalid retention {retention:?}; expected {expected}");
+        match (mode.unwrap_or("periodic"), retention.parse::<u64>()) {
+            ("periodic" | "revision", Ok(0)) => Ok(Self::Off),
+            ("periodic", Ok(hours)) if hours <= u32::MAX.into() => {
+                Ok(Self::Periodic(Duration::from_hours(hours)))
+            }
+            ("periodic", _) => match humantime::parse_duration(retention) {
+                Ok(Duration::ZERO) => Ok(Self::Off),
+                Ok(time) if time.as_secs() > 0 => Ok(Self::Periodic(time)),
+                _ => Err(invalid("whole hours or a duration of at least 1s, such as 30m")),
+            },
+            ("revision", count) => count.map(Self::Revision).map_err(|_| invalid("a whole number")),
+            (mode, _) => Err(format!("invalid mode {mode:?}; expected periodic or revision")),
+        }
+    }
+}
+
+#[derive(Serialize, Deserialize)]
+#[serde(deny_unknown_fields, expecting = "an object with mode and retention")]
+struct Fields {
+    mode: Option<String>,
+    retention: Value,
+}
+
+impl TryFrom<Fields> for AutoCompaction {
+    type Error = String;
+
+    fn try_from(Fields { mode, retention }: Fields) -> Result<Self, String> {
+        Self::parse(mode.as_deref(), retention.as_str().unwrap_or(&retention.to_string()))
+    }
+}
+
+impl From<AutoCompaction> for Fields {
+    fn from(setting: AutoCompaction) -> Self {
+        let (mode, retention) = match setting {
+            AutoCompaction::Off => ("periodic", 0.into()),
+            AutoCompaction::Periodic(time) => {
+                ("periodic", humantime::format_duration(time).to_string().into())
+            }
+            AutoCompaction::Revision(count) => ("revision", count.into()),
+        };
+        Fields { mode: Some(mode.into()), retention }
+    }
+}

@@ -1,0 +1,41 @@
+//! The setting, from a cluster file to each node.
+
+use std::time::Duration;
+
+use serde_json::json;
+
+use super::edited;
+use crate::AutoCompaction::{self, Off, Periodic, Revision};
+use crate::{Cluster, Deployment, write_deployment};
+
+const CLUSTER: &str = include_str!("../../../../configs/raft-cluster.json");
+
+#[test]
+fn deployed_nodes_get_their_own_setting_or_the_shared_one() {
+    let settings = |setting| Some(json!({ "auto_compaction": setting }));
+    let edits = [
+        ("/raft", settings(json!({ "retention": "1h30m" }))),
+        ("/replicas/r2/settings", settings(json!({ "mode": "revision", "retention": 9 }))),
+        ("/replicas/r3/settings", settings(json!({ "retention": 0 }))),
+    ];
+    let cluster = Cluster::read(edited(CLUSTER, &edits).as_bytes()).unwrap();
+    let out = tempfile::tempdir().unwrap();
+    let files = write_deployment(&cluster, &[], out.path()).unwrap();
+    let nodes = files.iter().map(|file| Deployment::load_with_options(file).unwrap());
+    let found =
+        nodes.filter_map(|(node, options)| node.actors.raft.map(|_| options.auto_compaction));
+    assert_eq!(Vec::from_iter(found), [Periodic(Duration::from_mins(90)), Revision(9), Off]);
+
+    let invalid = edited(CLUSTER, &[("/raft", settings(json!({ "retention": -1 })))]);
+    let message = Cluster::read(invalid.as_bytes()).unwrap_err().to_string();
+    assert!(message.starts_with("raft.auto_compaction: invalid retention"), "{message}");
+}
+
+#[test]
+fn a_bare_number_means_hours_and_nonsense_is_rejected() {
+    assert_eq!(AutoCompaction::parse(None, "2"), Ok(Periodic(Duration::from_hours(2))));
+    let huge = u64::MAX.to_string();
+    for (mode, text) in [("revision", "1h"), ("periodic", "1ms"), ("periodic", &huge), ("", "1")] {
+        assert!(AutoCompaction::parse(Some(mode), text).is_err(), "{mode} {text}");
+    }
+}

@@ -1,0 +1,34 @@
+//! Proposing compactions on a schedule.
+
+use mvcc::{Command, Compactor};
+use tokio::time::{Instant, sleep};
+
+use super::V3;
+use crate::config::AutoCompaction;
+
+impl V3 {
+    /// Compacts whenever that is due and this replica leads.
+    pub(crate) async fn compact_automatically(self, setting: AutoCompaction) {
+        let mut compactor = match setting {
+            AutoCompaction::Periodic(time) => Compactor::periodic(time),
+            AutoCompaction::Revision(count) => Compactor::by_revision(count),
+            _ => return,
+        };
+        let started = Instant::now();
+        loop {
+            let status = self.status();
+            if let Some(revision) = compactor.tick(started.elapsed(), status.revision)
+                && revision > status.compacted
+                && self.replica().leader() == Some(self.0.id)
+            {
+                match self.execute(Command::Compact(revision)).await {
+                    Ok(_) => log::info!("compacted the v3 history before revision {revision}"),
+                    Err(error) => {
+                        log::warn!("automatic compaction at revision {revision}: {error}")
+                    }
+                }
+            }
+            sleep(compactor.interval()).await;
+        }
+    }
+}
