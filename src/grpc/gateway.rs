@@ -99,7 +99,8 @@ async fn call(
             let chunks = Unsent::default().track(message)?.map(Ok::<_, Infallible>);
             response.body(SizedStream::new(length, stream::iter(chunks)))
         }
-        Reply::Stream(mut lines) => {
+        Reply::Stream(lines) => {
+            let mut lines = counted(lines);
             // An error before the first message sets the HTTP status.
             let Some(first) = lines.try_next().await? else { return Ok(response.finish()) };
             response.streaming(stream::iter([Ok(first)]).chain(lines).map(move |line| {
@@ -108,6 +109,17 @@ async fn call(
             }))
         }
     })
+}
+
+/// Counts a large line as unsent until the connection asks for the next. Unlike protobuf events,
+/// lines are not shared between watchers.
+fn counted(lines: Messages<Bytes>) -> Messages<Bytes> {
+    Box::pin(stream::try_unfold((lines, None), |(mut lines, previous)| async move {
+        drop(previous);
+        let Some(line) = lines.try_next().await? else { return Ok(None) };
+        let count = (line.len() > SMALL_BYTES).then(|| Unsent::default().count(line.len()));
+        Ok(Some((line, (lines, count.transpose()?))))
+    }))
 }
 
 /// The JSON values in a body, one after another.

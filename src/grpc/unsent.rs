@@ -23,14 +23,19 @@ pub struct Unsent {
 }
 
 impl Unsent {
-    /// Splits a response into chunks. It counts until the transport has dropped them all.
-    pub fn track(&self, mut bytes: Bytes) -> Result<impl Iterator<Item = Bytes> + use<>, Error> {
+    /// Counts a response until the result is dropped.
+    pub fn count(&self, bytes: usize) -> Result<Counted, Error> {
         if UNSENT_BYTES.load(Relaxed) >= MAX_UNSENT_BYTES {
             let why = "the request was executed, but too many large responses are in flight";
             return Err(Error::new(Code::Unavailable, why));
         }
-        UNSENT_BYTES.fetch_add(bytes.len(), Relaxed);
-        let counted = Arc::new(Counted { bytes: bytes.len(), is_waiting: self.is_waiting.clone() });
+        UNSENT_BYTES.fetch_add(bytes, Relaxed);
+        Ok(Counted { bytes, is_waiting: self.is_waiting.clone() })
+    }
+
+    /// Splits a response into chunks. It counts until the transport has dropped them all.
+    pub fn track(&self, mut bytes: Bytes) -> Result<impl Iterator<Item = Bytes> + use<>, Error> {
+        let counted = Arc::new(self.count(bytes.len())?);
         Ok(std::iter::from_fn(move || {
             let chunk = bytes.split_to(bytes.len().min(CHUNK_BYTES));
             (!chunk.is_empty()).then(|| Bytes::from_owner(Chunk(chunk, counted.clone())))
@@ -44,7 +49,7 @@ impl Unsent {
     }
 }
 
-struct Counted {
+pub struct Counted {
     bytes: usize,
     is_waiting: Arc<AtomicBool>,
 }
