@@ -19,6 +19,7 @@ mod etcd_v2;
 mod exactly_once;
 mod example;
 mod faults;
+mod grpc;
 mod hostile_clients;
 mod hostile_peers;
 mod hot_key;
