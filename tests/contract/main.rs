@@ -4,6 +4,7 @@
 mod disks;
 mod layers;
 mod openraft_suite;
+mod parsers;
 #[path = "../it/support/redis_server.rs"]
 mod redis_server;
 mod rust_api;
