@@ -64,7 +64,7 @@ impl Acceptor {
         match self.store.serve(&calls) {
             Ok(replies) => {
                 self.unreachable.end(&self.name);
-                if let Some(what) = replies.iter().find_map(refusal) {
+                if let Some(what) = replies.iter().find_map(|reply| refusal(reply, &*self.store)) {
                     self.refused.say(&format_args!("{} refuses {what}", self.name));
                 }
                 let mut replies = replies.into_iter();
@@ -108,23 +108,23 @@ impl Handler<ServeAcceptor> for Acceptor {
 
 /// What to log of a call that the acceptor refused; `None` where a refusal is part of the
 /// protocol.
-fn refusal(reply: &Reply) -> Option<String> {
+fn refusal(reply: &Reply, store: &dyn AcceptorStore) -> Option<String> {
     match reply {
         Reply::OtherCluster { held } => Some(format!(
             "a proposer of another cluster; its own is {held}: stop the node that has the data of \
              the other one"
         )),
-        Reply::Full => Some("changes: no space is left on its disk".into()),
+        Reply::Full => Some(format!("changes: {}", store.why_full())),
         Reply::TooHigh => Some("a number that nobody comes by counting; it looks made up".into()),
         _ => None,
     }
 }
 
-/// Ends the process after a write that failed: `EX_IOERR` of sysexits.
+/// Ends the process after a failed write or a corrupt read: `EX_IOERR` of sysexits.
 pub fn end_with_broken_disk(whose: impl Display, error: impl Display) -> ! {
     log::error!(
-        "{whose}: {error}. A failed write cannot be retried safely, so this process ends; check \
-         the disk and start it again"
+        "{whose}: {error}. The store can no longer be trusted, so this process exits; check \
+         the disk and restart it"
     );
     std::process::exit(74)
 }

@@ -12,6 +12,7 @@ use actix::{Message, Recipient};
 use tokio::sync::oneshot;
 
 use super::acceptor::end_with_broken_disk;
+use super::store_problems::StoreProblems;
 use crate::caspaxos::{
     AcceptorAddress, AcceptorId, Collected, Configuration, ConfigurationStep, Epoch,
     ReconfigurationError, Reply, Request,
@@ -83,15 +84,29 @@ pub struct ProposerView {
     configuration: RwLock<Configuration>,
     /// Where the acceptors of all configurations are that were in force here.
     addresses: RwLock<Vec<AcceptorAddress>>,
+    pub(super) store_problems: Arc<StoreProblems>,
 }
 
 impl ProposerView {
     /// The view of a proposer that starts with this cluster, if it was one of it
     /// before, and this configuration.
     pub fn new(cluster: Option<ClusterId>, configuration: Configuration) -> Arc<Self> {
+        Self::with_problems(cluster, configuration, Arc::default())
+    }
+
+    pub(crate) fn with_problems(
+        cluster: Option<ClusterId>,
+        configuration: Configuration,
+        store_problems: Arc<StoreProblems>,
+    ) -> Arc<Self> {
         let addresses = RwLock::new(configuration.addresses.values().cloned().collect());
         let configuration = RwLock::new(configuration);
-        Arc::new(ProposerView { cluster: OwnCluster::new(cluster), configuration, addresses })
+        Arc::new(ProposerView {
+            cluster: OwnCluster::new(cluster),
+            configuration,
+            addresses,
+            store_problems,
+        })
     }
 
     /// The cluster, once it is known.

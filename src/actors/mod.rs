@@ -23,7 +23,7 @@
 //! | `upgrade` | raises the feature level and the index floor |
 //! | `collector` | removes what acceptors hold of deleted keys |
 //! | `load` | starts the load generator that a deployment file asks for |
-//! | `admission_limit`, `permit`, `timers`, `location` | what they need |
+//! | `admission_limit`, `permit`, `timers`, `location`, `store_problems` | what they need |
 //!
 //! Nothing here is unbounded: [`Service`] admits a bounded number of commands,
 //! and each of them has at most one round under way, so every mailbox behind
@@ -43,6 +43,7 @@ mod proposer;
 mod quorum_monitor;
 mod replica;
 mod service;
+mod store_problems;
 mod subscription;
 mod timers;
 mod upgrade;
@@ -60,6 +61,7 @@ pub use proposer::{LinkTo, Preempted, Proposer};
 pub(crate) use replica::keyspace::{Feed, ReplicaKeyspace};
 pub use replica::{Replica, start_replica_storage};
 pub use service::{ChangeMembers, List, LocalView, MemberView, Permit, Service, Submit, shard_of};
+pub(crate) use store_problems::StoreProblems;
 pub(crate) use subscription::{MAX_WATCHERS, Notification, Subscription};
 pub(crate) use upgrade::Upgrader;
 pub use v3::{V3, v3_error};

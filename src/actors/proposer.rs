@@ -2,6 +2,7 @@
 //! [`Proposer`](crate::caspaxos::Proposer).
 
 mod admin;
+mod failures;
 pub(super) mod keyspace;
 mod listings;
 mod messages;
@@ -258,17 +259,8 @@ impl Proposer {
 
     /// Keys are ordered each by itself: an answer stands where its key does.
     fn answer(&self, result: Result<Outcome, Failure>) -> Result<Answer, Refusal> {
-        match (result, &self.unidentified) {
-            (Ok(outcome), _) => {
-                Ok(Answer { index: outcome.after.modified_index, outcome, position: None })
-            }
-            (Err(Failure::Failed), Some((why, _))) => Err(Refusal::Failed(why.to_string())),
-            (Err(failure), _) => {
-                let silent = self.links.iter().map(|(id, link)| (id, link.load().silence));
-                let members = silent.filter(|(id, _)| self.is_member(id));
-                Err(Refusal::from(failure).naming_silent("acceptor", members))
-            }
-        }
+        let outcome = result.map_err(|failure| self.explain(failure))?;
+        Ok(Answer { index: outcome.after.modified_index, outcome, position: None })
     }
 
     fn set_timer(&mut self, at: Duration, call_id: CallId, ctx: &mut Context<Self>) {

@@ -12,7 +12,7 @@ use super::disk::NodeDisk;
 use super::error::StartError;
 use crate::actors::{
     Acceptor, AcceptorAdmin, Collector, CollectorView, ConfigurationKeeper, LinkTo, Location,
-    Preempted, Proposer, ProposerKeyspace, ProposerView, Service, Siblings,
+    Preempted, Proposer, ProposerKeyspace, ProposerView, Service, Siblings, StoreProblems,
 };
 use crate::caspaxos::{AcceptorAddress, AcceptorId, Configuration, Settings};
 use crate::chaos::Chaos;
@@ -81,8 +81,12 @@ pub fn start_proposer(
         own,
         founding: founding.addresses,
         chaos: chaos.clone(),
+        problems: Arc::default(),
     };
-    let view = ProposerView::new(cluster, configuration);
+    if let (Some((id, _)), Some(disk)) = (&links.own, disk.opened()) {
+        links.problems.set_own(id.clone(), disk);
+    }
+    let view = ProposerView::with_problems(cluster, configuration, links.problems.clone());
     let (shards, arbiters) = start_shards(proposer, nearest, &links, &view, keeper)?;
     let submit = shards.iter().map(|shard| shard.clone().recipient()).collect();
     let service = Service::new(submit, shards[0].clone().recipient());
@@ -137,7 +141,11 @@ fn start_shards(
     let arbiters = arbiters.map_err(|error| StartError::Thread { of: of.into(), error })?;
     let mut shards = vec![start(&Arbiter::current(), view.clone(), Some(keeper))];
     for arbiter in &arbiters {
-        let view = ProposerView::new(view.cluster().get(), view.configuration());
+        let view = ProposerView::with_problems(
+            view.cluster().get(),
+            view.configuration(),
+            links.problems.clone(),
+        );
         shards.push(start(&arbiter.handle(), view, None));
     }
     for shard in &shards {
@@ -198,6 +206,7 @@ struct Links {
     /// What the deployment says goes before what others say.
     founding: BTreeMap<AcceptorId, AcceptorAddress>,
     chaos: Chaos,
+    problems: Arc<StoreProblems>,
 }
 
 impl Links {
@@ -217,7 +226,7 @@ impl Links {
             // Redis is no node, so nothing happens to what is said to it.
             (None, Some(Ok(Location::Redis { address, is_transient }))) => {
                 let store = RedisStore::new(address, &self.cluster, id, is_transient);
-                let route = match Acceptor::start_over(id, Box::new(store)) {
+                let route = match Acceptor::start_over(id, self.problems.observe(id, store)) {
                     Ok((acceptor, _)) => AcceptorRoute::Local(acceptor.recipient()),
                     Err(error) => {
                         log::error!("acceptor {id}: its thread cannot be started: {error}");

@@ -11,6 +11,11 @@ pub trait AcceptorStore: Send {
     /// the replies tell is durable (rules 3 and 4). Calls on one key
     /// within the batch see each other.
     fn serve(&mut self, calls: &[Call]) -> Result<Vec<Reply>, StoreError>;
+
+    /// The reason for the latest [`Reply::Full`].
+    fn why_full(&self) -> String {
+        "no space is left on its disk".into()
+    }
 }
 
 impl AcceptorStore for MemoryAcceptor {

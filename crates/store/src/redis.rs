@@ -57,6 +57,8 @@ pub struct RedisStore {
     names: Names,
     scripts: Scripts,
     link: Link,
+    /// What Redis replied to the latest write that it had no room for.
+    why_full: String,
 }
 
 /// The state of the connection.
@@ -87,6 +89,7 @@ impl RedisStore {
             names: Names::new(cluster, acceptor),
             scripts: Scripts::new(),
             link: Link::Idle,
+            why_full: String::new(),
         }
     }
 
@@ -188,7 +191,7 @@ impl RedisStore {
     }
 
     fn serve_on(
-        &self,
+        &mut self,
         connection: &mut Connection,
         calls: &[Call],
     ) -> Result<Vec<Reply>, StoreError> {
@@ -207,6 +210,11 @@ impl RedisStore {
             let commands = flushed.iter().map(|&at| command(&calls[at], Naming::Text));
             let again = self.durability.run(connection, commands)?;
             flushed.iter().zip(again).for_each(|(&at, answer)| answers[at] = answer);
+        }
+        if let Some(error) =
+            answers.iter().filter_map(|answer| answer.as_ref().err()).find(|error| is_full(error))
+        {
+            self.why_full = format!("{}: {error}", name(&self.address));
         }
         let reply = |(call, answer): (&Call, RedisResult<Value>)| match answer {
             Err(error) if call.request.needs_space() && is_full(&error) => Ok(Reply::Full),
@@ -253,6 +261,10 @@ impl AcceptorStore for RedisStore {
         }
         self.link = Link::Up(connection);
         Ok(replies)
+    }
+
+    fn why_full(&self) -> String {
+        self.why_full.clone()
     }
 }
 

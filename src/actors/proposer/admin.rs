@@ -56,7 +56,7 @@ impl Proposer {
         let complaints = self.unidentified.take().map(|(_, complaints)| complaints);
         let mut complaints = complaints.unwrap_or_default();
         if self.keeper.is_some() {
-            complaints.say(&format_args!("no cluster yet: {why}"));
+            complaints.say(&format_args!("no cluster yet: {}", self.explain_unidentified(&why)));
         }
         self.unidentified = Some((why, complaints));
     }
@@ -205,6 +205,7 @@ impl Handler<Describe> for Proposer {
                 "queued": load.queued,
                 "batchesUnderWay": load.batches_under_way,
                 "roundTripMs": load.round_trip.as_secs_f64() * 1000.0,
+                "problem": self.view.store_problems.current(id),
                 "silentMs": load.silence.as_secs_f64() * 1000.0,
             });
             (id.to_string(), shown)
@@ -215,7 +216,7 @@ impl Handler<Describe> for Proposer {
         // Who asked may have gone.
         let _ = answer.send(json!({
             "clusterId": self.core.cluster(),
-            "unidentified": self.unidentified.as_ref().map(|(why, _)| why.to_string()),
+            "unidentified": self.unidentified.as_ref().map(|(why, _)| self.explain_unidentified(why)),
             "ballot": self.core.last_ballot().to_string(),
             "age": self.core.age(),
             "cachedPromises": { "keys": load.cached, "bytes": load.cached_bytes },

@@ -230,7 +230,7 @@ fn damaged_registers_are_not_served() {
 
 #[test]
 fn unsafe_settings_are_refused_by_name_unless_transient() {
-    let cases: [(&[&str], &str, &str); 6] = [
+    let cases: [(&[&str], &str, &str); 7] = [
         (&["--appendonly", "no"], "appendonly is \"no\"", "config set appendonly yes"),
         (
             &["--appendfsync", "everysec"],
@@ -249,6 +249,7 @@ fn unsafe_settings_are_refused_by_name_unless_transient() {
         ),
         (&["--replicaof", "127.0.0.1 1"], "its role is \"slave\"", "replicaof no one"),
         (&["--rename-command", "CONFIG", ""], "CONFIG GET is refused", "permit CONFIG GET"),
+        (&["--rename-command", "INFO", ""], "INFO is refused", "permit INFO"),
     ];
     for (arguments, found, remedy) in cases {
         let server = RedisServer::start(arguments);
@@ -257,14 +258,15 @@ fn unsafe_settings_are_refused_by_name_unless_transient() {
             RedisStore::new(address.clone(), "demo", &"a1".into(), false).check().unwrap_err();
         assert!(matches!(error, RedisError::Unsafe { .. }), "{error:?}");
         let (message, port) = (error.to_string(), address.port.to_string());
-        for part in [found, remedy, &port, "isTransient"] {
+        for part in [found, remedy, &port] {
             assert!(message.contains(part), "{message:?} lacks {part:?}");
         }
         let mut store = RedisStore::new(address.clone(), "demo", &"a1".into(), false);
         assert!(is_unreachable(&store.serve(&[read("k")])), "{arguments:?}");
         let transient = RedisStore::new(address, "demo", &"a1".into(), true).check();
-        // One that takes no writes can promise nothing.
-        assert_eq!(transient.is_ok(), arguments[0] != "--replicaof", "{transient:?}");
+        let is_usable = !arguments.contains(&"--replicaof") && !arguments.contains(&"INFO");
+        assert_eq!(transient.is_ok(), is_usable, "{transient:?}");
+        assert_eq!(message.contains("isTransient"), is_usable, "advice must help: {message}");
     }
 }
 

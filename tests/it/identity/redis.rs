@@ -394,7 +394,7 @@ fn a_node_serves_no_other_cluster_than_it_was_of() {
     };
     let told = ["configuration.json", &*held, &*own];
     let foreign =
-        [("b1 b2 b3", &told[..]), ("a1 a2 a3", &[FOREIGN_SERVER, "b1", "no answer from"])];
+        [("b1 b2 b3", &told[..]), ("a1 a2 a3", &[FOREIGN_SERVER, "b1", "a1 is unavailable"])];
     for (names, told) in foreign {
         let list = acceptors(names);
         redis.world.edit(2, |node| node["actors"]["proposer"]["acceptors"] = list);

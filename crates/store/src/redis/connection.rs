@@ -28,10 +28,7 @@ pub enum RedisError {
     },
     /// It may forget what it acknowledges. It is refused until an operator
     /// changes that, or declares the acceptor transient.
-    #[error(
-        "{server} is unsafe: {why}; to fix it: {remedy}; \
-         or set \"isTransient\": true if losing its data is fine"
-    )]
+    #[error("{server} is unsafe: {why}; to fix it: {remedy}")]
     Unsafe {
         /// The address of the server.
         server: String,

@@ -20,6 +20,9 @@ const NEEDED: [(&str, &str, &str); 4] = [
     ("maxmemory-policy", "noeviction", "a full server would drop registers"),
 ];
 
+/// Offered only where it helps: a transient server must still be a master and permit `INFO`.
+const OR_TRANSIENT: &str = "; or set \"isTransient\": true if losing its data is fine";
+
 /// Rejects a server whose settings would let it lose data. Returns its `INFO`, which was
 /// read before the settings.
 pub fn check(connection: &mut Connection, address: &RedisAddress) -> Result<InfoDict, RedisError> {
@@ -37,7 +40,8 @@ pub fn check(connection: &mut Connection, address: &RedisAddress) -> Result<Info
                 server: name(address),
                 why: format!("{setting} is {found:?}, and with it {danger}"),
                 remedy: format!(
-                    "redis-cli {host_port} config set {setting} {needed} (and in redis.conf)"
+                    "redis-cli {host_port} config set {setting} {needed} (and in redis.conf)\
+                     {OR_TRANSIENT}"
                 ),
             });
         }
@@ -87,9 +91,13 @@ fn not_told(address: &RedisAddress, command: &str, error: &ClientError) -> Redis
     if matches!(error.code(), Some("LOADING" | "BUSY")) || wants_password(error) {
         return unreachable(address, reason(error));
     }
+    let (consequence, alternative) = match command {
+        "INFO" => ("restarts cannot be detected", " (ACL SETUSER NAME +info)"),
+        _ => ("durability cannot be verified", OR_TRANSIENT),
+    };
     RedisError::Unsafe {
         server: name(address),
-        why: format!("{command} is refused ({error}), so durability cannot be verified"),
-        remedy: format!("permit {command} to the acceptor's user"),
+        why: format!("{command} is refused ({error}), so {consequence}"),
+        remedy: format!("permit {command} to the acceptor's user{alternative}"),
     }
 }

@@ -1,0 +1,58 @@
+//! Turns a failed command into a message that names the acceptors at fault.
+
+use super::Proposer;
+use crate::caspaxos::{AcceptorId, Failure, Unidentified};
+use crate::kv::Refusal;
+
+impl Proposer {
+    pub(super) fn explain(&self, failure: Failure) -> Refusal {
+        match (&failure, &self.unidentified) {
+            (Failure::Failed, Some((why, _))) => Refusal::Failed(self.explain_unidentified(why)),
+            (Failure::Full(full), _) => {
+                Refusal::Full(self.with_reasons(full, |rest| Failure::Full(rest).to_string()))
+            }
+            (Failure::Failed, None) => self.explain_no_quorum(&failure, Refusal::Failed),
+            (Failure::Unknown, _) => self.explain_no_quorum(&failure, Refusal::Unknown),
+        }
+    }
+
+    pub(super) fn explain_unidentified(&self, why: &Unidentified) -> String {
+        match why {
+            Unidentified::Silent(silent) => {
+                self.with_reasons(silent, |rest| Unidentified::Silent(rest).to_string())
+            }
+            _ => why.to_string(),
+        }
+    }
+
+    fn explain_no_quorum(&self, failure: &Failure, refusal: fn(String) -> Refusal) -> Refusal {
+        let (mut parts, mut others) = (vec![failure.to_string()], Vec::new());
+        for (id, link) in self.links.iter().filter(|(id, _)| self.is_member(id)) {
+            match self.store_reason(id) {
+                Some(reason) => parts.push(reason),
+                None => others.push((id, link.load().silence)),
+            }
+        }
+        refusal(parts.join("; ")).naming_silent("acceptor", others)
+    }
+
+    /// Each store's own reason, and a `generic` message for those that gave none.
+    fn with_reasons(&self, ids: &[AcceptorId], generic: fn(Vec<AcceptorId>) -> String) -> String {
+        let (mut parts, mut rest) = (Vec::new(), Vec::new());
+        for id in ids {
+            match self.store_reason(id) {
+                Some(reason) => parts.push(reason),
+                None => rest.push(id.clone()),
+            }
+        }
+        if !rest.is_empty() || parts.is_empty() {
+            parts.push(generic(rest));
+        }
+        parts.join("; ")
+    }
+
+    fn store_reason(&self, id: &AcceptorId) -> Option<String> {
+        let reason = self.view.store_problems.reason(id)?;
+        Some(format!("acceptor {id} is unavailable: {reason}"))
+    }
+}

@@ -1,0 +1,100 @@
+//! Why the stores that this node drives are not serving.
+//!
+//! The protocol sees only a missing reply or [`Reply::Full`]. Clients and operators need the
+//! store's own reason, such as Redis's `OOM`.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::time::{Duration, Instant};
+
+use crate::caspaxos::{AcceptorId, Call, Reply};
+use crate::store::{AcceptorStore, Disk, StoreError};
+
+/// How long a rejected write is reported if no other write follows to confirm or refute it.
+const REJECTION_LIFETIME: Duration = Duration::from_secs(60);
+
+/// Shared by all shards of a proposer.
+#[derive(Default)]
+pub(crate) struct StoreProblems {
+    own: OnceLock<(AcceptorId, Disk)>,
+    observed: Mutex<BTreeMap<AcceptorId, Problems>>,
+}
+
+#[derive(Default)]
+struct Problems {
+    error: Option<String>,
+    rejected_write: Option<(Instant, String)>,
+}
+
+impl StoreProblems {
+    /// Registers the acceptor that is embedded in this node.
+    pub fn set_own(&self, id: AcceptorId, disk: Disk) {
+        self.own.get_or_init(|| (id, disk));
+    }
+
+    /// Wraps an external store so that its failures are recorded here.
+    pub fn observe(
+        self: &Arc<Self>,
+        id: &AcceptorId,
+        store: impl AcceptorStore + 'static,
+    ) -> Box<dyn AcceptorStore> {
+        Box::new(ObservedStore { id: id.clone(), store, problems: self.clone() })
+    }
+
+    /// The reason that an external store gave for its current failure.
+    pub fn reason(&self, id: &AcceptorId) -> Option<String> {
+        let observed = self.lock();
+        let Problems { error, rejected_write } = observed.get(id)?;
+        let recent = rejected_write.as_ref().filter(|(at, _)| at.elapsed() < REJECTION_LIFETIME);
+        error.as_ref().or(recent.map(|(_, why)| why)).cloned()
+    }
+
+    /// Like [`Self::reason`], and also covers the embedded acceptor.
+    pub fn current(&self, id: &AcceptorId) -> Option<String> {
+        match self.own.get() {
+            Some((own, disk)) if own == id => disk.is_full().then(|| "its disk is full".into()),
+            _ => self.reason(id),
+        }
+    }
+
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<AcceptorId, Problems>> {
+        self.observed.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+struct ObservedStore<S> {
+    id: AcceptorId,
+    store: S,
+    problems: Arc<StoreProblems>,
+}
+
+impl<S: AcceptorStore> AcceptorStore for ObservedStore<S> {
+    fn serve(&mut self, calls: &[Call]) -> Result<Vec<Reply>, StoreError> {
+        let result = self.store.serve(calls);
+        let mut observed = self.problems.lock();
+        let problems = observed.entry(self.id.clone()).or_default();
+        problems.error = result.as_ref().err().map(ToString::to_string);
+        let replies = result.as_deref().unwrap_or_default();
+        if replies.contains(&Reply::Full) {
+            problems.rejected_write = Some((Instant::now(), self.why_full()));
+        } else if calls
+            .iter()
+            .zip(replies)
+            .any(|(call, reply)| call.request.needs_space() && *reply == Reply::Accepted)
+        {
+            problems.rejected_write = None;
+        }
+        result
+    }
+
+    fn why_full(&self) -> String {
+        self.store.why_full()
+    }
+}
+
+/// The store may be replaced by one that is not observed.
+impl<S> Drop for ObservedStore<S> {
+    fn drop(&mut self) {
+        self.problems.lock().remove(&self.id);
+    }
+}
