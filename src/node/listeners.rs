@@ -7,7 +7,7 @@ use std::net::SocketAddr;
 use std::rc::Rc;
 use std::time::Duration;
 
-use actix_http::{ConnectionType, HttpService};
+use actix_http::HttpService;
 use actix_service::map_config;
 use actix_web::dev::{AppConfig, Service, ServiceFactory};
 use actix_web::{App, web};
@@ -167,7 +167,7 @@ fn serve(
             let v3 = v3.as_ref().filter(|_| gateway::path(request.head()).is_some());
             let (access, metrics) = if v3.is_none() { (&access, &metrics) } else { (&None, &None) };
             let measured = metrics.as_ref().map(|metrics| metrics.begin(request.head()));
-            let (version, offers_upgrade) = (request.version(), request.head().upgrade());
+            let persistence = http::Persistence::of(request.head());
             let checked = Connections::check(request.request())
                 .and_then(|()| guard.check(request.head()))
                 .and_then(|()| access.as_ref().map_or(Ok(()), |access| access.check(&request)));
@@ -184,18 +184,10 @@ fn serve(
             };
             answer.map(move |mut answer| {
                 if let (Ok(answer), Some(measured)) = (&answer, measured) {
-                    measured.end(answer.status());
+                    measured.finish(answer.response());
                 }
-                let head = answer.as_mut().ok().map(|answer| answer.response_mut().head_mut());
-                let is_last = head.is_none_or(|head| {
-                    // It was used before, perhaps for a client of HTTP/1.0.
-                    head.version = version;
-                    // The HTTP server closes the connection behind an answer to who
-                    // offers to change the protocol; it must say so.
-                    if offers_upgrade || activity.leaves_body() {
-                        head.set_connection_type(ConnectionType::Close);
-                    }
-                    head.connection_type() == ConnectionType::Close
+                let is_last = answer.as_mut().ok().is_none_or(|answer| {
+                    persistence.apply(answer.response_mut(), activity.leaves_body())
                 });
                 activity.end(is_last);
                 answer

@@ -14,12 +14,13 @@ use serde_json::json;
 use serde_json::value::RawValue;
 
 use crate::http::connection::sending::Sending;
+use crate::http::outcome::Outcome;
 use crate::http::request::body::MAX_JSON_BYTES;
 use crate::http::request::idempotency::request_id;
 use crate::http::request::{body, write_options};
 use crate::http::{ApiError, ClientState};
 use crate::kv::Refusal;
-use crate::kv::{Command, Record, Submission, VersionedJson};
+use crate::kv::{Command, Record, Submission, Verdict, VersionedJson};
 
 /// The largest body of `POST /register-change`; a function's text is refused anyway.
 const MAX_FUNCTION_BYTES: usize = 64 << 10;
@@ -54,7 +55,14 @@ pub(crate) fn refuse(
     code: &str,
     message: impl std::fmt::Display,
 ) -> HttpResponse {
-    HttpResponse::build(status).json(json!({ "code": code, "message": message.to_string() }))
+    let outcome = match code {
+        "CommitError" => Outcome::Unknown,
+        "PrepareError" | "ConcurrentRequestError" => Outcome::Failed,
+        "UnknownChangeFunction" => Outcome::Refused,
+        _ => status.into(),
+    };
+    let body = json!({ "code": code, "message": message.to_string() });
+    outcome.attach(HttpResponse::build(status).json(body))
 }
 
 /// What [`refuse`] is to say.
@@ -96,14 +104,19 @@ pub async fn change(
             return Ok(refuse(StatusCode::NOT_FOUND, "UnknownChangeFunction", why));
         }
     };
-    let answered = state.service.submit(key, submission).await.and_then(|answer| {
+    let result = state.service.submit(key, submission).await;
+    let is_done = result.as_ref().is_ok_and(|answer| answer.outcome.verdict == Verdict::Done);
+    let answered = result.and_then(|answer| {
         let absent = if change.name == "id" { "null" } else { VersionedJson::ABSENT };
         let value = render(&answer.outcome.after, absent);
         let body = format!(r#"{{"value":{value}}}"#).into();
         if change.name == "write" { Sending::of_change(body) } else { Sending::new(body) }
     });
     match answered {
-        Ok(body) => Ok(HttpResponse::Ok().content_type("application/json").body(body)),
+        Ok(body) => {
+            let response = HttpResponse::Ok().content_type("application/json").body(body);
+            Ok(if is_done { response } else { Outcome::Precondition.attach(response) })
+        }
         // The original answers 400 to all three; its clients tell them by the code.
         Err(Refusal::Failed(why) | Refusal::Full(why)) => {
             Ok(refuse(StatusCode::BAD_REQUEST, "PrepareError", why))

@@ -9,6 +9,7 @@ use super::indices::Indices;
 use super::v2_json::{self, line};
 use crate::http::ApiError;
 use crate::http::connection::sending::Sending;
+use crate::http::outcome::Outcome;
 use crate::identity::OwnCluster;
 use crate::kv::Refusal;
 use crate::kv::v2::{Action, Cursor, Error, ErrorCode, Event, Failure, Indexed, Node};
@@ -171,7 +172,8 @@ impl Answerer {
             }
             EtcdError::RootIsReadOnly => (HttpResponse::BadRequest(), 107, "/".into(), none, None),
             EtcdError::Rejected(error) => {
-                let response = HttpResponse::build(status(error.code));
+                let mut response = HttpResponse::build(status(error.code));
+                response.extensions_mut().insert(Outcome::Precondition);
                 (response, error.code as u16, error.cause.clone(), error.into(), None)
             }
             EtcdError::Unsupported { allowed, cause } => {

@@ -2,6 +2,7 @@
 
 pub mod activity;
 pub mod connections;
+pub mod persistence;
 pub mod portions;
 pub mod sending;
 pub mod turns;

@@ -4,6 +4,7 @@
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
+use actix_web::HttpResponse;
 use actix_web::dev::RequestHead;
 use actix_web::http::header::HeaderValue;
 use actix_web::http::{StatusCode, Uri};
@@ -12,6 +13,7 @@ use prometheus::proto::MetricFamily;
 use prometheus::{Histogram, HistogramOpts, HistogramVec, IntGauge, Registry, exponential_buckets};
 
 use super::operations::Operations;
+use crate::http::outcome::Outcome;
 use crate::http::request::idempotency;
 use crate::rpc::RepeatedWarning;
 use crate::store::{Disk, Work};
@@ -114,6 +116,12 @@ impl Metrics {
         [self.registry.gather(), prometheus::gather()].concat()
     }
 
+    /// The value of a gauge without labels, wherever it was registered.
+    pub(super) fn gauge(&self, name: &str) -> Option<f64> {
+        let family = self.gather().into_iter().find(|family| family.name() == name)?;
+        Some(family.get_metric().first()?.get_gauge().get_value())
+    }
+
     /// How many connections of clients are open.
     pub fn connections(&self) -> IntGauge {
         self.connections.clone()
@@ -138,7 +146,16 @@ impl Metrics {
 impl Measured {
     /// It was answered.
     pub fn end(self, status: StatusCode) {
-        let labels = [self.api, self.method, outcome(status)];
+        self.record(status, status.into());
+    }
+
+    /// Like [`Self::end`], with the outcome that the handler has attached.
+    pub(crate) fn finish(self, response: &HttpResponse) {
+        self.record(response.status(), Outcome::of(response));
+    }
+
+    fn record(self, status: StatusCode, outcome: Outcome) {
+        let labels = [self.api, self.method, outcome.label()];
         let took = self.began.elapsed();
         self.metrics.requests.with_label_values(&labels).observe(took.as_secs_f64());
         // Who asks how a node is may have to wait for that.
@@ -166,18 +183,5 @@ fn api_of(path: &str) -> &'static str {
         "/configuration" | "/metrics" | "/health" | "/readyz" | "/livez" | "/version" => "admin",
         path if path == "/v2" || path.starts_with("/v2/") => "v2",
         _ => "raw",
-    }
-}
-
-/// What a status says of the request: whether it was done.
-fn outcome(status: StatusCode) -> &'static str {
-    match status {
-        StatusCode::GATEWAY_TIMEOUT => "unknown",
-        StatusCode::NOT_FOUND | StatusCode::CONFLICT | StatusCode::PRECONDITION_FAILED => {
-            "precondition"
-        }
-        status if status.is_server_error() => "failed",
-        status if status.is_client_error() => "refused",
-        _ => "done",
     }
 }
