@@ -1,41 +1,58 @@
 # Alerts for gryadka clusters. List this file under rule_files in prometheus.yml.
+# They apply to jobs named gryadka*, one per cluster, scraped at least once a minute.
 groups:
   - name: gryadka
     rules:
       - alert: GryadkaNodeDown
-        expr: up{job="gryadka"} == 0
+        expr: up{job=~"gryadka.*"} == 0
         for: 30s
         annotations:
           summary: "{{ $labels.instance }} is unreachable"
       - alert: GryadkaNoLeader
-        expr: etcd_server_has_leader == 0
+        expr: etcd_server_has_leader{job=~"gryadka.*"} == 0
         for: 10s
         annotations:
           summary: "{{ $labels.instance }} has no leader and cannot serve writes or linearizable reads"
+      - alert: GryadkaNoQuorum
+        expr: gryadka_fault_tolerance{job=~"gryadka.*"} < 0
+        for: 1m
+        annotations:
+          summary: "{{ $labels.instance }} has no quorum"
+      - alert: GryadkaNoFaultTolerance
+        # A cluster of one node is not expected to have any.
+        expr: min by (job) (gryadka_fault_tolerance{job=~"gryadka.*"} >= 0) == 0 and count by (job) (up{job=~"gryadka.*"}) > 1
+        for: 5m
+        annotations:
+          summary: "{{ $labels.job }}: the next failure stops the cluster"
+      - alert: GryadkaMemberNotServing
+        expr: min by (job, member) (gryadka_member_serving{job=~"gryadka.*"} and on (job, instance) gryadka_fault_tolerance{job=~"gryadka.*"} >= 0) == 0
+        for: 2m
+        annotations:
+          summary: "{{ $labels.job }}: member {{ $labels.member }} is not serving; see gryadkactl status"
       - alert: GryadkaAcceptorSilent
-        expr: max by (acceptor) (gryadka_acceptor_silent_seconds) > 30
+        expr: max by (job, acceptor) (gryadka_acceptor_silent_seconds{job=~"gryadka.*"}) > 30
         annotations:
           summary: "acceptor {{ $labels.acceptor }} has not responded for 30 s"
       - alert: GryadkaUnknownOutcomes
-        expr: sum by (instance) (rate(gryadka_request_duration_seconds_count{outcome=~"unknown|failed"}[1m])) > 0
-        for: 1m
+        expr: sum by (job, instance) (rate(gryadka_request_duration_seconds_count{job=~"gryadka.*",outcome=~"unknown|failed"}[3m])) > 0
+        for: 4m
         annotations:
           summary: "{{ $labels.instance }} has requests that fail or time out waiting for a quorum"
       - alert: GryadkaDiskFull
-        expr: gryadka_disk_full == 1
+        expr: gryadka_disk_full{job=~"gryadka.*"} == 1
         annotations:
           summary: "{{ $labels.instance }} is rejecting writes: its disk is full"
       - alert: GryadkaSlowDisk
-        expr: histogram_quantile(0.99, sum by (instance, le) (rate(etcd_disk_wal_fsync_duration_seconds_bucket[5m]))) > 0.1
+        expr: histogram_quantile(0.99, sum by (job, instance, le) (rate(etcd_disk_wal_fsync_duration_seconds_bucket{job=~"gryadka.*"}[5m]))) > 0.1
         for: 5m
         annotations:
           summary: "{{ $labels.instance }}: p99 fsync latency exceeds 100 ms"
       - alert: GryadkaCertificateEnds
-        expr: gryadka_certificate_end_timestamp_seconds - time() < 14 * 86400
+        expr: gryadka_certificate_end_timestamp_seconds{job=~"gryadka.*"} - time() < 14 * 86400
         annotations:
           summary: "{{ $labels.instance }}: the certificate expires in less than two weeks"
       - alert: GryadkaChaosInForce
-        expr: gryadka_chaos_in_force == 1
+        expr: gryadka_chaos_in_force{job=~"gryadka.*"} == 1
         for: 1h
         annotations:
           summary: "{{ $labels.instance }} has had fault injection active for an hour"

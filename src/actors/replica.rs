@@ -151,7 +151,7 @@ impl LocalView for Replica {
     }
 
     fn members(&self) -> Vec<MemberView> {
-        let leader = self.0.leader();
+        let leader = self.0.leader().filter(|_| self.0.hears_leader());
         let members = self.0.state().members();
         let voters: Vec<u64> = members.membership.voter_ids().collect();
         let view = |(id, member): (&u64, &raft::Member)| {
@@ -187,7 +187,8 @@ impl LocalView for Replica {
     }
 
     fn describe(&self) -> Value {
-        let (metrics, leader) = (self.0.metrics(), self.0.leader());
+        let (metrics, leader) =
+            (self.0.metrics(), self.0.leader().filter(|_| self.0.hears_leader()));
         // A leader that no quorum hears has stepped down, whatever openraft calls it.
         let role = match metrics.state.is_leader() && leader != Some(metrics.id) {
             true => "follower".into(),
@@ -233,6 +234,9 @@ impl LocalView for Replica {
             },
             "changes": summary.applied.changes,
             "voters": voters,
+            "voterSets": metrics.membership_config.membership().get_joint_config(),
+            "isConfirmed": self.0.takes_part(),
+            "fullMembers": self.0.full_members(),
             "learners": learners,
             "retired": summary.members.retired,
             "replication": replication,

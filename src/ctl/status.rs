@@ -1,5 +1,7 @@
 //! How the nodes of a cluster are.
 
+mod summary;
+
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::{Duration, Instant};
@@ -35,6 +37,7 @@ pub async fn show_status(
     loop {
         let mut statuses = join_all(nodes.iter().map(|node| status(node))).await;
         note_acceptors(&nodes, &mut statuses).await;
+        summary::note_copies(&nodes, &mut statuses);
         let is_away = |status: &&Value| status["ready"] == false;
         let waits_for: Vec<&str> =
             statuses.iter().filter(is_away).filter_map(|status| status["node"].as_str()).collect();
@@ -45,7 +48,10 @@ pub async fn show_status(
         let mismatch = cluster_mismatch(&statuses);
         let mut lines = match format {
             Format::Json => vec![serde_json::to_string_pretty(&statuses).expect("plain values")],
-            Format::Table => [aligned(&table(&statuses)), troubles(&statuses)].concat(),
+            Format::Table => {
+                [aligned(&table(&statuses)), troubles(&statuses), summary::lines(&statuses)]
+                    .concat()
+            }
         };
         if let Some(pause) = watch {
             lines.extend(mismatch.filter(|_| matches!(format, Format::Table)));
@@ -155,7 +161,7 @@ async fn status(node: &Deployment) -> Value {
         Ok(health) => shown["chaos"] = health["chaos"].clone(),
         Err(error) => shown["reason"] = error.to_string().into(),
     }
-    for field in ["role", "leaderName", "term", "uptimeSeconds"] {
+    for field in ["role", "leaderName", "term", "uptimeSeconds", "redundancy", "v3"] {
         shown[field] = told[field].clone();
     }
     shown["appliedIndex"] = told["log"]["appliedIndex"].clone();
@@ -165,7 +171,9 @@ async fn status(node: &Deployment) -> Value {
         let seconds = seconds.as_f64().filter(|seconds| *seconds >= SILENT.as_secs_f64())?;
         Some(format!("{who} has not answered it for {seconds:.1} s"))
     });
-    shown["troubles"] = refused.into_iter().chain(silent).collect::<Vec<String>>().into();
+    let full = (told["disk"]["isFull"] == true).then(|| "its disk is full".to_owned());
+    shown["troubles"] =
+        refused.into_iter().chain(full).chain(silent).collect::<Vec<String>>().into();
     shown
 }
 

@@ -6,6 +6,7 @@ use std::time::Duration;
 use actix_web::{HttpResponse, web};
 use serde_json::{Map, Value, json};
 
+use super::redundancy::Redundancy;
 use crate::actors::MemberView;
 use crate::http::admin::configuration;
 use crate::http::field_aliases;
@@ -16,6 +17,9 @@ use crate::store::Usage;
 /// What is not shown among all: it reads all keys.
 const LOG: &str = "log";
 
+/// Measured only on request, because it may wait for other nodes.
+const REDUNDANCY: &str = "redundancy";
+
 /// How many pairs `log` shows, and how many bytes of values, at most.
 const MAX_PAIRS: usize = 1000;
 const MAX_PAIRS_BYTES: usize = 2 << 20;
@@ -24,7 +28,14 @@ const NO_REPLICA: &str = "no replica runs on this node";
 
 /// `GET /debug`: everything, but for the stored pairs.
 pub async fn all(state: web::Data<ClientState>) -> HttpResponse {
-    HttpResponse::Ok().json(variables(&state).await)
+    HttpResponse::Ok().json(with_redundancy(&state).await)
+}
+
+pub(super) async fn with_redundancy(state: &ClientState) -> Map<String, Value> {
+    let redundancy = Redundancy::measure(state).await;
+    let mut all = variables(state).await;
+    all.insert(REDUNDANCY.into(), json!(redundancy));
+    all
 }
 
 /// `GET /debug/{variable}`: one thing.
@@ -32,6 +43,9 @@ pub async fn one(
     variable: web::Path<String>,
     state: web::Data<ClientState>,
 ) -> Result<HttpResponse, ApiError> {
+    if *variable == REDUNDANCY {
+        return Ok(HttpResponse::Ok().json(Redundancy::measure(&state).await));
+    }
     let mut variables = variables(&state).await;
     if *variable == LOG {
         return Ok(HttpResponse::Ok().json(log(&state, variables.remove(LOG)).await));
@@ -39,7 +53,7 @@ pub async fn one(
     match variables.remove(variable.as_str()) {
         Some(value) => Ok(HttpResponse::Ok().json(value)),
         None => {
-            variables.entry(LOG).or_insert(Value::Null);
+            variables.extend([LOG, REDUNDANCY].map(|name| (name.into(), Value::Null)));
             let names: Vec<&str> = variables.keys().map(String::as_str).collect();
             let (variable, names) = (variable.into_inner(), names.join(", "));
             Err(ApiError::NotFound(format!("there is no {variable:?} here; there are {names}")))
@@ -100,6 +114,9 @@ pub(crate) async fn variables(state: &ClientState) -> Map<String, Value> {
             "segments": segments, "writtenBytes": written_bytes, "liveBytes": live_bytes, "isFull": is_full,
         }));
     }
+    if let Some(v3) = state.service.v3() {
+        all.insert("v3".into(), describe_v3(&v3.status(), state));
+    }
     if let Ok(Some((matrix, _))) = state.chaos.matrix() {
         all.insert("conn_mat".into(), json!(matrix.drop));
         all.insert("delay_mat".into(), json!(matrix.delay));
@@ -124,6 +141,21 @@ pub(crate) async fn variables(state: &ClientState) -> Map<String, Value> {
     let silence = silence(&all);
     all.insert("silentSeconds".into(), silence.into());
     all
+}
+
+fn describe_v3(status: &mvcc::Status, state: &ClientState) -> Value {
+    json!({
+        "revision": status.revision,
+        "compactedRevision": status.compacted.max(0),
+        "keys": status.keys,
+        "versions": status.versions,
+        "leases": status.leases,
+        "expiredLeases": status.expired_leases,
+        "puts": status.puts,
+        "deletes": status.deletes,
+        "txns": status.txns,
+        "watchers": state.metrics.gauge("gryadka_v3_watchers").unwrap_or_default() as u64,
+    })
 }
 
 /// How long the process has used a processor. The crate for figures tells whole seconds.

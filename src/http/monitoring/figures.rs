@@ -22,7 +22,7 @@ use crate::http::ClientState;
 /// `GET /metrics`.
 pub async fn all(state: web::Data<ClientState>) -> HttpResponse {
     let mut families = state.metrics.gather();
-    let description = complete(debug::variables(&state).await);
+    let description = complete(debug::with_redundancy(&state).await);
     families.extend(FIGURES.iter().filter_map(|figure| figure.read(&description)));
     families.sort_by(|one, other| one.name().cmp(other.name()));
     match TextEncoder::new().encode_to_string(&families) {
@@ -149,6 +149,8 @@ const ACCEPTOR: &[&str] = &["shard", "acceptor"];
 const FIGURES: &[Figure] = &[
     figure(Kind::Gauge, "gryadka_build_info", "build/*/*/*", &["node", "version", "protocol"], "Node name, version and replication protocol."),
     figure(Kind::Counter, "gryadka_processor_seconds_total", "processorSeconds", &[], "CPU time used by the process, with microsecond precision."),
+    figure(Kind::Gauge, "gryadka_fault_tolerance", "redundancy/faultTolerance", &[], "Further member failures that the cluster tolerates, as seen from this node; negative without a quorum."),
+    figure(Kind::Gauge, "gryadka_member_serving", "redundancy/members/*/serving", &["member"], "1 if an acceptor or voter is reachable, has its data and is not known to be full."),
     figure(Kind::Gauge, "gryadka_killed", "killed", &[], "1 if fault injection is simulating a crash of this node."),
     figure(Kind::Gauge, "gryadka_chaos_in_force", "chaosInForce", &[], "1 if fault injection is active."),
     figure(Kind::Gauge, "gryadka_commands_under_way", "underWay/commands", &[], "Commands in flight."),
@@ -186,7 +188,7 @@ const FIGURES: &[Figure] = &[
     figure(Kind::Gauge, "gryadka_deleted_keys", "collector/backlog", &[], "Tombstones awaiting garbage collection."),
     figure(Kind::Gauge, "gryadka_deleted_keys_oldest_seconds", "collector/oldestSeconds", &[], "Time since the collector first saw the oldest remaining tombstone."),
     // Raft.
-    figure(Kind::Gauge, "etcd_server_has_leader", "hasLeader", &[], "1 if this replica knows a leader."),
+    figure(Kind::Gauge, "etcd_server_has_leader", "hasLeader", &[], "1 if this replica leads or has recently heard from a leader."),
     figure(Kind::Gauge, "etcd_server_is_leader", "isLeader", &[], "1 if this replica is the leader."),
     figure(Kind::Counter, "etcd_server_leader_changes_seen_total", "leaderChanges", &[], "Leader changes seen by this replica."),
     figure(Kind::Counter, "etcd_server_proposals_committed_total", "log/commitIndex", &[], "Index of the last committed Raft log entry."),
@@ -196,4 +198,14 @@ const FIGURES: &[Figure] = &[
     figure(Kind::Gauge, "gryadka_raft_match_index", "replication/*/matchIndex", &["replica"], "Highest log index known to be on a replica; reported by the leader only."),
     figure(Kind::Time, "gryadka_replica_round_trip_seconds", "contacts/*/roundTripMs", &["replica"], "Latest round-trip time to another replica."),
     figure(Kind::Time, "gryadka_replica_silent_seconds", "contacts/*/silentMs", &["replica"], "Time spent waiting for a response from another replica."),
+    // etcd v3.
+    figure(Kind::Gauge, "etcd_debugging_mvcc_current_revision", "v3/revision", &[], "Current v3 revision."),
+    figure(Kind::Gauge, "etcd_debugging_mvcc_compact_revision", "v3/compactedRevision", &[], "Revision of the last v3 compaction; 0 if there was none."),
+    figure(Kind::Gauge, "gryadka_v3_keys", "v3/keys", &[], "Live v3 keys."),
+    figure(Kind::Gauge, "gryadka_v3_versions", "v3/versions", &[], "Stored versions of v3 keys, including history and tombstones."),
+    figure(Kind::Gauge, "gryadka_v3_leases", "v3/leases", &[], "Active v3 leases."),
+    figure(Kind::Counter, "etcd_debugging_server_lease_expired_total", "v3/expiredLeases", &[], "Expired v3 leases."),
+    figure(Kind::Counter, "etcd_mvcc_put_total", "v3/puts", &[], "v3 puts applied by this replica."),
+    figure(Kind::Counter, "etcd_mvcc_delete_total", "v3/deletes", &[], "v3 range deletions applied by this replica."),
+    figure(Kind::Counter, "etcd_mvcc_txn_total", "v3/txns", &[], "v3 transactions applied by this replica."),
 ];

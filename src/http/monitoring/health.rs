@@ -5,9 +5,9 @@ use std::time::Duration;
 use actix_web::{HttpRequest, HttpResponse, web};
 use serde_json::{Value, json};
 
-use super::debug;
+use super::redundancy::Redundancy;
 use crate::http::ClientState;
-use crate::kv::{Command, Key, Refusal, SILENT};
+use crate::kv::{Command, Key, Refusal};
 use crate::store::Disk;
 
 /// How long a quorum may take to answer a health check.
@@ -51,13 +51,14 @@ async fn checks(checked: Result<(), Refusal>, state: &ClientState) -> HttpRespon
     if state.chaos.is_in_force() {
         lines.push("[-]chaos in force: messages are dropped or delayed on purpose".into());
     }
-    let told = debug::variables(state).await;
-    for (who, seconds) in told["silentSeconds"].as_object().into_iter().flatten() {
-        let seconds = seconds.as_f64().unwrap_or_default();
-        lines.push(match seconds < SILENT.as_secs_f64() {
-            true => format!("[+]{who} ok"),
-            false => format!("[-]{who} silent for {seconds:.1} s"),
-        });
+    if let Some(Redundancy { kind, members, fault_tolerance }) = Redundancy::measure(state).await {
+        lines.extend(members.iter().map(|(id, member)| match &member.problem {
+            None => format!("[+]{kind} {id} ok"),
+            Some(silence) if silence.starts_with("silent") => format!("[-]{kind} {id} {silence}"),
+            Some(problem) => format!("[-]{kind} {id} failed: {problem}"),
+        }));
+        let sign = if fault_tolerance > 0 { '+' } else { '-' };
+        lines.push(format!("[{sign}]fault tolerance {fault_tolerance}"));
     }
     let (mut response, end) = match checked {
         Ok(()) => (HttpResponse::Ok(), "ready"),

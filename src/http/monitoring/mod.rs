@@ -5,3 +5,4 @@ pub mod figures;
 pub mod health;
 pub mod metrics;
 pub mod operations;
+mod redundancy;
