@@ -1,6 +1,9 @@
 //! What operators watch: the figures as a real Prometheus reads them, and the page as a
 //! browser shows it.
 
+mod editor;
+mod health;
+
 use std::path::Path;
 use std::process::{Command, Stdio};
 
@@ -72,7 +75,7 @@ fn a_prometheus_reads_all_that_the_board_shows() {
         std::fs::read_to_string(config("grafana-dashboard.json")).unwrap().parse().unwrap();
     for expression in expressions(&board) {
         // It stands for some intervals between two readings.
-        let expression = expression.replace("$__rate_interval", "1m");
+        let expression = expression.replace("$__rate_interval", "1m").replace("$job", "gryadka");
         wait_until(&format!("{expression} is answered"), || {
             !query(&address, &expression).is_empty()
         });
@@ -116,14 +119,21 @@ fn a_log_for_programs_has_an_object_a_line() {
 
 fn the_page_shows_and_changes_a_cluster(protocol: Protocol) {
     let mut cluster = Cluster::start_with_chaos(protocol, 3);
-    let page = Browser::open(&cluster.admin_url(0));
+    let page =
+        Browser::open(&format!("data:text/html,<a href='{}'>link</a>", cluster.admin_url(0)));
+    page.click("a");
     let shows = |what: &str| wait_until(what, || page.content().contains(what));
     wait_until("it shows three nodes and charts", || {
         let shown = page.content();
         shown.matches("● up").count() == 3 && shown.contains("<canvas")
     });
+    shows("tolerates 1 more failure");
+    editor::values_survive_get_and_set(&page, &cluster.url(0));
     change_keys(&page, &cluster.url(0));
     show_ttls_and_watchers(&page, &cluster);
+    if protocol == Protocol::Raft {
+        show_v3(&page, &cluster);
+    }
     let lost = |node: usize, from: usize, to: usize| {
         get(&format!("{}/chaos", cluster.admin_url(node))).json()["matrix"]["drop"][from][to].take()
     };
@@ -155,7 +165,25 @@ fn the_page_shows_and_changes_a_cluster(protocol: Protocol) {
         let shown = page.content();
         shown.matches("● up").count() == 2 && shown.contains("✕ unreachable")
     });
+    shows("the next failure stops the cluster");
     assert_eq!(page.console(), [""; 0]);
+}
+
+fn show_v3(page: &Browser, cluster: &Cluster) {
+    let etcdctl = |line: &str| {
+        let mut command = Command::new("etcdctl");
+        command.env("ETCDCTL_API", "3").args(["--dial-timeout=60s", "--command-timeout=60s"]);
+        command.args(["--endpoints", &cluster.url(0)]).args(line.split(' '));
+        command
+    };
+    let _watch = start(etcdctl("watch a"), &cluster.dir.path().join("v3-watch.log"));
+    for line in ["put a 1", "put a 2", "put b 1", "compact 3", "lease grant 9000"] {
+        let output = etcdctl(line).output().unwrap();
+        assert!(output.status.success(), "{line}: {output:?}");
+    }
+    let row = "return document.querySelector('#v3').rows[1]?.innerText";
+    wait_until("it shows the v3 keyspace", || page.run(row) == "p1\t4\t3\t2\t1\t1");
+    health::wait_for_status(cluster, "v3: revision 4, compacted 3, keys 2, leases 1, watchers 1");
 }
 
 fn show_ttls_and_watchers(page: &Browser, cluster: &Cluster) {
@@ -215,8 +243,8 @@ fn who_does_not_answer_is_named(protocol: Protocol) {
     assert!(copies.len() == 3 && copies.iter().any(|copy| copy["bytes"] == 1), "{copies:?}");
     let tells_promises = copies.iter().all(|copy| copy["promised"].is_string());
     assert_eq!(tells_promises, protocol == Protocol::Caspaxos, "{copies:?}");
-    cluster.kill(1);
-    cluster.kill(2);
+    health::http_10_is_framed_correctly(&cluster);
+    health::tolerance_follows_failures(&mut cluster);
     wait_until("a refused request names both", || {
         let answer = crate::support::put(&format!("{}/k", cluster.url(0)), b"w");
         assert!([503, 504].contains(&answer.status), "{answer:?}");

@@ -15,16 +15,17 @@ use crate::http::resources::{JSON, otherwise};
 use charts::uplot;
 
 /// Path, content and type of each file.
-const FILES: [(&str, &str, &str); 5] = [
+const FILES: [(&str, &str, &str); 6] = [
     ("/", include_str!("page/index.html"), "text/html; charset=utf-8"),
     ("/page.css", include_str!("page/page.css"), "text/css; charset=utf-8"),
     ("/page.js", include_str!("page/page.js"), "text/javascript; charset=utf-8"),
+    ("/keys.js", include_str!("page/keys.js"), "text/javascript; charset=utf-8"),
     ("/uplot.css", uplot::STYLE, "text/css; charset=utf-8"),
     ("/uplot.js", uplot::SCRIPT, "text/javascript; charset=utf-8"),
 ];
 
-/// How long another node may take to tell its figures.
-const TIMEOUT: Duration = Duration::from_millis(900);
+/// How long another node may take to tell its figures, which includes probing its acceptors.
+const TIMEOUT: Duration = Duration::from_millis(1400);
 /// The most that it may tell, in bytes.
 const MAX_BYTES: usize = 1 << 20;
 
@@ -36,7 +37,10 @@ pub fn routes(config: &mut web::ServiceConfig) {
                 .content_type(content_type)
                 .insert_header((CACHE_CONTROL, "no-cache"))
                 // A value of a key that got into the page as markup could do nothing.
-                .insert_header((CONTENT_SECURITY_POLICY, "default-src 'self'; img-src data:"))
+                .insert_header((
+                    CONTENT_SECURITY_POLICY,
+                    "default-src 'self'; img-src data:; frame-ancestors 'none'",
+                ))
                 .body(content)
         };
         let resource = web::resource(path).route(web::get().to(file)).route(web::head().to(file));

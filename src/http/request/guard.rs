@@ -12,7 +12,7 @@
 //! - **`Sec-Fetch-Site`** is how the page's site and the node's are related (W3C
 //!   Fetch Metadata §2.3). Another port of one machine is the same *site* but
 //!   another origin, so only `same-origin`, and `none` (a person typed the
-//!   address), pass.
+//!   address), pass. The one exception is a link to the dashboard.
 //! - **`Host`** is under which name the node was reached. A page can have its own
 //!   name lead to 127.0.0.1 (DNS rebinding), and is of the node's origin then;
 //!   but the name is the page's. So a listener on a loopback address is reached by
@@ -65,7 +65,7 @@ impl Guard {
             return Err(ApiError::Misdirected(host.unwrap_or_default().to_owned()));
         }
         let is_read = head.method == Method::GET || head.method == Method::HEAD;
-        if is_read && OPEN_PATHS.contains(&head.uri.path()) {
+        if is_read && (OPEN_PATHS.contains(&head.uri.path()) || is_link_to_dashboard(head)) {
             return Ok(());
         }
         let headers = head.headers();
@@ -94,6 +94,14 @@ impl Guard {
         authority.is_some_and(|authority| authority.eq_ignore_ascii_case(host))
             && is_an_address(host)
     }
+}
+
+/// Whether the browser is opening `/` in a window of its own, not in a frame. The page is
+/// static, and the linking site can neither read nor control it.
+fn is_link_to_dashboard(head: &RequestHead) -> bool {
+    let has =
+        |name: &str, value: &str| head.headers().get(name).is_some_and(|found| found == value);
+    head.uri.path() == "/" && has("sec-fetch-mode", "navigate") && has("sec-fetch-dest", "document")
 }
 
 /// The values of a header; what is no text is not empty either.
@@ -243,6 +251,23 @@ mod tests {
             assert_eq!(found, expected_alone, "{method} {target} {:?}", headers[1]);
             let found = status("127.0.0.1:8001", method.clone(), target, &headers);
             assert_eq!(found, expected, "{method} {target} {headers:?}");
+        }
+    }
+
+    #[test]
+    fn another_site_may_link_only_to_the_dashboard() {
+        for (method, target, destination, expected) in [
+            (Method::GET, "/", "document", 200),
+            (Method::GET, "/", "iframe", 403),
+            (Method::GET, "/backup", "document", 403),
+            (Method::POST, "/", "document", 403),
+        ] {
+            let headers = [
+                ("sec-fetch-site", "cross-site"),
+                ("sec-fetch-mode", "navigate"),
+                ("sec-fetch-dest", destination),
+            ];
+            assert_eq!(status("127.0.0.1:8001", method, target, &headers), expected, "{target}");
         }
     }
 

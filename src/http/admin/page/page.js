@@ -4,6 +4,7 @@
 const KEPT = 120;
 const colours = ["#1f77b4", "#ff7f0e", "#2ca02c", "#9467bd", "#8c564b", "#17becf", "#7f7f7f"];
 const $ = id => document.getElementById(id);
+const ask = async path => (await fetch(path)).json();
 const make = (tag, words, into, style) => {
   const made = document.createElement(tag);
   made.textContent = words;
@@ -120,10 +121,23 @@ const bytes = count => count == null ? "-" : count < 1e6 ? `${(count / 1e3).toFi
   : count < 1e9 ? `${(count / 1e6).toFixed(0)} MB` : `${(count / 1e9).toFixed(1)} GB`;
 const number = value => value == null ? "-" : value.toLocaleString("en");
 
-// Who has not answered a node for a while.
-const silent = figures => ["acceptor", "replica"].flatMap(kind =>
-  all(figures, `gryadka_${kind}_silent_seconds`).filter(({ value }) => value >= 0.5)
-    .map(({ labels, value }) => `${kind} ${labels[kind]} unresponsive for ${seconds(value)}`));
+// The members that a node cannot use.
+function unavailable(figures, kind) {
+  return all(figures, "gryadka_member_serving").filter(({ value }) => !value).map(({ labels: { member } }) => {
+    const silence = all(figures, `gryadka_${kind}_silent_seconds`).find(({ labels }) => labels[kind] === member);
+    return `${kind} ${member} ${silence?.value >= 0.5 ? `unresponsive for ${seconds(silence.value)}` : "not serving"}`;
+  });
+}
+
+// The most cautious view among the nodes that have a quorum.
+function drawTolerance(nodes) {
+  const views = nodes.flatMap(({ figures }) => (figures && one(figures, "gryadka_fault_tolerance")) ?? []);
+  const spare = Math.min(...views.filter(view => view >= 0));
+  $("tolerance").textContent = views.length === 0 ? "" : spare === Infinity ? "no quorum"
+    : spare === 0 ? "the next failure stops the cluster"
+    : `tolerates ${spare} more failure${spare > 1 ? "s" : ""}`;
+  $("tolerance").className = spare > 0 && spare < Infinity ? "good" : "bad";
+}
 
 function role(figures) {
   if (one(figures, "etcd_server_is_leader")) return "leader";
@@ -149,8 +163,9 @@ function drawNodes(nodes) {
       make("td", error, row, "words").colSpan = columns.length - 2;
       continue;
     }
-    make("td", "● up", row, "words good");
-    const troubles = silent(figures);
+    if (one(figures, "gryadka_fault_tolerance") < 0) make("td", "○ no quorum", row, "words bad");
+    else make("td", "● up", row, "words good");
+    const troubles = unavailable(figures, isRaft ? "replica" : "acceptor");
     if (one(figures, "gryadka_disk_full")) troubles.push("disk full");
     if (one(figures, "gryadka_open_listeners")) troubles.push("no authentication (insecure)");
     if (one(figures, "gryadka_killed")) troubles.push("simulated crash");
@@ -165,6 +180,28 @@ function drawNodes(nodes) {
       bytes(one(figures, "gryadka_log_written_bytes")),
       bytes(one(figures, "process_resident_memory_bytes")), seconds(Math.max(age, 0)), release);
     cells.forEach(cell => make("td", cell, row));
+  }
+}
+
+const v3Columns = {
+  revision: "etcd_debugging_mvcc_current_revision",
+  "compacted revision": "etcd_debugging_mvcc_compact_revision",
+  keys: "gryadka_v3_keys",
+  leases: "gryadka_v3_leases",
+  watchers: "gryadka_v3_watchers",
+};
+
+function drawV3(nodes) {
+  const replicas = nodes.filter(({ figures }) => figures?.[v3Columns.revision]);
+  $("v3-part").hidden = replicas.length === 0;
+  $("v3").replaceChildren();
+  const head = make("tr", "", make("thead", "", $("v3")));
+  ["node", ...Object.keys(v3Columns)].forEach(name => make("th", name, head));
+  const body = make("tbody", "", $("v3"));
+  for (const { name, figures } of replicas) {
+    const row = make("tr", "", body);
+    make("td", name, row);
+    Object.values(v3Columns).forEach(metric => make("td", number(one(figures, metric)), row));
   }
 }
 
@@ -191,6 +228,8 @@ function takeIn(answers) {
   });
   nodes.sort((one, other) => one.name.localeCompare(other.name, "en", { numeric: true }));
   drawNodes(nodes);
+  drawTolerance(nodes);
+  drawV3(nodes);
   note(time, points);
   const up = nodes.filter(({ figures }) => figures).length;
   const rate = Object.values(points).reduce((total, { done }) => total + done, 0);
@@ -227,7 +266,8 @@ async function showAcceptors() {
       make("td", "", row).colSpan = 3;
       continue;
     }
-    make("td", status.isConfirmed ? "● confirmed" : "○ not confirmed", row, status.isConfirmed ? "good" : "bad");
+    if (!status.isMember) make("td", "✕ holds no data of this cluster", row, "bad");
+    else make("td", status.isConfirmed ? "● confirmed" : "○ not confirmed", row, status.isConfirmed ? "good" : "bad");
     [status.registers, status.deleted, status.epoch].forEach(value => make("td", number(value), row));
   }
 }
@@ -334,86 +374,6 @@ function showGroups(nodes) {
   $("split").onclick = () => order({ partition: parts.map(part => part.join()).join(" / ") });
 }
 
-// ---- Keys ----
-
-const ask = async path => (await fetch(path)).json();
-const address = key => `v2/keys/${key.split("/").filter(Boolean).map(encodeURIComponent).join("/")}`;
-let shown = null;            // The key that was read last: { key, modifiedIndex }.
-
-async function list(directory) {
-  const parts = directory.split("/").filter(Boolean);
-  const path = $("path");
-  path.replaceChildren();
-  make("button", "/", path).onclick = () => list("");
-  parts.forEach((part, at) => {
-    make("button", `${part}/`, path).onclick = () => list(parts.slice(0, at + 1).join("/"));
-  });
-  const answer = await fetch(`${address(directory)}?dir=true&sorted=true`);
-  const entries = $("list");
-  entries.replaceChildren();
-  const told = await answer.json();
-  const nodes = told.node?.nodes ?? [];
-  if (nodes.length === 0) make("li", answer.ok || answer.status === 404 ? "no keys here" : told.message, entries);
-  for (const { key, dir, ttl } of nodes.slice(0, 1000)) {
-    const name = key.split("/").at(-1);
-    const button = make("button", dir ? `${name}/` : name, make("li", "", entries));
-    if (ttl != null) button.append(` (TTL ${seconds(ttl)})`);
-    button.onclick = () => dir ? list(key) : read(key.slice(1));
-  }
-  if (nodes.length > 1000) make("li", `and ${nodes.length - 1000} more`, entries);
-}
-
-function show(node) {
-  shown = node && { key: node.key.slice(1), modifiedIndex: node.modifiedIndex };
-  $("about").textContent = node ? `modified index ${node.modifiedIndex}, created index ${node.createdIndex}` : "";
-  if (node?.ttl != null) $("about").textContent += `, expires in ${seconds(node.ttl)}`;
-  if (node) showCopies(shown.key);
-  document.querySelector("[value=swap]").disabled = !node;
-}
-
-// What each acceptor holds of the key; of a Raft cluster, what this node does.
-async function showCopies(key) {
-  const copies = Object.entries(await ask(`copies?key=${encodeURIComponent(key)}`));
-  if (shown?.key !== key) return;
-  $("about").textContent += "; " + copies.map(([name, copy]) =>
-    `${name} ${copy ? `has index ${copy.modifiedIndex}` : "is unreachable"}`).join(", ");
-}
-
-async function read(key) {
-  $("name").value = key;
-  const answer = await fetch(address(key));
-  const told = await answer.json();
-  const isKey = answer.ok && !told.node.dir;
-  if (isKey) $("value").value = told.node.value;
-  // A write without a TTL would make the key permanent.
-  if (isKey) $("ttl").value = told.node.ttl == null ? "" : Math.max(told.node.ttl, 1);
-  show(isKey ? told.node : null);
-  $("said").textContent = isKey ? "" : told.message ?? "it is a directory";
-}
-
-$("key").onsubmit = async event => {
-  event.preventDefault();
-  const [key, what] = [$("name").value.replace(/^\/+/, ""), event.submitter?.value ?? "get"];
-  if (what === "get") return read(key);
-  if (what === "delete" && !confirm(`Delete ${key}?`)) return;
-  const condition = what === "swap" ? `?prevIndex=${shown.modifiedIndex}` : "";
-  const body = new URLSearchParams({ value: $("value").value });
-  if ($("ttl").value !== "") body.set("ttl", $("ttl").valueAsNumber);
-  const request = what === "delete" ? { method: "DELETE" } : { method: "PUT", body };
-  const answer = await fetch(address(key) + condition, request);
-  const told = await answer.json();
-  const failure = answer.status === 504 ? "outcome unknown" : "failed";
-  $("said").textContent = answer.ok ? `${what === "delete" ? "deleted" : "set"}` : `${failure}: ${told.message}`;
-  if (told.errorCode === 209) $("said").textContent += `: ${told.cause}`;
-  if (answer.ok) show(what === "delete" ? null : told.node);
-  list(key.split("/").slice(0, -1).join("/"));
-};
-$("name").oninput = () => {
-  if (!shown || $("name").value === shown.key) return;
-  show(null);
-  $("ttl").value = "";
-};
-
 // ---- Each second ----
 
 // Each part by itself, so that none waits for an answer that another one misses.
@@ -423,6 +383,7 @@ async function repeat(show) {
   } catch (error) {
     $("summary").textContent = `This node is not responding: ${error.message}`;
     $("summary").className = "bad";
+    $("tolerance").textContent = "";
   }
   setTimeout(repeat, 1000, show);
 }
@@ -434,7 +395,6 @@ async function start() {
   repeat(async () => takeIn(await ask("nodes")));
   repeat(showMatrix);
   if (protocol === "caspaxos") repeat(showAcceptors);
-  list("");
 }
 // The node may have ended since it sent the page.
 const begin = () => start().catch(() => setTimeout(begin, 1000));

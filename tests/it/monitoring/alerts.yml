@@ -1,0 +1,27 @@
+# For `promtool test rules`, at Prometheus's default scrape interval.
+rule_files: [../../../configs/prometheus-alerts.yml]
+evaluation_interval: 61s
+tests:
+  - interval: 1m
+    input_series:
+      # p3 is partitioned.
+      - {series: 'up{job="gryadka",instance="p1"}', values: 1+0x20}
+      - {series: 'up{job="gryadka",instance="p3"}', values: 1+0x20}
+      - {series: 'gryadka_fault_tolerance{job="gryadka",instance="p1"}', values: 0+0x20}
+      - {series: 'gryadka_fault_tolerance{job="gryadka",instance="p3"}', values: -1+0x20}
+      - {series: 'gryadka_member_serving{job="gryadka",instance="p1",member="a3"}', values: 0+0x20}
+      - {series: 'gryadka_member_serving{job="gryadka",instance="p3",member="a1"}', values: 0+0x20}
+      - {series: 'gryadka_request_duration_seconds_count{job="gryadka",instance="p3",outcome="unknown"}', values: 0+9x20}
+      # No alerts for one failed request, a single node, or a real etcd.
+      - {series: 'gryadka_request_duration_seconds_count{job="gryadka",instance="p1",outcome="failed"}', values: 0+0x7 1+0x12}
+      - {series: 'up{job="gryadka-dev",instance="d"}', values: 1+0x20}
+      - {series: 'gryadka_fault_tolerance{job="gryadka-dev",instance="d"}', values: 0+0x20}
+      - {series: 'etcd_server_has_leader{job="etcd",instance="e"}', values: 0+0x20}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 610s
+        exp_samples:
+          - {labels: '{alertname="GryadkaNoQuorum"}', value: 1}
+          - {labels: '{alertname="GryadkaNoFaultTolerance"}', value: 1}
+          - {labels: '{alertname="GryadkaMemberNotServing"}', value: 1}
+          - {labels: '{alertname="GryadkaUnknownOutcomes"}', value: 1}

@@ -1,0 +1,123 @@
+//! Status, readiness, metrics and alerts report the current facts.
+
+use std::io::{Read, Write};
+use std::net::TcpStream;
+use std::process::Command;
+
+use crate::support::redis_server::RedisServer;
+use crate::support::{
+    Cluster, Protocol, file_at, get, move_to_redis, own_address, program, put, request, wait_until,
+    write,
+};
+
+fn wait_for(cluster: &Cluster, path: &str, text: &str) {
+    let url = format!("{}{path}", cluster.url(0));
+    wait_until(&format!("{path} shows {text}"), || get(&url).text().contains(text));
+}
+
+pub fn wait_for_status(cluster: &Cluster, text: &str) {
+    let mut status = Command::new(program("gryadkactl"));
+    status.arg("status").env("GRYADKA_CLUSTER", cluster.dir.path().join("cluster.json"));
+    wait_until(text, || String::from_utf8_lossy(&status.output().unwrap().stdout).contains(text));
+}
+
+fn wait_for_tolerance(cluster: &Cluster, spare: i64, verdict: &str) {
+    wait_for(cluster, "/metrics", &format!("\ngryadka_fault_tolerance {spare}\n"));
+    wait_for(cluster, "/readyz?verbose", &format!("]fault tolerance {spare}\n"));
+    wait_for_status(cluster, verdict);
+}
+
+/// Sends a write with a wrong version to `/change`, and checks how it is counted.
+fn change_is_counted_by_outcome(cluster: &Cluster) {
+    let body = br#"{"name":"write","key":"c","params":{"ver":7,"val":1}}"#;
+    let url = format!("{}/change", cluster.url(0));
+    let response = request("POST", &url, Some(("application/json", body))).unwrap();
+    let outcome = match response.json()["code"].as_str() {
+        None => "precondition",
+        Some("CommitError") => "unknown",
+        Some(_) => "failed",
+    };
+    wait_for(cluster, "/metrics", &format!(r#"api="gryadka",method="POST",outcome="{outcome}""#));
+}
+
+/// Leaves only the first of three nodes running.
+pub fn tolerance_follows_failures(cluster: &mut Cluster) {
+    wait_for_tolerance(cluster, 1, "tolerates 1 more failure");
+    change_is_counted_by_outcome(cluster);
+    cluster.kill(2);
+    if cluster.protocol == Protocol::Caspaxos {
+        std::fs::remove_dir_all(cluster.dir.path().join("data/p3")).unwrap();
+        cluster.launch(2);
+        wait_for(cluster, "/readyz?verbose", "[-]acceptor a3 failed: it has lost its data");
+        wait_for(cluster, "/metrics", "gryadka_member_serving{member=\"a3\"} 0");
+        cluster.kill(2);
+    }
+    wait_for_tolerance(cluster, 0, "the next failure stops the cluster");
+    cluster.kill(1);
+    change_is_counted_by_outcome(cluster);
+    wait_for(cluster, "/metrics", "\ngryadka_fault_tolerance -1\n");
+    if cluster.protocol == Protocol::Raft {
+        wait_for(cluster, "/metrics", "\netcd_server_has_leader 0\n");
+    }
+}
+
+pub fn http_10_is_framed_correctly(cluster: &Cluster) {
+    let mut stream = TcpStream::connect(&cluster.admin_url(0)["http://".len()..]).unwrap();
+    for path in ["/livez", "/livez", "/backup"] {
+        write!(stream, "GET {path} HTTP/1.0\r\nConnection: keep-alive\r\n\r\n").unwrap();
+    }
+    let mut responses = String::new();
+    stream.read_to_string(&mut responses).unwrap();
+    let counts = [
+        "HTTP/1.0 200",
+        "keep-alive",
+        "transfer-encoding",
+        "\r\n\r\n{\"backup\"",
+        "\"complete\":true",
+    ];
+    assert_eq!(counts.map(|text| responses.matches(text).count()), [3, 2, 0, 1, 1], "{responses}");
+}
+
+#[test]
+fn alerts_fire_at_the_default_scrape_interval_and_only_for_our_jobs() {
+    let tests = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/it/monitoring/alerts.yml");
+    let output = Command::new("promtool").args(["test", "rules", tests]).output().unwrap();
+    assert!(output.status.success(), "{output:?}");
+}
+
+#[test]
+fn clients_and_operators_get_the_reason_from_redis() {
+    let address = own_address();
+    let redis = RedisServer::at(&address, 6379, &["--appendonly", "no"]);
+    // The first AOF rewrite lasts until it is cancelled.
+    for command in
+        ["SET a b", "CONFIG SET rdb-key-save-delay 200000000", "CONFIG SET appendonly yes"]
+    {
+        redis.command(command);
+    }
+    let mut file = file_at(&address, Protocol::Caspaxos, 1);
+    move_to_redis(&mut file, &address, 6379);
+    let mut cluster = Cluster::prepare(Protocol::Caspaxos, &file, address);
+    cluster.launch(0);
+    wait_until("it listens", || cluster.log(0).contains("dashboard at"));
+    let url = format!("{}/k", cluster.url(0));
+    let fails_with = |reason: &str| {
+        wait_until(reason, || {
+            let response = put(&url, b"v");
+            assert!(!response.text().contains("disk"), "{response:?}");
+            response.text().contains(reason) && !response.text().contains("not running")
+        });
+    };
+    fails_with("waiting for the AOF rewrite");
+    for setting in ["appendonly no", "rdb-key-save-delay 0", "appendonly yes"] {
+        redis.command(&format!("CONFIG SET {setting}"));
+    }
+    write(&url, b"v");
+    redis.command("CONFIG SET maxmemory 1");
+    fails_with("maxmemory");
+    wait_for_status(&cluster, "maxmemory");
+    assert!(cluster.log(0).contains("maxmemory") && !cluster.log(0).contains("its disk"));
+    redis.command("CONFIG SET maxmemory 0");
+    write(&url, b"v");
+    wait_for(&cluster, "/readyz?verbose", "[+]acceptor a1 ok");
+}
