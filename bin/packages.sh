@@ -23,3 +23,24 @@ install_packages() {
   [[ -z $policy ]] || "${as_root[@]}" rm -f "$policy"
   trap - EXIT
 }
+
+# fetch_etcd_35: exports ETCD_BIN, a directory with etcd 3.5 and its etcdctl. Unless that is set
+# already, unpacks Debian 13's packages from the configured mirror into target/, installing nothing.
+fetch_etcd_35() {
+  local directory=$root/target/etcd-3.5 mirror package
+  if [[ -z ${ETCD_BIN:-} && ! -x $directory/usr/bin/etcd ]]; then
+    mirror=$(apt-get indextargets --no-release-info --format '$(REPO_URI)' | sed -n '\|/debian/$|p')
+    [[ -n $mirror ]] || refuse "apt has no Debian mirror; set ETCD_BIN to the directory of etcd 3.5"
+    mkdir -p "$directory"/{lists/partial,none}
+    echo "deb [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] ${mirror%%$'\n'*}" \
+      trixie main >"$directory/sources.list"
+    local apt=(apt-get -qq -o "Dir::Cache=$directory" -o "Dir::State::lists=$directory/lists"
+      -o "Dir::Etc::sourcelist=$directory/sources.list" -o "Dir::Etc::sourceparts=$directory/none")
+    "${apt[@]}" update
+    (cd "$directory" && "${apt[@]}" download etcd-client/trixie etcd-server/trixie)
+    for package in "$directory"/*.deb; do dpkg -x "$package" "$directory"; done
+  fi >&2
+  ETCD_BIN=$(absolute "${ETCD_BIN:-$directory/usr/bin}")
+  export ETCD_BIN
+  [[ -x $ETCD_BIN/etcd ]] || refuse "there is no etcd in $ETCD_BIN; see ETCD_BIN"
+}

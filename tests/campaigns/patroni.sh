@@ -2,13 +2,15 @@
 # Patroni on etcd, Raft and CASPaxos: failover time, and no failover when a store node fails
 #
 #   bin/campaign patroni [--stores etcd raft caspaxos] [--faults kill partition] [--failovers 3]
+#                        [--apis v2 v3]
 #
-# Takes about five minutes. Needs root or sudo.
+# Takes about five minutes per API. Needs root or sudo.
 set -euo pipefail
 # shellcheck source=tests/campaigns/lib/run.sh
 source "$(dirname "${BASH_SOURCE[0]}")/lib/run.sh"
 
 help_if_asked "$@"
 install_packages pg_ctlcluster:postgresql
+fetch_etcd_35
 install_python 'patroni[etcd]==4.1.5' psycopg2-binary
 run_isolated failover.py "$@"

@@ -15,6 +15,7 @@ from typing import Any
 import psutil
 import psycopg2
 from harness import figure, say, wait_for, workspace
+from leader_key import APIS
 from stores import HOST, KINDS, NODES, Store
 
 # Patroni's smallest TTL; it requires loop_wait + 2 * retry_timeout <= ttl.
@@ -27,7 +28,8 @@ WRITE = "insert into beats default values returning id"
 class Server:
     """One Patroni process and its PostgreSQL server."""
 
-    def __init__(self, store: Store, number: int) -> None:
+    def __init__(self, store: Store, api: str, number: int) -> None:
+        self.api = api
         self.store = store
         self.name = f"pg{number}"
         self.port = store.base_port + 20 + number
@@ -81,7 +83,7 @@ class Server:
         return {
             "scope": "campaign",
             "name": self.name,
-            "etcd": {"hosts": [f"{HOST}:{port}" for port in self.store.ports]},
+            APIS[self.api].section: {"hosts": [f"{HOST}:{port}" for port in self.store.ports]},
             "restapi": {"listen": api, "connect_address": api},
             "watchdog": {"mode": "off"},
             "bootstrap": {"dcs": TIMING, "initdb": ["no-sync"]},
@@ -110,12 +112,13 @@ class Server:
 class Database:
     """A primary and a standby."""
 
-    def __init__(self, store: Store) -> None:
+    def __init__(self, store: Store, api: str) -> None:
+        self.leader_key = APIS[api](store)
         self.store = store
-        self.primary = Server(store, 1)
+        self.primary = Server(store, api, 1)
         create = "create table if not exists beats (id serial); select true"
         wait_for(f"a primary on {store.kind}", lambda: self.primary.query(create), 0.5)
-        self.standby = Server(store, 2)
+        self.standby = Server(store, api, 2)
         self.settle()
 
     def settle(self) -> None:
@@ -131,17 +134,10 @@ class Database:
         replicated = f"select pg_is_in_recovery() from beats where id = {row}"
         wait_for(f"a standby on {self.store.kind}", lambda: self.standby.query(replicated), 0.5)
 
-    def leader_key(self) -> Any:
-        for node in NODES:
-            status, body = self.store.request(node, "GET", "service/campaign/leader", quorum="true")
-            if status == 200:
-                return body["node"]
-        raise AssertionError(f"no leader key on {self.store.kind}: {body}")
-
     def tenure(self) -> tuple[object, object]:
         """Changes if the leader key is lost or the primary is demoted, however briefly."""
         started = self.primary.query("select pg_postmaster_start_time()")
-        return self.leader_key()["createdIndex"], started
+        return self.leader_key.created(), started
 
     def survives(self, fault: str, node: int) -> bool:
         before, failed = self.tenure(), 0
@@ -168,8 +164,7 @@ class Database:
 
     def failover_seconds(self) -> float:
         """From a crash just after a renewal (the worst case) to the standby's first write."""
-        index = self.leader_key()["modifiedIndex"]
-        wait_for("a renewal", lambda: self.leader_key()["modifiedIndex"] != index, 0.01)
+        self.leader_key.wait_for_renewal()
         began = time.monotonic()
         self.primary.crash()
         while time.monotonic() - began < TIMING["ttl"] - 2:
@@ -178,19 +173,19 @@ class Database:
         wait_for(f"promotion on {self.store.kind}", lambda: self.standby.query(WRITE), 0.02)
         seconds = time.monotonic() - began
         say(f"{self.store.kind}: failover in {seconds:.2f} s")
-        assert self.leader_key()["value"] == self.standby.name
+        assert self.leader_key.holder() == self.standby.name
         self.primary.start()
         self.settle()
         return seconds
 
 
-def run(store: Store, faults: list[str], failovers: int) -> tuple[int, float]:
+def run(store: Store, api: str, faults: list[str], failovers: int) -> tuple[int, float]:
     """Returns the number of outages and the median failover time."""
     with store:
-        database, total = Database(store), 0
+        database, total = Database(store, api), 0
         for fault in faults:
             outages = database.count_outages(fault)
-            what = f"{store.kind}: Patroni outages, {fault} of each store node"
+            what = f"{store.kind} {api}: Patroni outages, {fault} of each store node"
             figure(what, outages, None if store.kind == "etcd" else 0)
             total += outages
         seconds = statistics.median(database.failover_seconds() for _ in range(failovers))
@@ -199,28 +194,34 @@ def run(store: Store, faults: list[str], failovers: int) -> tuple[int, float]:
         return total, seconds
 
 
+def compare(api: str, options: argparse.Namespace) -> None:
+    with workspace() as directory, ThreadPoolExecutor() as pool:
+        runs = {
+            kind: pool.submit(run, Store(kind, directory), api, options.faults, options.failovers)
+            for kind in KINDS
+            if kind in options.stores and (kind, api) != ("caspaxos", "v3")
+        }
+        goal, our_outages = None, 0
+        for kind, running in runs.items():
+            outages, seconds = running.result()
+            figure(f"{kind} {api}: median failover at TTL {TIMING['ttl']}, s", seconds, goal)
+            if kind == "etcd":
+                goal = seconds
+            else:
+                our_outages += outages
+        assert not our_outages, "the failure of one store node interrupted PostgreSQL"
+
+
 def main() -> None:
     parser = argparse.ArgumentParser()
     faults = ["kill", "partition"]
     parser.add_argument("--stores", nargs="+", choices=KINDS, default=KINDS)
     parser.add_argument("--faults", nargs="*", choices=faults, default=faults)
     parser.add_argument("--failovers", type=int, default=3)
+    parser.add_argument("--apis", nargs="+", choices=APIS, default=list(APIS))
     options = parser.parse_args()
-    with workspace() as directory, ThreadPoolExecutor() as pool:
-        runs = {
-            kind: pool.submit(run, Store(kind, directory), options.faults, options.failovers)
-            for kind in KINDS
-            if kind in options.stores
-        }
-        goal, our_outages = None, 0
-        for kind, running in runs.items():
-            outages, seconds = running.result()
-            figure(f"{kind}: median failover at TTL {TIMING['ttl']}, s", seconds, goal)
-            if kind == "etcd":
-                goal = seconds
-            else:
-                our_outages += outages
-        assert not our_outages, "the failure of one store node interrupted PostgreSQL"
+    for api in options.apis:
+        compare(api, options)
 
 
 if __name__ == "__main__":

@@ -1,5 +1,6 @@
 """A campaign's working directory, waiting, and the `figure` lines that bin/campaign collects."""
 
+import base64
 import math
 import os
 import resource
@@ -11,6 +12,7 @@ import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
+from typing import Any
 
 
 @contextmanager
@@ -42,13 +44,18 @@ def figure(what: str, value: float, goal: float | None = None) -> None:
     say(f"figure\t{what}\t{round(value, 3):g}\t{verdict}")
 
 
-def wait_for(what: str, condition: Callable[[], object], interval: float = 0.1) -> None:
+def wait_for(what: str, condition: Callable[[], Any], interval: float = 0.1) -> Any:
     deadline = time.monotonic() + 120
-    while not condition():
+    while not (result := condition()):
         if time.monotonic() > deadline:
             raise TimeoutError(f"timed out waiting for {what}")
         time.sleep(interval)
+    return result
 
 
 def p99(samples: list[float]) -> float:
     return sorted(samples)[math.ceil(len(samples) * 0.99) - 1]
+
+
+def b64(data: bytes) -> str:
+    return base64.b64encode(data).decode()

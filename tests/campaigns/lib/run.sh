@@ -29,8 +29,8 @@ run_isolated() {
   local as_root=() server
   ((EUID == 0)) || as_root=(sudo)
   server=$(binary gryadka)
-  "${as_root[@]}" env "GRYADKA_BIN=$(dirname "$server")" PYTHONDONTWRITEBYTECODE=1 \
-    unshare --net --ipc --pid --mount-proc --kill-child \
+  "${as_root[@]}" env "GRYADKA_BIN=$(dirname "$server")" "ETCD_BIN=${ETCD_BIN:-}" \
+    PYTHONDONTWRITEBYTECODE=1 unshare --net --ipc --pid --mount-proc --kill-child \
     bash -c '"$@"; exit' init "$python" -u "$lib/$1" "${@:2}"
 }
 

@@ -1,9 +1,10 @@
-"""Three-node clusters of etcd, Raft and CASPaxos with default settings, and faults for them."""
+"""Clusters of etcd, Raft and CASPaxos with default settings, and faults for them."""
 
 import http.client
 import itertools
 import json
 import os
+import ssl
 import subprocess
 from collections.abc import Iterator
 from contextlib import closing, contextmanager
@@ -16,23 +17,36 @@ from harness import wait_for
 HOST = "127.0.0.1"
 KINDS = ["etcd", "raft", "caspaxos"]
 NODES = range(3)
-BASE_PORTS = itertools.count(20000, 100)
+# Below the ephemeral ports.
+BASE_PORTS = itertools.cycle(range(20000, 32000, 100))
 
 
 def url(port: int) -> str:
     return f"http://{HOST}:{port}"
 
 
-class Client:
-    """A keep-alive connection to one node's v2 keys API."""
+def etcd_program(name: str) -> Path:
+    """From ETCD_BIN if that is set, otherwise from PATH."""
+    return Path(os.environ.get("ETCD_BIN", "")) / name
 
-    def __init__(self, port: int, timeout: float = 10) -> None:
-        self.connection = http.client.HTTPConnection(HOST, port, timeout=timeout)
+
+class Client:
+    """A keep-alive connection to one node."""
+
+    def __init__(self, port: int, timeout: float = 10, tls: ssl.SSLContext | None = None) -> None:
+        self.connection = (
+            http.client.HTTPSConnection(HOST, port, timeout=timeout, context=tls)
+            if tls
+            else http.client.HTTPConnection(HOST, port, timeout=timeout)
+        )
 
     def request(self, method: str, key: str, **parameters: object) -> tuple[int, Any]:
+        return self.send(method, f"/v2/keys/{key}?{urlencode(parameters)}")
+
+    def send(self, method: str, path: str, body: bytes | None = None) -> tuple[int, Any]:
         """Returns the status and JSON body, or 0 and the error if there was no response."""
         try:
-            self.connection.request(method, f"/v2/keys/{key}?{urlencode(parameters)}")
+            self.connection.request(method, path, body)
             response = self.connection.getresponse()
             return response.status, json.load(response)
         except (OSError, http.client.HTTPException) as error:
@@ -46,33 +60,64 @@ class Client:
 class Store:
     """A cluster that runs for the duration of a `with` block."""
 
-    def __init__(self, kind: str, parent: Path, binaries: Path | None = None) -> None:
+    def __init__(
+        self,
+        kind: str,
+        parent: Path,
+        binaries: Path | None = None,
+        size: int = len(NODES),
+        mutual_tls: bool = False,
+    ) -> None:
+        self.nodes = range(size)
+        self.mutual_tls = mutual_tls
+        self.tls: ssl.SSLContext | None = None
         self.kind = kind
         self.binaries = binaries or Path(os.environ["GRYADKA_BIN"])
         self.base_port = next(BASE_PORTS)
-        self.ports = [self.base_port + node for node in NODES]
+        self.ports = [self.base_port + node for node in self.nodes]
+        self.urls = [f"{'https' if mutual_tls else 'http'}://{HOST}:{port}" for port in self.ports]
         self.peer_ports = [port + 10 for port in self.ports]
         self.directory = parent / f"{kind}-{self.base_port}"
+        self.certificates = self.directory / "certs"
         self.processes: dict[int, subprocess.Popen[bytes]] = {}
 
     def __enter__(self) -> Self:
         self.directory.mkdir()
+        (self.directory / "cluster.json").write_text(json.dumps(self._cluster_file()))
+        if self.mutual_tls:
+            self._issue_certificates()
         if self.kind != "etcd":
-            (self.directory / "cluster.json").write_text(json.dumps(self._cluster_file()))
-            deploy = [str(self.binaries / "gryadkactl"), "deploy", "cluster.json", "--out", "."]
-            subprocess.run(deploy, cwd=self.directory, check=True, stdout=subprocess.DEVNULL)
-        for node in NODES:
+            self._gryadkactl("deploy cluster.json --out .")
+        for node in self.nodes:
             self._start(node)
         self._wait_until_healthy()
         return self
 
     def __exit__(self, *_: object) -> None:
-        for node in NODES:
+        for node in self.nodes:
             self._kill(node)
 
     def request(self, node: int, method: str, key: str, **parameters: object) -> tuple[int, Any]:
-        with closing(Client(self.ports[node])) as client:
+        with closing(Client(self.ports[node], tls=self.tls)) as client:
             return client.request(method, key, **parameters)
+
+    def v3(self, path: str, **request: object) -> Any:
+        """Calls the JSON gateway of the first node that succeeds."""
+        for port in self.ports:
+            with closing(Client(port, tls=self.tls)) as client:
+                status, body = client.send("POST", f"/v3/{path}", json.dumps(request).encode())
+            if status == 200:
+                return body
+        raise AssertionError(f"{path} failed on {self.kind}: {body}")
+
+    def member_ids(self) -> list[int]:
+        members = self.v3("cluster/member/list")["members"]
+        ids = {member.get("name"): int(member["ID"]) for member in members}
+        return [ids[f"n{node + 1}"] for node in self.nodes]
+
+    def leader(self) -> int:
+        leader = wait_for("a leader", lambda: self.v3("maintenance/status").get("leader"))
+        return self.member_ids().index(int(leader))
 
     @contextmanager
     def killed(self, node: int) -> Iterator[None]:
@@ -99,6 +144,19 @@ class Store:
         """User and system time, summed over the nodes."""
         return (self._stat(14) + self._stat(15)) / os.sysconf("SC_CLK_TCK")
 
+    def _gryadkactl(self, arguments: str) -> None:
+        command = [str(self.binaries / "gryadkactl"), *arguments.split()]
+        subprocess.run(command, cwd=self.directory, check=True, stdout=subprocess.DEVNULL)
+
+    def _issue_certificates(self) -> None:
+        """The only user has no token, so every request needs the client certificate."""
+        self.certificates.mkdir()
+        (self.directory / "users.json").write_text(json.dumps({"client": {"role": "write"}}))
+        self._gryadkactl("certs cluster.json")
+        self._gryadkactl("certs cluster.json --client client")
+        self.tls = ssl.create_default_context(cafile=self.certificates / "ca.pem")
+        self.tls.load_cert_chain(self.certificates / "client.pem", self.certificates / "client.key")
+
     def _stat(self, field: int) -> int:
         """Sums a field, numbered as in proc_pid_stat(5)."""
         files = (Path(f"/proc/{process.pid}/stat") for process in self.processes.values())
@@ -115,7 +173,9 @@ class Store:
     def _wait_until_healthy(self) -> None:
         def all_write() -> bool:
             assert all(p.poll() is None for p in self.processes.values()), "a node exited"
-            return all(self.request(n, "PUT", "probe", value=n)[0] in (200, 201) for n in NODES)
+            return all(
+                self.request(n, "PUT", "probe", value=n)[0] in (200, 201) for n in self.nodes
+            )
 
         wait_for(f"every {self.kind} node to accept writes", all_write)
 
@@ -137,13 +197,17 @@ class Store:
     def _command(self, node: int) -> list[str]:
         if self.kind != "etcd":
             return [str(self.binaries / "gryadka"), f"n{node + 1}.json"]
-        client, peer = url(self.ports[node]), url(self.peer_ports[node])
-        members = ",".join(f"n{n + 1}={url(self.peer_ports[n])}" for n in NODES)
-        return (
-            f"etcd --enable-v2 --name n{node + 1} --initial-cluster {members} "
+        client, peer = self.urls[node], url(self.peer_ports[node])
+        members = ",".join(f"n{n + 1}={url(self.peer_ports[n])}" for n in self.nodes)
+        flags = (
+            f"--enable-v2 --name n{node + 1} --initial-cluster {members} "
             f"--listen-client-urls {client} --advertise-client-urls {client} "
             f"--listen-peer-urls {peer} --initial-advertise-peer-urls {peer}"
-        ).split()
+        )
+        if self.mutual_tls:
+            flags += " --client-cert-auth --trusted-ca-file certs/ca.pem"
+            flags += f" --cert-file certs/n{node + 1}.pem --key-file certs/n{node + 1}.key"
+        return [str(etcd_program("etcd")), *flags.split()]
 
     def _cluster_file(self) -> dict[str, object]:
         nodes = {
@@ -154,10 +218,12 @@ class Store:
                 },
                 "data_dir": f"n{n + 1}",
             }
-            for n in NODES
+            for n in self.nodes
         }
         common = {"cluster": self.kind, "nodes": nodes}
-        if self.kind == "raft":
+        if self.mutual_tls:
+            common |= {"tls": {"directory": "certs"}, "users": "users.json"}
+        if self.kind != "caspaxos":
             return {**common, "replicas": {name: {"node": name} for name in nodes}}
         acceptors = {f"a{name}": {"node": name, "storage": {"embedded": {}}} for name in nodes}
         proposer = {"acceptors": list(acceptors), "quorum": {"read": 2, "write": 2}}
