@@ -30,6 +30,15 @@ fn a_round_measures_each_work_and_leaves_nothing() {
     assert_eq!(left, ["wrk.lua"], "{left:?}");
 }
 
+#[test]
+fn a_selected_workload_is_measured_over_grpc() {
+    let directory = tempfile::tempdir().expect("a directory");
+    let arguments = ["rows", "memory", "--keys", "100", "--duration", "10ms", "--connections", "2"];
+    let (table, _) = measured(&arguments, directory.path());
+    let [_, _, row] = table.lines().collect::<Vec<_>>()[..] else { panic!("{table}") };
+    assert!(row.contains("v3 keys") && row.contains("x | <= 1x |"), "{table}");
+}
+
 /// The ports of its clusters are always the same.
 static PORTS: Mutex<()> = Mutex::new(());
 

@@ -2,12 +2,13 @@
 
 use std::future::Future;
 use std::io::{Write, stdout};
+use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use gryadka::perseus::bench::{
-    BenchError, Dimension, GrowthOptions, Options, Place, SoakOptions, Subject, measure,
-    measure_growth, soak,
+    BenchError, Dimension, GrowthOptions, Options, Place, Scale, SoakOptions, Subject, Table,
+    Workload, measure, measure_growth, soak,
 };
 use gryadka::process::{self, LogFormat, fail, parse_duration, start_log};
 use serde::Serialize;
@@ -19,6 +20,8 @@ const EXAMPLES: &str = "EXAMPLES:
         runs the main benchmarks in five interleaved rounds: about 15 minutes
     bin/bench --rounds 1 --duration 2s --keys 0
         runs a short version: about two minutes
+    bin/bench rows put,range,watch
+        compares the v3 API over gRPC: about three minutes
     bin/bench growth --svg growth.svg
         measures how write throughput scales: about 25 minutes
     bin/bench soak raft
@@ -88,6 +91,7 @@ struct Files {
 // What is measured instead of the table.
 #[derive(StructOpt)]
 enum Instead {
+    Rows(Rows),
     /// Measure how writes scale with connections, keys, value size, nodes and shards
     Growth {
         /// Runs per data point
@@ -134,6 +138,71 @@ enum Instead {
         #[structopt(flatten)]
         files: Files,
     },
+}
+
+/// Measure selected workloads, including the v3 API over gRPC
+#[derive(StructOpt)]
+struct Rows {
+    /// Comma-separated workloads (default: all). Over gRPC: put, range, watch, memory, compaction.
+    /// Others: idle, large-values, v2-put, increments
+    #[structopt(
+        name = "WORKLOADS",
+        use_delimiter = true,
+        hide_default_value = true,
+        default_value = "put,range,watch,memory,idle,large-values,v2-put,increments,compaction"
+    )]
+    workloads: Vec<Workload>,
+    /// Runs of each workload on each system; memory and compaction run once
+    #[structopt(long, default_value = "3", value_name = "N")]
+    rounds: usize,
+    /// Duration of each run; idle takes six times as long
+    #[structopt(long, default_value = "5s", parse(try_from_str = parse_duration), value_name = "TIME")]
+    duration: Duration,
+    /// Connections that the 64 gRPC clients share
+    #[structopt(long, default_value = "64", value_name = "N")]
+    connections: NonZeroUsize,
+    /// Number of watchers
+    #[structopt(long, default_value = "1000", value_name = "N")]
+    watchers: NonZeroUsize,
+    /// Number of keys for measuring memory use
+    #[structopt(long, default_value = "1000000", value_name = "N")]
+    keys: u64,
+    /// Data to write before compacting; each of the three nodes stores a copy
+    #[structopt(long, default_value = "10000", value_name = "N")]
+    megabytes: u32,
+    /// Comma-separated systems to benchmark, where a workload applies to them
+    #[structopt(
+        long,
+        use_delimiter = true,
+        default_value = "caspaxos,raft,etcd-v2,etcd-v3",
+        possible_values = &["caspaxos", "raft", "etcd-v2", "etcd-v3"],
+        value_name = "SUBJECTS"
+    )]
+    subjects: Vec<Subject>,
+    #[structopt(flatten)]
+    compared: Compared,
+    #[structopt(flatten)]
+    files: Files,
+}
+
+impl Rows {
+    /// If a workload fails, the results of the earlier ones are still printed.
+    async fn measure(self) -> Result<(), BenchError> {
+        let Rows { rounds, duration, subjects, files, .. } = self;
+        let place = files.place(self.compared)?;
+        let options = Options { rounds, duration, subjects, many_keys: self.keys, place };
+        let data_bytes = u64::from(self.megabytes) * 1_000_000;
+        let scale = Scale::new(self.connections.get(), self.watchers.get(), data_bytes);
+        let (mut table, mut outcome) = (Table::default(), Ok(()));
+        for workload in self.workloads {
+            outcome = table.add(workload, &options, scale).await;
+            if outcome.is_err() {
+                break;
+            }
+        }
+        files.write_json(&table)?;
+        print(&table.markdown()).and(outcome)
+    }
 }
 
 /// Those whose keys can be filled over the v2 API.
@@ -185,6 +254,7 @@ fn main() {
             files.write_json(&table)?;
             print(&table.markdown())
         }),
+        Some(Instead::Rows(rows)) => run(rows.measure()),
         Some(Instead::Growth {
             rounds,
             duration,

@@ -206,6 +206,11 @@ impl RunningCluster {
         nodes.max().unwrap_or(0)
     }
 
+    /// User and system time, summed over the nodes.
+    pub(super) fn cpu_time(&self) -> Duration {
+        self.cluster.nodes.iter().map(|node| node.process.processor_time()).sum()
+    }
+
     /// What all nodes have written to their disk, and whoever else did, in bytes.
     pub fn written_bytes(&self) -> Option<u64> {
         written_to_disk_of(&self.directory)

@@ -39,6 +39,7 @@ impl Table {
                     (_, Some(ratio)) => (format!("{ratio:.2}x"), Some(goal.is_met(ratio))),
                     (_, None) => (String::new(), None),
                 };
+                let reached = reached.filter(|_| !matches!(goal, Goal::None));
                 let reached = reached.map_or("-", |is| if is { "yes" } else { "no" });
                 let before = match has_before {
                     true => format!(" {} |", self.before(row.metric, subject)),
@@ -82,6 +83,21 @@ struct Row {
     goals: fn(Subject) -> Option<Goal>,
 }
 
+impl Row {
+    const fn alone(metric: Metric, work: &'static str, goals: fn(Subject) -> Option<Goal>) -> Row {
+        Row { work, metric, beside: Beside::Nothing, goals }
+    }
+
+    const fn beside(
+        other: Subject,
+        metric: Metric,
+        work: &'static str,
+        goals: fn(Subject) -> Option<Goal>,
+    ) -> Row {
+        Row { work, metric, beside: Beside::Subject(metric, other), goals }
+    }
+}
+
 /// What a figure is divided by.
 #[derive(Clone, Copy)]
 enum Beside {
@@ -99,6 +115,8 @@ enum Beside {
 pub(super) enum Goal {
     AtLeast(f64),
     AtMost(f64),
+    /// The result is shown for information.
+    None,
 }
 
 impl Goal {
@@ -106,6 +124,7 @@ impl Goal {
         match self {
             Goal::AtLeast(least) => figure >= least,
             Goal::AtMost(most) => figure <= most,
+            Goal::None => true,
         }
     }
 
@@ -114,6 +133,7 @@ impl Goal {
         match self {
             Goal::AtLeast(least) => format!(">= {least}{unit}"),
             Goal::AtMost(most) => format!("<= {most}{unit}"),
+            Goal::None => "-".into(),
         }
     }
 }
@@ -209,6 +229,80 @@ const ROWS: &[Row] = &[
         beside: Beside::Nothing,
         goals: |subject| both(subject, Goal::AtMost(1.0)),
     },
+    Row::beside(Subject::EtcdV3, Metric::GrpcPut, "gRPC put/s, 64 clients; beside etcd v3", |_| {
+        Some(Goal::AtLeast(2.0))
+    }),
+    Row::beside(Subject::EtcdV3, Metric::GrpcPutP99, "gRPC put p99, ms; beside etcd v3", |_| {
+        Some(Goal::AtMost(0.5))
+    }),
+    Row::beside(
+        Subject::EtcdV3,
+        Metric::GrpcPutCpu,
+        "server CPU per put, µs; beside etcd v3",
+        |_| Some(Goal::AtMost(0.333)),
+    ),
+    Row::beside(
+        Subject::EtcdV3,
+        Metric::GrpcRange,
+        "gRPC linearizable range/s; beside etcd v3",
+        |_| Some(Goal::AtLeast(1.5)),
+    ),
+    Row::beside(
+        Subject::EtcdV3,
+        Metric::GrpcRangeP99,
+        "gRPC range p99, ms; beside etcd v3",
+        |_| Some(Goal::AtMost(0.5)),
+    ),
+    Row::beside(
+        Subject::EtcdV3,
+        Metric::GrpcRangeCpu,
+        "server CPU per range, µs; beside etcd v3",
+        |_| Some(Goal::AtMost(0.333)),
+    ),
+    Row::alone(Metric::GrpcErrors, "failed puts or ranges", |_| Some(Goal::AtMost(0.0))),
+    Row::beside(Subject::EtcdV3, Metric::Events, "v3 watch events/s; beside etcd v3", |_| {
+        Some(Goal::AtLeast(2.0))
+    }),
+    Row::beside(
+        Subject::EtcdV3,
+        Metric::EventCpu,
+        "server CPU per event, µs; beside etcd v3",
+        |_| Some(Goal::None),
+    ),
+    Row::beside(
+        Subject::EtcdV3,
+        Metric::V3Memory,
+        "MiB of a node with many v3 keys; beside etcd v3",
+        |_| Some(Goal::AtMost(1.0)),
+    ),
+    Row::alone(Metric::CompactionElections, "elections while filling and compacting", |_| {
+        Some(Goal::AtMost(0.0))
+    }),
+    Row::alone(Metric::CompactionErrors, "failed puts during compaction", |_| {
+        Some(Goal::AtMost(0.0))
+    }),
+    Row::alone(Metric::CompactionP99, "put p99 during compaction, ms", |_| Some(Goal::None)),
+    Row::alone(Metric::CompactionSeconds, "seconds until the space is free", |_| Some(Goal::None)),
+    Row::alone(Metric::CompactionDisk, "share of disk use left with a quarter of the data", |_| {
+        Some(Goal::AtMost(0.6))
+    }),
+    Row::beside(
+        Subject::EtcdV3,
+        Metric::IdleCpu,
+        "three idle nodes, % of a core; beside etcd v3",
+        |_| Some(Goal::AtMost(0.5)),
+    ),
+    Row::beside(
+        Subject::EtcdV2,
+        Metric::LargePut,
+        "PUT/s of 64 KiB values; beside etcd v2",
+        |_| Some(Goal::AtLeast(2.0)),
+    ),
+    Row::alone(
+        Metric::WriteAmplification,
+        "bytes written to a disk per byte of those values",
+        |_| Some(Goal::AtMost(1.2)),
+    ),
 ];
 
 #[cfg(test)]

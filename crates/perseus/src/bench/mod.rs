@@ -3,12 +3,15 @@
 //! machine in the same run. It measures; it judges nothing but its own goals.
 
 mod cluster;
+mod compaction;
 mod error;
 mod fill;
 mod goals;
 mod growth;
+mod grpc;
 mod limits;
 pub(crate) mod picture;
+mod rows;
 mod soak;
 mod table;
 mod wrk;
@@ -16,6 +19,7 @@ mod wrk;
 pub use cluster::{ClusterSize, Place, RunningCluster, Subject};
 pub use error::BenchError;
 pub use growth::{Dimension, Growth, GrowthOptions, measure_growth};
+pub use rows::{Scale, Workload};
 pub use soak::{Soak, SoakOptions, soak};
 pub use table::{Options, Table, measure};
 pub use wrk::{Figure, Load, Work};

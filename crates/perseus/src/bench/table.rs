@@ -58,6 +58,25 @@ pub enum Metric {
     Start,
     /// Durable writes of one node through the v2 API, each second.
     V2Put,
+    // The rows in `goals.rs` describe the rest.
+    GrpcPut,
+    GrpcPutP99,
+    GrpcPutCpu,
+    GrpcRange,
+    GrpcRangeP99,
+    GrpcRangeCpu,
+    GrpcErrors,
+    Events,
+    EventCpu,
+    V3Memory,
+    CompactionElections,
+    CompactionErrors,
+    CompactionP99,
+    CompactionSeconds,
+    CompactionDisk,
+    IdleCpu,
+    LargePut,
+    WriteAmplification,
 }
 
 /// All figures of a run.
@@ -193,7 +212,7 @@ impl Table {
     pub(super) fn median(&self, metric: Metric, subject: Subject) -> Option<f64> {
         let figures = &self.cell(metric, subject)?.figures;
         match metric {
-            Metric::HotErrors => figures.iter().copied().reduce(f64::max),
+            Metric::HotErrors | Metric::GrpcErrors => figures.iter().copied().reduce(f64::max),
             _ => median(figures),
         }
     }
@@ -232,7 +251,7 @@ impl Table {
     }
 }
 
-fn load<'a>(work: Work, urls: &'a [String], options: &Options) -> Load<'a> {
+pub(super) fn load<'a>(work: Work, urls: &'a [String], options: &Options) -> Load<'a> {
     Load {
         work,
         urls,
@@ -244,7 +263,7 @@ fn load<'a>(work: Work, urls: &'a [String], options: &Options) -> Load<'a> {
 }
 
 /// Increments a second, by the load generator of this package.
-async fn increments(urls: &[String], options: &Options) -> f64 {
+pub(super) async fn increments(urls: &[String], options: &Options) -> f64 {
     let endpoints = urls
         .iter()
         .zip(1..)
