@@ -1,7 +1,7 @@
 //! Keys, as a person asks for them: at whichever node answers, again until the
 //! outcome is known, and told as what it is when it stays unknown.
 
-mod directory;
+pub(super) mod directory;
 
 use std::path::PathBuf;
 use std::time::Duration;

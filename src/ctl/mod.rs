@@ -42,6 +42,7 @@ mod stored;
 mod survey;
 mod top;
 mod upgrade;
+mod v3_keys;
 mod watch;
 
 pub use backup::{
@@ -66,4 +67,5 @@ pub use status::show_status;
 pub use stored::show_store;
 pub use top::show_top;
 pub use upgrade::{finish_upgrade, show_upgrade};
+pub use v3_keys::V3Keys;
 pub use watch::{show_changes, show_leaders};

@@ -48,3 +48,5 @@ mod suite;
 mod ten_nodes;
 mod two_clusters;
 mod upgrade;
+mod v3_commands;
+mod v3_faults;

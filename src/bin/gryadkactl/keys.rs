@@ -10,7 +10,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use gryadka::client::{Connection, Endpoint, Operator, OperatorError};
 use gryadka::config::{Cluster, EXIT_BAD_CONFIG};
-use gryadka::ctl::{KeyCommand, KeyError, KeyFormat, Keys, require_one_cluster, say};
+use gryadka::ctl::{KeyCommand, KeyError, KeyFormat, Keys, V3Keys, require_one_cluster, say};
 use gryadka::kv::MAX_VALUE_BYTES;
 use gryadka::process::{fail, parse_duration};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
@@ -55,6 +55,11 @@ impl Target {
     /// A connection that fails over between the nodes.
     pub async fn connect(&self) -> Result<Connection, KeyError> {
         self.keys(KeyFormat::Simple).into_connection().await
+    }
+
+    /// The v3 keyspace of the nodes.
+    pub async fn v3_keys(&self, format: KeyFormat) -> Result<V3Keys, KeyError> {
+        V3Keys::new(&self.endpoints(), self.timeout.unwrap_or(TIMEOUT), format).await
     }
 
     fn keys(&self, format: KeyFormat) -> Keys {
@@ -106,12 +111,17 @@ fn cluster(file: Option<&PathBuf>) -> Cluster {
 ///
 /// This must not be a structopt parser: those run twice, and a pipe can be read only once.
 pub fn value(name: &str, given: &str) -> Bytes {
-    read_value(given).unwrap_or_else(|why| {
+    value_up_to(MAX_VALUE_BYTES, name, given)
+}
+
+/// Like [`value`]. A result longer than `max_bytes` may be truncated.
+pub fn value_up_to(max_bytes: usize, name: &str, given: &str) -> Bytes {
+    read_value(given, max_bytes).unwrap_or_else(|why| {
         fail(EXIT_BAD_CONFIG, format!("error: Invalid value for '<{name}>': {why}"))
     })
 }
 
-fn read_value(given: &str) -> Result<Bytes, String> {
+fn read_value(given: &str, max_bytes: usize) -> Result<Bytes, String> {
     let source: Box<dyn Read> = match given.strip_prefix('@') {
         Some(path) => Box::new(File::open(path).map_err(|error| format!("{path}: {error}"))?),
         None if given == "-" => Box::new(stdin()),
@@ -119,7 +129,7 @@ fn read_value(given: &str) -> Result<Bytes, String> {
     };
     let mut value = Vec::new();
     // One byte more than a value may have: the node says what is too long.
-    let read = source.take(MAX_VALUE_BYTES as u64 + 1).read_to_end(&mut value);
+    let read = source.take(max_bytes as u64 + 1).read_to_end(&mut value);
     read.map_err(|error| format!("{given}: {error}"))?;
     Ok(value.into())
 }

@@ -13,6 +13,7 @@ mod log;
 mod recover;
 mod upgrade;
 mod user;
+mod v3;
 
 use std::fmt::Display;
 use std::path::{Path, PathBuf};
@@ -206,6 +207,7 @@ EXIT CODES:
     Watch(coordination::Watch),
     Lock(coordination::Lock),
     Elect(coordination::Elect),
+    V3(v3::Command),
     /// Print a node's internal state as JSON
     #[structopt(after_help = "EXAMPLES:
     gryadkactl debug all --cluster configs/gryadka-cluster.json
@@ -310,6 +312,7 @@ fn main() {
         Command::Watch(arguments) => coordination::watch(arguments),
         Command::Lock(arguments) => coordination::lock(arguments),
         Command::Elect(arguments) => coordination::elect(arguments),
+        Command::V3(command) => v3::run(command),
         Command::Debug { variable, options } => keys::debug(&options, &variable),
         Command::Acceptors(command) => acceptors::run(command),
         Command::Chaos(command) => chaos::run(command),

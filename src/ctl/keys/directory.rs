@@ -176,7 +176,7 @@ fn keys_inside<'a>(name: &'a str, entries: &'a [Entry]) -> impl Iterator<Item = 
 }
 
 /// Asks the person at the terminal, who must say yes.
-async fn confirm(question: String) -> Result<(), KeyError> {
+pub(in crate::ctl) async fn confirm(question: String) -> Result<(), KeyError> {
     let refused = |why: &str| Err(KeyError::Arguments(format!("{question} {why}")));
     if !stdin().is_terminal() {
         return refused("stdin is not a terminal; pass --yes to confirm");

@@ -1,6 +1,6 @@
 //! The connection matrix and the nodes that play dead, on real clusters.
 
-mod matrix;
+pub mod matrix;
 
 use std::time::{Duration, Instant};
 
