@@ -16,8 +16,19 @@
 //!
 //! Format 2 adds `"ttl"` (seconds left), `"dir":true` and `"lossy":true`. It has its own number
 //! because readers of format 1 ignore unknown fields and would make expiring keys permanent.
+//! It also adds the lines of etcd v3's keyspace: its revision, its leases, and then its keys.
+//!
+//! ```text
+//! {"v3Revision":12}
+//! {"v3Lease":"694d7f2a1c0b3e05","ttl":60}
+//! {"v3Key":"/a","value":"1","createRevision":4,"modRevision":9,"version":2}
+//! ```
 
+mod batch;
+mod entry;
 mod item;
+mod trailer;
+mod v3;
 
 use std::collections::HashSet;
 use std::io::{self, BufRead, Read};
@@ -26,16 +37,16 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::Xxh3;
 
+pub(crate) use self::batch::{Batch, Loaded};
+pub(crate) use self::entry::Entry;
 pub(crate) use self::item::Format;
 pub use self::item::Item;
-use self::item::Saved;
+use self::trailer::Check;
+pub(crate) use self::trailer::Trailer;
 use crate::kv::v2::Node;
-use crate::kv::{Key, MAX_VALUE_BYTES, Record};
+use crate::kv::{Key, Record};
 
 const NEWEST_FORMAT: u32 = Format::Extended as u32;
-
-/// The longest line: a value of which JSON writes each byte in six, a key, and the rest.
-const MAX_LINE_BYTES: u64 = 6 * (MAX_VALUE_BYTES + Key::MAX_BYTES) as u64 + 1024;
 
 /// The first line: of what a backup is one.
 #[derive(Serialize, Deserialize)]
@@ -48,19 +59,6 @@ struct Heading {
     /// The index that the cluster had reached, which its live keys may not show.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     index: Option<u64>,
-}
-
-/// What stands before it.
-#[derive(Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-struct Check {
-    keys: u64,
-    checksum: String,
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    complete: bool,
-    /// The entry up to which the log was applied, where all keys are of one moment.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    log_index: Option<u64>,
 }
 
 /// Writes a backup, part by part.
@@ -90,6 +88,10 @@ impl Writer {
         (writer, line)
     }
 
+    pub(crate) fn format(&self) -> Format {
+        self.format
+    }
+
     /// The lines of the next keys.
     pub fn part(&mut self, records: Vec<(Key, Record)>) -> Vec<u8> {
         let nodes = records.into_iter().map(|(key, record)| Node::from_record(key, record));
@@ -107,9 +109,17 @@ impl Writer {
 
     /// The lines of the next items, which must fit the format.
     pub(crate) fn items(&mut self, items: Vec<Item>) -> Vec<u8> {
-        self.keys += items.iter().filter(|item| item.value.is_some()).count() as u64;
-        let saved: Vec<Saved> = items.into_iter().map(Saved::new).collect();
-        let mut lines = self.lines(&saved);
+        self.entries(items.into_iter().map(Entry::Node))
+    }
+
+    /// The lines of the next entries, which must fit the format.
+    pub(crate) fn entries(&mut self, entries: impl IntoIterator<Item = Entry>) -> Vec<u8> {
+        let mut lines = Vec::new();
+        for entry in entries {
+            self.keys += u64::from(entry.is_key());
+            entry.write_line(&mut lines);
+        }
+        self.checksum.update(&lines);
         let check = self.check(false, None);
         lines.extend(self.lines(&[check]));
         lines
@@ -177,9 +187,8 @@ pub enum BackupError {
 pub struct Reader<R> {
     input: R,
     checksum: Xxh3,
-    /// The keys so far, where there are no checksums: each may be there once.
-    /// A directory, marked true, may share its name with a key.
-    seen: Option<HashSet<(Key, bool)>>,
+    /// Where there are no checksums, the [`Entry::fingerprint`]s so far: each may occur once.
+    seen: Option<HashSet<u128>>,
     /// The lines that were read, and those of them that are whole for sure.
     line: u64,
     checked: u64,
@@ -194,14 +203,8 @@ pub(crate) struct Origin {
     /// `None` for plain lines.
     pub cluster_id: Option<String>,
     pub highest_index: u64,
-}
-
-/// Any line but the first.
-#[derive(Deserialize)]
-#[serde(untagged)]
-enum Line {
-    Saved(Saved),
-    Check(Check),
+    /// Identifies the contents.
+    pub digest: u64,
 }
 
 impl<R: BufRead> Reader<R> {
@@ -215,6 +218,7 @@ impl<R: BufRead> Reader<R> {
                 reader.origin = Origin {
                     cluster_id: Some(heading.cluster_id),
                     highest_index: heading.index.unwrap_or(0),
+                    digest: 0,
                 };
                 reader.checksum.update(&first);
                 Ok(reader)
@@ -239,20 +243,17 @@ impl<R: BufRead> Reader<R> {
         }
     }
 
-    fn next_line(&mut self) -> Result<Option<Item>, BackupError> {
+    fn next_line(&mut self) -> Result<Option<Entry>, BackupError> {
         let bytes = self.line()?;
         if bytes.is_empty() {
             return Ok(None);
         }
-        let saved = serde_json::from_slice::<Saved>(&bytes).map_err(|error| error.to_string());
-        let read = saved.and_then(|saved| self.take(saved).map_err(str::to_owned));
-        let seen = self.seen.get_or_insert_default();
-        let read =
-            read.and_then(|item| match seen.insert((item.key.clone(), item.value.is_none())) {
-                true => Ok(Some(item)),
-                false => Err(format!("{:?} is there twice", item.key)),
-            });
-        read.map_err(|why| BackupError::BadLine { line: self.line, why })
+        let line = self.line;
+        let entry = self.take(&bytes).map_err(|why| BackupError::BadLine { line, why })?;
+        match self.seen.get_or_insert_default().insert(entry.fingerprint()) {
+            true => Ok(Some(entry)),
+            false => Err(BackupError::BadLine { line, why: format!("{entry} is there twice") }),
+        }
     }
 
     /// The next key with its value; `None` when all have come. What has come since the last
@@ -272,8 +273,22 @@ impl<R: BufRead> Reader<R> {
         Ok(None)
     }
 
-    /// Like [`Reader::next_key`], with directories and TTLs.
+    /// Like [`Reader::next_key`], with directories and TTLs. It fails rather than drop a v3 key.
     pub fn next_item(&mut self) -> Result<Option<Item>, BackupError> {
+        while let Some(entry) = self.next_entry()? {
+            match entry {
+                Entry::Node(item) => return Ok(Some(item)),
+                Entry::Revision(_) | Entry::Lease { .. } => {}
+                Entry::KeyValue(_) => {
+                    let why = format!("{entry} can only be read by `gryadkactl restore`");
+                    return Err(BackupError::BadLine { line: self.line, why });
+                }
+            }
+        }
+        Ok(None)
+    }
+
+    pub(crate) fn next_entry(&mut self) -> Result<Option<Entry>, BackupError> {
         if self.seen.is_some() {
             return self.next_line();
         }
@@ -282,24 +297,15 @@ impl<R: BufRead> Reader<R> {
             if bytes.last() != Some(&b'\n') {
                 return Err(BackupError::CutOff(self.line - 1));
             }
-            match serde_json::from_slice(&bytes) {
-                Ok(Line::Saved(saved)) => {
-                    self.checksum.update(&bytes);
-                    return self.take(saved).map(Some).map_err(|_| self.damaged());
-                }
-                Ok(Line::Check(check)) => {
-                    let checksum = format!("{:016x}", self.checksum.digest());
-                    if (check.keys, check.checksum) != (self.keys, checksum) {
-                        return Err(self.damaged());
-                    }
-                    self.checksum.update(&bytes);
-                    self.checked = self.line;
-                    self.is_complete = check.complete;
-                    if self.is_complete && !self.line()?.is_empty() {
-                        return Err(BackupError::TooLong(self.line));
-                    }
-                }
-                Err(_) => return Err(self.damaged()),
+            if !bytes.starts_with(Check::START) {
+                return self.take(&bytes).map(Some).map_err(|_| self.damaged());
+            }
+            let check = Check::verify(&bytes, &self.checksum).filter(|it| it.keys == self.keys);
+            self.is_complete = check.ok_or_else(|| self.damaged())?.complete;
+            self.checksum.update(&bytes);
+            self.checked = self.line;
+            if self.is_complete && !self.line()?.is_empty() {
+                return Err(BackupError::TooLong(self.line));
             }
         }
         Ok(None)
@@ -312,24 +318,38 @@ impl<R: BufRead> Reader<R> {
 
     /// The origin, as far as it was read.
     pub(crate) fn into_origin(self) -> Origin {
-        self.origin
+        Origin { digest: self.checksum.digest(), ..self.origin }
     }
 
-    fn take(&mut self, saved: Saved) -> Result<Item, &'static str> {
-        let item = saved.into_item()?;
-        self.origin.highest_index = self.origin.highest_index.max(item.modified_index);
-        self.keys += u64::from(item.value.is_some());
-        Ok(item)
+    fn take(&mut self, line: &[u8]) -> Result<Entry, String> {
+        self.checksum.update(line);
+        let entry = Entry::parse(line)?;
+        if let Entry::Node(item) = &entry {
+            self.origin.highest_index = self.origin.highest_index.max(item.modified_index);
+        }
+        self.keys += u64::from(entry.is_key());
+        Ok(entry)
     }
 
     fn damaged(&self) -> BackupError {
         BackupError::Damaged { from: self.checked, to: self.line }
     }
 
-    /// The next line with its end; a longer one than there can be is cut.
+    /// The next line that is not blank; empty at the end of the input.
     fn line(&mut self) -> Result<Vec<u8>, BackupError> {
+        loop {
+            let line = self.any_line()?;
+            if line.is_empty() || !line.trim_ascii().is_empty() {
+                return Ok(line);
+            }
+        }
+    }
+
+    /// The next line with its end; a longer one than there can be is cut.
+    fn any_line(&mut self) -> Result<Vec<u8>, BackupError> {
         let mut line = Vec::new();
-        let read = (&mut self.input).take(MAX_LINE_BYTES).read_until(b'\n', &mut line);
+        let read =
+            (&mut self.input).take(Entry::MAX_LINE_BYTES as u64).read_until(b'\n', &mut line);
         self.line += 1;
         match read {
             Ok(_) => Ok(line),
@@ -395,6 +415,30 @@ mod tests {
         for bad in ["x", "{\"key\":\"b\"}", nameless, "{\"keys\":2}", twice] {
             let why = read(&format!("{{\"key\":\"a\",\"value\":\"1\"}}\n{bad}\n")).unwrap_err();
             assert!(why.to_string().starts_with("line 2: "), "{why}");
+        }
+    }
+
+    #[test]
+    fn blank_lines_are_skipped_but_counted() {
+        assert_eq!(read(&[backup(), b"\n \r\n".into()].concat()).unwrap().len(), 3);
+        let mut reader = Reader::of_lines(&b"\n{\"key\":\"a\",\"value\":\"\"}\r\n \n{\n"[..]);
+        assert!(reader.next_key().unwrap().is_some());
+        let why = reader.next_key().unwrap_err().to_string();
+        assert_eq!(why, "line 4: EOF while parsing an object at column 1");
+    }
+
+    #[test]
+    fn the_trailer_accepts_only_a_whole_backup_however_it_is_chunked() {
+        let whole = backup();
+        let keys = |bytes: &[u8], size: usize| {
+            let mut trailer = Trailer::default();
+            bytes.chunks(size).for_each(|chunk| io::Write::write_all(&mut trailer, chunk).unwrap());
+            trailer.keys()
+        };
+        for size in 1..whole.len() {
+            assert_eq!(keys(&whole, size), Some(3));
+            assert_eq!(keys(&whole[..size], 7), None);
+            assert_eq!(keys(&whole[size..], 7), None);
         }
     }
 

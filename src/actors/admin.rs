@@ -17,7 +17,7 @@ use crate::caspaxos::{
     AcceptorAddress, AcceptorId, Collected, Configuration, ConfigurationStep, Epoch,
     ReconfigurationError, Reply, Request,
 };
-use crate::identity::{ClusterId, OwnCluster};
+use crate::identity::{ClusterId, OwnCluster, RestoreMark};
 use crate::kv::Key;
 use crate::store::{StoredConfiguration, write_configuration};
 
@@ -117,6 +117,10 @@ impl ProposerView {
     /// The configuration in force here.
     pub fn configuration(&self) -> Configuration {
         self.configuration.read().expect(LOCK).clone()
+    }
+
+    pub(super) fn restore_mark(&self) -> RestoreMark {
+        self.configuration.read().expect(LOCK).restore_mark()
     }
 
     /// Where the acceptors of this configuration and of earlier ones are.

@@ -6,7 +6,10 @@ use futures::future::LocalBoxFuture;
 
 use super::permit::Permit;
 use super::subscription::Sink;
-use crate::kv::v2::{Event, Failure, Indexed, Listing, Node, Page, PageRequest, Watch, Write};
+use crate::identity::RestoreMark;
+use crate::kv::v2::{
+    Error, Event, Failure, Indexed, Listing, Node, Page, PageRequest, Watch, Write,
+};
 use crate::kv::{Consistency, Key};
 
 /// The eventual result of a request. Dropping it must not cancel a write.
@@ -39,6 +42,13 @@ pub(crate) trait Keyspace: Send + Sync {
 
     /// Applies a write.
     fn write(&self, write: Write, admission: Admission) -> Reply<'_, Event>;
+
+    /// Applies writes to distinct keys, and returns the errors of those that were rejected. If it
+    /// fails with an unknown outcome, any of them may have been applied.
+    fn load(&self, writes: Vec<Write>, admission: Admission) -> Reply<'_, Vec<Error>>;
+
+    /// The restore mark as this node knows it. Called for every request.
+    fn restore_mark(&self) -> RestoreMark;
 
     /// Reads the key of this name, or else the stored directory.
     fn get(

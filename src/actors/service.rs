@@ -300,15 +300,8 @@ impl Service {
         self.export_with(move |view| view.export(&mut take)).await
     }
 
-    /// Like [`Service::export`], with TTLs and stored directories.
-    pub(crate) async fn export_nodes(
-        &self,
-        mut take: impl FnMut(Vec<Node>) -> bool + Send + 'static,
-    ) -> Option<Result<u64, Refusal>> {
-        self.export_with(move |view| view.export_nodes(&mut take)).await
-    }
-
-    async fn export_with(
+    /// Runs an export on a thread that may block, once the replica is up to date.
+    pub(crate) async fn export_with(
         &self,
         export: impl FnOnce(&dyn LocalView) -> Result<u64, Refusal> + Send + 'static,
     ) -> Option<Result<u64, Refusal>> {

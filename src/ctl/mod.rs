@@ -46,8 +46,8 @@ mod v3_keys;
 mod watch;
 
 pub use backup::{
-    Merge, back_up, back_up_listed, how_to_go_on, restore, restore_with_bump,
-    verify as verify_backup,
+    EtcdSource, Merge, abort_restore, back_up, back_up_listed, how_to_go_on, restore,
+    restore_with_bump, verify as verify_backup,
 };
 pub use chaos::ChaosControl;
 pub use dump::{Format, UnknownFormat};

@@ -147,7 +147,7 @@ pub(super) async fn identify(
     })
 }
 
-async fn ask(
+pub(super) async fn ask(
     endpoints: &[Endpoint],
     pin: &ClusterPin,
     path: &str,
@@ -160,7 +160,7 @@ async fn ask(
 }
 
 /// Sends a request that is safe to repeat to the nodes in turn, while they are unavailable.
-async fn retry(
+pub(super) async fn retry(
     endpoints: &[Endpoint],
     pin: &ClusterPin,
     path: &str,

@@ -3,8 +3,8 @@
 use etcd_proto::{Code, Error};
 
 use super::method::Access::{AnyUser, Anyone, Keys, Operator};
-use super::method::{Method, unary};
-use super::services::{auth, cluster, kv, maintenance};
+use super::method::{Method, server_stream, unary};
+use super::services::{auth, cluster, kv, maintenance, snapshot};
 use crate::config::Role::{Read, Write};
 
 #[rustfmt::skip]
@@ -38,6 +38,8 @@ pub fn all() -> Vec<Method> {
             Operator, maintenance::hash_kv),
         unary("/etcdserverpb.Maintenance/Defragment", &["maintenance/defragment"],
             Operator, maintenance::defragment),
+        server_stream("/etcdserverpb.Maintenance/Snapshot", &["maintenance/snapshot"],
+            Operator, snapshot::snapshot),
         unary("/etcdserverpb.Maintenance/MoveLeader", &["maintenance/transfer-leadership"],
             Operator, maintenance::move_leader),
     ]

@@ -113,6 +113,10 @@ impl Endpoint {
             error = &mut interrupt => return Err(error),
             responses = (self.method.handler)(call.clone(), requests) => responses?,
         };
+        if let Access::Keys(_) = self.method.access {
+            // Even a method that needs only the read role, such as Txn, may have written.
+            call.state().check_no_restore_began(false).map_err(api_error)?;
+        }
         let mut output = Output::default();
         Ok(match responses {
             Responses::One(response) => {
@@ -143,6 +147,7 @@ impl Endpoint {
             Access::Keys(role) => {
                 call.require_role(role)?;
                 call.state().require_keyspace().await.map_err(api_error)?;
+                call.state().check_not_restoring().await.map_err(api_error)?;
             }
         }
         Ok(call)

@@ -5,6 +5,7 @@ use actix_web::http::header::{ALLOW, CONNECTION, WWW_AUTHENTICATE};
 use actix_web::{HttpResponse, ResponseError};
 use serde_json::json;
 
+use crate::kv::v2::Failure;
 use crate::kv::{BadConsistency, BadKey, BadRequestId, Refusal};
 use crate::raft::ChangeError;
 
@@ -136,6 +137,17 @@ impl From<ChangeError> for ApiError {
             ChangeError::Conflict(why) => ApiError::Conflict(why),
             ChangeError::NotFound(why) => ApiError::NotFound(why),
             ChangeError::Refused(refusal) => refusal.into(),
+        }
+    }
+}
+
+impl From<Failure> for ApiError {
+    fn from(failure: Failure) -> Self {
+        match failure {
+            Failure::Rejected(error) => {
+                ApiError::Conflict(format!("{:?}: {}", error.code, error.cause))
+            }
+            Failure::Refused(refusal) => refusal.into(),
         }
     }
 }

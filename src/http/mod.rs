@@ -19,6 +19,7 @@ mod state;
 use std::time::Duration;
 
 pub use access::Access;
+pub(crate) use admin::backup::stream as stream_backup;
 pub(crate) use api::member_changes::add_member;
 pub(crate) use api::members::{MAX_URL_BYTES, peer_url as parse_peer_url};
 pub use api::v2_answer::refuse;

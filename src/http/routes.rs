@@ -9,7 +9,7 @@ use actix_web::http::Method;
 use actix_web::middleware::DefaultHeaders;
 use actix_web::{FromRequest, Handler, Resource, Responder, web};
 
-use super::admin::{acceptors, backup, chaos, configuration, copies, page, upgrade};
+use super::admin::{acceptors, backup, chaos, configuration, copies, load, page, restore, upgrade};
 use super::api::{gryadka, member_changes, members, raw, stats, v2};
 use super::monitoring::{debug, figures, health};
 use super::peer;
@@ -37,6 +37,8 @@ pub const RAW_KEYS: &str = "/*";
 
 // What both the client listener and the admin listener have.
 const V2: Route = keys(V2_KEYS, Write, |config, _| add(config, v2_scope()));
+const V2_BACKUP: Route = route("/v2/admin/backup", Admin, Admin, |_, _| {});
+const V2_RESTORE: Route = route("/v2/admin/restore/*", Admin, Admin, |_, _| {});
 const V2_ADMIN: Route = route("/v2/admin/*", Read, Admin, |_, _| {});
 const V2_MEMBERS: Route = route("/v2/members/*", Read, Admin, |_, _| {});
 const V2_OTHERS: Route = keys("/v2/*", Write, |_, _| {});
@@ -52,6 +54,8 @@ const VERSION: Route =
 /// `/v2`, so that a request of another of etcd's APIs never becomes a key.
 pub const CLIENT_ROUTES: &[Route] = &[
     V2,
+    V2_BACKUP,
+    V2_RESTORE,
     V2_ADMIN,
     V2_MEMBERS,
     V2_OTHERS,
@@ -76,6 +80,8 @@ pub const CLIENT_ROUTES: &[Route] = &[
 /// Of the admin listener.
 pub const ADMIN_ROUTES: &[Route] = &[
     V2,
+    V2_BACKUP,
+    V2_RESTORE,
     V2_ADMIN,
     V2_MEMBERS,
     V2_OTHERS,
@@ -216,6 +222,13 @@ fn v2_scope() -> actix_web::Scope {
                 .default_service(otherwise("GET, POST", JSON)),
         )
         .service(writable("/admin/index-floor", upgrade::raise_index_floor))
+        .service(readable("/admin/backup", backup::all))
+        .service(
+            writable("/admin/restore", restore::step)
+                .route(web::get().to(restore::status))
+                .default_service(otherwise("GET, POST", JSON)),
+        )
+        .service(writable("/admin/restore/keys", load::batch))
         .default_service(web::to(v2::nothing))
 }
 
@@ -257,6 +270,9 @@ mod tests {
             (ADMIN_ROUTES, Method::PUT, "/v2/members/2", Some(Admin)),
             (CLIENT_ROUTES, Method::POST, "/v2/admin/upgrade", Some(Admin)),
             (ADMIN_ROUTES, Method::POST, "/v2/admin/index-floor", Some(Admin)),
+            (CLIENT_ROUTES, Method::GET, "/v2/admin/backup", Some(Admin)),
+            (CLIENT_ROUTES, Method::GET, "/v2/admin/restore", Some(Admin)),
+            (CLIENT_ROUTES, Method::POST, "/v2/admin/restore/keys", Some(Admin)),
             (CLIENT_ROUTES, Method::GET, "/health", None),
             (CLIENT_ROUTES, Method::GET, "/health/k", Some(Read)),
             (CLIENT_ROUTES, Method::GET, "/backup", Some(Read)),

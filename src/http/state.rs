@@ -8,9 +8,12 @@ use super::{ApiError, Metrics};
 use crate::actors::{AcceptorAdmin, CollectorView, Service, Upgrader};
 use crate::chaos::Chaos;
 use crate::config::{ChaosNode, HttpUrl};
-use crate::identity::{FeatureLevel, OwnCluster};
-use crate::kv::Consistency;
+use crate::identity::{FeatureLevel, OwnCluster, RestoreMark};
+use crate::kv::{Consistency, Refusal};
 use crate::store::Disk;
+
+const RESTORING: &str = "a restore is unfinished; if it was interrupted, run `gryadkactl restore` \
+                         again with the same file, or `gryadkactl abort-restore`";
 
 /// What the client APIs know of their node.
 #[derive(Clone)]
@@ -49,6 +52,30 @@ impl ClientState {
             Box::pin(self.upgrader().require(FeatureLevel::INDEX_FLOOR)).await?;
         }
         Ok(())
+    }
+
+    /// Whether this node knows of an unfinished restore.
+    pub(crate) fn is_restoring(&self) -> bool {
+        self.service.restore_mark().unfinished().is_some()
+    }
+
+    /// The restore mark, confirmed by a quorum.
+    pub(crate) async fn restore_mark(&self) -> Result<RestoreMark, Refusal> {
+        self.upgrader().index().await.map(|_| self.service.restore_mark())
+    }
+
+    /// Holds clients off during a restore. Call it before a request.
+    pub(crate) async fn check_not_restoring(&self) -> Result<(), Refusal> {
+        match self.is_restoring() && Box::pin(self.restore_mark()).await?.unfinished().is_some() {
+            true => Err(Refusal::Failed(RESTORING.into())),
+            false => Ok(()),
+        }
+    }
+
+    /// Call it after a request, through which a lagging node may have learned of a restore.
+    pub(crate) fn check_no_restore_began(&self, is_read: bool) -> Result<(), Refusal> {
+        let refusal = if is_read { Refusal::Failed } else { Refusal::Unknown };
+        if self.is_restoring() { Err(refusal(RESTORING.into())) } else { Ok(()) }
     }
 
     pub(crate) fn upgrader(&self) -> Upgrader<'_> {

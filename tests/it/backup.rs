@@ -43,7 +43,8 @@ fn a_backup_goes_to_a_real_etcd_and_back() {
     let warning = "warning: this server cannot raise its indices; earlier ones may be reused";
     assert_eq!(said(&with_etcd("restore", &ours)), format!("3 keys written\n{warning}\n"));
     assert_eq!(with_etcd("restore", &ours).status.code(), Some(3), "it has keys");
-    assert_eq!(said(&with_etcd("backup", &theirs)), "3 keys\n");
+    let warning = "warning: etcd does not list hidden keys (_name) or v3 keys; they are not saved";
+    assert_eq!(said(&with_etcd("backup", &theirs)), format!("3 keys\n{warning}\n"));
     let other = Cluster::start(Protocol::Caspaxos, 1);
     assert_eq!(said(&gryadkactl("restore", &other, &theirs, &[])), "3 keys written\n");
     for (key, value) in keys {
@@ -59,12 +60,8 @@ fn a_backup_goes_to_a_real_etcd_and_back() {
     assert_eq!(said(&backup.output().unwrap()), "4 keys\n");
     assert!(link.is_symlink());
     let merged = gryadkactl("restore", &other, &theirs, &["--merge", "keep"]);
-    assert_eq!(said(&merged), "1 keys written\n");
+    assert_eq!(said(&merged), "1 keys written\nnote: 3 existing keys were kept\n");
     assert_eq!(get(&format!("{}/photo", other.url(0))).body, photo);
-    // What can be read only once cannot be checked before.
-    let mut lines = command("restore", &other, Path::new("/dev/stdin"), &["--lines"]);
-    let refused = lines.stdin(Stdio::piped()).output().unwrap();
-    assert!(refused.status.code() == Some(2) && said(&refused).contains("is no file"));
 }
 
 fn said(output: &Output) -> String {
@@ -119,7 +116,7 @@ fn a_backup_is_restored_on_the_other_protocol() {
     assert!(said(&refused).contains("--merge keep or --merge replace"), "{refused:?}");
     assert_eq!(
         said(&gryadkactl("restore", &caspaxos, &file, &["--merge", "keep"])),
-        "0 keys written\n"
+        "0 keys written\nnote: 305 existing keys were kept\n"
     );
     assert_eq!(color(), b"red");
     let replaced = gryadkactl("restore", &caspaxos, &file, &["--merge", "replace"]);
@@ -198,8 +195,8 @@ fn many_keys_go_from_one_protocol_to_the_other_whoever_is_killed() {
         command.stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap()
     };
     let mut killed = quiet("restore", &caspaxos, &first);
-    wait_until("a key is there", || {
-        get(&format!("{}/many/0000000", caspaxos.url(0))).status == 200
+    wait_until("the restore has begun", || {
+        get(&format!("{}/v2/admin/restore", caspaxos.url(0))).json()["empty"] == false
     });
     killed.kill().unwrap();
     killed.wait().unwrap();

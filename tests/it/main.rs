@@ -7,6 +7,7 @@ mod addresses;
 mod applications;
 mod backup;
 mod bench;
+mod bulk;
 mod chaos;
 mod client;
 mod collection;

@@ -67,6 +67,9 @@ impl Membership {
         configuration.addresses.insert(own.clone(), address);
         configuration.raise(Raise::FeatureLevel(FeatureLevel::NEWEST));
         configuration.raise(Raise::IndexFloor(index_floor));
+        if let Some(previous) = &self.fence.configuration {
+            configuration.raise(Raise::Restore(previous.restore_mark()));
+        }
         (self.cluster, self.admitted) = (Some(cluster), epoch);
         (self.fence.epoch, self.fence.configuration) = (epoch, Some(configuration.clone()));
         self.known.clear();

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use awc::http::Method;
 use awc::http::header::AUTHORIZATION;
+use bytes::Bytes;
 use futures::StreamExt;
 use serde_json::Value;
 
@@ -160,6 +161,16 @@ impl Operator {
     ) -> Result<Value, OperatorError> {
         let request = self.request(Method::POST, path);
         self.answer(request.send_body(text.to_owned()), timeout).await
+    }
+
+    /// POST of bytes.
+    pub async fn post_bytes(
+        &self,
+        path: &str,
+        body: Bytes,
+        timeout: Duration,
+    ) -> Result<Value, OperatorError> {
+        self.answer(self.request(Method::POST, path).send_body(body), timeout).await
     }
 
     /// DELETE.

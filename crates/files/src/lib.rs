@@ -42,6 +42,11 @@ impl Replacement {
         Ok(Replacement { staged, target })
     }
 
+    /// Where the new contents can be read before they are committed.
+    pub fn staged_path(&self) -> &Path {
+        self.staged.path()
+    }
+
     /// Puts the new contents in place, durably.
     pub fn commit(self) -> io::Result<()> {
         self.staged.as_file().sync_all()?;

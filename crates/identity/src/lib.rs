@@ -6,6 +6,7 @@ mod cluster;
 mod feature_level;
 pub mod generation;
 mod raise;
+mod restore_mark;
 
 pub use cluster::{BadClusterId, ClusterId, Founding, Nonce, OwnCluster};
 pub use feature_level::{FeatureLevel, LevelTooLow};
@@ -14,3 +15,4 @@ pub use raise::Raise;
 /// The name of a replica, unique in its cluster for all time: the id of a
 /// member that was removed is never used again.
 pub type ReplicaId = u64;
+pub use restore_mark::RestoreMark;

@@ -4,7 +4,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use super::FeatureLevel;
+use super::{FeatureLevel, RestoreMark};
 
 /// Raises a cluster-wide number. A value that is not higher changes nothing, so it is safe to
 /// repeat.
@@ -15,6 +15,8 @@ pub enum Raise {
     FeatureLevel(FeatureLevel),
     /// The index floor: every later change gets a higher modified index.
     IndexFloor(u64),
+    /// The start or end of a restore.
+    Restore(RestoreMark),
 }
 
 impl Raise {
@@ -22,15 +24,23 @@ impl Raise {
     pub fn level(self) -> FeatureLevel {
         match self {
             Raise::FeatureLevel(level) => level,
-            Raise::IndexFloor(_) => FeatureLevel::INDEX_FLOOR,
+            Raise::IndexFloor(_) | Raise::Restore(_) => FeatureLevel::INDEX_FLOOR,
         }
     }
 
     /// The lowest index floor of a cluster that has applied this.
     pub fn index_floor(self) -> u64 {
         match self {
-            Raise::FeatureLevel(_) => 0,
+            Raise::FeatureLevel(_) | Raise::Restore(_) => 0,
             Raise::IndexFloor(index) => index,
+        }
+    }
+
+    /// The lowest restore mark of a cluster that has applied this.
+    pub fn restore_mark(self) -> RestoreMark {
+        match self {
+            Raise::FeatureLevel(_) | Raise::IndexFloor(_) => RestoreMark::default(),
+            Raise::Restore(mark) => mark,
         }
     }
 
@@ -54,6 +64,7 @@ impl fmt::Display for Raise {
         match self {
             Raise::FeatureLevel(level) => write!(f, "feature level {level}"),
             Raise::IndexFloor(index) => write!(f, "index floor {index}"),
+            Raise::Restore(mark) => write!(f, "restore mark {:x}", u64::from(*mark)),
         }
     }
 }

@@ -12,7 +12,7 @@ use crate::actors::service::Service;
 use crate::caspaxos::{
     AcceptorId, Configuration, Coverage, ListKind, ListRequest, Observe, Observed, Reply, Request,
 };
-use crate::identity::FeatureLevel;
+use crate::identity::{FeatureLevel, RestoreMark};
 use crate::kv::v2::{Node, Page, PageBuilder, PageRequest};
 use crate::kv::{Key, Refusal};
 
@@ -25,6 +25,10 @@ const PAGE_TIME: Duration = Duration::from_millis(500);
 impl AcceptorAdmin {
     pub(in crate::actors) fn shards(&self) -> Shards<'_> {
         Shards(&self.shards)
+    }
+
+    pub(in crate::actors) fn restore_mark(&self) -> RestoreMark {
+        self.view.restore_mark()
     }
 
     /// As [`AcceptorAdmin::records`], with the remaining TTLs. Deleted keys have no value.

@@ -15,6 +15,7 @@ use crate::actors::keyspace::{Admission, Keyspace, Reply, TtlCounts};
 use crate::actors::service::{Service, shard_of};
 use crate::actors::subscription::Sink;
 use crate::caspaxos::{Lease, Leases, Lifetime, ObserverSettings};
+use crate::identity::RestoreMark;
 use crate::kv::v2::{
     Action, Error, ErrorCode, Event, Failure, Indexed, Listing, Node, Operation, Page, PageRequest,
     Ttl, Watch, Write,
@@ -23,6 +24,8 @@ use crate::kv::{Answer, Command, Consistency, Key, Refusal, Submission, Verdict}
 
 /// How many keys a recursive delete removes concurrently.
 const CONCURRENT_DELETES: usize = 128;
+/// How many keys a restore writes concurrently.
+const CONCURRENT_LOADS: usize = 512;
 
 const STOPPED: &str = "the node stopped before the request finished";
 
@@ -195,6 +198,30 @@ impl Keyspace for ProposerKeyspace {
             return Box::pin(async { task.await.map_err(|_| Refusal::Unknown(STOPPED.into()))? });
         }
         Box::pin(async move { self.acceptors.shards().write(&write, &admission).await })
+    }
+
+    fn load(&self, writes: Vec<Write>, admission: Admission) -> Reply<'_, Vec<Error>> {
+        Box::pin(async move {
+            let (shards, mut rejected) = (self.acceptors.shards(), Vec::new());
+            let results = stream::iter(&writes).map(|write| shards.write(write, &admission));
+            let mut results = results.buffer_unordered(CONCURRENT_LOADS);
+            while let Some(result) = results.next().await {
+                match result {
+                    Ok(_) => {}
+                    Err(Failure::Rejected(error)) => rejected.push(error),
+                    Err(Failure::Refused(why)) => {
+                        Err(Refusal::Unknown(format!(
+                            "some keys may be written; one failed: {why}"
+                        )))?;
+                    }
+                }
+            }
+            Ok(Indexed::new(rejected, 0, None))
+        })
+    }
+
+    fn restore_mark(&self) -> RestoreMark {
+        self.acceptors.restore_mark()
     }
 
     fn get(&self, key: Key, _: Consistency, admission: Admission) -> Reply<'_, Option<Node>> {

@@ -13,7 +13,10 @@ use super::{FAILED_PROPOSALS, Replica, deadline, name_silent};
 use crate::actors::keyspace::{Admission, Keyspace, Reply, TtlCounts};
 use crate::actors::subscription::Sink;
 use crate::actors::watch_hub::WatchHub;
-use crate::kv::v2::{Event, Failure, Indexed, Listing, Node, Page, PageRequest, Watch, Write};
+use crate::identity::RestoreMark;
+use crate::kv::v2::{
+    Error, Event, Failure, Indexed, Listing, Node, Page, PageRequest, Watch, Write,
+};
 use crate::kv::{Consistency, Key, Refusal};
 use crate::raft::{self, Observer, Store, TREE_LEVEL};
 
@@ -139,6 +142,20 @@ impl Keyspace for ReplicaKeyspace {
         let (response, result) = oneshot::channel();
         self.actor.do_send(WriteNode { write, admission, response });
         Box::pin(async { result.await.map_err(|_| Refusal::Unknown(STOPPED.into()))? })
+    }
+
+    fn load(&self, writes: Vec<Write>, admission: Admission) -> Reply<'_, Vec<Error>> {
+        let replica = self.replica.clone();
+        let task = actix::spawn(async move {
+            let result = replica.load(writes, deadline(admission.timeout)).await;
+            drop(admission);
+            result.map_err(|refusal| name_silent(&replica, refusal).into())
+        });
+        Box::pin(async { task.await.map_err(|_| Refusal::Unknown(STOPPED.into()))? })
+    }
+
+    fn restore_mark(&self) -> RestoreMark {
+        self.replica.state().restore_mark()
     }
 
     fn get(

@@ -8,6 +8,7 @@ use tokio::sync::Semaphore;
 use super::{Permit, Service, blocking};
 use crate::actors::keyspace::{Admission, Keyspace, TtlCounts};
 use crate::actors::subscription::{Subscription, WatchCounts};
+use crate::identity::RestoreMark;
 use crate::kv::v2::{
     Error, Event, Failure, Indexed, Listing, Node, Page, PageRequest, Watch, Write,
 };
@@ -39,6 +40,18 @@ impl Service {
         }
         let event = Event::from_outcome(write.operation.action(), key, answer.outcome);
         Ok(Indexed::new(event, answer.index, answer.position))
+    }
+
+    /// See [`Keyspace::load`]. The caller has checked the feature level.
+    pub(crate) async fn load(&self, writes: Vec<Write>) -> Result<Vec<Error>, Failure> {
+        let admission =
+            self.admit(writes.iter().map(|it| it.name.len() + it.size_bytes()).sum())?;
+        Ok(self.keyspace()?.load(writes, admission).await?.value)
+    }
+
+    /// The restore mark as this node knows it. The cluster's may be higher.
+    pub(crate) fn restore_mark(&self) -> RestoreMark {
+        self.keyspace.as_ref().map(|keyspace| keyspace.restore_mark()).unwrap_or_default()
     }
 
     /// Reads the key of this name, or else the stored directory.

@@ -5,8 +5,8 @@ use std::path::PathBuf;
 use gryadka::client::Endpoint;
 use gryadka::config::{Cluster, EXIT_BAD_CONFIG};
 use gryadka::ctl::{
-    ControlError, Merge, back_up, back_up_listed, how_to_go_on, restore_with_bump, say,
-    verify_backup,
+    ControlError, Merge, abort_restore, back_up, back_up_listed, how_to_go_on, restore_with_bump,
+    say, verify_backup,
 };
 use gryadka::kv::DEFAULT_INDEX_BUMP;
 use gryadka::process::fail;
@@ -32,7 +32,7 @@ pub struct Backup {
     /// The cluster file
     #[structopt(long, env = "GRYADKA_CLUSTER", value_name = "CLUSTER.json", parse(from_os_str))]
     cluster: Option<PathBuf>,
-    /// Back up an etcd server through its v2 API instead
+    /// Back up this gryadka or raftkvd node, or the v2 keys of this etcd server, instead
     #[structopt(long, value_name = "HOST:PORT", conflicts_with = "verify")]
     etcd: Option<Endpoint>,
     /// Verify an existing backup instead of creating one
@@ -47,14 +47,15 @@ pub struct Backup {
 ///
 /// The target cluster may have different nodes and use either protocol. TTLs restart with the
 /// time they had left (from a restarted CASPaxos node: up to the full TTL).
-/// Directories that the target cannot store are reported before any write.
+/// Directories that the target cannot store are reported before any write. An empty cluster
+/// rejects clients until the restore has finished; if it is interrupted, run it again.
 #[derive(StructOpt)]
 #[structopt(after_help = "EXAMPLES:
     gryadkactl restore --cluster new.json monday.backup
     gryadkactl restore --cluster cluster.json monday.backup --merge keep
         restores only keys that are missing from the cluster
-    zstdcat monday.backup | grep '^{\"key\":\"shop/' > shop
-    gryadkactl restore --cluster cluster.json --lines shop --merge replace
+    zstdcat monday.backup | grep '^{\"key\":\"shop/' |
+      gryadkactl restore --cluster cluster.json --lines - --merge replace
         restores only the keys under shop/
 
 EXIT CODES:
@@ -62,8 +63,8 @@ EXIT CODES:
     1  incomplete: the message names the missing keys or says how to resume
     2  invalid arguments, or a corrupt file; nothing was written
     3  the cluster is not empty (see --merge), its indices cannot be raised
-       (see --bump-index), it cannot store TTLs, or the nodes belong to
-       different clusters")]
+       (see --bump-index), it cannot store TTLs or v3 keys, another restore is
+       unfinished, or the nodes belong to different clusters")]
 pub struct Restore {
     /// The cluster file
     #[structopt(long, env = "GRYADKA_CLUSTER", value_name = "CLUSTER.json", parse(from_os_str))]
@@ -78,13 +79,34 @@ pub struct Restore {
     /// "color", "value": "green"}
     #[structopt(long)]
     lines: bool,
-    /// Continue indices N above the highest known one. N must cover all lost writes and any
+    /// Continue indices and revisions N above the highest known one. N must cover all lost writes and any
     /// bump that this data missed; with 0, indices may be reused (default: 1000000000)
     #[structopt(long, value_name = "N", parse(try_from_str = gryadka::ctl::parse_index_bump))]
     bump_index: Option<u64>,
-    /// The backup file
+    /// The backup file or a pipe; - is standard input
     #[structopt(name = "FILE", parse(from_os_str))]
     file: PathBuf,
+}
+
+/// Give up an unfinished restore and let clients in
+///
+/// The keys that were written stay. To complete the restore instead, run it again.
+#[derive(StructOpt)]
+#[structopt(after_help = "EXAMPLES:
+    gryadkactl abort-restore --cluster new.json
+
+EXIT CODES:
+    0  no restore is unfinished any more
+    1  the cluster did not respond, or rejected the user
+    2  invalid arguments
+    3  the cluster is at feature level 1, or the nodes belong to different clusters")]
+pub struct AbortRestore {
+    /// The cluster file
+    #[structopt(long, env = "GRYADKA_CLUSTER", value_name = "CLUSTER.json", parse(from_os_str))]
+    cluster: Option<PathBuf>,
+    /// Use this node instead
+    #[structopt(long, value_name = "HOST:PORT")]
+    etcd: Option<Endpoint>,
 }
 
 /// Saves all keys, or checks a file, and ends the process.
@@ -96,7 +118,8 @@ pub fn run(Backup { cluster, etcd, verify, file }: Backup) -> ! {
             (None, Some(cluster)) => {
                 let cluster = Cluster::load(&cluster)?;
                 let admins = cluster.in_order().filter_map(|node| node.admin_url());
-                back_up(&admins.map(|url| url.to_string()).collect::<Vec<_>>(), &file).await?
+                let urls = admins.chain(cluster.in_order().filter_map(|node| node.client_url()));
+                back_up(&urls.map(|url| url.to_string()).collect::<Vec<_>>(), &file).await?
             }
             (None, None) => {
                 fail(EXIT_BAD_CONFIG, "no cluster specified; use --cluster CLUSTER.json")
@@ -110,10 +133,7 @@ pub fn run(Backup { cluster, etcd, verify, file }: Backup) -> ! {
 
 /// Writes all keys back, and ends the process.
 pub fn run_restore(Restore { cluster, etcd, merge, lines, bump_index, file }: Restore) -> ! {
-    let endpoints = match etcd {
-        Some(etcd) => vec![etcd],
-        None => super::keys::endpoints_of(cluster.as_ref()),
-    };
+    let endpoints = target(cluster, etcd);
     let done = async {
         let written = restore_with_bump(
             &file,
@@ -128,4 +148,15 @@ pub fn run_restore(Restore { cluster, etcd, merge, lines, bump_index, file }: Re
     };
     let interrupted = format!("interrupted; {}", how_to_go_on(merge));
     super::run(done, ControlError::exit_status, &interrupted)
+}
+
+/// Ends an unfinished restore, and exits.
+pub fn run_abort(AbortRestore { cluster, etcd }: AbortRestore) -> ! {
+    let endpoints = target(cluster, etcd);
+    super::run(abort_restore(&endpoints), ControlError::exit_status, "interrupted; run it again")
+}
+
+/// The given node, or else those of the cluster file.
+pub fn target(cluster: Option<PathBuf>, node: Option<Endpoint>) -> Vec<Endpoint> {
+    node.map_or_else(|| super::keys::endpoints_of(cluster.as_ref()), |node| vec![node])
 }

@@ -7,6 +7,7 @@ mod chaos;
 mod check;
 mod coordination;
 mod import;
+mod import_etcd;
 mod keys;
 mod legacy;
 mod log;
@@ -226,8 +227,10 @@ EXIT CODES:
     Chaos(chaos::Chaos),
     Log(log::Log),
     Import(import::Arguments),
+    ImportEtcd(import_etcd::Arguments),
     Backup(backup::Backup),
     Restore(backup::Restore),
+    AbortRestore(backup::AbortRestore),
     Recover(recover::Arguments),
     Upgrade(upgrade::Command),
     /// Generate a shell completion script
@@ -320,6 +323,8 @@ fn main() {
         Command::Import(arguments) => import::run(arguments),
         Command::Backup(arguments) => backup::run(arguments),
         Command::Restore(arguments) => backup::run_restore(arguments),
+        Command::AbortRestore(arguments) => backup::run_abort(arguments),
+        Command::ImportEtcd(arguments) => import_etcd::run(arguments),
         Command::Upgrade(command) => upgrade::run(command),
         Command::Recover(arguments) => recover::run(arguments),
         Command::Completions { shell } => {

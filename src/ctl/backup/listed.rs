@@ -1,54 +1,94 @@
 //! Backups through etcd's v2 API.
 
-use std::io::Write;
 use std::path::Path;
 
-use super::{TIMEOUT, Unfinished, unwritten};
+use super::download::{ROUTE, download};
+use super::output::Unfinished;
+use super::writes::TIMEOUT;
 use crate::backup::{Format, Item, Writer};
-use crate::client::{Connection, Endpoint, Entry, Operator};
+use crate::client::{ClientError, Connection, Endpoint, Entry, Operator, OperatorError, Pages};
+use crate::ctl::ControlError;
+use crate::ctl::listing::ImpliedDirectories;
 use crate::ctl::output::warn;
-use crate::ctl::{ControlError, listing};
+use crate::ctl::upgrade::reached_index;
 use crate::kv::Key;
 
-/// Saves what a server lists over etcd's v2 API, and returns the number of keys.
+/// Saves the keys of a server through its client listener, and returns their number.
 ///
-/// A real etcd leaves out hidden keys and replaces invalid UTF-8 with U+FFFD. Each key that
-/// may be affected by the latter is named on standard error and marked in the backup.
+/// Our nodes stream a complete backup to administrators. Otherwise the v2 API lists the keys, and
+/// what that loses is reported on standard error. A real etcd replaces invalid UTF-8 with U+FFFD;
+/// each key that may be affected is also marked in the backup.
 pub async fn back_up_listed(endpoint: &Endpoint, path: &Path) -> Result<u64, ControlError> {
     let mut backup = Unfinished::new(path)?;
     let server = Operator::new(endpoint.url());
-    let listed = server.get("/v2/keys/?recursive=true&hidden=true&quorum=true", TIMEOUT).await?;
-    let entries = Entry::from_listing(&listed["node"]).map_err(ControlError::Refused)?;
-    let version = server.get("/version", TIMEOUT).await;
-    let is_gryadka = version.is_ok_and(|version| version["gryadka"].is_string());
-    let mut connection = Connection::new(endpoint.url(), TIMEOUT);
-    let mut items = Vec::new();
-    for entry in listing::ImpliedDirectories::default().remove(entries, true) {
-        let mut item = item_of(entry)?;
-        let name = item.key.as_str();
-        if item.is_lossy && !is_gryadka {
-            warn(format!(
-                "warning: {name:?} may not be saved exactly: it contains U+FFFD, which etcd \
-                 returns in place of invalid UTF-8"
-            ));
-        } else if std::mem::take(&mut item.is_lossy) && item.value.is_some() {
-            // Our nodes list U+FFFD too, but return the bytes of a single value.
-            let read = connection.get_value(name).await;
-            item.value = read.map_err(|error| ControlError::NotNow(error.to_string()))?;
-            if item.value.is_none() {
-                continue;
+    let is_gryadka = server.get("/version", TIMEOUT).await?["gryadka"].is_string();
+    if is_gryadka {
+        match download(&server, ROUTE, &mut backup).await? {
+            Err(OperatorError::Refused { status: 404, .. }) => {}
+            Err(OperatorError::Refused { status: 403, .. }) => {
+                warn(
+                    "warning: without the admin role, a backup has no v3 keys and is not a snapshot",
+                );
             }
+            sent => return sent.map_err(Into::into).and_then(|()| backup.finish()),
         }
-        items.push(item);
+    } else {
+        warn("warning: etcd does not list hidden keys (_name) or v3 keys; they are not saved");
     }
-    let format = items.iter().map(Item::format).max().unwrap_or(Format::Plain);
+    let mut listing = Listing {
+        connection: Connection::new(endpoint.url(), TIMEOUT),
+        pages: Pages::of("").with_hidden(true),
+        implied: ImpliedDirectories::default(),
+        is_gryadka,
+    };
+    let first = listing.next().await?.unwrap_or_default();
+    // The format precedes the keys, so it must allow for any later page.
+    let least = if listing.pages.is_finished() { Format::Plain } else { Format::Extended };
+    let format = first.iter().map(Item::format).fold(least, Format::max);
     let cluster_id = server.cluster_id(TIMEOUT).await?.unwrap_or_default();
-    let index = crate::ctl::upgrade::reached_index(&server).await?;
+    let index = reached_index(&server).await?;
     let (mut writer, heading) =
         Writer::begin_at(endpoint.name(), cluster_id, "etcd", index, format);
-    let lines = [heading, writer.items(items), writer.end(None)].concat();
-    backup.file.write_all(&lines).map_err(unwritten(path))?;
+    backup.write(&[heading, writer.items(first)].concat())?;
+    while let Some(items) = listing.next().await? {
+        backup.write(&writer.items(items))?;
+    }
+    backup.write(&writer.end(None))?;
     backup.finish()
+}
+
+struct Listing {
+    connection: Connection,
+    pages: Pages,
+    implied: ImpliedDirectories,
+    is_gryadka: bool,
+}
+
+impl Listing {
+    async fn next(&mut self) -> Result<Option<Vec<Item>>, ControlError> {
+        let failed = |error: ClientError| ControlError::NotNow(error.to_string());
+        let page = self.connection.next_page(&mut self.pages).await.map_err(failed)?;
+        let Some(entries) = page else { return Ok(None) };
+        let mut items = Vec::new();
+        for entry in self.implied.remove(entries, self.pages.is_finished()) {
+            let mut item = item_of(entry)?;
+            let name = item.key.as_str();
+            if item.is_lossy && !self.is_gryadka {
+                warn(format!(
+                    "warning: {name:?} may not be saved exactly: it contains U+FFFD, which etcd \
+                     returns in place of invalid UTF-8"
+                ));
+            } else if std::mem::take(&mut item.is_lossy) && item.value.is_some() {
+                // Our nodes list U+FFFD too, but return the bytes of a single value.
+                item.value = self.connection.get_value(name).await.map_err(failed)?;
+                if item.value.is_none() {
+                    continue;
+                }
+            }
+            items.push(item);
+        }
+        Ok(Some(items))
+    }
 }
 
 fn item_of(entry: Entry) -> Result<Item, ControlError> {

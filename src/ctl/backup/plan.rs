@@ -1,11 +1,10 @@
 //! What a backup contains beyond plain keys, and how much of that a target can store.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::Path;
 use std::time::Duration;
 
-use super::input::{bad, open};
-use crate::backup::{Item, Origin};
+use super::input::Input;
+use crate::backup::{Entry, Item, Origin};
 use crate::client::{ClusterPin, Endpoint};
 use crate::ctl::ControlError;
 use crate::ctl::output::warn;
@@ -26,6 +25,11 @@ pub struct Plan {
     pub directories: Directories,
     /// Directories that the target cannot store. Their keys take over the TTL.
     flattened: Directories,
+    /// The highest v3 revision; 0 if there is no v3 keyspace to restore.
+    pub revision: i64,
+    /// The v3 leases with their TTLs in seconds.
+    pub leases: BTreeMap<i64, i64>,
+    v3_keys: u64,
     expiring: u64,
     overlong: u64,
     binary: u64,
@@ -33,23 +37,20 @@ pub struct Plan {
 }
 
 impl Plan {
-    pub fn read(path: &Path, are_lines: bool) -> Result<Plan, ControlError> {
-        let (mut plan, mut reader) = (Plan::default(), open(path, are_lines)?);
-        while let Some(item) = reader.next_item().map_err(bad(path))? {
-            plan.expiring += u64::from(item.ttl.is_some());
-            plan.overlong += u64::from(item.ttl > Some(MAX_TTL));
-            plan.lossy += u64::from(item.is_lossy);
-            if let Some(value) = &item.value {
-                plan.binary += u64::from(str::from_utf8(value).is_err());
-            } else {
-                plan.directories.insert(item.key.as_str().into(), plan.ttl_of(&item));
-            }
+    pub fn read(input: &mut Input) -> Result<Plan, ControlError> {
+        let (mut plan, mut entries) = (Plan::default(), input.entries()?);
+        // Corruption is reported first, because it may be the cause.
+        let mut consistent = Ok(());
+        for entry in &mut entries {
+            consistent = consistent.and(plan.add(entry?));
         }
-        (plan.keys, plan.origin) = (reader.keys(), reader.into_origin());
-        let mut reader = open(path, are_lines)?;
+        consistent?;
+        plan.origin = entries.into_origin();
+        let mut entries = input.entries()?;
         while !plan.directories.is_empty()
-            && let Some(item) = reader.next_item().map_err(bad(path))?
+            && let Some(entry) = entries.next()
         {
+            let Entry::Node(item) = entry? else { continue };
             for parent in parents(item.key.as_str()) {
                 if plan.directories.get(parent) == Some(&None) {
                     plan.directories.remove(parent);
@@ -57,6 +58,47 @@ impl Plan {
             }
         }
         Ok(plan)
+    }
+
+    fn add(&mut self, entry: Entry) -> Result<(), ControlError> {
+        self.keys += u64::from(entry.is_key());
+        match &entry {
+            Entry::Node(item) => {
+                self.expiring += u64::from(item.ttl.is_some());
+                self.overlong += u64::from(item.ttl > Some(MAX_TTL));
+                self.lossy += u64::from(item.is_lossy);
+                if let Some(value) = &item.value {
+                    self.binary += u64::from(str::from_utf8(value).is_err());
+                } else {
+                    self.directories.insert(item.key.as_str().into(), self.ttl_of(item));
+                }
+            }
+            Entry::Revision(revision) => self.revision = self.revision.max(*revision),
+            Entry::Lease { id, ttl_seconds } => drop(self.leases.insert(*id, *ttl_seconds)),
+            Entry::KeyValue(pair) if pair.lease != 0 && !self.leases.contains_key(&pair.lease) => {
+                let why = format!("{entry} must follow the line of its lease, {:x}", pair.lease);
+                return Err(ControlError::Arguments(why));
+            }
+            Entry::KeyValue(pair) => {
+                self.v3_keys += 1;
+                self.revision = self.revision.max(pair.mod_revision);
+            }
+        }
+        Ok(())
+    }
+
+    /// For a target that cannot take v3 data. Fails if that would lose keys.
+    pub fn without_v3(&mut self) -> Result<(), ControlError> {
+        if self.v3_keys > 0 {
+            return Err(ControlError::Refused(format!(
+                "the backup has {} v3 keys, which need a gryadka Raft cluster at feature level 2 \
+                 and the admin role. No key was written. Select the other keys with --lines",
+                self.v3_keys
+            )));
+        }
+        report(std::mem::take(&mut self.leases).len() as u64, "v3 leases are left out");
+        self.revision = 0;
+        Ok(())
     }
 
     /// Warns of everything that the target will not keep. Fails if expiring keys would become
@@ -68,11 +110,12 @@ impl Plan {
     ) -> Result<(), ControlError> {
         report(self.lossy, "keys were saved with U+FFFD and may differ from the originals");
         report(self.overlong, &format!("TTLs are shortened to {MAX_TTL_SECONDS} seconds"));
-        if self.expiring + self.binary == 0 && self.directories.is_empty() {
+        let has_v3 = self.revision > 0 || !self.leases.is_empty();
+        if self.expiring + self.binary == 0 && self.directories.is_empty() && !has_v3 {
             return Ok(());
         }
         match identify(endpoints, pin).await? {
-            Server::Raft => {}
+            Server::Raft => return Ok(()),
             Server::Etcd => report(self.binary, "values are not UTF-8; etcd will show U+FFFD"),
             Server::BaseLevel if self.expiring > 0 => {
                 return Err(ControlError::Refused(format!(
@@ -91,7 +134,7 @@ impl Plan {
                 report(expiring, &format!("directory TTLs move to the keys inside, if any: {why}"));
             }
         }
-        Ok(())
+        self.without_v3()
     }
 
     /// The TTL to restore an item with.

@@ -1,16 +1,23 @@
 //! How a restore treats existing keys and failed writes.
 
+use std::cell::Cell;
 use std::str::FromStr;
 use std::time::{Duration, Instant};
 
-use crate::client::{ClientError, ErrorKind};
+use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
+
+use crate::client::{ClientError, ClusterPin, Connection, Endpoint, ErrorKind, Retries};
 use crate::ctl::ControlError;
+use crate::ctl::output::say;
 
 /// How long a key waits that was refused.
 pub const RETRY_AFTER: Duration = Duration::from_millis(50);
 
 /// How long a node may send nothing.
 pub const TIMEOUT: Duration = Duration::from_secs(30);
+
+/// How long a cluster that was just started may take to serve.
+pub const START_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// What becomes of a key that the cluster has already.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -72,4 +79,62 @@ pub fn is_misfit(error: &ClientError) -> bool {
 
 pub fn stopped(key: &str, error: &ClientError, merge: Option<Merge>) -> ControlError {
     ControlError::NotNow(format!("{key:?}: {error}; {}", how_to_go_on(merge)))
+}
+
+/// The cluster that is restored.
+pub struct Target<'a> {
+    pub endpoints: &'a [Endpoint],
+    pub pin: ClusterPin,
+}
+
+impl Target<'_> {
+    /// Connections begin at the nodes in turn, and fail over to the others.
+    pub fn connect(&self, number: usize) -> Connection {
+        let mut urls = self.endpoints.iter().map(Endpoint::url).cycle().skip(number);
+        let connection =
+            Connection::new(urls.next().expect("it has a node"), Duration::from_secs(5))
+                .with_retries(Some(Retries { tries: u32::MAX, within: TIMEOUT }))
+                .with_pin(&self.pin);
+        urls.take(self.endpoints.len() - 1).fold(connection, Connection::with_other)
+    }
+}
+
+/// Counts and shows what became of the keys.
+pub struct Progress {
+    bar: ProgressBar,
+    written: Cell<u64>,
+    skipped: Cell<u64>,
+}
+
+impl Progress {
+    pub fn new(keys: u64) -> Progress {
+        let style = ProgressStyle::with_template("{bar:30} {pos}/{len} keys, {eta} left");
+        let bar = ProgressBar::new(keys).with_style(style.expect("a constant"));
+        Progress {
+            bar: bar.with_finish(ProgressFinish::AndClear),
+            written: 0.into(),
+            skipped: 0.into(),
+        }
+    }
+
+    pub fn advance(&self, keys: u64, written: u64) {
+        self.bar.inc(keys);
+        self.written.update(|before| before + written);
+    }
+
+    pub fn skip(&self, key_and_reason: &str) {
+        self.bar.suspend(|| say(&format!("skipped {key_and_reason}")));
+        self.skipped.update(|before| before + 1);
+    }
+
+    /// The number of written keys, unless any were skipped.
+    pub fn finish(self) -> Result<u64, ControlError> {
+        match self.skipped.get() {
+            0 => Ok(self.written.get()),
+            skipped => {
+                let why = format!("{skipped} keys were not restored: the cluster rejected them");
+                Err(ControlError::NotNow(why))
+            }
+        }
+    }
 }

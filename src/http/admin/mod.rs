@@ -5,5 +5,7 @@ pub mod backup;
 pub mod chaos;
 pub mod configuration;
 pub mod copies;
+pub mod load;
 pub mod page;
+pub mod restore;
 pub mod upgrade;

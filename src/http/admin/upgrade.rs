@@ -56,7 +56,7 @@ fn show(level: FeatureLevel) -> Value {
     json!({ "featureLevel": level, "newestFeatureLevel": FeatureLevel::NEWEST })
 }
 
-async fn read<T: DeserializeOwned>(payload: web::Payload) -> Result<T, ApiError> {
+pub(super) async fn read<T: DeserializeOwned>(payload: web::Payload) -> Result<T, ApiError> {
     let parsed = serde_json::from_slice(&body::read(payload, MAX_BODY_BYTES).await?);
     parsed.map_err(|error| ApiError::Malformed(format!("invalid body: {error}")))
 }

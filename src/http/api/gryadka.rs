@@ -104,9 +104,13 @@ pub async fn change(
             return Ok(refuse(StatusCode::NOT_FOUND, "UnknownChangeFunction", why));
         }
     };
-    let result = state.service.submit(key, submission).await;
+    let result = match state.check_not_restoring().await {
+        Ok(()) => state.service.submit(key, submission).await,
+        Err(refusal) => Err(refusal),
+    };
     let is_done = result.as_ref().is_ok_and(|answer| answer.outcome.verdict == Verdict::Done);
     let answered = result.and_then(|answer| {
+        state.check_no_restore_began(change.name != "write")?;
         let absent = if change.name == "id" { "null" } else { VersionedJson::ABSENT };
         let value = render(&answer.outcome.after, absent);
         let body = format!(r#"{{"value":{value}}}"#).into();

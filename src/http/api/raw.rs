@@ -54,6 +54,7 @@ async fn put(
     let value = body::read(payload, MAX_VALUE_BYTES).await?;
     let (condition, ttl_seconds) = Condition::from_query(request.query_string())?;
     let operation = condition.with_headers(request)?.put()?;
+    state.check_not_restoring().await?;
     if ttl_seconds.is_some() {
         let mut write = Write::new(key.as_str(), operation, value);
         (write.ttl_seconds, write.request_id) = (ttl_seconds, request_id);
@@ -63,6 +64,7 @@ async fn put(
     let ignores_before = matches!(command, Command::Set(_));
     let submission = Submission { command, request_id, ignores_before };
     let answer = state.service.submit(key, submission).await?;
+    state.check_no_restore_began(false)?;
     Ok(match answer.outcome.verdict {
         Verdict::Done => response(StatusCode::NO_CONTENT, &answer).finish(),
         Verdict::NotFound => precondition_failed(&answer, ABSENT),
@@ -73,7 +75,9 @@ async fn put(
 
 async fn put_with_ttl(state: &ClientState, write: Write) -> Result<HttpResponse, ApiError> {
     state.require_keyspace().await?;
-    let error = match state.service.write(write).await {
+    let result = state.service.write(write).await;
+    state.check_no_restore_began(false)?;
+    let error = match result {
         Ok(written) => {
             let tag = Some(written.value.node.modified_index);
             return Ok(tagged(StatusCode::NO_CONTENT, (&written).into(), tag).finish());
@@ -98,7 +102,9 @@ async fn get(
     state: &ClientState,
     key: Key,
 ) -> Result<HttpResponse, ApiError> {
+    state.check_not_restoring().await?;
     let answer = state.service.get(key, consistency(request.query_string())?).await?;
+    state.check_no_restore_began(true)?;
     if !answer.outcome.after.is_live() {
         let mut response = response(StatusCode::NOT_FOUND, &answer);
         return Ok(response.content_type("text/plain; charset=utf-8").body("Key not found\n"));

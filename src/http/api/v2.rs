@@ -77,12 +77,14 @@ async fn handle(
     let name = clean(&body::decode_path(path)?);
     let form = read_form(request, payload).await?;
     let parameters = Parameters::parse(&form, method)?;
+    state.check_not_restoring().await?;
     if parameters.wait {
         let watch = parameters.into_watch(name)?;
         return Box::pin(watch::start(request, state, answerer, watch)).await;
     }
     if *method == Method::GET || *method == Method::HEAD {
         let response = get(request, state, answerer, &name, &parameters).await;
+        state.check_no_restore_began(true)?;
         let is_found = response.as_ref().is_ok_and(|response| response.status().is_success());
         state.metrics.operations().count(None, is_found);
         return response;
@@ -91,6 +93,7 @@ async fn handle(
     let write = parameters.into_write(name, &form, request)?;
     let action = write.operation.action();
     let event = apply(state, write).await;
+    state.check_no_restore_began(false)?;
     state.metrics.operations().count(Some(action), event.is_ok());
     Ok(answerer.event(&event?, no_value)?)
 }

@@ -19,6 +19,7 @@ const TIMEOUT: Duration = Duration::from_secs(1);
 pub async fn health(request: HttpRequest, state: web::Data<ClientState>) -> HttpResponse {
     let key = Key::try_from("health").expect("a constant");
     let read = state.service.submit_within(key, Command::Get, TIMEOUT).await;
+    let read = read.and_then(|_| state.check_no_restore_began(true));
     let unlisted = || Refusal::Failed("the members do not show this node's client URL yet".into());
     let checked = read.and_then(|_| state.service.is_shown().then_some(()).ok_or_else(unlisted));
     if form_urlencoded::parse(request.query_string().as_bytes()).any(|(name, _)| name == "verbose")

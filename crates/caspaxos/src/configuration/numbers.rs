@@ -1,4 +1,4 @@
-//! The cluster-wide numbers of a configuration: its feature level and its index floor.
+//! The cluster-wide numbers of a configuration: its feature level, index floor and restore mark.
 //!
 //! They are entries of [`Configuration::addresses`], under names that no acceptor can have.
 //! So they are decided, fenced and stored with the configuration, whose encoding stays that of
@@ -7,11 +7,12 @@
 use std::collections::BTreeMap;
 
 use super::{AcceptorAddress, AcceptorId, Configuration, ConfigurationStep};
-use identity::{FeatureLevel, Raise};
+use identity::{FeatureLevel, Raise, RestoreMark};
 
 /// `crates/store/src/lua/common.lua` reads this entry too.
 const FEATURE_LEVEL: &str = "#feature-level";
 const INDEX_FLOOR: &str = "#index-floor";
+const RESTORE: &str = "#restore";
 
 type Entries = BTreeMap<AcceptorId, AcceptorAddress>;
 
@@ -42,6 +43,11 @@ impl Configuration {
         get(&self.addresses, INDEX_FLOOR)
     }
 
+    /// Whether a restore is unfinished.
+    pub fn restore_mark(&self) -> RestoreMark {
+        get(&self.addresses, RESTORE).into()
+    }
+
     /// Whether its quorums are safe and this release supports its numbers.
     pub fn is_usable(&self) -> bool {
         self.validate().is_ok()
@@ -64,11 +70,12 @@ impl Configuration {
             raise(&mut self.addresses, FEATURE_LEVEL, wanted.level().number().into());
         }
         raise(&mut self.addresses, INDEX_FLOOR, wanted.index_floor());
+        raise(&mut self.addresses, RESTORE, wanted.restore_mark().into());
     }
 
     /// Takes over the numbers that are higher among these entries.
     pub(crate) fn inherit_numbers(&mut self, from: &Entries) {
-        for name in [FEATURE_LEVEL, INDEX_FLOOR] {
+        for name in [FEATURE_LEVEL, INDEX_FLOOR, RESTORE] {
             raise(&mut self.addresses, name, get(from, name));
         }
     }

@@ -7,13 +7,14 @@ use openraft::entry::RaftEntry;
 
 use super::command::{Command, Output};
 use super::resident::Resident;
+use super::rows::RESTORE_MARK;
 use super::state::{State, Summary};
 use super::transaction::{Effects, Transaction};
 use super::v3_rows::{Current, add_rows, broken};
 use crate::planted::Bug;
 use crate::types::{Entry, Published, Request, Response};
 use disk::StoreError;
-use kv::v2::Operation;
+use kv::v2::{Error, Failure, Operation, Write};
 use kv::{Key, Submission};
 
 /// When applied entries have changed so much, in bytes, it is written. One entry more may
@@ -76,6 +77,10 @@ impl<'a> Application<'a> {
                 *level = raise.level().max(*level);
                 self.has_skipped = raise.index_floor() > self.rows.index;
                 self.rows.index = self.rows.index.max(raise.index_floor());
+                if raise.restore_mark() > self.summary.restore {
+                    self.summary.restore = raise.restore_mark();
+                    self.rows.set_row(RESTORE_MARK.into(), Some(self.summary.restore));
+                }
                 Ok(Response::Nothing)
             }
             EntryPayload::Normal(Request::Submit(commands)) => {
@@ -111,7 +116,21 @@ impl<'a> Application<'a> {
                 tree::count_down(rows, countdown).map(|()| Output::CountedDown)
             }
             Command::V3(proposal) => self.v3.apply(proposal).map(Output::V3).map_err(broken),
+            Command::Load(writes) => self.load(writes).map(Output::Loaded),
         }
+    }
+
+    fn load(&mut self, writes: &[Write]) -> Result<Vec<Error>, StoreError> {
+        let (needs_previous, mut rejected) = (self.rows.needs_previous, Vec::new());
+        for write in writes {
+            // A small batch may replace gigabytes, which its events must not hold.
+            self.rows.needs_previous &= self.rows.size_bytes() < MAX_APPLIED_BYTES;
+            if let Err(Failure::Rejected(error)) = tree::write(&mut self.rows, write, false)? {
+                rejected.push(error);
+            }
+        }
+        self.rows.needs_previous = needs_previous;
+        Ok(rejected)
     }
 
     /// Has the disk begin to read the record that a command needs.
@@ -129,7 +148,7 @@ impl<'a> Application<'a> {
                 }
             }
             Command::CountDown(due) if due.remaining_ms == 0 => self.rows.prefetch(&due.key),
-            Command::CountDown(_) | Command::V3(_) => {}
+            Command::CountDown(_) | Command::V3(_) | Command::Load(_) => {}
         }
     }
 

@@ -15,9 +15,12 @@
 
 use serde::{Deserialize, Serialize};
 
-use kv::v2::{Event, Failure, Write};
+use kv::v2::{Error, Event, Failure, Write};
 use kv::{Key, Outcome, Submission};
 use tree::Countdown;
+
+/// What each write of a [`Command::Load`] counts besides its name and value.
+const LOADED_BYTES: usize = 32;
 
 /// A change to the replicated state. Variants are stored by position: add new ones at the end.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -31,11 +34,15 @@ pub enum Command {
     CountDown(Countdown),
     /// A command of the v3 keyspace.
     V3(mvcc::Proposal),
+    /// A batch of a restore: writes that store a node and have no request id.
+    Load(Vec<Write>),
 }
 
 impl Command {
-    /// The most indices that one command takes.
-    pub(crate) const MAX_CHANGES: u64 = 2;
+    /// The most indices that it takes.
+    pub(crate) fn max_changes(&self) -> u64 {
+        if let Command::Load(writes) = self { writes.len() as u64 } else { 2 }
+    }
 
     /// The size of its names and values.
     pub(crate) fn size_bytes(&self) -> usize {
@@ -44,6 +51,9 @@ impl Command {
             Command::Write(write) => write.name.len() + write.size_bytes(),
             Command::CountDown(countdown) => countdown.key.as_str().len(),
             Command::V3(proposal) => proposal.size_bytes(),
+            Command::Load(writes) => {
+                writes.iter().map(|it| LOADED_BYTES + it.name.len() + it.size_bytes()).sum()
+            }
         }
     }
 
@@ -66,6 +76,8 @@ pub enum Output {
     CountedDown,
     /// Of [`Command::V3`].
     V3(Result<mvcc::Output, mvcc::Error>),
+    /// Of [`Command::Load`]: the errors of the rejected writes.
+    Loaded(Vec<Error>),
 }
 
 /// Receives the changes that a replica applies. It runs on the storage thread and must not wait.

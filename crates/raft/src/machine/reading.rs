@@ -61,7 +61,16 @@ impl State {
     /// As [`State::export`], with TTLs. Directories come first, parents before their children;
     /// those that are implied by their contents are omitted.
     pub fn export_nodes(&self, take: &mut dyn FnMut(Vec<Node>) -> bool) -> Result<u64, Refusal> {
-        let reader = Reader::new(self);
+        self.export_with_v3(take).map(|(applied, _)| applied)
+    }
+
+    /// As [`State::export_nodes`], and returns the v3 keyspace of the same moment.
+    pub fn export_with_v3(
+        &self,
+        take: &mut dyn FnMut(Vec<Node>) -> bool,
+    ) -> Result<(u64, mvcc::Reader), Refusal> {
+        let (view, summary, v3) = self.full_view();
+        let reader = Reader::at(self, view, summary);
         let (view, state) = (&reader.view, reader.summary.state_number);
         let applied = reader.summary.applied.index().unwrap_or(0);
         let is_implied = |(key, directory): &(Key, Directory)| {
@@ -85,12 +94,12 @@ impl State {
             if bytes >= PART_BYTES {
                 bytes = 0;
                 if !take(std::mem::take(&mut part)) {
-                    return Ok(applied);
+                    return Ok((applied, v3));
                 }
             }
         }
         take(part);
-        Ok(applied)
+        Ok((applied, v3))
     }
 }
 
@@ -105,6 +114,10 @@ struct Reader<'a> {
 impl<'a> Reader<'a> {
     fn new(state: &'a State) -> Self {
         let (view, summary) = state.isolated_view();
+        Reader::at(state, view, summary)
+    }
+
+    fn at(state: &'a State, view: Arc<DiskView>, summary: Summary) -> Self {
         let mut reader = Reader { state, view, summary, has_key_leases: false };
         reader.has_key_leases = reader.first_row(&[lease_tag(Kind::Key)]).is_some();
         reader

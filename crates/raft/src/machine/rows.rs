@@ -2,19 +2,21 @@
 //!
 //! A record stands under its key as it is. No key, being UTF-8, begins with one
 //! of the bytes that stand in front of the other rows, and these are behind all
-//! records. The bytes `0xf5` to `0xf7` belong to [`mvcc`]; `0xf8` to `0xfa` are free.
+//! records. The bytes `0xf5` to `0xf7` belong to [`mvcc`]; `0xf8` and `0xf9` are free.
 
 use bytes::Bytes;
 use serde::de::DeserializeOwned;
 
 use disk::{Disk, DiskView, Pairs, Space, StoreError, decode};
-use identity::FeatureLevel;
+use identity::{FeatureLevel, RestoreMark};
 use kv::{Key, Record};
 use tree::Kind;
 
 /// The feature level of directories, TTLs and the commands that change them.
 pub const TREE_LEVEL: FeatureLevel = FeatureLevel::new(2);
 
+/// The row of the [`RestoreMark`].
+pub const RESTORE_MARK: &[u8] = &[0xfa];
 /// The prefix of a stored directory.
 pub const DIRECTORY: u8 = 0xfb;
 /// The prefix of a key's lease.
@@ -70,6 +72,12 @@ pub fn record(disk: &Disk, state_number: u32, key: &Key) -> Result<Record, Store
         None => Ok(Record::default()),
         Some(bytes) => decode(&bytes).map_err(|why| Row::Record(key.clone()).damaged(&why)),
     }
+}
+
+/// The restore mark of a state.
+pub fn restore_mark(disk: &Disk, state_number: u32) -> Result<RestoreMark, StoreError> {
+    let value = disk.get(Space::State(state_number), RESTORE_MARK)?;
+    value.map_or(Ok(RestoreMark::default()), |value| decode_row(RESTORE_MARK, &value))
 }
 
 /// The key of a row that is a record.

@@ -22,7 +22,7 @@ use crate::types::{
     LogId, Member, Profile, Publication, Published, SnapshotMeta, StoredMembership,
 };
 use disk::{Disk, DiskView, Pairs, Space, StoreError, decode, encode};
-use identity::{FeatureLevel, Nonce, ReplicaId};
+use identity::{FeatureLevel, Nonce, ReplicaId, RestoreMark};
 use kv::v2::Ttl;
 use kv::{
     Answer, Command, Key, Listed, LogPosition, MAX_LISTING_BYTES, Record, Refusal, Scope, Weighed,
@@ -125,6 +125,7 @@ pub struct Summary {
     pub level: FeatureLevel,
     /// The v3 keyspace.
     pub(crate) v3: mvcc::Moment,
+    pub(crate) restore: RestoreMark,
 }
 
 impl Summary {
@@ -266,6 +267,11 @@ impl State {
     /// The feature level that it has applied.
     pub fn feature_level(&self) -> FeatureLevel {
         FeatureLevel::new(self.level.load(Ordering::Relaxed))
+    }
+
+    /// The restore mark that it has applied.
+    pub fn restore_mark(&self) -> RestoreMark {
+        self.read().summary.restore
     }
 
     /// How many keys and directories have a TTL.

@@ -131,7 +131,8 @@ impl<'a> Transaction<'a> {
         changed.or_else(|| self.resident.records.get(key)).cloned()
     }
 
-    fn set_row(&mut self, row: Vec<u8>, value: Option<impl Serialize>) {
+    /// Stores or removes a row that is not a record.
+    pub fn set_row(&mut self, row: Vec<u8>, value: Option<impl Serialize>) {
         let space = self.space();
         self.effects.needs_isolation = true;
         self.effects.sweep.keep(&row);

@@ -23,7 +23,7 @@ use crate::machine::command::{Command, Output};
 use crate::message::{Call, ChangeError, Changed, Lane, MemberChange, Reply};
 use crate::replica::{Replica, WaitingRead};
 use identity::Raise;
-use kv::v2::{Event, Failure, Indexed, Write};
+use kv::v2::{Error, Event, Failure, Indexed, Write};
 use kv::{Answer, Key, LogPosition, Refusal, Submission};
 
 /// How long one question may look for a leader. Who waits longer asks again.
@@ -65,10 +65,25 @@ impl Replica {
                     Err(error.into())
                 }
                 Output::Written(Err(refused)) => Err(refused),
-                Output::Submitted(_) | Output::CountedDown | Output::V3(_) => {
+                Output::Submitted(_) | Output::CountedDown | Output::V3(_) | Output::Loaded(_) => {
                     Err(unexpected(&value).into())
                 }
             }
+        })
+    }
+
+    /// Applies writes that store a node in one entry, and returns the errors of rejected ones.
+    pub fn load(
+        &self,
+        writes: Vec<Write>,
+        deadline: Instant,
+    ) -> LocalBoxFuture<'_, Result<Indexed<Vec<Error>>, Refusal>> {
+        Box::pin(async move {
+            let output = self.execute(Command::Load(writes), deadline).await?;
+            let Output::Loaded(errors) = output.value else {
+                return Err(unexpected(&output.value));
+            };
+            Ok(Indexed::new(errors, output.index, output.position))
         })
     }
 
@@ -96,9 +111,10 @@ impl Replica {
     ) -> Result<Indexed<Output>, Refusal> {
         let call = |timeout_ms| match command.clone() {
             Command::Submit(key, submission) => Call::Submit { key, submission, timeout_ms },
-            command @ (Command::Write(_) | Command::CountDown(_) | Command::V3(_)) => {
-                Call::Execute { command, timeout_ms }
-            }
+            command @ (Command::Write(_)
+            | Command::CountDown(_)
+            | Command::V3(_)
+            | Command::Load(_)) => Call::Execute { command, timeout_ms },
         };
         let output = match self.at_leader(deadline, Lane::Forward, call).await? {
             Reply::Executed(result) => *result?,

@@ -1,4 +1,4 @@
-//! How a leader raises the feature level or the index floor: by a committed entry.
+//! How a leader raises a cluster-wide number: by a committed entry.
 
 use tokio::time::Instant;
 
@@ -21,7 +21,10 @@ impl Replica {
             return Ok(Err(ChangeError::Conflict(why)));
         }
         let summary = self.state.summary();
-        if summary.level >= raise.level() && summary.applied.changes >= raise.index_floor() {
+        if summary.level >= raise.level()
+            && summary.applied.changes >= raise.index_floor()
+            && summary.restore >= raise.restore_mark()
+        {
             return Ok(Ok(Changed::Done));
         }
         let written = self.commit(self.raft.client_write(Request::Raise(raise)), deadline).await?;

@@ -36,6 +36,7 @@ use super::log_tail::LogTail;
 use super::snapshot::SnapshotHeader;
 use crate::machine::command::Observer;
 use crate::machine::resident::Resident;
+use crate::machine::rows::restore_mark;
 use crate::machine::state::{Applied, Members, State, Summary};
 use crate::machine::sweep::Sweep;
 use crate::machine::v3_rows::{Current, broken};
@@ -139,8 +140,8 @@ impl Store {
         let level = read_fact(&view, fact::LEVEL)?.unwrap_or_default();
         let mut v3 = mvcc::Machine::with_bug(bug.and_then(Bug::v3));
         v3.load(&Current(&disk, state_number)).map_err(broken)?;
-        let summary =
-            Summary { applied, members: Arc::new(members), state_number, level, v3: v3.moment() };
+        let (members, restore) = (Arc::new(members), restore_mark(&disk, state_number)?);
+        let summary = Summary { applied, members, state_number, level, v3: v3.moment(), restore };
         drop(view);
         finish_sweep(&disk, state_number, &mut Cache::new(0))?;
         let resident = Resident::load(&disk.view(), state_number)?;
@@ -365,7 +366,8 @@ impl Store {
         put_fact(&mut writes, fact::STATE_NUMBER, &state_number);
         self.commit_marked(writes, true)?;
         let (members, v3) = (Arc::new(header.members), self.v3.moment());
-        let summary = Summary { applied, members, state_number, level, v3 };
+        let restore = restore_mark(&self.disk, state_number)?;
+        let summary = Summary { applied, members, state_number, level, v3, restore };
         let leases = self.resident.leases();
         self.state.advance(summary, |expiry, now| expiry.timers.replace(leases, now));
         if let Some(observer) = &mut self.observer

@@ -93,7 +93,7 @@ impl Store {
         self.for_each_unapplied(|entry| match entry.payload {
             EntryPayload::Normal(Request::Submit(commands)) => highest += commands.len() as u64,
             EntryPayload::Normal(Request::Execute(commands)) => {
-                highest += Command::MAX_CHANGES * commands.len() as u64
+                highest += commands.iter().map(Command::max_changes).sum::<u64>()
             }
             EntryPayload::Normal(Request::Raise(raise)) => {
                 highest = highest.max(raise.index_floor())

@@ -1,0 +1,92 @@
+//! `Maintenance.Snapshot`: a [backup](crate::backup) in the shape that `etcdctl` accepts.
+//!
+//! etcd's clients expect whole sectors followed by their SHA-256. The padding and the hash go
+//! into a skippable frame (RFC 8878, 3.1.2), so the file remains valid Zstandard.
+
+use std::io::{self, Write};
+
+use bytes::Bytes;
+use etcd_proto::{Code, Error, SnapshotRequest, SnapshotResponse};
+use futures::{StreamExt, TryStreamExt, stream};
+use sha2::{Digest, Sha256};
+
+use crate::grpc::call::{Call, Messages};
+use crate::http::stream_backup;
+
+const SECTOR_BYTES: usize = 512;
+const SKIPPABLE_FRAME: u32 = 0x184d_2a50;
+const FRAME_HEADER_BYTES: usize = 8;
+/// Zstandard's fastest regular level.
+const COMPRESSION: i32 = 1;
+
+pub async fn snapshot(call: Call, _: SnapshotRequest) -> Result<Messages<SnapshotResponse>, Error> {
+    let lines = stream_backup(call.state().clone()).await.map_err(unavailable)?;
+    let start = Some((lines, Packer::new().map_err(unavailable)?));
+    let header = Some(call.header());
+    let responses = stream::try_unfold(start, move |state| async move {
+        let Some((mut lines, mut packer)) = state else { return io::Result::Ok(None) };
+        let (blob, next) = match lines.next().await.transpose()? {
+            Some(part) => {
+                let pack = move || packer.pack(&part).map(|blob| (blob, Some((lines, packer))));
+                tokio::task::spawn_blocking(pack).await??
+            }
+            None => (packer.finish()?, None),
+        };
+        // The size is not known in advance, so this is a lower bound.
+        let remaining_bytes = next.is_some().into();
+        Ok(Some((SnapshotResponse { header, remaining_bytes, blob }, next)))
+    });
+    Ok(responses.map_err(unavailable).boxed_local())
+}
+
+fn unavailable(why: impl ToString) -> Error {
+    Error::new(Code::Unavailable, why.to_string())
+}
+
+struct Packer {
+    encoder: zstd::Encoder<'static, Vec<u8>>,
+    hash: Sha256,
+    bytes: usize,
+}
+
+impl Packer {
+    fn new() -> io::Result<Packer> {
+        let encoder = zstd::Encoder::new(Vec::new(), COMPRESSION)?;
+        Ok(Packer { encoder, hash: Sha256::new(), bytes: 0 })
+    }
+
+    fn pack(&mut self, lines: &[u8]) -> io::Result<Bytes> {
+        self.encoder.write_all(lines)?;
+        self.encoder.flush()?;
+        let blob = std::mem::take(self.encoder.get_mut());
+        self.hash.update(&blob);
+        self.bytes += blob.len();
+        Ok(blob.into())
+    }
+
+    fn finish(self) -> io::Result<Bytes> {
+        let mut blob = self.encoder.finish()?;
+        let unpadded = self.bytes + blob.len() + FRAME_HEADER_BYTES;
+        let padding = unpadded.next_multiple_of(SECTOR_BYTES) - unpadded;
+        blob.extend(SKIPPABLE_FRAME.to_le_bytes());
+        blob.extend(((padding + Sha256::output_size()) as u32).to_le_bytes());
+        blob.resize(blob.len() + padding, 0);
+        blob.extend(self.hash.chain_update(&blob).finalize());
+        Ok(blob.into())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_snapshot_is_zstandard_and_ends_with_the_hash_of_whole_sectors() {
+        let mut packer = Packer::new().unwrap();
+        let blobs = [packer.pack(b"one"), packer.pack(b"two"), packer.finish()];
+        let file = blobs.map(Result::unwrap).concat();
+        let (sectors, hash) = file.split_at(SECTOR_BYTES);
+        assert_eq!(hash, &Sha256::digest(sectors)[..]);
+        assert_eq!(zstd::decode_all(&file[..]).unwrap(), b"onetwo");
+    }
+}

@@ -1,0 +1,128 @@
+//! `POST /v2/admin/restore/keys`: writes a batch of lines from a backup.
+
+use std::num::NonZeroU32;
+
+use actix_web::{HttpRequest, HttpResponse, web};
+use mvcc::{Import, Lease};
+use serde::Deserialize;
+
+use crate::backup::{Batch, Entry, Item, Loaded};
+use crate::http::api::{v2, v2_answer};
+use crate::http::request::body;
+use crate::http::{ApiError, ClientState, Protocol};
+use crate::kv::v2::{ErrorCode, Failure, MAX_TTL_SECONDS, Operation, Write};
+use crate::kv::{Consistency, Refusal};
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Options {
+    /// Whether existing keys are overwritten.
+    replace: bool,
+    /// The restore that holds clients off, if there is one.
+    backup: Option<NonZeroU32>,
+}
+
+/// A batch, sorted by how it is written.
+#[derive(Default)]
+struct Work {
+    directories: Vec<Write>,
+    keys: Vec<Write>,
+    v3: Option<Import>,
+    skipped: Vec<String>,
+}
+
+/// A batch is not atomic, but safe to repeat.
+pub async fn batch(
+    request: HttpRequest,
+    payload: web::Payload,
+    state: web::Data<ClientState>,
+) -> Result<HttpResponse, ApiError> {
+    let lines = body::read(payload, Entry::MAX_LINE_BYTES).await?;
+    let options = web::Query::<Options>::from_query(request.query_string());
+    let options = options.map_err(|error| ApiError::Malformed(error.to_string()))?;
+    let mut work = Work::default();
+    for entry in Batch::parse(&lines).map_err(ApiError::Malformed)?.into_entries() {
+        work.add(entry, options.replace);
+    }
+    state.require_keyspace().await?;
+    if state.protocol == Protocol::Caspaxos && (work.v3.is_some() || !work.directories.is_empty()) {
+        return Err(ApiError::Conflict("v3 data and explicit directories need Raft".into()));
+    }
+    if state.restore_mark().await?.unfinished() != options.backup {
+        return Err(ApiError::Conflict("this restore has ended, or another has begun".into()));
+    }
+    let loaded = work.write(&state).await;
+    Ok(HttpResponse::Ok().json(loaded.map_err(|error| Refusal::Unknown(error.to_string()))?))
+}
+
+impl Work {
+    fn add(&mut self, entry: Entry, replace: bool) {
+        let new = || Import { replace, ..Import::default() };
+        match entry {
+            Entry::Node(item) => match to_write(&item, replace) {
+                Ok(write) if write.dir => self.directories.push(write),
+                Ok(write) => self.keys.push(write),
+                Err(why) => self.skipped.push(format!("{:?}: {why}", item.key)),
+            },
+            Entry::Revision(floor) => self.v3.get_or_insert_with(new).revision_floor = floor,
+            Entry::Lease { id, ttl_seconds: ttl } => {
+                let lease = Lease { id, ttl, stamp: 0, remaining_ms: 0 };
+                self.v3.get_or_insert_with(new).leases.push(lease);
+            }
+            Entry::KeyValue(_) if entry.size_bytes() > Entry::MAX_V3_BYTES => {
+                self.skipped.push(format!("{entry}: it exceeds {} bytes", Entry::MAX_V3_BYTES));
+            }
+            Entry::KeyValue(pair) => self.v3.get_or_insert_with(new).kvs.push(pair),
+        }
+    }
+
+    async fn write(self, state: &ClientState) -> Result<Loaded, ApiError> {
+        let mut loaded = Loaded { written: self.keys.len() as u64, skipped: self.skipped };
+        if !self.directories.is_empty() {
+            write_directories(state, self.directories).await?;
+        }
+        if !self.keys.is_empty() {
+            for error in state.service.load(self.keys).await? {
+                loaded.written -= 1;
+                let why = match error.code {
+                    ErrorCode::NodeExists if error.found_index.is_some() => continue,
+                    ErrorCode::NodeExists | ErrorCode::NotAFile => "a directory has its name",
+                    code => v2_answer::message(code as u16),
+                };
+                loaded.skipped.push(format!("{:?}: {why}", error.cause.trim_start_matches('/')));
+            }
+        }
+        if let Some((import, v3)) = self.v3.zip(state.service.v3()) {
+            let output = v3.execute(mvcc::Command::Import(import)).await;
+            loaded.written += output.map_err(|it| Refusal::Unknown(it.to_string()))?.imported;
+        }
+        Ok(loaded)
+    }
+}
+
+/// Creates directories. One that exists without a TTL gets the TTL from the backup.
+async fn write_directories(state: &ClientState, mut writes: Vec<Write>) -> Result<(), ApiError> {
+    for write in writes.iter_mut().filter(|write| write.ttl_seconds.is_some()) {
+        // The read of the restore mark has brought this node up to date.
+        let found = match state.service.get_node(body::key(&write.name)?, Consistency::Stale).await
+        {
+            Err(Failure::Rejected(_)) => None,
+            found => found?.value,
+        };
+        if found.is_some_and(|node| node.dir && node.ttl.is_none()) {
+            write.operation = Operation::Update;
+        }
+    }
+    Ok(state.service.load(writes).await.map(drop)?)
+}
+
+fn to_write(Item { key, value, ttl, .. }: &Item, replace: bool) -> Result<Write, ApiError> {
+    let operation = if replace && value.is_some() { Operation::Set } else { Operation::Create };
+    let mut write =
+        Write::new(v2::clean(key.as_str()), operation, value.clone().unwrap_or_default());
+    body::key(&write.name)?;
+    body::check_value(&write.value)?;
+    write.dir = value.is_none();
+    write.ttl_seconds = ttl.map(|ttl| ttl.as_secs().min(MAX_TTL_SECONDS.into()) as u32);
+    Ok(write)
+}

@@ -1,0 +1,90 @@
+//! An unfinished restore holds clients off until it is completed or aborted.
+
+use xxhash_rust::xxh3::xxh3_64;
+
+use super::{JSON, exits, run};
+use crate::support::{Cluster, Protocol, get, request, wait_until};
+
+const FIRST: &str = "{\"key\":\"a\",\"value\":\"1\"}\n";
+const SECOND: &str = "{\"key\":\"lock\",\"value\":\"saved\"}\n";
+const UNFINISHED: &str = "a restore is unfinished";
+
+/// Returns the status of a request below `/v2/admin/restore`. All are safe to repeat.
+fn post(cluster: &Cluster, path: &str, body: &str) -> u16 {
+    let (url, mut status) = (format!("{}/v2/admin/restore{path}", cluster.url(0)), 0);
+    wait_until("the outcome is known", || {
+        status = request("POST", &url, Some((JSON, body.as_bytes()))).unwrap().status;
+        status < 500
+    });
+    status
+}
+
+/// Does what `gryadkactl restore` does until it is killed after its first batch.
+fn begin(cluster: &Cluster, backup: u32) {
+    assert_eq!(post(cluster, "", &format!("{{\"begin\":{backup}}}")), 204);
+    assert_eq!(post(cluster, &format!("/keys?replace=true&backup={backup}"), FIRST), 200);
+}
+
+fn assert_held(url: &str) {
+    wait_until("the node reports the restore", || {
+        let ready = request("GET", &format!("{url}/readyz"), None);
+        assert!(!ready.as_ref().is_ok_and(|it| it.status == 200));
+        ready.is_ok_and(|it| it.status == 503 && it.text().contains(UNFINISHED))
+    });
+    for (method, path, body, status) in [
+        ("GET", "/a?consistency=stale", None, 503),
+        ("PUT", "/lock", Some("second"), 503),
+        ("GET", "/v2/keys/", None, 503),
+        ("GET", "/v2/keys/a?wait=true", None, 503),
+        ("DELETE", "/v2/keys/a", None, 503),
+        ("GET", "/v2/admin/backup", None, 503),
+        ("POST", "/change", Some(r#"{"name":"read","key":"a"}"#), 400),
+    ] {
+        let response =
+            request(method, &format!("{url}{path}"), body.map(|it| (JSON, it.as_bytes()))).unwrap();
+        assert_eq!(response.status, status, "{method} {path}: {}", response.text());
+    }
+}
+
+fn clients_wait_for_a_restore(protocol: Protocol) {
+    let mut cluster = Cluster::start(protocol, 3);
+    exits(&cluster, "restore --lines -", &format!("{FIRST}{{\n"), 2);
+    cluster.stop(2);
+    begin(&cluster, xxh3_64([FIRST, SECOND].concat().as_bytes()) as u32);
+    // One node has missed its start, and another must remember it.
+    cluster.launch(2);
+    cluster.kill(0);
+    cluster.launch(0);
+    cluster.urls().iter().for_each(|url| assert_held(url));
+    assert!(exits(&cluster, "status", "", 1).contains(UNFINISHED));
+    assert!(exits(&cluster, "restore --lines - --merge keep", FIRST, 3).contains("another backup"));
+
+    let with_blank_lines = format!("\n{FIRST}  \n{SECOND}\n");
+    assert_eq!(
+        exits(&cluster, "restore --lines /dev/stdin", &with_blank_lines, 0),
+        "2 keys written\n"
+    );
+    for url in cluster.urls() {
+        assert_eq!(get(&format!("{url}/lock")).text(), "saved");
+    }
+    assert_eq!(post(&cluster, "", r#"{"begin":7}"#), 409, "it is not empty");
+    assert_eq!(post(&cluster, "/keys?replace=true", &FIRST.repeat(1025)), 400);
+    let reserved = r#"{"key":"\u0000configuration","value":""}"#;
+    assert!(exits(&cluster, "restore --lines - --merge replace", reserved, 1).contains("reserved"));
+
+    run(&cluster, "del / --recursive --yes");
+    begin(&cluster, 7);
+    assert!(run(&cluster, "abort-restore").contains("is aborted"));
+    assert_eq!(post(&cluster, "/keys?replace=true&backup=7", SECOND), 409);
+    assert_eq!(run(&cluster, "ls"), "a\n");
+}
+
+#[test]
+fn clients_wait_for_a_restore_on_caspaxos() {
+    clients_wait_for_a_restore(Protocol::Caspaxos);
+}
+
+#[test]
+fn clients_wait_for_a_restore_on_raft() {
+    clients_wait_for_a_restore(Protocol::Raft);
+}

@@ -1,0 +1,98 @@
+//! v3 data moves from a real etcd through imports, backups and snapshots, byte for byte.
+
+use std::path::Path;
+use std::process::Command;
+
+use serde_json::Value;
+
+use super::{JSON, exits, pipe, run};
+use crate::support::{Cluster, Protocol, request};
+
+fn etcdctl(cluster: &Cluster, line: &str, input: &[u8]) -> String {
+    let mut command = Command::new("etcdctl");
+    command.env("ETCDCTL_API", "3").env("ETCDCTL_ENDPOINTS", cluster.url(0));
+    command.args(["--command-timeout=100s", "--dial-timeout=100s"]);
+    let output = pipe(command, cluster, line, input);
+    assert!(output.status.success(), "{line}: {output:?}");
+    String::from_utf8(output.stdout).unwrap()
+}
+
+/// The revision, and all keys with their attributes.
+fn contents(cluster: &Cluster) -> (u64, Value) {
+    let mut range: Value = etcdctl(cluster, "get --from-key  -w json", b"").parse().unwrap();
+    (range["header"]["revision"].as_u64().unwrap(), range["kvs"].take())
+}
+
+fn restore(cluster: &Cluster, file: &Path, code: i32) -> String {
+    std::fs::copy(file, cluster.dir.path().join("input")).unwrap();
+    exits(cluster, "restore input", "", code)
+}
+
+/// Writes 42 keys, and returns two leases, of which the first has a key.
+fn fill(etcd: &Cluster) -> [String; 2] {
+    let grant = |()| etcdctl(etcd, "lease grant 3600", b"").split(' ').nth(1).unwrap().to_owned();
+    let leases = [(); 2].map(grant);
+    let puts: String =
+        (0..40).map(|it| format!("put \"\\xff\\x00{it}\" \"\\xfe{it}\"\n")).collect();
+    etcdctl(etcd, "txn", format!("\n{puts}put large 1\nput gone 1\n\n\n").as_bytes());
+    etcdctl(etcd, "put large", &vec![1; 1_500_000]);
+    etcdctl(etcd, &format!("put leased text --lease {}", leases[0]), b"");
+    etcdctl(etcd, "del gone", b"");
+    leases
+}
+
+#[test]
+fn keys_leases_and_revisions_survive_import_backup_and_snapshot() {
+    let etcd = Cluster::etcd(1);
+    let leases = fill(&etcd);
+    let (mut revision, keys) = contents(&etcd);
+    let [imported, restored, last] = [1; 3].map(|size| Cluster::start(Protocol::Raft, size));
+    let import = format!("import-etcd {}", etcd.host(0));
+    assert_eq!(run(&imported, &format!("{import} --bump-index 0")), "42 keys written\n");
+    assert!(exits(&imported, &import, "", 3).contains("not empty"));
+    run(&imported, "put large v2");
+    assert_eq!(run(&imported, "backup saved"), "43 keys\n");
+    assert_eq!(restore(&restored, &imported.dir.path().join("saved"), 0), "43 keys written\n");
+    etcdctl(&restored, "snapshot save saved", b"");
+    let snapshot = restored.dir.path().join("saved");
+    assert_eq!(restore(&last, &snapshot, 0), "43 keys written\n");
+
+    for (cluster, bump) in [(&imported, 0), (&restored, 1_000_000_000), (&last, 1_000_000_000)] {
+        let found = contents(cluster);
+        assert!(found.0 >= revision + bump && found.1 == keys, "at revision {}", found.0);
+        revision = found.0;
+    }
+    assert_eq!(run(&last, "get large"), "v2\n");
+    for lease in leases {
+        assert!(etcdctl(&last, &format!("lease timetolive {lease}"), b"").contains("TTL(3600s)"));
+        etcdctl(&last, &format!("lease revoke {lease}"), b"");
+    }
+    assert_eq!(etcdctl(&last, "get leased", b""), "");
+
+    let caspaxos = Cluster::start(Protocol::Caspaxos, 1);
+    assert!(restore(&caspaxos, &snapshot, 3).contains("42 v3 keys"));
+    assert_eq!(run(&caspaxos, "ls"), "");
+}
+
+#[test]
+fn v3_clients_wait_for_a_restore() {
+    let cluster = Cluster::start(Protocol::Raft, 1);
+    let post = |path: &str, body: &str| {
+        request("POST", &format!("{}/{path}", cluster.url(0)), Some((JSON, body.as_bytes())))
+            .unwrap()
+    };
+    assert_eq!(post("v2/admin/restore", r#"{"begin":1}"#).status, 204);
+    let key = r#"{"key":"YQ=="}"#;
+    for (method, body) in
+        [("kv/range", key), ("kv/put", key), ("lease/grant", "{}"), ("watch", "{}")]
+    {
+        let response = post(&format!("v3/{method}"), body);
+        assert!(
+            response.status == 503 && response.text().contains("restore"),
+            "{}",
+            response.text()
+        );
+    }
+    run(&cluster, "abort-restore");
+    assert_eq!(contents(&cluster), (1, Value::Null));
+}
