@@ -117,7 +117,7 @@ impl Node {
             return Err(StartError::OldData(old));
         }
         try_addresses(deployment)?;
-        let security = Security::load(deployment)?;
+        let mut security = Security::load(deployment)?;
         let actors = &deployment.actors;
         let mut disk = NodeDisk::new(&deployment.data_dir);
         let chaos = match deployment.chaos {
@@ -153,6 +153,8 @@ impl Node {
         let mut replica = None;
         if let Some(actor) = &actors.raft {
             let running = start_replica(deployment, actor, &mut disk, &chaos, threads).await?;
+            let members = running.replica.state().members();
+            security.add_nodes(members.profiles.values().map(|profile| profile.name.clone()));
             peer_state.replica = Some(running.address);
             services.push(running.clients.service.clone());
             if deployment.serving() == Some(Serving::Raft) {

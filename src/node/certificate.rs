@@ -2,7 +2,7 @@
 
 use std::net::IpAddr;
 
-use crate::config::{Deployment, Users};
+use crate::config::Deployment;
 use crate::tls::{Purpose, Tls, TlsError};
 
 pub fn purpose(deployment: &Deployment) -> Purpose {
@@ -17,18 +17,17 @@ pub fn purpose(deployment: &Deployment) -> Purpose {
     }
 }
 
-/// Lets the TLS layer distinguish the certificates of users and nodes.
-pub fn share_names(tls: &Tls, deployment: &Deployment, users: &Users) {
-    let Deployment { node, peers, clients, actors, .. } = deployment;
-    let mut nodes: Vec<String> =
-        peers.keys().chain(clients.keys()).chain([node]).cloned().collect();
-    // These programs name their members by id.
-    if let (Some((program @ ("raftkvd" | "raftexample"), _)), Some(raft)) =
-        (node.split_once('-'), &actors.raft)
-    {
-        nodes.extend(raft.members.keys().map(|id| format!("{program}-{id}")));
+/// The node names that a deployment lists.
+pub fn node_names(deployment: &Deployment) -> Vec<String> {
+    let Deployment { cluster, node, peers, clients, actors, .. } = deployment;
+    let mut names: Vec<_> = peers.keys().chain(clients.keys()).chain([node]).cloned().collect();
+    // Members started from a command line are named by program and id.
+    if let ("raftkv", Some(raft)) = (cluster.as_str(), &actors.raft) {
+        for program in ["raftkvd", "raftexample"] {
+            names.extend(raft.members.keys().map(|id| format!("{program}-{id}")));
+        }
     }
-    tls.set_names(users.0.keys().cloned().collect(), nodes);
+    names
 }
 
 /// Verifies the certificate for a node called `name`, now and on every reload.

@@ -43,7 +43,9 @@ pub fn tls_files(deployment: &Deployment) -> Option<Files> {
 /// The certificates and the users of a node. Clones share them.
 #[derive(Clone)]
 pub struct Security {
-    deployment: Rc<Deployment>,
+    node: String,
+    /// The known nodes, this one included.
+    nodes: Vec<String>,
     /// Its certificates, if its listeners speak TLS.
     pub tls: Option<Tls>,
     users: Option<(PathBuf, Rc<RefCell<Users>>)>,
@@ -64,7 +66,7 @@ pub fn check_security(deployment: &Deployment, name: &str) -> Result<Vec<String>
     let tls = tls_files(deployment).map(Tls::load).transpose().map_err(unusable)?;
     let users = read_users(deployment)?;
     let Some(tls) = tls else { return Ok(Vec::new()) };
-    certificate::share_names(&tls, deployment, &users);
+    tls.set_names(users.0.into_keys().collect(), certificate::node_names(deployment));
     let mut warnings = certificate::require(&tls, deployment, name).map_err(unusable)?;
     warnings.extend(tls.expires().and_then(expiry_warning));
     Ok(warnings)
@@ -92,8 +94,10 @@ impl Security {
     pub fn load(deployment: &Deployment) -> Result<Security, StartError> {
         let tls = secure_connections(deployment)?;
         let (node, users) = (&deployment.node, read_users(deployment)?);
-        if let Some(tls) = &tls {
-            certificate::share_names(tls, deployment, &users);
+        let users = deployment.users.clone().map(|path| (path, Rc::new(RefCell::new(users))));
+        let mut security = Security { node: node.clone(), nodes: Vec::new(), tls, users };
+        security.add_nodes(certificate::node_names(deployment));
+        if let Some(tls) = &security.tls {
             match certificate::require(tls, deployment, node) {
                 Ok(warnings) => warnings.iter().for_each(|warning| log::warn!("{node}: {warning}")),
                 Err(error) if certificate::purpose(deployment) == Purpose::Peer => {
@@ -103,8 +107,6 @@ impl Security {
                 Err(error) => log::error!("{node}: {error}"),
             }
         }
-        let users = deployment.users.clone().map(|path| (path, Rc::new(RefCell::new(users))));
-        let security = Security { deployment: Rc::new(deployment.clone()), tls, users };
         security.tell();
         let open = deployment.open_listeners();
         OPEN_LISTENERS.set(open.len() as i64);
@@ -128,7 +130,7 @@ impl Security {
 
     /// Unreadable or invalid files leave the previous contents in use.
     fn reload(&self) {
-        let node = &self.deployment.node;
+        let node = &self.node;
         match self.tls.as_ref().map(Tls::reload) {
             Some(Ok(())) => self.tell(),
             Some(Err(error)) => log::error!("{node}: keeping the previous certificates: {error}"),
@@ -138,13 +140,25 @@ impl Security {
         match Users::load(path) {
             Ok(read) => {
                 log::info!("{node}: {} users in {}", read.0.len(), path.display());
-                if let Some(tls) = &self.tls {
-                    certificate::share_names(tls, &self.deployment, &read);
-                }
                 users.replace(read);
+                self.share_names();
             }
             Err(error) => log::error!("{node}: keeping the previous users: {error}"),
         }
+    }
+
+    /// Accepts certificates without extendedKeyUsage for these nodes too.
+    pub fn add_nodes(&mut self, names: impl IntoIterator<Item = String>) {
+        self.nodes.extend(names);
+        self.share_names();
+    }
+
+    /// Lets the TLS layer distinguish the certificates of users and nodes.
+    fn share_names(&self) {
+        let Some(tls) = &self.tls else { return };
+        let users =
+            self.users.as_ref().map(|(_, users)| users.borrow().0.keys().cloned().collect());
+        tls.set_names(users.unwrap_or_default(), self.nodes.clone());
     }
 
     /// Says until when the certificate is good.
@@ -152,7 +166,7 @@ impl Security {
         let Some(end) = self.tls.as_ref().and_then(Tls::expires) else { return };
         let since_1970 = end.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
         CERTIFICATE_END.set(since_1970.as_secs() as i64);
-        let (node, date) = (&self.deployment.node, humantime::format_rfc3339_seconds(end));
+        let (node, date) = (&self.node, humantime::format_rfc3339_seconds(end));
         match expiry_warning(end) {
             None => log::info!("{node}: the certificate is valid until {date}"),
             Some(warning) => log::warn!("{node}: {warning}"),

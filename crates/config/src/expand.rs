@@ -292,6 +292,10 @@ fn client_urls(nodes: &Deployments) -> BTreeMap<String, HttpUrl> {
 fn introduce_clients(nodes: &mut Deployments) {
     let is_proposer = |node: &&mut Deployment| node.actors.proposer.is_some();
     let mut all = client_urls(nodes);
+    // Before bootstrap, replicas have no other way to recognize each other's certificates by name.
+    let is_secure_replica =
+        |node: &&mut Deployment| node.actors.raft.is_some() && node.tls.is_some();
+    nodes.values_mut().filter(is_secure_replica).for_each(|node| node.clients.clone_from(&all));
     all.retain(|name, _| nodes[name].actors.proposer.is_some());
     nodes.values_mut().filter(is_proposer).for_each(|node| node.clients.clone_from(&all));
 }

@@ -308,7 +308,9 @@ impl ServerCertVerifier for Shared {
         )?;
         match names.is_empty() || names.is_node(end_entity) {
             true => Ok(verified),
-            false => Err(CertificateError::InvalidPurpose.into()),
+            false => Err(Error::General(
+                "not a node certificate: it needs serverAuth and must not name a user".into(),
+            )),
         }
     }
 
