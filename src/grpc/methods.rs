@@ -3,8 +3,8 @@
 use etcd_proto::{Code, Error};
 
 use super::method::Access::{AnyUser, Anyone, Keys, Operator};
-use super::method::{Method, server_stream, unary};
-use super::services::{auth, cluster, kv, maintenance, snapshot};
+use super::method::{Method, duplex, server_stream, unary};
+use super::services::{auth, cluster, election, kv, lease, lock, maintenance, snapshot, watch};
 use crate::config::Role::{Read, Write};
 
 #[rustfmt::skip]
@@ -15,6 +15,30 @@ pub fn all() -> Vec<Method> {
         unary("/etcdserverpb.KV/Txn", &["kv/txn"], Keys(Read), kv::txn),
         unary("/etcdserverpb.KV/DeleteRange", &["kv/deleterange"], Keys(Write), kv::delete_range),
         unary("/etcdserverpb.KV/Compact", &["kv/compaction"], Keys(Write), kv::compact),
+
+        duplex("/etcdserverpb.Watch/Watch", &["watch"], Keys(Read), watch::watch),
+
+        unary("/etcdserverpb.Lease/LeaseGrant", &["lease/grant"], Keys(Write), lease::grant),
+        unary("/etcdserverpb.Lease/LeaseRevoke", &["lease/revoke", "kv/lease/revoke"],
+            Keys(Write), lease::revoke),
+        duplex("/etcdserverpb.Lease/LeaseKeepAlive", &["lease/keepalive"],
+            Keys(Write), lease::keep_alive),
+        unary("/etcdserverpb.Lease/LeaseTimeToLive", &["lease/timetolive", "kv/lease/timetolive"],
+            Keys(Read), lease::time_to_live),
+        unary("/etcdserverpb.Lease/LeaseLeases", &["lease/leases", "kv/lease/leases"],
+            Keys(Read), lease::leases),
+
+        unary("/v3lockpb.Lock/Lock", &["lock/lock"], Keys(Write), lock::lock).waiting(),
+        unary("/v3lockpb.Lock/Unlock", &["lock/unlock"], Keys(Write), lock::unlock),
+
+        unary("/v3electionpb.Election/Campaign", &["election/campaign"],
+            Keys(Write), election::campaign).waiting(),
+        unary("/v3electionpb.Election/Proclaim", &["election/proclaim"],
+            Keys(Write), election::proclaim),
+        unary("/v3electionpb.Election/Resign", &["election/resign"], Keys(Write), election::resign),
+        unary("/v3electionpb.Election/Leader", &["election/leader"], Keys(Read), election::leader),
+        server_stream("/v3electionpb.Election/Observe", &["election/observe"],
+            Keys(Read), election::observe),
 
         unary("/etcdserverpb.Auth/Authenticate", &["auth/authenticate"],
             Anyone, auth::authenticate),

@@ -2,6 +2,11 @@
 
 pub mod auth;
 pub mod cluster;
+pub mod election;
 pub mod kv;
+pub mod lease;
+pub mod lock;
 pub mod maintenance;
+mod queue;
 pub mod snapshot;
+pub mod watch;

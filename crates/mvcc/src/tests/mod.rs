@@ -3,6 +3,7 @@
 mod cases;
 mod model;
 mod random;
+mod watches;
 
 use std::collections::BTreeMap;
 

@@ -1,0 +1,200 @@
+//! The hub on a real state machine. The Raft simulator covers faults and interleavings.
+
+use bytes::Bytes;
+use etcd_proto::watch_request::RequestUnion::{CancelRequest, CreateRequest, ProgressRequest};
+use etcd_proto::{
+    DeleteRangeRequest, PutRequest, WatchCancelRequest, WatchCreateRequest, WatchProgressRequest,
+};
+
+use super::Store;
+use crate::watch::{Hub, Limits, Response, StreamId};
+use crate::{Command, KeyRange};
+
+const STREAM: StreamId = 0;
+const NOTHING: [&str; 0] = [];
+
+struct Member {
+    store: Store,
+    hub: Hub,
+}
+
+impl Member {
+    fn new(limits: Limits) -> Self {
+        let mut hub = Hub::new(limits, None);
+        hub.skip_to(1, -1);
+        hub.open(STREAM);
+        hub.demand(STREAM);
+        Member { store: Store::default(), hub }
+    }
+
+    fn apply(&mut self, command: Command) {
+        let changes = self.store.batch(&[command]).1.unwrap();
+        self.hub.publish(&changes);
+    }
+
+    fn put(&mut self, key: impl Into<Bytes>) {
+        self.apply(Command::Put(PutRequest { key: key.into(), ..PutRequest::default() }));
+    }
+
+    fn watch(&mut self, request: WatchCreateRequest) {
+        self.hub.request(STREAM, &CreateRequest(request));
+    }
+
+    fn request_progress(&mut self) {
+        self.hub.request(STREAM, &ProgressRequest(WatchProgressRequest {}));
+    }
+
+    fn responses(&mut self) -> Vec<Response> {
+        let mut responses = Vec::new();
+        while let Some(delivery) = self.hub.next_delivery() {
+            if !delivery.responses.is_empty() {
+                self.hub.demand(STREAM);
+            }
+            responses.extend(delivery.responses);
+            if let Some(fetch) = delivery.fetch {
+                self.hub.fetched(STREAM, fetch.run(&self.store.reader()).unwrap());
+            }
+        }
+        responses
+    }
+
+    fn read(&mut self) -> Vec<String> {
+        self.responses().iter().map(describe).collect()
+    }
+}
+
+fn describe(response: &Response) -> String {
+    let it = response.decode();
+    let revisions =
+        Vec::from_iter(it.events.iter().flat_map(|it| &it.kv).map(|kv| kv.mod_revision));
+    let what = match (it.created, it.canceled) {
+        (true, true) => it.cancel_reason,
+        (true, false) => "created".into(),
+        (false, true) => format!("canceled at {}", it.compact_revision),
+        _ if revisions.is_empty() => format!("progress {}", it.header.unwrap().revision),
+        _ => format!("{revisions:?}{}", if it.fragment { "..." } else { "" }),
+    };
+    format!("{}: {what}", it.watch_id)
+}
+
+fn from(start_revision: i64) -> WatchCreateRequest {
+    WatchCreateRequest {
+        key: "a".into(),
+        range_end: "c".into(),
+        start_revision,
+        ..Default::default()
+    }
+}
+
+#[test]
+fn every_kind_of_range_gets_exactly_its_keys() {
+    let keys: [&[u8]; 11] =
+        [b"\0", b"a", b"a\0", b"a/", b"a/b", b"a0", b"a0b", b"a\xff", b"b", b"\xff", b"\xff\xff"];
+    let (mut member, mut ranges) = (Member::new(Limits::default()), Vec::new());
+    for key in keys {
+        for end in keys.into_iter().filter(|end| *end > key).chain([&b""[..], b"\0"]) {
+            member.watch(WatchCreateRequest { key: key.into(), range_end: end.into(), ..from(0) });
+            ranges.push(KeyRange::new(key.into(), end.into()));
+        }
+    }
+    assert_eq!(member.read().len(), ranges.len());
+    for key in keys {
+        member.put(key);
+        let responses = member.responses();
+        let expected = (0..ranges.len()).filter(|id| ranges[*id].contains(key));
+        assert!(responses.iter().map(|it| it.head.watch_id as usize).eq(expected), "{key:?}");
+        let encoding = responses[0].events[0].as_ptr();
+        assert!(responses.iter().all(|it| it.events[0].as_ptr() == encoding), "it is encoded once");
+    }
+    member.hub.close(STREAM);
+    assert!(!member.hub.has_watchers());
+}
+
+#[test]
+fn a_slow_watcher_reads_pages_of_history_before_any_progress() {
+    let mut member =
+        Member::new(Limits { recent_bytes: 150, delivery_bytes: 1, ..Limits::default() });
+    member.watch(WatchCreateRequest { progress_notify: true, ..from(0) });
+    assert_eq!(member.read(), ["0: created"]);
+    ["a", "z", "b", "a", "z"].into_iter().for_each(|key| member.put(key));
+    member.request_progress();
+    member.hub.notify_progress();
+    assert_eq!(member.read(), ["0: [2]", "0: [4]", "0: [5]", "-1: progress 6"]);
+    (0..5).for_each(|_| member.hub.notify_progress());
+    assert_eq!(member.read(), ["0: progress 6"]);
+}
+
+#[test]
+fn a_watcher_in_the_future_gets_no_earlier_event_or_progress() {
+    let mut member = Member::new(Limits::default());
+    member.watch(WatchCreateRequest { progress_notify: true, ..from(4) });
+    member.put("a");
+    member.request_progress();
+    assert_eq!(member.read(), ["0: created"]);
+    member.hub.notify_progress();
+    assert_eq!(member.read(), NOTHING);
+    (0..2).for_each(|_| member.put("a"));
+    member.request_progress();
+    assert_eq!(member.read(), ["0: [4]", "-1: progress 4"]);
+}
+
+#[test]
+fn compaction_cancels_only_the_watchers_that_need_earlier_revisions() {
+    let mut member = Member::new(Limits { recent_bytes: 0, ..Limits::default() });
+    member.watch(from(0));
+    member.watch(WatchCreateRequest { key: "b".into(), ..from(0) });
+    assert_eq!(member.read(), ["0: created", "1: created"]);
+    (0..2).for_each(|_| member.put("a"));
+    member.apply(Command::Compact(3));
+    member.put("b");
+    assert_eq!(member.read(), ["0: canceled at 3", "1: [4]"]);
+    member.watch(from(2));
+    member.watch(from(3));
+    assert_eq!(member.read(), ["2: created", "2: canceled at 3", "3: created", "3: [3, 4]"]);
+}
+
+#[test]
+fn a_revision_is_split_only_into_requested_fragments() {
+    let mut member =
+        Member::new(Limits { delivery_bytes: 1, fragment_bytes: 1, ..Limits::default() });
+    ["a", "b"].into_iter().for_each(|key| member.put(key));
+    member.watch(from(0));
+    member.watch(WatchCreateRequest { fragment: true, ..from(0) });
+    let all = DeleteRangeRequest { key: "a".into(), range_end: "c".into(), prev_kv: false };
+    member.apply(Command::DeleteRange(all));
+    assert_eq!(member.read()[2..], ["0: [4, 4]", "1: [4]...", "1: [4]"]);
+}
+
+#[test]
+fn the_page_of_a_canceled_watcher_does_not_reach_the_next_owner_of_its_id() {
+    let mut member = Member::new(Limits::default());
+    (0..2).for_each(|_| member.put("a"));
+    member.watch(WatchCreateRequest { watch_id: 7, ..from(2) });
+    let fetch = member.hub.next_delivery().unwrap().fetch.unwrap();
+    member.hub.request(STREAM, &CancelRequest(WatchCancelRequest { watch_id: 7 }));
+    member.watch(WatchCreateRequest { watch_id: 7, ..from(3) });
+    member.hub.demand(STREAM);
+    assert_eq!(member.read(), ["7: canceled at 0", "7: created"]);
+    member.hub.fetched(STREAM, fetch.run(&member.store.reader()).unwrap());
+    assert_eq!(member.read(), ["7: [3]"]);
+}
+
+#[test]
+fn invalid_and_excess_watchers_are_rejected_and_the_stream_continues() {
+    let mut member = Member::new(Limits { watchers: 1, ..Limits::default() });
+    member.watch(WatchCreateRequest { watch_id: 7, ..from(0) });
+    assert_eq!(member.read(), ["7: created"]);
+    for (request, reason) in [
+        (WatchCreateRequest { watch_id: 7, ..from(0) }, "-1: mvcc: duplicate watch ID"),
+        (WatchCreateRequest { watch_id: -1, ..from(0) }, "-1: watch ID -1 is reserved"),
+        (WatchCreateRequest { key: "c".into(), ..from(0) }, "-1: mvcc: watcher range is empty"),
+        (WatchCreateRequest { filters: vec![2], ..from(0) }, "-1: unknown watch filter"),
+        (from(-1), "-1: etcdserver: mvcc: required revision has been compacted"),
+        (from(0), "-1: too many watchers"),
+    ] {
+        member.watch(request);
+        assert!(member.read()[0].starts_with(reason), "{reason}");
+    }
+    member.put("a");
+    assert_eq!(member.read(), ["7: [2]"]);
+}
