@@ -131,6 +131,12 @@ fn upgrade(previous: &Path, protocol: Protocol, on_redis: bool) {
     println!("{} snapshots installed", snapshots.sum::<usize>());
 
     cluster.stop(0);
+    let store = cluster.dir.path().join("data/p1/store");
+    let modification_times = || {
+        let files = fs::read_dir(&store).into_iter().flatten().map(Result::unwrap);
+        files.map(|it| (it.path(), it.metadata().unwrap().modified().unwrap())).collect::<Vec<_>>()
+    };
+    let before = modification_times();
     programs.install(0, previous);
     cluster.launch(0);
     if on_redis {
@@ -140,7 +146,8 @@ fn upgrade(previous: &Path, protocol: Protocol, on_redis: bool) {
         assert_eq!(put(&format!("{}/k", cluster.url(0)), b"v").status, 503);
     } else {
         assert!(!wait_for_end(cluster.node(0)).success());
-        assert!(cluster.log(0).contains("is in format 6"), "{}", cluster.log(0));
+        assert!(cluster.log(0).contains("8192 bytes, expected 1024"), "{}", cluster.log(0));
+        assert!(!before.is_empty() && modification_times() == before);
     }
 }
 

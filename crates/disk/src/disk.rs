@@ -23,6 +23,7 @@ pub use durable_log::{Durability, Usage, Work};
 
 use super::error::StoreError;
 use super::files::{create_directory, lock_file};
+use super::format::{FORMAT, allows_upgraded_log};
 use super::open_error::{OpenError, PRE_LOG_FORMAT, failed, unusable};
 use super::writes::{STATES, Space, Writes};
 
@@ -58,8 +59,22 @@ impl Disk {
                 torn.sequence
             );
         }
-        let log = log.with_worker();
-        log.map(Disk).map_err(|error| failed(path, "starting its thread", &error))
+        let log = log.with_worker().map_err(|error| failed(path, "starting its thread", &error))?;
+        Disk::of(log).map_err(|error| not_opened(path, error))
+    }
+
+    fn of(log: Log) -> Result<Disk, Error> {
+        let stamp = log.get(Space::Owner.number(), FORMAT.as_bytes())?;
+        if stamp.is_some_and(|stamp| allows_upgraded_log(&stamp)) {
+            log.upgrade();
+        }
+        Ok(Disk(log))
+    }
+
+    /// Calls `handler` within a second after a real disk has failed or a read has found damage,
+    /// whether or not anything is written. Only the first handler is kept.
+    pub fn on_failure(&self, handler: impl Fn(StoreError) + Send + Sync + 'static) {
+        self.0.on_failure(move |error| handler(broken(error)));
     }
 
     /// Opens what was stored in a simulated directory, whose files lose what was not synced
@@ -70,7 +85,7 @@ impl Disk {
     /// When that is damaged, which no power cut does.
     pub fn simulated(directory: &SimulatedDirectory, segment_bytes: u32) -> Disk {
         let opened = Log::open(directory.clone(), segment_bytes, 1);
-        Disk(opened.unwrap_or_else(|error| panic!("{error}")).0)
+        opened.and_then(|(log, _)| Disk::of(log)).unwrap_or_else(|error| panic!("{error}"))
     }
 
     /// Does what the thread of a real disk does beside reads and writes.
@@ -126,7 +141,12 @@ impl Disk {
             None => Change::Remove { space: space.number(), key },
         });
         let changes: Vec<Change<'_>> = changes.collect();
-        self.0.commit(&changes, durability).map_err(broken)
+        self.0.commit_sharing(&changes, writes.shared_parts(), durability).map_err(broken)?;
+        let stamp = writes.get(Space::Owner, FORMAT.as_bytes()).flatten();
+        if stamp.is_some_and(|stamp| allows_upgraded_log(stamp)) {
+            self.0.upgrade();
+        }
+        Ok(())
     }
 
     /// Removes all pairs of a space before a key.
@@ -146,7 +166,7 @@ impl Disk {
         self.0.shares_disk_with(other)
     }
 
-    /// The space that is kept beside the reserve, to empty the oldest segment.
+    /// The space that is kept beside the reserve, to empty a segment.
     pub fn cleaning_bytes(&self) -> u64 {
         self.0.cleaning_bytes()
     }
@@ -155,6 +175,16 @@ impl Disk {
     /// disk is full.
     pub fn has_space_for(&self, bytes: u64) -> bool {
         self.0.has_space_for(bytes)
+    }
+
+    /// Whether deletes may write so many bytes, even if the disk [is full](Disk::is_full).
+    pub fn has_space_for_deletes(&self, bytes: u64) -> bool {
+        self.0.has_space_for_deletes(bytes)
+    }
+
+    /// What deleting every key would write.
+    pub fn deletion_bytes(&self) -> u64 {
+        self.0.deletion_bytes()
     }
 
     /// How many keys a space has.

@@ -1,19 +1,25 @@
 //! Files and directories that are still there after a power failure.
 
-use std::fs::{self, File, TryLockError};
+use std::fs::{self, DirBuilder, File, TryLockError};
 use std::io::{self, Write};
+use std::os::unix::fs::DirBuilderExt;
 use std::path::Path;
 use std::time::Duration;
 
+use durable_log::{create_private, inherit_owner};
 use serde::Serialize;
 
-/// Creates a directory so that it is still there after a power failure: an
+/// Creates a directory with mode 0700 so that it is still there after a power failure: an
 /// acceptor that lost its directory would start anew without its promises.
 pub fn create_directory(directory: &Path) -> io::Result<()> {
-    let missing = directory.ancestors().take_while(|path| !path.exists());
-    let parents: Vec<&Path> = missing.filter_map(Path::parent).collect();
-    fs::create_dir_all(directory)?;
-    parents.into_iter().try_for_each(sync_directory)
+    let is_missing = |path: &&Path| !path.as_os_str().is_empty() && !path.exists();
+    let missing: Vec<&Path> = directory.ancestors().take_while(is_missing).collect();
+    DirBuilder::new().recursive(true).mode(0o700).create(directory)?;
+    for path in missing.into_iter().rev() {
+        inherit_owner(&File::open(path)?, path)?;
+        path.parent().map_or(Ok(()), sync_directory)?;
+    }
+    Ok(())
 }
 
 /// Makes the names in a directory survive a power failure.
@@ -43,7 +49,7 @@ pub fn lock_file(file: &File) -> io::Result<bool> {
 /// whole.
 pub fn replace_json(path: &Path, value: &impl Serialize) -> io::Result<()> {
     let new = path.with_extension("json.new");
-    let mut file = File::create(&new)?;
+    let mut file = create_private(&new)?;
     let mut text = serde_json::to_vec_pretty(value)?;
     text.push(b'\n');
     file.write_all(&text)?;

@@ -18,6 +18,11 @@ pub(super) fn level_of(format: &[u8]) -> Option<FeatureLevel> {
     FeatureLevel::supported().find(|level| format_of(*level).as_bytes() == format)
 }
 
+/// Whether every release that accepts this stamp reads the upgraded layout of the log.
+pub(super) fn allows_upgraded_log(format: &[u8]) -> bool {
+    level_of(format) > Some(FeatureLevel::BASE)
+}
+
 impl Disk {
     /// The feature level of its format stamp.
     pub fn feature_level(&self) -> Result<FeatureLevel, StoreError> {

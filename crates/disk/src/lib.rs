@@ -12,6 +12,7 @@ mod files;
 mod format;
 mod open_error;
 mod owner;
+mod sharing;
 mod snapshot_content;
 mod snapshot_file;
 mod snapshot_receiver;

@@ -20,7 +20,7 @@ use super::disk::Pair;
 use super::snapshot_file::{SnapshotError, SnapshotFile, TEMPORARY, failed, path_of, publish};
 use super::writes::Writes;
 
-const MAGIC: &[u8; 8] = b"gryasnp\x02";
+pub(super) const MAGIC: &[u8; 8] = b"gryasnp\x02";
 /// What stands before the content of a frame, in bytes.
 const HEAD_BYTES: usize = 4 + 8;
 /// A block is written before it would become larger than this, in bytes.
@@ -51,7 +51,8 @@ impl SnapshotWriter {
     pub fn create(directory: &Path, name: &str, header: &[u8]) -> Result<Self, SnapshotError> {
         let path = path_of(directory, name)?;
         let temporary = directory.join(format!("{name}.{TEMPORARY}"));
-        let file = File::create(&temporary).map_err(failed(&temporary, "creating it"))?;
+        let file =
+            durable_log::create_private(&temporary).map_err(failed(&temporary, "creating it"))?;
         let (block, block_bytes, checksum) = (Vec::new(), 0, 0);
         let mut writer = SnapshotWriter { file, path, temporary, block, block_bytes, checksum };
         writer.write(MAGIC)?;

@@ -4,19 +4,22 @@
 //! `NAME.tmp`. Beside the snapshots of a replica is the empty file `LOCK`, which
 //! keeps other replicas out.
 
-use std::fs::{self, File, OpenOptions};
+use std::fs::{self, File};
 use std::io;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use durable_log::{Directory, RESERVE_BYTES, RealDirectory};
+use durable_log::{Directory, RESERVE_BYTES, RealDirectory, create_private};
 
 use super::files::{create_directory, lock_file, sync_directory};
+use super::snapshot_content::MAGIC;
 
 /// What the name of a file ends with that is being written.
 pub const TEMPORARY: &str = "tmp";
+/// The snapshot that is being received.
+pub const INCOMING: &str = ".incoming.tmp";
 const LOCK: &str = "LOCK";
 
 /// Why a snapshot was not written, read or received.
@@ -77,8 +80,7 @@ pub struct SnapshotLock(#[expect(dead_code, reason = "closing the file gives it 
 pub fn prepare_snapshots(directory: &Path) -> Result<(SnapshotLock, Vec<PathBuf>), SnapshotError> {
     create_directory(directory).map_err(failed(directory, "creating it"))?;
     let path = directory.join(LOCK);
-    let file = OpenOptions::new().create(true).append(true).open(&path);
-    let file = file.map_err(failed(&path, "opening it"))?;
+    let file = create_private(&path).map_err(failed(&path, "opening it"))?;
     if !lock_file(&file).map_err(failed(&path, "locking it"))? {
         return Err(SnapshotError::InUse { directory: directory.display().to_string() });
     }
@@ -86,7 +88,7 @@ pub fn prepare_snapshots(directory: &Path) -> Result<(SnapshotLock, Vec<PathBuf>
     let mut finished = Vec::new();
     for entry in entries {
         let path = entry.map_err(failed(directory, "listing it"))?.path();
-        match is_temporary(&path) {
+        match is_unfinished_snapshot(&path) {
             true => remove_snapshot(&path)?,
             false => finished.push(path),
         }
@@ -113,6 +115,13 @@ pub fn check_space(directory: &Path, bytes: u64) -> Result<(), SnapshotError> {
 /// Removes a file.
 pub fn remove_snapshot(path: &Path) -> Result<(), SnapshotError> {
     fs::remove_file(path).map_err(failed(path, "removing it"))
+}
+
+/// Other programs' temporary files may be in the same directory.
+fn is_unfinished_snapshot(path: &Path) -> bool {
+    let head = || SnapshotFile::open(path)?.read_at(0, MAGIC.len());
+    path.ends_with(INCOMING)
+        || (is_temporary(path) && path.is_file() && head().is_ok_and(|head| head == MAGIC[..]))
 }
 
 fn is_temporary(path: &Path) -> bool {

@@ -6,7 +6,9 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use super::snapshot_content::SnapshotReader;
-use super::snapshot_file::{SnapshotError, SnapshotFile, check_space, failed, path_of, publish};
+use super::snapshot_file::{
+    INCOMING, SnapshotError, SnapshotFile, check_space, failed, path_of, publish,
+};
 
 /// Takes the pieces of one file at a time. It gets its name when it is whole
 /// and was verified; a piece that begins a file gives up the one before.
@@ -90,7 +92,7 @@ impl SnapshotReceiver {
         }
         check_space(&self.directory, total_bytes)?;
         let path = self.temporary();
-        let file = File::create(&path).map_err(failed(&path, "creating it"))?;
+        let file = durable_log::create_private(&path).map_err(failed(&path, "creating it"))?;
         Ok(Incoming {
             name: name.into(),
             last: Instant::now(),
@@ -137,6 +139,6 @@ impl SnapshotReceiver {
 
     /// Snapshots don't begin with a dot: this is none that is being written.
     fn temporary(&self) -> PathBuf {
-        self.directory.join(".incoming.tmp")
+        self.directory.join(INCOMING)
     }
 }

@@ -39,8 +39,13 @@ impl StoppedStore {
         dumped.map_err(|error| not_opened(&self.path, error))
     }
 
-    /// Removes all of it for good.
+    /// Removes its files for good, and then the directory if nothing else is in it.
     pub fn remove(self) -> Result<(), OpenError> {
-        fs::remove_dir_all(&self.path).map_err(|error| failed(&self.path, "removing it", &error))
+        refuse_former_store(&self.path)?;
+        let destroyed = durable_log::destroy(&self.directory);
+        destroyed.map_err(|error| failed(&self.path, "removing it", &error))?;
+        // A mount point, a link or a directory with other files stays.
+        let _ = fs::remove_dir(&self.path);
+        Ok(())
     }
 }

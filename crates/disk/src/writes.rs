@@ -3,6 +3,11 @@
 use std::ops::Range;
 
 use bytes::Bytes;
+use identity::FeatureLevel;
+use serde::Serialize;
+
+use super::encoding::encode_at;
+use super::sharing::large_strings;
 
 /// One of the maps on a disk.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -59,6 +64,8 @@ pub struct Writes {
     /// Where each key is in `keys`, and its value; `None` removes.
     changes: Vec<(Space, Range<usize>, Option<Bytes>)>,
     keys: Vec<u8>,
+    /// Slices of the values that later commits are expected to repeat.
+    shared_parts: Vec<Bytes>,
     size_bytes: usize,
 }
 
@@ -73,6 +80,29 @@ impl Writes {
     /// When the key is empty or longer than [`Writes::MAX_KEY_BYTES`].
     pub fn put(&mut self, space: Space, key: impl AsRef<[u8]>, value: impl Into<Bytes>) {
         self.change(space, key.as_ref(), Some(value.into()));
+    }
+
+    /// Sets a key to the [encoding](encode_at) of a value whose large byte strings will soon be
+    /// stored again, each under a key of its own. From store format 6 on they are usually written
+    /// only once.
+    ///
+    /// # Panics
+    ///
+    /// As [`Writes::put`].
+    pub fn put_shared(
+        &mut self,
+        space: Space,
+        key: impl AsRef<[u8]>,
+        level: FeatureLevel,
+        value: &impl Serialize,
+    ) {
+        let encoded = Bytes::from(encode_at(level, value));
+        self.shared_parts.extend(large_strings(value, &encoded));
+        self.put(space, key, encoded);
+    }
+
+    pub(super) fn shared_parts(&self) -> &[Bytes] {
+        &self.shared_parts
     }
 
     /// Removes a key, whether it is there or not.

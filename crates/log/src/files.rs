@@ -2,11 +2,11 @@
 
 use std::fs;
 use std::io;
-use std::os::unix::fs::FileExt;
+use std::os::unix::fs::{FileExt, MetadataExt, OpenOptionsExt, fchown};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use rustix::fs::{Advice, FallocateFlags};
+use rustix::fs::{Advice, FallocateFlags, IFlags};
 
 use crate::planted::Bug;
 
@@ -25,13 +25,13 @@ pub trait Directory: Send + Sync + 'static {
     /// Removes a file. Who has it open may read on.
     fn remove(&self, name: &str) -> io::Result<()>;
 
-    /// Gives a file another name, which no other has.
+    /// Gives a file another name, atomically replacing any file of that name.
     fn rename(&self, name: &str, to: &str) -> io::Result<()>;
 
     /// Waits until files that were created and removed are so after a power failure.
     fn sync(&self) -> io::Result<()>;
 
-    /// The space that is left for it.
+    /// The space that is left for it; `u64::MAX` if the file system reports no size.
     fn free_bytes(&self) -> io::Result<u64>;
 
     /// How a file is called in messages.
@@ -86,9 +86,9 @@ impl Directory for RealDirectory {
     }
 
     fn create(&self, name: &str) -> io::Result<Arc<dyn File>> {
-        let mut options = fs::File::options();
-        options.read(true).write(true).create(true).truncate(true);
-        Ok(Arc::new(options.open(self.path(name))?))
+        let file = create_private(&self.path(name))?;
+        disable_copy_on_write(&file);
+        Ok(Arc::new(file))
     }
 
     fn open(&self, name: &str) -> io::Result<Arc<dyn File>> {
@@ -109,11 +109,42 @@ impl Directory for RealDirectory {
 
     fn free_bytes(&self) -> io::Result<u64> {
         let disk = rustix::fs::fstatvfs(&self.handle)?;
-        Ok(disk.f_bavail * disk.f_frsize)
+        Ok(if disk.f_blocks == 0 { u64::MAX } else { disk.f_bavail.saturating_mul(disk.f_frsize) })
     }
 
     fn path(&self, name: &str) -> PathBuf {
         self.path.join(name)
+    }
+}
+
+/// Creates a file with mode 0600, or empties an existing one. See also [`inherit_owner`].
+pub fn create_private(path: &Path) -> io::Result<fs::File> {
+    let mut options = fs::File::options();
+    options.read(true).write(true).create(true).truncate(true).mode(0o600);
+    // Root must not give away the target of a link.
+    let file = options.custom_flags(rustix::fs::OFlags::NOFOLLOW.bits() as i32).open(path)?;
+    inherit_owner(&file, path)?;
+    Ok(file)
+}
+
+/// Gives a file or directory that root created at `path` to the owner of its parent, so that a
+/// service can still open its data after an administrator ran a tool on it.
+pub fn inherit_owner(file: &fs::File, path: &Path) -> io::Result<()> {
+    if rustix::process::geteuid().is_root() {
+        let parent = fs::metadata(path.with_file_name("."))?;
+        if parent.uid() != 0 {
+            // Some containers and network file systems forbid it. Root can use the file anyway.
+            let _ = fchown(file, Some(parent.uid()), Some(parent.gid()));
+        }
+    }
+    Ok(())
+}
+
+/// Has btrfs overwrite an empty file in place (`chattr +C`). Otherwise each write to
+/// preallocated space needs new space. Other file systems reject or ignore the flag.
+fn disable_copy_on_write(file: &fs::File) {
+    if let Ok(flags) = rustix::fs::ioctl_getflags(file) {
+        let _ = rustix::fs::ioctl_setflags(file, flags | IFlags::NOCOW);
     }
 }
 

@@ -18,6 +18,9 @@
 /// What a disk writes whole or not at all, in bytes.
 pub const SECTOR: usize = 512;
 
+/// What most disks rewrite to change one sector, in bytes.
+pub const PHYSICAL_SECTOR: usize = 4096;
+
 /// The bytes of a frame before its body.
 pub const HEADER_BYTES: usize = 44;
 

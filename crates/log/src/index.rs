@@ -9,7 +9,7 @@ use std::ops::Bound;
 use std::sync::Arc;
 
 use crate::key::IndexKey;
-use crate::record::Change;
+use crate::record::{Change, RECORD_BYTES};
 
 /// Where a record is.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -18,9 +18,12 @@ pub struct Place {
     pub segment: u32,
     /// Where in the segment it begins.
     pub offset: u32,
-    /// How long it is.
+    /// How long it is, counting bytes that it refers to as if it contained them.
     pub bytes: u32,
 }
+
+/// The space and key of a record, and where it is.
+pub type Put = (u32, IndexKey, Place);
 
 type Places = BTreeMap<IndexKey, Place>;
 
@@ -36,6 +39,8 @@ pub struct Index {
     spaces: BTreeMap<u32, Places>,
     /// The bytes of the records that count, by segment.
     live_bytes: BTreeMap<u32, u64>,
+    /// The length of all keys.
+    key_bytes: u64,
     views: BTreeMap<ViewId, Before>,
     last_view: ViewId,
 }
@@ -76,12 +81,13 @@ impl Index {
         let before = match place {
             Some(place) => {
                 *self.live_bytes.entry(place.segment).or_default() += u64::from(place.bytes);
+                self.key_bytes += key.len() as u64;
                 places.insert(key.into(), place)
             }
             None => places.remove(key),
         };
         self.views.values_mut().for_each(|view| view.note(space, key, before));
-        before.iter().for_each(|before| self.forget(*before));
+        before.iter().for_each(|before| self.forget(key, *before));
     }
 
     fn remove_before(&mut self, space: u32, key: &[u8]) {
@@ -89,13 +95,13 @@ impl Index {
         let rest = places.split_off(key);
         for (key, place) in std::mem::replace(places, rest) {
             self.views.values_mut().for_each(|view| view.note(space, &key, Some(place)));
-            self.forget(place);
+            self.forget(&key, place);
         }
     }
 
     fn drop_space(&mut self, space: u32) {
         let Some(places) = self.spaces.remove(&space) else { return };
-        places.values().for_each(|place| self.forget(*place));
+        places.iter().for_each(|(key, place)| self.forget(key, *place));
         let places = Arc::new(places);
         for view in self.views.values_mut() {
             view.dropped.entry(space).or_insert_with(|| places.clone());
@@ -103,9 +109,10 @@ impl Index {
     }
 
     /// A record counts no more.
-    fn forget(&mut self, place: Place) {
+    fn forget(&mut self, key: &[u8], place: Place) {
         if let Some(bytes) = self.live_bytes.get_mut(&place.segment) {
             *bytes -= u64::from(place.bytes);
+            self.key_bytes -= key.len() as u64;
         }
     }
 
@@ -117,7 +124,8 @@ impl Index {
         let stored = stored.expect("only records that count are written again");
         let before = std::mem::replace(stored, place);
         *self.live_bytes.entry(place.segment).or_default() += u64::from(place.bytes);
-        self.forget(before);
+        self.key_bytes += key.len() as u64;
+        self.forget(&key, before);
     }
 
     /// The bytes of the records that count in one segment.
@@ -128,6 +136,12 @@ impl Index {
     /// The bytes of the records that count.
     pub fn live_bytes(&self) -> u64 {
         self.live_bytes.values().sum()
+    }
+
+    /// The size of the records that would delete every key.
+    pub fn deletion_bytes(&self) -> u64 {
+        let keys: usize = self.spaces.values().map(BTreeMap::len).sum();
+        self.key_bytes + (keys * RECORD_BYTES) as u64
     }
 
     /// Nothing in a segment counts, and nothing will again.
@@ -183,6 +197,11 @@ impl Index {
             return *before;
         }
         now?.get(&IndexKey::from(key)).copied()
+    }
+
+    /// Whether a put is the newest record of its key.
+    pub fn is_live(&self, (space, key, place): &Put) -> bool {
+        self.get(None, *space, key) == Some(*place)
     }
 
     /// The places of a range of keys in their order, now or for a view.
@@ -297,7 +316,8 @@ impl Builder {
     /// The index after all changes.
     pub fn finish(mut self) -> Index {
         self.merge_all();
-        for place in self.index.spaces.values().flat_map(BTreeMap::values) {
+        for (key, place) in self.index.spaces.values().flatten() {
+            self.index.key_bytes += key.len() as u64;
             *self.index.live_bytes.entry(place.segment).or_default() += u64::from(place.bytes);
         }
         self.index
@@ -340,6 +360,7 @@ mod tests {
             }
             let merged = merged.finish();
             assert!(merged.all().eq(applied.all()));
+            assert_eq!(merged.deletion_bytes(), applied.deletion_bytes());
             for segment in 0..4 {
                 assert_eq!(merged.live_bytes_in(segment), applied.live_bytes_in(segment));
             }

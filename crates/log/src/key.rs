@@ -6,6 +6,7 @@ use std::ops::Deref;
 
 /// The bytes of a key; a short one lies in the index itself. A search compares dozens of
 /// keys, and each that lies elsewhere in memory would have to be fetched for it.
+#[derive(Clone)]
 pub enum IndexKey {
     /// Zeros follow the bytes.
     Short {

@@ -29,9 +29,15 @@
 //!
 //! # Cleaning
 //!
-//! When the log takes more than twice what counts in it, the oldest segment is emptied:
-//! its records that count are written again at the end. The file is filled with zeros then,
-//! and becomes a later segment.
+//! When the log takes more than twice its live data, a segment is emptied: its live records
+//! are written again at the end. The file is then filled with zeros and becomes a later
+//! segment. Writers are slowed while cleaning is behind.
+//!
+//! # Layouts
+//!
+//! A new log has the layout that release f643916 reads, in which only the oldest segment can be
+//! cleaned. [`Log::upgrade`] allows cleaning in any order, a manifest that survives a torn 4 KiB
+//! sector, and [shared values](Log::commit_sharing).
 //!
 //! # What it does not protect against
 //!
@@ -42,6 +48,7 @@
 //!   second while the log is open.
 //! - A disk that acknowledges a sync and forgets it.
 
+mod deletes;
 mod error;
 mod files;
 mod frame;
@@ -50,21 +57,27 @@ mod key;
 mod log;
 mod manifest;
 mod planted;
+mod reading;
 mod record;
 mod recovery;
+mod reference;
 mod segment;
 mod segment_index;
 mod shared;
+mod sharing;
 mod simulated;
+mod stopped;
+mod throttle;
 mod upkeep;
 mod worker;
 
 pub use error::{Damage, Error};
-pub use files::{Directory, File, RealDirectory};
-pub use log::{Contents, Log, Usage, View, dump, verify};
+pub use files::{Directory, File, RealDirectory, create_private, inherit_owner};
+pub use log::{Log, Usage, View};
 pub use planted::Bug;
 pub use record::Change;
 pub use recovery::TornTail;
 pub use shared::{Durability, Pair, Work};
 pub use simulated::{Dice, SimulatedDirectory};
+pub use stopped::{Contents, destroy, dump, verify};
 pub use upkeep::RESERVE_BYTES;

@@ -4,10 +4,12 @@ use std::collections::VecDeque;
 use std::ops::Bound;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Condvar, Mutex, OnceLock};
-use std::time::Duration;
-use std::{fs, io};
+use std::time::{Duration, Instant};
+use std::{fs, io, thread};
+
+use bytes::Bytes;
 
 use crate::error::Error;
 use crate::files::Directory;
@@ -16,10 +18,13 @@ use crate::index::{Index, ViewId};
 use crate::manifest::{self, Manifest};
 use crate::record::Change;
 use crate::recovery::{self, Reading, Recovered, TornTail};
-use crate::segment;
 use crate::shared::{Durability, NoRoom, Pair, Shared, State, Work};
-use crate::upkeep::{Done, RESERVE_BYTES, Upkeep, create_segment, lock};
+use crate::throttle::Throttle;
+use crate::upkeep::{RESERVE_BYTES, Upkeep, create_segment, lock};
 use crate::worker::Worker;
+
+/// What deletes leave of the reserve: half of it, and a margin for those in flight.
+const KEPT_BY_DELETES_BYTES: u64 = RESERVE_BYTES / 2 + RESERVE_BYTES / 8;
 
 /// A log that is open. Clones share it; any thread may read and write.
 #[derive(Clone)]
@@ -55,6 +60,9 @@ impl Log {
         let state = State {
             index,
             offset,
+            sizes: segments.iter().map(|(number, found)| (*number, found.sizes)).collect(),
+            cleaning: None,
+            throttle: Throttle::new(manifest.segment_bytes),
             segments: segments.into_iter().map(|(number, found)| (number, found.file)).collect(),
             unindexed,
             frames: VecDeque::new(),
@@ -80,18 +88,36 @@ impl Log {
             cleaning_bytes: AtomicU64::new(0),
             wanted_bytes: AtomicU64::new(0),
             promised_bytes: AtomicU64::new(0),
+            wants_upgrade: AtomicBool::new(false),
+            is_upgraded: AtomicBool::new(manifest.is_upgraded),
+            blocked_writers: AtomicUsize::new(0),
+            offers: Mutex::default(),
+            on_failure: OnceLock::new(),
             observer: OnceLock::new(),
         };
         let shared = Arc::new(shared);
-        let upkeep = Upkeep::new(shared.clone(), manifest, manifest_file);
+        let upkeep = Upkeep::new(shared.clone(), manifest, manifest_file, found.deletes);
         Ok((Log { shared, upkeep: Arc::new(Mutex::new(upkeep)), worker: None }, torn))
     }
 
     /// Has a thread do what is due beside reads and writes, for as long as this handle and
     /// its clones live. Without it [`Log::tidy`] and [`Log::mark`] are to be called.
     pub fn with_worker(mut self) -> io::Result<Log> {
-        self.worker = Some(Arc::new(Worker::start(self.upkeep.clone())?));
+        self.worker = Some(Arc::new(Worker::start(self.shared.clone(), self.upkeep.clone())?));
         Ok(self)
+    }
+
+    /// Has upkeep switch to the upgraded [layout](crate#layouts), after making all commits so far
+    /// durable. This cannot be undone. A crash may lose the request, so repeat it after opening.
+    pub fn upgrade(&self) {
+        self.shared.wants_upgrade.store(true, Ordering::Release);
+        self.worker.iter().for_each(|worker| worker.wake());
+    }
+
+    /// Has the [worker](Log::with_worker) call `handler` within a second after the log has
+    /// failed, such as by a checksum mismatch on read. Only the first handler is kept.
+    pub fn on_failure(&self, handler: impl Fn(Error) + Send + Sync + 'static) {
+        let _ = self.shared.on_failure.set(Box::new(handler));
     }
 
     /// Makes all changes or none, behind the earlier ones: when these survive a crash, so
@@ -101,9 +127,25 @@ impl Log {
     ///
     /// When the changes take more than a segment ([`Change::size_bytes`]).
     pub fn commit(&self, changes: &[Change<'_>], durability: Durability) -> Result<(), Error> {
+        self.commit_sharing(changes, &[], durability)
+    }
+
+    /// As [`Log::commit`]. `parts` are slices of the values' memory that are expected again soon.
+    /// In an upgraded log, a later value that repeats most of one may be stored as a reference
+    /// to it. Readers see no difference.
+    pub fn commit_sharing(
+        &self,
+        changes: &[Change<'_>],
+        parts: &[Bytes],
+        durability: Durability,
+    ) -> Result<(), Error> {
+        let parts = if self.shared.is_upgraded.load(Ordering::Acquire) { parts } else { &[] };
         let sequence = match changes {
             [] => None,
-            changes => Some(self.append(changes)?),
+            changes => {
+                self.wait_for_cleaning(changes);
+                Some(self.append(changes, parts)?)
+            }
         };
         match durability {
             Durability::Later if !self.shared.is_much_unwritten() => Ok(()),
@@ -111,25 +153,64 @@ impl Log {
         }
     }
 
-    fn append(&self, changes: &[Change<'_>]) -> Result<u64, Error> {
+    fn wait_for_cleaning(&self, changes: &[Change<'_>]) {
+        let size_bytes: usize = changes.iter().map(Change::size_bytes).sum();
+        let max_delay = self.shared.lock().throttle.charge(size_bytes as u64);
+        if max_delay.is_zero() || self.worker.is_none() {
+            return;
+        }
+        let began = Instant::now();
+        while began.elapsed() < max_delay && self.shared.lock().throttle.is_exhausted() {
+            thread::sleep(Duration::from_millis(1));
+        }
+    }
+
+    fn append(&self, changes: &[Change<'_>], parts: &[Bytes]) -> Result<u64, Error> {
+        let mut offers = self.shared.offers.lock().expect("nothing panics during a change");
+        let matches = offers.take_matches(changes, parts);
         loop {
             let mut state = self.shared.lock();
             state.check()?;
-            let appended = state.append(changes, self.shared.dimensions(), Index::apply);
+            let note = |index: &mut Index, change: &Change<'_>, place| {
+                index.apply(change, place);
+                offers.add(change, place, parts);
+            };
+            let appended = state.append(changes, &matches, self.shared.dimensions(), note);
             let is_room_due = state.room_bytes(&self.shared) < state.ahead_bytes(&self.shared) / 2;
             drop(state);
-            if let Some(worker) = self.worker.as_ref().filter(|_| is_room_due) {
+            if let Some(worker) = self.worker.as_ref().filter(|_| is_room_due || self.is_full()) {
                 worker.wake();
             }
             match appended {
                 Ok(sequence) => return Ok(sequence),
-                Err(NoRoom) => lock(&self.upkeep).make_room(true)?,
-            };
+                Err(NoRoom) => {
+                    self.shared.blocked_writers.fetch_add(1, Ordering::Relaxed);
+                    let mut upkeep = lock(&self.upkeep);
+                    self.shared.blocked_writers.fetch_sub(1, Ordering::Relaxed);
+                    upkeep.make_room_for_writer()?;
+                }
+            }
         }
     }
 
-    /// Whether the disk had less than [`RESERVE_BYTES`] plus [`Log::cleaning_bytes`] left
-    /// a moment ago. Commits work yet, and are better kept for what cannot be refused.
+    /// The size of the records that would delete every key.
+    pub fn deletion_bytes(&self) -> u64 {
+        self.shared.lock().index.deletion_bytes()
+    }
+
+    /// Whether deletes may write so many bytes now, even if the disk [is full](Log::is_full).
+    /// They leave enough for the cleaning in progress and for what cannot be refused.
+    pub fn has_space_for_deletes(&self, bytes: u64) -> bool {
+        let free_bytes = self.shared.directory.free_bytes().unwrap_or(u64::MAX);
+        let state = self.shared.lock();
+        let copied_bytes = state.cleaning.map_or(0, |segment| state.index.live_bytes_in(segment));
+        let needed = bytes.saturating_add(copied_bytes + KEPT_BY_DELETES_BYTES);
+        free_bytes.saturating_add(state.room_bytes(&self.shared)) >= needed
+    }
+
+    /// Whether the disk had less than [`RESERVE_BYTES`], [`Log::cleaning_bytes`] and
+    /// [`Log::deletion_bytes`] together left a moment ago. Commits still work, and are better
+    /// kept for deletes and what cannot be refused.
     pub fn is_full(&self) -> bool {
         self.shared.is_full.load(Ordering::Relaxed)
     }
@@ -140,7 +221,7 @@ impl Log {
         device(&self.shared.directory.path("")).is_some_and(|own| device(other) == Some(own))
     }
 
-    /// The space that it takes to empty the oldest segment.
+    /// The space that it takes to empty a segment.
     pub fn cleaning_bytes(&self) -> u64 {
         self.shared.cleaning_bytes.load(Ordering::Relaxed)
     }
@@ -220,7 +301,7 @@ impl Log {
 
     /// Does one step of what is due beside reads and writes. False when nothing is.
     pub fn tidy(&self) -> Result<bool, Error> {
-        lock(&self.upkeep).tidy().map(|done| done != Done::Nothing)
+        lock(&self.upkeep).tidy().map(|done| done.is_step())
     }
 
     /// Notes in the manifest how far the log is durable, so that a loss of its end shows.
@@ -293,57 +374,18 @@ impl Drop for View {
     }
 }
 
-/// What a log holds.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Contents {
-    /// The sequence number of its last frame.
-    pub last_frame: u64,
-    /// How many segments there are.
-    pub segments: usize,
-    /// How many keys all spaces have together.
-    pub keys: usize,
-    /// What their records take, in bytes.
-    pub live_bytes: u64,
-    /// A write that was cut off, which the next start removes.
-    pub torn: Option<TornTail>,
-}
-
-/// Reads every byte of a log that is not open, and changes nothing. `None` when there is
-/// no log.
-pub fn verify(directory: &dyn Directory) -> Result<Option<Contents>, Error> {
-    let found = recovery::recover(directory, Reading::Full)?;
-    Ok(found.map(|found| Contents {
-        last_frame: found.link.sequence,
-        segments: found.segments.len(),
-        keys: found.index.all().count(),
-        live_bytes: found.index.live_bytes(),
-        torn: found.torn(directory),
-    }))
-}
-
-/// Checks a log in the same way, and gives the space and key of all that it holds, with
-/// the value. False when there is no log.
-pub fn dump(
-    directory: &dyn Directory,
-    mut visit: impl FnMut(u32, &[u8], &[u8]),
-) -> Result<bool, Error> {
-    let Some(found) = recovery::recover(directory, Reading::Full)? else { return Ok(false) };
-    for (space, key, place) in found.index.all() {
-        let mut bytes = vec![0; place.bytes as usize];
-        let read = found.segments[&place.segment].file.read_at(&mut bytes, place.offset.into());
-        let path = || directory.path(&segment::name(place.segment));
-        read.map_err(|error| Error::io(path(), "reading a record", &error))?;
-        if let Some((Change::Put { value, .. }, _)) = Change::read(&bytes) {
-            visit(space, key, value);
-        }
-    }
-    Ok(true)
-}
-
 /// Creates an empty log.
 fn create(directory: &dyn Directory, segment_bytes: u32, log_id: u64) -> Result<Recovered, Error> {
     create_segment(directory, 1, segment_bytes)?;
-    let manifest = Manifest { segment_bytes, log_id, turn: 0, first: 1, last: 1, durable: 0 };
+    let manifest = Manifest {
+        segment_bytes,
+        log_id,
+        turn: 0,
+        first: 1,
+        last: 1,
+        durable: 0,
+        is_upgraded: false,
+    };
     let created = directory.create(manifest::FILE).and_then(|file| {
         manifest.create(&*file)?;
         directory.sync()

@@ -1,8 +1,11 @@
 //! The manifest: which segments there must be, and how far the log was durable once.
 //!
 //! Without it a deleted segment could not be told from one that never was. It has two
-//! slots of one sector each, which are written in turn. A disk writes sectors whole, so
-//! both are always valid; turns that do not follow each other show that a write was lost:
+//! slots, which are written in turn; turns that do not follow each other show a lost write.
+//!
+//! In the original layout the slots have 512 bytes and both must be valid. In an upgraded log
+//! each has a 4 KiB physical sector of its own, which a power cut may destroy, and one valid
+//! slot suffices. The size of the file tells the layout, so older releases reject the new one.
 //!
 //! | bytes | field |
 //! |---|---|
@@ -19,11 +22,10 @@ use std::io;
 use std::ops::RangeInclusive;
 
 use crate::files::File;
-use crate::frame::SECTOR;
+use crate::frame::{PHYSICAL_SECTOR, SECTOR};
 
 /// The name of its file.
 pub const FILE: &str = "manifest";
-const FILE_BYTES: usize = 2 * SECTOR;
 const MAGIC: &[u8; 4] = b"GLM1";
 
 /// What must be there.
@@ -41,6 +43,8 @@ pub struct Manifest {
     pub last: u32,
     /// The log holds this frame at least.
     pub durable: u64,
+    /// Whether the log has the upgraded layout.
+    pub is_upgraded: bool,
 }
 
 impl Manifest {
@@ -66,33 +70,38 @@ impl Manifest {
         slot.extend_from_slice(&self.last.to_le_bytes());
         slot.extend_from_slice(&self.durable.to_le_bytes());
         slot.extend_from_slice(&crc32c::crc32c(&slot).to_le_bytes());
-        slot.resize(SECTOR, 0);
-        file.write_at(&slot, self.turn % 2 * SECTOR as u64)?;
+        slot.resize(if self.is_upgraded { PHYSICAL_SECTOR } else { SECTOR }, 0);
+        file.write_at(&slot, self.turn % 2 * slot.len() as u64)?;
         file.sync()
     }
 
-    /// Reads the newer slot. The error says what is wrong with the file, and where.
-    pub fn read(file: &dyn File) -> Result<Manifest, (u64, String)> {
+    /// Reads the newer slot, and whether the other one is valid. The error says what is wrong
+    /// with the file, and where.
+    pub fn read(file: &dyn File) -> Result<(Manifest, bool), (u64, String)> {
         let failed = |error: io::Error| (0, format!("read failed: {error}"));
         let size_bytes = file.size_bytes().map_err(failed)?;
-        if size_bytes != FILE_BYTES as u64 {
-            return Err((
-                size_bytes,
-                format!("file size is {size_bytes} bytes, expected {FILE_BYTES}"),
-            ));
+        let sizes @ [old, new] = [SECTOR, PHYSICAL_SECTOR].map(|slot| 2 * slot as u64);
+        if !sizes.contains(&size_bytes) {
+            let why = format!("file size is {size_bytes} bytes, expected {old} or {new}");
+            return Err((size_bytes, why));
         }
-        let mut bytes = vec![0; FILE_BYTES];
+        let mut bytes = vec![0; size_bytes as usize];
         file.read_at(&mut bytes, 0).map_err(failed)?;
+        let slot_bytes = bytes.len() / 2;
         let slot = |number: usize| {
-            let slot = Manifest::read_slot(&bytes[number * SECTOR..][..SECTOR]);
+            let slot = Manifest::read_slot(&bytes[number * slot_bytes..][..slot_bytes]);
             let slot = slot.filter(|slot| slot.turn % 2 == number as u64);
-            slot.ok_or((number as u64 * SECTOR as u64, "manifest checksum mismatch".into()))
+            slot.ok_or(((number * slot_bytes) as u64, "manifest checksum mismatch".into()))
         };
-        let (even, odd) = (slot(0)?, slot(1)?);
-        match even.turn.abs_diff(odd.turn) {
-            1 if even.turn > odd.turn => Ok(even),
-            1 => Ok(odd),
-            _ => Err((0, "manifest slots have non-consecutive sequence numbers".into())),
+        match (slot(0), slot(1)) {
+            (Ok(even), Ok(odd)) if even.turn.abs_diff(odd.turn) == 1 => {
+                Ok((if even.turn > odd.turn { even } else { odd }, true))
+            }
+            (Ok(_), Ok(_)) => {
+                Err((0, "manifest slots have non-consecutive sequence numbers".into()))
+            }
+            (Ok(only), Err(_)) | (Err(_), Ok(only)) if only.is_upgraded => Ok((only, false)),
+            (Err(flaw), _) | (_, Err(flaw)) => Err(flaw),
         }
     }
 
@@ -106,6 +115,7 @@ impl Manifest {
             first: u32_at(24),
             last: u32_at(28),
             durable: u64_at(32),
+            is_upgraded: slot.len() == PHYSICAL_SECTOR,
         })
     }
 }

@@ -23,4 +23,12 @@ pub enum Bug {
     LastFrameNotWrittenAgain,
     /// A frame may follow any other one.
     ChainNotChecked,
+    /// A segment's deletes are dropped although older segments remain.
+    DeletesDropped,
+    /// A segment is removed before the name of its deletes file is durable.
+    DeletesNotSynced,
+    /// A start rewrites the only intact slot of the manifest.
+    IntactSlotRewritten,
+    /// The bytes that a record refers to are not verified.
+    ReferenceNotChecked,
 }

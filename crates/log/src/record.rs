@@ -3,7 +3,7 @@
 //! | bytes | field |
 //! |---|---|
 //! | 0..4 | sum: CRC32C of the segment's number, the offset in it, and the rest |
-//! | 4 | kind: put 1, remove 2, remove before 3, drop 4 |
+//! | 4 | kind: put 1, remove 2, remove before 3, drop 4, put whose value is a [`Reference`] 5 |
 //! | 5..9 | space |
 //! | 9..11 | bytes of the key |
 //! | 11..15 | bytes of the value |
@@ -11,6 +11,11 @@
 //!
 //! The sum is for reads, which look at one record of a frame. A record that is found
 //! elsewhere than it was written to has another one.
+
+use crate::reference::Reference;
+
+/// The kind of a put whose value is a [`Reference`].
+const REFERRING: u8 = 5;
 
 /// The bytes of a record besides its key and value.
 pub const RECORD_BYTES: usize = 15;
@@ -70,7 +75,23 @@ impl<'a> Change<'a> {
     ///
     /// When the key is longer than 65,535 bytes or the value than 4 GiB.
     pub(crate) fn write(&self, to: &mut Vec<u8>, segment: u32, offset: u32) {
-        let (kind, space, key, value) = self.parts();
+        Self::write_parts(self.parts(), to, segment, offset);
+    }
+
+    /// Writes a put with a reference in place of its value.
+    pub(crate) fn write_referring(
+        &self,
+        reference: &Reference,
+        to: &mut Vec<u8>,
+        segment: u32,
+        offset: u32,
+    ) {
+        let (_, space, key, _) = self.parts();
+        Self::write_parts((REFERRING, space, key, &reference.encode()), to, segment, offset);
+    }
+
+    fn write_parts(parts: (u8, u32, &[u8], &[u8]), to: &mut Vec<u8>, segment: u32, offset: u32) {
+        let (kind, space, key, value) = parts;
         let key_bytes = u16::try_from(key.len()).expect("a key has at most 65,535 bytes");
         let value_bytes = u32::try_from(value.len()).expect("a value has less than 4 GiB");
         let begin = to.len();
@@ -86,7 +107,7 @@ impl<'a> Change<'a> {
     }
 
     /// Reads the first record of some bytes, without its sum, and how long it is.
-    /// `None` when it is not all there or of no known kind.
+    /// `None` when it is not all there or of no known kind. A reference is left encoded.
     pub(crate) fn read(bytes: &'a [u8]) -> Option<(Change<'a>, usize)> {
         let (head, rest) = bytes.split_at_checked(RECORD_BYTES)?;
         let space = u32::from_le_bytes(head[5..9].try_into().ok()?);
@@ -95,7 +116,7 @@ impl<'a> Change<'a> {
         let (key, rest) = rest.split_at_checked(key_bytes)?;
         let (value, _) = rest.split_at_checked(value_bytes)?;
         let change = match head[4] {
-            1 => Change::Put { space, key, value },
+            1 | REFERRING => Change::Put { space, key, value },
             2 => Change::Remove { space, key },
             3 => Change::RemoveBefore { space, key },
             4 => Change::Drop { space },
@@ -103,15 +124,36 @@ impl<'a> Change<'a> {
         };
         Some((change, RECORD_BYTES + key_bytes + value_bytes))
     }
+}
 
-    /// Reads the record at an offset of a segment, if the sum is right.
-    pub(crate) fn read_checked(bytes: &'a [u8], segment: u32, offset: u32) -> Option<Change<'a>> {
-        let (written, rest) = bytes.split_at_checked(4)?;
-        if sum(rest, segment, offset).to_le_bytes() != written {
-            return None;
+/// The value of a put as it is stored.
+pub(crate) enum Stored<'a> {
+    Inline(&'a [u8]),
+    Referring(Reference),
+}
+
+impl<'a> Stored<'a> {
+    /// Reads the first record of some bytes. `None` unless it is a whole put.
+    pub fn read(bytes: &'a [u8]) -> Option<Stored<'a>> {
+        let (Change::Put { value, .. }, _) = Change::read(bytes)? else { return None };
+        match bytes[4] {
+            REFERRING => Reference::decode(value).map(Stored::Referring),
+            _ => Some(Stored::Inline(value)),
         }
-        Change::read(bytes).filter(|(_, length)| *length == bytes.len()).map(|(change, _)| change)
     }
+}
+
+/// The length of the record that begins with these bytes.
+pub(crate) fn length(bytes: &[u8]) -> Option<usize> {
+    let key_bytes = u16::from_le_bytes(bytes.get(9..11)?.try_into().ok()?);
+    let value_bytes = u32::from_le_bytes(bytes.get(11..15)?.try_into().ok()?);
+    Some(RECORD_BYTES + usize::from(key_bytes) + value_bytes as usize)
+}
+
+/// Whether these bytes are the record that was written at an offset of a segment.
+pub(crate) fn is_intact(bytes: &[u8], segment: u32, offset: u32) -> bool {
+    let parts = bytes.split_at_checked(4);
+    parts.is_some_and(|(written, rest)| sum(rest, segment, offset).to_le_bytes() == written)
 }
 
 fn sum(rest: &[u8], segment: u32, offset: u32) -> u32 {
@@ -119,8 +161,8 @@ fn sum(rest: &[u8], segment: u32, offset: u32) -> u32 {
     crc32c::crc32c_append(crc32c::crc32c(&place), rest)
 }
 
-/// Gives each record in the body of a frame: where it begins, how long it is, and what
-/// it says. False when the body holds something else.
+/// Gives each record in the body of a frame: where it begins, its length with any reference
+/// resolved, and what it says. False when the body holds something else.
 pub(crate) fn for_each<'a>(
     body: &'a [u8],
     mut visit: impl FnMut(usize, usize, Change<'a>),
@@ -128,7 +170,14 @@ pub(crate) fn for_each<'a>(
     let mut at = 0;
     while at < body.len() {
         let Some((change, length)) = Change::read(&body[at..]) else { return false };
-        visit(at, length, change);
+        let resolved = match change {
+            Change::Put { value, .. } if body[at + 4] == REFERRING => {
+                let Some(reference) = Reference::decode(value) else { return false };
+                length - value.len() + reference.value_bytes()
+            }
+            _ => length,
+        };
+        visit(at, resolved, change);
         at += length;
     }
     true

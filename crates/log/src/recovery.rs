@@ -5,23 +5,26 @@
 //! | the last frame lacks sectors, which are zero, and nothing follows | a torn tail: most likely the power failed before it was durable, and nobody was told |
 //! | a segment that the manifest does not list yet, with no frame in it | one that was being made |
 //! | a segment before the first one that is listed | one that was being removed |
+//! | a segment that has a deletes file | one that was being removed |
+//! | one invalid slot in an upgraded manifest | a torn write; the other slot counts |
 //! | no manifest, and no frame anywhere | a log that was being created |
 //! | a frame that lacks sectors before another frame, or that the manifest calls durable | damage |
 //! | a frame with other bytes, of another log or segment, or out of order | damage |
-//! | a segment that is missing, or of another size | damage |
+//! | a segment that is missing, or of another size; an invalid deletes file | damage |
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use crate::deletes;
 use crate::error::{Damage, Error};
 use crate::files::{Directory, File};
 use crate::index::{Builder, Index};
 use crate::manifest::{self, Manifest};
 use crate::planted::Bug;
 use crate::segment::{self, Expected, FrameLink, Scan};
-use crate::segment_index::{self, Unindexed};
-use crate::upkeep::SPARE;
+use crate::segment_index::{self, Sizes, Unindexed};
+use crate::upkeep::{SPARE, TEMPORARY};
 
 /// A log as it was found.
 pub struct Recovered {
@@ -29,6 +32,10 @@ pub struct Recovered {
     pub manifest: Manifest,
     /// Its file.
     pub manifest_file: Arc<dyn File>,
+    /// Whether both of its slots are valid.
+    has_both_slots: bool,
+    /// The sizes of the deletes files, by segment.
+    pub deletes: BTreeMap<u32, u64>,
     /// Where the newest record of each key is.
     pub index: Index,
     /// The segments by number.
@@ -49,6 +56,8 @@ pub struct Segment {
     pub file: Arc<dyn File>,
     /// What it holds.
     pub scan: Scan,
+    /// What it takes on the disk.
+    pub sizes: Sizes,
 }
 
 /// A write that the power cut: it was never acknowledged, and is gone.
@@ -85,7 +94,7 @@ pub fn recover(directory: &dyn Directory, reading: Reading) -> Result<Option<Rec
         Ok(file) => Manifest::read(&*file).map(|manifest| (file, manifest)),
         Err(error) => Err((0, format!("open failed: {error}"))),
     };
-    let (manifest_file, manifest) = match found {
+    let (manifest_file, (manifest, has_both_slots)) = match found {
         Ok(found) => found,
         Err((offset, why)) => {
             let numbers = names.iter().filter_map(|name| segment::number(name));
@@ -98,7 +107,11 @@ pub fn recover(directory: &dyn Directory, reading: Reading) -> Result<Option<Rec
             };
         }
     };
+    let cleaned = names.iter().filter_map(|name| deletes::number(name));
+    let cleaned = cleaned.filter(|number| *number > manifest.first);
     let mut recovered = Recovered {
+        has_both_slots,
+        deletes: cleaned.map(|number| (number, 0)).collect(),
         manifest,
         manifest_file,
         index: Index::default(),
@@ -108,20 +121,24 @@ pub fn recover(directory: &dyn Directory, reading: Reading) -> Result<Option<Rec
         link: FrameLink::default(),
         leftovers: Vec::new(),
     };
+    if let Some((number, _)) = recovered.deletes.range(manifest.last..).next() {
+        let why = "the file is newer than the manifest".into();
+        return Err(damaged(&deletes::name(*number), 0, None, why));
+    }
     for name in names {
-        if name == SPARE {
-            recovered.leftovers.push(name);
-            continue;
-        }
-        let number = segment::number(&name).or_else(|| segment_index::number(&name));
-        let Some(number) = number.filter(|number| !manifest.segments().contains(number)) else {
-            continue;
+        let is_leftover = match segment::number(&name).or_else(|| segment_index::number(&name)) {
+            Some(number) if number > manifest.last => {
+                if first_used(directory, [number].into_iter())?.is_some() {
+                    let why = "the segment contains frames but is not in the manifest".into();
+                    return Err(damaged(&name, 0, None, why));
+                }
+                true
+            }
+            Some(number) => number < manifest.first || recovered.deletes.contains_key(&number),
+            None if name == SPARE || name == TEMPORARY => true,
+            None => deletes::number(&name).is_some_and(|number| number < manifest.first),
         };
-        if number > manifest.last && first_used(directory, [number].into_iter())?.is_some() {
-            let why = "the segment contains frames but is not in the manifest".into();
-            return Err(damaged(&name, 0, None, why));
-        }
-        recovered.leftovers.push(name);
+        recovered.leftovers.extend(is_leftover.then_some(name));
     }
     recovered.read_segments(directory, reading)?;
     let (last, link) = (recovered.last, recovered.link);
@@ -138,7 +155,7 @@ impl Recovered {
     /// left is on the disk on return, whatever the program that wrote it waited for.
     pub fn mend(&mut self, directory: &dyn Directory) -> Result<Option<TornTail>, Error> {
         let name = segment::name(self.last);
-        let Segment { file, scan } = &self.segments[&self.last];
+        let Segment { file, scan, .. } = &self.segments[&self.last];
         let failed = |name: &str, error| Error::io(directory.path(name), "mending it", &error);
         // After a sync that failed, reads show what the disk does not have, and another
         // sync would not write it. So the last frame is written again.
@@ -152,12 +169,18 @@ impl Recovered {
         });
         written.map_err(|error| failed(&name, error))?;
         // So is what was read of the manifest, before the other half of it changes.
-        let written = self.manifest.write(&*self.manifest_file);
-        written.map_err(|error| failed(manifest::FILE, error))?;
+        if self.has_both_slots || directory.bug() == Some(Bug::IntactSlotRewritten) {
+            let written = self.manifest.write(&*self.manifest_file);
+            written.map_err(|error| failed(manifest::FILE, error))?;
+        }
         self.manifest.turn += 1;
         self.manifest.durable = self.link.sequence;
         let written = self.manifest.write(&*self.manifest_file);
         written.map_err(|error| failed(manifest::FILE, error))?;
+        // The name of an upgraded manifest or a deletes file may not be durable yet.
+        if self.manifest.is_upgraded {
+            directory.sync().map_err(|error| failed("", error))?;
+        }
         // Not before the manifest that does without them lasts.
         for name in &self.leftovers {
             directory.remove(name).map_err(|error| failed(name, error))?;
@@ -183,6 +206,10 @@ impl Recovered {
         let mut end: Option<u32> = None;
         let mut index = Builder::default();
         for number in self.manifest.segments() {
+            if self.deletes.contains_key(&number) {
+                before = Some(self.read_deletes(directory, number, before, &mut index)?);
+                continue;
+            }
             let name = segment::name(number);
             let sequence = before.map(|link| link.sequence + 1);
             let damaged = |offset: u32, why| {
@@ -200,13 +227,12 @@ impl Recovered {
                 Reading::Quick => segment_index::read(directory, log_id, number),
                 Reading::Full => None,
             };
-            let scan = match &indexed {
+            let (scan, sizes) = match &indexed {
                 Some(indexed) => {
                     if before.is_some_and(|before| before != indexed.scan.before) {
                         return Err(damaged(0, "the segment is out of sequence".into()));
                     }
-                    indexed.records().for_each(|(change, place)| index.push(&change, place));
-                    indexed.scan
+                    (indexed.scan, indexed.replay(|change, place| index.push(change, place)))
                 }
                 None => {
                     let bug = directory.bug();
@@ -230,17 +256,43 @@ impl Recovered {
             if scan.is_empty() || scan.torn_bytes > 0 {
                 end = end.or(Some(number));
             }
-            self.segments.insert(number, Segment { file, scan });
+            self.segments.insert(number, Segment { file, scan, sizes });
         }
         self.index = index.finish();
         let last = &self.segments[&self.last];
-        if !self.unindexed.contains_key(&self.last) {
+        if !self.unindexed.contains_key(&self.last)
+            || self.deletes.range(self.last..).next().is_some()
+        {
             let why = "the next segment should contain frames but is empty".into();
             let (path, offset) = (directory.path(&segment::name(self.last)), last.scan.end.into());
             let sequence = Some(self.link.sequence + 1);
             return Err(Error::Damaged(Damage { path, offset, sequence, why }));
         }
         Ok(())
+    }
+
+    /// Applies the deletes of a cleaned segment, and returns its last frame.
+    fn read_deletes(
+        &mut self,
+        directory: &dyn Directory,
+        number: u32,
+        before: Option<FrameLink>,
+        index: &mut Builder,
+    ) -> Result<FrameLink, Error> {
+        let why = match deletes::read(directory, self.manifest.log_id, number) {
+            Some(file) if before == Some(file.scan.before) => {
+                let sizes = file.replay(|change, place| index.push(change, place));
+                index.merge_all();
+                self.deletes.insert(number, sizes.index_bytes);
+                self.link = file.scan.last;
+                return Ok(self.link);
+            }
+            Some(_) => "frames are missing before this file",
+            None => "the file is unreadable or its checksum does not match",
+        };
+        let path = directory.path(&deletes::name(number));
+        let sequence = before.map(|link| link.sequence + 1);
+        Err(Error::Damaged(Damage { path, offset: 0, sequence, why: why.into() }))
     }
 
     /// Reads every frame of a segment.
@@ -250,9 +302,10 @@ impl Recovered {
         path: PathBuf,
         mut expected: Expected,
         index: &mut Builder,
-    ) -> Result<Scan, Error> {
-        let unindexed = self.unindexed.entry(expected.segment).or_default();
+    ) -> Result<(Scan, Sizes), Error> {
         let size_bytes = self.manifest.segment_bytes;
+        let unindexed =
+            self.unindexed.entry(expected.segment).or_insert(Unindexed::new(size_bytes));
         let scan = segment::scan(file, size_bytes, &mut expected, |change, place| {
             index.push(change, place);
             unindexed.push(change, place);
@@ -264,7 +317,7 @@ impl Recovered {
             let sequence = expected.before.map(|link| link.sequence + 1);
             Error::Damaged(Damage { path, offset: offset.into(), sequence, why })
         })?;
-        Ok(unindexed.scan)
+        Ok((unindexed.scan, unindexed.sizes()))
     }
 }
 

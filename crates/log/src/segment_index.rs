@@ -1,6 +1,6 @@
 //! Index files: what a start must know of a sealed segment, so that it need not read that.
 //! First come all its removals, in the order of the log. Then come its puts that still counted
-//! when the file was made, in the order of spaces and keys, without their values. A start
+//! when the file was made, without their values. A start
 //! applies them in the order of the file, whatever that is: older programs mixed the two.
 //!
 //! A segment gets its file once a frame of a later segment is durable. One that is
@@ -21,7 +21,7 @@ use std::collections::BTreeMap;
 use std::io;
 
 use crate::files::{Directory, File};
-use crate::index::Place;
+use crate::index::{Place, Put};
 use crate::record::Change;
 use crate::segment::{FrameLink, Scan};
 
@@ -38,26 +38,66 @@ pub fn number(name: &str) -> Option<u32> {
     name.strip_suffix(".index")?.parse().ok()
 }
 
-/// What is remembered of a segment for its index file. Its puts are in the index.
-#[derive(Default)]
+/// What is remembered of a segment for its index file, and for cleaning it.
+#[derive(Clone)]
 pub struct Unindexed {
     /// Its frames so far.
     pub scan: Scan,
+    /// Its puts, live or not, while they are few. Otherwise the whole index is searched for them.
+    pub puts: Option<Vec<Put>>,
+    put_bytes: usize,
+    max_put_bytes: usize,
     removals: Vec<u8>,
 }
 
 impl Unindexed {
-    /// Notes the next change in the segment.
-    pub fn push(&mut self, change: &Change<'_>, place: Place) {
-        if !matches!(change, Change::Put { .. }) {
-            write_record(&mut self.removals, change, place);
+    /// For an empty segment of this size.
+    pub fn new(segment_bytes: u32) -> Unindexed {
+        Unindexed {
+            scan: Scan::default(),
+            puts: Some(Vec::new()),
+            put_bytes: 0,
+            max_put_bytes: segment_bytes as usize / 32,
+            removals: Vec::new(),
         }
     }
+
+    /// Notes the next change in the segment.
+    pub fn push(&mut self, change: &Change<'_>, place: Place) {
+        let Change::Put { space, key, .. } = *change else {
+            return write_record(&mut self.removals, change, place);
+        };
+        let Some(puts) = &mut self.puts else { return };
+        puts.push((space, key.into(), place));
+        self.put_bytes += size_of::<Put>() + key.len();
+        if self.put_bytes > self.max_put_bytes {
+            (self.puts, self.put_bytes) = (None, 0);
+        }
+    }
+
+    /// The sizes of the segment so far.
+    pub fn sizes(&self) -> Sizes {
+        let (used_bytes, delete_bytes) = (self.scan.end.into(), self.removals.len() as u64);
+        Sizes { used_bytes, delete_bytes, index_bytes: 0 }
+    }
+}
+
+/// What a segment takes on the disk.
+#[derive(Clone, Copy, Default, Debug)]
+pub struct Sizes {
+    /// Its frames.
+    pub used_bytes: u64,
+    /// Its deletes, as a deletes file would hold them.
+    pub delete_bytes: u64,
+    /// Its index file.
+    pub index_bytes: u64,
 }
 
 /// Forgets the oldest segments while the removals of all take more than two segments, which
 /// those of one never do. They get no index files before the next start.
 pub fn limit_memory(unindexed: &mut BTreeMap<u32, Unindexed>, segment_bytes: u32) {
+    const MAX_PUT_LISTS: usize = 16;
+    unindexed.values_mut().rev().skip(MAX_PUT_LISTS).for_each(|segment| segment.puts = None);
     let mut bytes: usize = unindexed.values().map(|segment| segment.removals.len()).sum();
     while bytes > 2 * segment_bytes as usize
         && let Some((_, oldest)) = unindexed.pop_first()
@@ -86,9 +126,15 @@ pub struct Writer {
 
 impl Writer {
     /// Begins with the removals.
-    pub fn new(log_id: u64, segment: u32, Unindexed { scan, removals }: Unindexed) -> Writer {
+    pub fn new(log_id: u64, segment: u32, content: Unindexed) -> Writer {
+        Writer::with_magic(MAGIC, log_id, segment, content)
+    }
+
+    /// The same for another kind of file in this format.
+    pub fn with_magic(magic: &[u8; 4], log_id: u64, segment: u32, content: Unindexed) -> Writer {
+        let Unindexed { scan, removals, .. } = content;
         let fields = [
-            &MAGIC[..],
+            &magic[..],
             &log_id.to_le_bytes(),
             &segment.to_le_bytes(),
             &scan.end.to_le_bytes(),
@@ -123,11 +169,11 @@ impl Writer {
         Ok(())
     }
 
-    /// Completes the file.
-    pub fn finish(mut self, file: &dyn File) -> io::Result<()> {
+    /// Completes the file, and returns its size.
+    pub fn finish(mut self, file: &dyn File) -> io::Result<u64> {
         self.write(file, self.unwritten_bytes())?;
         file.write_at(&[&self.sum.to_le_bytes()[..], &self.header].concat(), 0)?;
-        file.sync()
+        file.sync().map(|()| self.offset)
     }
 }
 
@@ -141,12 +187,16 @@ pub struct Indexed {
 
 /// Reads the index file of a segment, if there is one that is whole.
 pub fn read(directory: &dyn Directory, log_id: u64, segment: u32) -> Option<Indexed> {
-    let file = directory.open(&name(segment)).ok()?;
+    parse(&*directory.open(&name(segment)).ok()?, MAGIC, log_id, segment)
+}
+
+/// Reads a file in this format, if it is intact.
+pub fn parse(file: &dyn File, magic: &[u8; 4], log_id: u64, segment: u32) -> Option<Indexed> {
     let mut bytes = vec![0; file.size_bytes().ok()? as usize];
     file.read_at(&mut bytes, 0).ok()?;
     let is_whole = bytes.len() >= HEADER_BYTES
         && bytes[..4] == crc32c::crc32c(&bytes[4..]).to_le_bytes()
-        && bytes[4..20] == [&MAGIC[..], &log_id.to_le_bytes(), &segment.to_le_bytes()].concat();
+        && bytes[4..20] == [&magic[..], &log_id.to_le_bytes(), &segment.to_le_bytes()].concat();
     is_whole.then(|| {
         let (before, last, end) = (link_at(&bytes, 24), link_at(&bytes, 36), u32_at(&bytes, 20));
         Indexed { bytes, segment, scan: Scan { before, last, last_begin: 0, end, torn_bytes: 0 } }
@@ -154,8 +204,24 @@ pub fn read(directory: &dyn Directory, log_id: u64, segment: u32) -> Option<Inde
 }
 
 impl Indexed {
+    /// Visits the records in their order, and returns the sizes of the segment.
+    pub fn replay(&self, mut visit: impl FnMut(&Change<'_>, Place)) -> Sizes {
+        let mut delete_bytes = 0;
+        for (change, place) in self.records() {
+            if !matches!(change, Change::Put { .. }) {
+                delete_bytes += 8 + change.size_bytes() as u64;
+            }
+            visit(&change, place);
+        }
+        Sizes {
+            used_bytes: self.scan.end.into(),
+            delete_bytes,
+            index_bytes: self.bytes.len() as u64,
+        }
+    }
+
     /// The records in their order. Values are empty.
-    pub fn records(&self) -> impl Iterator<Item = (Change<'_>, Place)> {
+    fn records(&self) -> impl Iterator<Item = (Change<'_>, Place)> {
         let mut at = HEADER_BYTES;
         std::iter::from_fn(move || {
             let (place, rest) = self.bytes[at..].split_at_checked(8)?;

@@ -6,18 +6,22 @@
 
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Bound;
-use std::sync::atomic::{AtomicBool, AtomicU64};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, OnceLock};
 use std::time::{Duration, Instant};
 
-use crate::error::{Damage, Error};
+use crate::error::Error;
 use crate::files::{Directory, File};
 use crate::frame::{HEADER_BYTES, Header, SECTOR, frame_bytes};
 use crate::index::{Index, Place, ViewId};
 use crate::planted::Bug;
-use crate::record::{Change, RECORD_BYTES};
+use crate::reading::StoredPut;
+use crate::record::{Change, RECORD_BYTES, Stored};
+use crate::reference::Reference;
 use crate::segment::{self, FrameLink};
-use crate::segment_index::Unindexed;
+use crate::segment_index::{Sizes, Unindexed};
+use crate::sharing::{Match, Offers};
+use crate::throttle::Throttle;
 
 /// When changes survive a power failure.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -51,12 +55,21 @@ pub struct Shared {
     pub written: Condvar,
     /// Whether the disk has less space left than is kept free.
     pub is_full: AtomicBool,
-    /// What it takes to empty the oldest segment.
+    /// What it takes to empty a segment.
     pub cleaning_bytes: AtomicU64,
     /// What somebody needs free who did not find it.
     pub wanted_bytes: AtomicU64,
     /// What somebody found free, and writes now.
     pub promised_bytes: AtomicU64,
+    /// Whether the layout is to be upgraded, and whether that is durable.
+    pub wants_upgrade: AtomicBool,
+    pub is_upgraded: AtomicBool,
+    /// How many writers wait for the upkeep lock.
+    pub blocked_writers: AtomicUsize,
+    /// Locked before the state.
+    pub offers: Mutex<Offers>,
+    /// Called by the worker once the log has failed.
+    pub on_failure: OnceLock<Box<dyn Fn(Error) + Send + Sync>>,
     /// Hears how long each piece of work took.
     pub observer: OnceLock<Box<dyn Fn(Work, Duration) + Send + Sync>>,
 }
@@ -74,6 +87,11 @@ pub enum Work {
 pub struct State {
     pub index: Index,
     pub segments: BTreeMap<u32, Arc<dyn File>>,
+    /// The sizes of those that hold frames.
+    pub sizes: BTreeMap<u32, Sizes>,
+    /// The segment that is being cleaned.
+    pub cleaning: Option<u32>,
+    pub throttle: Throttle,
     /// Those that wait for their index files.
     pub unindexed: BTreeMap<u32, Unindexed>,
     /// Those that are not durable yet, oldest first. Only the last one may be open.
@@ -118,6 +136,7 @@ impl State {
     pub fn append(
         &mut self,
         changes: &[Change<'_>],
+        matches: &[Match],
         log: (u64, u32),
         mut note: impl FnMut(&mut Index, &Change<'_>, Place),
     ) -> Result<u64, NoRoom> {
@@ -158,17 +177,26 @@ impl State {
         let frame = self.frames.back_mut().expect("there is one now");
         let bytes = Arc::get_mut(&mut frame.bytes).expect("an open frame is not shared");
         bytes.reserve(size_bytes + SECTOR);
-        let unindexed = self.unindexed.entry(frame.segment).or_default();
-        for change in changes {
-            let begin = bytes.len();
-            let offset = frame.offset + begin as u32;
-            change.write(bytes, frame.segment, offset);
-            let place =
-                Place { segment: frame.segment, offset, bytes: (bytes.len() - begin) as u32 };
+        let unindexed = self.unindexed.entry(segment).or_insert(Unindexed::new(segment_bytes));
+        let mut matches = matches.iter().filter(|it| it.segment == segment).peekable();
+        for (number, change) in changes.iter().enumerate() {
+            let offset = frame.offset + bytes.len() as u32;
+            match matches.next_if(|it| it.change == number) {
+                Some(it) => change.write_referring(&it.reference, bytes, segment, offset),
+                None => change.write(bytes, segment, offset),
+            }
+            let place = Place { segment, offset, bytes: change.size_bytes() as u32 };
             note(&mut self.index, change, place);
             unindexed.push(change, place);
         }
         Ok(frame.sequence)
+    }
+
+    /// Has the next frame begin a new segment.
+    pub fn seal(&mut self, log: &Shared) {
+        self.close_last(log.log_id);
+        self.offset = log.segment_bytes;
+        self.room = self.room.max((self.segment, self.offset));
     }
 
     /// Completes the last frame, if it is open.
@@ -186,13 +214,15 @@ impl State {
             previous: self.link.sum,
             body_sum: crc32c::crc32c(&bytes[HEADER_BYTES..HEADER_BYTES + body_bytes]),
         };
-        let scan = &mut self.unindexed.entry(frame.segment).or_default().scan;
+        let unindexed = self.unindexed.get_mut(&frame.segment).expect("the segment is active");
+        let scan = &mut unindexed.scan;
         if frame.offset == 0 {
             scan.before = self.link;
         }
         self.link = FrameLink { sequence: frame.sequence, sum: header.write(bytes) };
         self.offset = frame.offset + bytes.len() as u32;
         (scan.last, scan.end) = (self.link, self.offset);
+        self.sizes.insert(frame.segment, unindexed.sizes());
         frame.is_closed = true;
     }
 
@@ -218,15 +248,17 @@ impl State {
         self.frames.back().map_or(self.durable, |frame| frame.sequence)
     }
 
-    /// The bytes of a record that is not on the disk yet.
-    fn unwritten(&self, place: Place) -> Option<&[u8]> {
-        let frame = self.frames.iter().find(|frame| {
-            let end = frame.offset as usize + frame.bytes.len();
-            frame.segment == place.segment
-                && (frame.offset as usize..end).contains(&(place.offset as usize))
-        })?;
-        let begin = (place.offset - frame.offset) as usize;
-        Some(&frame.bytes[begin..begin + place.bytes as usize])
+    /// The rest of a frame that is not on the disk yet, from an offset of its segment on.
+    fn unwritten(&self, segment: u32, offset: u32) -> Option<&[u8]> {
+        self.frames.iter().filter(|frame| frame.segment == segment).find_map(|frame| {
+            let rest = frame.bytes.get(offset.checked_sub(frame.offset)? as usize..)?;
+            (!rest.is_empty()).then_some(rest)
+        })
+    }
+
+    /// The size of the frames that are not on the disk yet.
+    pub fn unwritten_bytes(&self) -> usize {
+        self.frames.iter().map(|frame| frame.bytes.len()).sum()
     }
 
     pub fn check(&self) -> Result<(), Error> {
@@ -237,7 +269,8 @@ impl State {
 /// Where the value of a record is to be had.
 enum Source {
     Memory(Vec<u8>),
-    File(Arc<dyn File>, Place),
+    /// With the reference of the record, if only its target is in the file yet.
+    File(Arc<dyn File>, Place, Option<Reference>),
 }
 
 impl Shared {
@@ -309,8 +342,7 @@ impl Shared {
 
     /// Whether so much is not written that it has to be.
     pub fn is_much_unwritten(&self) -> bool {
-        let unwritten: usize = self.lock().frames.iter().map(|frame| frame.bytes.len()).sum();
-        unwritten > MAX_UNWRITTEN_BYTES
+        self.lock().unwritten_bytes() > MAX_UNWRITTEN_BYTES
     }
 
     /// The value of a key.
@@ -362,38 +394,38 @@ impl Shared {
     }
 
     fn source(&self, state: &State, place: Place) -> Source {
-        match state.unwritten(place).and_then(Change::read) {
-            Some((Change::Put { value, .. }, _)) => Source::Memory(value.to_vec()),
-            _ => Source::File(state.segments[&place.segment].clone(), place),
+        let unwritten = |offset| state.unwritten(place.segment, offset);
+        let file =
+            |reference| Source::File(state.segments[&place.segment].clone(), place, reference);
+        match unwritten(place.offset).and_then(Stored::read) {
+            Some(Stored::Inline(value)) => Source::Memory(value.to_vec()),
+            Some(Stored::Referring(reference)) => match unwritten(reference.target.start) {
+                Some(rest) => Source::Memory(reference.resolve(&rest[..reference.target.len()])),
+                None => file(Some(reference)),
+            },
+            None => file(None),
         }
     }
 
     fn value(&self, source: Source) -> Result<Vec<u8>, Error> {
         match source {
             Source::Memory(value) => Ok(value),
-            Source::File(file, place) => self.read_from(&*file, place),
+            Source::File(file, place, reference) => {
+                let put = StoredPut { directory: &*self.directory, file: &*file, place };
+                let value = reference.map_or_else(|| put.value(), |it| put.resolve(&it));
+                value.map_err(|error| self.fail(error))
+            }
         }
     }
 
     /// The value of a record that is on the disk.
     pub fn read(&self, place: Place) -> Result<Vec<u8>, Error> {
         let file = self.lock().segments[&place.segment].clone();
-        self.read_from(&*file, place)
+        self.value(Source::File(file, place, None))
     }
 
-    fn read_from(&self, file: &dyn File, place: Place) -> Result<Vec<u8>, Error> {
-        let mut bytes = vec![0; place.bytes as usize];
-        let begin = match file.read_at(&mut bytes, place.offset.into()) {
-            Ok(()) => match Change::read_checked(&bytes, place.segment, place.offset) {
-                Some(Change::Put { value, .. }) => Ok(bytes.len() - value.len()),
-                _ => Err("record checksum mismatch".to_owned()),
-            },
-            Err(error) => Err(format!("reading a record failed: {error}")),
-        };
-        begin.map(|begin| bytes.split_off(begin)).map_err(|why| {
-            let path = self.directory.path(&segment::name(place.segment));
-            let damage = Damage { path, offset: place.offset.into(), sequence: None, why };
-            self.lock().failure.get_or_insert(Error::Damaged(damage)).clone()
-        })
+    /// Has the log serve nothing more. Returns its first error.
+    pub fn fail(&self, error: Error) -> Error {
+        self.lock().failure.get_or_insert(error).clone()
     }
 }

@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard};
 
 use crate::files::{Directory, File};
-use crate::frame::SECTOR;
+use crate::frame::{PHYSICAL_SECTOR, SECTOR};
 use crate::planted::Bug;
 
 /// Gives a number below another one: where the simulation takes its chances from.
@@ -88,6 +88,34 @@ impl SimulatedDirectory {
         }
         *durable_names = names.clone();
         SimulatedDirectory { disk: self.disk.clone(), life: disk.life, bug: self.bug }
+    }
+
+    /// As [`SimulatedDirectory::cut_power`], on a disk that destroys the 4 KiB physical sector
+    /// that it is writing, including data that was durable. That happens to one sector of each
+    /// file that has unsynced writes and whose name `is_affected`.
+    pub fn cut_power_tearing(
+        &self,
+        is_affected: impl Fn(&str) -> bool,
+        dice: Dice<'_>,
+    ) -> SimulatedDirectory {
+        let disk = self.lock();
+        let mut torn = Vec::new();
+        for (_, number) in disk.names.iter().filter(|(name, _)| is_affected(name)) {
+            let written = &disk.files[*number].written;
+            if !written.is_empty() {
+                torn.push((*number, written[dice(written.len())].0 * SECTOR / PHYSICAL_SECTOR));
+            }
+        }
+        drop(disk);
+        let next = self.cut_power(dice);
+        for (number, sector) in torn {
+            let file = &mut self.lock().files[number];
+            if let Some(sector) = file.durable.chunks_mut(PHYSICAL_SECTOR).nth(sector) {
+                sector.fill_with(|| dice(256) as u8);
+            }
+            file.bytes = file.durable.clone();
+        }
+        next
     }
 
     /// Ends the process without a power cut: all that was written stays.

@@ -8,17 +8,20 @@
 
 mod cleaning;
 mod indexing;
+mod policy;
+mod removal;
 mod search;
 
+use std::collections::BTreeMap;
 use std::io;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
-use self::search::{Put, Search};
+use self::cleaning::Cleaning;
+use self::search::Search;
 use crate::error::Error;
 use crate::files::{Directory, File};
-use crate::index::ViewId;
 use crate::manifest::{self, Manifest};
 use crate::planted::Bug;
 use crate::segment;
@@ -44,8 +47,11 @@ const CLEARED_BYTES: u32 = 8 << 20;
 /// system takes to note, at the sync of a frame, that there are none any more.
 const LARGE_FRAME_BYTES: usize = 128 << 10;
 
-/// How many segments there may be besides those that are as large as twice what counts.
-const MAX_SEGMENTS: u64 = 4;
+/// How much of an index or deletes file is synced at once: clients wait for the disk meanwhile.
+const PIECE_BYTES: usize = 256 << 10;
+
+/// The name of a manifest or deletes file until it is complete.
+pub const TEMPORARY: &str = "incomplete";
 
 /// The name of a removed segment that will be a later one.
 pub const SPARE: &str = "spare";
@@ -59,22 +65,18 @@ pub struct Upkeep {
     indexing: Option<Indexing>,
     cleaning: Option<Cleaning>,
     spare: Option<Spare>,
+    /// The sizes of the deletes files, by segment.
+    deletes: BTreeMap<u32, u64>,
+    /// Whether the segment that was cleaned last was the oldest.
+    has_cleaned_oldest: bool,
+    /// Whether the disk is full or cleaning is behind.
+    is_urgent: bool,
 }
 
 /// A removed segment, which is filled with zeros.
 struct Spare {
     file: Arc<dyn File>,
     zeros_end: u32,
-}
-
-/// How far the oldest segment is emptied.
-enum Cleaning {
-    /// The index is searched for what counts in it, and this was found so far.
-    Searching(Search, Vec<Put>),
-    /// These puts in it are left to look at.
-    Moving(std::vec::IntoIter<Put>),
-    /// Nothing in it counts, but views that are not newer than this one may see it.
-    Emptied(ViewId),
 }
 
 /// An index file that is being made.
@@ -89,11 +91,19 @@ struct Indexing {
 pub enum Done {
     /// Nothing was due.
     Nothing,
+    /// Cleaning waits for views to end.
+    Blocked,
     /// One step of some.
     Step,
     /// One of many that are due at once: the log takes more space than it should, or than
     /// there is.
     UrgentStep,
+}
+
+impl Done {
+    pub fn is_step(self) -> bool {
+        matches!(self, Done::Step | Done::UrgentStep)
+    }
 }
 
 /// Does one step of one kind of work, if that is due.
@@ -106,48 +116,122 @@ pub fn lock(upkeep: &Mutex<Upkeep>) -> MutexGuard<'_, Upkeep> {
 
 impl Upkeep {
     /// For a log that was opened.
-    pub fn new(shared: Arc<Shared>, manifest: Manifest, manifest_file: Arc<dyn File>) -> Upkeep {
-        Upkeep { shared, manifest, manifest_file, indexing: None, cleaning: None, spare: None }
+    pub fn new(
+        shared: Arc<Shared>,
+        manifest: Manifest,
+        manifest_file: Arc<dyn File>,
+        deletes: BTreeMap<u32, u64>,
+    ) -> Upkeep {
+        Upkeep {
+            shared,
+            manifest,
+            manifest_file,
+            indexing: None,
+            cleaning: None,
+            spare: None,
+            deletes,
+            has_cleaned_oldest: false,
+            is_urgent: false,
+        }
     }
 
     /// Does one step of what is due.
     pub fn tidy(&mut self) -> Result<Done, Error> {
         self.shared.lock().check()?;
-        // Who writes must leave enough to empty a segment, or no space could be freed any more.
-        let cleaning_bytes = self.cleaning_bytes();
-        self.shared.cleaning_bytes.store(cleaning_bytes, Ordering::Relaxed);
-        let least_bytes = RESERVE_BYTES + cleaning_bytes;
-        if self.free_bytes() < least_bytes {
-            self.remove_spare()?;
+        let is_full = self.check_fullness()?;
+        if self.upgrade()? {
+            return Ok(Done::Step);
         }
-        let is_full = self.free_bytes() < least_bytes;
-        self.shared.is_full.store(is_full, Ordering::Relaxed);
         // Writers wait for it when none is left.
         let room = self.make_room(false);
-        if room == Ok(Done::Step) {
+        self.is_urgent = is_full || self.census().is_behind();
+        // A fast writer always needs room, which must not starve urgent cleaning.
+        if room == Ok(Done::Step) && !self.is_urgent {
             return room;
         }
-        let is_urgent = is_full || self.is_too_large();
         limit_memory(&mut self.shared.lock().unindexed, self.shared.segment_bytes);
-        let tasks: &[Task] = match is_urgent {
-            true => &[Self::clean, Self::make_index_file],
+        let done = self.run_first(match self.is_urgent {
+            true => &[Self::index_lasting_segment, Self::clean, Self::make_index_file],
             false => &[Self::make_index_file, Self::fill_spare, Self::clean],
-        };
-        let done = tasks.iter().map(|task| task(self)).find(|done| *done != Ok(Done::Nothing));
-        match done.unwrap_or(Ok(Done::Nothing))? {
-            Done::Nothing => room,
-            // Cleaning makes space, if that is what lacks.
-            Done::Step | Done::UrgentStep if is_urgent => Ok(Done::UrgentStep),
+        });
+        // Delaying writers only helps while cleaning can use the time.
+        let is_behind = self.is_urgent && done == Ok(Done::Step);
+        self.shared.lock().throttle.set(is_behind);
+        match done? {
+            _ if is_behind => Ok(Done::UrgentStep),
+            Done::Nothing | Done::Blocked if room != Ok(Done::Nothing) => room,
             done => Ok(done),
         }
     }
 
-    /// Whether the log grows faster than it is cleaned.
-    fn is_too_large(&self) -> bool {
-        let state = self.shared.lock();
-        let segments = state.segments.len() as u64;
-        segments.saturating_sub(MAX_SEGMENTS) * u64::from(self.shared.segment_bytes)
-            > 2 * state.index.live_bytes()
+    /// Does a step of the first task that can take one.
+    fn run_first(&mut self, tasks: &[Task]) -> Result<Done, Error> {
+        let mut idle = Done::Nothing;
+        for task in tasks {
+            match task(self)? {
+                Done::Nothing => {}
+                Done::Blocked => idle = Done::Blocked,
+                done @ (Done::Step | Done::UrgentStep) => return Ok(done),
+            }
+        }
+        Ok(idle)
+    }
+
+    /// Finds out whether the disk is full, and tells writers.
+    fn check_fullness(&mut self) -> Result<bool, Error> {
+        self.shared.cleaning_bytes.store(self.cleaning_bytes(), Ordering::Relaxed);
+        let reserved_bytes = self.reserved_bytes();
+        if self.free_bytes() < reserved_bytes {
+            self.remove_spare()?;
+        }
+        let is_full = self.free_bytes() < reserved_bytes;
+        self.shared.is_full.store(is_full, Ordering::Relaxed);
+        Ok(is_full)
+    }
+
+    /// What writers must leave, so that keys can still be deleted and their space freed.
+    fn reserved_bytes(&self) -> u64 {
+        let cleaning_bytes = self.shared.cleaning_bytes.load(Ordering::Relaxed);
+        RESERVE_BYTES + cleaning_bytes + self.shared.lock().index.deletion_bytes()
+    }
+
+    /// Replaces the manifest by one of the upgraded layout, if that is due and there is space.
+    fn upgrade(&mut self) -> Result<bool, Error> {
+        if self.manifest.is_upgraded || !self.shared.wants_upgrade.load(Ordering::Acquire) {
+            return Ok(false);
+        }
+        self.shared.sync(None)?;
+        let directory = &*self.shared.directory;
+        let upgraded = Manifest { is_upgraded: true, ..self.manifest };
+        let failed = |error| {
+            self.shared.fail(Error::io(directory.path(manifest::FILE), "a write or fsync", &error))
+        };
+        let written = directory.create(TEMPORARY).and_then(|file| {
+            upgraded.create(&*file)?;
+            directory.rename(TEMPORARY, manifest::FILE).map(|()| file)
+        });
+        self.manifest_file = match written {
+            Err(error) if is_full(&error) => return Ok(false),
+            written => written.map_err(failed)?,
+        };
+        directory.sync().map_err(failed)?;
+        self.manifest = Manifest { turn: upgraded.turn + 1, ..upgraded };
+        self.shared.is_upgraded.store(true, Ordering::Release);
+        Ok(true)
+    }
+
+    /// Makes room for a writer that has none. Before it gives up, it frees what it can.
+    pub fn make_room_for_writer(&mut self) -> Result<(), Error> {
+        loop {
+            let room = self.make_room(true);
+            let had_spare = self.spare.is_some();
+            self.check_fullness()?;
+            match room {
+                Err(Error::Full { .. }) if had_spare => self.remove_spare()?,
+                Err(Error::Full { .. }) if self.clean()?.is_step() => {}
+                room => return room.map(drop),
+            }
+        }
     }
 
     /// The space that is left on the disk. What that does not tell shows when it gives none.
@@ -176,7 +260,7 @@ impl Upkeep {
                 None => create_segment(directory, segment, bytes)?,
             };
             self.manifest.last = segment;
-            self.write_manifest()?;
+            self.write_segment_range()?;
             let mut state = self.shared.lock();
             state.segments.insert(segment, file);
             if is_spare {
@@ -195,7 +279,7 @@ impl Upkeep {
             // Whatever the reason: frames may be lost with it.
             let path = self.shared.directory.path(&name);
             let error = Error::io(path, "a write or fsync for more space", &error);
-            self.shared.lock().failure.get_or_insert(error).clone()
+            self.shared.fail(error)
         })?;
         self.shared.lock().room = (segment, end);
         Ok(Done::Step)
@@ -204,7 +288,8 @@ impl Upkeep {
     /// Fills a file with zeros from an offset on, and says how far.
     fn fill(&self, file: &dyn File, offset: u32) -> io::Result<u32> {
         let end = |bytes| self.shared.segment_bytes.min(offset + bytes);
-        if self.shared.lock().mean_frame_bytes < LARGE_FRAME_BYTES {
+        let is_short = self.free_bytes() < RESERVE_BYTES + u64::from(CLEARED_BYTES);
+        if is_short || self.shared.lock().mean_frame_bytes < LARGE_FRAME_BYTES {
             let end = end(ROOM_BYTES);
             for at in (offset..end).step_by(ZEROS.len()) {
                 file.write_at(&ZEROS[..ZEROS.len().min((end - at) as usize)], at.into())?;
@@ -249,15 +334,16 @@ impl Upkeep {
         self.shared.observer.get().iter().for_each(|observer| observer(Work::Upkeep, took));
     }
 
-    /// Has the log serve nothing more.
-    pub fn fail(&self, error: Error) {
-        self.shared.lock().failure.get_or_insert(error);
-    }
-
     /// Notes in the manifest how far the log is durable, if that does not say so.
     pub fn mark(&mut self) -> Result<(), Error> {
         let durable = self.shared.lock().durable;
         if durable > self.manifest.durable { self.write_manifest() } else { Ok(()) }
+    }
+
+    /// Records which segments exist. Where one slot suffices for a start, both must know it.
+    fn write_segment_range(&mut self) -> Result<(), Error> {
+        self.write_manifest()?;
+        if self.manifest.is_upgraded { self.write_manifest() } else { Ok(()) }
     }
 
     fn write_manifest(&mut self) -> Result<(), Error> {
@@ -270,7 +356,7 @@ impl Upkeep {
         self.manifest.write(&*self.manifest_file).map_err(|error| {
             let path = self.shared.directory.path(manifest::FILE);
             let error = Error::io(path, "a write or fsync", &error);
-            self.shared.lock().failure.get_or_insert(error).clone()
+            self.shared.fail(error)
         })
     }
 }

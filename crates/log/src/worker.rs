@@ -6,10 +6,14 @@ use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
 use crate::error::Error;
+use crate::shared::Shared;
 use crate::upkeep::{Done, Upkeep, lock};
 
 /// How long the end of the log may be unknown to its manifest.
 const MARK_EVERY: Duration = Duration::from_secs(1);
+
+/// How often it checks whether the views that block cleaning have ended.
+const POLL_VIEWS_EVERY: Duration = Duration::from_millis(10);
 
 /// The thread. It ends when this is dropped.
 pub struct Worker {
@@ -19,12 +23,16 @@ pub struct Worker {
 
 impl Worker {
     /// Starts it.
-    pub fn start(upkeep: Arc<Mutex<Upkeep>>) -> std::io::Result<Worker> {
+    pub fn start(shared: Arc<Shared>, upkeep: Arc<Mutex<Upkeep>>) -> std::io::Result<Worker> {
         let is_ending = Arc::new(AtomicBool::new(false));
         let ends = is_ending.clone();
         let run = move || {
             let mut marked = Instant::now();
             while !ends.load(Ordering::Acquire) {
+                // The lock is not fair: back-to-back steps would starve a writer.
+                while shared.blocked_writers.load(Ordering::Relaxed) > 0 {
+                    thread::sleep(Duration::from_micros(100));
+                }
                 let began = Instant::now();
                 let done = if marked.elapsed() >= MARK_EVERY {
                     marked = began;
@@ -37,12 +45,16 @@ impl Worker {
                 }
                 match done {
                     Ok(Done::UrgentStep) => {}
+                    Ok(Done::Blocked) => thread::park_timeout(POLL_VIEWS_EVERY),
                     // The disk and the processor are for clients too.
                     Ok(Done::Step) => thread::park_timeout(began.elapsed() * 2),
                     // Writers find out by themselves when they need space; it is tried again.
                     Ok(Done::Nothing) | Err(Error::Full { .. }) => thread::park_timeout(MARK_EVERY),
                     Err(error) => {
-                        lock(&upkeep).fail(error);
+                        let error = shared.fail(error);
+                        if let Some(handler) = shared.on_failure.get() {
+                            handler(error);
+                        }
                         thread::park_timeout(MARK_EVERY);
                     }
                 }

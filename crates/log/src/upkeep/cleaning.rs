@@ -1,193 +1,277 @@
-//! Cleaning: the oldest segment is emptied and removed.
-//!
-//! Its records that still count are written again at the end of the log, and once they are
-//! durable there the segment goes. Removals in it are of no more use then, since no older put
-//! is left.
+//! Cleaning: the live records of a segment are written again at the end of the log, and once
+//! they are durable there the segment is removed.
 
-use std::io;
-use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::vec::IntoIter;
 
-use super::{Cleaning, Done, Put, RESERVE_BYTES, SPARE, Search, Spare, Upkeep};
-use crate::error::Error;
-use crate::index::{Index, Place};
+use super::policy::{Census, Pressure, Segment};
+use super::removal::DeletesFile;
+use super::{Done, RESERVE_BYTES, Search, Upkeep};
+use crate::error::{Damage, Error};
+use crate::frame::{HEADER_BYTES, PHYSICAL_SECTOR};
+use crate::index::{Index, Put, ViewId};
 use crate::planted::Bug;
 use crate::record::Change;
-use crate::segment;
-use crate::segment_index;
+use crate::segment::{self, Expected};
+use crate::segment_index::{self, Unindexed};
 use crate::shared::NoRoom;
 
 /// The bytes that are moved at once: they are written with what others wait for.
-const MOVED_BYTES: u64 = 128 << 10;
+const MOVED_BYTES: usize = 128 << 10;
+
+/// Urgent cleaning syncs only after so many bytes.
+const URGENT_SYNC_BYTES: usize = 1 << 20;
 
 /// How many records are looked up at once: all others wait for that.
 const MAX_LOOKED_AT: usize = 1_000;
 
-#[derive(PartialEq)]
-enum Due {
-    No,
-    /// Little was written behind it: the next writes may replace most of what counts in it.
-    AfterMoreWrites,
-    Now,
+/// A segment that is being cleaned.
+pub struct Cleaning {
+    segment: u32,
+    /// The space that it will free.
+    gain_bytes: u64,
+    /// Its deletes, if older segments remain.
+    deletes: Option<Unindexed>,
+    stage: Stage,
+}
+
+enum Stage {
+    /// Its live records are searched for, and these were found so far.
+    Searching(Search, Vec<Put>),
+    /// These puts in it are left to look at.
+    Moving(IntoIter<Put>),
+    /// Nothing in it is live, but views that are not newer than this one may see it.
+    Emptied(ViewId),
+    SavingDeletes(DeletesFile),
+    Removable,
 }
 
 impl Upkeep {
-    /// When the oldest segment is to be emptied: if the sealed ones take more than twice what
-    /// counts in the log; on a disk that is nearly full, if there is a segment to be won.
-    fn cleaning_due(&self) -> Due {
-        let segment_bytes = u64::from(self.shared.segment_bytes);
+    /// The facts that decide what to clean.
+    pub(super) fn census(&self) -> Census {
+        let (free_bytes, segment_bytes) = (self.free_bytes(), u64::from(self.shared.segment_bytes));
         let wanted_bytes = self.shared.wanted_bytes.load(Ordering::Relaxed);
-        let is_short = self.free_bytes() < (RESERVE_BYTES + 2 * segment_bytes).max(wanted_bytes);
+        let deletes_bytes = self.deletes.values().sum();
         let state = self.shared.lock();
-        let sealed = u64::from(state.durable_segment.saturating_sub(self.manifest.first));
-        let live_bytes = state.index.live_bytes();
-        // Frames do not fill their last sectors, nor segments their ends: a sixteenth
-        // is more than that.
-        let least_bytes = segment_bytes + live_bytes / 16;
-        let spare_bytes = if is_short { live_bytes.min(least_bytes) } else { live_bytes };
-        if sealed * segment_bytes <= live_bytes + spare_bytes {
-            Due::No
-        } else if !is_short && sealed == 1 && u64::from(state.offset) < 2 * live_bytes {
-            Due::AfterMoreWrites
-        } else {
-            Due::Now
+        let ample_bytes = RESERVE_BYTES + 2 * segment_bytes + state.index.deletion_bytes();
+        let pressure = match self.shared.is_full.load(Ordering::Relaxed) {
+            true => Pressure::Full,
+            false if free_bytes < ample_bytes.max(wanted_bytes) => Pressure::Short,
+            false => Pressure::None,
+        };
+        let segment = |number: u32| Segment {
+            number,
+            live_bytes: state.index.live_bytes_in(number),
+            sizes: state.sizes.get(&number).copied().unwrap_or_default(),
+        };
+        let sealed = state.segments.range(..state.durable_segment);
+        let unused_bytes = free_bytes.saturating_add(state.room_bytes(&self.shared));
+        Census {
+            segment_bytes,
+            sealed: sealed.map(|(number, _)| segment(*number)).collect(),
+            active: segment(state.durable_segment),
+            live_bytes: state.index.live_bytes(),
+            deletes_files: self.deletes.len(),
+            deletes_bytes,
+            pressure,
+            available_bytes: unused_bytes.saturating_sub(state.ahead_bytes(&self.shared)),
+            is_upgraded: self.manifest.is_upgraded,
+            has_spare: self.spare.is_some(),
+            has_cleaned_oldest: self.has_cleaned_oldest,
         }
     }
 
-    /// Whether the oldest segment is emptied, now or after some more writes.
-    pub fn is_first_to_be_emptied(&self) -> bool {
-        self.cleaning_due() != Due::No
+    /// The space that it takes to empty the fullest sealed segment.
+    pub fn cleaning_bytes(&self) -> u64 {
+        let state = self.shared.lock();
+        let sealed = state.segments.range(..state.durable_segment);
+        let most = sealed.map(|(number, _)| state.index.live_bytes_in(*number)).max();
+        let Some(live_bytes) = most else { return 0 };
+        let copied_bytes = live_bytes.min(self.shared.segment_bytes.into());
+        (copied_bytes + state.ahead_bytes(&self.shared))
+            .saturating_sub(state.room_bytes(&self.shared))
     }
 
-    /// Goes on with emptying the oldest segment, or begins if that is due.
+    /// Goes on with cleaning a segment, or begins if that is due.
     pub fn clean(&mut self) -> Result<Done, Error> {
-        match self.cleaning.take() {
-            None if self.cleaning_due() != Due::Now => {
-                // Who still needs it asks again.
-                self.shared.wanted_bytes.store(0, Ordering::Relaxed);
-                return Ok(Done::Nothing);
-            }
-            None if self.free_bytes() < self.cleaning_bytes() => return Ok(Done::Nothing),
-            None => self.cleaning = Some(self.search(Search::new(self.manifest.first), Vec::new())),
-            Some(Cleaning::Searching(search, found)) => {
-                self.cleaning = Some(self.search(search, found));
-            }
-            Some(Cleaning::Moving(mut puts)) => {
-                if self.move_some(&mut puts)? {
-                    self.cleaning = Some(Cleaning::Moving(puts));
-                } else {
-                    // What replaced the records that did not count must last too.
-                    if self.shared.directory.bug() != Some(Bug::RemovedTooEarly) {
-                        self.shared.sync(None)?;
-                    }
-                    self.cleaning = Some(Cleaning::Emptied(self.shared.lock().index.newest_view()));
-                }
-            }
-            Some(Cleaning::Emptied(view)) => {
-                if self.shared.lock().index.oldest_view() <= view {
-                    self.cleaning = Some(Cleaning::Emptied(view));
-                    return Ok(Done::Nothing);
-                }
-                self.remove_first()?;
-            }
+        let done = match self.cleaning.take() {
+            Some(cleaning) => self.continue_cleaning(cleaning),
+            None => self.begin_cleaning(),
+        };
+        self.shared.lock().cleaning = self.cleaning.as_ref().map(|cleaning| cleaning.segment);
+        done
+    }
+
+    fn begin_cleaning(&mut self) -> Result<Done, Error> {
+        let census = self.census();
+        let Some(segment) = census.choose() else {
+            // Who still needs it asks again.
+            self.shared.wanted_bytes.store(0, Ordering::Relaxed);
+            return self.seal_if_due(census);
+        };
+        if self.indexing.as_ref().is_some_and(|indexing| indexing.search.segment == segment) {
+            return self.make_index_file();
         }
+        let is_oldest = segment == self.manifest.first;
+        let live_bytes = self.shared.lock().index.live_bytes_in(segment);
+        let mut content = if is_oldest && live_bytes == 0 { None } else { self.recall(segment) };
+        let search = Search::new(segment, content.as_mut().and_then(|it| it.puts.take()));
+        let deletes = match content {
+            _ if is_oldest => None,
+            Some(content) => Some(content),
+            None => Some(self.rescan(segment)?),
+        };
+        let gain_bytes = census.segment_bytes.saturating_sub(live_bytes);
+        let stage = self.search(search, Vec::new());
+        self.cleaning = Some(Cleaning { segment, gain_bytes, deletes, stage });
+        self.has_cleaned_oldest = is_oldest;
         Ok(Done::Step)
     }
 
-    /// The space that it takes to empty the oldest segment, if the log has gone on behind it:
-    /// what counts in it is written again before the file goes.
-    pub fn cleaning_bytes(&self) -> u64 {
-        let state = self.shared.lock();
-        if state.durable_segment <= self.manifest.first {
-            return 0;
-        }
-        let live_bytes = state.index.live_bytes_in(self.manifest.first);
-        let ahead_bytes = state.ahead_bytes(&self.shared);
-        (live_bytes + ahead_bytes).saturating_sub(state.room_bytes(&self.shared))
+    fn continue_cleaning(&mut self, mut cleaning: Cleaning) -> Result<Done, Error> {
+        let (segment, oldest_view) = (cleaning.segment, self.shared.lock().index.oldest_view());
+        cleaning.stage = match cleaning.stage {
+            Stage::Searching(search, found) => self.search(search, found),
+            Stage::Moving(mut puts) if puts.len() > 0 => {
+                self.move_some(&mut puts)?;
+                Stage::Moving(puts)
+            }
+            Stage::Moving(_) => {
+                // What replaced its other records must be durable too.
+                if self.shared.directory.bug() != Some(Bug::RemovedTooEarly) {
+                    self.shared.sync(None)?;
+                }
+                let index = &self.shared.lock().index;
+                assert_eq!(index.live_bytes_in(segment), 0, "segment {segment} has live records");
+                Stage::Emptied(index.newest_view())
+            }
+            Stage::Emptied(view) if oldest_view <= view => {
+                self.cleaning = Some(cleaning);
+                return Ok(Done::Blocked);
+            }
+            Stage::Emptied(_) => match cleaning.deletes.take() {
+                Some(deletes) => Stage::SavingDeletes(self.begin_deletes(segment, deletes)?),
+                None => Stage::Removable,
+            },
+            Stage::SavingDeletes(file) => {
+                self.save_deletes(segment, file)?.map_or(Stage::Removable, Stage::SavingDeletes)
+            }
+            Stage::Removable => {
+                self.remove_segment(segment)?;
+                self.shared.lock().throttle.note_freed(cleaning.gain_bytes);
+                return Ok(Done::Step);
+            }
+        };
+        self.cleaning = Some(cleaning);
+        Ok(Done::Step)
     }
 
-    fn search(&self, mut search: Search, mut found: Vec<Put>) -> Cleaning {
+    /// Ends the active segment early if a full disk needs it cleaned.
+    fn seal_if_due(&mut self, census: Census) -> Result<Done, Error> {
+        // The room in the active segment is lost, and the next one needs its own.
+        let Some(available_bytes) = self.free_bytes().checked_sub(RESERVE_BYTES / 4) else {
+            return Ok(Done::Nothing);
+        };
+        let active = census.active.number;
+        let is_due = Census { available_bytes, ..census }.needs_seal();
+        let mut state = self.shared.lock();
+        if !is_due || state.segment != active {
+            return Ok(Done::Nothing);
+        }
+        state.seal(&self.shared);
+        drop(state);
+        // A segment counts as sealed once a frame of the next one is durable.
+        self.append_copies(&[], &[])?;
+        self.shared.sync(None).map(|()| Done::Step)
+    }
+
+    /// What a segment holds, from memory or its index file.
+    fn recall(&self, segment: u32) -> Option<Unindexed> {
+        let remembered = self.shared.lock().unindexed.get(&segment).cloned();
+        remembered.or_else(|| {
+            let file = segment_index::read(&*self.shared.directory, self.shared.log_id, segment)?;
+            let mut content = Unindexed::new(self.shared.segment_bytes);
+            file.replay(|change, place| content.push(change, place));
+            content.scan = file.scan;
+            Some(content)
+        })
+    }
+
+    /// What a segment holds, from its frames.
+    fn rescan(&self, segment: u32) -> Result<Unindexed, Error> {
+        let (log_id, segment_bytes) = self.shared.dimensions();
+        let state = self.shared.lock();
+        let (file, sizes) = (state.segments[&segment].clone(), state.sizes[&segment]);
+        drop(state);
+        let mut content = Unindexed::new(segment_bytes);
+        let mut expected = Expected { log_id, segment, before: None, bug: None };
+        let visit = |change: &Change<'_>, place| content.push(change, place);
+        let (offset, why) = match segment::scan(&*file, segment_bytes, &mut expected, visit) {
+            Ok(scan) if u64::from(scan.end) == sizes.used_bytes => {
+                content.scan = scan;
+                return Ok(content);
+            }
+            Ok(scan) => (scan.end, "frames are missing".into()),
+            Err(flaw) => flaw,
+        };
+        let path = self.shared.directory.path(&segment::name(segment));
+        let damage = Damage { path, offset: offset.into(), sequence: None, why };
+        Err(self.shared.fail(Error::Damaged(damage)))
+    }
+
+    fn search(&self, mut search: Search, mut found: Vec<Put>) -> Stage {
         found.extend(search.advance(&self.shared));
         if !search.is_over() {
-            return Cleaning::Searching(search, found);
+            return Stage::Searching(search, found);
         }
         // As they lie on the disk.
         found.sort_unstable_by_key(|(.., place)| place.offset);
-        Cleaning::Moving(found.into_iter())
+        Stage::Moving(found.into_iter())
     }
 
-    /// Writes the next records that still count again. False when there are no more.
-    fn move_some(&mut self, puts: &mut std::vec::IntoIter<Put>) -> Result<bool, Error> {
-        let end = puts.len().saturating_sub(MAX_LOOKED_AT);
+    /// Copies the next records that are still live.
+    fn move_some(&mut self, puts: &mut IntoIter<Put>) -> Result<(), Error> {
+        let segment_bytes = self.shared.segment_bytes as usize;
+        let max_bytes = (segment_bytes / 8).clamp(PHYSICAL_SECTOR, MOVED_BYTES).min(segment_bytes);
+        let mut size_bytes = HEADER_BYTES;
+        let fitting = puts.as_slice().iter().take(MAX_LOOKED_AT).take_while(|(.., place)| {
+            size_bytes += place.bytes as usize;
+            size_bytes <= max_bytes
+        });
+        let count = fitting.count().max(1);
         let state = self.shared.lock();
-        let mut size_bytes = 0;
-        let mut chosen = Vec::new();
-        while size_bytes < MOVED_BYTES
-            && puts.len() > end
-            && let Some((space, key, place)) = puts.next()
-        {
-            if state.index.get(None, space, &key) == Some(place) {
-                size_bytes += u64::from(place.bytes);
-                chosen.push((space, key, place));
-            }
-        }
+        let chosen: Vec<Put> = puts.take(count).filter(|put| state.index.is_live(put)).collect();
         drop(state);
         if chosen.is_empty() {
-            return Ok(puts.len() > 0);
+            return Ok(());
         }
         let values: Vec<Vec<u8>> =
             chosen.iter().map(|(.., place)| self.shared.read(*place)).collect::<Result<_, _>>()?;
-        let moved = chosen.iter().zip(&values).map(|((space, key, place), value)| {
-            (Change::Put { space: *space, key, value }, *place)
-        });
-        let moved: Vec<(Change<'_>, Place)> = moved.collect();
+        let sequence = self.append_copies(&chosen, &values)?;
+        let mut state = self.shared.lock();
+        state.throttle.note_copied(chosen.iter().map(|(.., place)| u64::from(place.bytes)).sum());
+        let may_wait = self.is_urgent && state.unwritten_bytes() < URGENT_SYNC_BYTES;
+        drop(state);
+        if may_wait || self.shared.directory.bug() == Some(Bug::RemovedTooEarly) {
+            return Ok(());
+        }
+        self.shared.sync(Some(sequence))
+    }
+
+    /// Appends those puts that nobody has replaced meanwhile, and returns their frame.
+    fn append_copies(&mut self, puts: &[Put], values: &[Vec<u8>]) -> Result<u64, Error> {
         loop {
             let mut state = self.shared.lock();
-            // Others may have changed them in the meantime.
-            let is_live = |(change, place): &&(Change<'_>, Place)| match *change {
-                Change::Put { space, key, .. } => state.index.get(None, space, key) == Some(*place),
-                _ => false,
-            };
-            let changes: Vec<Change<'_>> =
-                moved.iter().filter(is_live).map(|(change, _)| *change).collect();
-            let appended = state.append(&changes, self.shared.dimensions(), Index::relocate);
+            let live = puts.iter().zip(values).filter(|(put, _)| state.index.is_live(put));
+            let changes: Vec<Change<'_>> = live
+                .map(|((space, key, _), value)| Change::Put { space: *space, key, value })
+                .collect();
+            let appended = state.append(&changes, &[], self.shared.dimensions(), Index::relocate);
             drop(state);
             match appended {
-                Ok(_) if self.shared.directory.bug() == Some(Bug::RemovedTooEarly) => {
-                    return Ok(true);
-                }
-                Ok(sequence) => return self.shared.sync(Some(sequence)).map(|()| true),
+                Ok(sequence) => return Ok(sequence),
                 Err(NoRoom) => self.make_room(true)?,
             };
         }
-    }
-
-    /// Removes the oldest segment, in which nothing counts any more.
-    fn remove_first(&mut self) -> Result<(), Error> {
-        let number = self.manifest.first;
-        self.manifest.first += 1;
-        self.write_manifest()?;
-        let mut state = self.shared.lock();
-        let file = state.segments.remove(&number).expect("the first one is there");
-        state.index.forget_segment(number);
-        state.unindexed.remove(&number);
-        drop(state);
-        self.indexing.take_if(|indexing| indexing.search.segment == number);
-        let directory = &*self.shared.directory;
-        let (index, segment) = (segment_index::name(number), segment::name(number));
-        let failed = |name: &str, error| Error::io(directory.path(name), "removing it", &error);
-        match directory.remove(&index) {
-            Err(error) if error.kind() != io::ErrorKind::NotFound => {
-                return Err(failed(&index, error));
-            }
-            _ => {}
-        }
-        // Nobody gets hold of it any more. Who reads from it yet must find what was there.
-        if self.spare.is_none() && Arc::strong_count(&file) == 1 {
-            directory.rename(&segment, SPARE).map_err(|error| failed(&segment, error))?;
-            self.spare = Some(Spare { file, zeros_end: 0 });
-            return Ok(());
-        }
-        directory.remove(&segment).map_err(|error| failed(&segment, error))
     }
 }

@@ -4,20 +4,26 @@
 use std::io;
 use std::sync::atomic::Ordering;
 
-use super::{Done, Indexing, RESERVE_BYTES, Search, Upkeep, is_full};
+use super::{Done, Indexing, PIECE_BYTES, Search, Upkeep, is_full};
 use crate::error::Error;
 use crate::planted::Bug;
 use crate::record::Change;
 use crate::segment_index::{self, Writer};
 
-/// What is synced at once: the frames of clients wait for the disk meanwhile.
-const PIECE_BYTES: usize = 256 << 10;
-
 impl Upkeep {
     /// Goes on with an index file, or begins the next one that is due.
     pub fn make_index_file(&mut self) -> Result<Done, Error> {
+        self.index_segment_with(0)
+    }
+
+    /// The same while cleaning is urgent: only for segments that it is unlikely to remove soon.
+    pub fn index_lasting_segment(&mut self) -> Result<Done, Error> {
+        self.index_segment_with(u64::from(self.shared.segment_bytes) / 4)
+    }
+
+    fn index_segment_with(&mut self, min_live_bytes: u64) -> Result<Done, Error> {
         let begun = self.indexing.as_ref().map(|indexing| indexing.search.segment);
-        let Some(segment) = begun.or_else(|| self.next_to_index()) else {
+        let Some(segment) = begun.or_else(|| self.next_to_index(min_live_bytes)) else {
             return Ok(Done::Nothing);
         };
         if let Err(error) = self.index_some(segment) {
@@ -34,14 +40,15 @@ impl Upkeep {
     }
 
     /// The oldest segment without an index file, if the log went on behind it and there is space.
-    fn next_to_index(&self) -> Option<u32> {
+    fn next_to_index(&self, min_live_bytes: u64) -> Option<u32> {
         let state = self.shared.lock();
-        let segment = *state.unindexed.range(..state.durable_segment).next()?.0;
-        let is_sealed_alone = state.durable_segment == self.manifest.first + 1;
+        let mut sealed = state.unindexed.range(..state.durable_segment).map(|(number, _)| *number);
+        let segment = sealed.find(|number| state.index.live_bytes_in(*number) >= min_live_bytes)?;
+        let is_sealed_alone = state.segments.range(..state.durable_segment).nth(1).is_none();
         drop(state);
         self.check_space().ok()?;
         // It would go with its segment. A start before that reads one segment more.
-        (!is_sealed_alone || !self.is_first_to_be_emptied()).then_some(segment)
+        (!is_sealed_alone || !self.census().has_excess_garbage()).then_some(segment)
     }
 
     fn index_some(&mut self, segment: u32) -> io::Result<()> {
@@ -64,16 +71,19 @@ impl Upkeep {
                 self.shared.sync(None).and_then(|()| self.mark()).map_err(io::Error::other)?;
             }
             self.check_space()?;
-            return writer.finish(&*file);
+            let index_bytes = writer.finish(&*file)?;
+            self.shared.lock().sizes.entry(segment).or_default().index_bytes = index_bytes;
+            return Ok(());
         }
         self.indexing = Some(Indexing { search, writer, file });
         Ok(())
     }
 
     fn begin_index(&self, segment: u32) -> io::Result<Indexing> {
-        let unindexed = self.shared.lock().unindexed.remove(&segment).expect("it is the next one");
+        let mut unindexed =
+            self.shared.lock().unindexed.remove(&segment).expect("it is the next one");
         Ok(Indexing {
-            search: Search::new(segment),
+            search: Search::new(segment, unindexed.puts.take()),
             writer: Writer::new(self.shared.log_id, segment, unindexed),
             file: self.shared.directory.create(&segment_index::name(segment))?,
         })
@@ -82,7 +92,7 @@ impl Upkeep {
     /// Fails when another piece would take space that is kept free or promised.
     fn check_space(&self) -> io::Result<()> {
         let promised_bytes = self.shared.promised_bytes.load(Ordering::Relaxed);
-        let needed_bytes = RESERVE_BYTES + self.cleaning_bytes() + PIECE_BYTES as u64;
+        let needed_bytes = self.reserved_bytes() + PIECE_BYTES as u64;
         match self.free_bytes() < needed_bytes.saturating_add(promised_bytes) {
             true => Err(io::ErrorKind::StorageFull.into()),
             false => Ok(()),

@@ -1,43 +1,63 @@
-//! Finds the records that count in a sealed segment, by going through the index.
+//! Finds the live records of a sealed segment: among its puts if those are known, or else by
+//! going through the whole index.
 
-use crate::index::Place;
+use crate::index::Put;
 use crate::key::IndexKey;
 use crate::shared::Shared;
 
 /// How many keys of the index are passed at once: all others wait for that.
 const MAX_KEYS: u32 = 8_000;
-
-/// The space and key of a record, and where it is.
-pub type Put = (u32, IndexKey, Place);
+/// A lookup takes as long as passing so many keys.
+const KEYS_PER_LOOKUP: usize = 16;
 
 /// How far a search has come. Nothing is written to the segment any more, so none of its
 /// records can turn up in a part of the index that was passed.
 pub struct Search {
     pub segment: u32,
-    /// The space and key at which it goes on.
-    next: Option<(u32, IndexKey)>,
+    rest: Option<Rest>,
+}
+
+enum Rest {
+    /// The index from this space and key on.
+    Index(u32, IndexKey),
+    /// These puts.
+    Puts(std::vec::IntoIter<Put>),
 }
 
 impl Search {
-    pub fn new(segment: u32) -> Search {
-        Search { segment, next: Some((0, IndexKey::from(&[][..]))) }
+    /// `puts` must include all that are live in the segment.
+    pub fn new(segment: u32, puts: Option<Vec<Put>>) -> Search {
+        let rest = match puts {
+            Some(puts) => Rest::Puts(puts.into_iter()),
+            None => Rest::Index(0, IndexKey::from(&[][..])),
+        };
+        Search { segment, rest: Some(rest) }
     }
 
     pub fn is_over(&self) -> bool {
-        self.next.is_none()
+        self.rest.is_none()
     }
 
-    /// What the next part of the index has of the segment, in the order of spaces and keys.
+    /// The next live records, which may be none.
     pub fn advance(&mut self, log: &Shared) -> Vec<Put> {
-        let state = log.lock();
-        let from = self.next.take().filter(|_| state.index.live_bytes_in(self.segment) > 0);
-        let Some((space, key)) = from else { return Vec::new() };
+        let index = &log.lock().index;
         // The small segments of tests take several steps too.
         let most = MAX_KEYS.min(1 + (log.segment_bytes >> 10)) as usize;
-        let mut all = state.index.all_from(space, &key);
-        let found = all.by_ref().take(most).filter(|(.., place)| place.segment == self.segment);
-        let found = found.map(|(space, key, place)| (space, key.into(), place)).collect();
-        self.next = all.next().map(|(space, key, _)| (space, key.into()));
-        found
+        match self.rest.take().filter(|_| index.live_bytes_in(self.segment) > 0) {
+            None => Vec::new(),
+            Some(Rest::Index(space, key)) => {
+                let mut all = index.all_from(space, &key);
+                let found = all.by_ref().take(most).filter(|put| put.2.segment == self.segment);
+                let found = found.map(|(space, key, place)| (space, key.into(), place)).collect();
+                self.rest = all.next().map(|(space, key, _)| Rest::Index(space, key.into()));
+                found
+            }
+            Some(Rest::Puts(mut puts)) => {
+                let next = puts.by_ref().take(2 + most / KEYS_PER_LOOKUP);
+                let found = next.filter(|put| index.is_live(put)).collect();
+                self.rest = (puts.len() > 0).then_some(Rest::Puts(puts));
+                found
+            }
+        }
     }
 }

@@ -72,7 +72,8 @@ fn read(files: Files, bug: Option<Bug>) -> Result<Content, Error> {
 }
 
 fn run(seed: u64, kind: &str, bug: Option<Bug>) -> Outcome {
-    let mut world = World::new(seed, bug);
+    let mut world =
+        if seed % 3 == 2 { World::with_cold_keys(seed, bug) } else { World::new(seed, bug) };
     let steps = world.random.random_range(1..150);
     let copied_at = world.random.random_range(0..steps);
     let mut older = Files::new();
@@ -118,6 +119,13 @@ fn no_damage_goes_unnoticed() {
 fn a_chain_that_is_not_checked_is_found() {
     let bug = Some(Bug::ChainNotChecked);
     assert!((0..500).any(|seed| run(seed, "zeroed", bug) == Outcome::LostInSilence));
+}
+
+#[test]
+fn a_reference_that_is_not_checked_is_found() {
+    let is_lost = |seed, bug| run(seed, "bit flipped", bug) == Outcome::LostInSilence;
+    let seed = (2..9000).step_by(3).find(|seed| is_lost(*seed, Some(Bug::ReferenceNotChecked)));
+    assert!(!is_lost(seed.expect("the bug is found"), None));
 }
 
 #[test]

@@ -2,6 +2,7 @@
 //!
 //! `SEEDS=100000 cargo test --release -p durable-log` runs more, `SEED=n` one alone.
 
+mod cleaning;
 mod damage;
 mod index_files;
 mod large_values;

@@ -68,3 +68,27 @@ fn index_files_take_nothing_of_what_is_kept_free() {
     }
     assert!(is_full && least >= RESERVE_BYTES, "{is_full} {least}");
 }
+
+#[test]
+fn scattered_deletes_free_a_full_disk() {
+    for is_upgraded in [false, true] {
+        let (log, _) = log_on_disk(12, 64 << 10);
+        if is_upgraded {
+            log.upgrade();
+        }
+        let mut count = 0_u32;
+        while !log.is_full() {
+            let change = Change::Put { space: 0, key: &count.to_be_bytes(), value: &[7; 4_000] };
+            log.commit(&[change], Durability::Now).unwrap();
+            while log.tidy().unwrap() {}
+            count += 1;
+        }
+        for key in (0..count).step_by(3) {
+            assert!(log.has_space_for_deletes(log.deletion_bytes()));
+            let change = Change::Remove { space: 0, key: &key.to_be_bytes() };
+            log.commit(&[change], Durability::Now).unwrap();
+        }
+        while log.tidy().unwrap() {}
+        assert!(!log.is_full());
+    }
+}

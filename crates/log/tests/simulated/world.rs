@@ -3,13 +3,14 @@
 use std::collections::BTreeMap;
 use std::ops::Bound;
 
+use bytes::Bytes;
 use durable_log::{Bug, Change, Durability, Error, Log, SimulatedDirectory};
 use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
 
 /// So small that segments come and go.
 pub const SEGMENT_BYTES: u32 = 8 << 10;
-/// How many spaces are used.
+/// How many spaces change often. One more holds cold keys.
 const SPACES: u32 = 3;
 
 /// The value of each key in each space.
@@ -18,20 +19,28 @@ pub type Content = BTreeMap<(u32, Vec<u8>), Vec<u8>>;
 /// A change that owns what it says.
 #[derive(Clone, Debug)]
 enum Owned {
-    Put(u32, Vec<u8>, Vec<u8>),
+    Put(u32, Vec<u8>, Bytes),
     Remove(u32, Vec<u8>),
     RemoveBefore(u32, Vec<u8>),
     Drop(u32),
 }
 
 impl Owned {
-    fn draw(random: &mut SmallRng) -> Owned {
+    fn draw(random: &mut SmallRng, offered: &mut Vec<Bytes>) -> Owned {
         let space = random.random_range(0..SPACES);
         let key = format!("key{}", random.random_range(0..12)).into_bytes();
         match random.random_range(0..20) {
             0 => Owned::RemoveBefore(space, key),
             1 => Owned::Drop(space),
             2..5 => Owned::Remove(space, key),
+            5..8 if !offered.is_empty() => {
+                Owned::Put(space, key, offered.pop().unwrap().slice(random.random_range(0..9)..))
+            }
+            8..12 if !offered.is_empty() => {
+                let part = offered.pop().unwrap();
+                let value = [&key[..random.random_range(0..4)], &part, &key[3..]].concat();
+                Owned::Put(space, key, value.into())
+            }
             _ => {
                 let length = match random.random_range(0..4) {
                     0 => random.random_range(0..2600),
@@ -39,7 +48,11 @@ impl Owned {
                 };
                 // Zeros must not be taken for what was never written.
                 let fill = random.random_range(0..3);
-                Owned::Put(space, key, vec![fill; length])
+                let mut value = vec![fill; length];
+                if fill == 2 {
+                    random.fill(&mut value[..]);
+                }
+                Owned::Put(space, key, value.into())
             }
         }
     }
@@ -55,7 +68,7 @@ impl Owned {
 
     fn apply(&self, content: &mut Content) {
         match self.clone() {
-            Owned::Put(space, key, value) => drop(content.insert((space, key), value)),
+            Owned::Put(space, key, value) => drop(content.insert((space, key), value.into())),
             Owned::Remove(space, key) => drop(content.remove(&(space, key))),
             Owned::RemoveBefore(space, least) => {
                 content.retain(|(other, key), _| *other != space || *key >= least);
@@ -69,7 +82,7 @@ impl Owned {
 pub fn content(log: &Log) -> Result<Content, Error> {
     let view = log.view();
     let mut content = Content::new();
-    for space in 0..SPACES {
+    for space in 0..=SPACES {
         let pairs = view.scan(space, (Bound::Unbounded, Bound::Unbounded), usize::MAX)?;
         content.extend(pairs.into_iter().map(|(key, value)| ((space, key), value)));
     }
@@ -83,6 +96,12 @@ pub struct World {
     pub directory: SimulatedDirectory,
     pub log: Log,
     pub possible: Vec<Content>,
+    /// Whether a power cut destroys the physical sector that is being written to a file.
+    pub tears: fn(&str) -> bool,
+    /// Whether the log is upgraded at some point.
+    upgrades: bool,
+    /// Parts of values that later values may repeat.
+    offered: Vec<Bytes>,
 }
 
 impl World {
@@ -90,7 +109,25 @@ impl World {
         let directory = SimulatedDirectory::new(BTreeMap::new(), bug);
         let mut random = SmallRng::seed_from_u64(seed);
         let (log, _) = Log::open(directory.clone(), SEGMENT_BYTES, random.random()).unwrap();
-        World { random, directory, log, possible: vec![Content::new()] }
+        World {
+            random,
+            directory,
+            log,
+            possible: vec![Content::new()],
+            tears: |_| false,
+            upgrades: seed % 2 == 1,
+            offered: Vec::new(),
+        }
+    }
+
+    /// An upgraded log whose oldest segment holds cold keys, so that later ones are cleaned first.
+    pub fn with_cold_keys(seed: u64, bug: Option<Bug>) -> World {
+        let mut world = World::new(seed, bug);
+        world.log.upgrade();
+        world.log.tidy().unwrap();
+        let cold = (0..20).map(|key| Owned::Put(SPACES, vec![key], vec![key; 250].into()));
+        world.commit_changes(cold.collect()).unwrap();
+        world
     }
 
     pub fn now(&self) -> &Content {
@@ -101,12 +138,21 @@ impl World {
     pub fn step(&mut self) -> Result<(), Error> {
         match self.random.random_range(0..12) {
             0..3 => {
-                for _ in 0..self.random.random_range(1..5) {
+                for _ in 0..self.random.random_range(1..9) {
                     self.log.tidy()?;
                 }
             }
             3 => self.log.mark()?,
             4 => assert_eq!(content(&self.log)?, *self.now()),
+            5 if self.upgrades && self.random.random_bool(0.3) => self.log.upgrade(),
+            6 if self.random.random_bool(0.3) => {
+                let key = vec![self.random.random_range(0..20)];
+                self.commit_changes(vec![Owned::Remove(SPACES, key)])?;
+            }
+            // Below the reserve, segments are sealed early and get no index files.
+            7 if self.random.random_bool(0.1) => {
+                self.directory.set_capacity(self.random.random_bool(0.5).then_some(24 << 20));
+            }
             _ => self.commit()?,
         }
         Ok(())
@@ -114,7 +160,20 @@ impl World {
 
     fn commit(&mut self) -> Result<(), Error> {
         let count = self.random.random_range(0..4);
-        let changes: Vec<Owned> = (0..count).map(|_| Owned::draw(&mut self.random)).collect();
+        let changes: Vec<Owned> =
+            (0..count).map(|_| Owned::draw(&mut self.random, &mut self.offered)).collect();
+        self.commit_changes(changes)
+    }
+
+    fn commit_changes(&mut self, changes: Vec<Owned>) -> Result<(), Error> {
+        let parts = changes.iter().filter_map(|change| match change {
+            Owned::Put(.., value) if value.len() > 300 && self.random.random_bool(0.5) => {
+                Some(value.slice(3..value.len() - 2))
+            }
+            _ => None,
+        });
+        let parts: Vec<Bytes> = parts.collect();
+        self.offered.extend(parts.iter().cloned());
         let mut next = self.now().clone();
         changes.iter().for_each(|change| change.apply(&mut next));
         // After a crash it may be there also when it fails now.
@@ -122,7 +181,7 @@ impl World {
         let is_now = self.random.random_bool(0.5);
         let durability = if is_now { Durability::Now } else { Durability::Later };
         let changes: Vec<Change<'_>> = changes.iter().map(Owned::change).collect();
-        self.log.commit(&changes, durability)?;
+        self.log.commit_sharing(&changes, &parts, durability)?;
         if is_now {
             self.possible.drain(..self.possible.len() - 1);
         }
@@ -137,7 +196,9 @@ impl World {
             // A process ends when its disk fails, and is started again.
             let cut_share = if self.directory.has_failed() { 0.5 } else { 0.8 };
             self.directory = match random.random_bool(cut_share) {
-                true => self.directory.cut_power(&mut |below| random.random_range(0..below)),
+                true => self
+                    .directory
+                    .cut_power_tearing(self.tears, &mut |below| random.random_range(0..below)),
                 false => self.directory.kill(),
             };
             // Opening may be cut off too.

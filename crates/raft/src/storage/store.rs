@@ -47,7 +47,7 @@ use crate::support::lock::lock;
 use crate::types::{Entry, LogId, SnapshotMeta, Vote, level_of};
 use disk::{
     Disk, DiskView, Durability, SnapshotError, SnapshotFile, SnapshotReader, Space, StoreError,
-    Writes, decode, encode, encode_at,
+    Writes, decode, encode,
 };
 use identity::{ClusterId, Nonce};
 use kv::{Cache, Record};
@@ -246,7 +246,7 @@ impl Store {
     /// Adds an entry to the writes, with the format stamp that it needs.
     fn put_entry(&self, writes: &mut Writes, entry: &Entry) -> Result<(), StoreError> {
         let level = level_of(entry);
-        writes.put(Space::Log, key_of(entry.index()), encode_at(level, entry));
+        writes.put_shared(Space::Log, key_of(entry.index()), level, entry);
         self.disk.stamp(level, writes)
     }
 

@@ -66,3 +66,34 @@ fn a_power_cut_leaves_the_stamp_and_the_first_new_entry_together() {
     }
     assert_eq!(outcomes, [(0, FeatureLevel::BASE), (1, FeatureLevel::NEWEST)].into());
 }
+
+#[test]
+fn large_values_are_written_once_from_feature_level_2_on() {
+    const VALUE_BYTES: usize = 64 << 10;
+    let key = |number: u8| Key::try_from(format!("k{number}").as_str()).unwrap();
+    for (level, copies) in [(FeatureLevel::BASE, 2), (FeatureLevel::NEWEST, 1)] {
+        let files = SimulatedDirectory::default();
+        let disk = Disk::simulated(&files, 1 << 20);
+        let mut store = Store::open(disk.clone(), Nonce(1), None).unwrap();
+        let mut writes = Writes::default();
+        disk.stamp(level, &mut writes).unwrap();
+        disk.commit(std::mem::take(&mut writes), Durability::Now).unwrap();
+        disk.tidy().unwrap();
+
+        let sets = (0..4).map(|it| (key(it), Command::Set(vec![it; VALUE_BYTES].into()).into()));
+        let payload = EntryPayload::Normal(Request::Submit(sets.collect()));
+        let entry = Entry { log_id: LogId::new_term_index(1, 0), payload };
+        store.put_entry(&mut writes, &entry).unwrap();
+        disk.commit(writes, Durability::Now).unwrap();
+        store.apply(vec![(entry, None)]).unwrap();
+        disk.remove_before(Space::Log, &key_of(1)).unwrap();
+        disk.commit(Writes::default(), Durability::Now).unwrap();
+        assert_eq!(disk.usage().written_bytes as usize / VALUE_BYTES, 4 * copies);
+
+        let disk = Disk::simulated(&files.cut_power(&mut |_| 0), 1 << 20);
+        for number in 0..4 {
+            let record = crate::machine::rows::record(&disk, 0, &key(number)).unwrap();
+            assert!(record.value.unwrap() == vec![number; VALUE_BYTES]);
+        }
+    }
+}

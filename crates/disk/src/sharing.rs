@@ -1,0 +1,47 @@
+//! Locates the large byte strings in an encoded value, which the log can share among records.
+
+use std::ops::{Range, RangeInclusive};
+
+use bytes::Bytes;
+use postcard::ser_flavors::Flavor;
+use serde::Serialize;
+
+/// The sizes that are shared. For shorter strings, the second read costs more than is saved.
+const SHARED_BYTES: RangeInclusive<usize> = 4 << 10..=256 << 10;
+
+/// The large byte strings of a value, as slices of its encoding.
+pub fn large_strings(value: &impl Serialize, encoded: &Bytes) -> Vec<Bytes> {
+    if encoded.len() < *SHARED_BYTES.start() {
+        return Vec::new();
+    }
+    // The version byte comes first.
+    let found = postcard::serialize_with_flavor(value, Locator { position: 1, found: Vec::new() });
+    found.expect("it was encoded before").into_iter().map(|range| encoded.slice(range)).collect()
+}
+
+/// Follows an encoding without storing it.
+struct Locator {
+    position: usize,
+    found: Vec<Range<usize>>,
+}
+
+impl Flavor for Locator {
+    type Output = Vec<Range<usize>>;
+
+    fn try_push(&mut self, _: u8) -> postcard::Result<()> {
+        self.position += 1;
+        Ok(())
+    }
+
+    fn try_extend(&mut self, bytes: &[u8]) -> postcard::Result<()> {
+        if SHARED_BYTES.contains(&bytes.len()) {
+            self.found.push(self.position..self.position + bytes.len());
+        }
+        self.position += bytes.len();
+        Ok(())
+    }
+
+    fn finalize(self) -> postcard::Result<Self::Output> {
+        Ok(self.found)
+    }
+}

@@ -1,0 +1,68 @@
+//! Operations on a log that is not open.
+
+use std::io;
+
+use crate::error::Error;
+use crate::files::Directory;
+use crate::reading::StoredPut;
+use crate::recovery::{self, Reading, TornTail};
+use crate::upkeep::{SPARE, TEMPORARY};
+use crate::{deletes, manifest, segment, segment_index};
+
+/// What a log holds.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Contents {
+    /// The sequence number of its last frame.
+    pub last_frame: u64,
+    /// How many segments there are.
+    pub segments: usize,
+    /// How many keys all spaces have together.
+    pub keys: usize,
+    /// What their records take, in bytes.
+    pub live_bytes: u64,
+    /// A write that was cut off, which the next start removes.
+    pub torn: Option<TornTail>,
+}
+
+/// Reads every byte of a log that is not open, and changes nothing. `None` when there is
+/// no log.
+pub fn verify(directory: &dyn Directory) -> Result<Option<Contents>, Error> {
+    let found = recovery::recover(directory, Reading::Full)?;
+    Ok(found.map(|found| Contents {
+        last_frame: found.link.sequence,
+        segments: found.segments.len(),
+        keys: found.index.all().count(),
+        live_bytes: found.index.live_bytes(),
+        torn: found.torn(directory),
+    }))
+}
+
+/// Checks a log in the same way, and gives the space and key of all that it holds, with
+/// the value. False when there is no log.
+pub fn dump(
+    directory: &dyn Directory,
+    mut visit: impl FnMut(u32, &[u8], &[u8]),
+) -> Result<bool, Error> {
+    let Some(found) = recovery::recover(directory, Reading::Full)? else { return Ok(false) };
+    for (space, key, place) in found.index.all() {
+        let file = &*found.segments[&place.segment].file;
+        visit(space, key, &StoredPut { directory, file, place }.value()?);
+    }
+    Ok(true)
+}
+
+/// Removes the files of a log, and no others. If it is interrupted, what remains is rejected as
+/// damaged or holds nothing, and it can be repeated.
+pub fn destroy(directory: &dyn Directory) -> io::Result<()> {
+    let names = directory.names()?;
+    let stages: [fn(&str) -> bool; 3] = [
+        |name| [manifest::FILE, SPARE, TEMPORARY].contains(&name),
+        |name| segment_index::number(name).or(deletes::number(name)).is_some(),
+        |name| segment::number(name).is_some(),
+    ];
+    for is_due in stages {
+        names.iter().filter(|name| is_due(name)).try_for_each(|name| directory.remove(name))?;
+        directory.sync()?;
+    }
+    Ok(())
+}

@@ -1,0 +1,154 @@
+//! Decides when to clean, and which segment. It does no I/O.
+//!
+//! The segment that is cheapest to copy goes first, so cold data stays where it is (the greedy
+//! policy of Rosenblum and Ousterhout, *The Design and Implementation of a Log-Structured File
+//! System*). Deletes can only be dropped from the oldest segment, which therefore gets every
+//! second turn once deletes files pile up.
+
+use crate::segment_index::Sizes;
+
+/// How many deletes files there may be per segment.
+const DELETES_FILES_PER_SEGMENT: usize = 16;
+
+/// A segment that holds frames.
+#[derive(Clone, Copy, Debug)]
+pub struct Segment {
+    pub number: u32,
+    pub live_bytes: u64,
+    pub sizes: Sizes,
+}
+
+impl Segment {
+    fn garbage_bytes(&self) -> u64 {
+        self.sizes.used_bytes.saturating_sub(self.live_bytes)
+    }
+}
+
+/// How much space the disk has left.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Pressure {
+    None,
+    /// It will be full soon.
+    Short,
+    /// Writes are rejected.
+    Full,
+}
+
+/// What the decisions are based on.
+#[derive(Clone, Debug)]
+pub struct Census {
+    pub segment_bytes: u64,
+    /// Oldest first.
+    pub sealed: Vec<Segment>,
+    pub active: Segment,
+    pub live_bytes: u64,
+    /// The number and total size of the deletes files.
+    pub deletes_files: usize,
+    pub deletes_bytes: u64,
+    pub pressure: Pressure,
+    /// How much cleaning can write.
+    pub available_bytes: u64,
+    /// Whether segments other than the oldest can be removed.
+    pub is_upgraded: bool,
+    pub has_spare: bool,
+    pub has_cleaned_oldest: bool,
+}
+
+impl Census {
+    /// The segment to clean now.
+    pub fn choose(&self) -> Option<u32> {
+        let oldest = self.sealed.first()?;
+        let candidates = if self.is_upgraded { &self.sealed[..] } else { &self.sealed[..1] };
+        let fits = |segment: &&Segment| self.cost(segment) <= self.available_bytes;
+        let worthwhile = candidates.iter().filter(fits).filter(|it| self.is_worthwhile(it));
+        let cheapest = worthwhile.min_by_key(|segment| self.cost(segment));
+        let is_due = match self.pressure {
+            Pressure::None if self.awaits_overwrites() => false,
+            Pressure::None => self.has_excess_garbage() || self.has_cheap_segments(),
+            Pressure::Short | Pressure::Full => self.has_excess_garbage() || cheapest.is_some(),
+        };
+        let oldest = Some(oldest).filter(fits);
+        let chosen = if self.is_oldest_due() { oldest.or(cheapest) } else { cheapest.or(oldest) };
+        chosen.filter(|_| is_due).map(|segment| segment.number)
+    }
+
+    /// Whether to seal the active segment early, because a full disk needs its garbage back.
+    pub fn needs_seal(mut self) -> bool {
+        self.sealed.push(self.active);
+        self.pressure == Pressure::Full
+            && self.active.garbage_bytes() >= self.min_gain_bytes().max(self.active.live_bytes / 8)
+            && self.choose().is_some()
+    }
+
+    /// Whether the sealed segments hold more garbage than is tolerated.
+    pub fn has_excess_garbage(&self) -> bool {
+        // Without the unused ends of segments, which cleaning would only reproduce.
+        let garbage =
+            self.sealed.iter().map(Segment::garbage_bytes).sum::<u64>() + self.deletes_bytes;
+        let tolerated = match self.pressure {
+            Pressure::None => self.tolerated_bytes(),
+            Pressure::Short => {
+                self.tolerated_bytes().min(self.segment_bytes + self.live_bytes / 16)
+            }
+            Pressure::Full => return garbage > self.min_gain_bytes() + self.live_bytes / 16,
+        };
+        self.sealed_bytes() > self.live_bytes + tolerated && garbage > tolerated / 2
+    }
+
+    /// Whether the log grows faster than it is cleaned.
+    pub fn is_behind(&self) -> bool {
+        let margin = self.segment_bytes + self.segment_bytes / 4 + self.live_bytes / 32;
+        self.sealed_bytes() + self.active.sizes.used_bytes
+            > self.live_bytes + self.tolerated_bytes() + margin
+    }
+
+    fn sealed_bytes(&self) -> u64 {
+        self.sealed.len() as u64 * self.segment_bytes + self.deletes_bytes
+    }
+
+    /// Garbage and index files together may take as much as the live data. Garbage always gets
+    /// most of that, or a store of tiny values would be cleaned all the time.
+    fn tolerated_bytes(&self) -> u64 {
+        let index_bytes: u64 = self.sealed.iter().map(|segment| segment.sizes.index_bytes).sum();
+        self.live_bytes - index_bytes.min(self.live_bytes * 2 / 5)
+    }
+
+    /// What cleaning a segment writes.
+    fn cost(&self, segment: &Segment) -> u64 {
+        let is_oldest = segment.number == self.sealed[0].number;
+        segment.live_bytes + if is_oldest { 0 } else { segment.sizes.delete_bytes }
+    }
+
+    fn is_worthwhile(&self, segment: &Segment) -> bool {
+        let cost = self.cost(segment);
+        cost == 0 || cost + self.min_gain_bytes() <= segment.sizes.used_bytes
+    }
+
+    /// More than the padding of the copied frames, or cleaning would never end.
+    fn min_gain_bytes(&self) -> u64 {
+        match self.pressure {
+            Pressure::None | Pressure::Short => self.segment_bytes / 4,
+            Pressure::Full => (self.segment_bytes / 64).max(8 << 10).min(self.segment_bytes / 4),
+        }
+    }
+
+    /// Whether the next writes may still replace most of the only sealed segment.
+    fn awaits_overwrites(&self) -> bool {
+        self.sealed.len() == 1 && self.active.sizes.used_bytes < 2 * self.live_bytes
+    }
+
+    /// Nearly empty segments are cleaned early. Two may wait until their file can be reused,
+    /// which is cheaper than removing it.
+    fn has_cheap_segments(&self) -> bool {
+        let is_cheap =
+            |it: &&Segment| self.cost(it) <= self.segment_bytes / 32 && self.is_worthwhile(it);
+        let waiting = if self.has_spare { 2 } else { 0 };
+        self.is_upgraded && self.sealed.iter().filter(is_cheap).count() > waiting
+    }
+
+    fn is_oldest_due(&self) -> bool {
+        !self.has_cleaned_oldest
+            && (self.deletes_files > DELETES_FILES_PER_SEGMENT * self.sealed.len()
+                || self.deletes_bytes > self.live_bytes / 4)
+    }
+}

@@ -1,0 +1,94 @@
+//! Removes a segment that has no live records, without resurrecting the keys that it deleted.
+//!
+//! The oldest segment leaves the manifest, along with the deletes files that follow it: no older
+//! put remains. Any other segment is replaced by its [deletes file](crate::deletes).
+
+use std::io;
+use std::sync::Arc;
+
+use super::{PIECE_BYTES, SPARE, Spare, TEMPORARY, Upkeep, failed};
+use crate::error::Error;
+use crate::files::File;
+use crate::planted::Bug;
+use crate::segment_index::{self, Unindexed, Writer};
+use crate::{deletes, segment};
+
+/// A deletes file that is being written.
+pub struct DeletesFile {
+    writer: Writer,
+    file: Arc<dyn File>,
+}
+
+impl Upkeep {
+    pub(super) fn begin_deletes(
+        &mut self,
+        segment: u32,
+        mut content: Unindexed,
+    ) -> Result<DeletesFile, Error> {
+        // A loss of the frames that replace the segment's puts must be detected.
+        self.mark()?;
+        let directory = &*self.shared.directory;
+        if directory.bug() == Some(Bug::DeletesDropped) {
+            content.scan = std::mem::replace(&mut content, Unindexed::new(0)).scan;
+        }
+        let file = directory.create(TEMPORARY).map_err(|it| failed(directory, TEMPORARY, &it))?;
+        Ok(DeletesFile { writer: deletes::writer(self.shared.log_id, segment, content), file })
+    }
+
+    /// Writes the next piece. Returns `None` once the file is durable under its name.
+    pub(super) fn save_deletes(
+        &mut self,
+        segment: u32,
+        DeletesFile { mut writer, file }: DeletesFile,
+    ) -> Result<Option<DeletesFile>, Error> {
+        let (directory, name) = (&*self.shared.directory, deletes::name(segment));
+        let failed = |error| failed(directory, &name, &error);
+        if writer.unwritten_bytes() > PIECE_BYTES {
+            writer.write(&*file, PIECE_BYTES).and_then(|()| file.sync()).map_err(failed)?;
+            return Ok(Some(DeletesFile { writer, file }));
+        }
+        let size_bytes = writer.finish(&*file).map_err(failed)?;
+        directory.rename(TEMPORARY, &name).map_err(failed)?;
+        if directory.bug() != Some(Bug::DeletesNotSynced) {
+            let failed = |error| Error::io(directory.path(&name), "a write or fsync", &error);
+            directory.sync().map_err(|error| self.shared.fail(failed(error)))?;
+        }
+        self.deletes.insert(segment, size_bytes);
+        Ok(None)
+    }
+
+    /// Removes a segment that is the oldest or has its deletes file.
+    pub(super) fn remove_segment(&mut self, number: u32) -> Result<(), Error> {
+        if number == self.manifest.first {
+            let next = self.shared.lock().segments.keys().nth(1).copied();
+            self.manifest.first = next.expect("a sealed segment has a successor");
+            self.write_segment_range()?;
+        }
+        let mut state = self.shared.lock();
+        let file = state.segments.remove(&number).expect("the segment exists");
+        state.index.forget_segment(number);
+        state.unindexed.remove(&number);
+        state.sizes.remove(&number);
+        drop(state);
+        self.indexing.take_if(|indexing| indexing.search.segment == number);
+        let directory = &*self.shared.directory;
+        let failed = |name: &str, error| Error::io(directory.path(name), "removing it", &error);
+        let obsolete = self.deletes.extract_if(..self.manifest.first, |_, _| true);
+        let obsolete = obsolete.map(|(number, _)| deletes::name(number));
+        for name in obsolete.chain([segment_index::name(number)]) {
+            if let Err(error) = directory.remove(&name)
+                && error.kind() != io::ErrorKind::NotFound
+            {
+                return Err(failed(&name, error));
+            }
+        }
+        let name = segment::name(number);
+        // Nobody gets hold of it any more. Who reads from it yet must find what was there.
+        if self.spare.is_none() && Arc::strong_count(&file) == 1 {
+            directory.rename(&name, SPARE).map_err(|error| failed(&name, error))?;
+            self.spare = Some(Spare { file, zeros_end: 0 });
+            return Ok(());
+        }
+        directory.remove(&name).map_err(|error| failed(&name, error))
+    }
+}

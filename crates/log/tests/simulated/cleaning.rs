@@ -1,0 +1,100 @@
+//! Disk usage and write amplification with cold and hot keys.
+
+use durable_log::{Change, Directory, Durability, Log, SimulatedDirectory, destroy, verify};
+
+use crate::world::content;
+
+const SEGMENT_BYTES: usize = 64 << 10;
+
+fn open(directory: &SimulatedDirectory) -> Log {
+    Log::open(directory.clone(), SEGMENT_BYTES as u32, 1).unwrap().0
+}
+
+fn put(log: &Log, key: u32, value: &[u8]) {
+    let change = Change::Put { space: 0, key: &key.to_be_bytes(), value };
+    log.commit(&[change], Durability::Later).unwrap();
+}
+
+fn with_cold_keys(is_upgraded: bool) -> (Log, SimulatedDirectory) {
+    let directory = SimulatedDirectory::default();
+    let log = open(&directory);
+    if is_upgraded {
+        log.upgrade();
+    }
+    (1..3_000).for_each(|key| put(&log, key, &[1; 100]));
+    (log, directory)
+}
+
+/// Writes a quarter of a segment to the hot key, and deletes a cold one.
+fn churn(log: &Log, round: u32) {
+    put(log, 0, &[2; 15 << 10]);
+    let key = (1 + round * 7 % 3_000).to_be_bytes();
+    log.commit(&[Change::Remove { space: 0, key: &key }], Durability::Now).unwrap();
+}
+
+fn count(directory: &SimulatedDirectory, suffix: &str) -> usize {
+    directory.names().unwrap().iter().filter(|name| name.ends_with(suffix)).count()
+}
+
+#[test]
+fn usage_stays_bounded_and_cold_data_is_rarely_copied() {
+    for is_upgraded in [false, true] {
+        let (log, directory) = with_cold_keys(is_upgraded);
+        for round in 0..800 {
+            churn(&log, round);
+            while log.tidy().unwrap() {}
+            let goal = log.live_bytes() as usize * 22 / 10 + 3 * SEGMENT_BYTES;
+            assert!(directory.size_bytes() <= goal, "round {round}");
+            assert!(count(&directory, ".deletes") <= if is_upgraded { 150 } else { 0 });
+            if round == 200 {
+                assert_eq!(count(&directory, "0000000001.log") == 1, is_upgraded);
+                let copy = SimulatedDirectory::new(directory.files(), None);
+                assert!(content(&open(&copy)) == content(&log));
+            }
+        }
+        assert_eq!(directory.files()["manifest"].len(), if is_upgraded { 8192 } else { 1024 });
+        assert!(content(&log) == content(&open(&directory.kill())));
+    }
+}
+
+#[test]
+fn cold_segments_get_index_files_while_cleaning_is_behind() {
+    let (log, directory) = with_cold_keys(true);
+    (0..100).for_each(|round| churn(&log, round));
+    for round in 100..400 {
+        churn(&log, round);
+        log.tidy().unwrap();
+    }
+    assert!(log.usage().written_bytes > 4 * log.live_bytes());
+    assert!(count(&directory, ".index") >= 5);
+}
+
+#[test]
+fn deletes_survive_the_loss_of_index_files() {
+    let (log, directory) = with_cold_keys(true);
+    let view = log.view();
+    (0..40).for_each(|round| churn(&log, round));
+    while log.tidy().unwrap() {}
+    for name in directory.names().unwrap().iter().filter(|name| name.ends_with(".index")) {
+        directory.remove(name).unwrap();
+    }
+    drop(view);
+    while log.tidy().unwrap() {}
+    assert!(count(&directory, ".deletes") > 3);
+    assert!(content(&log) == content(&open(&directory.kill())));
+}
+
+#[test]
+fn an_interrupted_removal_can_be_repeated_and_spares_other_files() {
+    let (log, mut directory) = with_cold_keys(true);
+    (0..40).for_each(|round| churn(&log, round));
+    while log.tidy().unwrap() {}
+    directory.create("notes.txt").unwrap();
+    directory.fail_after(4, false);
+    while destroy(&directory).is_err() {
+        directory = directory.kill();
+        assert!(!matches!(verify(&directory), Ok(Some(_))));
+        directory.fail_after(4, false);
+    }
+    assert_eq!(directory.names().unwrap(), ["notes.txt"]);
+}
