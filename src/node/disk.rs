@@ -3,6 +3,7 @@
 use std::fmt;
 use std::path::{Path, PathBuf};
 
+use crate::actors::end_with_broken_disk;
 use crate::store::{Disk, OpenError};
 
 /// The disk of a node, opened when it is needed first.
@@ -24,7 +25,11 @@ impl NodeDisk {
     pub fn get(&mut self) -> Result<Disk, OpenError> {
         match &self.disk {
             Some(disk) => Ok(disk.clone()),
-            None => Ok(self.disk.insert(Disk::open(&self.directory)?).clone()),
+            None => {
+                let disk = Disk::open(&self.directory)?;
+                disk.on_failure(|error| end_with_broken_disk("store", error));
+                Ok(self.disk.insert(disk).clone())
+            }
         }
     }
 

@@ -8,7 +8,9 @@ use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 
 use crate::support::campaign::{judge, rounds};
-use crate::support::{Cluster, Protocol, file_at, get, own_address, request, wait_until, write};
+use crate::support::{
+    Cluster, Protocol, file_at, get, own_address, request, wait_for_end, wait_until, write,
+};
 use durable_log::{Error, Log, RealDirectory};
 use rand::rngs::SmallRng;
 use rand::seq::IndexedRandom;
@@ -16,6 +18,7 @@ use rand::{Rng, SeedableRng};
 
 on_both_protocols! {
     damage_is_told_or_changes_nothing
+    a_checksum_mismatch_on_read_ends_the_node
 }
 
 const KINDS: [&str; 6] =
@@ -186,4 +189,26 @@ fn damage_is_told_or_changes_nothing(protocol: Protocol) {
     }
     judge(&format!("{protocol:?}, damages lost in silence"), lost, 0);
     assert_eq!(lost, 0);
+}
+
+fn a_checksum_mismatch_on_read_ends_the_node(protocol: Protocol) {
+    let mut cluster = Cluster::start(protocol, 1);
+    let url = format!("{}/key", cluster.url(0));
+    write(&url, b"the value to damage");
+    // This makes the applied value durable, and the restart empties the caches.
+    write(&format!("{}/other", cluster.url(0)), b"v");
+    cluster.stop(0);
+    cluster.launch(0);
+    cluster.wait_ready(0);
+    let path = cluster.dir.path().join("data/p1/store/0000000001.log");
+    let file = File::options().read(true).write(true).open(path).unwrap();
+    let mut head = vec![0; 1 << 20];
+    file.read_exact_at(&mut head, 0).unwrap();
+    let at = memchr::memmem::rfind(&head, b"the value to damage").unwrap();
+    file.write_all_at(b"T", at as u64).unwrap();
+
+    assert!(!request("GET", &url, None).is_ok_and(|response| response.status < 500));
+    assert_eq!(wait_for_end(cluster.node(0)).code(), Some(74));
+    let log = cluster.log(0);
+    assert!(log.contains("0000000001.log") && log.contains("checksum mismatch"), "{log}");
 }

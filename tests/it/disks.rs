@@ -1,6 +1,7 @@
 //! Disks that have no space left, or that take a write and do not answer.
 
 use std::fs;
+use std::os::unix::fs::MetadataExt;
 use std::path::PathBuf;
 use std::process::Command;
 use std::time::{Duration, Instant};
@@ -8,22 +9,25 @@ use std::time::{Duration, Instant};
 use crate::support::campaign::judge;
 use crate::support::load::Load;
 use crate::support::{
-    Cluster, Protocol, file_at, get, own_address, program, put, request, wait_until,
+    Cluster, Protocol, file_at, form_request, get, own_address, program, put, request, wait_until,
+    write,
 };
 
 on_both_protocols! {
     a_node_without_space_refuses_changes_until_it_has_some
     a_disk_that_hangs_holds_nobody_else_up
+    deletes_and_expiries_free_a_full_disk
+    a_file_system_without_a_size_takes_private_files
 }
 
 /// The data of each node is on a disk of its own: one in memory, gone with its process.
-fn on_small_disks(protocol: Protocol) -> Cluster {
-    const MOUNT: &str = "mkdir -p data && mount -t tmpfs -o size=64m none data && exec \"$@\"";
+fn on_small_disks(protocol: Protocol, nodes: usize, size: &str) -> Cluster {
+    let mount = format!("mkdir -p data && mount -t tmpfs -o size={size} none data && exec \"$@\"");
     let address = own_address();
-    let file = file_at(&address, protocol, 3);
-    Cluster::with_command(protocol, &file, address, || {
+    let file = file_at(&address, protocol, nodes);
+    Cluster::with_command(protocol, &file, address, move || {
         let mut command = Command::new("unshare");
-        command.args(["--mount", "sh", "-c", MOUNT, "sh"]).arg(program("gryadka"));
+        command.args(["--mount", "sh", "-c", &mount, "sh"]).arg(program("gryadka"));
         command
     })
     .started()
@@ -51,7 +55,7 @@ fn ballast(cluster: &mut Cluster, node: usize) -> PathBuf {
 }
 
 fn a_node_without_space_refuses_changes_until_it_has_some(protocol: Protocol) {
-    let mut cluster = on_small_disks(protocol);
+    let mut cluster = on_small_disks(protocol, 3, "64m");
     let load = Load::start(&cluster, 3);
     load.wait_for_answers(100);
     let leader = cluster.leader();
@@ -93,6 +97,50 @@ fn a_node_without_space_refuses_changes_until_it_has_some(protocol: Protocol) {
     load.expect_service(&cluster, &[0, 1, 2]);
     load.wait_for_answers(100);
     load.finish_and_check(&cluster);
+}
+
+fn deletes_and_expiries_free_a_full_disk(protocol: Protocol) {
+    let mut cluster = on_small_disks(protocol, 1, "96m");
+    let url = cluster.url(0);
+    let v2 =
+        |method, path: &str, form| form_request(method, &format!("{url}/v2/keys/{path}"), form);
+    for key in ["one", "compared", "small/a", "small/b"] {
+        write(&format!("{url}/{key}"), b"v");
+    }
+    (0..20).for_each(|key| _ = write(&format!("{url}/large/{key}"), &vec![7; 1_000_000]));
+    assert_eq!(v2("PUT", "expiring", "value=v&ttl=2").status, 201);
+    fill(&mut cluster, 0);
+    let is_rejected = || put(&format!("{url}/new"), b"v").status == 507;
+    assert!(is_rejected());
+
+    assert_eq!(v2("DELETE", "one", "").status, 200);
+    assert_eq!(v2("DELETE", "compared?prevValue=other", "").status, 412);
+    assert_eq!(v2("DELETE", "compared?prevValue=v", "").status, 200);
+    assert_eq!(v2("DELETE", "small?recursive=true", "").status, 200);
+    wait_until("the key expires", || get(&format!("{url}/expiring")).status == 404);
+    assert!(is_rejected());
+
+    wait_until("the large keys are deleted", || {
+        [200, 404].contains(&v2("DELETE", "large?recursive=true", "").status)
+    });
+    wait_until("writes resume", || put(&format!("{url}/new"), b"v").status == 204);
+}
+
+fn a_file_system_without_a_size_takes_private_files(protocol: Protocol) {
+    let mut cluster = on_small_disks(protocol, 1, "0");
+    write(&format!("{}/key", cluster.url(0)), b"v");
+    let mut paths = vec![ballast(&mut cluster, 0).with_file_name("p1")];
+    assert!(paths[0].join("store/manifest").exists());
+    while let Some(path) = paths.pop() {
+        // A temporary file may be gone.
+        let Ok(metadata) = path.metadata() else { continue };
+        assert_eq!(
+            metadata.mode() & 0o777,
+            if metadata.is_dir() { 0o700 } else { 0o600 },
+            "{path:?}"
+        );
+        paths.extend(fs::read_dir(path).into_iter().flatten().map(|entry| entry.unwrap().path()));
+    }
 }
 
 fn a_disk_that_hangs_holds_nobody_else_up(protocol: Protocol) {

@@ -129,7 +129,7 @@ impl<R: Registers> Acceptor<R> {
     pub fn serve(&mut self, call: &Call) -> Result<Served, R::Error> {
         let reply = match self.check(call) {
             Some(refusal) => refusal,
-            None if call.request.needs_space() && self.registers.is_full() => Reply::Full,
+            None if !self.has_space_for(&call.request)? => Reply::Full,
             None => match &call.request {
                 Request::Register(key, request) => {
                     if self.membership.note_counter(request) {
@@ -161,6 +161,24 @@ impl<R: Registers> Acceptor<R> {
             },
         };
         Ok(Served { reply, is_alarm: false })
+    }
+
+    /// A full acceptor still takes the steps of a delete. A prepare does not say what follows it,
+    /// and a delete whose condition fails writes the record back unchanged.
+    fn has_space_for(&mut self, request: &Request) -> Result<bool, R::Error> {
+        if !request.needs_space() || !self.registers.is_full() {
+            return Ok(true);
+        }
+        let Request::Register(key, request) = request else { return Ok(false) };
+        let adds_no_data = |register: &Register| match request {
+            RegisterRequest::Prepare { .. } => !register.is_new(),
+            RegisterRequest::Accept { value, .. } => {
+                !value.record.is_live() || value.record == register.value.record
+            }
+            RegisterRequest::Read | RegisterRequest::Remove { .. } => true,
+        };
+        Ok(self.registers.has_space_for_deletes()
+            && self.registers.update(key, |register| (None, adds_no_data(register)))?)
     }
 
     fn observe(&mut self, request: &Observe) -> Result<Observed, R::Error> {

@@ -172,8 +172,8 @@ impl Request {
         }
     }
 
-    /// Whether an acceptor that is full refuses it. The rest changes nothing, or is rare
-    /// and small.
+    /// Whether an acceptor that is full refuses it, unless it is part of a delete. The rest
+    /// changes nothing, or is rare and small.
     pub fn needs_space(&self) -> bool {
         match self {
             Request::Register(key, request) => {

@@ -51,6 +51,11 @@ pub trait Registers {
 
     /// Whether there is hardly any space left.
     fn is_full(&self) -> bool;
+
+    /// Whether keys can be deleted, which may use space that is reserved for it.
+    fn has_space_for_deletes(&self) -> bool {
+        !self.is_full()
+    }
 }
 
 /// Registers in memory.

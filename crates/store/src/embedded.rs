@@ -319,6 +319,10 @@ impl Registers for DiskRegisters {
     fn is_full(&self) -> bool {
         self.disk.is_full()
     }
+
+    fn has_space_for_deletes(&self) -> bool {
+        self.disk.has_space_for_deletes(self.writes.size_bytes() as u64)
+    }
 }
 
 impl AcceptorStore for EmbeddedStore {

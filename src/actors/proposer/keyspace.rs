@@ -136,6 +136,10 @@ impl ProposerKeyspace {
         let key = key_of(&write)?;
         let mut highest_index = None;
         let result = match self.delete_below(&write, &admission, &mut highest_index).await {
+            // Acceptors with a full disk delete only keys that exist.
+            Ok(()) if highest_index.is_some() && self.is_absent(&key, &admission).await => {
+                Err(Error::new(ErrorCode::KeyNotFound, key.as_str(), 0).into())
+            }
             Ok(()) => self.acceptors.shards().write(&write, &admission).await,
             Err(failure) => Err(failure),
         };
@@ -150,6 +154,11 @@ impl ProposerKeyspace {
                 Ok(Indexed::new(Event::new(Action::Delete, node.clone(), Some(node)), index, None))
             }
         }
+    }
+
+    async fn is_absent(&self, key: &Key, admission: &Admission) -> bool {
+        let read = self.acceptors.shards().get(key.clone(), Some(admission)).await;
+        read.is_ok_and(|read| read.value.value.is_none())
     }
 
     /// Sets `highest_index` as soon as any key may have been deleted.

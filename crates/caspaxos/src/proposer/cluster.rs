@@ -63,8 +63,6 @@ impl Proposer {
         let full = &mut self.context.full;
         match reply {
             Reply::Full if !full.contains(from) => full.push(from.clone()),
-            // It has space again.
-            Reply::Prepared { .. } | Reply::Accepted => full.retain(|id| id != from),
             Reply::Conflict { seen } => self.context.pass(seen.counter),
             Reply::Fenced(fence) if is_member => return self.follow(fence),
             // It may be left over from an earlier cluster of this name.
@@ -76,6 +74,7 @@ impl Proposer {
             }
             Reply::Unconfirmed(claim) => self.make_sure_of(from, claim.clone(), false),
             Reply::Marked(store_version) => {
+                // It has space again. Other writes do not show that: a full one takes deletes.
                 full.retain(|id| id != from);
                 self.make_sure_of(from, (*store_version).into(), true);
             }

@@ -76,6 +76,7 @@ impl Replica {
         }
         if !matches!(&command, Command::Submit(_, submission) if submission.is_read())
             && let Some(full) = self.who_is_full()
+            && !self.may_use_reserve(&command)
         {
             let why = format!("no space is left on the disk of {full}");
             return Ok(Err(Refusal::Full(why)));
@@ -102,7 +103,7 @@ impl Replica {
     }
 
     /// The replicas without space for entries, if the others are no quorum. No leader takes
-    /// commands then.
+    /// commands then, except deletes.
     pub(crate) fn full_quorum(&self) -> Option<BTreeSet<ReplicaId>> {
         let mut full = self.quorum.reachability.full(Instant::now());
         if self.state.is_disk_full() {

@@ -9,6 +9,7 @@ pub mod leader;
 pub mod leadership;
 pub mod raising;
 pub mod receiving;
+pub mod reserve;
 pub mod serve;
 pub mod timing;
 pub mod v3;

@@ -11,7 +11,6 @@ use tokio::time::{Instant, sleep};
 use super::writes::Written;
 use crate::machine::command::{Command, Output};
 use crate::message::{Announcement, Call, Lane, Message, Reply};
-use crate::planted::{Bug, is_planted};
 use crate::replica::Replica;
 use crate::support::lock::lock;
 use crate::transport::peers::RpcError;
@@ -110,17 +109,12 @@ impl Replica {
         self.write(command, deadline).await
     }
 
-    /// Whether a replica whose disk is full takes a call. A new leader serves reads only after
-    /// it has committed what its predecessors left (§8). If no quorum has space, full disks
-    /// take these entries from their reserve. They are few, since no leader appends commands
-    /// then. Of the marks that others make each second it takes few notes: they would use
-    /// the reserve up.
+    /// Whether a replica whose disk is full takes a call. Of the marks that others make each
+    /// second it takes few notes: they would use the reserve up.
     fn has_space_for(&self, from: ReplicaId, call: &Call) -> bool {
         match call {
             Call::Append(rpc) if rpc.entries.iter().any(holds_commands) => {
-                self.full_quorum().is_some()
-                    && self.state.has_space_for(0)
-                    && !is_planted(self.settings.bug, Bug::FullDisksEndReads)
+                self.reserve_takes(&rpc.entries)
             }
             Call::Announce(Announcement { generation, .. }) => {
                 let generations = &lock(&self.log).generations;

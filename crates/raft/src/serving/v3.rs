@@ -64,6 +64,7 @@ impl Replica {
             let (status, began) = (self.state.v3_status(), Instant::now());
             // Removals take space before they free any.
             let is_due = status.reclaimed < status.compacted
+                && self.state.disk().has_space_for_deletes(0)
                 && (!self.state.is_disk_full() || self.state.has_space_for(0));
             let has_worked = is_due && self.jobs.run(Job::Reclaim).await.unwrap_or(false);
             let pause = if has_worked { began.elapsed() } else { RECLAIM_INTERVAL };

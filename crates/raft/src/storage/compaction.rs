@@ -20,6 +20,11 @@ use crate::settings::Settings;
 use crate::support::lock::lock;
 use identity::ReplicaId;
 
+/// The limits on a full disk, where the log must not hold on to deleted values. What is kept is
+/// what a member that filled up earlier can still take from its reserve.
+const FULL_SNAPSHOT_BYTES: u64 = 1 << 20;
+const FULL_KEEP_BYTES: u64 = disk::RESERVE_BYTES / 2;
+
 /// What is kept of a log.
 pub struct Retention {
     log: SharedLog,
@@ -70,13 +75,19 @@ impl Retention {
     /// Whether a snapshot up to `applied` would cover enough bytes that the newest one
     /// does not.
     pub fn is_snapshot_due(&self, applied: Option<u64>) -> bool {
-        lock(&self.log).sizes.between(self.newest(), applied) > self.snapshot_bytes
+        lock(&self.log).sizes.between(self.newest(), applied)
+            > self.limit(self.snapshot_bytes, FULL_SNAPSHOT_BYTES)
+    }
+
+    fn limit(&self, configured: u64, when_full: u64) -> u64 {
+        if self.state.is_disk_full() { configured.min(when_full) } else { configured }
     }
 
     /// The last entry that goes, if there is one that is still there.
     pub fn purge_upto(&self) -> Option<u64> {
         let newest = self.newest()?;
-        let last_beyond = lock(&self.log).sizes.last_beyond(newest, self.keep_bytes);
+        let keep_bytes = self.limit(self.keep_bytes, FULL_KEEP_BYTES);
+        let last_beyond = lock(&self.log).sizes.last_beyond(newest, keep_bytes);
         let upto = newest.checked_sub(self.keep_entries).max(last_beyond)?;
         let sent: Vec<u64> = lock(&self.sent).values().copied().collect();
         let needed = sent.into_iter().filter(|index| !self.is_snapshot_better(Some(*index)));
