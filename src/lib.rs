@@ -8,6 +8,7 @@
 //! |---|---|---|
 //! | [`kv`] | commands, records, `apply` | how a record is replicated |
 //! | [`tree`] | etcd v2's directories, TTLs and expiry | how nodes are stored, clocks |
+//! | [`mvcc`] | etcd v3's revisions, transactions, leases and watches | how rows are stored, clocks |
 //! | [`identity`] | which cluster this is, which store is an old copy | how the others are asked |
 //! | [`caspaxos`] | ballots, the acceptor step, the proposer | clocks, sockets, disks |
 //! | [`files`] | how an operator's file is locked and replaced | its contents |

@@ -30,6 +30,11 @@ const INLINE_BYTES: usize = 32 << 10;
 /// A read that handles more than this also waits for its turn among the listings.
 const LARGE_BYTES: usize = 2 << 20;
 
+/// A write may be, or wait behind, a deletion of all keys. Its timeout grows with their number,
+/// up to etcd's 7 s.
+const TIME_PER_KEY: Duration = Duration::from_micros(4);
+const MAX_TIMED_KEYS: u64 = 1_000_000;
+
 /// Bounds the work in flight.
 pub(super) trait Limits: Send + Sync + 'static {
     /// Admits a request of this size, and returns how long it may wait for a quorum.
@@ -117,6 +122,7 @@ impl V3 {
         let is_light = !proposal.may_grow() && proposal.size_bytes() < INLINE_BYTES;
         let bytes = if is_light { 0 } else { proposal.size_bytes() };
         let (permit, timeout) = self.0.limits.admit_request(bytes).map_err(v3_error)?;
+        let timeout = timeout + TIME_PER_KEY * self.status().keys.min(MAX_TIMED_KEYS) as u32;
         let replica = self.replica().clone();
         let task = spawn_local(async move {
             let result = replica.propose_v3(proposal, Instant::now() + timeout).await;

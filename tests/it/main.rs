@@ -51,3 +51,4 @@ mod two_clusters;
 mod upgrade;
 mod v3_commands;
 mod v3_faults;
+mod v3_store;

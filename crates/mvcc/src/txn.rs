@@ -11,7 +11,12 @@ use crate::index::live_before;
 use crate::key_range::Span;
 use crate::query::{Query, SCAN_BYTES, check_revision};
 use crate::rows::{Position, Version};
-use crate::validation::requests;
+use crate::validation::{requests, require};
+
+/// The most that the comparisons of one transaction examine: they occupy every replica's writer.
+const MAX_COMPARED_BYTES: usize = if cfg!(test) { 4 << 20 } else { 256 << 20 };
+/// What a live key counts towards that, besides a compared value.
+const COMPARED_KEY_BYTES: usize = 32;
 
 /// The path through a transaction. As in etcd, nested comparisons also see the state before it.
 #[derive(Default)]
@@ -20,6 +25,7 @@ pub struct Plan<'a> {
     pub branches: SmallVec<[bool; 16]>,
     /// The ranges, puts and deletions on the path, in order.
     pub operations: SmallVec<[&'a Request; 4]>,
+    compared_bytes: usize,
 }
 
 impl<'a> Plan<'a> {
@@ -32,7 +38,7 @@ impl<'a> Plan<'a> {
     fn add(&mut self, txn: &'a TxnRequest, query: &mut Query, at: Position) -> Result<(), Error> {
         let mut succeeded = true;
         for compare in &txn.compare {
-            succeeded = succeeded && holds(compare, query, at)?;
+            succeeded = succeeded && self.holds(compare, query, at)?;
         }
         self.branches.push(succeeded);
         for request in branch(txn, succeeded) {
@@ -42,6 +48,34 @@ impl<'a> Plan<'a> {
             }
         }
         Ok(())
+    }
+
+    /// Whether a comparison holds for all of its keys. An empty range counts as one absent key.
+    fn holds(
+        &mut self,
+        compare: &Compare,
+        query: &mut Query,
+        before: Position,
+    ) -> Result<bool, Error> {
+        let mut scan = query.index.scan(Span::new(&compare.key, &compare.range_end));
+        let (mut chunk, mut is_empty) = (Vec::new(), true);
+        while let Some(scanned) = scan.visit_chunk(|key, versions| {
+            chunk.extend(live_before(versions, before).map(|version| (key.clone(), version)));
+        }) {
+            query.charge(scanned * SCAN_BYTES)?;
+            for (key, version) in chunk.drain(..) {
+                is_empty = false;
+                self.compared_bytes += COMPARED_KEY_BYTES;
+                if compare.target() == CompareTarget::Value {
+                    self.compared_bytes += version.attributes.value_bytes;
+                }
+                require(self.compared_bytes <= MAX_COMPARED_BYTES, Error::RequestTooLarge)?;
+                if !holds_for(compare, query, &key, version)? {
+                    return Ok(false);
+                }
+            }
+        }
+        Ok(!is_empty || holds_for(compare, query, &compare.key, Version::default())?)
     }
 
     /// Rejects ranges at revisions that cannot be read.
@@ -57,24 +91,6 @@ impl<'a> Plan<'a> {
 
 pub fn branch(txn: &TxnRequest, succeeded: bool) -> impl Iterator<Item = &Request> {
     requests(if succeeded { &txn.success } else { &txn.failure })
-}
-
-/// Whether a comparison holds for all of its keys. An empty range counts as one absent key.
-fn holds(compare: &Compare, query: &mut Query, before: Position) -> Result<bool, Error> {
-    let mut scan = query.index.scan(Span::new(&compare.key, &compare.range_end));
-    let (mut chunk, mut is_empty) = (Vec::new(), true);
-    while let Some(scanned) = scan.visit_chunk(|key, versions| {
-        chunk.extend(live_before(versions, before).map(|version| (key.clone(), version)));
-    }) {
-        query.charge(scanned * SCAN_BYTES)?;
-        for (key, version) in chunk.drain(..) {
-            is_empty = false;
-            if !holds_for(compare, query, &key, version)? {
-                return Ok(false);
-            }
-        }
-    }
-    Ok(!is_empty || holds_for(compare, query, &compare.key, Version::default())?)
 }
 
 fn holds_for(

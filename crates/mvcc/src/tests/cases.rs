@@ -1,7 +1,7 @@
 //! Errors, limits, leases, imports and the stored format.
 
-use etcd_proto::KeyValue;
 use etcd_proto::request_op::Request::{RequestDeleteRange, RequestPut, RequestRange, RequestTxn};
+use etcd_proto::{Compare, KeyValue};
 
 use super::*;
 use crate::{CountDown, Import, KeyRange, Lease, MAX_REQUEST_BYTES, over_budget};
@@ -17,6 +17,8 @@ fn rejections_follow_etcd_and_change_nothing() {
     let of = |requests: &[Request]| Command::Txn(txn(requests.to_vec()));
     let (write, read) = (|| RequestPut(put("k", "v")), |revision| RequestRange(all(revision)));
     let nest = |request| RequestTxn(txn([request]));
+    let is_not_empty = Compare { key: "a".into(), target: 3, result: 3, ..Compare::default() };
+    let costly = TxnRequest { compare: vec![is_not_empty; 3], ..txn([write()]) };
     for (command, error) in [
         (Command::Put(put("", "v")), Error::EmptyKey),
         (Command::Put(PutRequest { value: "v".into(), ..keep("a", 0) }), Error::ValueProvided),
@@ -32,6 +34,7 @@ fn rejections_follow_etcd_and_change_nothing() {
         (of(&[RequestTxn(txn(vec![read(0); 128]))]), Error::TooManyOps),
         (of(&[(0..32).fold(write(), |it, _| nest(it))]), Error::TooManyOps),
         (of(&keys.map(|key| RequestPut(keep(key, 0)))), Error::RequestTooLarge),
+        (Command::Txn(costly), Error::RequestTooLarge),
         (Command::Compact(3), Error::Compacted),
         (Command::Compact(i64::MAX), Error::FutureRevision),
         (grant(1), Error::LeaseExists),
