@@ -39,12 +39,12 @@ impl Loader {
         hold: Option<NonZeroU32>,
     ) -> Loader {
         let nodes = target.endpoints.iter().map(|it| Operator::new(it.url()).with_pin(&target.pin));
-        let replace = merge != Some(Merge::Keep);
+        let keep = merge == Some(Merge::Keep);
         let hold = hold.map(|backup| format!("&backup={backup}")).unwrap_or_default();
         Loader {
             nodes: nodes.collect(),
             is_identified: false,
-            route: format!("/v2/admin/restore/keys?replace={replace}{hold}"),
+            route: format!("/v2/admin/restore/keys?keep={keep}{hold}"),
             merge,
             batch: Batch::default(),
             progress: Progress::new(keys),

@@ -16,8 +16,8 @@ use crate::kv::{Consistency, Refusal};
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Options {
-    /// Whether existing keys are overwritten.
-    replace: bool,
+    /// Whether existing keys are left alone.
+    keep: bool,
     /// The restore that holds clients off, if there is one.
     backup: Option<NonZeroU32>,
 }
@@ -42,7 +42,7 @@ pub async fn batch(
     let options = options.map_err(|error| ApiError::Malformed(error.to_string()))?;
     let mut work = Work::default();
     for entry in Batch::parse(&lines).map_err(ApiError::Malformed)?.into_entries() {
-        work.add(entry, options.replace);
+        work.add(entry, !options.keep);
     }
     state.require_keyspace().await?;
     if state.protocol == Protocol::Caspaxos && (work.v3.is_some() || !work.directories.is_empty()) {

@@ -22,7 +22,7 @@ fn post(cluster: &Cluster, path: &str, body: &str) -> u16 {
 /// Does what `gryadkactl restore` does until it is killed after its first batch.
 fn begin(cluster: &Cluster, backup: u32) {
     assert_eq!(post(cluster, "", &format!("{{\"begin\":{backup}}}")), 204);
-    assert_eq!(post(cluster, &format!("/keys?replace=true&backup={backup}"), FIRST), 200);
+    assert_eq!(post(cluster, &format!("/keys?keep=false&backup={backup}"), FIRST), 200);
 }
 
 fn assert_held(url: &str) {
@@ -68,14 +68,14 @@ fn clients_wait_for_a_restore(protocol: Protocol) {
         assert_eq!(get(&format!("{url}/lock")).text(), "saved");
     }
     assert_eq!(post(&cluster, "", r#"{"begin":7}"#), 409, "it is not empty");
-    assert_eq!(post(&cluster, "/keys?replace=true", &FIRST.repeat(1025)), 400);
+    assert_eq!(post(&cluster, "/keys?keep=false", &FIRST.repeat(1025)), 400);
     let reserved = r#"{"key":"\u0000configuration","value":""}"#;
     assert!(exits(&cluster, "restore --lines - --merge replace", reserved, 1).contains("reserved"));
 
     run(&cluster, "del / --recursive --yes");
     begin(&cluster, 7);
     assert!(run(&cluster, "abort-restore").contains("is aborted"));
-    assert_eq!(post(&cluster, "/keys?replace=true&backup=7", SECOND), 409);
+    assert_eq!(post(&cluster, "/keys?keep=false&backup=7", SECOND), 409);
     assert_eq!(run(&cluster, "ls"), "a\n");
 }
 
