@@ -38,7 +38,7 @@ struct Timer {
 }
 
 impl Lessor {
-    /// The pause between rounds.
+    /// The shortest pause between rounds.
     pub const ROUND_INTERVAL: Duration = Duration::from_millis(50);
 
     /// After an outage nothing expires for `grace`, because clients were unable to renew.

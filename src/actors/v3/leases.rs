@@ -12,6 +12,8 @@ use crate::raft::{Clock, Replica, ReplicaId};
 
 /// How long clients have to renew after an outage. etcd's Go client retries every 500 ms.
 const GRACE: Duration = Duration::from_secs(2);
+/// The pause after a round with nothing to do. New leases do not wake the task.
+const IDLE_INTERVAL: Duration = Duration::from_millis(250);
 const ROUND_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// A handle on the lessor, for any thread.
@@ -40,12 +42,13 @@ impl Leases {
     pub async fn expire(self, replica: Replica, id: ReplicaId) {
         let mut has_failed = false;
         loop {
-            sleep(Lessor::ROUND_INTERVAL).await;
             let leads = !has_failed && replica.leader() == Some(id);
             let Ok(due) = self.0.send(Round { leads }).await else { return };
+            let pause = if due.is_empty() { IDLE_INTERVAL } else { Lessor::ROUND_INTERVAL };
             let deadline = Instant::now() + ROUND_TIMEOUT;
             let propose = async |due| replica.execute_v3(&Command::CountDown(due), deadline).await;
             has_failed = join_all(due.into_iter().map(propose)).await.iter().any(Result::is_err);
+            sleep(pause).await;
         }
     }
 }

@@ -10,6 +10,9 @@ use crate::config::Role;
 use crate::grpc::call::{Call, Messages};
 use crate::grpc::codec::{Output, Response};
 
+/// A revision with more events is copied into its response off the event loop.
+const MAX_INLINE_EVENTS: usize = 8192;
+
 pub async fn watch(
     call: Call,
     requests: Messages<WatchRequest>,
@@ -79,6 +82,6 @@ impl Response for Encoded {
     }
 
     fn is_encoded(&self) -> bool {
-        true
+        self.0.events.len() <= MAX_INLINE_EVENTS
     }
 }

@@ -7,8 +7,8 @@
 //! be linearizable and the invariants must hold; once the faults end all
 //! members must come to hold the same. Bugs that are planted must be found.
 //!
-//! A quarter of the seeds have a second period of faults, in which clients use locks, TTLs and
-//! directories on clocks that drift. Every fifth seed uses etcd v3 instead, and also pauses replicas.
+//! A fifth of the seeds have a second period of faults, in which clients use locks, TTLs and
+//! directories on clocks that drift. Another fifth uses etcd v3, and also pauses replicas.
 //!
 //! ```text
 //! cargo test -p sim raft::                                     # 64 seeds

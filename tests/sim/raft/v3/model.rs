@@ -167,7 +167,8 @@ impl Model {
     /// A replica must have the model's revision and leases for its applied index.
     pub fn check_state(&self, state: &State) -> Result<(), String> {
         let Some(index) = state.summary().applied.index() else { return Ok(()) };
-        let (status, expected) = (state.v3_status(), self.applied[&index]);
+        let expected = *self.applied.get(&index).ok_or("the model did not apply an entry")?;
+        let status = state.v3_status();
         match (status.revision, status.leases) {
             found if found == expected => Ok(()),
             (revision, _) if revision < expected.0 => {
