@@ -2,6 +2,8 @@
 
 use std::process::{Command, Output};
 
+use serde_json::{Value, json};
+
 use crate::support::campaign::rounds;
 use crate::support::{Cluster, Protocol, get, program, put, request, wait_until, write, wrk};
 
@@ -114,6 +116,56 @@ fn indices_never_go_back(protocol: Protocol) {
         let response = request("POST", &url, Some(("application/json", body.as_bytes()))).unwrap();
         assert_eq!(response.status, status, "{body}");
     }
+}
+
+/// Calls the v3 gateway until the outcome is known.
+fn call_v3(cluster: &Cluster, node: usize, method: &str, body: Value) -> Value {
+    let (url, body) = (format!("{}/v3/{method}", cluster.url(node)), body.to_string());
+    let mut result = Value::Null;
+    wait_until(method, || {
+        let response = request("POST", &url, Some(("application/json", body.as_bytes()))).unwrap();
+        result = response.json();
+        response.status < 500
+    });
+    result
+}
+
+#[test]
+fn v3_data_survives_and_revisions_never_go_back() {
+    let revision = |response: &Value| -> u64 {
+        response["header"]["revision"].as_str().expect("a header").parse().unwrap()
+    };
+    // Any four letters are base64.
+    let put = |cluster: &Cluster, node, key| {
+        revision(&call_v3(
+            cluster,
+            node,
+            "kv/put",
+            json!({ "key": key, "value": "data", "lease": 7 }),
+        ))
+    };
+    let mut cluster = Cluster::start(Protocol::Raft, 3);
+    call_v3(&cluster, 0, "lease/grant", json!({ "ID": 7, "TTL": 3600 }));
+    put(&cluster, 0, "kept");
+    let before = call_v3(&cluster, 0, "kv/range", json!({ "key": "kept" }));
+    cluster.stop(0);
+    let lost = (0..5).map(|_| put(&cluster, 1, "lost")).max().unwrap();
+    (1..3).for_each(|node| cluster.kill(node));
+    assert!(recover(&cluster, &["--yes-i-lose"]).status.success());
+    cluster.launch(0);
+    wait_until("it listens", || cluster.ask(0, "/version").is_some());
+
+    // Not even the first local read may show an old revision.
+    let after = call_v3(&cluster, 0, "kv/range", json!({ "key": "kept", "serializable": true }));
+    assert!(revision(&after) > lost, "{after}");
+    assert_eq!((&after["kvs"], &after["kvs"][0]["value"]), (&before["kvs"], &json!("data")));
+    // Clients that cached a lost revision must list again.
+    let stale = call_v3(&cluster, 0, "kv/range", json!({ "key": "lost", "revision": lost }));
+    assert!(stale.to_string().contains("compacted"), "{stale}");
+    assert!(put(&cluster, 0, "next") > revision(&after));
+    call_v3(&cluster, 0, "lease/revoke", json!({ "ID": 7 }));
+    let revoked = call_v3(&cluster, 0, "kv/range", json!({ "key": "kept" }));
+    assert!(revision(&revoked) > lost && revoked["kvs"].is_null(), "{revoked}");
 }
 
 #[test]

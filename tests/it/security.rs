@@ -1,5 +1,9 @@
 //! Certificates and users, with real nodes, curl, and the tools of an operator.
 
+mod files_and_text;
+mod recovery;
+mod rotation;
+
 use std::io::{Read, Write};
 use std::net::{Shutdown, TcpStream};
 use std::path::Path;
@@ -93,6 +97,30 @@ fn operate(directory: &Path, arguments: &str, environment: &[(&str, &str)]) -> S
     let output = run(directory, &mut command);
     assert!(output.status.success(), "{arguments}: {output:?}");
     text(&output)
+}
+
+/// The error message of a command line that must fail.
+fn failure(directory: &Path, line: &str) -> String {
+    let (name, arguments) = line.split_once(' ').unwrap();
+    let output = run(directory, Command::new(program(name)).args(arguments.split_whitespace()));
+    assert!(matches!(output.status.code(), Some(1 | 2)), "{line}: {output:?}");
+    String::from_utf8(output.stderr).unwrap()
+}
+
+/// Nodes with certificates, not yet started.
+fn with_certificates(protocol: Protocol, count: usize) -> Cluster {
+    let address = own_address();
+    let mut file = file_at(&address, protocol, count);
+    file["tls"] = json!({ "directory": "certs" });
+    let cluster = Cluster::prepare(protocol, &file, address);
+    operate(cluster.dir.path(), "certs cluster.json", &[]);
+    cluster
+}
+
+/// Waits until a write of `value` to the key `k` succeeds over TLS.
+fn write_secure(directory: &Path, url: &str, value: &str) {
+    let put = format!("--cacert certs/ca.pem --request PUT --data {value}");
+    wait_until("the key is written", || curl(directory, &put, &format!("{url}/k")).0 == "204");
 }
 
 /// The status that curl gets, 000 for none, and the body.
