@@ -29,6 +29,7 @@ use super::identity::IdentityCache;
 use super::method::Shape;
 use super::requests;
 use super::server::{Metadata, Reply, Server};
+use super::socket::Socket;
 use super::unsent::{SMALL_BYTES, Unsent};
 use crate::http::{Connection, SEND_TIMEOUT, Stream};
 use crate::tls::Caller;
@@ -56,6 +57,7 @@ pub async fn serve(
     let (identities, unsent, calls) = Default::default();
     let client = Rc::new(Client { server, connection, certificate, identities, unsent, calls });
     let service = service_fn(|request| Box::pin(respond(InFlight::begin(&client), request)));
+    let socket = Socket::new(stream);
     let mut serving = pin!(
         Builder::new(EventLoop)
             .auto_date_header(false)
@@ -65,11 +67,11 @@ pub async fn serve(
             .initial_stream_window_size(STREAM_WINDOW_BYTES)
             .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
             .max_send_buf_size(SEND_BUFFER_BYTES)
-            .serve_connection(TokioIo::new(stream), service)
+            .serve_connection(TokioIo::new(socket.clone()), service)
     );
     tokio::select! {
         biased;
-        result = &mut serving => {
+        result = socket.drive(&mut serving) => {
             return result.unwrap_or_else(|error| log::debug!("a gRPC connection failed: {error}"));
         }
         () = client.server.stopping.cancelled() => {}
@@ -78,7 +80,7 @@ pub async fn serve(
         () = sleep(REJECT_TIME), if client.connection.check().is_err() => {}
     }
     serving.as_mut().graceful_shutdown();
-    let _ = timeout(CLOSE_TIMEOUT, serving).await;
+    let _ = timeout(CLOSE_TIMEOUT, socket.drive(serving)).await;
 }
 
 /// Runs each call as a task of the node's event loop.

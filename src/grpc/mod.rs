@@ -9,6 +9,7 @@
 //! | file | job |
 //! |---|---|
 //! | `http2`, `requests`, `gateway` | the two transports |
+//! | `socket`, `authority` | the bytes below HTTP/2 |
 //! | `server` | admits a call, runs its handler and encodes the result |
 //! | `methods`, `method` | the table of methods, and the shape of a row |
 //! | `services` | the handlers, which know nothing of transports |
@@ -18,6 +19,7 @@
 //! | `metrics` | counts calls by method and outcome |
 //! | `error` | maps errors shared with the HTTP APIs to gRPC codes |
 
+mod authority;
 mod call;
 mod codec;
 mod error;
@@ -31,6 +33,7 @@ mod metrics;
 mod requests;
 mod server;
 mod services;
+mod socket;
 mod unsent;
 
 pub(crate) use server::Server;

@@ -49,6 +49,11 @@ fn as_old_peer(kind: &str) -> Option<Answer> {
     Some(request("POST", &url, Some((BATCH_CONTENT_TYPE, &body))).unwrap())
 }
 
+fn put_v3(url: &str) -> Answer {
+    let body = ("application/json", &br#"{"key":"aw=="}"#[..]);
+    request("POST", &format!("{url}/v3/kv/put"), Some(body)).unwrap()
+}
+
 fn is_raised_only_by_finish(kind: &str) {
     for release in [OLDEST, "f643916"] {
         let mut fixture = Fixture::unpack(&releases().join(release), kind);
@@ -65,6 +70,7 @@ fn is_raised_only_by_finish(kind: &str) {
             .unwrap();
         assert!(fixture.run(RESTORE, 3).contains("gryadkactl upgrade finish"));
         assert!(as_old_peer(kind).is_none_or(|response| response.status == 200));
+        assert!(kind != "raft" || put_v3(&url).text().contains("gryadkactl upgrade finish"));
         assert!(!is_stamped(&mut fixture, kind), "{release}");
 
         for _ in 0..2 {
@@ -75,6 +81,7 @@ fn is_raised_only_by_finish(kind: &str) {
         assert!(as_old_peer(kind).is_none_or(|it| it.text().contains("upgrade the sending node")));
         assert_eq!(index("GET", &url, "before", ""), before);
         assert!(index("PUT", &url, "after", "?value=1") > 1_000_000_007);
+        assert!(kind != "raft" || put_v3(&url).status == 200);
     }
 }
 
