@@ -90,7 +90,7 @@ impl Frames {
                 // A field from the table.
                 0x80.. => Some(Part::Field),
                 // A name from the table and a literal value.
-                0x41..0x7f => Some(Part::Length),
+                0x41..=0x7e => Some(Part::Length),
                 _ => None,
             },
             Part::LongIndex => (!continues).then_some(Part::Field),

@@ -213,7 +213,7 @@ mod tests {
 
     #[actix_web::test]
     async fn output_keeps_the_order_of_small_large_and_shared_pieces() {
-        let (mut output, mut expected) = (Output::default(), Vec::new());
+        let (mut output, mut expected) = (Output::default(), Vec::<u8>::new());
         for length in [1, SHARED_BYTES, 0, 2 * INLINE_BYTES, 3] {
             let message = KeyValue { value: vec![7; length].into(), ..Default::default() };
             expected.extend(&(message.encoded_len() as u64).to_be_bytes()[3..]);

@@ -2,6 +2,7 @@
 
 use std::io::{Read, Write};
 use std::net::TcpStream;
+use std::process::Command;
 use std::time::Duration;
 
 use ::client::v3::{Client, prefix_range};
@@ -9,7 +10,10 @@ use etcd_proto::{Code, Error, RangeRequest};
 use serde_json::{Value, json};
 
 use super::{ending, error, etcdctl, watch};
-use crate::support::{Answer, Cluster, FORM, Protocol, get, put, request_with, wait_until};
+use crate::support::{
+    Answer, Cluster, FORM, Protocol, file_at, get, own_address, program, put, request_with,
+    wait_until,
+};
 
 fn post(cluster: &Cluster, path: &str, headers: &[(&str, &str)], body: &str) -> Answer {
     let url = format!("{}{path}", cluster.url(0));
@@ -140,4 +144,33 @@ fn caspaxos_names_the_api_to_use_instead() {
     assert!(output.contains("Unimplemented") && output.contains("/v2/keys/"), "{output}");
     assert_eq!(post(&cluster, "/v3/kv/range", &[], "{}").status, 501);
     assert_eq!(get(&format!("{}/version", cluster.url(0))).json()["etcdcluster"], "2.3.0");
+}
+
+#[tokio::test]
+async fn watching_connections_are_capped_and_idle_ones_make_room() {
+    // Room for 32 ordinary connections and 64 watching ones.
+    let limited = || {
+        let mut node = Command::new("sh");
+        node.args(["-c", "ulimit -n 448 && exec \"$0\" \"$@\""]).arg(program("gryadka"));
+        node
+    };
+    let address = own_address();
+    let file = file_at(&address, Protocol::Raft, 1);
+    let cluster = Cluster::with_command(Protocol::Raft, &file, address, limited).started();
+    let (mut watches, mut idle) = (Vec::new(), Vec::new());
+    for number in 0..100 {
+        let client = Client::connect(&cluster.url(0)).await.unwrap();
+        match watch(&client, "k").await {
+            opened if number < 64 => watches.push(opened.unwrap()),
+            rejected => {
+                assert_eq!(error(rejected), Error::TooManyRequests);
+                idle.push(client);
+            }
+        }
+    }
+    idle.last().unwrap().put("k", "v").await.unwrap();
+    for watch in &mut watches {
+        assert_eq!(watch.next().await.unwrap().events.len(), 1);
+    }
+    assert!(idle[0].get("k").await.is_err());
 }
