@@ -24,6 +24,9 @@ pub const PHYSICAL_SECTOR: usize = 4096;
 /// The bytes of a frame before its body.
 pub const HEADER_BYTES: usize = 44;
 
+/// No real counter gets this far. Rejecting higher ones rules out overflow.
+pub const MAX_SEQUENCE: u64 = u64::MAX / 2;
+
 const MAGIC: &[u8; 4] = b"GLF1";
 
 /// What a frame tells of itself.
@@ -119,7 +122,10 @@ impl FirstSector {
         let u32_at = |at: usize| u32::from_le_bytes(sector[at..at + 4].try_into().expect("four"));
         let u64_at = |at: usize| u64::from_le_bytes(sector[at..at + 8].try_into().expect("eight"));
         let sum = u32_at(40);
-        if !sector.starts_with(MAGIC) || crc32c::crc32c(&sector[..40]) != sum {
+        if !sector.starts_with(MAGIC)
+            || crc32c::crc32c(&sector[..40]) != sum
+            || u64_at(16) > MAX_SEQUENCE
+        {
             return FirstSector::Damaged;
         }
         let header = Header {

@@ -22,7 +22,7 @@ use std::io;
 use std::ops::RangeInclusive;
 
 use crate::files::File;
-use crate::frame::{PHYSICAL_SECTOR, SECTOR};
+use crate::frame::{MAX_SEQUENCE, PHYSICAL_SECTOR, SECTOR};
 
 /// The name of its file.
 pub const FILE: &str = "manifest";
@@ -90,7 +90,7 @@ impl Manifest {
         let slot_bytes = bytes.len() / 2;
         let slot = |number: usize| {
             let slot = Manifest::read_slot(&bytes[number * slot_bytes..][..slot_bytes]);
-            let slot = slot.filter(|slot| slot.turn % 2 == number as u64);
+            let slot = slot.filter(|slot| slot.turn % 2 == number as u64 && slot.is_possible());
             slot.ok_or(((number * slot_bytes) as u64, "manifest checksum mismatch".into()))
         };
         match (slot(0), slot(1)) {
@@ -103,6 +103,13 @@ impl Manifest {
             (Ok(only), Err(_)) | (Err(_), Ok(only)) if only.is_upgraded => Ok((only, false)),
             (Err(flaw), _) | (_, Err(flaw)) => Err(flaw),
         }
+    }
+
+    fn is_possible(&self) -> bool {
+        (1..=self.last).contains(&self.first)
+            && self.turn <= MAX_SEQUENCE
+            && self.segment_bytes > 0
+            && self.segment_bytes.is_multiple_of(SECTOR as u32)
     }
 
     fn read_slot(slot: &[u8]) -> Option<Manifest> {

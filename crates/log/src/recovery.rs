@@ -224,7 +224,8 @@ impl Recovered {
                 return Err(damaged(size_bytes.min(segment_bytes.into()) as u32, why));
             }
             let indexed = match reading {
-                Reading::Quick => segment_index::read(directory, log_id, number),
+                Reading::Quick => segment_index::read(directory, log_id, number)
+                    .filter(|indexed| indexed.fits(segment_bytes)),
                 Reading::Full => None,
             };
             let (scan, sizes) = match &indexed {
@@ -280,6 +281,7 @@ impl Recovered {
         index: &mut Builder,
     ) -> Result<FrameLink, Error> {
         let why = match deletes::read(directory, self.manifest.log_id, number) {
+            Some(file) if file.has_puts() => "the file contains puts",
             Some(file) if before == Some(file.scan.before) => {
                 let sizes = file.replay(|change, place| index.push(change, place));
                 index.merge_all();

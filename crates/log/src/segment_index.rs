@@ -21,6 +21,7 @@ use std::collections::BTreeMap;
 use std::io;
 
 use crate::files::{Directory, File};
+use crate::frame::MAX_SEQUENCE;
 use crate::index::{Place, Put};
 use crate::record::Change;
 use crate::segment::{FrameLink, Scan};
@@ -196,6 +197,7 @@ pub fn parse(file: &dyn File, magic: &[u8; 4], log_id: u64, segment: u32) -> Opt
     file.read_at(&mut bytes, 0).ok()?;
     let is_whole = bytes.len() >= HEADER_BYTES
         && bytes[..4] == crc32c::crc32c(&bytes[4..]).to_le_bytes()
+        && link_at(&bytes, 36).sequence <= MAX_SEQUENCE
         && bytes[4..20] == [&magic[..], &log_id.to_le_bytes(), &segment.to_le_bytes()].concat();
     is_whole.then(|| {
         let (before, last, end) = (link_at(&bytes, 24), link_at(&bytes, 36), u32_at(&bytes, 20));
@@ -204,6 +206,17 @@ pub fn parse(file: &dyn File, magic: &[u8; 4], log_id: u64, segment: u32) -> Opt
 }
 
 impl Indexed {
+    /// Whether everything it lists lies within a segment of this size.
+    pub fn fits(&self, segment_bytes: u32) -> bool {
+        let ends = self.records().map(|(_, place)| place.offset.saturating_add(place.bytes));
+        ends.chain([self.scan.end]).all(|end| end <= segment_bytes)
+    }
+
+    /// Whether it lists values, which a deletes file must not.
+    pub fn has_puts(&self) -> bool {
+        self.records().any(|(change, _)| matches!(change, Change::Put { .. }))
+    }
+
     /// Visits the records in their order, and returns the sizes of the segment.
     pub fn replay(&self, mut visit: impl FnMut(&Change<'_>, Place)) -> Sizes {
         let mut delete_bytes = 0;

@@ -68,6 +68,18 @@ fn recovery() {
     check("recovery");
 }
 
+/// Random edits rarely hit a given field, such as a manifest's first segment.
+#[test]
+fn recovery_survives_extreme_header_fields() {
+    let mut target = targets::by_name("recovery").unwrap();
+    for sector in 0..24 {
+        for offset in (4..56).step_by(4) {
+            (target.run)(&[0, 6, sector, offset, 0xff]);
+            (target.run)(&[1, 7, sector, offset, 0xff]);
+        }
+    }
+}
+
 #[test]
 fn snapshots() {
     check("snapshots");

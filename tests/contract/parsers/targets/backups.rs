@@ -11,7 +11,10 @@ const SEED: &str = r#"{"backup":2,"cluster":"demo","clusterId":"1f","protocol":"
 {"key":"b","base64":"/9j/4A==","ttl":5,"lossy":true}
 {"keys":2,"checksum":""}
 {"key":"c","dir":true}
-{"keys":2,"checksum":"","complete":true,"logIndex":41}
+{"v3Revision":12}
+{"v3Lease":"694d7f2a1c0b3e05","ttl":60}
+{"v3Key":"/a","value":"1","createRevision":4,"modRevision":9,"version":2}
+{"keys":3,"checksum":"","complete":true,"logIndex":41}
 "#;
 
 pub fn target() -> Target {
@@ -33,7 +36,10 @@ fn run(input: &[u8]) -> bool {
 }
 
 fn read(mut reader: Reader<&[u8]>) -> Result<Vec<Item>, BackupError> {
-    std::iter::from_fn(|| reader.next_item().transpose()).collect()
+    // A v3 key is parsed and validated, but the public reader reports it as an error.
+    let is_v3 = |error: &BackupError| error.to_string().ends_with("`gryadkactl restore`");
+    let items = std::iter::from_fn(|| reader.next_item().transpose());
+    items.filter(|item| !item.as_ref().is_err_and(is_v3)).collect()
 }
 
 fn records(items: Vec<Item>) -> Vec<(Key, Record)> {

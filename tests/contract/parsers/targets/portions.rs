@@ -1,7 +1,7 @@
 //! HTTP connections, through [`Portions`] and the real HTTP server on a loopback socket.
 //!
 //! Sent as it is, the input must neither hang nor panic the server. Sent as the bodies of
-//! pipelined requests, it must arrive unchanged. Its first byte sets the size of the writes.
+//! valid requests, it must arrive unchanged. Its first byte sets the size of the writes.
 
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -15,7 +15,7 @@ use bytes::Bytes;
 use futures::FutureExt;
 use gryadka::http::{Activity, Portions, Stream};
 use socket2::SockRef;
-use tokio::io::AsyncWriteExt;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 
 use super::Target;
@@ -40,26 +40,30 @@ pub fn target() -> Target {
 async fn run(listener: &TcpListener, input: &[u8]) -> bool {
     let Some((&step, body)) = input.split_first() else { return false };
     let step = usize::from(step).pow(2) / 4 + 1;
-    assert_eq!(exchange(listener, &pipeline(body, step), step, false).await, [body; 3]);
-    !exchange(listener, body, step, true).await.is_empty()
+    let requests = requests(body, step);
+    assert_eq!(exchange(listener, &requests, step, false).await, [body; 3]);
+    // The server may end a pipeline early, with `Connection: close`.
+    let pipelined = exchange(listener, &[requests.concat()], step, false).await;
+    assert!((1..=3).contains(&pipelined.len()) && pipelined.iter().all(|found| found == body));
+    !exchange(listener, &[body.into()], step, true).await.is_empty()
 }
 
 /// Three requests with this body; the second is chunked.
-fn pipeline(body: &[u8], chunk_bytes: usize) -> Vec<u8> {
+fn requests(body: &[u8], chunk_bytes: usize) -> [Vec<u8>; 3] {
     let head = |fields: &str| format!("PUT / HTTP/1.1\r\nHost: x\r\n{fields}\r\n\r\n").into_bytes();
     let length = format!("Content-Length: {}", body.len());
-    let mut parts = vec![head(&length), body.into(), head("Transfer-Encoding: chunked")];
+    let mut parts = vec![head("Transfer-Encoding: chunked")];
     for chunk in body.chunks(chunk_bytes).chain([&b""[..]]) {
         parts.extend([format!("{:x}\r\n", chunk.len()).into(), chunk.into(), "\r\n".into()]);
     }
-    parts.extend([head(&format!("{length}\r\nConnection: close")), body.into()]);
-    parts.concat()
+    let sized = |fields: &str| [&head(fields), body].concat();
+    [sized(&length), parts.concat(), sized(&format!("{length}\r\nConnection: close"))]
 }
 
-/// Returns the request bodies that the server received.
+/// Awaits a response between messages. Returns the request bodies that the server received.
 async fn exchange(
     listener: &TcpListener,
-    bytes: &[u8],
+    messages: &[Vec<u8>],
     step: usize,
     shuts_down: bool,
 ) -> Vec<Bytes> {
@@ -71,9 +75,15 @@ async fn exchange(
         SockRef::from(socket).set_linger(Some(Duration::ZERO)).unwrap();
     }
     let send = async move {
-        for chunk in bytes.chunks(step) {
-            client.write_all(chunk).await?;
-            tokio::task::yield_now().await;
+        for (number, message) in messages.iter().enumerate() {
+            let mut response = Vec::new();
+            while number > 0 && !response.ends_with(b"\r\n\r\n") {
+                assert_ne!(client.read_buf(&mut response).await?, 0, "closed without a response");
+            }
+            for chunk in message.chunks(step) {
+                client.write_all(chunk).await?;
+                tokio::task::yield_now().await;
+            }
         }
         if shuts_down {
             client.shutdown().await?;

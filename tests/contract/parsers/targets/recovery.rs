@@ -1,10 +1,11 @@
-//! Log recovery. The input is a list of edits to the files of a real log.
+//! Log recovery. The input is a byte that selects the layout, then edits to a real log.
 //!
 //! Plain corruption is reported or harmless. With repaired checksums the content is arbitrary,
 //! but nothing panics. A rejected log is never modified.
 
 use std::collections::BTreeMap;
 
+use bytes::Bytes;
 use crc32c::crc32c;
 use durable_log::{Change, Durability, Log, SimulatedDirectory};
 
@@ -21,11 +22,15 @@ type Files = BTreeMap<String, Vec<u8>>;
 type Edit = [u8; 4];
 
 pub fn target() -> Target {
-    let files = original();
-    // It rewrites the first byte of the first sector in use.
-    let harmless = [4, 0, 0, files.values().next().unwrap()[0]];
-    let seeds = vec![harmless.to_vec(), harmless.repeat(3)];
-    Target { seeds, run: Box::new(move |input| run(&files, input.as_chunks().0)) }
+    let logs = [false, true].map(original);
+    // These edits copy a sector onto itself.
+    let seeds = [0, 1].map(|layout| vec![layout, 3, 0, 9, 0, 3, 7, 50, 7, 3, 20, 4, 20]).into();
+    let run = move |input: &[u8]| {
+        input
+            .split_first()
+            .is_some_and(|(layout, edits)| run(&logs[usize::from(layout % 2)], edits.as_chunks().0))
+    };
+    Target { seeds, run: Box::new(run) }
 }
 
 fn run(original: &Files, edits: &[Edit]) -> bool {
@@ -62,33 +67,49 @@ fn value(key: u8) -> Vec<u8> {
 }
 
 /// Several segments with index files and every kind of record, all marked as durable.
-fn original() -> Files {
+/// The upgraded layout also has references and deletes files.
+fn original(is_upgraded: bool) -> Files {
     let directory = SimulatedDirectory::default();
     let open = || Log::open(directory.clone(), SEGMENT_BYTES, 1).unwrap().0;
     let log = open();
-    for key in 0..KEYS {
-        let removals = [
-            Change::Remove { space: 1, key: b"a" },
-            Change::RemoveBefore { space: 1, key: b"b" },
-            Change::Drop { space: 1 },
-        ];
-        let changes = [
-            Change::Put { space: 1, key: b"a", value: b"removed" },
-            removals[usize::from(key) % removals.len()],
-            Change::Put { space: 0, key: &[key], value: &value(key) },
-        ];
-        log.commit(&changes, Durability::Now).unwrap();
+    let commit = |changes: &[Change<'_>], parts: &[Bytes]| {
+        log.commit_sharing(changes, parts, Durability::Now).unwrap();
         while log.tidy().unwrap() {}
+    };
+    if is_upgraded {
+        log.upgrade();
+        commit(&[], &[]);
+    }
+    let removals = [
+        Change::Remove { space: 1, key: b"a" },
+        Change::RemoveBefore { space: 1, key: b"b" },
+        Change::Drop { space: 1 },
+    ];
+    for (key, removal) in (0..KEYS).zip(removals.into_iter().cycle()) {
+        if is_upgraded && key == KEYS / 2 {
+            // Segments of garbage, which are cleaned before the older ones.
+            let garbage = Change::Put { space: 1, key: b"a", value: &[0; 3900] };
+            (0..6).for_each(|_| commit(&[garbage, removal], &[]));
+        }
+        if is_upgraded {
+            let shared = [Bytes::from(value(key))];
+            commit(&[Change::Put { space: 1, key: b"a", value: &shared[0] }], &shared);
+        }
+        commit(&[removal, Change::Put { space: 0, key: &[key], value: &value(key) }], &[]);
     }
     log.mark().unwrap();
     drop(log);
     // This brings the other manifest slot up to date.
     drop(open());
-    directory.files()
+    let files = directory.files();
+    let has = |suffix| files.keys().any(|name| name.ends_with(suffix));
+    assert!(has(".index") && has(".deletes") == is_upgraded, "{:?}", files.keys());
+    files
 }
 
 fn edited(original: &Files, edits: &[Edit]) -> Files {
-    let sectors = original.iter().flat_map(|(name, file)| {
+    // In reverse, so that the manifest and the end of the log have low numbers.
+    let sectors = original.iter().rev().flat_map(|(name, file)| {
         let used = file.chunks(SECTOR).enumerate().filter(|(_, sector)| **sector != [0; SECTOR]);
         used.map(move |(number, sector)| (name, number * SECTOR, sector))
     });
@@ -116,9 +137,14 @@ fn overwrite(file: &mut [u8], at: usize, bytes: &[u8]) {
 
 /// Repairs the checksums of index files, manifest slots and frames, and the chain of frames.
 fn seal(files: &mut Files) {
-    let mut previous = [0; 4];
+    let mut previous = Vec::new();
     for (name, file) in files {
-        if name.ends_with(".index") {
+        if name.ends_with(".deletes") {
+            // It stands in for a segment, and has the checksum of its last frame.
+            overwrite(file, 32, &previous);
+            previous = file.get(44..48).unwrap_or_default().into();
+        }
+        if name.ends_with(".index") || name.ends_with(".deletes") {
             if let Some((checksum, rest)) = file.split_first_chunk_mut() {
                 *checksum = crc32c(rest).to_le_bytes();
             }
@@ -132,7 +158,7 @@ fn seal(files: &mut Files) {
                 overwrite(header, 36, &crc32c(&rest[..length.min(rest.len())]).to_le_bytes());
             }
             if header.starts_with(b"GL") {
-                previous = crc32c(&header[..40]).to_le_bytes();
+                previous = crc32c(&header[..40]).to_le_bytes().into();
                 overwrite(header, 40, &previous);
             }
         }
