@@ -42,6 +42,11 @@ groups:
         expr: gryadka_disk_full{job=~"gryadka.*"} == 1
         annotations:
           summary: "{{ $labels.instance }} is rejecting writes: its disk is full"
+      - alert: GryadkaRestoreUnfinished
+        expr: min by (job) (gryadka_restoring{job=~"gryadka.*"}) == 1
+        for: 15m
+        annotations:
+          summary: "{{ $labels.job }} is rejecting clients: a restore is unfinished"
       - alert: GryadkaSlowDisk
         expr: histogram_quantile(0.99, sum by (job, instance, le) (rate(etcd_disk_wal_fsync_duration_seconds_bucket{job=~"gryadka.*"}[5m]))) > 0.1
         for: 5m

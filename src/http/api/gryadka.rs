@@ -20,7 +20,7 @@ use crate::http::request::idempotency::request_id;
 use crate::http::request::{body, write_options};
 use crate::http::{ApiError, ClientState};
 use crate::kv::Refusal;
-use crate::kv::{Command, Record, Submission, Verdict, VersionedJson};
+use crate::kv::{Command, Record, Submission, VersionedJson};
 
 /// The largest body of `POST /register-change`; a function's text is refused anyway.
 const MAX_FUNCTION_BYTES: usize = 64 << 10;
@@ -108,7 +108,11 @@ pub async fn change(
         Ok(()) => state.service.submit(key, submission).await,
         Err(refusal) => Err(refusal),
     };
-    let is_done = result.as_ref().is_ok_and(|answer| answer.outcome.verdict == Verdict::Done);
+    // A write with the wrong version changes nothing, yet returns 200.
+    let is_done = change.name != "write"
+        || result.as_ref().is_ok_and(|answer| {
+            answer.outcome.before.modified_index != answer.outcome.after.modified_index
+        });
     let answered = result.and_then(|answer| {
         state.check_no_restore_began(change.name != "write")?;
         let absent = if change.name == "id" { "null" } else { VersionedJson::ABSENT };

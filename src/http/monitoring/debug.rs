@@ -106,6 +106,7 @@ pub(crate) async fn variables(state: &ClientState) -> Map<String, Value> {
     all.insert("processorSeconds".into(), processor_time().as_secs_f64().into());
     all.insert("killed".into(), state.chaos.is_cut().into());
     all.insert("chaosInForce".into(), state.chaos.is_in_force().into());
+    all.insert("restoring".into(), state.is_restoring().into());
     all.insert("underWay".into(), state.service.describe());
     if let Some(disk) = &state.disk {
         let Usage { segments, written_bytes, live_bytes } = disk.usage();

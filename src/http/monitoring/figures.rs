@@ -151,6 +151,7 @@ const FIGURES: &[Figure] = &[
     figure(Kind::Counter, "gryadka_processor_seconds_total", "processorSeconds", &[], "CPU time used by the process, with microsecond precision."),
     figure(Kind::Gauge, "gryadka_fault_tolerance", "redundancy/faultTolerance", &[], "Further member failures that the cluster tolerates, as seen from this node; negative without a quorum."),
     figure(Kind::Gauge, "gryadka_member_serving", "redundancy/members/*/serving", &["member"], "1 if an acceptor or voter is reachable, has its data and is not known to be full."),
+    figure(Kind::Gauge, "gryadka_restoring", "restoring", &[], "1 if clients are rejected because a restore is unfinished."),
     figure(Kind::Gauge, "gryadka_killed", "killed", &[], "1 if fault injection is simulating a crash of this node."),
     figure(Kind::Gauge, "gryadka_chaos_in_force", "chaosInForce", &[], "1 if fault injection is active."),
     figure(Kind::Gauge, "gryadka_commands_under_way", "underWay/commands", &[], "Commands in flight."),

@@ -112,12 +112,12 @@ fn clients_and_operators_get_the_reason_from_redis() {
     for setting in ["appendonly no", "rdb-key-save-delay 0", "appendonly yes"] {
         redis.command(&format!("CONFIG SET {setting}"));
     }
-    write(&url, b"v");
+    write(&format!("{url}/other"), b"v");
     redis.command("CONFIG SET maxmemory 1");
     fails_with("maxmemory");
     wait_for_status(&cluster, "maxmemory");
     assert!(cluster.log(0).contains("maxmemory") && !cluster.log(0).contains("its disk"));
     redis.command("CONFIG SET maxmemory 0");
-    write(&url, b"v");
+    wait_until("writes succeed again", || put(&url, b"v").status == 204);
     wait_for(&cluster, "/readyz?verbose", "[+]acceptor a1 ok");
 }

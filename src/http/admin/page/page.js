@@ -166,6 +166,7 @@ function drawNodes(nodes) {
     if (one(figures, "gryadka_fault_tolerance") < 0) make("td", "○ no quorum", row, "words bad");
     else make("td", "● up", row, "words good");
     const troubles = unavailable(figures, isRaft ? "replica" : "acceptor");
+    if (one(figures, "gryadka_restoring")) troubles.push("restore unfinished");
     if (one(figures, "gryadka_disk_full")) troubles.push("disk full");
     if (one(figures, "gryadka_open_listeners")) troubles.push("no authentication (insecure)");
     if (one(figures, "gryadka_killed")) troubles.push("simulated crash");
