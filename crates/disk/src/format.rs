@@ -1,11 +1,8 @@
 //! The format stamp of a store: the feature level that a release needs to open it.
 
-use super::disk::Disk;
-use super::error::StoreError;
-use super::writes::{Space, Writes};
 use identity::FeatureLevel;
 
-/// The name of the stamp in [`Space::Owner`].
+/// The name of the stamp in [`Space::Owner`](crate::Space::Owner).
 pub(super) const FORMAT: &str = "format";
 
 /// Feature level 1 is store format 5.
@@ -21,24 +18,6 @@ pub(super) fn level_of(format: &[u8]) -> Option<FeatureLevel> {
 /// Whether every release that accepts this stamp reads the upgraded layout of the log.
 pub(super) fn allows_upgraded_log(format: &[u8]) -> bool {
     level_of(format) > Some(FeatureLevel::BASE)
-}
-
-impl Disk {
-    /// The feature level of its format stamp.
-    pub fn feature_level(&self) -> Result<FeatureLevel, StoreError> {
-        let stamp = self.get(Space::Owner, FORMAT.as_bytes())?;
-        Ok(stamp.and_then(|stamp| level_of(&stamp)).unwrap_or_default())
-    }
-
-    /// Adds the stamp of a level to the writes that first need it, so that a crash leaves both
-    /// or neither. An older release then rejects the store before it reads a record.
-    pub fn stamp(&self, level: FeatureLevel, writes: &mut Writes) -> Result<(), StoreError> {
-        let pending = || level_of(writes.get(Space::Owner, FORMAT.as_bytes())??);
-        if level > FeatureLevel::BASE && level > self.feature_level()? && Some(level) > pending() {
-            writes.put(Space::Owner, FORMAT, format_of(level));
-        }
-        Ok(())
-    }
 }
 
 #[cfg(test)]

@@ -16,6 +16,7 @@ mod sharing;
 mod snapshot_content;
 mod snapshot_file;
 mod snapshot_receiver;
+mod stamping;
 mod stopped;
 mod writes;
 

@@ -17,10 +17,11 @@ use bytes::Bytes;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::disk::Pair;
-use super::snapshot_file::{SnapshotError, SnapshotFile, TEMPORARY, failed, path_of, publish};
+use super::snapshot_file::{
+    MAGIC, SnapshotError, SnapshotFile, TEMPORARY, failed, path_of, publish,
+};
 use super::writes::Writes;
 
-pub(super) const MAGIC: &[u8; 8] = b"gryasnp\x02";
 /// What stands before the content of a frame, in bytes.
 const HEAD_BYTES: usize = 4 + 8;
 /// A block is written before it would become larger than this, in bytes.

@@ -14,12 +14,12 @@ use bytes::Bytes;
 use durable_log::{Directory, RESERVE_BYTES, RealDirectory, create_private};
 
 use super::files::{create_directory, lock_file, sync_directory};
-use super::snapshot_content::MAGIC;
 
 /// What the name of a file ends with that is being written.
 pub const TEMPORARY: &str = "tmp";
 /// The snapshot that is being received.
 pub const INCOMING: &str = ".incoming.tmp";
+pub(super) const MAGIC: &[u8; 8] = b"gryasnp\x02";
 const LOCK: &str = "LOCK";
 
 /// Why a snapshot was not written, read or received.

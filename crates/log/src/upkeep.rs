@@ -11,6 +11,7 @@ mod indexing;
 mod policy;
 mod removal;
 mod search;
+mod stage;
 
 use std::collections::BTreeMap;
 use std::io;
@@ -18,8 +19,8 @@ use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
-use self::cleaning::Cleaning;
 use self::search::Search;
+use self::stage::Cleaning;
 use crate::error::Error;
 use crate::files::{Directory, File};
 use crate::manifest::{self, Manifest};

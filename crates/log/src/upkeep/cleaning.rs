@@ -5,11 +5,11 @@ use std::sync::atomic::Ordering;
 use std::vec::IntoIter;
 
 use super::policy::{Census, Pressure, Segment};
-use super::removal::DeletesFile;
+use super::stage::{Cleaning, Stage};
 use super::{Done, RESERVE_BYTES, Search, Upkeep};
 use crate::error::{Damage, Error};
 use crate::frame::{HEADER_BYTES, PHYSICAL_SECTOR};
-use crate::index::{Index, Put, ViewId};
+use crate::index::{Index, Put};
 use crate::planted::Bug;
 use crate::record::Change;
 use crate::segment::{self, Expected};
@@ -24,27 +24,6 @@ const URGENT_SYNC_BYTES: usize = 1 << 20;
 
 /// How many records are looked up at once: all others wait for that.
 const MAX_LOOKED_AT: usize = 1_000;
-
-/// A segment that is being cleaned.
-pub struct Cleaning {
-    segment: u32,
-    /// The space that it will free.
-    gain_bytes: u64,
-    /// Its deletes, if older segments remain.
-    deletes: Option<Unindexed>,
-    stage: Stage,
-}
-
-enum Stage {
-    /// Its live records are searched for, and these were found so far.
-    Searching(Search, Vec<Put>),
-    /// These puts in it are left to look at.
-    Moving(IntoIter<Put>),
-    /// Nothing in it is live, but views that are not newer than this one may see it.
-    Emptied(ViewId),
-    SavingDeletes(DeletesFile),
-    Removable,
-}
 
 impl Upkeep {
     /// The facts that decide what to clean.

@@ -6,18 +6,12 @@
 use std::io;
 use std::sync::Arc;
 
+use super::stage::DeletesFile;
 use super::{PIECE_BYTES, SPARE, Spare, TEMPORARY, Upkeep, failed};
 use crate::error::Error;
-use crate::files::File;
 use crate::planted::Bug;
-use crate::segment_index::{self, Unindexed, Writer};
+use crate::segment_index::{self, Unindexed};
 use crate::{deletes, segment};
-
-/// A deletes file that is being written.
-pub struct DeletesFile {
-    writer: Writer,
-    file: Arc<dyn File>,
-}
 
 impl Upkeep {
     pub(super) fn begin_deletes(

@@ -1,0 +1,25 @@
+//! Reads and writes the format stamp of an open store.
+
+use super::disk::Disk;
+use super::error::StoreError;
+use super::format::{FORMAT, format_of, level_of};
+use super::writes::{Space, Writes};
+use identity::FeatureLevel;
+
+impl Disk {
+    /// The feature level of its format stamp.
+    pub fn feature_level(&self) -> Result<FeatureLevel, StoreError> {
+        let stamp = self.get(Space::Owner, FORMAT.as_bytes())?;
+        Ok(stamp.and_then(|stamp| level_of(&stamp)).unwrap_or_default())
+    }
+
+    /// Adds the stamp of a level to the writes that first need it, so that a crash leaves both
+    /// or neither. An older release then rejects the store before it reads a record.
+    pub fn stamp(&self, level: FeatureLevel, writes: &mut Writes) -> Result<(), StoreError> {
+        let pending = || level_of(writes.get(Space::Owner, FORMAT.as_bytes())??);
+        if level > FeatureLevel::BASE && level > self.feature_level()? && Some(level) > pending() {
+            writes.put(Space::Owner, FORMAT, format_of(level));
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,36 @@
+//! How far the cleaning of a segment has come.
+
+use std::sync::Arc;
+use std::vec::IntoIter;
+
+use super::search::Search;
+use crate::files::File;
+use crate::index::{Put, ViewId};
+use crate::segment_index::{Unindexed, Writer};
+
+/// A segment that is being cleaned.
+pub struct Cleaning {
+    pub segment: u32,
+    /// The space that it will free.
+    pub gain_bytes: u64,
+    /// Its deletes, if older segments remain.
+    pub deletes: Option<Unindexed>,
+    pub stage: Stage,
+}
+
+pub enum Stage {
+    /// Its live records are searched for, and these were found so far.
+    Searching(Search, Vec<Put>),
+    /// These puts in it are left to look at.
+    Moving(IntoIter<Put>),
+    /// Nothing in it is live, but views that are not newer than this one may see it.
+    Emptied(ViewId),
+    SavingDeletes(DeletesFile),
+    Removable,
+}
+
+/// A deletes file that is being written.
+pub struct DeletesFile {
+    pub writer: Writer,
+    pub file: Arc<dyn File>,
+}
