@@ -62,6 +62,7 @@ impl Log {
             offset,
             sizes: segments.iter().map(|(number, found)| (*number, found.sizes)).collect(),
             cleaning: None,
+            idle_marks: 0,
             throttle: Throttle::new(manifest.segment_bytes),
             segments: segments.into_iter().map(|(number, found)| (number, found.file)).collect(),
             unindexed,
@@ -171,6 +172,7 @@ impl Log {
         loop {
             let mut state = self.shared.lock();
             state.check()?;
+            state.idle_marks = 0;
             let note = |index: &mut Index, change: &Change<'_>, place| {
                 index.apply(change, place);
                 offers.add(change, place, parts);
@@ -306,7 +308,7 @@ impl Log {
 
     /// Notes in the manifest how far the log is durable, so that a loss of its end shows.
     pub fn mark(&self) -> Result<(), Error> {
-        lock(&self.upkeep).mark()
+        lock(&self.upkeep).mark_periodically()
     }
 }
 

@@ -92,6 +92,8 @@ pub struct State {
     /// The segment that is being cleaned.
     pub cleaning: Option<u32>,
     pub throttle: Throttle,
+    /// How often the manifest was marked since the last commit.
+    pub idle_marks: u8,
     /// Those that wait for their index files.
     pub unindexed: BTreeMap<u32, Unindexed>,
     /// Those that are not durable yet, oldest first. Only the last one may be open.
@@ -259,6 +261,11 @@ impl State {
     /// The size of the frames that are not on the disk yet.
     pub fn unwritten_bytes(&self) -> usize {
         self.frames.iter().map(|frame| frame.bytes.len()).sum()
+    }
+
+    /// Whether nothing was committed between two periodic marks, or since.
+    pub fn is_idle(&self) -> bool {
+        self.idle_marks >= 2
     }
 
     pub fn check(&self) -> Result<(), Error> {

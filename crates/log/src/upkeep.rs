@@ -182,7 +182,8 @@ impl Upkeep {
     fn check_fullness(&mut self) -> Result<bool, Error> {
         self.shared.cleaning_bytes.store(self.cleaning_bytes(), Ordering::Relaxed);
         let reserved_bytes = self.reserved_bytes();
-        if self.free_bytes() < reserved_bytes {
+        // Removing a file delays syncs, which matters only under load.
+        if self.free_bytes() < reserved_bytes || self.shared.lock().is_idle() {
             self.remove_spare()?;
         }
         let is_full = self.free_bytes() < reserved_bytes;
@@ -333,6 +334,14 @@ impl Upkeep {
     /// Tells who observes the log how long a step took.
     pub fn note(&self, took: Duration) {
         self.shared.observer.get().iter().for_each(|observer| observer(Work::Upkeep, took));
+    }
+
+    /// As [`Upkeep::mark`]. These calls are also the clock that tells when the log is idle.
+    pub fn mark_periodically(&mut self) -> Result<(), Error> {
+        let mut state = self.shared.lock();
+        state.idle_marks = state.idle_marks.saturating_add(1);
+        drop(state);
+        self.mark()
     }
 
     /// Notes in the manifest how far the log is durable, if that does not say so.

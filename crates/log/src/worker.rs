@@ -36,7 +36,7 @@ impl Worker {
                 let began = Instant::now();
                 let done = if marked.elapsed() >= MARK_EVERY {
                     marked = began;
-                    lock(&upkeep).mark().map(|()| Done::Step)
+                    lock(&upkeep).mark_periodically().map(|()| Done::Step)
                 } else {
                     lock(&upkeep).tidy()
                 };

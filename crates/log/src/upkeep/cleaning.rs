@@ -55,6 +55,7 @@ impl Upkeep {
             pressure,
             available_bytes: unused_bytes.saturating_sub(state.ahead_bytes(&self.shared)),
             is_upgraded: self.manifest.is_upgraded,
+            is_idle: state.is_idle(),
             has_spare: self.spare.is_some(),
             has_cleaned_oldest: self.has_cleaned_oldest,
         }

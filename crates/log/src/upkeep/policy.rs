@@ -50,6 +50,7 @@ pub struct Census {
     pub available_bytes: u64,
     /// Whether segments other than the oldest can be removed.
     pub is_upgraded: bool,
+    pub is_idle: bool,
     pub has_spare: bool,
     pub has_cleaned_oldest: bool,
 }
@@ -110,7 +111,9 @@ impl Census {
     /// most of that, or a store of tiny values would be cleaned all the time.
     fn tolerated_bytes(&self) -> u64 {
         let index_bytes: u64 = self.sealed.iter().map(|segment| segment.sizes.index_bytes).sum();
-        self.live_bytes - index_bytes.min(self.live_bytes * 2 / 5)
+        // An idle log has the time to make up for its preallocated active segment too.
+        let overhead = index_bytes + if self.is_idle { self.segment_bytes } else { 0 };
+        self.live_bytes - overhead.min(self.live_bytes * 2 / 5)
     }
 
     /// What cleaning a segment writes.

@@ -98,3 +98,14 @@ fn an_interrupted_removal_can_be_repeated_and_spares_other_files() {
     }
     assert_eq!(directory.names().unwrap(), ["notes.txt"]);
 }
+
+#[test]
+fn an_idle_log_releases_its_spare_segment() {
+    let (log, directory) = with_cold_keys(true);
+    (0..40).for_each(|round| churn(&log, round));
+    for spares in [1, 0] {
+        log.mark().unwrap();
+        while log.tidy().unwrap() {}
+        assert_eq!(count(&directory, "spare"), spares);
+    }
+}
