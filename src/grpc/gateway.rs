@@ -22,7 +22,8 @@ use super::method::Shape;
 use super::requests::{MAX_MESSAGE_BYTES, too_large};
 use super::server::{Endpoint, Metadata, Reply, Server};
 use super::unsent::{SMALL_BYTES, Unsent};
-use crate::http::{ApiError, Connections, check_json, read_body};
+use crate::http::request::{body, guard};
+use crate::http::{ApiError, Connections};
 
 /// The largest message, in base64.
 const MAX_BODY_BYTES: usize = MAX_MESSAGE_BYTES / 3 * 4;
@@ -51,9 +52,9 @@ pub async fn respond(server: Rc<Server>, mut request: ServiceRequest) -> Service
 }
 
 async fn read(request: &mut ServiceRequest) -> Result<Bytes, Error> {
-    check_json(request.headers()).map_err(api_error)?;
+    guard::check_json(request.headers()).map_err(api_error)?;
     let payload = request.extract::<web::Payload>().await.map_err(malformed)?;
-    let body = read_body(payload, MAX_BODY_BYTES).await.map_err(|error| match error {
+    let body = body::read(payload, MAX_BODY_BYTES).await.map_err(|error| match error {
         ApiError::TooLarge(_) => too_large(),
         error => api_error(error),
     })?;

@@ -31,7 +31,8 @@ use super::requests;
 use super::server::{Metadata, Reply, Server};
 use super::socket::Socket;
 use super::unsent::{SMALL_BYTES, Unsent};
-use crate::http::{Connection, SEND_TIMEOUT, Stream};
+use crate::http::connection::connections::Connection;
+use crate::http::{SEND_TIMEOUT, Stream};
 use crate::tls::Caller;
 
 /// Calls in flight on a connection. More are rejected.

@@ -3,15 +3,15 @@
 //! one place, [`error::ApiError`].
 
 mod access;
-mod admin;
-mod api;
-mod connection;
+pub(crate) mod admin;
+pub(crate) mod api;
+pub(crate) mod connection;
 mod error;
 mod field_aliases;
 mod monitoring;
 mod outcome;
 mod peer;
-mod request;
+pub(crate) mod request;
 mod resources;
 mod routes;
 mod state;
@@ -19,12 +19,8 @@ mod state;
 use std::time::Duration;
 
 pub use access::Access;
-pub(crate) use admin::backup::stream as stream_backup;
-pub(crate) use api::member_changes::add_member;
-pub(crate) use api::members::{MAX_URL_BYTES, peer_url as parse_peer_url};
 pub use api::v2_answer::refuse;
 pub use connection::activity::Activity;
-pub(crate) use connection::connections::Connection;
 pub use connection::connections::Connections;
 pub(crate) use connection::persistence::Persistence;
 pub use connection::portions::{Portions, Stream};
@@ -32,9 +28,7 @@ pub use error::ApiError;
 pub use monitoring::metrics::Metrics;
 pub use peer::PeerState;
 pub(crate) use request::authorization::Authorization;
-pub(crate) use request::body::read as read_body;
 pub use request::guard::Guard;
-pub(crate) use request::guard::check_json;
 pub use routes::{ADMIN_ROUTES, CLIENT_ROUTES, Route, add_all as add_routes, peer_routes};
 pub use state::{ClientState, Configurations, Protocol};
 

@@ -10,7 +10,8 @@ use crate::actors::MemberView;
 use crate::client;
 use crate::grpc::call::Call;
 use crate::grpc::error::api_error;
-use crate::http::{MAX_URL_BYTES, add_member, parse_peer_url};
+use crate::http::api::member_changes::add_member;
+use crate::http::api::members::{MAX_URL_BYTES, peer_url};
 use crate::raft::MemberChange;
 
 pub async fn list(call: Call, request: MemberListRequest) -> Result<MemberListResponse, Error> {
@@ -84,7 +85,7 @@ fn unused_url<'a>(
     mut others: impl Iterator<Item = &'a Member>,
 ) -> Result<String, Error> {
     let url = match urls {
-        [url] if url.len() <= MAX_URL_BYTES => parse_peer_url(url.as_bytes()).ok(),
+        [url] if url.len() <= MAX_URL_BYTES => peer_url(url.as_bytes()).ok(),
         _ => None,
     };
     let url = client::peer_url(&url.ok_or(Error::MemberBadUrls)?);

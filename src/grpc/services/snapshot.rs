@@ -11,7 +11,7 @@ use futures::{StreamExt, TryStreamExt, stream};
 use sha2::{Digest, Sha256};
 
 use crate::grpc::call::{Call, Messages};
-use crate::http::stream_backup;
+use crate::http::admin::backup::stream as stream_backup;
 
 const SECTOR_BYTES: usize = 512;
 const SKIPPABLE_FRAME: u32 = 0x184d_2a50;
