@@ -12,6 +12,7 @@
 #
 #   bin/campaign fuzz 10 forms backups
 set -euo pipefail
+# shellcheck source=bin/lib.sh
 source "$(dirname "${BASH_SOURCE[0]}")/../../bin/lib.sh"
 source "$root/bin/packages.sh"
 

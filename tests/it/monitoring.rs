@@ -156,6 +156,7 @@ fn the_page_shows_and_changes_a_cluster(protocol: Protocol) {
     page.click("#split");
     shows("from p3 to p1: 100 %");
     shows("from p1 to p2: ok");
+    shows("○ no quorum");
     page.click("#heal");
     shows("from p1 to p3: ok");
     (0..3).for_each(|node| assert_eq!(lost(node, 2, 0), 0.0));

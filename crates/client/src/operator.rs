@@ -235,8 +235,8 @@ impl Operator {
     fn refused(&self, status: u16, body: &[u8]) -> OperatorError {
         let parsed: Value = serde_json::from_slice(body).unwrap_or_default();
         let text = |name: &str| parsed[name].as_str().unwrap_or_default().to_owned();
-        // Below /v2 there is a cause besides.
-        let words = [text("message"), text("cause")];
+        // Below /v2 there is a cause besides; health checks give a reason.
+        let words = [text("message"), text("cause"), text("reason")];
         let message = match words.into_iter().filter(|it| !it.is_empty()).collect::<Vec<_>>() {
             none if none.is_empty() => String::from_utf8_lossy(body).trim().to_owned(),
             words => words.join(": "),

@@ -73,6 +73,24 @@ mod tests {
     use super::*;
 
     #[test]
+    fn nodes_without_a_copy_are_named() {
+        let file = concat!(env!("CARGO_MANIFEST_DIR"), "/configs/gryadka-cluster.json");
+        let cluster = crate::config::Cluster::load(file.as_ref()).unwrap();
+        let view =
+            json!({ "kind": "acceptor", "members": { "a1": {}, "a2": {} }, "faultTolerance": 0 });
+        let mut statuses =
+            ["p1", "p2", "p3"].map(|node| json!({ "node": node, "redundancy": view }));
+        note_copies(&Vec::from_iter(cluster.in_order()), &mut statuses);
+        assert_eq!(
+            lines(&statuses),
+            [
+                "p3: holds no copy: acceptor a3 is not in the configuration",
+                "2 of 2 acceptors serving: the next failure stops the cluster",
+            ]
+        );
+    }
+
+    #[test]
     fn a_partitioned_node_does_not_speak_for_the_cluster() {
         for (views, expected) in [([-1, 0, 0], 0), ([2, 1, 2], 1), ([-2, -1, -1], -1)] {
             let statuses = views.map(|spare| json!({ "redundancy": { "faultTolerance": spare } }));

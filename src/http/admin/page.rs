@@ -50,13 +50,18 @@ pub fn routes(config: &mut web::ServiceConfig) {
 
 /// `GET /nodes`: what `GET /metrics` of each node says, or why it says nothing.
 pub async fn nodes(state: web::Data<ClientState>) -> HttpResponse {
-    let bounds = Bounds { connections: 1, connect: TIMEOUT, handshake: TIMEOUT, idle: TIMEOUT };
+    let urls = members::client_urls(&state);
+    // The limit covers all nodes together, and a slow one must not make the rest time out.
+    let bounds = Bounds {
+        connections: urls.len().max(1),
+        connect: TIMEOUT,
+        handshake: TIMEOUT,
+        idle: TIMEOUT,
+    };
     let client = http_client(bounds);
-    let each = members::client_urls(&state).into_iter().map(async |(node, url)| {
-        match metrics(&client, &url).await {
-            Ok(metrics) => json!({ "node": node, "url": url, "metrics": metrics }),
-            Err(why) => json!({ "node": node, "url": url, "error": why }),
-        }
+    let each = urls.into_iter().map(async |(node, url)| match metrics(&client, &url).await {
+        Ok(metrics) => json!({ "node": node, "url": url, "metrics": metrics }),
+        Err(why) => json!({ "node": node, "url": url, "error": why }),
     });
     let each: Vec<Value> = join_all(each).await;
     HttpResponse::Ok().json(each)

@@ -21,8 +21,8 @@ use crate::http::ClientState;
 
 /// `GET /metrics`.
 pub async fn all(state: web::Data<ClientState>) -> HttpResponse {
-    let mut families = state.metrics.gather();
     let description = complete(debug::with_redundancy(&state).await);
+    let mut families = state.metrics.gather();
     families.extend(FIGURES.iter().filter_map(|figure| figure.read(&description)));
     families.sort_by(|one, other| one.name().cmp(other.name()));
     match TextEncoder::new().encode_to_string(&families) {

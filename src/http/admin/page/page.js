@@ -165,7 +165,7 @@ function drawNodes(nodes) {
     }
     if (one(figures, "gryadka_fault_tolerance") < 0) make("td", "○ no quorum", row, "words bad");
     else make("td", "● up", row, "words good");
-    const troubles = unavailable(figures, isRaft ? "replica" : "acceptor");
+    const troubles = unavailable(figures, isRaft ? "replica" : "acceptor").sort();
     if (one(figures, "gryadka_restoring")) troubles.push("restore unfinished");
     if (one(figures, "gryadka_disk_full")) troubles.push("disk full");
     if (one(figures, "gryadka_open_listeners")) troubles.push("no authentication (insecure)");
@@ -232,7 +232,7 @@ function takeIn(answers) {
   drawTolerance(nodes);
   drawV3(nodes);
   note(time, points);
-  const up = nodes.filter(({ figures }) => figures).length;
+  const up = nodes.filter(({ figures }) => figures && !(one(figures, "gryadka_fault_tolerance") < 0)).length;
   const rate = Object.values(points).reduce((total, { done }) => total + done, 0);
   $("summary").textContent = `${up} of ${nodes.length} nodes up, ${number(Math.round(rate))} requests/s`;
   $("summary").className = up === nodes.length ? "good" : "bad";
