@@ -11,8 +11,8 @@ use identity::OwnCluster;
 use mvcc::{Command, KeyRange, Proposal};
 
 /// No commit can be larger. The deleted keys together are.
-const SEGMENT_BYTES: u32 = 1 << 20;
-const KEYS: usize = 1_200;
+const SEGMENT_BYTES: u32 = 5 << 18;
+const KEYS: usize = 1_500;
 const DELETED_AT: i64 = KEYS as i64 + 2;
 
 fn open(files: &SimulatedDirectory) -> Store {
