@@ -17,7 +17,9 @@ MAX_TXN_OPERATIONS = 128
 
 
 def fill(etcd: Store, count: int) -> None:
-    encoded = ([b64encode(text.encode()).decode() for text in pair] for pair in pairs(count))
+    encoded = (
+        [b64encode(text.encode()).decode() for text in pair] for pair in pairs(count)
+    )
     puts = ({"requestPut": {"key": key, "value": value}} for key, value in encoded)
     while operations := list(islice(puts, MAX_TXN_OPERATIONS)):
         etcd.v3("kv/txn", success=operations)
@@ -36,7 +38,9 @@ def write_backups(etcd: Store, directory: Path, count: int) -> None:
 def etcd_round(etcd: Store, number: int) -> dict[str, Cost]:
     snapshot = (etcd_program("etcdctl"), f"--endpoints={etcd.urls[0]}", "snapshot")
     backup = measure(etcd, *snapshot, "save", "saved")
-    restore = measure(etcd, *snapshot, "restore", "saved", f"--data-dir=restored-{number}")
+    restore = measure(
+        etcd, *snapshot, "restore", "saved", f"--data-dir=restored-{number}"
+    )
     # It runs offline, so the running server takes no part.
     restore.nodes_cpu_seconds = 0
     return {"backup": backup, "restore": restore}
@@ -45,21 +49,34 @@ def etcd_round(etcd: Store, number: int) -> dict[str, Cost]:
 def own_round(kind: str, file: Path, count: int) -> dict[str, Cost]:
     with Store(kind, file.parent, size=1) as store:
         gryadkactl(store, "del", "probe")
-        restore, backup = gryadkactl(store, "restore", file), gryadkactl(store, "backup", "saved")
+        restore, backup = (
+            gryadkactl(store, "restore", file),
+            gryadkactl(store, "backup", "saved"),
+        )
     assert backup.output == f"{count} keys\n", backup.output
     return {"backup": backup, "restore": restore}
 
 
 def report(rounds: dict[str, list[dict[str, Cost]]]) -> None:
     def total(name: str, step: str) -> float:
-        return median(it[step].tool_cpu_seconds + it[step].nodes_cpu_seconds for it in rounds[name])
+        return median(
+            it[step].tool_cpu_seconds + it[step].nodes_cpu_seconds
+            for it in rounds[name]
+        )
 
     for step, goal in GOALS.items():
         for name, costs in rounds.items():
             figure(f"{step}, {name}: CPU seconds", total(name, step))
-            figure(f"{step}, {name}: in the tool", median(it[step].tool_cpu_seconds for it in costs))
+            figure(
+                f"{step}, {name}: in the tool",
+                median(it[step].tool_cpu_seconds for it in costs),
+            )
             if name != "etcd":
-                figure(f"{step}, {name}: times etcd's", total(name, step) / total("etcd", step), goal)
+                figure(
+                    f"{step}, {name}: times etcd's",
+                    total(name, step) / total("etcd", step),
+                    goal,
+                )
 
 
 def main() -> None:
@@ -74,7 +91,9 @@ def main() -> None:
         for number in range(options.rounds):
             rounds["etcd"].append(etcd_round(etcd, number))
             for kind, api in SUBJECTS:
-                rounds[f"{kind} {api}"].append(own_round(kind, directory / api, options.keys))
+                rounds[f"{kind} {api}"].append(
+                    own_round(kind, directory / api, options.keys)
+                )
     report(rounds)
 
 

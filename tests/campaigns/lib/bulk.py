@@ -36,16 +36,24 @@ def pairs(count: int) -> Iterator[tuple[str, str]]:
 
 def write_lines(path: Path, count: int) -> None:
     with path.open("w") as file:
-        file.writelines(json.dumps({"key": k, "value": v}) + "\n" for k, v in pairs(count))
+        file.writelines(
+            json.dumps({"key": k, "value": v}) + "\n" for k, v in pairs(count)
+        )
 
 
 def cpu_seconds(store: Store) -> float:
     """Reads the clocks of clock_getcpuclockid(3), because /proc rounds to 10 ms."""
-    return sum(time.clock_gettime(~node.pid << 3 | 2) for node in store.processes.values())
+    return sum(
+        time.clock_gettime(~node.pid << 3 | 2) for node in store.processes.values()
+    )
 
 
 def resident_mib(pid: int) -> float:
-    return int(Path(f"/proc/{pid}/statm").read_text().split()[1]) * os.sysconf("SC_PAGE_SIZE") / 2**20
+    return (
+        int(Path(f"/proc/{pid}/statm").read_text().split()[1])
+        * os.sysconf("SC_PAGE_SIZE")
+        / 2**20
+    )
 
 
 def measure(store: Store, *command: str | Path) -> Cost:
@@ -56,12 +64,16 @@ def measure(store: Store, *command: str | Path) -> Cost:
     with (
         output.open("w") as stdout,
         errors.open("w") as stderr,
-        subprocess.Popen(command, cwd=store.directory, stdout=stdout, stderr=stderr) as tool,
+        subprocess.Popen(
+            command, cwd=store.directory, stdout=stdout, stderr=stderr
+        ) as tool,
     ):
         while not (ended := os.wait4(tool.pid, os.WNOHANG))[0]:
             time.sleep(SAMPLE_SECONDS)
             tool_mib = max(tool_mib, resident_mib(tool.pid))
-            growth = max(growth, *(resident_mib(pid) - mib for pid, mib in before.items()))
+            growth = max(
+                growth, *(resident_mib(pid) - mib for pid, mib in before.items())
+            )
     _, status, usage = ended
     assert status == 0, errors.read_text()
     return Cost(
@@ -75,4 +87,6 @@ def measure(store: Store, *command: str | Path) -> Cost:
 
 
 def gryadkactl(store: Store, *arguments: str | Path) -> Cost:
-    return measure(store, store.binaries / "gryadkactl", *arguments, "--cluster", "cluster.json")
+    return measure(
+        store, store.binaries / "gryadkactl", *arguments, "--cluster", "cluster.json"
+    )

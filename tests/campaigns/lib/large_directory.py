@@ -21,6 +21,7 @@ def exercise(store: Store, lines: Path, count: int) -> None:
         assert cost.output == expected, f"{command}: {cost.output[:200]}"
         what = f"{store.kind}, {count:,} keys, {command}"
         figure(f"{what}: seconds", cost.seconds)
+        figure(f"{what}: CPU seconds", cost.tool_cpu_seconds + cost.nodes_cpu_seconds)
         figure(f"{what}: tool MiB", cost.tool_mib, TOOL_MIB)
         figure(f"{what}: node growth MiB", cost.node_growth_mib, growth_mib)
 
@@ -33,11 +34,16 @@ def exercise(store: Store, lines: Path, count: int) -> None:
     step("restore saved", f"{count} keys written\n", None)
 
     status, root = store.request(0, "GET", "")
-    assert status == 200 and [node["key"] for node in root["node"]["nodes"]] == ["/many"], root
+    assert status == 200 and [node["key"] for node in root["node"]["nodes"]] == [
+        "/many"
+    ], root
     with closing(Client(store.ports[0], timeout=3600)) as client:
         began = time.monotonic()
         status, body = client.request("DELETE", "many", recursive="true")
-        figure(f"{store.kind}, {count:,} keys, one DELETE: seconds", time.monotonic() - began)
+        figure(
+            f"{store.kind}, {count:,} keys, one DELETE: seconds",
+            time.monotonic() - began,
+        )
     assert status == 200, body
     assert not gryadkactl(store, "ls").output
 

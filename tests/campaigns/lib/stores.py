@@ -226,6 +226,7 @@ class Store:
         if self.kind != "caspaxos":
             return {**common, "replicas": {name: {"node": name} for name in nodes}}
         acceptors = {f"a{name}": {"node": name, "storage": {"embedded": {}}} for name in nodes}
-        proposer = {"acceptors": list(acceptors), "quorum": {"read": 2, "write": 2}}
+        majority = len(nodes) // 2 + 1
+        proposer = {"acceptors": list(acceptors), "quorum": {"read": majority, "write": majority}}
         proposers = {name: {"node": name, **proposer} for name in nodes}
         return {**common, "acceptors": acceptors, "proposers": proposers}

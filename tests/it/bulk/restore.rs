@@ -1,5 +1,6 @@
 //! An unfinished restore holds clients off until it is completed or aborted.
 
+use serde_json::json;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::{JSON, exits, run};
@@ -46,8 +47,7 @@ fn assert_held(url: &str) {
     }
 }
 
-fn clients_wait_for_a_restore(protocol: Protocol) {
-    let mut cluster = Cluster::start(protocol, 3);
+fn clients_wait_for_a_restore(mut cluster: Cluster) {
     exits(&cluster, "restore --lines -", &format!("{FIRST}{{\n"), 2);
     cluster.stop(2);
     begin(&cluster, xxh3_64([FIRST, SECOND].concat().as_bytes()) as u32);
@@ -81,10 +81,13 @@ fn clients_wait_for_a_restore(protocol: Protocol) {
 
 #[test]
 fn clients_wait_for_a_restore_on_caspaxos() {
-    clients_wait_for_a_restore(Protocol::Caspaxos);
+    clients_wait_for_a_restore(Cluster::start(Protocol::Caspaxos, 3));
 }
 
 #[test]
 fn clients_wait_for_a_restore_on_raft() {
-    clients_wait_for_a_restore(Protocol::Raft);
+    // With so short a log, the member that missed the start catches up by a snapshot.
+    clients_wait_for_a_restore(Cluster::replicas(
+        json!({ "snapshot_entries": 1, "keep_entries": 0 }),
+    ));
 }

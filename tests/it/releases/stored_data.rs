@@ -4,6 +4,7 @@
 mod feature_level;
 mod fixture;
 mod migration;
+mod v3;
 
 use std::fs;
 use std::path::{Path, PathBuf};
