@@ -8,7 +8,7 @@ use std::str::FromStr;
 use std::time::Duration;
 
 use structopt::StructOpt;
-use structopt::clap::ErrorKind;
+use structopt::clap::{ArgMatches, ErrorKind};
 use tokio::signal::unix::{SignalKind, signal};
 
 use crate::client;
@@ -71,15 +71,26 @@ pub fn start_log(format: LogFormat) {
 
 /// The program's arguments. Ends the process when they ask for help, or are bad.
 pub fn arguments<Arguments: StructOpt>() -> Arguments {
-    arguments_from(env::args_os().collect())
+    arguments_from(env::args_os().collect(), |_| None)
 }
 
-/// Like [`arguments`], for a binary that rewrites its command line first.
+/// Like [`arguments`], for a binary that rewrites its command line first. `binary_argument`
+/// selects the one argument that need not be UTF-8.
 #[doc(hidden)]
-pub fn arguments_from<Arguments: StructOpt>(words: Vec<OsString>) -> Arguments {
-    // clap would panic.
-    if let Some(bad) = words.iter().skip(1).find(|argument| argument.to_str().is_none()) {
-        fail(EXIT_BAD_CONFIG, format!("error: the argument {bad:?} is not UTF-8"));
+pub fn arguments_from<Arguments: StructOpt>(
+    words: Vec<OsString>,
+    binary_argument: for<'a> fn(&'a ArgMatches<'a>) -> Option<&'a str>,
+) -> Arguments {
+    // clap would panic on any other, so a lossy copy shows where each word belongs.
+    let mut invalid = words.iter().skip(1).filter(|word| word.to_str().is_none());
+    if let Some(first) = invalid.next() {
+        let lossy = words.iter().map(|word| word.to_string_lossy().into_owned());
+        let matches = Arguments::clap().get_matches_from_safe(lossy).ok();
+        let is_allowed =
+            matches.as_ref().and_then(binary_argument) == Some(&first.to_string_lossy());
+        if let Some(bad) = if is_allowed { invalid.next() } else { Some(first) } {
+            fail(EXIT_BAD_CONFIG, format!("error: the argument {bad:?} is not UTF-8"));
+        }
     }
     parse(words).unwrap_or_else(|error| match error.kind {
         ErrorKind::HelpDisplayed | ErrorKind::VersionDisplayed => show(&error.message),

@@ -265,7 +265,8 @@ const INTERRUPTED: i32 = 130;
 
 fn main() {
     gryadka::ctl::run_if_lock_guard();
-    let command = process::arguments_from(legacy::translate(std::env::args_os().collect()));
+    let words = legacy::translate(std::env::args_os().collect());
+    let command = process::arguments_from(words, v3::binary_key);
     // Certificates are made before somebody can use them.
     if !matches!(command, Command::Certs(_) | Command::User(_) | Command::Deploy { .. }) {
         process::secure_connections();

@@ -9,7 +9,7 @@ use gryadka::ctl::{KeyError, KeyFormat, V3Keys};
 use gryadka::process::fail;
 use mvcc::MAX_REQUEST_BYTES;
 use structopt::StructOpt;
-use structopt::clap::AppSettings;
+use structopt::clap::{AppSettings, ArgMatches};
 
 use super::coordination::parse_ttl;
 use super::keys::{Target, value_up_to};
@@ -119,6 +119,12 @@ pub struct ReadOptions {
     /// Read at this revision
     #[structopt(long, default_value = "current", value_name = "REVISION", parse(try_from_str = parse_revision))]
     rev: i64,
+}
+
+/// The key of a `v3` command: the only argument that may contain arbitrary bytes.
+pub fn binary_key<'a>(matches: &'a ArgMatches<'a>) -> Option<&'a str> {
+    let command = matches.subcommand_matches("v3")?.subcommand().1?;
+    command.value_of("KEY").or(command.value_of("PREFIX"))
 }
 
 fn bytes(argument: &OsStr) -> Bytes {

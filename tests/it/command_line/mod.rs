@@ -89,6 +89,8 @@ const GRYADKACTL: &[Wrong] = &[
     ("gryadkactl get --endpoints DEAD k --timeout 1ms", 1, &["nothing was changed", "connect"]),
     ("gryadkactl put --cluster c.json k", 2, &["<VALUE>", "put [OPTIONS] <KEY> <VALUE>\n"]),
     ("gryadkactl put --cluster c.json k NOT-UTF8", 2, &["\"\\xFF\" is not UTF-8"]),
+    ("gryadkactl v3 put --cluster c.json k NOT-UTF8", 2, &["\"\\xFF\" is not UTF-8"]),
+    ("gryadkactl v3 put --cluster c.json NOT-UTF8 NOT-UTF8", 2, &["\"\\xFF\" is not UTF-8"]),
     ("gryadkactl ls --frob", 2, &["'--frob' which wasn't expected"]),
     ("gryadkactl debug", 2, &["<VARIABLE>", "gryadkactl debug [OPTIONS] <VARIABLE> [ADDRESS]"]),
     ("gryadkactl debug all", 2, &["--cluster CLUSTER.json"]),
