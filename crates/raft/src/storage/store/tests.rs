@@ -42,7 +42,8 @@ fn a_new_cluster_goes_on_after_a_snapshot_that_is_newer_than_the_log() {
     assert_eq!(store.found_anew(1, cluster).unwrap(), Some(BTreeSet::new()));
     let store = Store::open(disk, Nonce(2), None).unwrap();
     let log = lock(store.log());
-    assert_eq!((log.purged, log.last.map(|last| last.index)), (Some(at(9)), Some(12)));
+    // The membership, the feature level, the index floor and the skip of v3 revisions.
+    assert_eq!((log.purged, log.last.map(|last| last.index)), (Some(at(9)), Some(9 + 4)));
     assert_eq!(store.highest_index().unwrap(), 5 + kv::DEFAULT_INDEX_BUMP);
 }
 
