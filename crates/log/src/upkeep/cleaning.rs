@@ -54,6 +54,7 @@ impl Upkeep {
             deletes_bytes,
             pressure,
             available_bytes: unused_bytes.saturating_sub(state.ahead_bytes(&self.shared)),
+            free_bytes,
             is_upgraded: self.manifest.is_upgraded,
             is_idle: state.is_idle(),
             has_spare: self.spare.is_some(),

@@ -48,6 +48,8 @@ pub struct Census {
     pub pressure: Pressure,
     /// How much cleaning can write.
     pub available_bytes: u64,
+    /// The part of that which a deletes file can use: what is not preallocated in a segment.
+    pub free_bytes: u64,
     /// Whether segments other than the oldest can be removed.
     pub is_upgraded: bool,
     pub is_idle: bool,
@@ -60,7 +62,10 @@ impl Census {
     pub fn choose(&self) -> Option<u32> {
         let oldest = self.sealed.first()?;
         let candidates = if self.is_upgraded { &self.sealed[..] } else { &self.sealed[..1] };
-        let fits = |segment: &&Segment| self.cost(segment) <= self.available_bytes;
+        let fits = |segment: &&Segment| {
+            let cost = self.cost(segment);
+            cost <= self.available_bytes && cost - segment.live_bytes <= self.free_bytes
+        };
         let worthwhile = candidates.iter().filter(fits).filter(|it| self.is_worthwhile(it));
         let cheapest = worthwhile.min_by_key(|segment| self.cost(segment));
         let is_due = match self.pressure {
@@ -153,5 +158,34 @@ impl Census {
         !self.has_cleaned_oldest
             && (self.deletes_files > DELETES_FILES_PER_SEGMENT * self.sealed.len()
                 || self.deletes_bytes > self.live_bytes / 4)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_deletes_file_that_does_not_fit_does_not_block_the_oldest_segment() {
+        let segment = |number, live_bytes| {
+            let sizes = Sizes { used_bytes: 1 << 20, delete_bytes: 9_000, ..Sizes::default() };
+            Segment { number, live_bytes, sizes }
+        };
+        let census = |free_bytes| Census {
+            segment_bytes: 1 << 20,
+            sealed: vec![segment(1, 500_000), segment(2, 100_000)],
+            active: segment(3, 0),
+            live_bytes: 600_000,
+            deletes_files: 0,
+            deletes_bytes: 0,
+            pressure: Pressure::Full,
+            available_bytes: 1 << 20,
+            free_bytes,
+            is_upgraded: true,
+            is_idle: false,
+            has_spare: false,
+            has_cleaned_oldest: false,
+        };
+        assert_eq!((census(9_000).choose(), census(8_999).choose()), (Some(2), Some(1)));
     }
 }
