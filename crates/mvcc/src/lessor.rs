@@ -31,7 +31,7 @@ pub struct Lessor {
 
 #[derive(Clone, Copy)]
 struct Timer {
-    stamp: u64,
+    lease: Lease,
     deadline: Duration,
     /// The deadline, or the next checkpoint if that is earlier.
     due: Duration,
@@ -48,13 +48,13 @@ impl Lessor {
 
     /// Records an applied grant, renewal, checkpoint or revocation.
     pub fn set(&mut self, id: i64, lease: Option<Lease>, now: Duration) {
-        let left = lease.map(|lease| (lease.stamp, self.remaining(&lease, now)));
+        let left = lease.map(|lease| (lease, self.remaining(&lease, now)));
         if let Some(previous) = self.timers.remove(&id) {
             self.queue.remove(&(previous.due, id));
         }
-        let Some((stamp, remaining)) = left else { return };
+        let Some((lease, remaining)) = left else { return };
         let due = now + remaining.min(MIN_CHECKPOINT_INTERVAL.max(remaining / 10));
-        self.timers.insert(id, Timer { stamp, deadline: now + remaining, due });
+        self.timers.insert(id, Timer { lease, deadline: now + remaining, due });
         self.queue.insert((due, id));
     }
 
@@ -68,11 +68,17 @@ impl Lessor {
         }
     }
 
+    /// Gives every lease its stored time again, after a period in which nobody could renew it.
+    pub fn restart(&mut self, now: Duration) {
+        let timers = std::mem::take(&mut self.timers);
+        self.reset(&Vec::from_iter(timers.into_values().map(|timer| timer.lease)), now);
+    }
+
     /// The time that a stored lease has left.
     pub fn remaining(&self, lease: &Lease, now: Duration) -> Duration {
         let ignores_stamps = is_planted(self.bug, Bug::RenewalKeepsDeadline);
         let timer =
-            self.timers.get(&lease.id).filter(|it| it.stamp == lease.stamp || ignores_stamps);
+            self.timers.get(&lease.id).filter(|it| it.lease.stamp == lease.stamp || ignores_stamps);
         let counted = timer.map_or(Duration::MAX, |timer| timer.deadline.saturating_sub(now));
         counted.min(Duration::from_millis(lease.remaining_ms))
     }
@@ -85,7 +91,7 @@ impl Lessor {
             return Vec::new();
         }
         let count_down = |&(_, id): &(Duration, i64)| {
-            let Timer { stamp, deadline, .. } = self.timers[&id];
+            let Timer { lease: Lease { stamp, .. }, deadline, .. } = self.timers[&id];
             let remaining_ms = deadline.saturating_sub(now).as_nanos().div_ceil(1_000_000) as u64;
             CountDown { id, stamp, remaining_ms }
         };
@@ -125,6 +131,15 @@ mod tests {
         assert!(lessor.round(false, 9 * SECOND).is_empty());
         assert_eq!(round(&mut lessor, 10 * SECOND), []);
         assert_eq!(round(&mut lessor, 12 * SECOND), [(1, 1, 0)]);
+    }
+
+    #[test]
+    fn a_restart_gives_back_the_time_that_has_passed() {
+        let mut lessor = Lessor::default();
+        lessor.reset(&[lease(1, 1, 5)], SECOND);
+        lessor.restart(9 * SECOND);
+        assert_eq!(round(&mut lessor, 13 * SECOND), []);
+        assert_eq!(round(&mut lessor, 14 * SECOND), [(1, 1, 0)]);
     }
 
     #[test]

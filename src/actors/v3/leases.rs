@@ -38,11 +38,16 @@ impl Leases {
         self.0.send(Remaining(lease)).await.map_err(|_| Error::Stopped)
     }
 
-    /// Proposes expiries and checkpoints whenever this replica leads.
+    /// Proposes expiries and checkpoints whenever this replica leads. Clients cannot renew during
+    /// a restore, so its leases only start to count once it ends.
     pub async fn expire(self, replica: Replica, id: ReplicaId) {
-        let mut has_failed = false;
+        let (mut has_failed, mut was_restoring) = (false, false);
         loop {
-            let leads = !has_failed && replica.leader() == Some(id);
+            let is_restoring = replica.state().restore_mark().unfinished().is_some();
+            if std::mem::replace(&mut was_restoring, is_restoring) && !is_restoring {
+                self.0.do_send(Update::Restart);
+            }
+            let leads = !has_failed && !is_restoring && replica.leader() == Some(id);
             let Ok(due) = self.0.send(Round { leads }).await else { return };
             let pause = if due.is_empty() { IDLE_INTERVAL } else { Lessor::ROUND_INTERVAL };
             let deadline = Instant::now() + ROUND_TIMEOUT;
@@ -67,6 +72,7 @@ impl Actor for LessorActor {
 enum Update {
     Change(Vec<(i64, Option<Lease>)>),
     Reset(Vec<Lease>),
+    Restart,
 }
 
 impl Handler<Update> for LessorActor {
@@ -79,6 +85,7 @@ impl Handler<Update> for LessorActor {
                 leases.into_iter().for_each(|(id, lease)| self.lessor.set(id, lease, now));
             }
             Update::Reset(leases) => self.lessor.reset(&leases, now),
+            Update::Restart => self.lessor.restart(now),
         }
     }
 }

@@ -30,6 +30,7 @@ pub struct Plan {
     /// The v3 leases with their TTLs in seconds.
     pub leases: BTreeMap<i64, i64>,
     v3_keys: u64,
+    leased_keys: u64,
     expiring: u64,
     overlong: u64,
     binary: u64,
@@ -81,6 +82,7 @@ impl Plan {
             }
             Entry::KeyValue(pair) => {
                 self.v3_keys += 1;
+                self.leased_keys += u64::from(pair.lease != 0);
                 self.revision = self.revision.max(pair.mod_revision);
             }
         }
@@ -99,6 +101,19 @@ impl Plan {
         report(std::mem::take(&mut self.leases).len() as u64, "v3 leases are left out");
         self.revision = 0;
         Ok(())
+    }
+
+    /// For a target that keeps serving clients. Locks and elections are ordered by create revision,
+    /// so a restored key of a session would own a lock beside its current holder.
+    pub fn for_online_merge(&mut self) {
+        let why = "they could duplicate a lock; restore into an empty cluster to keep them";
+        report(self.leased_keys, &format!("v3 keys with a lease are left out of a merge: {why}"));
+        self.keys -= self.leased_keys;
+        self.leases.clear();
+        // An unused v3 keyspace is no reason to compact the target's history.
+        if self.revision == 1 && self.v3_keys == 0 {
+            self.revision = 0;
+        }
     }
 
     /// Warns of everything that the target will not keep. Fails if expiring keys would become

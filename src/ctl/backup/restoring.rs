@@ -54,8 +54,10 @@ pub async fn restore_input(
     let target = Target { endpoints, pin };
     let backup = NonZeroU32::new(plan.origin.digest as u32).unwrap_or(NonZeroU32::MIN);
     let method = Method::choose(&target, backup, merge).await?;
-    if method == Method::OneByOne {
-        plan.without_v3()?;
+    match method {
+        Method::OneByOne => plan.without_v3()?,
+        Method::Online => plan.for_online_merge(),
+        Method::Hold | Method::Resume => {}
     }
     plan.fit(endpoints, &target.pin).await?;
     if method != Method::Resume {

@@ -96,3 +96,21 @@ fn v3_clients_wait_for_a_restore() {
     run(&cluster, "abort-restore");
     assert_eq!(contents(&cluster), (1, Value::Null));
 }
+
+#[test]
+fn a_merge_revives_no_lock_and_spares_unrelated_history() {
+    let cluster = Cluster::start(Protocol::Raft, 1);
+    run(&cluster, "put color green");
+    run(&cluster, "backup without-v3");
+    let lease = etcdctl(&cluster, "lease grant 3600", b"").split(' ').nth(1).unwrap().to_owned();
+    etcdctl(&cluster, &format!("put lock/a held --lease {lease}"), b"");
+    etcdctl(&cluster, "put plain 1", b"");
+    run(&cluster, "backup with-lock");
+    etcdctl(&cluster, "del --from-key a", b"");
+
+    run(&cluster, "restore without-v3 --merge keep");
+    assert_eq!(etcdctl(&cluster, "get lock/a --rev 2", b""), "lock/a\nheld\n");
+    let warnings = exits(&cluster, "restore with-lock --merge keep", "", 0);
+    assert!(warnings.contains("1 v3 keys with a lease are left out"), "{warnings}");
+    assert_eq!(etcdctl(&cluster, "get --from-key a", b""), "plain\n1\n");
+}
