@@ -15,7 +15,10 @@ use crate::query::{Query, check_revision};
 use crate::reader::Reader;
 use crate::rows::Position;
 use crate::txn::{Plan, branch};
-use crate::validation::{check_range, check_txn, is_read_only};
+use crate::validation::{check_range, check_txn, count_reads, is_read_only};
+
+/// The largest response to several reads. They may overlap, and so return far more than is stored.
+const MAX_COMBINED_BYTES: usize = if cfg!(test) { 32 << 20 } else { 256 << 20 };
 
 impl Reader {
     /// Reads a range.
@@ -45,7 +48,11 @@ impl Reader {
     /// If the response contains keys, this reader must include the transaction, and the history
     /// must not be reclaimed: hold a [`Moment`](crate::Moment) from before proposing it.
     pub fn txn_response(&self, txn: &TxnRequest, output: &Output) -> Result<TxnResponse, Error> {
-        Ok(TxnResponse { header: header(output.revision), ..self.replay(output).txn(txn)? })
+        let mut replay = self.replay(output);
+        if count_reads(txn) > 1 {
+            replay.query.budget_bytes = replay.query.budget_bytes.min(MAX_COMBINED_BYTES);
+        }
+        Ok(TxnResponse { header: header(output.revision), ..replay.txn(txn)? })
     }
 
     /// The response to an applied put; see [`Reader::txn_response`].

@@ -17,6 +17,9 @@ const MAX_TXN_OPS: usize = 128;
 const MAX_TXN_DEPTH: usize = 32;
 /// The most operations and comparisons in all branches together.
 const MAX_TOTAL_OPS: usize = 4096;
+/// The most comparisons and deletions of ranges on one path. Each passes over deleted keys too, on
+/// every replica's writer. Their number differs between replicas, so it cannot be the limit.
+const MAX_SCANS: usize = 128;
 
 /// Fails with `error` unless `condition` holds.
 pub fn require(condition: bool, error: Error) -> Result<(), Error> {
@@ -43,8 +46,30 @@ pub fn check_put(put: &PutRequest) -> Result<(), Error> {
 /// Rejects a transaction that is malformed, is too long, or writes a key twice.
 pub fn check_txn(txn: &TxnRequest) -> Result<(), Error> {
     require(check_nested(txn, MAX_TXN_OPS, 1)? <= MAX_TOTAL_OPS, Error::TooManyOps)?;
+    require(most_scans(txn) <= MAX_SCANS, Error::TooManyOps)?;
     Footprint::of(&txn.success)?;
     Footprint::of(&txn.failure).map(drop)
+}
+
+fn most_scans(txn: &TxnRequest) -> usize {
+    let scans = |request: &Request| match request {
+        Request::RequestDeleteRange(delete) => usize::from(!delete.range_end.is_empty()),
+        Request::RequestTxn(nested) => most_scans(nested),
+        Request::RequestRange(_) | Request::RequestPut(_) => 0,
+    };
+    let [success, failure] = [&txn.success, &txn.failure].map(|it| requests(it).map(scans).sum());
+    txn.compare.iter().filter(|it| !it.range_end.is_empty()).count() + usize::max(success, failure)
+}
+
+/// The number of operations in all branches that return keys.
+pub fn count_reads(txn: &TxnRequest) -> usize {
+    let reads = |request: &Request| match request {
+        Request::RequestRange(_) => 1,
+        Request::RequestPut(put) => usize::from(put.prev_kv),
+        Request::RequestDeleteRange(delete) => usize::from(delete.prev_kv),
+        Request::RequestTxn(nested) => count_reads(nested),
+    };
+    requests(&txn.success).chain(requests(&txn.failure)).map(reads).sum()
 }
 
 /// Returns the total number of operations and comparisons.

@@ -19,7 +19,9 @@ fn rejections_follow_etcd_and_change_nothing() {
     let nest = |request| RequestTxn(txn([request]));
     let is_not_empty = Compare { key: "a".into(), target: 3, result: 3, ..Compare::default() };
     let costly = TxnRequest { compare: vec![is_not_empty; 3], ..txn([write()]) };
+    let deletions = RequestTxn(txn(vec![RequestDeleteRange(delete("a", "z")); 65]));
     for (command, error) in [
+        (of(&[deletions.clone(), deletions]), Error::TooManyOps),
         (Command::Put(put("", "v")), Error::EmptyKey),
         (Command::Put(PutRequest { value: "v".into(), ..keep("a", 0) }), Error::ValueProvided),
         (Command::Put(PutRequest { ignore_lease: true, ..keep("a", 1) }), Error::LeaseProvided),
@@ -45,6 +47,16 @@ fn rejections_follow_etcd_and_change_nothing() {
         assert!(store.rows == rows);
     }
     assert_eq!(store.run(of(&[(0..31).fold(write(), |it, _| nest(it))])).unwrap().revision, 5);
+}
+
+#[test]
+fn repeated_ranges_cannot_multiply_a_response_without_bound() {
+    let mut store = Store::default();
+    store.run(Command::Put(put("k", vec![0; 1 << 20]))).unwrap();
+    let reader = store.reader();
+    let read = |count| reader.txn(&txn(vec![RequestRange(all(0)); count]));
+    assert_eq!(read(30).unwrap().responses.len(), 30);
+    assert_eq!(read(33).err(), Some(over_budget()));
 }
 
 #[test]
