@@ -3,6 +3,7 @@
 mod auto_compaction;
 mod feed;
 mod leases;
+mod pages;
 mod requests;
 mod watches;
 

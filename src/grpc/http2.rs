@@ -129,11 +129,11 @@ impl Client {
         Ok(match endpoint.call(metadata, requests::messages(body)).await? {
             Reply::Message(it) if it.len() <= SMALL_BYTES => Box::pin(stream::iter([Ok(it)])),
             Reply::Message(large) => Box::pin(stream::iter(self.unsent.track(large)?.map(Ok))),
-            Reply::Stream(chunks) => chunks,
+            Reply::Stream(chunks) => self.unsent.follow(chunks),
         })
     }
 
-    /// Resolves when the client has stopped reading a large response.
+    /// Resolves when the client has stopped reading a large response or a stream.
     async fn stalled(&self) {
         while !self.unsent.check_stalled() {
             sleep(SEND_TIMEOUT).await;

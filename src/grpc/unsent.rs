@@ -6,6 +6,9 @@ use std::sync::atomic::{AtomicBool, AtomicUsize};
 
 use bytes::Bytes;
 use etcd_proto::{Code, Error};
+use futures::{TryStreamExt, stream};
+
+use super::call::Messages;
 
 /// Responses up to this size are not counted.
 pub const SMALL_BYTES: usize = 16 << 10;
@@ -34,12 +37,20 @@ impl Unsent {
     }
 
     /// Splits a response into chunks. It counts until the transport has dropped them all.
-    pub fn track(&self, mut bytes: Bytes) -> Result<impl Iterator<Item = Bytes> + use<>, Error> {
-        let counted = Arc::new(self.count(bytes.len())?);
-        Ok(std::iter::from_fn(move || {
-            let chunk = bytes.split_to(bytes.len().min(CHUNK_BYTES));
-            (!chunk.is_empty()).then(|| Bytes::from_owner(Chunk(chunk, counted.clone())))
-        }))
+    pub fn track(&self, bytes: Bytes) -> Result<impl Iterator<Item = Bytes> + use<>, Error> {
+        Ok(self.count(bytes.len())?.split(bytes))
+    }
+
+    /// Makes [`Self::check_stalled`] cover a stream. Its chunks are not counted: watchers share
+    /// them, or the watch hub has counted them.
+    pub fn follow(&self, chunks: Messages<Bytes>) -> Messages<Bytes> {
+        let is_waiting = Arc::downgrade(&self.is_waiting);
+        let split = move |chunk: Bytes| {
+            let counted =
+                Counted { bytes: 0, is_waiting: is_waiting.upgrade().unwrap_or_default() };
+            stream::iter(counted.split(chunk).map(Ok))
+        };
+        Box::pin(chunks.map_ok(split).try_flatten())
     }
 
     /// Whether a response was waiting at the previous check and nothing was sent since.
@@ -52,6 +63,16 @@ impl Unsent {
 pub struct Counted {
     bytes: usize,
     is_waiting: Arc<AtomicBool>,
+}
+
+impl Counted {
+    fn split(self, mut bytes: Bytes) -> impl Iterator<Item = Bytes> {
+        let counted = Arc::new(self);
+        std::iter::from_fn(move || {
+            let chunk = bytes.split_to(bytes.len().min(CHUNK_BYTES));
+            (!chunk.is_empty()).then(|| Bytes::from_owner(Chunk(chunk, counted.clone())))
+        })
+    }
 }
 
 impl Drop for Counted {
@@ -77,6 +98,20 @@ impl Drop for Chunk {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_stream_stalls_only_while_it_holds_a_chunk() {
+        let unsent = Unsent::default();
+        let chunks = [1, CHUNK_BYTES + 1].map(|length| Ok(Bytes::from(vec![0; length])));
+        let chunks = unsent.follow(Box::pin(stream::iter(chunks)));
+        let mut chunks = futures::executor::block_on_stream(chunks);
+        for length in [1, CHUNK_BYTES, 1] {
+            let held = chunks.next().unwrap().unwrap();
+            assert!(!unsent.check_stalled());
+            assert_eq!((held.len(), unsent.check_stalled()), (length, true));
+        }
+        assert!(chunks.next().is_none() && !unsent.check_stalled());
+    }
 
     #[test]
     fn a_response_counts_until_its_last_chunk_is_sent() {

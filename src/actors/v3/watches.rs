@@ -9,14 +9,16 @@ use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
 use actix::{Actor, Addr, AsyncContext, Context, Handler, Message};
+use bytes::Bytes;
 use etcd_proto::Error;
 use etcd_proto::watch_request::RequestUnion;
 use foldhash::HashMap;
 use mvcc::Changes;
 use mvcc::watch::{Delivery, Fetch, Hub, Limits, Page, Response, StreamId};
 use prometheus::{IntCounter, IntGauge, register_int_counter, register_int_gauge};
-use tokio::sync::{Semaphore, mpsc};
+use tokio::sync::mpsc;
 
+use super::pages::Pages;
 use crate::raft::State;
 
 /// How often idle watchers are told the revision, if they ask. kubeadm configures etcd likewise.
@@ -26,8 +28,6 @@ const METRICS_INTERVAL: Duration = Duration::from_secs(1);
 const TURN_BYTES: usize = 512 << 10;
 /// Waking a stream costs about as much as sending this many bytes.
 const WAKEUP_BYTES: usize = 16 << 10;
-/// How many pages of history are read concurrently.
-const MAX_FETCHES: usize = 2;
 
 type Batch = Result<Vec<Response>, Error>;
 
@@ -51,10 +51,9 @@ impl Watches {
         let shared = Arc::<Shared>::default();
         let actor = WatchActor {
             hub: Hub::new(Limits::default(), None),
-            state,
+            pages: Pages::new(state),
             shared: shared.clone(),
             streams: HashMap::default(),
-            fetches: Arc::new(Semaphore::new(MAX_FETCHES)),
             turn_bytes: 0,
             events_reported: 0,
         };
@@ -67,7 +66,7 @@ impl Watches {
         let (sender, batches) = mpsc::unbounded_channel();
         self.actor.do_send(Input::Open(id, sender));
         let (actor, batch) = (self.actor.clone(), Vec::new().into_iter());
-        WatchStream { id, actor, batches, batch, has_demand: false }
+        WatchStream { id, actor, batches, batch, has_demand: false, last_event: None }
     }
 
     pub(super) fn has_watchers(&self) -> bool {
@@ -94,6 +93,8 @@ pub(crate) struct WatchStream {
     batches: mpsc::UnboundedReceiver<Batch>,
     batch: std::vec::IntoIter<Response>,
     has_demand: bool,
+    /// Keeps a page counted as unsent while the transport holds a copy of it.
+    last_event: Option<Bytes>,
 }
 
 impl WatchStream {
@@ -109,8 +110,10 @@ impl WatchStream {
 
     /// The next response. Cancel-safe.
     pub async fn next(&mut self) -> Result<Response, Error> {
+        self.last_event = None;
         loop {
             if let Some(response) = self.batch.next() {
+                self.last_event = response.events.last().cloned();
                 return Ok(response);
             }
             if !std::mem::replace(&mut self.has_demand, true) {
@@ -145,10 +148,9 @@ enum Input {
 
 struct WatchActor {
     hub: Hub,
-    state: State,
+    pages: Pages,
     shared: Arc<Shared>,
     streams: HashMap<StreamId, mpsc::UnboundedSender<Batch>>,
-    fetches: Arc<Semaphore>,
     /// Spent since the actor last yielded.
     turn_bytes: usize,
     events_reported: u64,
@@ -226,15 +228,12 @@ impl WatchActor {
     }
 
     fn fetch(&self, id: StreamId, fetch: Fetch, actor: Addr<Self>) {
-        let (state, fetches, stream) =
-            (self.state.clone(), self.fetches.clone(), self.streams[&id].clone());
+        let (pages, stream) = (self.pages.clone(), self.streams[&id].clone());
         actix::spawn(async move {
-            let _permit = tokio::select! {
-                permit = fetches.acquire() => permit,
-                () = stream.closed() => return,
-            };
-            let page = tokio::task::spawn_blocking(move || fetch.run(&state.v3())).await;
-            actor.do_send(Input::Fetched(id, page.unwrap_or(Err(Error::Stopped))));
+            tokio::select! {
+                page = pages.read(fetch) => actor.do_send(Input::Fetched(id, page)),
+                () = stream.closed() => {}
+            }
         });
     }
 

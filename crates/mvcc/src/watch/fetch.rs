@@ -10,7 +10,7 @@ use crate::{Error, Reader};
 
 /// A read that the hub needs. Run it on any thread and pass the page to
 /// [`Hub::fetched`](super::Hub::fetched).
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct Fetch {
     pub(super) selector: Selector,
     pub(super) revisions: Range<i64>,
@@ -25,6 +25,36 @@ pub struct Page(pub(super) Contents);
 pub(super) enum Contents {
     Events { events: Vec<Bytes>, next: i64 },
     Compacted(i64),
+}
+
+impl Page {
+    /// The size of its events.
+    pub fn size_bytes(&self) -> usize {
+        match &self.0 {
+            Contents::Events { events, .. } => events.iter().map(Bytes::len).sum(),
+            Contents::Compacted(_) => 0,
+        }
+    }
+
+    /// Keeps `guard` alive for as long as the last event.
+    pub fn attach(&mut self, guard: impl Send + 'static) {
+        if let Contents::Events { events, .. } = &mut self.0
+            && let Some(last) = events.last_mut()
+        {
+            *last = Bytes::from_owner(Guarded { event: std::mem::take(last), _guard: guard });
+        }
+    }
+}
+
+struct Guarded<Guard> {
+    event: Bytes,
+    _guard: Guard,
+}
+
+impl<Guard> AsRef<[u8]> for Guarded<Guard> {
+    fn as_ref(&self) -> &[u8] {
+        &self.event
+    }
 }
 
 impl Fetch {
@@ -43,5 +73,26 @@ impl Fetch {
         let events = events.filter(|event| revision_of(event) < next && selector.matches(event));
         let events = events.map(|event| encode(event, with_previous)).collect();
         Ok(Page(Contents::Events { events, next }))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use super::*;
+
+    #[test]
+    fn a_guard_lives_as_long_as_the_last_event() {
+        let (guard, events) = (Arc::new(()), vec!["one".into(), "other".into()]);
+        let mut page = Page(Contents::Events { events, next: 3 });
+        page.attach(guard.clone());
+        assert_eq!(page.size_bytes(), 8);
+        let Contents::Events { mut events, .. } = page.0 else { unreachable!() };
+        let last = events.pop().unwrap();
+        drop(events);
+        assert_eq!((&last[..], Arc::strong_count(&guard)), (&b"other"[..], 2));
+        drop(last);
+        assert_eq!(Arc::strong_count(&guard), 1);
     }
 }
