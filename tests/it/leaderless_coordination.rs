@@ -159,7 +159,8 @@ fn a_key_expires_after_its_writer_died(cluster: &mut Cluster) {
     let written = Client::at(cluster, 0).write("PUT", "lock?value=v&ttl=1");
     cluster.kill(0);
     let path = format!("lock?wait=true&waitIndex={}", index(&written) + 1);
-    assert_eq!(body(Client::at(cluster, 1).get(&path))["action"], "expire");
+    let event = body(Client::at(cluster, 1).get(&path));
+    assert!(event["action"] == "expire" && event["prevNode"]["ttl"].is_null(), "{event}");
     assert!(sent_at.elapsed() >= Duration::from_secs(1));
 }
 

@@ -81,8 +81,12 @@ impl Proposer {
         let now = self.context.now;
         let (change, cursor) = self.observer.as_mut()?.watching.next(id, now)?;
         let node = |version: &Version| self.node(now, change.key.clone(), version.clone());
-        let previous = change.before.as_ref().map(node);
-        Some((v2::Event::new(change.after.action(), node(&change.after), previous), cursor))
+        let (action, mut previous) = (change.after.action(), change.before.as_ref().map(node));
+        // Its timer is gone, so it would show the full TTL.
+        if action == v2::Action::Expire {
+            previous = previous.map(|node| node.with_ttl(Some(Ttl::from_millis(0))));
+        }
+        Some((v2::Event::new(action, node(&change.after), previous), cursor))
     }
 
     /// Turns the listing of directory `name`, begun at `age`, into nodes. Watches can resume
