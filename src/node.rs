@@ -206,7 +206,7 @@ impl Node {
                 None => stop.await,
             },
         };
-        log::info!("{}: {why}; finishing what is under way", self.name);
+        log::info!("{}: {why}; finishing the requests in flight", self.name);
         let _ = sd_notify::notify(false, &[NotifyState::Stopping]);
         self.listeners.iter().for_each(Listener::drain);
         self.services.iter().for_each(Service::close);

@@ -19,6 +19,8 @@ use crate::kv::SILENT;
 /// How long a node may take to answer.
 const TIMEOUT: Duration = Duration::from_secs(3);
 const POLL: Duration = Duration::from_millis(200);
+/// How often `--wait` looks again when all nodes are ready but have not all noticed that yet.
+const SETTLING_POLLS: u32 = 10;
 
 /// Shows how each node of a cluster file is, once all are
 /// ready or `within` is over; with `watch` again and again, after so long each. It belongs
@@ -33,7 +35,7 @@ pub async fn show_status(
 ) -> Result<(), ControlError> {
     let cluster = Cluster::load(file)?;
     let nodes: Vec<&Deployment> = cluster.in_order().collect();
-    let began = Instant::now();
+    let (began, mut settling_polls) = (Instant::now(), 0);
     loop {
         let mut statuses = join_all(nodes.iter().map(|node| status(node))).await;
         note_acceptors(&nodes, &mut statuses).await;
@@ -41,7 +43,9 @@ pub async fn show_status(
         let is_away = |status: &&Value| status["ready"] == false;
         let waits_for: Vec<&str> =
             statuses.iter().filter(is_away).filter_map(|status| status["node"].as_str()).collect();
-        if !waits_for.is_empty() && began.elapsed() < within {
+        let is_settling = settling_polls < SETTLING_POLLS && summary::has_problems(&statuses);
+        settling_polls += u32::from(waits_for.is_empty() && is_settling);
+        if (!waits_for.is_empty() || is_settling) && began.elapsed() < within {
             tokio::time::sleep(POLL).await;
             continue;
         }

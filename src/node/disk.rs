@@ -48,7 +48,7 @@ impl fmt::Display for NodeDisk {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let full = std::fs::canonicalize(&self.directory);
         let directory = full.as_ref().unwrap_or(&self.directory);
-        let age = if self.was_there { "as it was left" } else { "new and empty" };
+        let age = if self.was_there { "with existing data" } else { "new and empty" };
         write!(f, "{}, {age}", directory.display())
     }
 }

@@ -173,10 +173,10 @@ fn main() {
             ctl::recover(&deployment, bump)
         });
         let (cluster, others) = found.unwrap_or_else(|error| process::fail(1, error));
+        let others = if others.is_empty() { "none".into() } else { others.join(", ") };
         log::warn!(
-            "alone in the new cluster {cluster}; left behind: {}; start it without \
-             --force-new-cluster",
-            others.join(", ")
+            "alone in the new cluster {cluster}; left behind: {others}; start it without \
+             --force-new-cluster"
         );
         // Whoever starts it again with the same command would lose what came since.
         return;

@@ -27,6 +27,12 @@ pub fn lines(statuses: &[Value]) -> Vec<String> {
     unused.chain(redundancy(statuses).unwrap_or_default()).chain(v3(statuses)).collect()
 }
 
+/// Whether [`lines`] names a member that does not serve.
+pub fn has_problems(statuses: &[Value]) -> bool {
+    let members = cluster_view(statuses).and_then(|view| view["members"].as_object());
+    members.is_some_and(|members| members.values().any(|member| member["problem"].is_string()))
+}
+
 /// The v3 keyspace on the most current replica, and the watchers of all.
 fn v3(statuses: &[Value]) -> Option<String> {
     let replicas = statuses.iter().filter(|status| status["v3"].is_object());
