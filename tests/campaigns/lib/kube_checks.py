@@ -268,7 +268,9 @@ def event_ttl(kube: ControlPlane):
 
 @check
 def status_reports_size(kube: ControlPlane):
-    assert kube.metric("apiserver_storage_size_bytes") > 0, "no dbSize from Maintenance.Status"
+    """For each scrape the apiserver asks one random member, which may be the killed one."""
+    sizes = (kube.metric("apiserver_storage_size_bytes") for _ in range(8))
+    assert any(size > 0 for size in sizes), "no dbSize from Maintenance.Status"
 
 
 @check
