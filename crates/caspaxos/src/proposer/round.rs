@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use super::super::planted::Bug;
 use super::super::{
-    AcceptorId, Ballot, Effect, Observed, RegisterRequest, RegisterValue, Reply, Request, Token,
-    Version,
+    AcceptorId, Ballot, Configuration, Effect, Observed, RegisterRequest, RegisterValue, Reply,
+    Request, Token, Version,
 };
 use super::context::{CachedPromise, Context};
 use super::work::{Phase, Reading, Work, note};
@@ -196,9 +196,20 @@ impl Round<'_> {
     fn on_was_read(&mut self, from: AcceptorId, accepted: Ballot, version: Version) {
         let Round { key, work, context } = self;
         let Phase::Reading(reading) = &mut work.phase else { return };
+        let Configuration { prepare, accept, .. } = &context.configuration;
+        // Full acceptors reject the write-back of a value that only a minority has. Rule 10 holds
+        // for any subset of the replies, so those that agree on the previous value can decide.
+        let is_full = context.full_quorum().is_some();
+        let lower = (is_full && accepted < reading.highest).then(|| version.clone());
         reading.note(from, accepted, version);
-        let is_newest_seen = context.configuration.prepare.is_met_by(&reading.answered);
-        let is_chosen = context.configuration.accept.is_met_by(&reading.holders);
+        if let Some(lower) = lower.map(|version| reading.only(accepted, version))
+            && prepare.is_met_by(&lower.holders)
+            && accept.is_met_by(&lower.holders)
+        {
+            *reading = lower;
+        }
+        let is_newest_seen = prepare.is_met_by(&reading.answered);
+        let is_chosen = accept.is_met_by(&reading.holders);
         if (is_newest_seen && is_chosen) || context.is_planted(Bug::ReadsFromOne) {
             let Version { record, annotation } = match reading.highest.is_zero() {
                 true => Version::new(context.floor.record(), None),
@@ -216,7 +227,7 @@ impl Round<'_> {
             return;
         }
         let is_late = reading.read_deadline.is_some_and(|until| until <= context.now);
-        if is_late || !reading.can_still_be_held_by(&context.configuration.accept, &work.lost) {
+        if is_late || !(is_full || reading.can_still_be_held_by(accept, &work.lost)) {
             return self.begin_change();
         }
         // The newest value may be on its way to the others.

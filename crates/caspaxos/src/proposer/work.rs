@@ -82,6 +82,8 @@ pub struct Reading {
     pub version: Version,
     /// Who reported it.
     pub holders: Vec<AcceptorId>,
+    /// Who reported a lower ballot, and which.
+    pub outdated: Vec<(Ballot, AcceptorId)>,
     /// A quorum has answered differently; it waits until then for the rest.
     pub read_deadline: Option<Instant>,
 }
@@ -93,13 +95,22 @@ impl Reading {
             return;
         }
         if accepted > self.highest || self.answered.is_empty() {
+            self.outdated.extend(self.holders.drain(..).map(|id| (self.highest, id)));
             (self.highest, self.version) = (accepted, version);
-            self.holders.clear();
         }
-        if accepted == self.highest {
-            self.holders.push(from.clone());
+        match accepted == self.highest {
+            true => self.holders.push(from.clone()),
+            false => self.outdated.push((accepted, from.clone())),
         }
         self.answered.push(from);
+    }
+
+    /// The read as if only the acceptors that reported this lower ballot had replied.
+    pub fn only(&self, ballot: Ballot, version: Version) -> Reading {
+        let holders = self.outdated.iter().filter(|(it, _)| *it == ballot);
+        let holders: Vec<AcceptorId> = holders.map(|(_, id)| id.clone()).collect();
+        let (asking, answered) = (self.asking, holders.clone());
+        Reading { asking, answered, highest: ballot, version, holders, ..Reading::default() }
     }
 
     /// Whether an accept quorum may yet turn out to hold the highest value.
