@@ -27,7 +27,7 @@ pub fn pick<'a, T>(random: &mut SmallRng, choices: &'a [T]) -> &'a T {
     &choices[random.random_range(0..choices.len())]
 }
 
-/// Runs as many seeds as `SIM_SEEDS` says, and tells their number and what they
+/// Runs `SIM_SEEDS` seeds from `SIM_FIRST_SEED` on, and returns their number and what they
 /// exercised. If one fails this panics with what is wrong, and how to replay it.
 pub fn run_all<S: Default + AddAssign + Display + Send>(
     simulator: &str,
@@ -35,7 +35,8 @@ pub fn run_all<S: Default + AddAssign + Display + Send>(
     run: impl Fn(u64) -> Run<S> + Sync,
 ) -> (u64, S) {
     let seeds = number_from_environment("SIM_SEEDS").unwrap_or(usual);
-    let (statistics, failure) = run_many(0..seeds, run);
+    let first = number_from_environment("SIM_FIRST_SEED").unwrap_or(0);
+    let (statistics, failure) = run_many(first..first + seeds, run);
     println!("{seeds} seeds:\n{statistics}");
     if let Some((seed, why)) = failure {
         panic!(
