@@ -12,7 +12,7 @@ use etcd_proto::{
 };
 use kv::Refusal;
 use mvcc::Command;
-use raft::Replica;
+use raft::{Replica, ReplicaId};
 use rand::Rng;
 use seeds::pick;
 use tokio::sync::oneshot;
@@ -20,6 +20,7 @@ use tokio::time::{Instant, timeout};
 
 use super::model::{Outcome, TTL};
 use crate::raft::coordination::{knowing_a_leader, pause};
+use crate::raft::network::Caller;
 use crate::raft::parameters::Span;
 use crate::raft::world::World;
 
@@ -131,12 +132,18 @@ async fn write(world: &World, known: &[KeyValue]) -> Option<Outcome> {
 async fn read(world: &World) {
     let least = world.model.borrow().acknowledged;
     let past = (least - world.random().random_range(0..5)).max(1);
-    let read = ask(world, async move |replica, deadline| {
+    let Some(id) = knowing_a_leader(world) else { return };
+    let Some(life) = world.machines.borrow()[&id].life.as_ref().map(|it| it.number) else { return };
+    let read = ask_replica(world, id, async move |replica, deadline| {
         replica.catch_up(deadline).await?;
         let reader = replica.state().v3();
         Ok([0, past].map(|revision| reader.range(&RangeRequest { revision, ..all_keys() })))
     });
     let Some(Ok([current, earlier])) = read.await else { return };
+    // Between a failed write and its exit, a replica reports that failure to readers.
+    if !world.lives(Caller { id, life }) && (current.is_err() || earlier.is_err()) {
+        return;
+    }
     world.check(|_| {
         let (mut model, current) =
             (world.model.borrow_mut(), current.map_err(|it| it.to_string())?);
@@ -159,7 +166,15 @@ async fn ask<T: 'static>(
     world: &World,
     request: impl AsyncFnOnce(Replica, Instant) -> Result<T, Refusal> + 'static,
 ) -> Option<Result<T, Refusal>> {
-    let (id, (response, result)) = (knowing_a_leader(world)?, oneshot::channel());
+    ask_replica(world, knowing_a_leader(world)?, request).await
+}
+
+async fn ask_replica<T: 'static>(
+    world: &World,
+    id: ReplicaId,
+    request: impl AsyncFnOnce(Replica, Instant) -> Result<T, Refusal> + 'static,
+) -> Option<Result<T, Refusal>> {
+    let (response, result) = oneshot::channel();
     {
         let machine = &world.machines.borrow()[&id];
         let replica = machine.replica()?.clone();
