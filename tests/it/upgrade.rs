@@ -146,7 +146,7 @@ fn upgrade(previous: &Path, protocol: Protocol, on_redis: bool) {
         assert_eq!(put(&format!("{}/k", cluster.url(0)), b"v").status, 503);
     } else {
         assert!(!wait_for_end(cluster.node(0)).success());
-        assert!(cluster.log(0).contains("8192 bytes, expected 1024"), "{}", cluster.log(0));
+        assert!(cluster.log(0).contains("it has 8192 bytes, not 1024"), "{}", cluster.log(0));
         assert!(!before.is_empty() && modification_times() == before);
     }
 }
