@@ -15,7 +15,7 @@ use crate::kv::Refusal;
 use crate::kv::v2::{Action, Cursor, Error, ErrorCode, Event, Failure, Indexed, Node};
 
 /// The header that carries the cluster's id.
-const CLUSTER_HEADER: &str = "X-Etcd-Cluster-Id";
+const CLUSTER_HEADER: HeaderName = HeaderName::from_static("x-etcd-cluster-id");
 
 /// The header that carries the cursor of a listing or a prefix watch.
 const CURSOR_HEADER: HeaderName = HeaderName::from_static("x-gryadka-cursor");
@@ -118,7 +118,7 @@ impl Answerer {
     fn head(&self, mut response: HttpResponseBuilder, indices: Indices) -> HttpResponseBuilder {
         indices.put_on(&mut response);
         put_cluster(&self.cluster, &mut response);
-        response.content_type("application/json");
+        response.content_type(HeaderValue::from_static("application/json"));
         response
     }
 

@@ -10,6 +10,8 @@ use crate::kv::v2::{Cursor, Event, Listing, MAX_TTL_SECONDS, Node, Page, Ttl};
 
 /// How deep a recursive listing goes; deeper directories appear empty.
 pub const MAX_LISTING_DEPTH: usize = 64;
+/// Room for an event with two small values.
+const TYPICAL_LINE_BYTES: usize = 512;
 
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
@@ -54,6 +56,11 @@ fn is_zero(number: &u64) -> bool {
     *number == 0
 }
 
+/// Replaces invalid UTF-8 with U+FFFD, as etcd does. Strict validation is faster, so it goes first.
+fn as_text(value: &[u8]) -> Cow<'_, str> {
+    str::from_utf8(value).map_or_else(|_| String::from_utf8_lossy(value), Cow::Borrowed)
+}
+
 fn as_path<S: Serializer>(name: &str, serializer: S) -> Result<S::Ok, S::Error> {
     serializer.collect_str(&format_args!("/{name}"))
 }
@@ -68,8 +75,7 @@ impl<'a> NodeJson<'a> {
         });
         NodeJson {
             key: node.key.as_str(),
-            // JSON has no bytes: what is not UTF-8 shows as U+FFFD, as in etcd.
-            value: node.value.as_deref().map(String::from_utf8_lossy),
+            value: node.value.as_deref().map(as_text),
             dir: node.dir,
             expiration,
             ttl: node.ttl.map_or(0, Ttl::seconds),
@@ -87,9 +93,10 @@ pub fn timestamp(time: SystemTime) -> String {
 
 /// One line of JSON.
 pub fn line(body: &impl Serialize) -> String {
-    let mut text = serde_json::to_string(body).expect("plain data is JSON");
-    text.push('\n');
-    text
+    let mut text = Vec::with_capacity(TYPICAL_LINE_BYTES);
+    serde_json::to_writer(&mut text, body).expect("plain data is JSON");
+    text.push(b'\n');
+    String::from_utf8(text).expect("JSON is UTF-8")
 }
 
 /// An event that happened at `time`; the default is now.

@@ -138,7 +138,11 @@ pub fn check_value(value: &[u8]) -> Result<(), ApiError> {
 /// Undoes percent-encoding; a `%` without two hex digits is refused.
 pub fn percent_decode(text: &str) -> Result<Vec<u8>, ApiError> {
     let bytes = text.as_bytes();
-    for position in bytes.iter().enumerate().filter(|(_, b)| **b == b'%').map(|(i, _)| i) {
+    let mut escapes = memchr::memchr_iter(b'%', bytes).peekable();
+    if escapes.peek().is_none() {
+        return Ok(bytes.to_vec());
+    }
+    for position in escapes {
         let digits = bytes.get(position + 1..position + 3);
         if !digits.is_some_and(|digits| digits.iter().all(u8::is_ascii_hexdigit)) {
             return Err(ApiError::Malformed(

@@ -106,7 +106,10 @@ pub fn parse_ttl(text: &str) -> Option<u32> {
 /// Decodes `name=value`.
 pub fn parse_pair(pair: &str) -> Result<(String, Bytes), ApiError> {
     let (name, value) = pair.split_once('=').unwrap_or((pair, ""));
-    let decode = |text: &str| percent_decode(&text.replace('+', " "));
+    let decode = |text: &str| match text.contains('+') {
+        true => percent_decode(&text.replace('+', " ")),
+        false => percent_decode(text),
+    };
     Ok((String::from_utf8_lossy(&decode(name)?).into_owned(), decode(value)?.into()))
 }
 
