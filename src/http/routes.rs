@@ -4,7 +4,7 @@
 //! heeds that on a node that knows its users.
 
 use actix_web::dev::HttpServiceFactory;
-use actix_web::guard::fn_guard;
+use actix_web::guard::{Post, fn_guard};
 use actix_web::http::Method;
 use actix_web::middleware::DefaultHeaders;
 use actix_web::{FromRequest, Handler, Resource, Responder, web};
@@ -16,7 +16,7 @@ use super::peer;
 use super::request::guard;
 use super::resources::{JSON, json, otherwise, readable, writable};
 use crate::config::Role::{self, Admin, Read, Write};
-use crate::rpc::{BATCH_CONTENT_TYPE, BATCH_PATH, TICKET_PATH, WIRE_HEADER, WIRE_VERSION};
+use crate::rpc::{BATCH_CONTENT_TYPE, BATCH_PATH, WIRE_HEADER, WIRE_VERSION};
 
 /// A resource, and which role each request for it needs.
 pub struct Route {
@@ -247,10 +247,12 @@ where
 
 /// The routes of the peer listener.
 pub fn peer_routes(config: &mut web::ServiceConfig) {
-    let batch = web::resource([BATCH_PATH, TICKET_PATH]);
-    let batch = batch.route(web::post().guard(fn_guard(guard::is_batch)).to(peer::batch));
     let version = DefaultHeaders::new().add((WIRE_HEADER, WIRE_VERSION.to_string()));
-    config.service(batch.default_service(otherwise("POST", BATCH_CONTENT_TYPE)).wrap(version));
+    // A scope matches by prefix. A pattern for the ticket would cost each batch a regex search.
+    let scope = || web::scope(BATCH_PATH).wrap(version.clone());
+    let batches = scope().guard(Post()).guard(fn_guard(guard::is_batch));
+    config.service(batches.default_service(web::to(peer::batch)));
+    config.service(scope().default_service(otherwise("POST", BATCH_CONTENT_TYPE)));
 }
 
 #[cfg(test)]

@@ -43,7 +43,7 @@ pub use batch::{
 pub use client::PeerClient;
 pub use link::{Link, LinkLoad};
 pub use replica::{OtherReplicas, ReplicaLinks, ServeReplica};
-pub(crate) use session::{Arrival, SESSION_HEADER, Sessions, TICKET_PATH, Ticket};
+pub(crate) use session::{Arrival, SESSION_HEADER, Sessions, Ticket};
 pub use warning::RepeatedWarning;
 
 // Replicas define it, since they know nothing of this module.

@@ -7,23 +7,28 @@
 use std::collections::VecDeque;
 use std::sync::{Mutex, MutexGuard};
 
-use serde::Deserialize;
 use tokio::sync::watch;
 
 /// In a request, asks for a new session; in the response, names it.
 pub const SESSION_HEADER: &str = "gryadka-session";
-/// The path of a batch with a ticket.
-pub const TICKET_PATH: &str = "/peer/v1/batch/{session}/{number}";
 /// Beyond this many sessions, the least recently used one is evicted.
 const MAX_SESSIONS: usize = 256;
 
 /// Identifies a batch.
-#[derive(Clone, Copy, Debug, Deserialize)]
+#[derive(Clone, Copy, Debug)]
 pub struct Ticket {
     /// Drawn at random by the receiver.
     pub session: u64,
     /// Counts the session's batches from 1.
     pub number: u64,
+}
+
+impl Ticket {
+    /// Parses `/SESSION/NUMBER`, which follows the path of a batch.
+    pub fn from_path(path: &str) -> Option<Ticket> {
+        let (session, number) = path.strip_prefix('/')?.split_once('/')?;
+        Some(Ticket { session: session.parse().ok()?, number: number.parse().ok()? })
+    }
 }
 
 /// What to do with a batch that has a ticket.
@@ -79,6 +84,14 @@ impl<Response> Sessions<Response> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_ticket_path_has_exactly_two_numbers() {
+        assert!(matches!(Ticket::from_path("/7/2"), Some(Ticket { session: 7, number: 2 })));
+        for path in ["/", "/7", "7/2", "/7/", "/7/2/", "/7/2/1", "/x/2", "/7/-2"] {
+            assert!(Ticket::from_path(path).is_none(), "{path}");
+        }
+    }
 
     #[test]
     fn no_ticket_is_served_twice() {

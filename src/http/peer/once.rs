@@ -24,11 +24,11 @@ pub async fn respond(
     request: &HttpRequest,
     process: impl Future<Output = Response> + 'static,
 ) -> HttpResponse {
-    let path = request.match_info();
-    let (status, body) = match (!path.is_empty()).then(|| path.load()) {
+    let path = request.match_info().unprocessed();
+    let (status, body) = match (!path.is_empty()).then(|| Ticket::from_path(path)) {
         None => process.await,
-        Some(Ok(ticket)) => process_once(ticket, process).await,
-        Some(Err(_)) => UNKNOWN,
+        Some(Some(ticket)) => process_once(ticket, process).await,
+        Some(None) => UNKNOWN,
     };
     let mut response = HttpResponse::build(status);
     if status.is_success() {
