@@ -14,7 +14,7 @@ use crate::replica::Replica;
 /// How long a follower leaves an overdue TTL to the leader.
 const FOLLOWER_DELAY: Duration = Duration::from_millis(400);
 /// The longest sleep: new timers do not wake the task.
-const MAX_PAUSE: Duration = Duration::from_millis(250);
+const MAX_PAUSE: Duration = Duration::from_millis(200);
 /// The shortest sleep, so that TTLs that end close together share an entry.
 const MIN_PAUSE: Duration = Duration::from_millis(10);
 /// How many countdowns are in flight at once. Clients' writes queue behind them.
@@ -26,8 +26,10 @@ impl Replica {
     /// Proposes countdowns as they become due.
     pub(crate) async fn expire(self) {
         loop {
-            let wait = self.state.next_countdown().unwrap_or(MAX_PAUSE);
-            sleep(wait.clamp(MIN_PAUSE, MAX_PAUSE)).await;
+            match self.state.next_countdown().filter(|wait| *wait < MAX_PAUSE) {
+                Some(wait) => sleep(wait.max(MIN_PAUSE)).await,
+                None => self.tick(MAX_PAUSE).await,
+            }
             if self.leader() == Some(self.settings.id) || self.is_expiry_stalled().await {
                 while self.count_down().await {}
             }

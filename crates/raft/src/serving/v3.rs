@@ -67,8 +67,10 @@ impl Replica {
                 && self.state.disk().has_space_for_deletes(0)
                 && (!self.state.is_disk_full() || self.state.has_space_for(0));
             let has_worked = is_due && self.jobs.run(Job::Reclaim).await.unwrap_or(false);
-            let pause = if has_worked { began.elapsed() } else { RECLAIM_INTERVAL };
-            sleep(pause.min(RECLAIM_INTERVAL)).await;
+            match has_worked {
+                true => sleep(began.elapsed().min(RECLAIM_INTERVAL)).await,
+                false => self.tick(RECLAIM_INTERVAL).await,
+            }
         }
     }
 }
