@@ -7,7 +7,7 @@
 //! | a segment before the first one that is listed | one that was being removed |
 //! | a segment that has a deletes file | one that was being removed |
 //! | one invalid slot in an upgraded manifest | a torn write; the other slot counts |
-//! | no manifest, and no frame anywhere | a log that was being created |
+//! | no manifest, and no frame, index file or deletes file | a log that was being created |
 //! | a frame that lacks sectors before another frame, or that the manifest calls durable | damage |
 //! | a frame with other bytes, of another log or segment, or out of order | damage |
 //! | a segment that is missing, or of another size; an invalid deletes file | damage |
@@ -97,12 +97,10 @@ pub fn recover(directory: &dyn Directory, reading: Reading) -> Result<Option<Rec
     let (manifest_file, (manifest, has_both_slots)) = match found {
         Ok(found) => found,
         Err((offset, why)) => {
-            let numbers = names.iter().filter_map(|name| segment::number(name));
-            return match first_used(directory, numbers)? {
+            return match sign_of_use(directory, &names)? {
                 None => Ok(None),
-                Some(number) => {
-                    let why = format!("{why}, and {} holds frames", segment::name(number));
-                    Err(damaged(manifest::FILE, offset, None, why))
+                Some(sign) => {
+                    Err(damaged(manifest::FILE, offset, None, format!("{why}, and {sign}")))
                 }
             };
         }
@@ -321,6 +319,17 @@ impl Recovered {
         })?;
         Ok((unindexed.scan, unindexed.sizes()))
     }
+}
+
+/// What shows that a directory has held frames, if anything does.
+fn sign_of_use(directory: &dyn Directory, names: &[String]) -> Result<Option<String>, Error> {
+    let segments = names.iter().filter_map(|name| segment::number(name));
+    if let Some(number) = first_used(directory, segments)? {
+        return Ok(Some(format!("{} holds frames", segment::name(number))));
+    }
+    let is_derived =
+        |name: &&String| segment_index::number(name).or(deletes::number(name)).is_some();
+    Ok(names.iter().find(is_derived).map(|name| format!("{name} describes missing frames")))
 }
 
 /// The first of these segments that holds anything.

@@ -141,3 +141,15 @@ fn the_frame_that_is_damaged_is_named() {
     assert!(told.contains("at offset 1024, where frame 3 is expected"), "{told}");
     assert!(told.ends_with("earlier frames in this file are intact"), "{told}");
 }
+
+#[test]
+fn a_lone_index_or_deletes_file_is_not_taken_for_a_new_log() {
+    for name in ["0000000001.index", "0000000002.index", "0000000001.deletes", "0000000002.deletes"]
+    {
+        let files = Files::from([(name.into(), vec![1; 48])]);
+        let directory = SimulatedDirectory::new(files.clone(), None);
+        let opened = Log::open(directory.clone(), SEGMENT_BYTES, 1).map(drop);
+        assert!(matches!(&opened, Err(Error::Damaged(it)) if it.why.contains(name)), "{opened:?}");
+        assert_eq!(directory.files(), files);
+    }
+}
