@@ -3,7 +3,7 @@
 use std::num::NonZeroU32;
 
 use serde::Deserialize;
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::writes::Target;
 use crate::client::{Endpoint, OperatorError};
@@ -17,7 +17,26 @@ const ROUTE: &str = "/v2/admin/restore";
 pub struct Status {
     /// The backup that is being restored.
     pub unfinished: Option<NonZeroU32>,
-    pub empty: bool,
+    /// Whether no key was found before `next`.
+    empty: bool,
+    next: Option<String>,
+}
+
+impl Status {
+    /// Finishes the search for a key, which takes many requests after a large delete.
+    pub async fn is_empty(mut self, target: &Target<'_>) -> Result<bool, ControlError> {
+        while let Some(next) = &self.next {
+            let after: String = form_urlencoded::byte_serialize(next.as_bytes()).collect();
+            let path = format!("{ROUTE}?after={after}");
+            self = Status::parse(ask(target.endpoints, &target.pin, &path, None).await?)?;
+        }
+        Ok(self.empty)
+    }
+
+    fn parse(response: Value) -> Result<Status, ControlError> {
+        serde_json::from_value(response)
+            .map_err(|error| ControlError::NotNow(format!("invalid response: {error}")))
+    }
 }
 
 /// `None` if the target offers this user neither a hold nor batches.
@@ -33,7 +52,13 @@ pub async fn status(target: &Target<'_>) -> Result<Option<Status>, ControlError>
 }
 
 pub async fn begin(target: &Target<'_>, backup: NonZeroU32) -> Result<(), ControlError> {
-    ask(target.endpoints, &target.pin, ROUTE, Some(json!({ "begin": backup }))).await.map(drop)
+    let begun = ask(target.endpoints, &target.pin, ROUTE, Some(json!({ "begin": backup }))).await?;
+    // A client may have written just before the hold, beyond the page that the node checked.
+    if begun.is_null() || Status::parse(begun)?.is_empty(target).await? {
+        return Ok(());
+    }
+    end(target, backup).await?;
+    Err(ControlError::Refused("the cluster is no longer empty".into()))
 }
 
 pub async fn end(target: &Target<'_>, backup: NonZeroU32) -> Result<(), ControlError> {
@@ -43,10 +68,7 @@ pub async fn end(target: &Target<'_>, backup: NonZeroU32) -> Result<(), ControlE
 /// Gives up an unfinished restore: the cluster serves clients with the keys written so far.
 pub async fn abort_restore(endpoints: &[Endpoint]) -> Result<(), ControlError> {
     let pin = require_one_cluster(endpoints.iter().map(Endpoint::url)).await?;
-    let status = serde_json::from_value::<Status>(ask(endpoints, &pin, ROUTE, None).await?);
-    let status =
-        status.map_err(|error| ControlError::NotNow(format!("invalid response: {error}")))?;
-    match status.unfinished {
+    match Status::parse(ask(endpoints, &pin, ROUTE, None).await?)?.unfinished {
         None => say("no restore is unfinished"),
         Some(backup) => {
             end(&Target { endpoints, pin }, backup).await?;

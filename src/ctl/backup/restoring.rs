@@ -111,21 +111,22 @@ impl Method {
         backup: NonZeroU32,
         merge: Option<Merge>,
     ) -> Result<Method, ControlError> {
+        const NOT_EMPTY: &str = "the cluster is not empty; to handle existing keys, pass --merge keep or --merge replace";
         let why = match hold::status(target).await? {
             Some(Status { unfinished: Some(it), .. }) if it == backup => return Ok(Method::Resume),
             Some(Status { unfinished: Some(_), .. }) => {
                 "the restore of another backup is unfinished; complete it, or run `gryadkactl \
                  abort-restore`"
             }
-            Some(Status { empty: true, .. }) => return Ok(Method::Hold),
-            Some(_) if merge.is_some() => return Ok(Method::Online),
+            Some(status) => match status.is_empty(target).await? {
+                true => return Ok(Method::Hold),
+                false if merge.is_some() => return Ok(Method::Online),
+                false => NOT_EMPTY,
+            },
             None if merge.is_some() || one_by_one::is_empty(target).await? => {
                 return Ok(Method::OneByOne);
             }
-            Some(_) | None => {
-                "the cluster is not empty; to handle existing keys, pass --merge keep or --merge \
-                 replace"
-            }
+            None => NOT_EMPTY,
         };
         Err(ControlError::Refused(why.into()))
     }

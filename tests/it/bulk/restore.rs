@@ -91,3 +91,24 @@ fn clients_wait_for_a_restore_on_raft() {
         json!({ "snapshot_entries": 1, "keep_entries": 0 }),
     ));
 }
+
+/// Empty directories fill pages as tombstones do on CASPaxos, but by size instead of time.
+#[test]
+fn the_search_for_a_key_continues_across_requests() {
+    let cluster = Cluster::start(Protocol::Raft, 3);
+    let name = "a &+%".repeat(180);
+    let directory =
+        |number| format!("{}\n", json!({ "key": format!("{name}{number}"), "dir": true }));
+    let directories: String = (0..1500).map(directory).collect();
+    exits(&cluster, "restore --lines -", &directories, 0);
+    run(&cluster, "put last 1");
+
+    let first = get(&format!("{}/v2/admin/restore", cluster.url(0))).json();
+    assert!(first["empty"] == true && first["next"].is_string(), "{first}");
+    assert_eq!(get(&format!("{}/v2/admin/restore?afer=a", cluster.url(0))).status, 400);
+    assert!(exits(&cluster, "restore --lines -", SECOND, 3).contains("not empty"));
+
+    run(&cluster, "del last");
+    assert_eq!(exits(&cluster, "restore --lines -", SECOND, 0), "1 keys written\n");
+    assert_eq!(run(&cluster, "get lock"), "saved\n");
+}
