@@ -24,7 +24,7 @@ pub struct Status {
 
 impl Status {
     /// Finishes the search for a key, which takes many requests after a large delete.
-    pub async fn is_empty(mut self, target: &Target<'_>) -> Result<bool, ControlError> {
+    pub async fn finds_no_key(mut self, target: &Target<'_>) -> Result<bool, ControlError> {
         while let Some(next) = &self.next {
             let after: String = form_urlencoded::byte_serialize(next.as_bytes()).collect();
             let path = format!("{ROUTE}?after={after}");
@@ -54,7 +54,7 @@ pub async fn status(target: &Target<'_>) -> Result<Option<Status>, ControlError>
 pub async fn begin(target: &Target<'_>, backup: NonZeroU32) -> Result<(), ControlError> {
     let begun = ask(target.endpoints, &target.pin, ROUTE, Some(json!({ "begin": backup }))).await?;
     // A client may have written just before the hold, beyond the page that the node checked.
-    if begun.is_null() || Status::parse(begun)?.is_empty(target).await? {
+    if begun.is_null() || Status::parse(begun)?.finds_no_key(target).await? {
         return Ok(());
     }
     end(target, backup).await?;

@@ -118,7 +118,7 @@ impl Method {
                 "the restore of another backup is unfinished; complete it, or run `gryadkactl \
                  abort-restore`"
             }
-            Some(status) => match status.is_empty(target).await? {
+            Some(status) => match status.finds_no_key(target).await? {
                 true => return Ok(Method::Hold),
                 false if merge.is_some() => return Ok(Method::Online),
                 false => NOT_EMPTY,
