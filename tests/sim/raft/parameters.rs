@@ -250,6 +250,13 @@ impl Parameters {
                 drawn.other_disk = Some(Span(400, 1_200));
             }
         }
+        if bug == Some(Bug::SnapshotOverNewerState) {
+            // A late snapshot must find its replica running, and further ahead.
+            (drawn.founders, drawn.crashes) = (3, 0.1);
+            (drawn.network.loss, drawn.network.slow, drawn.network.told) = (0.0, 0.0, 1.0);
+            (drawn.network.late, drawn.network.slow_delay) = (0.15, Span(50, 600));
+            (drawn.fault, drawn.outage) = (Span(100, 400), Span(100, 300));
+        }
         drawn
     }
 }

@@ -6,6 +6,7 @@ mod statistics;
 
 use std::fmt::{Debug, Display};
 use std::ops::{AddAssign, Range};
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -55,7 +56,10 @@ pub fn assert_shows<S: Default + AddAssign + Send>(
 ) {
     let has_sign = |why: &String| signs.iter().any(|sign| why.contains(sign));
     let (_, failure) = run_many(0..seeds, |seed| {
-        let (statistics, result) = run(seed);
+        // A planted bug may trip a production assertion before it shows its sign.
+        let Ok((statistics, result)) = catch_unwind(AssertUnwindSafe(|| run(seed))) else {
+            return (S::default(), Ok(()));
+        };
         (statistics, result.or_else(|why| if has_sign(&why) { Err(why) } else { Ok(()) }))
     });
     let (seed, why) = failure.expect("no seed shows the bug");
