@@ -7,6 +7,7 @@ mod lock;
 mod outage;
 mod pages;
 mod position;
+mod request;
 mod ttl;
 mod watch;
 
@@ -17,24 +18,19 @@ use awc::error::PayloadError;
 use awc::http::Method;
 use awc::http::header::{self, HeaderMap};
 use bytes::Bytes;
-use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use tokio::time::Instant;
 
 pub use self::lease::{Lease, LockLost};
 pub use self::lock::{Leader, Lock};
 pub use self::pages::Pages;
 use self::position::Position;
+use self::request::{Parameters, Request, encoded, path, put};
 pub use self::watch::{Change, ChangeKind, Watcher};
 use super::answer::{HttpAnswer, KeyNode, Written};
 use super::cluster::{self, ClusterPin};
 use super::retries::Numbering;
 use super::security::{Bounds, authorization, http_client};
-use super::{ClientError, ErrorKind, MAX_ANSWER_BYTES, Retries};
-
-/// What stays as it is in a path: the unreserved characters of RFC 3986 and
-/// the slash, which makes directories.
-const IN_PATH: AsciiSet =
-    NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~').remove(b'/');
+use super::{ClientError, ErrorKind, Retries};
 
 /// One TCP connection to one node, opened by the first request and kept.
 ///
@@ -78,9 +74,6 @@ pub enum Expected<'a> {
         value: &'a [u8],
     },
 }
-
-/// Names and values of a form or a query.
-type Parameters = Vec<(&'static str, Vec<u8>)>;
 
 impl Expected<'_> {
     fn parameters(&self) -> Parameters {
@@ -425,19 +418,6 @@ impl Connection {
     }
 }
 
-/// One request to a node.
-struct Request {
-    method: Method,
-    path: String,
-    form: Option<String>,
-    /// The same in every try.
-    name: Option<String>,
-    /// Whether a value alone is wanted instead of JSON.
-    wants_bytes: bool,
-    is_for_directory: bool,
-    max_response_bytes: usize,
-}
-
 /// The media type of a value alone.
 const BYTES: &str = "application/octet-stream";
 
@@ -456,41 +436,6 @@ impl Response {
     }
 }
 
-impl Request {
-    /// One without a body and without a name.
-    fn of(method: Method, path: String) -> Self {
-        Request {
-            method,
-            path,
-            form: None,
-            name: None,
-            wants_bytes: false,
-            is_for_directory: false,
-            max_response_bytes: MAX_ANSWER_BYTES,
-        }
-    }
-}
-
-/// A PUT with its conditions in the query, where the etcd-like server of the original
-/// looks for them. It knows no `prevValue`, which may be longer than a query can be.
-fn put(key: &str, value: &[u8], parameters: Parameters) -> Request {
-    let (mut form, query): (Vec<_>, Vec<_>) =
-        parameters.into_iter().partition(|(name, _)| *name == "prevValue");
-    form.push(("value", value.to_owned()));
-    let path = match &query[..] {
-        [] => path(key),
-        _ => format!("{}?{}", path(key), encoded(query)),
-    };
-    Request { form: Some(encoded(form)), ..Request::of(Method::PUT, path) }
-}
-
-fn encoded(parameters: Parameters) -> String {
-    let pair = |(name, value): (&str, Vec<u8>)| {
-        format!("{name}={}", form_urlencoded::byte_serialize(&value).collect::<String>())
-    };
-    parameters.into_iter().map(pair).collect::<Vec<String>>().join("&")
-}
-
 /// A client of one connection that lives until it breaks.
 ///
 /// Connecting may take nine tenths of the request's time. So when the time
@@ -499,10 +444,6 @@ fn encoded(parameters: Parameters) -> String {
 fn new_client(request_timeout: Duration) -> awc::Client {
     let (connect, handshake) = (request_timeout / 10 * 6, request_timeout / 10 * 3);
     http_client(Bounds { connections: 1, connect, handshake, idle: Duration::MAX })
-}
-
-fn path(key: &str) -> String {
-    format!("/v2/keys/{}", utf8_percent_encode(key, &IN_PATH))
 }
 
 /// What awc does not check: a connection that breaks inside the body looks
@@ -515,23 +456,5 @@ fn body_error(error: PayloadError, limit: usize) -> ErrorKind {
     match error {
         PayloadError::Overflow => ErrorKind::BadBody(format!("the response exceeds {limit} bytes")),
         error => ErrorKind::Closed(error.to_string()),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn keys_are_percent_encoded() {
-        for (key, expected) in [
-            ("key0", "/v2/keys/key0"),
-            ("dir/a", "/v2/keys/dir/a"),
-            ("a b?c#d%e&f=g+h", "/v2/keys/a%20b%3Fc%23d%25e%26f%3Dg%2Bh"),
-            ("ключ", "/v2/keys/%D0%BA%D0%BB%D1%8E%D1%87"),
-            ("a-b_c.d~e", "/v2/keys/a-b_c.d~e"),
-        ] {
-            assert_eq!(path(key), expected);
-        }
     }
 }

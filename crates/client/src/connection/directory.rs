@@ -8,7 +8,8 @@ use serde_json::Value;
 use super::outage::Outage;
 use super::pages::Pages;
 use super::position::Position;
-use super::{Connection, Parameters, Request, Response, encoded, path, ttl};
+use super::request::{Parameters, Request, encoded, path};
+use super::{Connection, Response, ttl};
 use crate::operator::MAX_BYTES;
 use crate::{ClientError, Entry, ErrorKind, Written};
 

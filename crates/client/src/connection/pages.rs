@@ -4,7 +4,8 @@ use awc::http::Method;
 use serde_json::Value;
 
 use super::outage::Outage;
-use super::{Connection, Request, Response, encoded, path};
+use super::request::{Request, encoded, path};
+use super::{Connection, Response};
 use crate::operator::MAX_BYTES;
 use crate::{ClientError, Entry, ErrorKind};
 

@@ -4,7 +4,8 @@ use std::time::Duration;
 
 use awc::http::Method;
 
-use super::{Connection, Expected, Request, encoded, path};
+use super::request::{Request, encoded, path};
+use super::{Connection, Expected};
 use crate::{ClientError, Written};
 
 /// The API takes whole seconds. Rounding up never makes a key expire early.

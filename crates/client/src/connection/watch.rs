@@ -5,11 +5,12 @@ use std::fmt;
 
 use awc::http::Method;
 
+use super::Connection;
 use super::directory::normalized;
 use super::events::{Event, Events};
 use super::outage::Outage;
 use super::position::Position;
-use super::{Connection, path};
+use super::request::path;
 use crate::{ClientError, Entry, ErrorKind, Retries};
 
 const HISTORY_CLEARED: u16 = 401;
