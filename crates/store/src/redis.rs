@@ -13,6 +13,7 @@
 mod connection;
 mod durability;
 mod original;
+mod replies;
 mod scripts;
 mod settings;
 
@@ -230,14 +231,14 @@ impl RedisStore {
             let command = self.scripts.command(&self.names, call, Naming::Text);
             let answer = self.durability.run(connection, std::iter::once(command))?.remove(0);
             let answer = answer.map_err(|error| failed(reason(&error)))?;
-            if !scripts::is_wiping(&answer) {
+            if !replies::is_wiping(&answer) {
                 return self.read(call, answer).map_err(failed);
             }
         }
     }
 
     fn read(&self, call: &Call, answer: Value) -> Result<Reply, String> {
-        let answer = scripts::parse(answer)?;
+        let answer = replies::parse(answer)?;
         if answer.is_alarm {
             log_alarm(call, &self.address);
         }

@@ -1,19 +1,14 @@
-//! The Lua steps, and how calls and replies look to them.
+//! The Lua steps, and how calls look to them.
 
-use std::collections::BTreeMap;
+use redis::{Cmd, Connection, RedisResult, Script};
 
-use redis::{Cmd, Connection, RedisResult, Script, Value as RedisValue};
-
-use crate::encoding::{decode, encode};
+use crate::encoding::encode;
 use caspaxos::{
-    AcceptorId, AcceptorStatus, Age, Annotation, Ballot, Call, CollectedKeys, Coverage, Epoch,
-    FeedPosition, Fence, Hint, ListEntry, ListKind, ListPage, ListRequest, MembershipRequest,
-    Observe, Observed, RegisterRequest, RegisterValue, Reply, Request, StoreClaim, StoreVersion,
-    TombstoneFloor,
+    AcceptorId, Call, Coverage, FeedPosition, Fence, Hint, ListKind, ListRequest,
+    MembershipRequest, Observe, RegisterRequest, Request, StoreVersion,
 };
 use disk::encode_at;
-use identity::generation::{Claim, Generation};
-use identity::{BadClusterId, FeatureLevel, Nonce};
+use identity::generation::Claim;
 use kv::Key;
 
 /// The scripts, one per kind of request.
@@ -269,227 +264,10 @@ fn bounds(request: &ListRequest) -> (String, Vec<u8>) {
     (from, to)
 }
 
-/// What a script answered.
-pub struct ScriptReply {
-    /// The reply to the call.
-    pub reply: Reply,
-    /// Two values came under one ballot.
-    pub is_alarm: bool,
-}
-
-/// Reads the answer of a script; the error says what is wrong with it.
-pub fn parse(answer: RedisValue) -> Result<ScriptReply, String> {
-    let RedisValue::Array(fields) = answer else {
-        return Err(format!("a script answered {answer:?}, which is no list"));
-    };
-    let mut fields = Fields(fields.into_iter());
-    let kind = fields.text()?;
-    let mut is_alarm = false;
-    let reply = match kind.as_str() {
-        "prepared" => Reply::Prepared { accepted: fields.ballot()?, value: fields.value()? },
-        "accepted" => Reply::Accepted,
-        "conflict" => {
-            let seen = fields.ballot()?;
-            is_alarm = fields.text()? == "alarm";
-            Reply::Conflict { seen }
-        }
-        "was_read" => Reply::was_read(fields.ballot()?, &fields.value()?),
-        "listed" => Reply::Listed(fields.page()?.0),
-        "scanned" => {
-            let (page, annotations) = fields.page()?;
-            Reply::Observed(Observed::Scanned(page, annotations))
-        }
-        "gap" => Reply::Observed(Observed::Gap(fields.position()?)),
-        "hints" => Reply::Observed(fields.hints()?),
-        "full" => Reply::Full,
-        "fenced" => Reply::Fenced(fields.fence()?),
-        "raised" => {
-            let is_aged = fields.text()? == "aged";
-            Reply::FenceRaised { is_aged, fence: fields.fence()? }
-        }
-        "not_a_member" => Reply::NotAMember,
-        "other_cluster" => Reply::OtherCluster {
-            held: fields.text()?.parse().map_err(|bad: BadClusterId| bad.to_string())?,
-        },
-        "other_acceptor" => {
-            let held = fields.text()?;
-            let (held, level) = held.split_once(" at feature level ").unwrap_or((&held, "1"));
-            if !level.parse().is_ok_and(|level| FeatureLevel::new(level).is_supported()) {
-                return Err(format!("its data is at feature level {level}; upgrade this node"));
-            }
-            return Err(format!(
-                "it keeps the registers of acceptor {held}; give each acceptor a server of its own"
-            ));
-        }
-        "unconfirmed" => Reply::Unconfirmed(fields.claim()?),
-        "noted" => Reply::Noted(fields.store_version()?),
-        "confirmed" => Reply::Confirmed(fields.store_version()?),
-        "marked" => Reply::Marked(fields.store_version()?),
-        "behind" => Reply::Behind,
-        "too_high" => Reply::TooHigh,
-        "not_empty" => Reply::NotEmpty,
-        "removed" => Reply::Removed { is_gone: fields.text()? == "gone" },
-        "wiped" => Reply::Wiped,
-        "status" => {
-            let fence = fields.fence()?;
-            let cluster = match fields.text()?.as_str() {
-                "" => None,
-                id => Some(id.parse().map_err(|bad: BadClusterId| bad.to_string())?),
-            };
-            let nonce = Nonce(fields.digits()?);
-            let claim = fields.claim()?;
-            let is_confirmed = fields.text()? == "yes";
-            let known = fields.known()?;
-            let (registers, dead) = (fields.integer()?, fields.integer()?);
-            Reply::Status(AcceptorStatus {
-                fence,
-                cluster,
-                nonce,
-                claim,
-                is_confirmed,
-                known,
-                registers,
-                dead,
-            })
-        }
-        kind => return Err(format!("a script answered an unknown {kind:?}")),
-    };
-    Ok(ScriptReply { reply, is_alarm })
-}
-
-/// True when a wipe has more to remove.
-pub fn is_wiping(answer: &RedisValue) -> bool {
-    let RedisValue::Array(fields) = answer else { return false };
-    fields.first() == Some(&RedisValue::BulkString(b"wiping".to_vec()))
-}
-
-/// The fields of a script's answer that are not read yet.
-struct Fields(std::vec::IntoIter<RedisValue>);
-
-impl Fields {
-    /// `None` for Lua's `false`: a field of the register that is missing.
-    fn bytes(&mut self) -> Result<Option<Vec<u8>>, String> {
-        match self.0.next() {
-            Some(RedisValue::BulkString(bytes)) => Ok(Some(bytes)),
-            Some(RedisValue::Nil) => Ok(None),
-            Some(other) => Err(format!("a script answered {other:?} where text belongs")),
-            None => Err("the answer of a script ends too soon".into()),
-        }
-    }
-
-    fn text(&mut self) -> Result<String, String> {
-        let bytes = self.bytes()?.unwrap_or_default();
-        String::from_utf8(bytes).map_err(|error| format!("{error}"))
-    }
-
-    fn digits(&mut self) -> Result<u64, String> {
-        let digits = self.text()?;
-        digits.parse().map_err(|_| format!("the number {digits:?} is damaged"))
-    }
-
-    fn integer(&mut self) -> Result<u64, String> {
-        match self.0.next() {
-            Some(RedisValue::Int(number)) => u64::try_from(number).map_err(|e| e.to_string()),
-            other => Err(format!("a script answered {other:?} where a number belongs")),
-        }
-    }
-
-    /// What the acceptor knows of others: a list of names and store versions.
-    fn known(&mut self) -> Result<BTreeMap<AcceptorId, StoreVersion>, String> {
-        let Some(RedisValue::Array(fields)) = self.0.next() else {
-            return Err("a script answered no list of acceptors".into());
-        };
-        let (mut fields, mut known) = (Fields(fields.into_iter()), BTreeMap::new());
-        while fields.0.len() > 0 {
-            let (id, text) = (AcceptorId::from(fields.text()?.as_str()), fields.text()?);
-            let part = |at: usize| {
-                let digits = text.get(20 * at..20 * at + 20).and_then(|it| it.parse().ok());
-                digits.ok_or_else(|| format!("the store version {text:?} is damaged"))
-            };
-            let generation = Generation { count: part(1)?, tag: part(2)? };
-            known.insert(id, StoreVersion { epoch: Epoch(part(0)?), generation });
-        }
-        Ok(known)
-    }
-
-    fn claim(&mut self) -> Result<StoreClaim, String> {
-        let StoreVersion { epoch, generation } = self.store_version()?;
-        let tried = self.text()?;
-        let tag = |text: &str| text.parse().map_err(|_| format!("the tag {text:?} is damaged"));
-        let tried = tried.split_whitespace().map(tag).collect::<Result<_, String>>()?;
-        Ok(StoreClaim { epoch, claim: Claim { generation, tried } })
-    }
-
-    fn store_version(&mut self) -> Result<StoreVersion, String> {
-        let epoch = Epoch(self.digits()?);
-        let generation = Generation { count: self.digits()?, tag: self.digits()? };
-        Ok(StoreVersion { epoch, generation })
-    }
-
-    fn fence(&mut self) -> Result<Fence, String> {
-        let (epoch, age) = (Epoch(self.digits()?), Age(self.digits()?));
-        let floor = TombstoneFloor { counter: self.digits()?, index: self.digits()? };
-        let collected = match self.bytes()?.unwrap_or_default().as_slice() {
-            [] => CollectedKeys::default(),
-            bytes => decode(bytes).map_err(|why| format!("a batch is damaged: {why}"))?,
-        };
-        let configuration = match self.bytes()? {
-            None => None,
-            Some(text) => {
-                let parsed = serde_json::from_slice(&text);
-                Some(parsed.map_err(|error| {
-                    format!("the configuration is damaged, or of another release: {error}")
-                })?)
-            }
-        };
-        Ok(Fence { epoch, configuration, age, floor, collected })
-    }
-
-    fn ballot(&mut self) -> Result<Ballot, String> {
-        let text = self.text()?;
-        Ballot::from_sortable(&text).ok_or_else(|| format!("the ballot {text:?} is damaged"))
-    }
-
-    fn value(&mut self) -> Result<RegisterValue, String> {
-        match self.bytes()? {
-            None => Ok(RegisterValue::default()),
-            Some(bytes) => decode(&bytes).map_err(|why| format!("a value is damaged: {why}")),
-        }
-    }
-
-    fn position(&mut self) -> Result<FeedPosition, String> {
-        let feed = u64::from_str_radix(&self.text()?, 16).map_err(|error| error.to_string())?;
-        Ok(FeedPosition::new(feed, self.integer()?))
-    }
-
-    fn hints(&mut self) -> Result<Observed, String> {
-        let next = self.position()?;
-        let hints = (0..self.0.len()).map(|_| decode(&self.bytes()?.unwrap_or_default()));
-        // A feed is expendable: a corrupt hint only costs a scan.
-        let hints: Result<Vec<Hint>, String> = hints.collect();
-        Ok(hints.map_or(Observed::Gap(next), |hints| Observed::Hints(hints, next)))
-    }
-
-    fn page(&mut self) -> Result<(ListPage, Vec<Option<Annotation>>), String> {
-        let mut annotations = Vec::new();
-        let is_cut = self.text()? == "more";
-        let mut entries = Vec::with_capacity(self.0.len() / 3);
-        while self.0.len() > 0 {
-            let text = self.text()?;
-            let key = Key::try_from(text.as_str()).map_err(|error| error.to_string())?;
-            let accepted = self.ballot()?;
-            let RegisterValue { record, lineage, .. } = self.value()?;
-            entries.push(ListEntry { key, accepted, record });
-            annotations.push(lineage.annotation());
-        }
-        let last = entries.last().map(|entry| entry.key.clone());
-        Ok((ListPage { entries, more_after: last.filter(|_| is_cut) }, annotations))
-    }
-}
-
 #[cfg(test)]
 mod tests {
-    use super::*;
+    use caspaxos::Ballot;
+    use identity::FeatureLevel;
 
     #[test]
     fn the_scripts_know_the_zero_ballot() {
@@ -500,24 +278,5 @@ mod tests {
     fn the_scripts_know_the_newest_feature_level() {
         let line = format!("local NEWEST_LEVEL = {}\n", FeatureLevel::NEWEST);
         assert!(include_str!("../lua/common.lua").contains(&line));
-    }
-
-    #[test]
-    fn answers_that_no_script_gives_are_errors() {
-        let text = |text: &str| RedisValue::BulkString(text.into());
-        let zero = text(&Ballot::ZERO.to_sortable());
-        let bad = [
-            RedisValue::Nil,
-            RedisValue::Array(vec![]),
-            RedisValue::Array(vec![text("promised")]),
-            RedisValue::Array(vec![text("prepared"), text("7")]),
-            RedisValue::Array(vec![text("prepared"), zero.clone()]),
-            RedisValue::Array(vec![text("prepared"), zero.clone(), text("\u{9}")]),
-            RedisValue::Array(vec![text("fenced"), text("seven")]),
-            RedisValue::Array(vec![text("listed"), text(""), text(""), zero]),
-        ];
-        for answer in bad {
-            assert!(parse(answer.clone()).is_err(), "{answer:?}");
-        }
     }
 }
