@@ -111,7 +111,8 @@ impl Method {
         backup: NonZeroU32,
         merge: Option<Merge>,
     ) -> Result<Method, ControlError> {
-        const NOT_EMPTY: &str = "the cluster is not empty; to handle existing keys, pass --merge keep or --merge replace";
+        const NOT_EMPTY: &str = "the cluster is not empty; to handle existing keys, pass --merge \
+                                 keep or --merge replace";
         let why = match hold::status(target).await? {
             Some(Status { unfinished: Some(it), .. }) if it == backup => return Ok(Method::Resume),
             Some(Status { unfinished: Some(_), .. }) => {

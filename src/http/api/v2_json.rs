@@ -10,8 +10,6 @@ use crate::kv::v2::{Cursor, Event, Listing, MAX_TTL_SECONDS, Node, Page, Ttl};
 
 /// How deep a recursive listing goes; deeper directories appear empty.
 pub const MAX_LISTING_DEPTH: usize = 64;
-/// Room for an event with two small values.
-const TYPICAL_LINE_BYTES: usize = 512;
 
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
@@ -93,10 +91,9 @@ pub fn timestamp(time: SystemTime) -> String {
 
 /// One line of JSON.
 pub fn line(body: &impl Serialize) -> String {
-    let mut text = Vec::with_capacity(TYPICAL_LINE_BYTES);
-    serde_json::to_writer(&mut text, body).expect("plain data is JSON");
-    text.push(b'\n');
-    String::from_utf8(text).expect("JSON is UTF-8")
+    let mut text = serde_json::to_string(body).expect("plain data is JSON");
+    text.push('\n');
+    text
 }
 
 /// An event that happened at `time`; the default is now.
