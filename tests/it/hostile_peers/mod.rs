@@ -3,6 +3,7 @@
 
 mod acceptors;
 mod replicas;
+mod tickets;
 
 use crate::support::{Cluster, get, put, request, wait_until};
 use gryadka::identity::ClusterId;
