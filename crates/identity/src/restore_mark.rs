@@ -20,6 +20,11 @@ impl RestoreMark {
         RestoreMark(self.end().0 | u64::from(backup.get()))
     }
 
+    /// The mark with a greater ID for the same restore. Like a start, it cannot undo the end.
+    pub fn replace(self, backup: NonZeroU32) -> RestoreMark {
+        self.max(RestoreMark(self.0 & !u64::from(u32::MAX) | u64::from(backup.get())))
+    }
+
     /// The mark after the unfinished restore, if there is one.
     pub fn end(self) -> RestoreMark {
         RestoreMark(self.0.checked_next_multiple_of(1 << 32).unwrap_or(self.0))
@@ -51,5 +56,13 @@ mod tests {
             assert_eq!((begun.unfinished(), begun.end().unfinished()), (Some(backup), None));
             idle = begun.end();
         }
+    }
+
+    #[test]
+    fn a_replaced_id_stays_below_the_end() {
+        let begun = RestoreMark::from(3 << 32).begin(NonZeroU32::MIN);
+        let replaced = begun.replace(NonZeroU32::MAX);
+        assert!(begun < replaced && replaced < begun.end() && replaced.end() == begun.end());
+        assert_eq!(replaced.unfinished(), Some(NonZeroU32::MAX));
     }
 }

@@ -13,6 +13,23 @@ use crate::ctl::{ControlError, require_one_cluster};
 
 const ROUTE: &str = "/v2/admin/restore";
 
+/// The IDs under which the restore of one backup holds clients off.
+#[derive(Clone, Copy)]
+pub struct Ids {
+    /// Until the cluster is known to be empty: any key is a client's.
+    pub checking: NonZeroU32,
+    /// From then on: any key is the backup's.
+    pub writing: NonZeroU32,
+}
+
+impl Ids {
+    pub fn of(digest: u64) -> Ids {
+        let checking = NonZeroU32::new((digest as u32).saturating_sub(1));
+        let checking = checking.unwrap_or(NonZeroU32::MIN);
+        Ids { checking, writing: checking.saturating_add(1) }
+    }
+}
+
 #[derive(Deserialize)]
 pub struct Status {
     /// The backup that is being restored.
@@ -51,18 +68,24 @@ pub async fn status(target: &Target<'_>) -> Result<Option<Status>, ControlError>
     }
 }
 
-pub async fn begin(target: &Target<'_>, backup: NonZeroU32) -> Result<(), ControlError> {
-    let begun = ask(target.endpoints, &target.pin, ROUTE, Some(json!({ "begin": backup }))).await?;
-    // A client may have written just before the hold, beyond the page that the node checked.
-    if begun.is_null() || Status::parse(begun)?.finds_no_key(target).await? {
-        return Ok(());
+/// Holds clients off, then checks that none wrote before that. An interrupted run leaves
+/// [`Ids::checking`], so the next one repeats the check.
+pub async fn begin(target: &Target<'_>, ids: Ids) -> Result<(), ControlError> {
+    post(target, json!({ "begin": ids.checking })).await?;
+    let status = Status::parse(ask(target.endpoints, &target.pin, ROUTE, None).await?)?;
+    if status.finds_no_key(target).await? {
+        return post(target, json!({ "replace": [ids.checking, ids.writing] })).await;
     }
-    end(target, backup).await?;
+    end(target, ids.checking).await?;
     Err(ControlError::Refused("the cluster is no longer empty".into()))
 }
 
 pub async fn end(target: &Target<'_>, backup: NonZeroU32) -> Result<(), ControlError> {
-    ask(target.endpoints, &target.pin, ROUTE, Some(json!({ "end": backup }))).await.map(drop)
+    post(target, json!({ "end": backup })).await
+}
+
+async fn post(target: &Target<'_>, step: Value) -> Result<(), ControlError> {
+    ask(target.endpoints, &target.pin, ROUTE, Some(step)).await.map(drop)
 }
 
 /// Gives up an unfinished restore: the cluster serves clients with the keys written so far.

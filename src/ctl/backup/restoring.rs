@@ -1,10 +1,9 @@
 //! The steps of a restore. Every check comes before the first write.
 
-use std::num::NonZeroU32;
 use std::path::Path;
 
 use super::batched::Loader;
-use super::hold::{self, Status};
+use super::hold::{self, Ids, Status};
 use super::input::Input;
 use super::plan::Plan;
 use super::writes::{Merge, START_TIMEOUT, Target};
@@ -52,15 +51,15 @@ pub async fn restore_input(
     let mut plan = Plan::read(&mut input)?;
     let pin = require_one_cluster(endpoints.iter().map(Endpoint::url)).await?;
     let target = Target { endpoints, pin };
-    let backup = NonZeroU32::new(plan.origin.digest as u32).unwrap_or(NonZeroU32::MIN);
-    let method = Method::choose(&target, backup, merge).await?;
+    let ids = Ids::of(plan.origin.digest);
+    let method = Method::choose(&target, ids, merge).await?;
     match method {
         Method::OneByOne => plan.without_v3()?,
         Method::Online => plan.for_online_merge(),
-        Method::Hold | Method::Resume => {}
+        Method::Hold | Method::ResumeCheck | Method::Resume => {}
     }
     plan.fit(endpoints, &target.pin).await?;
-    if method != Method::Resume {
+    if !matches!(method, Method::ResumeCheck | Method::Resume) {
         directories::check(&mut target.connect(0), &mut plan).await?;
     }
     let origin = &plan.origin;
@@ -77,10 +76,12 @@ pub async fn restore_input(
     let progress = match method {
         Method::OneByOne => one_by_one::write(&target, &mut input, &plan, merge).await?,
         Method::Online => loader(None).write(&mut input, &plan).await?,
-        Method::Hold | Method::Resume => {
-            hold::begin(&target, backup).await?;
-            let progress = loader(Some(backup)).write(&mut input, &plan).await?;
-            hold::end(&target, backup).await?;
+        Method::Hold | Method::ResumeCheck | Method::Resume => {
+            if method != Method::Resume {
+                hold::begin(&target, ids).await?;
+            }
+            let progress = loader(Some(ids.writing)).write(&mut input, &plan).await?;
+            hold::end(&target, ids.writing).await?;
             progress
         }
     };
@@ -97,7 +98,9 @@ pub async fn restore_input(
 enum Method {
     /// Batches into an empty cluster, which holds clients off.
     Hold,
-    /// The same after an interruption.
+    /// The same after an interruption before the cluster was known to be empty.
+    ResumeCheck,
+    /// The same after a later interruption.
     Resume,
     /// Batches into a cluster that keeps serving the keys it has.
     Online,
@@ -108,13 +111,18 @@ enum Method {
 impl Method {
     async fn choose(
         target: &Target<'_>,
-        backup: NonZeroU32,
+        ids: Ids,
         merge: Option<Merge>,
     ) -> Result<Method, ControlError> {
         const NOT_EMPTY: &str = "the cluster is not empty; to handle existing keys, pass --merge \
                                  keep or --merge replace";
         let why = match hold::status(target).await? {
-            Some(Status { unfinished: Some(it), .. }) if it == backup => return Ok(Method::Resume),
+            Some(Status { unfinished: Some(it), .. }) if it == ids.checking => {
+                return Ok(Method::ResumeCheck);
+            }
+            Some(Status { unfinished: Some(it), .. }) if it == ids.writing => {
+                return Ok(Method::Resume);
+            }
             Some(Status { unfinished: Some(_), .. }) => {
                 "the restore of another backup is unfinished; complete it, or run `gryadkactl \
                  abort-restore`"

@@ -8,7 +8,7 @@ use serde_json::json;
 
 use super::upgrade::read;
 use crate::http::{ApiError, ClientState};
-use crate::identity::{Raise, RestoreMark};
+use crate::identity::Raise;
 use crate::kv::Consistency;
 use crate::kv::v2::{Page, PageRequest};
 
@@ -17,6 +17,8 @@ use crate::kv::v2::{Page, PageRequest};
 #[serde(rename_all = "camelCase")]
 enum Step {
     Begin(NonZeroU32),
+    /// Changes the ID without admitting clients.
+    Replace(NonZeroU32, NonZeroU32),
     End(NonZeroU32),
 }
 
@@ -51,7 +53,7 @@ pub async fn status(
     Ok(HttpResponse::Ok().json(status))
 }
 
-/// `POST`: begins or ends a restore.
+/// `POST`: begins or ends a restore. Only a search after the start proves the cluster empty.
 pub async fn step(
     payload: web::Payload,
     state: web::Data<ClientState>,
@@ -59,30 +61,29 @@ pub async fn step(
     let step = read(payload).await?;
     state.require_keyspace().await?;
     let mark = state.restore_mark().await?;
-    match (step, mark.unfinished()) {
-        (Step::Begin(backup) | Step::End(backup), Some(other)) if other != backup => {
-            return Err(ApiError::Conflict("another backup is being restored".into()));
+    let raised = match (step, mark.unfinished()) {
+        (Step::Replace(old, new), _) if new <= old => {
+            return Err(ApiError::Malformed("the new ID must be greater than the old one".into()));
         }
-        (Step::Begin(backup), None) => return begin(&state, mark.begin(backup)).await,
-        (Step::End(_), Some(_)) => state.upgrader().raise(Raise::Restore(mark.end())).await?,
-        (Step::Begin(_), Some(_)) | (Step::End(_), None) => {}
+        (Step::Begin(backup) | Step::Replace(_, backup), Some(held)) if held == backup => None,
+        (Step::Begin(backup), None) => {
+            if !search(&state, String::new()).await?.empty {
+                return Err(ApiError::Conflict("the cluster is no longer empty".into()));
+            }
+            Some(mark.begin(backup))
+        }
+        (Step::Replace(old, new), Some(held)) if held == old => Some(mark.replace(new)),
+        (Step::Replace(..), None) => {
+            return Err(ApiError::Conflict("the restore was aborted".into()));
+        }
+        (Step::End(backup), Some(held)) if held == backup => Some(mark.end()),
+        (Step::End(_), None) => None,
+        (_, Some(_)) => return Err(ApiError::Conflict("another backup is being restored".into())),
+    };
+    if let Some(mark) = raised {
+        state.upgrader().raise(Raise::Restore(mark)).await?;
     }
     Ok(HttpResponse::NoContent().finish())
-}
-
-async fn begin(state: &ClientState, mark: RestoreMark) -> Result<HttpResponse, ApiError> {
-    if search(state, String::new()).await?.empty {
-        state.upgrader().raise(Raise::Restore(mark)).await?;
-        // A client may have written in between.
-        match search(state, String::new()).await? {
-            Search { empty: true, next: None } => return Ok(HttpResponse::NoContent().finish()),
-            rest @ Search { empty: true, .. } => return Ok(HttpResponse::Ok().json(rest)),
-            Search { empty: false, .. } => {
-                state.upgrader().raise(Raise::Restore(mark.end())).await?
-            }
-        }
-    }
-    Err(ApiError::Conflict("the cluster is no longer empty".into()))
 }
 
 /// Looks for a key in one page. Deleted keys leave any number of tombstones and directories

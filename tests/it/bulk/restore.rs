@@ -26,6 +26,12 @@ fn begin(cluster: &Cluster, backup: u32) {
     assert_eq!(post(cluster, &format!("/keys?keep=false&backup={backup}"), FIRST), 200);
 }
 
+/// The same until it is killed while it checks that no client wrote before the hold.
+fn begin_check(cluster: &Cluster, lines: &str) {
+    let checking = xxh3_64(lines.as_bytes()) as u32 - 1;
+    assert_eq!(post(cluster, "", &format!("{{\"begin\":{checking}}}")), 204);
+}
+
 fn assert_held(url: &str) {
     wait_until("the node reports the restore", || {
         let ready = request("GET", &format!("{url}/readyz"), None);
@@ -77,6 +83,13 @@ fn clients_wait_for_a_restore(mut cluster: Cluster) {
     assert!(run(&cluster, "abort-restore").contains("is aborted"));
     assert_eq!(post(&cluster, "/keys?keep=false&backup=7", SECOND), 409);
     assert_eq!(run(&cluster, "ls"), "a\n");
+
+    run(&cluster, "del a");
+    assert_eq!(post(&cluster, "", r#"{"replace":[7,8]}"#), 409, "it was aborted");
+    begin_check(&cluster, SECOND);
+    assert_eq!(post(&cluster, "", r#"{"replace":[7,8]}"#), 409, "it is another one");
+    assert_eq!(post(&cluster, "", r#"{"replace":[8,7]}"#), 400);
+    assert_eq!(exits(&cluster, "restore --lines -", SECOND, 0), "1 keys written\n");
 }
 
 #[test]
@@ -101,14 +114,19 @@ fn the_search_for_a_key_continues_across_requests() {
         |number| format!("{}\n", json!({ "key": format!("{name}{number}"), "dir": true }));
     let directories: String = (0..1500).map(directory).collect();
     exits(&cluster, "restore --lines -", &directories, 0);
-    run(&cluster, "put last 1");
+    run(&cluster, "put lock live");
 
     let first = get(&format!("{}/v2/admin/restore", cluster.url(0))).json();
     assert!(first["empty"] == true && first["next"].is_string(), "{first}");
     assert_eq!(get(&format!("{}/v2/admin/restore?afer=a", cluster.url(0))).status, 400);
     assert!(exits(&cluster, "restore --lines -", SECOND, 3).contains("not empty"));
 
-    run(&cluster, "del last");
+    // A client's write beyond the first page must survive a restore that is run again.
+    begin_check(&cluster, SECOND);
+    assert!(exits(&cluster, "restore --lines -", SECOND, 3).contains("no longer empty"));
+    assert_eq!(run(&cluster, "get lock"), "live\n");
+
+    run(&cluster, "del lock");
     assert_eq!(exits(&cluster, "restore --lines -", SECOND, 0), "1 keys written\n");
     assert_eq!(run(&cluster, "get lock"), "saved\n");
 }
