@@ -16,6 +16,7 @@ mod original;
 mod replies;
 mod scripts;
 mod settings;
+mod signals;
 
 use std::io::Read;
 use std::net::{TcpStream, ToSocketAddrs};
@@ -28,6 +29,7 @@ use self::connection::{TIMEOUT, connect, name, reason, unreachable};
 use self::durability::Durability;
 pub use self::original::{OriginalAcceptor, OriginalBallot, OriginalRegister};
 use self::scripts::{Names, Naming, Scripts};
+use self::signals::BlockedSignals;
 use super::acceptor_store::{AcceptorStore, StoreError, log_alarm};
 use caspaxos::{AcceptorId, Call, Reply};
 use config::RedisAddress;
@@ -98,6 +100,7 @@ impl RedisStore {
     /// fit. Meant for the start of a node: an unsafe server is the operator's
     /// business, an unreachable one may come back.
     pub fn check(&mut self) -> Result<(), RedisError> {
+        let _signals = BlockedSignals::new();
         self.link = Link::Up(self.connect()?);
         Ok(())
     }
@@ -105,6 +108,7 @@ impl RedisStore {
     /// Fails when the server is unreachable or [needs migration](RedisError::needs_migration).
     /// Unlike [`RedisStore::check`], it writes nothing.
     pub fn check_format(&self) -> Result<(), RedisError> {
+        let _signals = BlockedSignals::new();
         self.reject_old_format(&mut connect(&self.address)?)
     }
 
@@ -248,6 +252,7 @@ impl RedisStore {
 
 impl AcceptorStore for RedisStore {
     fn serve(&mut self, calls: &[Call]) -> Result<Vec<Reply>, StoreError> {
+        let _signals = BlockedSignals::new();
         let mut connection = self.take_connection()?;
         let mut replies = Vec::with_capacity(calls.len());
         for calls in calls.chunk_by(|a, b| a.request.is_wipe() == b.request.is_wipe()) {

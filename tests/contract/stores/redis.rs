@@ -1,10 +1,14 @@
 //! What is true of Redis only.
 
+use std::os::unix::thread::JoinHandleExt;
 use std::process::Command;
 use std::time::{Duration, Instant};
 
 use gryadka::caspaxos::{Ballot, MembershipRequest, Reply, Request};
 use gryadka::store::{AcceptorStore, RedisError, RedisStore};
+use nix::sys::pthread::pthread_kill;
+use nix::sys::signal::Signal;
+use tokio::signal::unix::{SignalKind, signal};
 
 use super::subject::*;
 use crate::redis_server::{RedisServer, wait_until};
@@ -53,6 +57,31 @@ fn scripts_that_are_flushed_during_batches_change_nothing() {
         is_done.store(true, std::sync::atomic::Ordering::Relaxed);
         assert!(flusher.join().unwrap() > 10);
     });
+}
+
+#[tokio::test]
+async fn a_signal_does_not_fail_a_batch() {
+    // Only a signal with a handler interrupts a read.
+    let _handler = signal(SignalKind::window_change()).unwrap();
+    let server = RedisServer::start(&[]);
+    let address = server.lock().unwrap().address();
+    let serving = std::thread::spawn(move || {
+        let mut store = admitted(RedisStore::new(address, "demo", &"a1".into(), false));
+        for counter in 1..50 {
+            store.check().unwrap();
+            store.check_format().unwrap();
+            let replies = store.serve(&[prepare("k", ballot(counter))]).unwrap();
+            assert!(matches!(replies[..], [Reply::Prepared { .. }]), "{replies:?}");
+        }
+    });
+    // The deadline ends it when the test fails.
+    let deadline = Instant::now() + Duration::from_secs(20);
+    while !serving.is_finished() && Instant::now() < deadline {
+        // It fails once the thread has ended.
+        let _ = pthread_kill(serving.as_pthread_t(), Signal::SIGWINCH);
+        std::thread::yield_now();
+    }
+    serving.join().unwrap();
 }
 
 #[test]

@@ -1,0 +1,24 @@
+//! Keeps signals from interrupting calls to Redis.
+//!
+//! The kernel does not restart a read that has a timeout, and the Redis client cannot resume
+//! one, so a signal would fail the whole batch. SIGSTOP cannot be blocked, and still does.
+
+use nix::sys::signal::{SigSet, SigmaskHow};
+
+/// While it lives, signals go to other threads or wait.
+pub struct BlockedSignals {
+    previous: Option<SigSet>,
+}
+
+impl BlockedSignals {
+    pub fn new() -> BlockedSignals {
+        BlockedSignals { previous: SigSet::all().thread_swap_mask(SigmaskHow::SIG_BLOCK).ok() }
+    }
+}
+
+impl Drop for BlockedSignals {
+    fn drop(&mut self) {
+        // It fails only for invalid arguments.
+        let _ = self.previous.map(|previous| previous.thread_set_mask());
+    }
+}
