@@ -15,6 +15,7 @@ use std::time::Duration;
 
 use actix::Arbiter;
 use futures::FutureExt;
+use futures::future::LocalBoxFuture;
 use load::LoadHandle;
 use sd_notify::NotifyState;
 use tokio::signal::unix::{SignalKind, signal};
@@ -60,6 +61,15 @@ pub fn run_with(
     deployment: Deployment,
     options: NodeOptions,
     stop: impl Future<Output = &'static str>,
+) -> Result<(), StartError> {
+    start_and_run(deployment, options, stop.boxed_local())
+}
+
+/// Not generic, so that it is compiled here and not again in each binary.
+fn start_and_run(
+    deployment: Deployment,
+    options: NodeOptions,
+    stop: LocalBoxFuture<'_, &'static str>,
 ) -> Result<(), StartError> {
     let (mut threads, Deployment { node, cluster, .. }) = (Vec::new(), &deployment);
     let (release, wire) = (env!("CARGO_PKG_VERSION"), crate::rpc::WIRE_VERSION);

@@ -8,7 +8,7 @@ use std::str::FromStr;
 use std::time::Duration;
 
 use structopt::StructOpt;
-use structopt::clap::{ArgMatches, ErrorKind};
+use structopt::clap::{App, ArgMatches, ErrorKind};
 use tokio::signal::unix::{SignalKind, signal};
 
 use crate::client;
@@ -84,8 +84,8 @@ pub fn arguments_from<Arguments: StructOpt>(
     // clap would panic on any other, so a lossy copy shows where each word belongs.
     let mut invalid = words.iter().skip(1).filter(|word| word.to_str().is_none());
     if let Some(first) = invalid.next() {
-        let lossy = words.iter().map(|word| word.to_string_lossy().into_owned());
-        let matches = Arguments::clap().get_matches_from_safe(lossy).ok();
+        let lossy = words.iter().map(|word| word.to_string_lossy().into_owned().into());
+        let matches = matches(Arguments::clap(), lossy.collect()).ok();
         let is_allowed =
             matches.as_ref().and_then(binary_argument) == Some(&first.to_string_lossy());
         if let Some(bad) = if is_allowed { invalid.next() } else { Some(first) } {
@@ -102,11 +102,21 @@ pub fn arguments_from<Arguments: StructOpt>(
 
 /// Reads arguments, the program's name first.
 fn parse<Arguments: StructOpt>(
-    words: impl IntoIterator<Item = impl Into<OsString> + Clone>,
+    words: impl IntoIterator<Item = impl Into<OsString>>,
 ) -> Result<Arguments, structopt::clap::Error> {
     let version = version();
     let program = Arguments::clap().set_term_width(HELP_COLUMNS).long_version(&*version);
-    Ok(Arguments::from_clap(&program.get_matches_from_safe(words)?))
+    let words = words.into_iter().map(Into::into).collect();
+    Ok(Arguments::from_clap(&matches(program, words)?))
+}
+
+/// Not generic, so that clap's parser is compiled here and not again in each binary.
+#[inline(never)]
+fn matches<'a>(
+    program: App<'a, '_>,
+    words: Vec<OsString>,
+) -> Result<ArgMatches<'a>, structopt::clap::Error> {
+    program.get_matches_from_safe(words)
 }
 
 /// What `--version` tells: nodes work together when they have one wire version, and

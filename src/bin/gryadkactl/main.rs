@@ -20,6 +20,8 @@ use std::fmt::Display;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use futures::future::LocalBoxFuture;
+use futures::{FutureExt, TryFutureExt};
 use gryadka::config::{Cluster, DeployError, Deployment, EXIT_BAD_CONFIG, write_deployment};
 use gryadka::ctl::{ControlError, Format, KeyCommand, output_failure, say, show_status, show_top};
 use gryadka::process::{self, fail, parse_duration};
@@ -343,6 +345,12 @@ fn run<E: Display>(
     exit_status: fn(&E) -> i32,
     interrupted: &str,
 ) -> ! {
+    let command = command.map_err(|error| (exit_status(&error), error.to_string()));
+    run_boxed(command.boxed_local(), interrupted)
+}
+
+/// Not generic, so that the runtime is compiled once for all commands.
+fn run_boxed(command: LocalBoxFuture<'_, Result<(), (i32, String)>>, interrupted: &str) -> ! {
     // It is not dropped: that would wait for a name that is still being resolved.
     let system = actix::System::new();
     let result = system.block_on(async {
@@ -353,7 +361,7 @@ fn run<E: Display>(
     });
     match result {
         Some(Ok(())) => end(),
-        Some(Err(error)) => fail(exit_status(&error), error),
+        Some(Err((status, error))) => fail(status, error),
         None => fail(INTERRUPTED, interrupted),
     }
 }

@@ -29,11 +29,13 @@ const PING_INTERVAL: Duration = Duration::from_secs(10);
 pub(super) struct Transport(SendRequest<Body>);
 
 impl Transport {
-    pub(super) async fn connect(
+    /// Boxed, so that HTTP/2 is compiled here and not again in each crate that connects.
+    #[inline(never)]
+    pub(super) fn connect(
         origin: &Uri,
         tls: Option<Arc<ClientConfig>>,
-    ) -> Result<Transport, StdError> {
-        tokio::time::timeout(CONNECT_TIMEOUT, Self::dial(origin, tls)).await?
+    ) -> BoxFuture<'_, Result<Transport, StdError>> {
+        Box::pin(async { tokio::time::timeout(CONNECT_TIMEOUT, Self::dial(origin, tls)).await? })
     }
 
     async fn dial(origin: &Uri, tls: Option<Arc<ClientConfig>>) -> Result<Transport, StdError> {
