@@ -59,6 +59,7 @@ impl Standing {
 
 impl Replica {
     /// Sleeps until the next multiple of `period`, so that periodic tasks share wakeups.
+    /// That works for periods that are multiples of one another.
     pub(crate) async fn tick(&self, period: Duration) {
         let now = Instant::now();
         let elapsed = (now - self.started).as_nanos() % period.as_nanos().max(1);
