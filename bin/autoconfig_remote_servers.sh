@@ -53,7 +53,7 @@ host_of() {
 
 # copy FILE SUM HOST PATH: unless a file with that sum is there already.
 copy() {
-  if [[ $(ssh -n "${options[@]}" "$3" "mkdir -p '${4%/*}' && cksum <'$4' 2>/dev/null" || true) != "$2" ]]; then
+  if [[ $(ssh -n "${options[@]}" "$3" "mkdir -p '${4%/*}' && cksum 2>/dev/null <'$4'" || true) != "$2" ]]; then
     # Aside first: a program that runs cannot be overwritten.
     ssh "${options[@]}" "$3" "cat >'$4.new' && chmod 755 '$4.new' && mv '$4.new' '$4'" <"$1"
   fi

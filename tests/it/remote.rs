@@ -100,6 +100,7 @@ impl Hosts {
         let said = String::from_utf8_lossy(&output.stdout).into_owned();
         let complaint = String::from_utf8_lossy(&output.stderr);
         assert!(output.status.success(), "{arguments:?}: {said}{complaint}");
+        assert!(!complaint.contains("No such file"), "{arguments:?}: {complaint}");
         said
     }
 }
