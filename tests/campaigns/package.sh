@@ -31,7 +31,9 @@ export GRYADKA_CLUSTER=/etc/gryadka/cluster.json GRYADKA_CACERT=/etc/gryadka/cer
 # Types a command there, and shows it with what it prints.
 typed() {
   printf '\n$ %s\n' "$1"
-  chroot "$system" bash -c "cd && $1"
+  # The demo finds its binary through /proc. The mount ends with the command.
+  unshare --mount bash -c "mount -t proc proc '$system/proc' && exec \"\$@\"" - \
+    chroot "$system" bash -c "cd && $1"
 }
 # systemctl start gryadka@NODE
 start() {
