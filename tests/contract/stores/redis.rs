@@ -74,9 +74,8 @@ async fn a_signal_does_not_fail_a_batch() {
             assert!(matches!(replies[..], [Reply::Prepared { .. }]), "{replies:?}");
         }
     });
-    // The deadline ends it when the test fails.
-    let deadline = Instant::now() + Duration::from_secs(20);
-    while !serving.is_finished() && Instant::now() < deadline {
+    // Bounded, because a read that is restarted after each signal never times out.
+    for _ in (0..1_000_000).take_while(|_| !serving.is_finished()) {
         // It fails once the thread has ended.
         let _ = pthread_kill(serving.as_pthread_t(), Signal::SIGWINCH);
         std::thread::yield_now();
