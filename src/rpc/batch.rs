@@ -4,8 +4,8 @@
 //! version 10 the XXH3 of both in 8 bytes, the lowest first: what TCP calls whole may have
 //! been changed in the memory of something on its way.
 //!
-//! A node reads its own version and the one before, and answers in the version that it was
-//! asked in, so that a cluster serves while its nodes get a new release one by one.
+//! A node reads the version of every feature level that it supports, and responds in the version
+//! of the request, so that a cluster serves while its nodes get a new release one by one.
 //!
 //! Decoding is safe for bytes from anywhere: postcard never reserves more than
 //! the body is long, and lists of calls and of replies, and the numbers in a batch,
@@ -30,10 +30,13 @@ use crate::raft::{self, ReplicaId};
 use crate::store::encode_behind;
 
 /// The version of the format.
-pub const WIRE_VERSION: u8 = 11;
+pub const WIRE_VERSION: u8 = 12;
 
-/// The version of the release before, which is read too. Any other is refused.
+/// The version of the release before, which is read too.
 pub const FORMER_WIRE_VERSION: u8 = WIRE_VERSION - 1;
+
+/// The oldest version that is read: that of feature level 1.
+pub(super) const OLDEST_WIRE_VERSION: u8 = 10;
 
 /// In each answer to a batch: the newest version that the node reads. Those before version 10
 /// have none.
@@ -44,7 +47,23 @@ const CHECKSUMS: u8 = 10;
 
 /// The newest feature level of a release that speaks this version.
 pub(crate) fn level_of_version(version: u8) -> FeatureLevel {
-    FeatureLevel::new(version.saturating_sub(9))
+    FeatureLevel::new(version.saturating_sub(OLDEST_WIRE_VERSION - 1))
+}
+
+/// The feature level that an acceptor must support to read a request.
+fn level_of_request(request: &Request) -> FeatureLevel {
+    match request {
+        Request::Membership(MembershipRequest::AdmitStore { .. }) | Request::Observe(_) => {
+            FeatureLevel::new(2)
+        }
+        Request::Register(_, RegisterRequest::Accept { value, .. }) => value.feature_level(),
+        Request::Membership(MembershipRequest::RaiseFence { fence }) => {
+            fence.configuration.as_ref().map(|told| told.feature_level()).unwrap_or_default()
+        }
+        Request::Membership(_) | Request::Register(..) | Request::List(_) | Request::Status => {
+            FeatureLevel::BASE
+        }
+    }
 }
 
 /// The most calls in one batch.
@@ -114,28 +133,15 @@ impl BatchCalls {
     /// The oldest version in which they may be sent. A node of the previous release must reject
     /// what it would misread, by the version byte.
     pub(super) fn least_version(&self) -> u8 {
-        let former = level_of_version(FORMER_WIRE_VERSION);
-        let is_new = match self {
-            BatchCalls::Acceptor { calls, .. } => calls.iter().any(|call| match &call.request {
-                Request::Membership(MembershipRequest::AdmitStore { .. }) | Request::Observe(_) => {
-                    true
-                }
-                Request::Register(_, RegisterRequest::Accept { value, .. }) => {
-                    value.feature_level() > former
-                }
-                Request::Membership(MembershipRequest::RaiseFence { fence }) => {
-                    fence.configuration.as_ref().is_some_and(|told| told.feature_level() > former)
-                }
-                Request::Membership(_)
-                | Request::Register(..)
-                | Request::List(_)
-                | Request::Status => false,
-            }),
+        let level = match self {
+            BatchCalls::Acceptor { calls, .. } => {
+                calls.iter().map(|call| level_of_request(&call.request)).max()
+            }
             BatchCalls::Replica { calls, .. } => {
-                calls.iter().any(|message| message.call.feature_level() > former)
+                calls.iter().map(|message| message.call.feature_level()).max()
             }
         };
-        if is_new { WIRE_VERSION } else { FORMER_WIRE_VERSION }
+        level.unwrap_or_default().number().saturating_add(OLDEST_WIRE_VERSION - 1)
     }
 
     /// How many there are.
@@ -165,8 +171,8 @@ pub enum WireError {
     Empty,
     /// The other side runs a release that is too old, or too new.
     #[error(
-        "wire version {theirs} is neither {FORMER_WIRE_VERSION} nor {WIRE_VERSION}; run releases \
-         that follow each other"
+        "wire version {theirs} is not supported; this release reads versions \
+         {OLDEST_WIRE_VERSION} to {WIRE_VERSION}"
     )]
     Version {
         /// The version byte that came.
@@ -185,7 +191,7 @@ pub fn encode(message: &impl Serialize) -> Vec<u8> {
     encode_in(WIRE_VERSION, message)
 }
 
-/// Encodes a message in this version or the one before.
+/// Encodes a message in one of the supported versions.
 pub fn encode_in(version: u8, message: &impl Serialize) -> Vec<u8> {
     let mut body = encode_behind(version, message, size_of::<u64>());
     if version >= CHECKSUMS {
@@ -207,7 +213,7 @@ pub fn decode_batch(body: &[u8]) -> Result<Batch, WireError> {
 fn decode_within<T: DeserializeOwned>(body: &[u8], numbers: usize) -> Result<T, WireError> {
     let rest = match *body {
         [] => return Err(WireError::Empty),
-        [FORMER_WIRE_VERSION..=WIRE_VERSION, ..] => match body.split_last_chunk() {
+        [OLDEST_WIRE_VERSION..=WIRE_VERSION, ..] => match body.split_last_chunk() {
             Some((said @ [_, rest @ ..], checksum)) if xxh3_64(said).to_le_bytes() == *checksum => {
                 rest
             }

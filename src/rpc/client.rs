@@ -13,7 +13,7 @@ use bytes::Bytes;
 use tokio::sync::oneshot;
 
 use super::batch::{
-    BATCH_CONTENT_TYPE, BATCH_PATH, Batch, BatchReplies, FORMER_WIRE_VERSION, MAX_REPLY_BYTES,
+    BATCH_CONTENT_TYPE, BATCH_PATH, Batch, BatchReplies, MAX_REPLY_BYTES, OLDEST_WIRE_VERSION,
     WIRE_HEADER, WIRE_VERSION, decode, encode_in, level_of_version,
 };
 use super::pool::Pool;
@@ -113,7 +113,7 @@ impl PeerClient {
     async fn exchange_in(&self, version: u8, batch: &Batch) -> Result<BatchReplies, Failure> {
         let timeout = Duration::from_millis(batch.timeout_ms.into());
         let body = Bytes::from(encode_in(version, batch));
-        let is_resent = version > FORMER_WIRE_VERSION && body.len() <= MAX_RESENT_BYTES;
+        let is_resent = version > OLDEST_WIRE_VERSION && body.len() <= MAX_RESENT_BYTES;
         let copies = self.copies.as_deref().filter(|_| is_resent);
         if let Some(copies) = copies {
             if !copies.needs_ticket {
@@ -212,8 +212,8 @@ impl PeerClient {
         let sent = request.send_body(body).await.map_err(ErrorKind::from);
         let mut response = sent.map_err(|kind| Failure::MaybeServed(kind.to_string()))?;
         let told = response.headers().get(WIRE_HEADER).and_then(|told| told.to_str().ok());
-        let told = told.and_then(|told| told.parse().ok()).unwrap_or(FORMER_WIRE_VERSION);
-        self.version.set(told.clamp(FORMER_WIRE_VERSION, WIRE_VERSION));
+        let told = told.and_then(|told| told.parse().ok()).unwrap_or(OLDEST_WIRE_VERSION);
+        self.version.set(told.clamp(OLDEST_WIRE_VERSION, WIRE_VERSION));
         let opened = response.headers().get(SESSION_HEADER);
         if let Some(session) = opened.and_then(|it| it.to_str().ok()?.parse().ok())
             && let Some(Copies { tickets, .. }) = self.copies.as_deref()
@@ -295,7 +295,7 @@ mod tests {
             true => HttpResponse::Ok(),
             false => HttpResponse::BadRequest(),
         };
-        if version > FORMER_WIRE_VERSION {
+        if version > OLDEST_WIRE_VERSION {
             answer.insert_header((WIRE_HEADER, version.to_string()));
         }
         answer.body(encode_in(version, &BatchReplies::Replica(Vec::new())))
@@ -303,7 +303,7 @@ mod tests {
 
     #[actix_web::test]
     async fn a_node_of_the_release_before_is_asked_in_its_version() {
-        let node = Strict { reads: AtomicU8::new(FORMER_WIRE_VERSION), asked: AtomicUsize::new(0) };
+        let node = Strict { reads: AtomicU8::new(OLDEST_WIRE_VERSION), asked: AtomicUsize::new(0) };
         let node = web::Data::from(Arc::new(node));
         let app = node.clone();
         let server = HttpServer::new(move || {
@@ -316,11 +316,13 @@ mod tests {
         let batch = Batch { cluster: "c".into(), sender: "p".into(), timeout_ms: 10_000, calls };
         // It is asked twice when it has got another release, and then once.
         for (reads, asked) in [
-            (FORMER_WIRE_VERSION, 2),
-            (FORMER_WIRE_VERSION, 1),
+            (OLDEST_WIRE_VERSION, 2),
+            (OLDEST_WIRE_VERSION, 1),
+            (WIRE_VERSION - 1, 2),
+            (WIRE_VERSION - 1, 1),
             (WIRE_VERSION, 2),
             (WIRE_VERSION, 1),
-            (FORMER_WIRE_VERSION, 2),
+            (OLDEST_WIRE_VERSION, 2),
         ] {
             node.reads.store(reads, Relaxed);
             assert!(client.exchange(&batch).await.is_ok());

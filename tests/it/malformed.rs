@@ -14,8 +14,7 @@ use gryadka::identity::ClusterId;
 use gryadka::kv::{Command, Key};
 use gryadka::raft::{Call, Message, Reply, SnapshotChunk, SnapshotMeta, SnapshotReply, Vote};
 use gryadka::rpc::{
-    BATCH_CONTENT_TYPE, Batch, BatchCalls, BatchReplies, FORMER_WIRE_VERSION, WIRE_VERSION, decode,
-    encode_in,
+    BATCH_CONTENT_TYPE, Batch, BatchCalls, BatchReplies, WIRE_VERSION, decode, encode_in,
 };
 use rand::rngs::SmallRng;
 use rand::{Rng, RngCore, SeedableRng};
@@ -335,7 +334,9 @@ fn peers_that_make_no_sense_get_a_clear_answer(protocol: Protocol) {
     let batch = format!("http://{}:8101/peer/v1/batch", cluster.address);
     let post = |body: &[u8]| request("POST", &batch, Some((BATCH_CONTENT_TYPE, body))).unwrap();
     assert_eq!(post(b"").status, 400);
-    let refused = format!("wire version 1 is neither {FORMER_WIRE_VERSION} nor {WIRE_VERSION}");
+    let refused = format!(
+        "wire version 1 is not supported; this release reads versions 10 to {WIRE_VERSION}"
+    );
     assert!(post(&[1, 0, 0]).text().contains(&refused));
     let cluster_id = cluster.id();
     let mut random = SmallRng::seed_from_u64(1);

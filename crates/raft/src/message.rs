@@ -335,9 +335,8 @@ impl Call {
         match self {
             Call::Append(rpc) => rpc.entries.iter().map(level_of).max().unwrap_or_default(),
             Call::Raise { raise, .. } => raise.level(),
-            Call::Execute { .. } | Call::Change { change: MemberChange::Update { .. }, .. } => {
-                TREE_LEVEL
-            }
+            Call::Execute { command, .. } => command.feature_level().max(TREE_LEVEL),
+            Call::Change { change: MemberChange::Update { .. }, .. } => TREE_LEVEL,
             Call::Vote(_)
             | Call::PreVote(_)
             | Call::TransferLeader(_)

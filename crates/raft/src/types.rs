@@ -92,7 +92,9 @@ pub fn level_of(entry: &Entry) -> FeatureLevel {
     match request {
         Request::Submit(_) | Request::Publish(_) => FeatureLevel::BASE,
         Request::Raise(raise) => raise.level(),
-        Request::Execute(_) => TREE_LEVEL,
+        Request::Execute(commands) => {
+            commands.iter().map(Command::feature_level).fold(TREE_LEVEL, Ord::max)
+        }
     }
 }
 

@@ -93,12 +93,15 @@ fn with_checksum(body: &[u8]) -> Vec<u8> {
 fn only_new_calls_need_the_new_version() {
     assert_eq!(level_of_version(WIRE_VERSION), FeatureLevel::NEWEST);
     for batch in [to_acceptor(), to_replica(raft_calls())] {
-        assert_eq!(batch.calls.least_version(), FORMER_WIRE_VERSION);
-        assert!(decode_batch(&encode_in(FORMER_WIRE_VERSION, &batch)).is_ok());
+        assert_eq!(batch.calls.least_version(), OLDEST_WIRE_VERSION);
+        assert!(decode_batch(&encode_in(OLDEST_WIRE_VERSION, &batch)).is_ok());
     }
     let raise = crate::identity::Raise::FeatureLevel(FeatureLevel::NEWEST);
     let batch = to_replica(vec![raft::Call::Raise { raise, timeout_ms: 1 }]);
     assert_eq!(batch.calls.least_version(), WIRE_VERSION);
+    let raise = crate::identity::Raise::IndexFloor(7);
+    let batch = to_replica(vec![raft::Call::Raise { raise, timeout_ms: 1 }]);
+    assert_eq!(batch.calls.least_version(), FORMER_WIRE_VERSION);
 }
 
 fn hex(bytes: &[u8]) -> String {
@@ -167,7 +170,7 @@ fn what_is_encoded_decodes_and_nothing_else_panics() {
         let longer = with_checksum(&[&bytes[..bytes.len() - 8], &[0]].concat());
         assert!(matches!(decode::<Batch>(&longer), Err(WireError::Malformed(_))));
     }
-    for theirs in [FORMER_WIRE_VERSION - 1, WIRE_VERSION + 1] {
+    for theirs in [OLDEST_WIRE_VERSION - 1, WIRE_VERSION + 1] {
         assert_eq!(decode::<Batch>(&[theirs, 9]).unwrap_err(), WireError::Version { theirs });
     }
     assert_eq!(decode::<Batch>(&[]).unwrap_err(), WireError::Empty);
@@ -182,7 +185,7 @@ fn a_list_is_no_longer_than_a_batch() {
     assert!(decode::<BatchReplies>(&replies(MAX_BATCH_CALLS)).is_ok());
     assert!(decode::<BatchReplies>(&replies(MAX_BATCH_CALLS + 1)).is_err());
     // A length that the body does not hold is refused and not reserved.
-    let lies = [&[FORMER_WIRE_VERSION, 1], [0xff; 8].as_slice(), &[0x7f]].concat();
+    let lies = [&[OLDEST_WIRE_VERSION, 1], [0xff; 8].as_slice(), &[0x7f]].concat();
     assert!(decode::<BatchReplies>(&with_checksum(&lies)).is_err());
 }
 

@@ -15,6 +15,8 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::rows::TREE_LEVEL;
+use identity::FeatureLevel;
 use kv::v2::{Error, Event, Failure, Write};
 use kv::{Key, Outcome, Submission};
 use tree::Countdown;
@@ -39,6 +41,16 @@ pub enum Command {
 }
 
 impl Command {
+    /// The feature level that a release needs to store and apply it.
+    pub(crate) fn feature_level(&self) -> FeatureLevel {
+        match self {
+            Command::Submit(..) => FeatureLevel::BASE,
+            Command::Write(_) | Command::CountDown(_) | Command::V3(_) | Command::Load(_) => {
+                TREE_LEVEL
+            }
+        }
+    }
+
     /// The most indices that it takes.
     pub(crate) fn max_changes(&self) -> u64 {
         if let Command::Load(writes) = self { writes.len() as u64 } else { 2 }

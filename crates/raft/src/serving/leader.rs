@@ -13,7 +13,6 @@ use tokio::time::{Instant, timeout_at};
 
 use super::writes::{WaitingWrite, Written, append_groups};
 use crate::machine::command::{Command, Output};
-use crate::machine::rows::TREE_LEVEL;
 use crate::machine::state::position;
 use crate::message::NotLeader;
 use crate::planted::{Bug, is_planted};
@@ -61,16 +60,15 @@ impl Replica {
     /// Appends a command and applies it.
     pub(crate) async fn write(&self, command: Command, deadline: Instant) -> Written {
         let unknown = |why: &str| Ok(Err(Refusal::Unknown(why.into())));
-        if !matches!(command, Command::Submit(..))
-            && let Err(too_low) = self.state.feature_level().require(TREE_LEVEL)
-        {
+        let level = command.feature_level();
+        if let Err(too_low) = self.state.feature_level().require(level) {
             // A new leader may not have applied the entry that raised the level.
             let confirmed = timeout_at(deadline, async {
                 self.state.applied(Box::pin(self.confirm_leadership()).await?.index).await;
                 Ok(())
             });
             confirmed.await.unwrap_or(Err(NotLeader(None)))?;
-            if self.state.feature_level() < TREE_LEVEL {
+            if self.state.feature_level() < level {
                 return Ok(Err(Refusal::Failed(too_low.to_string())));
             }
         }

@@ -11,7 +11,7 @@ use crate::support::{Answer, request};
 
 const RESTORE: &str = "gryadkactl restore --cluster cluster.json --merge keep --lines lines";
 
-/// Whether the first store has the stamp of level 2. Restarts the cluster.
+/// Whether the first store has the stamp of the newest level. Restarts the cluster.
 fn is_stamped(fixture: &mut Fixture, kind: &str) -> bool {
     fixture.kill();
     fixture.start_redis();
@@ -26,12 +26,12 @@ fn is_stamped(fixture: &mut Fixture, kind: &str) -> bool {
             (Space::Owner, b"format") => stamp = String::from_utf8_lossy(value).into(),
             _ => newest_encoding = newest_encoding.max(value.first().copied().unwrap_or(0)),
         });
-        assert!(dumped.unwrap() && (stamp == "6" || newest_encoding == 3));
+        assert!(dumped.unwrap() && (stamp == "7" || newest_encoding == 3));
     }
     fixture.start_nodes();
     match stamp.as_str() {
         "5" | "a1" => false,
-        "6" | "a1 at feature level 2" => true,
+        "7" | "a1 at feature level 3" => true,
         other => panic!("unknown stamp {other:?}"),
     }
 }
