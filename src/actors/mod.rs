@@ -23,6 +23,7 @@
 //! | `upgrade` | raises the feature level and the index floor |
 //! | `collector` | removes what acceptors hold of deleted keys |
 //! | `load` | starts the load generator that a deployment file asks for |
+//! | `memory` | the budgets for requests, responses and events in transit |
 //! | `admission_limit`, `permit`, `timers`, `location`, `store_problems` | what they need |
 //!
 //! Nothing here is unbounded: [`Service`] admits a bounded number of commands,
@@ -38,6 +39,7 @@ mod failed_proposals;
 mod keyspace;
 mod load;
 mod location;
+pub(crate) mod memory;
 mod permit;
 mod proposer;
 mod quorum_monitor;

@@ -1,23 +1,20 @@
 //! gRPC on one HTTP/2 connection.
 
 use std::cell::Cell;
-use std::convert::Infallible;
-use std::pin::{Pin, pin};
+use std::future::poll_fn;
+use std::pin::pin;
 use std::rc::Rc;
-use std::task::{Context, Poll, ready};
+use std::task::{Poll, ready};
 use std::time::Duration;
 
 use bytes::Bytes;
 use etcd_proto::{Code, Error};
 use futures::{StreamExt, stream};
+use h2::server::{Builder, SendResponse};
+use h2::{Reason, RecvStream, SendStream};
 use http::header::CONTENT_TYPE;
+use http::request::Parts;
 use http::{HeaderMap, HeaderValue, Method, Request, Response, StatusCode};
-use http_body::Frame;
-use http_body_util::{Either, Full};
-use hyper::body::Incoming;
-use hyper::server::conn::http2::Builder;
-use hyper::service::service_fn;
-use hyper_util::rt::TokioIo;
 use tokio::time::{sleep, timeout};
 use tonic::Status;
 use tonic::metadata::GRPC_CONTENT_TYPE;
@@ -27,7 +24,8 @@ use super::codec::Format;
 use super::error::api_error;
 use super::identity::IdentityCache;
 use super::method::Shape;
-use super::requests;
+use super::methods::backlog_budget;
+use super::requests::Inbox;
 use super::server::{Metadata, Reply, Server};
 use super::socket::Socket;
 use super::unsent::{SMALL_BYTES, Unsent};
@@ -40,8 +38,10 @@ const MAX_CALLS: u32 = 10_000;
 /// Above [`MAX_CALLS`], because clients queue calls beyond HTTP/2's limit without an error.
 const MAX_STREAMS: u32 = MAX_CALLS + 1000;
 const STREAM_WINDOW_BYTES: u32 = 512 << 10;
-/// Several stream windows, so that a stream whose requests wait does not block the others.
-const CONNECTION_WINDOW_BYTES: u32 = 4 * STREAM_WINDOW_BYTES;
+/// Practically unlimited, so that streams whose requests wait cannot block the others, such as
+/// renewals. The memory budgets bound what they hold instead.
+const CONNECTION_WINDOW_BYTES: u32 = 1 << 30;
+const MAX_HEADER_BYTES: u32 = 16 << 10;
 const SEND_BUFFER_BYTES: usize = 128 << 10;
 /// How long calls in flight may take after GOAWAY.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
@@ -57,19 +57,8 @@ pub async fn serve(
 ) {
     let (identities, unsent, calls) = Default::default();
     let client = Rc::new(Client { server, connection, certificate, identities, unsent, calls });
-    let service = service_fn(|request| Box::pin(respond(InFlight::begin(&client), request)));
-    let socket = Socket::new(stream);
-    let mut serving = pin!(
-        Builder::new(EventLoop)
-            .auto_date_header(false)
-            .max_concurrent_streams(MAX_STREAMS)
-            // A client whose deadlines expire together cancels many calls at once.
-            .max_pending_accept_reset_streams(MAX_STREAMS as usize)
-            .initial_stream_window_size(STREAM_WINDOW_BYTES)
-            .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
-            .max_send_buf_size(SEND_BUFFER_BYTES)
-            .serve_connection(TokioIo::new(socket.clone()), service)
-    );
+    let (socket, should_close) = (Socket::new(stream), Cell::new(false));
+    let mut serving = pin!(accept_calls(&client, socket.clone(), &should_close));
     tokio::select! {
         biased;
         result = socket.drive(&mut serving) => {
@@ -80,18 +69,40 @@ pub async fn serve(
         () = client.stalled() => {}
         () = sleep(REJECT_TIME), if client.connection.check().is_err() => {}
     }
-    serving.as_mut().graceful_shutdown();
+    should_close.set(true);
     let _ = timeout(CLOSE_TIMEOUT, socket.drive(serving)).await;
 }
 
-/// Runs each call as a task of the node's event loop.
-#[derive(Clone)]
-struct EventLoop;
-
-impl<F: Future<Output = ()> + 'static> hyper::rt::Executor<F> for EventLoop {
-    fn execute(&self, call: F) {
-        tokio::task::spawn_local(call);
-    }
+/// Runs each call as a task of the event loop. Sends GOAWAY once `should_close` is set.
+async fn accept_calls(
+    client: &Rc<Client>,
+    socket: Socket,
+    should_close: &Cell<bool>,
+) -> Result<(), h2::Error> {
+    let mut connection = Builder::new()
+        .max_concurrent_streams(MAX_STREAMS)
+        // A client whose deadlines expire together cancels many calls at once.
+        .max_pending_accept_reset_streams(MAX_STREAMS as usize)
+        .initial_window_size(STREAM_WINDOW_BYTES)
+        .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
+        // h2 would close the connection on a burst of small frames, and never forgets those of
+        // rejected streams. It holds only one turn's frames here, because every `Inbox` takes
+        // its own before the socket is read again.
+        .data_frame_budget(usize::MAX)
+        .max_header_list_size(MAX_HEADER_BYTES)
+        .max_send_buffer_size(SEND_BUFFER_BYTES)
+        .handshake(socket)
+        .await?;
+    poll_fn(|context| {
+        if should_close.take() {
+            connection.graceful_shutdown();
+        }
+        while let Some((request, response)) = ready!(connection.poll_accept(context)).transpose()? {
+            tokio::task::spawn_local(Box::pin(run(InFlight::begin(client), request, response)));
+        }
+        Poll::Ready(Ok(()))
+    })
+    .await
 }
 
 /// What the calls of a connection share.
@@ -105,12 +116,11 @@ struct Client {
 }
 
 impl Client {
-    async fn call(&self, request: Request<Incoming>) -> Result<Messages<Bytes>, Error> {
+    async fn call(&self, head: Parts, inbox: &Inbox) -> Result<Messages<Bytes>, Error> {
         self.connection.check().map_err(api_error)?;
         if self.calls.get() > MAX_CALLS {
             return Err(Error::TooManyRequests);
         }
-        let (head, body) = request.into_parts();
         let endpoint = self.server.find(head.uri.path())?;
         let header = |name| head.headers.get(name).map(HeaderValue::as_bytes);
         if header("grpc-encoding").is_some_and(|encoding| encoding != b"identity") {
@@ -126,7 +136,12 @@ impl Client {
             identities: &self.identities,
             requires_leader: header("hasleader") == Some(b"true"),
         };
-        Ok(match endpoint.call(metadata, requests::messages(body)).await? {
+        let is_unary = endpoint.method.shape == Shape::Unary;
+        let reply = endpoint.call(metadata, inbox.messages(is_unary)).await?;
+        if is_unary {
+            inbox.release_message();
+        }
+        Ok(match reply {
             Reply::Message(it) if it.len() <= SMALL_BYTES => Box::pin(stream::iter([Ok(it)])),
             Reply::Message(large) => Box::pin(stream::iter(self.unsent.track(large)?.map(Ok))),
             Reply::Stream(chunks) => self.unsent.follow(chunks),
@@ -159,59 +174,84 @@ impl Drop for InFlight {
     }
 }
 
-async fn respond(
-    call: InFlight,
-    request: Request<Incoming>,
-) -> Result<Response<Either<Body, Full<Bytes>>>, Infallible> {
-    if !is_grpc(&request) {
-        let advice = "HTTP/2 serves only gRPC here; use HTTP/1.1 for the other APIs\n";
-        let mut response = Response::new(Either::Right(advice.into()));
-        *response.status_mut() = StatusCode::UNSUPPORTED_MEDIA_TYPE;
-        return Ok(response);
+/// Serves one call, until it ends or the client cancels it.
+async fn run(call: InFlight, request: Request<RecvStream>, response: SendResponse<Bytes>) {
+    let (head, body) = request.into_parts();
+    let inbox = Inbox::new(body, backlog_budget(head.uri.path()));
+    let responding = pin!(respond(&call.0, head, &inbox, response));
+    if let Err(error) = inbox.receive_during(responding).await {
+        log::debug!("a gRPC call ended early: {error}");
     }
-    Ok(match call.0.call(request).await {
-        Ok(chunks) => {
-            let body = Body { chunks: Some(chunks), _call: call };
-            let mut response = Response::new(Either::Left(body));
-            response.headers_mut().insert(CONTENT_TYPE, GRPC_CONTENT_TYPE);
-            response
-        }
-        Err(error) => status(&error).into_http().map(Either::Right),
-    })
 }
 
-fn is_grpc(request: &Request<Incoming>) -> bool {
-    let content_type = request.headers().get(CONTENT_TYPE).map(HeaderValue::as_bytes);
-    request.method() == Method::POST
+async fn respond(
+    client: &Client,
+    head: Parts,
+    inbox: &Inbox,
+    mut response: SendResponse<Bytes>,
+) -> Result<(), h2::Error> {
+    if !is_grpc(&head) {
+        return advise_http1(&head, response);
+    }
+    let result = tokio::select! {
+        biased;
+        result = client.call(head, inbox) => result,
+        reset = poll_fn(|context| response.poll_reset(context)) => return Err(reset?.into()),
+    };
+    match result {
+        Ok(chunks) => {
+            let mut head = Response::new(());
+            head.headers_mut().insert(CONTENT_TYPE, GRPC_CONTENT_TYPE);
+            send_body(response.send_response(head, false)?, chunks).await
+        }
+        Err(error) => response.send_response(status(&error).into_http(), true).map(drop),
+    }
+}
+
+fn is_grpc(head: &Parts) -> bool {
+    let content_type = head.headers.get(CONTENT_TYPE).map(HeaderValue::as_bytes);
+    head.method == Method::POST
         && matches!(content_type, Some(b"application/grpc" | b"application/grpc+proto"))
+}
+
+fn advise_http1(request: &Parts, mut response: SendResponse<Bytes>) -> Result<(), h2::Error> {
+    let advice = "HTTP/2 serves only gRPC here; use HTTP/1.1 for the other APIs\n";
+    let mut head = Response::new(());
+    *head.status_mut() = StatusCode::UNSUPPORTED_MEDIA_TYPE;
+    let body = if request.method == Method::HEAD { "" } else { advice };
+    response.send_response(head, false)?.send_data(body.into(), true)
 }
 
 fn status(error: &Error) -> Status {
     Status::new((error.code() as i32).into(), error.to_string())
 }
 
-/// The encoded responses of a call, then its status in the trailers.
-struct Body {
-    chunks: Option<Messages<Bytes>>,
-    _call: InFlight,
-}
-
-impl http_body::Body for Body {
-    type Data = Bytes;
-    type Error = Status;
-
-    fn poll_frame(
-        mut self: Pin<&mut Self>,
-        context: &mut Context<'_>,
-    ) -> Poll<Option<Result<Frame<Bytes>, Status>>> {
-        let Some(chunks) = &mut self.chunks else { return Poll::Ready(None) };
-        let status = match ready!(chunks.poll_next_unpin(context)) {
-            Some(Ok(chunk)) => return Poll::Ready(Some(Ok(Frame::data(chunk)))),
-            Some(Err(error)) => status(&error),
-            None => Status::ok(""),
+/// Sends the encoded responses as fast as the client reads them, then the status in the trailers.
+async fn send_body(
+    mut stream: SendStream<Bytes>,
+    mut chunks: Messages<Bytes>,
+) -> Result<(), h2::Error> {
+    let status = loop {
+        let next = tokio::select! {
+            biased;
+            reset = poll_fn(|context| stream.poll_reset(context)) => return Err(reset?.into()),
+            next = chunks.next() => next,
         };
-        self.chunks = None;
-        let mut trailers = HeaderMap::new();
-        Poll::Ready(Some(status.add_header(&mut trailers).map(|()| Frame::trailers(trailers))))
-    }
+        let chunk = match next {
+            Some(Ok(chunk)) => chunk,
+            Some(Err(error)) => break status(&error),
+            None => break Status::ok(""),
+        };
+        // h2 raises the claim to the chunk's length. Claiming earlier would let idle streams
+        // hold the connection's window.
+        stream.reserve_capacity(1);
+        while stream.capacity() == 0 {
+            poll_fn(|context| stream.poll_capacity(context)).await.ok_or(Reason::CANCEL)??;
+        }
+        stream.send_data(chunk, false)?;
+    };
+    let mut trailers = HeaderMap::new();
+    status.add_header(&mut trailers).map_err(|_| Reason::INTERNAL_ERROR)?;
+    stream.reserve_capacity(0);
+    stream.send_trailers(trailers)
 }

@@ -11,8 +11,8 @@ use super::call::{Call, Messages};
 use super::codec::{Request, Response, decode, malformed};
 use crate::config::Role;
 
-/// How long a client may take to send the request of a call that has only one.
-const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
+/// How long a client may take to send a large request, or the only request of a call.
+pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Who may call a method on a node that has users.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -113,8 +113,10 @@ async fn only(mut requests: Messages<Bytes>) -> Result<Bytes, Error> {
             _ => Err(malformed("this method takes exactly one message")),
         }
     };
-    tokio::time::timeout(REQUEST_TIMEOUT, read).await.map_err(|_| {
-        let why = format!("the request did not arrive within {REQUEST_TIMEOUT:?}");
-        Error::new(Code::DeadlineExceeded, why)
-    })?
+    tokio::time::timeout(REQUEST_TIMEOUT, read).await.map_err(|_| too_slow())?
+}
+
+pub fn too_slow() -> Error {
+    let why = format!("the request did not arrive within {REQUEST_TIMEOUT:?}");
+    Error::new(Code::DeadlineExceeded, why)
 }

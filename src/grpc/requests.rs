@@ -1,92 +1,232 @@
 //! Splits the body of a gRPC call into messages, within the limits on size and memory.
+//!
+//! h2 needs about 256 bytes for each frame that it buffers, and a renewal takes 16. So a call
+//! moves its frames into one buffer as they arrive, even while its handler is busy, and opens the
+//! flow-control window only for bytes that the handler has taken or that have a reservation.
 
-use std::sync::Arc;
-use std::sync::atomic::AtomicUsize;
-use std::sync::atomic::Ordering::Relaxed;
+use std::cell::RefCell;
+use std::future::poll_fn;
+use std::pin::Pin;
+use std::rc::Rc;
+use std::task::{Context, Poll, Waker};
+use std::time::Duration;
 
-use bytes::{Buf, Bytes};
+use bytes::Bytes;
 use etcd_proto::{Code, Error};
-use futures::{StreamExt, TryStreamExt};
-use http_body_util::{BodyStream, StreamBody};
-use hyper::body::Incoming;
-use tonic::codec::{BufferSettings, DecodeBuf, Decoder};
-use tonic::{Status, Streaming};
+use futures::stream::try_unfold;
+use h2::RecvStream;
+use tokio::time::{Instant, timeout};
 
 use super::call::Messages;
 use super::codec::PREFIX_BYTES;
+use super::method::{REQUEST_TIMEOUT, too_slow};
+use crate::actors::memory::{Budget, REQUESTS, Reservation, SMALL_BYTES};
+use crate::actors::v3_error;
 
 /// etcd's transport limit: its request limit of 1.5 MiB plus 512 KiB.
 pub const MAX_MESSAGE_BYTES: usize = 2 << 20;
-/// What the incomplete messages of all calls may hold together.
-const MAX_BUFFERED_BYTES: usize = 256 << 20;
-/// Messages up to this size pass even then.
-const SMALL_BYTES: usize = 16 << 10;
-
-static BUFFERED_BYTES: AtomicUsize = AtomicUsize::new(0);
-
-pub fn messages(body: Incoming) -> Messages<Bytes> {
-    let buffered = Arc::new(Buffered::default());
-    let decoder = Splitter(buffered.clone());
-    let body = StreamBody::new(BodyStream::new(body).map(move |frame| {
-        // Not `cancelled`, which tonic takes for the regular end of the requests.
-        let frame = frame.map_err(|error| Status::aborted(error.to_string()))?;
-        buffered.add(frame.data_ref().map_or(0, Bytes::len)).map(|()| frame)
-    }));
-    Box::pin(Streaming::new_request(decoder, body, None, Some(MAX_MESSAGE_BYTES)).map_err(to_error))
-}
-
-fn to_error(status: Status) -> Error {
-    match Code::from(status.code() as i32) {
-        Code::OutOfRange => too_large(),
-        Code::Aborted => Error::new(Code::Canceled, status.message()),
-        code => Error::new(code, status.message()),
-    }
-}
+/// How long a large message may wait for memory. The rest of its timeout is for the transfer.
+const MEMORY_TIMEOUT: Duration = Duration::from_secs(7);
 
 pub fn too_large() -> Error {
     let why = format!("grpc: received message larger than max ({MAX_MESSAGE_BYTES} bytes)");
     Error::new(Code::ResourceExhausted, why)
 }
 
-/// One call's share of [`BUFFERED_BYTES`].
-#[derive(Default)]
-struct Buffered(AtomicUsize);
+/// The bytes that a call has received and its handler has not taken. Clones share them.
+#[derive(Clone)]
+pub struct Inbox(Rc<RefCell<State>>);
 
-impl Buffered {
-    fn add(&self, bytes: usize) -> Result<(), Status> {
-        let own = self.0.fetch_add(bytes, Relaxed) + bytes;
-        if BUFFERED_BYTES.fetch_add(bytes, Relaxed) > MAX_BUFFERED_BYTES && own > SMALL_BYTES {
-            return Err(Status::resource_exhausted(Error::TooManyRequests.to_string()));
+struct State {
+    body: RecvStream,
+    /// The unread bytes are those from `start` on.
+    buffer: Vec<u8>,
+    start: usize,
+    /// How many unread bytes the window has already been opened for.
+    released_bytes: usize,
+    /// How many unread bytes, present or to come, `message` covers.
+    covered_bytes: usize,
+    /// For the large message that is arriving, or was taken last.
+    message: Option<Reservation>,
+    /// For all other unread bytes.
+    backlog: Reservation,
+    end: Option<Result<(), Error>>,
+    reader: Option<Waker>,
+}
+
+impl Inbox {
+    /// The call fails if its unread bytes do not fit into `backlog`.
+    pub fn new(body: RecvStream, backlog: &'static Budget) -> Inbox {
+        Inbox(Rc::new(RefCell::new(State {
+            body,
+            buffer: Vec::new(),
+            start: 0,
+            released_bytes: 0,
+            covered_bytes: 0,
+            message: None,
+            backlog: backlog.nothing(),
+            end: None,
+            reader: None,
+        })))
+    }
+
+    /// Receives frames for as long as the call runs.
+    pub async fn receive_during<T>(&self, mut call: Pin<&mut impl Future<Output = T>>) -> T {
+        poll_fn(|context| {
+            self.0.borrow_mut().receive(context);
+            call.as_mut().poll(context)
+        })
+        .await
+    }
+
+    /// The messages, undecoded so that large ones can be decoded off the event loop. The last
+    /// large one stays reserved until the next is asked for or, if `is_unary`, until
+    /// [`Inbox::release_message`].
+    pub fn messages(&self, is_unary: bool) -> Messages<Bytes> {
+        Box::pin(try_unfold(self.clone(), move |inbox| async move {
+            if !is_unary {
+                inbox.release_message();
+            }
+            Ok(inbox.next().await?.map(|message| (message, inbox)))
+        }))
+    }
+
+    pub fn release_message(&self) {
+        self.0.borrow_mut().message = None;
+    }
+
+    async fn next(&self) -> Result<Option<Bytes>, Error> {
+        if !self.wait_for(PREFIX_BYTES).await? {
+            return Ok(None);
         }
+        let bytes = PREFIX_BYTES + self.0.borrow().message_bytes()?;
+        if bytes > SMALL_BYTES {
+            let receiving = Box::pin(timeout(REQUEST_TIMEOUT, self.receive_large(bytes)));
+            receiving.await.map_err(|_| too_slow())??;
+        } else {
+            self.wait_for(bytes).await?;
+        }
+        Ok(Some(self.0.borrow_mut().take(bytes)))
+    }
+
+    async fn receive_large(&self, bytes: usize) -> Result<(), Error> {
+        self.release_message();
+        let reserved = REQUESTS.reserve(bytes, Instant::now() + MEMORY_TIMEOUT).await;
+        self.0.borrow_mut().cover(bytes, reserved.map_err(v3_error)?);
+        self.wait_for(bytes).await.map(drop)
+    }
+
+    /// Waits for this many unread bytes. False if the body has ended between two messages.
+    async fn wait_for(&self, bytes: usize) -> Result<bool, Error> {
+        poll_fn(|context| {
+            let mut state = self.0.borrow_mut();
+            Poll::Ready(match (&state.end, state.unread().len()) {
+                (_, unread) if unread >= bytes => Ok(true),
+                (Some(Err(error)), _) => Err(error.clone()),
+                (Some(Ok(())), 0) => Ok(false),
+                (Some(Ok(())), _) => Err(Error::new(Code::Internal, "the request is truncated")),
+                (None, _) => {
+                    state.reader = Some(context.waker().clone());
+                    return Poll::Pending;
+                }
+            })
+        })
+        .await
+    }
+}
+
+impl State {
+    fn unread(&self) -> &[u8] {
+        &self.buffer[self.start..]
+    }
+
+    fn receive(&mut self, context: &mut Context<'_>) {
+        let mut has_changed = false;
+        while self.end.is_none()
+            && let Poll::Ready(frame) = self.body.poll_data(context)
+        {
+            has_changed = true;
+            self.end = match frame {
+                Some(Ok(data)) => self.append(&data).err().map(Err),
+                Some(Err(error)) => Some(Err(Error::new(Code::Canceled, error.to_string()))),
+                None => Some(Ok(())),
+            };
+        }
+        // This task polls the handler next anyway.
+        if let Some(reader) = self.reader.take_if(|_| has_changed)
+            && !reader.will_wake(context.waker())
+        {
+            reader.wake();
+        }
+    }
+
+    fn append(&mut self, data: &[u8]) -> Result<(), Error> {
+        if !self.backlog.try_resize(self.backlog_bytes(self.unread().len() + data.len())) {
+            return Err(v3_error(self.backlog.budget().reject()));
+        }
+        if self.start > self.unread().len() {
+            self.compact();
+        }
+        self.buffer.extend_from_slice(data);
+        self.open_window(self.covered_bytes);
         Ok(())
     }
 
-    fn release(&self, bytes: usize) {
-        self.0.fetch_sub(bytes, Relaxed);
-        BUFFERED_BYTES.fetch_sub(bytes, Relaxed);
-    }
-}
-
-impl Drop for Buffered {
-    fn drop(&mut self) {
-        self.release(self.0.load(Relaxed));
-    }
-}
-
-/// Yields messages undecoded, so that large ones can be decoded off the event loop.
-struct Splitter(Arc<Buffered>);
-
-impl Decoder for Splitter {
-    type Item = Bytes;
-    type Error = Status;
-
-    fn decode(&mut self, message: &mut DecodeBuf<'_>) -> Result<Option<Bytes>, Status> {
-        self.0.release(PREFIX_BYTES + message.remaining());
-        Ok(Some(message.copy_to_bytes(message.remaining())))
+    /// The length that the next message's prefix announces.
+    fn message_bytes(&self) -> Result<usize, Error> {
+        let [flag, length @ ..] = *self.unread().first_chunk::<PREFIX_BYTES>().expect("a prefix");
+        match u32::from_be_bytes(length) as usize {
+            _ if flag != 0 => Err(Error::new(Code::Internal, "a message is marked as compressed")),
+            length if length > MAX_MESSAGE_BYTES => Err(too_large()),
+            length => Ok(length),
+        }
     }
 
-    /// No preallocation: decoded keys and values keep the whole buffer alive.
-    fn buffer_settings(&self) -> BufferSettings {
-        BufferSettings::new(0, 0)
+    /// Lets the next message arrive in full, which may take several windows.
+    fn cover(&mut self, bytes: usize, reservation: Reservation) {
+        (self.covered_bytes, self.message) = (bytes, Some(reservation));
+        self.backlog.shrink_to(self.backlog_bytes(self.unread().len()));
+        if bytes > self.unread().len() {
+            self.compact();
+            self.buffer.reserve_exact(bytes - self.buffer.len());
+        }
+        self.open_window(bytes);
+    }
+
+    /// Removes a message of this size, and returns it without its prefix.
+    fn take(&mut self, bytes: usize) -> Bytes {
+        self.open_window(bytes);
+        (self.released_bytes, self.covered_bytes) = (0, 0);
+        // Decoded keys and values keep their allocation alive, so it must not be much larger.
+        let message = if self.start == 0 && 2 * bytes > self.buffer.capacity() {
+            let rest = self.buffer[bytes..].to_vec();
+            Bytes::from(std::mem::replace(&mut self.buffer, rest)).slice(PREFIX_BYTES..bytes)
+        } else {
+            self.start += bytes;
+            Bytes::copy_from_slice(&self.buffer[self.start - bytes + PREFIX_BYTES..self.start])
+        };
+        if self.unread().len() < self.buffer.capacity() / 4 {
+            (self.buffer, self.start) = (self.unread().to_vec(), 0);
+        }
+        self.backlog.shrink_to(self.backlog_bytes(self.unread().len()));
+        message
+    }
+
+    fn compact(&mut self) {
+        self.buffer.drain(..std::mem::take(&mut self.start));
+    }
+
+    /// Lets the client replace the first `bytes` unread bytes.
+    fn open_window(&mut self, bytes: usize) {
+        let more = bytes.min(self.unread().len()).saturating_sub(self.released_bytes);
+        if more > 0 {
+            self.released_bytes += more;
+            // This fails only on a stream that has been reset, which `receive` reports.
+            let _ = self.body.flow_control().release_capacity(more);
+        }
+    }
+
+    fn backlog_bytes(&self, unread_bytes: usize) -> usize {
+        unread_bytes.saturating_sub(self.covered_bytes + SMALL_BYTES)
     }
 }

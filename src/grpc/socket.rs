@@ -39,7 +39,7 @@ impl Socket {
     /// Runs the connection that uses this socket, and flushes after each of its turns.
     pub fn drive(
         &self,
-        mut connection: impl Future<Output = hyper::Result<()>> + Unpin,
+        mut connection: impl Future<Output = Result<(), h2::Error>> + Unpin,
     ) -> impl Future<Output = io::Result<()>> {
         std::future::poll_fn(move |cx| {
             self.0.borrow_mut().read_bytes = 0;

@@ -24,6 +24,10 @@ use crate::security::AUTHORITIES_VARIABLE;
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 /// Pings end the streams of a dead node. etcd allows one every five seconds.
 const PING_INTERVAL: Duration = Duration::from_secs(10);
+/// h2 closes a connection whose unread frames, at about 256 bytes each, exceed half of this
+/// window. It is the largest possible, so only each stream's window limits unread responses.
+const CONNECTION_WINDOW_BYTES: u32 = i32::MAX as u32;
+const STREAM_WINDOW_BYTES: u32 = 2 << 20;
 
 #[derive(Clone, Debug)]
 pub(super) struct Transport(SendRequest<Body>);
@@ -64,6 +68,8 @@ impl Transport {
         let socket: Box<dyn Socket> = Box::new(socket);
         let mut builder = Builder::new(TokioExecutor::new());
         builder.timer(TokioTimer::new()).keep_alive_interval(PING_INTERVAL);
+        builder.initial_connection_window_size(CONNECTION_WINDOW_BYTES);
+        builder.initial_stream_window_size(STREAM_WINDOW_BYTES);
         let (sender, connection) = builder.handshake(TokioIo::new(socket)).await?;
         // The connection's failure reaches each request in flight.
         tokio::spawn(connection);
