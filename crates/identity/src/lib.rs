@@ -7,6 +7,7 @@ mod feature_level;
 pub mod generation;
 mod raise;
 mod restore_mark;
+mod restore_step;
 
 pub use cluster::{BadClusterId, ClusterId, Founding, Nonce, OwnCluster};
 pub use feature_level::{FeatureLevel, LevelTooLow};
@@ -16,3 +17,4 @@ pub use raise::Raise;
 /// member that was removed is never used again.
 pub type ReplicaId = u64;
 pub use restore_mark::RestoreMark;
+pub use restore_step::RestoreStep;

@@ -4,12 +4,47 @@ use std::num::NonZeroU32;
 
 use serde::{Deserialize, Serialize};
 
-/// The high half counts the restores that have ended. The low half identifies the backup of the
-/// unfinished one, or is 0. So a delayed start cannot undo an end.
+/// The high half is a count that rises when a restore ends. The low half identifies the backup
+/// that holds clients off, or is 0. So a delayed start cannot undo an end.
+///
+/// A mark is also the identity of the run that raised it: see [`RestoreStep`](super::RestoreStep).
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default, Debug, Serialize, Deserialize)]
 pub struct RestoreMark(u64);
 
 impl RestoreMark {
+    /// Holds clients off until the first restore. It is below the mark of every run, so raising
+    /// it again after a restore has no effect.
+    pub const AWAITED: RestoreMark = RestoreMark(1);
+
+    pub(crate) fn of(count: u32, backup: Option<NonZeroU32>) -> RestoreMark {
+        RestoreMark(u64::from(count) << 32 | u64::from(backup.map_or(0, NonZeroU32::get)))
+    }
+
+    pub(crate) fn count(self) -> u32 {
+        (self.0 >> 32) as u32
+    }
+
+    /// Whether a write may take effect under this mark: a batch of the given run, or else a
+    /// client's write or an expiry. Both protocols decide this where they order the write.
+    pub fn admits(self, run: Option<RestoreMark>) -> bool {
+        run.map_or(self.unfinished().is_none(), |run| run == self)
+    }
+
+    /// Why this mark does not admit a write.
+    pub fn rejection(self) -> &'static str {
+        match self.unfinished() {
+            Some(_) if self == Self::AWAITED => {
+                "a restore is awaited (--await-restore); run `gryadkactl restore`, or `gryadkactl \
+                 abort-restore` to serve without one"
+            }
+            Some(_) => {
+                "a restore is unfinished; if it was interrupted, run `gryadkactl restore` again \
+                 with the same file, or `gryadkactl abort-restore`"
+            }
+            None => "this restore has ended, or another has begun",
+        }
+    }
+
     /// The backup that is being restored, if any.
     pub fn unfinished(self) -> Option<NonZeroU32> {
         NonZeroU32::new(self.0 as u32)
