@@ -43,6 +43,12 @@ pub enum Bug {
     ExpiryResetsIndex,
     /// Watched keys are not read again after a gap in a feed.
     IgnoresFeedGaps,
+    /// A client's write is checked against the restore hold only when its node receives it.
+    #[cfg(feature = "planted-bugs")]
+    ChecksHoldOnReceipt,
+    /// A batch is checked against the identity of its restore only when its node receives it.
+    #[cfg(feature = "planted-bugs")]
+    ChecksBatchOnReceipt,
 }
 
 /// The bug that is planted in a proposer or an acceptor, if one is.
@@ -60,6 +66,21 @@ impl Planted {
         #[cfg(not(feature = "planted-bugs"))]
         {
             let _ = bug;
+            false
+        }
+    }
+
+    /// Whether a round skips the check of the restore mark, for a batch or for another write.
+    pub fn skips_restore_check(self, is_batch: bool) -> bool {
+        #[cfg(feature = "planted-bugs")]
+        return self.is(if is_batch {
+            Bug::ChecksBatchOnReceipt
+        } else {
+            Bug::ChecksHoldOnReceipt
+        });
+        #[cfg(not(feature = "planted-bugs"))]
+        {
+            let _ = is_batch;
             false
         }
     }

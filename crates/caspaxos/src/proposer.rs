@@ -126,6 +126,7 @@ impl Proposer {
             reports_all: false,
             last: Ballot { counter: 0, proposer: id, incarnation },
             cluster,
+            restore_mark: configuration.restore_mark(),
             configuration,
             age: Age::default(),
             floor: TombstoneFloor::default(),

@@ -29,7 +29,7 @@ pub enum Flaw {
 
 impl Flaw {
     /// All of them.
-    pub const ALL: [Flaw; 25] = [
+    pub const ALL: [Flaw; 27] = [
         Flaw::Proposer(Bug::CachedPromiseSurvivesTimeout),
         Flaw::Proposer(Bug::ReadsFromOne),
         Flaw::Proposer(Bug::ReappliesUnknown),
@@ -43,6 +43,8 @@ impl Flaw {
         Flaw::Proposer(Bug::ExpiresByIndex),
         Flaw::Proposer(Bug::ExpiryResetsIndex),
         Flaw::Proposer(Bug::IgnoresFeedGaps),
+        Flaw::Proposer(Bug::ChecksHoldOnReceipt),
+        Flaw::Proposer(Bug::ChecksBatchOnReceipt),
         Flaw::Nothing,
         Flaw::Acceptor(Bug::PromiseNotDurable),
         Flaw::Acceptor(Bug::GrantsEqual),
@@ -76,6 +78,7 @@ impl Flaw {
                 | Bug::ExpiryResetsIndex
                 | Bug::IgnoresFeedGaps,
             ) => Focus::Coordination,
+            Flaw::Proposer(Bug::ChecksHoldOnReceipt | Bug::ChecksBatchOnReceipt) => Focus::Restores,
             Flaw::Proposer(Bug::HidesValues) => Focus::FromFiveToThree,
             Flaw::Proposer(Bug::CollectsWithoutAges | Bug::ForgetsPromises) => Focus::Collections,
             Flaw::Nothing

@@ -61,6 +61,8 @@ fn every_seed_is_linearizable_and_goes_on_after_faults() {
         ("leases", seen.leases_granted),
         ("events of watches", seen.events_watched),
         ("expiries", seen.expiries_watched * 4),
+        ("restores", seen.restores * 4),
+        ("late batches of restores", seen.late_batches * 16),
         ("rescans", seen.rescans),
         ("calls that were turned away", seen.fenced),
         ("proposers that slept", seen.proposers_asleep),
@@ -252,6 +254,16 @@ fn finds_expiry_that_resets_the_fencing_token() {
 #[test]
 fn finds_a_watch_that_ignores_a_gap_in_a_feed() {
     shows_as(Bug::IgnoresFeedGaps, "missed the final value");
+}
+
+#[test]
+fn finds_a_lagging_proposer_that_writes_during_a_restore() {
+    shows_as(Bug::ChecksHoldOnReceipt, "acknowledged during a restore");
+}
+
+#[test]
+fn finds_a_batch_that_outlives_its_restore() {
+    shows_as(Bug::ChecksBatchOnReceipt, "an ended restore overwrote");
 }
 
 /// While every ballot is new, an acceptor can be asked for the one it has

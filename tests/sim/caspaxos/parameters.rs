@@ -63,6 +63,8 @@ pub enum Focus {
     Wipes,
     /// Locks with a TTL and watches, under drifting clocks.
     Coordination,
+    /// Restores and merges, whose requests may be delivered late.
+    Restores,
 }
 
 /// The parameters of one seed.
@@ -91,6 +93,7 @@ pub struct Parameters {
     pub only_acceptors_crash: bool,
     pub loses_a_disk: bool,
     pub coordinates: bool,
+    pub restores: bool,
     pub think: Span,
     pub deadline: Span,
     /// Whether an acceptor has a proposer beside it that hears what others ask for.
@@ -144,9 +147,11 @@ impl Parameters {
         let collects = match focus {
             Focus::Collections | Focus::Wipes => true,
             Focus::BallotsComeAgain | Focus::FromFiveToThree | Focus::UnevenQuorums => false,
-            Focus::Anything | Focus::Changes | Focus::DiskLoss | Focus::Coordination => {
-                random.random_bool(0.35)
-            }
+            Focus::Anything
+            | Focus::Changes
+            | Focus::DiskLoss
+            | Focus::Coordination
+            | Focus::Restores => random.random_bool(0.35),
         };
         if collects {
             weights[5] += random.random_range(1..4);
@@ -177,6 +182,7 @@ impl Parameters {
             only_acceptors_crash: false,
             loses_a_disk: focus == Focus::DiskLoss,
             coordinates: focus == Focus::Coordination,
+            restores: focus == Focus::Restores,
             think: Span(0, *pick(random, &[0, 1_000, 10_000])),
             deadline: Span(10_000, *pick(random, &[50_000, 200_000, 1_000_000])),
             has_neighbours: random.random_bool(0.5),
@@ -219,12 +225,16 @@ impl Parameters {
     fn keep_to(&mut self, focus: Focus, random: &mut SmallRng) {
         match focus {
             Focus::Anything | Focus::BallotsComeAgain => {}
-            Focus::Coordination => {
+            Focus::Coordination | Focus::Restores => {
                 // One ordinary client, which sets the length of the run.
                 (self.clients, self.keys, self.operations) = (1, 1, 10);
                 (self.think, self.deadline) = (Span(30_000, 100_000), Span(10_000, 50_000));
                 self.only_acceptors_crash = false;
                 self.fault = Some(Span(5_000, *pick(random, &[50_000, 200_000])));
+                if focus == Focus::Restores {
+                    // A run takes many rounds in a row.
+                    self.network.loss = self.network.loss.min(0.05);
+                }
             }
             Focus::Wipes => {
                 (self.fault, self.crash_point) = (None, 0.0);
@@ -294,11 +304,13 @@ impl Parameters {
     fn draw_changes(random: &mut SmallRng, focus: Focus) -> Option<Changes> {
         let sizes = match focus {
             Focus::BallotsComeAgain | Focus::Collections => return None,
-            Focus::Anything | Focus::Coordination if random.random_bool(0.55) => return None,
+            Focus::Anything | Focus::Coordination | Focus::Restores if random.random_bool(0.55) => {
+                return None;
+            }
             Focus::FromFiveToThree | Focus::Wipes => vec![3, 5],
             Focus::UnevenQuorums => vec![3],
             Focus::DiskLoss => pick(random, &[[2, 3], [2, 3], [3, 4], [4, 5]]).to_vec(),
-            Focus::Anything | Focus::Changes | Focus::Coordination => {
+            Focus::Anything | Focus::Changes | Focus::Coordination | Focus::Restores => {
                 const WALKS: [&[usize]; 7] =
                     [&[3, 4], &[3, 5], &[3, 4, 5], &[1, 2, 3], &[2, 1, 4], &[5, 3, 7], &[4, 6, 3]];
                 pick(random, &WALKS).to_vec()
@@ -311,7 +323,8 @@ impl Parameters {
             | Focus::BallotsComeAgain
             | Focus::Changes
             | Focus::Collections
-            | Focus::Coordination => 0.3,
+            | Focus::Coordination
+            | Focus::Restores => 0.3,
         };
         Some(Changes { sizes, uneven, pause: Span(500, *pick(random, &[2_000, 10_000, 50_000])) })
     }

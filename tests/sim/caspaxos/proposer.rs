@@ -7,7 +7,7 @@ use caspaxos::{
     AcceptorId, Ballot, Caller, Change, CommandId, Configuration, Effect, Event, Fate, Lifetime,
     Proposer, Quorum, RegisterRequest, RegisterValue, Reply, Request,
 };
-use identity::ClusterId;
+use identity::{ClusterId, RestoreMark};
 use kv::Key;
 
 use super::statistics::Statistics;
@@ -94,6 +94,7 @@ impl SimProposer {
         now: Duration,
         mut event: Event,
         lifetime: Option<Lifetime>,
+        run: Option<RestoreMark>,
         is_running: impl Fn(&CommandId) -> bool,
         statistics: &mut Statistics,
     ) -> Vec<Effect> {
@@ -124,8 +125,8 @@ impl SimProposer {
             *deadline = self.local_time(*deadline);
         }
         let now = self.local_time(now);
-        match lifetime {
-            Some(lifetime) => self.proposer.handle_with(now, event, lifetime, &mut effects),
+        match lifetime.or(run.map(|_| Lifetime::Permanent)) {
+            Some(lifetime) => self.proposer.handle_in_run(now, event, lifetime, run, &mut effects),
             None => self.proposer.handle(now, event, &mut effects),
         }
         for effect in &effects {

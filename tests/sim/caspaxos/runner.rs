@@ -22,6 +22,7 @@ pub fn run(seed: u64, flaw: Flaw, is_traced: bool) -> Run {
         (Flaw::Nothing, 6 | 13 | 20 | 27) => Focus::DiskLoss,
         (Flaw::Nothing, 1 | 9 | 15) => Focus::Wipes,
         (Flaw::Nothing, 3 | 8 | 17 | 22) => Focus::Coordination,
+        (Flaw::Nothing, 4 | 11 | 18) => Focus::Restores,
         _ => flaw.focus(),
     };
     let mut world = World::new(seed, flaw, focus, is_traced);

@@ -65,5 +65,9 @@ seeds::statistics! {
     watches_started,
     events_watched,
     expiries_watched,
+    /// Restores, merges and aborts that were finished.
+    restores,
+    /// Batches that a proposer handled after the tool had given up on them.
+    late_batches,
     virtual_milliseconds,
 }

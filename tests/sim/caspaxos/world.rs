@@ -24,12 +24,14 @@ mod locking;
 mod messages;
 mod operating;
 mod proposers;
+mod restoring;
 mod strangers;
 mod watching;
 
 use disk_loss::DiskLoss;
 use locking::{DRIFT_PPM, Locking};
 use operating::Operator;
+use restoring::Restoring;
 use watching::Watcher;
 
 /// What is going to happen.
@@ -63,6 +65,11 @@ enum Happening {
     ClientWakes(usize),
     LockerWakes(usize),
     WatcherWakes(usize),
+    /// The client that writes the keys of restores.
+    WriterWakes,
+    RestorerWakes {
+        turn: u64,
+    },
     OperatorWakes {
         attempt: u64,
     },
@@ -129,6 +136,7 @@ pub struct World {
     operator: Operator,
     disk_loss: DiskLoss,
     locking: Locking,
+    restoring: Restoring,
     watchers: Vec<Watcher>,
     invariants: Invariants,
     /// Names commands.
@@ -178,6 +186,7 @@ impl World {
             operator,
             disk_loss: DiskLoss::default(),
             locking: Locking::default(),
+            restoring: Restoring::default(),
             watchers: Vec::new(),
             invariants: Invariants::default(),
             commands: 0,
@@ -213,6 +222,9 @@ impl World {
         self.plan_marks();
         if self.parameters.coordinates {
             self.plan_coordination();
+        }
+        if self.parameters.restores {
+            self.plan_restores();
         }
         while self.has_work() {
             self.advance()?;
@@ -253,6 +265,7 @@ impl World {
             self.statistics.quorums_lost = 1;
             return Ok(());
         }
+        self.settle_restores()?;
         if self.parameters.changes.is_some() {
             self.settle_configuration()?;
         }
@@ -349,6 +362,8 @@ impl World {
             Happening::ClientWakes(client) => self.on_client(client),
             Happening::LockerWakes(locker) => self.on_locker(locker),
             Happening::WatcherWakes(watcher) => self.on_watcher(watcher),
+            Happening::WriterWakes => self.on_writer(),
+            Happening::RestorerWakes { turn } => self.on_restorer(turn),
             Happening::OperatorWakes { attempt } => self.on_operator(attempt),
             Happening::OperatorAsksAgain { id } => self.on_operator_asks_again(id),
             Happening::Collects => self.on_collects(),

@@ -2,6 +2,7 @@
 //! exercised, and drawing what clients ask.
 
 mod commands;
+pub mod restores;
 mod statistics;
 
 use std::fmt::{Debug, Display};

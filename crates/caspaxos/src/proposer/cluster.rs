@@ -127,6 +127,7 @@ impl Proposer {
         if let Some(configuration) = configuration {
             debug_assert_eq!(configuration.validate(), Ok(()), "rule 11: quorums meet");
             context.configuration = configuration.clone();
+            context.restore_mark = configuration.restore_mark();
             context.effects.push(Effect::Configured(configuration.clone()));
             // Who took note of an acceptor may know by now that another one has its name.
             self.confirmations.clear();

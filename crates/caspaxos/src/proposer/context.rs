@@ -11,7 +11,7 @@ use super::super::{
     Instant, Leases, Quorum, RegisterValue, Request, Settings, Token, TombstoneFloor, Version,
 };
 use super::settings::Counts;
-use identity::ClusterId;
+use identity::{ClusterId, RestoreMark};
 use kv::{Cache, Key, Outcome, Record, Weighed};
 
 /// No proposer counts this far: a million ballots a second take 146,000 years.
@@ -48,6 +48,8 @@ pub struct Context {
     /// The cluster that it is of, once it knows.
     pub cluster: Option<ClusterId>,
     pub configuration: Configuration,
+    /// That of the configuration, which is slow to look up.
+    pub restore_mark: RestoreMark,
     /// Up to where it knows of collected registers.
     pub age: Age,
     /// Where absent registers stand.

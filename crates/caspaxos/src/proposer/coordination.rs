@@ -1,9 +1,10 @@
-//! The proposer's interface for TTLs and watches. All of it needs feature level 2.
+//! The proposer's interface for TTLs, watches and restores. All of it needs feature level 2.
 
 use super::Proposer;
 use super::observer::{Notice, Observer, ObserverSettings, WatcherId};
 use super::waiting::{Asker, Intent, Pending};
 use crate::{Age, CommandId, Effect, Event, Instant, Lease, Leases, Lifetime, Version};
+use identity::RestoreMark;
 use kv::Key;
 use kv::v2::{self, Cursor, Indexed, Node, Ttl, Watch};
 
@@ -23,9 +24,24 @@ impl Proposer {
         lifetime: Lifetime,
         effects: &mut Vec<Effect>,
     ) {
+        // The server still submits the batches of a restore through this method.
+        let run = Some(self.context.restore_mark).filter(|mark| !mark.admits(None));
+        self.handle_in_run(now, event, lifetime, run, effects);
+    }
+
+    /// As [`Proposer::handle_with`]. With a `run`, a submitted command belongs to that restore,
+    /// and fails unless that is the restore mark of the cluster.
+    pub fn handle_in_run(
+        &mut self,
+        now: Instant,
+        event: Event,
+        lifetime: Lifetime,
+        run: Option<RestoreMark>,
+        effects: &mut Vec<Effect>,
+    ) {
         self.step(now, effects, |proposer| match event {
             Event::Submitted { id, key, submission, deadline } => {
-                let pending = Pending::new(Asker::Client(id), submission, deadline);
+                let pending = Pending::new(Asker::Client(id), submission, deadline).with_run(run);
                 proposer.submit(key, pending.with_intent(Intent::Timed(lifetime)));
             }
             other => proposer.take(other),

@@ -118,7 +118,10 @@ impl Observer {
         let mut due = vec![Some(context.now + self.settings.idle_poll)];
         context.reports_all = !self.watching.mirror.is_empty();
         if self.epoch.is_some() {
-            due.push(self.expiry.start_due(&mut commands, context));
+            // Rounds would reject the deletes while clients are held off.
+            if context.restore_mark.admits(None) {
+                due.push(self.expiry.start_due(&mut commands, context));
+            }
             due.push(self.watching.learning.start_due(&mut commands, context));
             let lease_interval = self.expiry.poll_interval(context.now);
             due.push(self.following.send_due(lease_interval, self.watching.demand(), context));

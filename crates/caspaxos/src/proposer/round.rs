@@ -65,6 +65,7 @@ impl Round<'_> {
     /// Applies the waiting commands to the current value and sends the result
     /// to the acceptors, even when no command changed it (rule 6).
     fn propose(&mut self, ballot: Ballot, base: RegisterValue) {
+        self.work.waiting.check_restore_mark(self.context);
         self.work.waiting.sweep(self.context);
         if self.work.waiting.is_empty() {
             self.work.phase = Phase::Idle;

@@ -12,6 +12,7 @@ use super::super::{
     RegisterValue, Version,
 };
 use super::context::{Context, Report};
+use identity::RestoreMark;
 use kv::v2::Action;
 use kv::{Command, Outcome, Record, Submission, apply};
 
@@ -43,6 +44,8 @@ pub struct Pending {
     asker: Asker,
     submission: Submission,
     intent: Intent,
+    /// The restore that it belongs to, if any.
+    run: Option<RestoreMark>,
     /// As of its last application, if there were any.
     leases: Option<Box<Leases>>,
     deadline: Instant,
@@ -67,6 +70,7 @@ impl Pending {
             asker,
             submission,
             intent: Intent::Plain,
+            run: None,
             leases: None,
             deadline,
             attempts: SmallVec::new(),
@@ -77,6 +81,19 @@ impl Pending {
 
     pub fn with_intent(self, intent: Intent) -> Self {
         Pending { intent, ..self }
+    }
+
+    pub fn with_run(self, run: Option<RestoreMark>) -> Self {
+        Pending { run, ..self }
+    }
+
+    /// Whether it is subject to the restore mark.
+    fn writes_a_key(&self) -> bool {
+        match self.asker {
+            Asker::Client(_) => !self.submission.is_read(),
+            Asker::Observer(_) => matches!(self.intent, Intent::Expire(_)),
+            Asker::Reconfiguration => false,
+        }
     }
 
     fn lifetime(&self) -> Lifetime {
@@ -230,6 +247,20 @@ impl Waiting {
                 )
         };
         self.fail(|pending| is_change(pending) && pending.is_untried(), context);
+    }
+
+    /// Fails the writes that the restore mark does not admit.
+    ///
+    /// The mark is part of the configuration, and the accept that follows carries its epoch. So
+    /// if the mark is stale, the fence rejects the accept and the next round checks again.
+    pub fn check_restore_mark(&mut self, context: &mut Context) {
+        let (mark, planted) = (context.restore_mark, context.planted);
+        let is_rejected = |pending: &Pending| {
+            !mark.admits(pending.run)
+                && pending.writes_a_key()
+                && !planted.skips_restore_check(pending.run.is_some())
+        };
+        self.fail(is_rejected, context);
     }
 
     /// Answers those that were tried already: their outcome is unknown.

@@ -96,6 +96,9 @@ impl World {
         if World::is_of_operator(id) {
             return self.on_operator_answer(id, result.is_ok());
         }
+        if self.restoring.awaits(id) {
+            return self.on_restore_answer(id, result);
+        }
         let Some(running) = self.running.remove(&id) else {
             return self.on_locker_answer(id, result);
         };

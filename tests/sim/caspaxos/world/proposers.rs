@@ -73,12 +73,14 @@ impl World {
         }
         self.note(|_| format!("p{proposer} takes {event:?}"));
         let is_running = |id: &CommandId| self.running.contains_key(id);
-        let lifetime = match &event {
-            Event::Submitted { id, .. } => self.locking.lifetime_of(*id),
-            _ => None,
+        let (lifetime, run) = match &event {
+            Event::Submitted { id, .. } => {
+                (self.locking.lifetime_of(*id), self.restoring.run_of(*id))
+            }
+            _ => (None, None),
         };
         let host = &mut self.proposers[proposer];
-        let effects = host.handle(now, event, lifetime, is_running, &mut self.statistics);
+        let effects = host.handle(now, event, lifetime, run, is_running, &mut self.statistics);
         self.notify_watchers(proposer)?;
         for effect in effects {
             if self.crashes_now() {
