@@ -105,10 +105,14 @@ fn a_curve_that_breaks_off_leaves_the_others_alone() {
 #[test]
 fn a_soak_tells_of_each_window() {
     let directory = tempfile::tempdir().expect("a directory");
-    let arguments = ["soak", "raft", "--windows", "2", "--window", "1s", "--keys", "100"];
+    let arguments = ["soak", "raft", "--windows", "3", "--window", "1s", "--keys", "100"];
     let (table, soak) = measured(&arguments, directory.path());
-    assert!(table.contains("The last window beside the second: 1.00x PUT/s"), "{table}");
-    for window in soak["windows"].as_array().expect("windows") {
+    let windows = soak["windows"].as_array().expect("windows");
+    assert_eq!(windows.len(), 3, "{soak}");
+    let ratio = |field| windows[2][field].as_f64().unwrap() / windows[1][field].as_f64().unwrap();
+    let (memory, disk) = (ratio("memory_bytes"), ratio("disk_bytes"));
+    assert!(table.contains(&format!("PUT/s, {memory:.2}x memory, {disk:.2}x disk.")), "{table}");
+    for window in windows {
         let is_there = |field: &Value| field.as_u64().is_some_and(|number| number > 0);
         assert!(is_there(&window["memory_bytes"]) && is_there(&window["disk_bytes"]), "{window}");
     }

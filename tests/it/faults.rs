@@ -2,11 +2,11 @@
 //! is lost, and the clients of the other nodes notice nothing. On Raft they
 //! may notice the death of a leader, until there is another one.
 
-use std::collections::BTreeSet;
-
 use crate::support::campaign::rounds;
 use crate::support::load::Load;
-use crate::support::{Cluster, Protocol, get, request, wait_for_end, wait_until, write};
+use crate::support::{
+    Cluster, Protocol, form_request, get, request, wait_for_end, wait_until, write,
+};
 use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
 
@@ -15,7 +15,7 @@ on_both_protocols! {
     kill_9_of_all_nodes_at_once_loses_nothing
     a_failed_fsync_ends_the_node_and_the_cluster_serves_on
     an_fsync_without_space_ends_the_node_too
-    without_a_quorum_writes_fail_and_never_succeed
+    a_write_rejected_without_a_quorum_never_takes_effect
 }
 
 /// On a busy machine they may take too long once.
@@ -106,16 +106,25 @@ fn fail_syncs(protocol: Protocol, error: &str) {
     load.finish_and_check(&cluster);
 }
 
-fn without_a_quorum_writes_fail_and_never_succeed(protocol: Protocol) {
+fn a_write_rejected_without_a_quorum_never_takes_effect(protocol: Protocol) {
     let mut cluster = Cluster::start(protocol, 3);
     let url = format!("{}/v2/keys/k", cluster.url(0));
     write(&format!("{}/k", cluster.url(0)), b"before");
     cluster.kill(1);
     cluster.kill(2);
-    let answers: BTreeSet<u16> =
-        (0..2).map(|_| crate::support::form_request("PUT", &url, "value=lost").status).collect();
-    // One node of three took it, so that nobody can tell; or none did.
-    assert!(answers.iter().all(|status| [503, 504].contains(status)), "{answers:?}");
+    // Only a write whose outcome is unknown may appear later. The rejected write comes last, so
+    // that none of those can hide it.
+    let mut possible = vec!["before".to_owned()];
+    wait_until("a write is rejected", || {
+        let value = format!("write-{}", possible.len());
+        let response = form_request("PUT", &url, &format!("value={value}"));
+        match (response.status, response.json()["outcome"].as_str()) {
+            (503, Some("failed")) => return true,
+            (504, Some("unknown")) => possible.push(value),
+            _ => panic!("{response:?}"),
+        }
+        false
+    });
     let read = request("GET", &url, None).unwrap();
     assert_eq!((read.status, &read.json()["outcome"]), (503, &"failed".into()));
     assert_eq!(get(&format!("{}/health", cluster.url(0))).status, 503);
@@ -124,6 +133,13 @@ fn without_a_quorum_writes_fail_and_never_succeed(protocol: Protocol) {
         cluster.launch(node);
         cluster.wait_ready(node);
     }
-    let value = get(&url).json()["node"]["value"].clone();
-    assert!(["before", "lost"].contains(&value.as_str().unwrap()), "{value}");
+    for node in cluster.urls() {
+        let mut read = None;
+        wait_until("the key is read", || {
+            read = Some(get(&format!("{node}/k"))).filter(|response| response.status != 503);
+            read.is_some()
+        });
+        let read = read.unwrap();
+        assert!(possible.iter().any(|value| value == read.text()), "{read:?}, {possible:?}");
+    }
 }

@@ -97,23 +97,25 @@ fn an_election_is_observed_only_around_it() {
     wait_until("the election is over", || !elections.any_since(Instant::now(), &url));
 }
 
+/// `tests/sim/raft/stability.rs` checks the same on virtual time.
 #[test]
+#[ignore = "bin/campaign leader-loss runs this, because it needs an idle machine"]
 fn a_busy_cluster_keeps_its_leader() {
     let cluster = Cluster::replicas(json!({}));
     let term = cluster.term();
-    let seconds = rounds("3s", "60s");
-    for mut load in [0, 1, 2].map(|node| wrk(&cluster, node, seconds, 1000)) {
+    for mut load in [0, 1, 2].map(|node| wrk(&cluster, node, "60s", 1000)) {
         assert!(wait_for_end(&mut load).success(), "{}", load.log());
         let text = load.log();
         let rate = text.lines().find(|line| line.starts_with("Requests/sec")).expect("a rate");
         println!("wrk -t1 -c64 PUT: {rate}");
     }
-    judge("busy cluster: term in the end", cluster.term(), term);
+    assert_eq!(cluster.term(), term, "there was an election");
 }
 
+/// `tests/sim/raft/stability.rs` checks that its return causes no election.
 #[test]
-fn a_node_that_was_cut_off_comes_back_quietly() {
-    with_hosts("leader_loss::a_node_that_was_cut_off_comes_back_quietly", cut_hosts_off);
+fn a_node_that_was_cut_off_serves_again() {
+    with_hosts("leader_loss::a_node_that_was_cut_off_serves_again", cut_hosts_off);
 }
 
 #[test]

@@ -193,7 +193,7 @@ async fn another_address_is_another_connection() {
 }
 
 #[actix::test]
-async fn a_node_that_comes_back_is_heard_at_once() {
+async fn a_node_that_comes_back_is_heard_again() {
     let (address, server) = serve(any_port());
     let peers = peers();
     assert!(hello(&peers, address, LONG).await.is_ok());

@@ -292,7 +292,7 @@ async fn a_reader_that_leaves_ends_the_run_quietly() {
 }
 
 #[test]
-fn lines_come_once_a_second_without_drift() {
+fn each_second_has_a_line_and_none_comes_early() {
     let started = Instant::now();
     let mut run = RunningLoad::start(&["--endpoints", REFUSING_ADDRESS]);
     for second in 1..=4 {

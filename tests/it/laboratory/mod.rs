@@ -123,7 +123,7 @@ fn all_that_the_laboratory_started_ends_with_it() {
 }
 
 #[test]
-fn a_silence_is_measured_as_long_as_it_is() {
+fn an_outage_is_not_measured_shorter_than_it_is() {
     let directory = tempfile::tempdir().unwrap();
     let (_, results) = experiment("silent", "none", directory.path());
     for node in &results.runs[0].nodes {

@@ -27,8 +27,6 @@ pub enum Excuse {
     Leaderless,
     /// An election was observed while the request was in flight. Never in a campaign.
     Election,
-    /// CASPaxos on an overloaded machine. Never in a campaign.
-    Busy,
 }
 
 /// Clients under way.
@@ -59,22 +57,10 @@ struct Shared {
 impl Shared {
     /// Why a request sent at `sent` may fail although the test injected no fault.
     fn excuse(&self, error: &ClientError, sent: Instant) -> Option<Excuse> {
-        if is_campaign() || !matches!(error.kind, ErrorKind::Status { status: 503 | 504, .. }) {
-            return None;
-        }
-        match &self.elections {
-            Some(seen) => seen.any_since(sent, &error.endpoint).then_some(Excuse::Election),
-            None => is_overloaded().then_some(Excuse::Busy),
-        }
+        let is_unavailable = matches!(error.kind, ErrorKind::Status { status: 503 | 504, .. });
+        let elections = self.elections.as_ref().filter(|_| is_unavailable)?;
+        elections.any_since(sent, &error.endpoint).then_some(Excuse::Election)
     }
-}
-
-/// Whether so many processes wait for each core that a node may be held up for seconds, with
-/// nothing elected anew.
-fn is_overloaded() -> bool {
-    let load = std::fs::read_to_string("/proc/loadavg").expect("Linux tells its load");
-    let load: f64 = load.split(' ').next().and_then(|load| load.parse().ok()).expect("a number");
-    load > 5.0 * std::thread::available_parallelism().map_or(1.0, |cores| cores.get() as f64)
 }
 
 /// A client, as the test sees it.

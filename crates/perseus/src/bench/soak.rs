@@ -109,7 +109,8 @@ impl Soak {
                 mib(*disk_bytes),
             );
         }
-        if let (Some(second), Some(last)) = (self.windows.get(1), self.windows.last()) {
+        // The first window is the warm-up.
+        if let [_, second, .., last] = &self.windows[..] {
             let ratio = |what: fn(&Window) -> f64| what(last) / what(second);
             text += &format!(
                 "\nThe last window beside the second: {:.2}x PUT/s, {:.2}x memory, {:.2}x disk.\n",
