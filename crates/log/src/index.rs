@@ -147,7 +147,7 @@ impl Index {
     /// Nothing in a segment counts, and nothing will again.
     pub fn forget_segment(&mut self, segment: u32) {
         let live_bytes = self.live_bytes.remove(&segment);
-        debug_assert_eq!(live_bytes.unwrap_or(0), 0, "segment {segment} holds records");
+        assert_eq!(live_bytes.unwrap_or(0), 0, "segment {segment} holds records");
     }
 
     /// How many keys a space has.

@@ -21,7 +21,7 @@ impl LogSizes {
         if self.ends.is_empty() {
             self.first = index;
         }
-        debug_assert_eq!(self.first + self.ends.len() as u64, index);
+        assert_eq!(self.first + self.ends.len() as u64, index, "the Raft log has a gap");
         self.ends.push_back(self.total() + bytes);
     }
 

@@ -32,7 +32,8 @@ impl LogTail {
 
     /// Adds the entry that follows the last one.
     pub fn push(&mut self, entry: Entry) {
-        debug_assert!(self.last().is_none_or(|last| last.index() + 1 == entry.index()));
+        let follows = self.last().is_none_or(|last| last.index() + 1 == entry.index());
+        assert!(follows, "the Raft log has a gap before entry {}", entry.index());
         self.bytes += entry_bytes(&entry);
         self.entries.push_back(entry);
     }

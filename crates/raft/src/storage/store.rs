@@ -256,7 +256,7 @@ impl Store {
         done: oneshot::Sender<()>,
         group: &mut Group,
     ) -> Result<(), StoreError> {
-        debug_assert!(lock(&self.log).vote <= Some(vote), "rule 1: {vote} is older");
+        assert!(lock(&self.log).vote <= Some(vote), "rule 1: {vote} is older");
         put_fact(&mut group.writes, fact::VOTE, &vote);
         group.takes_part = true;
         let log = self.log.clone();
