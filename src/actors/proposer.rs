@@ -10,7 +10,7 @@ mod watchers;
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use actix::fut::{self, ActorFutureExt};
 use actix::{Actor, Addr, ArbiterHandle, AsyncContext, Context, Handler, Message, Recipient};
@@ -26,6 +26,7 @@ use crate::caspaxos::{
     Token, Unidentified, WatcherId,
 };
 use crate::kv::{Answer, Key, Outcome, Refusal, Submission};
+use crate::raft::Clock;
 use crate::rpc::{AcceptorLink, CallId, RepeatedWarning, Replies};
 
 /// How often acceptors that were written to are marked. Of a copy of a store that
@@ -89,7 +90,8 @@ pub struct Proposer {
     /// The last number that was given to a command, a listing, an inquiry or an operator's
     /// request.
     serial: u64,
-    origin: Instant,
+    /// The core times TTLs with it. A wake-up that comes early by this clock is set again.
+    clock: Clock,
     timers: Timers<CallId>,
     /// Those of long-lived tasks, which would keep spent timers behind them from being dropped.
     task_timers: Timers<Token>,
@@ -142,7 +144,7 @@ impl Proposer {
                 effects: Vec::new(),
                 listings: HashMap::new(),
                 serial: 0,
-                origin: Instant::now(),
+                clock: Clock::default(),
                 timers: Timers::default(),
                 task_timers: Timers::default(),
                 refusing: HashMap::new(),
@@ -182,7 +184,7 @@ impl Proposer {
     }
 
     fn now(&self) -> Duration {
-        self.origin.elapsed()
+        self.clock.now()
     }
 
     fn next_serial(&mut self) -> u64 {

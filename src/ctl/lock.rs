@@ -105,7 +105,7 @@ async fn release(lock: Lock, signals: &mut Signals) -> Result<(), LockLost> {
         _ = signals.next() => None,
     };
     // A key that expired during a slow release was still held while the command ran.
-    let is_valid = tokio::time::Instant::now() < lease?.valid_until;
+    let is_valid = !lease?.time_valid().is_zero();
     match released {
         Some(false) if is_valid => return Err(LockLost::Revoked),
         Some(_) => {}

@@ -122,6 +122,8 @@ impl ProposerKeyspace {
     pub fn start(acceptors: AcceptorAdmin, has_own_acceptor: bool) -> Self {
         let (Shards(shards), published) = (acceptors.shards(), Arc::<Published>::default());
         let mut settings = ObserverSettings::default();
+        // The proposer's clock already allows for drift.
+        settings.drift_ppm = 0;
         settings.is_notified = has_own_acceptor && shards.len() == 1;
         shards[0].do_send(StartObserving { settings, published: published.clone() });
         ProposerKeyspace { acceptors, published }

@@ -18,7 +18,7 @@ use tokio::io::{AsyncBufReadExt, BufReader, Lines};
 use tokio::net::unix::pipe;
 use tokio::process::{Child, Command};
 use tokio::signal::unix::{SignalKind, signal};
-use tokio::time::{Instant, sleep};
+use tokio::time::sleep;
 
 use super::processes::{Signals, adopt_orphans, reap, signal_descendants};
 use crate::client::Lease;
@@ -50,8 +50,18 @@ struct Deadlines {
     kill: Duration,
 }
 
+/// The hardware's clock, which time daemons do not slew, plus the time spent suspended.
 fn since_boot() -> Duration {
-    clock_gettime(ClockId::Boottime).try_into().expect("the clock is not negative")
+    let read = |id| Duration::try_from(clock_gettime(id)).expect("the clock is not negative");
+    loop {
+        let [before, boot, raw, after] =
+            [ClockId::Monotonic, ClockId::Boottime, ClockId::MonotonicRaw, ClockId::Monotonic]
+                .map(read);
+        // A pause between the readings would look like a suspension.
+        if after - before < Duration::from_millis(1) {
+            return (raw + boot).saturating_sub(before);
+        }
+    }
 }
 
 /// The lock holder's handle on its guard.
@@ -80,8 +90,8 @@ impl Guard {
 
     pub fn extend(&mut self, lease: Lease) {
         // In this order, a pause between the two readings only makes the deadlines earlier.
-        let (boot, now) = (since_boot(), Instant::now());
-        let [terminate, kill] = [lease.stop_at, lease.valid_until].map(|at| boot + (at - now));
+        let boot = since_boot();
+        let (terminate, kill) = (boot + lease.time_to_stop(), boot + lease.time_valid());
         self.send(&Message::Extend(Deadlines { terminate, kill }));
     }
 

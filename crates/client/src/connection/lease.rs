@@ -2,11 +2,15 @@
 //!
 //! A lease counts from the moment its request was sent, which precedes the start of the
 //! server's timer. A renewal of unknown outcome extends nothing.
+//!
+//! Time daemons slew the clock of timers, chrony by up to 8%. So a deadline has passed as soon as
+//! either that clock or the hardware's unadjusted one says so.
 
 use std::time::Duration;
 
+use rustix::time::{ClockId, clock_gettime};
 use tokio::sync::watch;
-use tokio::time::{Instant, sleep, sleep_until, timeout_at};
+use tokio::time::{Instant, sleep, sleep_until};
 
 use super::{Connection, Expected, new_client};
 use crate::Written;
@@ -14,6 +18,31 @@ use crate::Written;
 /// Bounds the time until the holder notices that its key was deleted or overwritten.
 const MAX_RENEWAL_INTERVAL: Duration = Duration::from_secs(2);
 const RETRY_AFTER: Duration = Duration::from_millis(25);
+
+#[cfg(target_os = "linux")]
+const RAW_CLOCK: ClockId = ClockId::MonotonicRaw;
+#[cfg(not(target_os = "linux"))]
+const RAW_CLOCK: ClockId = ClockId::Monotonic;
+
+/// A reading of both clocks.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct Moment {
+    instant: Instant,
+    raw: Duration,
+}
+
+impl Moment {
+    pub(super) fn now() -> Moment {
+        let raw = clock_gettime(RAW_CLOCK).try_into().expect("the clock is not negative");
+        Moment { instant: Instant::now(), raw }
+    }
+
+    /// The time since then, by the faster clock.
+    pub(super) fn elapsed(&self) -> Duration {
+        let now = Moment::now();
+        (now.instant - self.instant).max(now.raw.saturating_sub(self.raw))
+    }
+}
 
 /// The period for which a lock is held without another renewal. Its clock stands still while
 /// the machine is suspended; only the fencing token protects against that.
@@ -27,15 +56,48 @@ pub struct Lease {
     /// When work must have ended: at 90% of the TTL. The rest allows for clock drift.
     pub valid_until: Instant,
     renew_at: Instant,
+    sent: Moment,
 }
 
 impl Lease {
-    pub(super) fn new(token: u64, sent: Instant, ttl: Duration) -> Lease {
+    pub(super) fn new(token: u64, sent: Moment, ttl: Duration) -> Lease {
         Lease {
             token,
-            renew_at: sent + (ttl / 5).min(MAX_RENEWAL_INTERVAL),
-            stop_at: sent + ttl / 10 * 7,
-            valid_until: sent + ttl / 10 * 9,
+            renew_at: sent.instant + (ttl / 5).min(MAX_RENEWAL_INTERVAL),
+            stop_at: sent.instant + ttl / 10 * 7,
+            valid_until: sent.instant + ttl / 10 * 9,
+            sent,
+        }
+    }
+
+    /// The time until [`Lease::stop_at`], or less if a time daemon has slowed `Instant` down.
+    pub fn time_to_stop(&self) -> Duration {
+        self.time_until(self.stop_at)
+    }
+
+    /// The time until [`Lease::valid_until`], or less if a time daemon has slowed `Instant` down.
+    pub fn time_valid(&self) -> Duration {
+        self.time_until(self.valid_until)
+    }
+
+    fn time_until(&self, deadline: Instant) -> Duration {
+        (deadline - self.sent.instant).saturating_sub(self.sent.elapsed())
+    }
+
+    /// Runs `work` until the lock must be reported lost.
+    pub(super) async fn before_stop<T>(&self, work: impl Future<Output = T>) -> Option<T> {
+        let stopped = async {
+            while let left = self.time_to_stop()
+                && !left.is_zero()
+            {
+                // A slowed timer must not oversleep.
+                sleep(left - left / 8).await;
+            }
+        };
+        tokio::select! {
+            biased;
+            result = work => Some(result),
+            () = stopped => None,
         }
     }
 }
@@ -74,10 +136,10 @@ impl Renewer {
                 let renewed = tokio::select! {
                     biased;
                     () = state.closed() => return,
-                    renewed = timeout_at(lease.stop_at, self.renew(lease)) => renewed,
+                    renewed = lease.before_stop(self.renew(lease)) => renewed,
                 };
                 // A lock that may have been reported lost stays lost.
-                let in_time = renewed.ok().filter(|_| Instant::now() < lease.stop_at);
+                let in_time = renewed.filter(|_| !lease.time_to_stop().is_zero());
                 let renewed = in_time.unwrap_or(Err(LockLost::NotRenewed));
                 match (state.send(renewed.clone()), renewed) {
                     (Ok(()), Ok(next)) => lease = next,
@@ -91,7 +153,7 @@ impl Renewer {
     async fn renew(&mut self, lease: Lease) -> Result<Lease, LockLost> {
         sleep_until(lease.renew_at).await;
         loop {
-            let (sent, mine) = (Instant::now(), Expected::Value(self.claim.as_bytes()));
+            let (sent, mine) = (Moment::now(), Expected::Value(self.claim.as_bytes()));
             match self.connection.refresh(&self.key, Some(mine), self.ttl).await {
                 Ok(Written::Done { after, .. }) if after.created_index == lease.token => {
                     return Ok(Lease::new(lease.token, sent, self.ttl));
@@ -100,5 +162,24 @@ impl Renewer {
                 Err(_) => sleep(RETRY_AFTER).await,
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_lease_ends_by_whichever_clock_is_ahead() {
+        const TTL: Duration = Duration::from_secs(1);
+        let (now, far) = (Moment::now(), 86_400 * TTL);
+        let slowed = Moment { instant: now.instant + far, raw: now.raw - TTL };
+        let hastened = Moment { instant: now.instant - TTL, raw: now.raw + far };
+        for sent in [slowed, hastened] {
+            let lease = Lease::new(1, sent, TTL);
+            assert_eq!([lease.time_to_stop(), lease.time_valid()], [Duration::ZERO; 2]);
+        }
+        let lease = Lease::new(1, now, far);
+        assert!(far / 2 < lease.time_to_stop() && lease.time_to_stop() < lease.time_valid());
     }
 }

@@ -9,10 +9,9 @@ use std::time::Duration;
 use awc::http::Method;
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
-use tokio::time::{Instant, timeout_at};
 
 use super::directory::normalized;
-use super::lease::{Lease, LockLost, Renewer};
+use super::lease::{Lease, LockLost, Moment, Renewer};
 use super::outage::Outage;
 use super::{Connection, Expected, ttl};
 use crate::{ClientError, Entry, ErrorKind, Written};
@@ -108,7 +107,7 @@ impl Lock {
         loop {
             let current = self.reader.entry(&self.key).await?;
             self.writer.follow(&self.reader);
-            let (sent, mine) = (Instant::now(), Expected::Value(self.claim.as_bytes()));
+            let (sent, mine) = (Moment::now(), Expected::Value(self.claim.as_bytes()));
             let written = match current {
                 Some(entry) if entry.is_directory => {
                     return Err(self.reader.error(&Method::GET, ErrorKind::IsDirectory));
@@ -148,16 +147,16 @@ impl Lock {
     /// The current lease, unless work under the lock must stop.
     pub fn lease(&self) -> Result<Lease, LockLost> {
         let lease = self.state.as_ref().ok_or(LockLost::NotAcquired)?.borrow().clone()?;
-        if Instant::now() < lease.stop_at { Ok(lease) } else { Err(LockLost::NotRenewed) }
+        if lease.time_to_stop().is_zero() { Err(LockLost::NotRenewed) } else { Ok(lease) }
     }
 
     /// Waits for the next renewal, or until the lock is lost. It is safe to cancel.
     pub async fn renewed(&mut self) -> Result<Lease, LockLost> {
-        let stop_at = self.lease()?.stop_at;
+        let lease = self.lease()?;
         let state = self.state.as_mut().ok_or(LockLost::NotAcquired)?;
-        match timeout_at(stop_at, state.changed()).await {
-            Ok(Ok(())) => self.lease(),
-            Ok(Err(_)) | Err(_) => Err(LockLost::NotRenewed),
+        match lease.before_stop(state.changed()).await {
+            Some(Ok(())) => self.lease(),
+            Some(Err(_)) | None => Err(LockLost::NotRenewed),
         }
     }
 

@@ -1,34 +1,64 @@
-//! The monotonic clock on which a replica counts TTLs down.
+//! The clock on which a node counts TTLs down.
+//!
+//! Timers run on `CLOCK_MONOTONIC`, which time daemons slew: chrony by up to 8%. So a timer only
+//! says when to read this clock, and never that a TTL has passed.
 
 use std::time::Duration;
 
+use rustix::time::{ClockId, clock_gettime};
 use tokio::time::Instant;
 
-/// Measures a lower bound of the true time since its creation.
+/// Measures a lower bound of the true time since its creation. The default one reads
+/// `CLOCK_MONOTONIC_RAW`, which follows the hardware's oscillator.
 #[derive(Clone, Copy, Debug)]
-pub struct Clock {
-    origin: Instant,
-    rate: f64,
+pub struct Clock(Origin);
+
+#[derive(Clone, Copy, Debug)]
+enum Origin {
+    Raw(Duration),
+    Simulated { at: Instant, rate: f64 },
 }
 
 impl Clock {
-    /// No TTL ends early while no replica's clock runs faster than this. It allows twice the
-    /// largest frequency correction of NTP.
+    /// No TTL ends early while no node's oscillator runs faster than this.
     pub const MAX_RATE: f64 = 1.001;
 
-    /// A clock that advances `rate` seconds per second, for simulations. It must be positive.
+    /// A clock for simulations. It advances `rate` seconds per second of tokio's clock, which may
+    /// be paused. `rate` must be positive.
     pub fn with_rate(rate: f64) -> Self {
-        Clock { origin: Instant::now(), rate }
+        Clock(Origin::Simulated { at: Instant::now(), rate })
     }
 
     /// The time that has certainly passed since its creation.
     pub fn now(&self) -> Duration {
-        self.origin.elapsed().mul_f64(self.rate / Self::MAX_RATE)
+        match self.0 {
+            Origin::Raw(at) => raw_time().saturating_sub(at).div_f64(Self::MAX_RATE),
+            Origin::Simulated { at, rate } => at.elapsed().mul_f64(rate / Self::MAX_RATE),
+        }
     }
 }
 
 impl Default for Clock {
     fn default() -> Self {
-        Clock::with_rate(1.0)
+        Clock(Origin::Raw(raw_time()))
+    }
+}
+
+fn raw_time() -> Duration {
+    clock_gettime(ClockId::MonotonicRaw).try_into().expect("the clock is not negative")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn only_a_simulated_clock_follows_the_timers() {
+        const YEAR: Duration = Duration::from_secs(365 * 86_400);
+        let before = raw_time();
+        let (real, simulated) = (Clock::default(), Clock::with_rate(Clock::MAX_RATE));
+        tokio::time::advance(YEAR).await;
+        assert_eq!(simulated.now(), YEAR);
+        assert!(real.now() <= raw_time() - before);
     }
 }

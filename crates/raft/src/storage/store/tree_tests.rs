@@ -22,7 +22,8 @@ use kv::{Key, Refusal, RequestId, Scope, Submission};
 const SEGMENT_BYTES: u32 = 2 << 20;
 
 fn open(files: &SimulatedDirectory) -> Store {
-    Store::open(Disk::simulated(files, SEGMENT_BYTES), Nonce(1), None).unwrap()
+    let clock = crate::Clock::with_rate(1.0);
+    Store::open_with_clock(Disk::simulated(files, SEGMENT_BYTES), Nonce(1), None, clock).unwrap()
 }
 
 fn key(name: &str) -> Key {
