@@ -163,8 +163,8 @@ impl<R: Registers> Acceptor<R> {
         Ok(Served { reply, is_alarm: false })
     }
 
-    /// A full acceptor still takes the steps of a delete. A prepare does not say what follows it,
-    /// and a delete whose condition fails writes the record back unchanged.
+    /// A full acceptor still takes the steps of a delete or a refresh. A prepare does not say what
+    /// follows it, and a command whose condition fails writes the record back unchanged.
     fn has_space_for(&mut self, request: &Request) -> Result<bool, R::Error> {
         if !request.needs_space() || !self.registers.is_full() {
             return Ok(true);
@@ -173,7 +173,9 @@ impl<R: Registers> Acceptor<R> {
         let adds_no_data = |register: &Register| match request {
             RegisterRequest::Prepare { .. } => !register.is_new(),
             RegisterRequest::Accept { value, .. } => {
-                !value.record.is_live() || value.record == register.value.record
+                let (old, new) = (&register.value.record, &value.record);
+                let is_refresh = value.lineage.lease().is_some() && new.value == old.value;
+                !new.is_live() || new == old || is_refresh
             }
             RegisterRequest::Read | RegisterRequest::Remove { .. } => true,
         };

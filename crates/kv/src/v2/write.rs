@@ -87,6 +87,9 @@ pub struct Write {
 }
 
 impl Write {
+    /// The most that a [renewal](Write::is_renewal) carries.
+    pub const MAX_RENEWAL_BYTES: usize = 4 << 10;
+
     /// A write without options.
     pub fn new(name: impl Into<String>, operation: Operation, value: Bytes) -> Self {
         Write {
@@ -105,6 +108,17 @@ impl Write {
     pub fn is_plain(&self) -> bool {
         let has_option = self.ttl_seconds.is_some() || self.refresh || self.dir || self.recursive;
         !has_option && self.operation != Operation::CreateInOrder
+    }
+
+    /// Whether it only restarts the TTL of an existing node, and so adds no data.
+    pub fn only_refreshes(&self) -> bool {
+        use Operation::{CompareAndSwap, Set, Update};
+        self.refresh && matches!(self.operation, Set | Update | CompareAndSwap(_))
+    }
+
+    /// Whether it is a refresh that is small enough for the capacity reserved for renewals.
+    pub fn is_renewal(&self) -> bool {
+        self.only_refreshes() && self.size_bytes() <= Self::MAX_RENEWAL_BYTES
     }
 
     /// The operation and the value as a command on one key, without the options.
