@@ -155,6 +155,8 @@ pub struct Service {
     subscriptions: Arc<Subscriptions>,
     quorum: QuorumMonitor,
     commands: Arc<Semaphore>,
+    /// As many again for refreshes alone, so that overload does not end TTLs and locks.
+    refreshes: Arc<Semaphore>,
     values: AdmissionLimit,
     listings: Arc<Semaphore>,
     is_closed: Arc<AtomicBool>,
@@ -191,6 +193,7 @@ impl Service {
             subscriptions: Arc::default(),
             quorum: QuorumMonitor::default(),
             commands: Arc::new(Semaphore::new(Self::MAX_COMMANDS)),
+            refreshes: Arc::new(Semaphore::new(Self::MAX_COMMANDS)),
             values: AdmissionLimit::default(),
             listings: Arc::new(Semaphore::new(Self::MAX_LISTINGS)),
             is_closed: Arc::default(),
@@ -415,7 +418,8 @@ impl Service {
     pub async fn drained(&self, timeout: Duration) {
         let commands = self.commands.acquire_many(Self::MAX_COMMANDS as u32);
         let listings = self.listings.acquire_many(Self::MAX_LISTINGS as u32);
-        let all = futures::future::join(commands, listings);
+        let refreshes = self.refreshes.acquire_many(Self::MAX_COMMANDS as u32);
+        let all = futures::future::join3(commands, listings, refreshes);
         if tokio::time::timeout(timeout, all).await.is_err() {
             let under_way = Self::MAX_COMMANDS - self.commands.available_permits();
             log::warn!("{under_way} commands are still under way after {timeout:?}");

@@ -1,11 +1,14 @@
 //! The etcd v3 keyspace of a Raft replica, as the services use it.
 
 mod auto_compaction;
+mod contenders;
 mod feed;
 mod leases;
 mod pages;
+mod renewals;
 mod requests;
 mod watches;
+mod withdrawal;
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -89,6 +89,7 @@ impl ClientState {
 
 /// What `GET /configuration` shows, and whether it can be changed.
 #[derive(Clone)]
+#[allow(clippy::large_enum_variant, reason = "a node has one, and its fields are public")]
 pub enum Configurations {
     /// It is what the deployment says.
     Fixed(serde_json::Value),

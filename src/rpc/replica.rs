@@ -9,12 +9,12 @@ use futures::FutureExt;
 use futures::future::BoxFuture;
 use tokio::sync::oneshot;
 
-use super::batch::{Batch, BatchCalls, BatchReplies, Held};
+use super::batch::{Batch, BatchCalls, BatchReplies, Held, MAX_BATCH_CALLS};
 use super::client::PeerClient;
 use super::link::{Destination, Ended, Link};
 use super::resending::Resend;
 use crate::chaos::Chaos;
-use crate::raft::{Lane, Message, Peers, ReplicaId, Reply, RpcError};
+use crate::raft::{Call, Lane, Message, Peers, ReplicaId, Reply, RpcError};
 
 /// Calls for the replica of this node. They know nothing of each other, so
 /// they are served side by side; the replies come in the order of the calls,
@@ -110,7 +110,8 @@ pub struct ReplicaLinks {
     node: String,
     replica: ReplicaId,
     chaos: Chaos,
-    links: HashMap<(ReplicaId, Lane), ReplicaLink>,
+    /// By their number within a lane. Links other than 0 forward renewals.
+    links: HashMap<(ReplicaId, Lane, usize), ReplicaLink>,
 }
 
 struct ReplicaLink {
@@ -127,11 +128,28 @@ impl ReplicaLinks {
     pub const CONTROL_TIMEOUT: Duration = Duration::from_millis(500);
     /// How long a link is kept that nobody uses. That to a member is used all the time.
     const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
+    /// A link has few batches in flight, and each takes as long as the leader's disk. This many
+    /// links carry all renewals that a member admits in about one round trip.
+    const RENEWAL_LINKS: usize = 24;
 
     /// The links of `replica` on `node` of `cluster`.
     pub fn new(cluster: &str, node: &str, replica: ReplicaId, chaos: Chaos) -> Self {
         let (cluster, node) = (cluster.into(), node.into());
         ReplicaLinks { cluster, node, replica, chaos, links: HashMap::new() }
+    }
+
+    /// The number of the link for a call. Renewals never wait behind other commands, and use one
+    /// more link whenever a full batch waits on each.
+    fn choose(&self, to: ReplicaId, lane: Lane, call: &Call) -> usize {
+        if !matches!(call, Call::Execute { command, .. } if command.is_renewal()) {
+            return 0;
+        }
+        let queued = |number: &usize| {
+            self.links.get(&(to, lane, *number)).map_or(0, |it| it.link.load().queued)
+        };
+        let numbers = 1..=Self::RENEWAL_LINKS;
+        let free = numbers.clone().find(|number| queued(number) < MAX_BATCH_CALLS);
+        free.or_else(|| numbers.min_by_key(queued)).expect("there are links")
     }
 
     fn make(&self, to: ReplicaId, url: String, lane: Lane) -> ReplicaLink {
@@ -194,11 +212,12 @@ impl Handler<CallReplica> for ReplicaLinks {
 
     fn handle(&mut self, call: CallReplica, _: &mut Context<Self>) {
         let CallReplica { to, url, lane, call_id, message } = call;
-        if self.links.get(&(to, lane)).is_none_or(|link| link.url != url) {
+        let key = (to, lane, self.choose(to, lane, &message.call));
+        if self.links.get(&key).is_none_or(|link| link.url != url) {
             let link = self.make(to, url, lane);
-            self.links.insert((to, lane), link);
+            self.links.insert(key, link);
         }
-        let link = self.links.get_mut(&(to, lane)).expect("it was made");
+        let link = self.links.get_mut(&key).expect("it was made");
         link.last_used = Instant::now();
         link.link.send(call_id, message, false);
     }

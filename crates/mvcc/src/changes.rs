@@ -19,6 +19,8 @@ pub struct Changes {
     pub has_previous: bool,
     /// The leases that were written or, with `None`, removed, in order.
     pub leases: Vec<(i64, Option<Lease>)>,
+    /// The tag and revision of each [tagged](crate::Proposal::tagged) command that wrote keys.
+    pub tags: Vec<(u64, i64)>,
 }
 
 /// Receives the changes that a replica applies. It runs on the storage thread and must not wait.

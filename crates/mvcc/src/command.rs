@@ -20,6 +20,11 @@ const MAX_IMPORT_BYTES: usize = 7 << 18;
 /// No import or skip goes beyond this, so that counting on cannot overflow.
 pub const MAX_REVISION: i64 = 1 << 61;
 
+/// The protobuf key of [`Command::Renew`]: field 7, a varint.
+const RENEW_KEY: u8 = 7 << 3;
+/// The protobuf key of a proposal's tag: field 15, 64 bits. Decoders skip it as unknown.
+const TAG_KEY: u8 = 15 << 3 | 1;
+
 /// A change to the keyspace. The Raft log stores it as protobuf.
 #[derive(Clone, PartialEq, Oneof)]
 #[non_exhaustive]
@@ -185,6 +190,24 @@ impl Proposal {
         Ok(Proposal { may_grow, rewrites_value, encoded: encoded.into() })
     }
 
+    /// Adds a tag, which [`Changes::tags`](crate::Changes::tags) reports when the command succeeds.
+    /// That tells its proposer the outcome even if the response was lost.
+    pub fn tagged(self, tag: u64) -> Result<Self, Error> {
+        let encoded = [&[TAG_KEY][..], &tag.to_le_bytes(), &self.encoded].concat().into();
+        let tagged = Proposal { encoded, ..self };
+        tagged.command().map(|_| tagged)
+    }
+
+    pub(crate) fn tag(&self) -> Option<u64> {
+        self.encoded.strip_prefix(&[TAG_KEY])?.first_chunk().copied().map(u64::from_le_bytes)
+    }
+
+    /// Whether it is a [`Command::Renew`].
+    pub fn is_renewal(&self) -> bool {
+        let Some(mut id) = self.encoded.strip_prefix(&[RENEW_KEY]) else { return false };
+        prost::encoding::decode_varint(&mut id).is_ok() && id.is_empty()
+    }
+
     /// Its encoded size.
     pub fn size_bytes(&self) -> usize {
         self.encoded.len()
@@ -232,5 +255,22 @@ impl Output {
     /// Whether the comparisons of the outermost transaction held.
     pub fn succeeded(&self) -> bool {
         self.branches.first() == Some(&true)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn renewals_and_tags_are_recognized_without_decoding() {
+        for id in [0, 7, -1, i64::MAX] {
+            assert!(Proposal::new(&Command::Renew(id)).unwrap().is_renewal());
+            let revoke = Proposal::new(&Command::Revoke(id)).unwrap();
+            assert_eq!((revoke.is_renewal(), revoke.tag()), (false, None));
+            let tagged = revoke.tagged(id as u64).unwrap();
+            assert_eq!(tagged.tag(), Some(id as u64));
+            assert!(tagged.command() == Ok(Command::Revoke(id)));
+        }
     }
 }

@@ -3,8 +3,11 @@
 //! Grants and renewals are replicated, and each gives the lease a new stamp. Every replica counts a
 //! stamp down from when it applied it, which is after the client sent the request. The leader
 //! proposes a [`CountDown`], which has no effect once the stamp has changed. So no lease expires
-//! early, even if a deposed leader proposes or a renewal races with the expiry. Elections do not
-//! restart TTLs, so they do not keep abandoned leases alive.
+//! early, even if a deposed leader proposes or a renewal races with the expiry.
+//!
+//! Only time with a quorum counts, because clients cannot renew without one. So a lease leaves an
+//! outage with the time that it had when the outage began. Elections do not restart TTLs, and the
+//! grace periods of successive leaders do not add up, so they do not keep abandoned leases alive.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -24,9 +27,40 @@ pub struct Lessor {
     timers: BTreeMap<i64, Timer>,
     /// Lease IDs by due time.
     queue: BTreeSet<(Duration, i64)>,
+    /// All deadlines are readings of this clock.
+    clock: QuorumClock,
     grace: Duration,
     leads_since: Option<Duration>,
     bug: Option<Bug>,
+}
+
+/// A clock that stands still during outages. It never advances faster than the replica's clock.
+#[derive(Default)]
+struct QuorumClock {
+    /// A longer time without a confirmation is an outage. `None` counts all time.
+    max_gap: Option<Duration>,
+    /// When the replica last had a quorum.
+    confirmed: Duration,
+    /// The total length of past outages.
+    skipped: Duration,
+}
+
+impl QuorumClock {
+    fn read(&self, now: Duration) -> Duration {
+        let end = self.max_gap.map_or(now, |gap| now.min(self.confirmed + gap));
+        end.saturating_sub(self.skipped)
+    }
+
+    fn confirm(&mut self, at: Duration, now: Duration) {
+        if at <= self.confirmed {
+            return;
+        }
+        // This also gives back the beginning of the outage, which passed before it was noticed.
+        if self.max_gap.is_some_and(|gap| now > self.confirmed + gap) {
+            self.skipped += at - self.confirmed;
+        }
+        self.confirmed = at;
+    }
 }
 
 #[derive(Clone, Copy)]
@@ -41,9 +75,21 @@ impl Lessor {
     /// The shortest pause between rounds.
     pub const ROUND_INTERVAL: Duration = Duration::from_millis(50);
 
-    /// After an outage nothing expires for `grace`, because clients were unable to renew.
+    /// For its first `grace`, a leader spares leases that are overdue by less than that, because
+    /// their clients may be reconnecting.
     pub fn new(grace: Duration, bug: Option<Bug>) -> Self {
         Lessor { grace, bug, ..Lessor::default() }
+    }
+
+    /// Counts only the time between confirmations of a quorum that are at most `max_gap` apart.
+    pub fn skipping_outages(mut self, max_gap: Duration) -> Self {
+        self.clock.max_gap = Some(max_gap);
+        self
+    }
+
+    /// Records that this replica had a quorum `ago` before `now`.
+    pub fn confirm_quorum(&mut self, ago: Duration, now: Duration) {
+        self.clock.confirm(now.saturating_sub(ago), now);
     }
 
     /// Records an applied grant, renewal, checkpoint or revocation.
@@ -53,6 +99,7 @@ impl Lessor {
             self.queue.remove(&(previous.due, id));
         }
         let Some((lease, remaining)) = left else { return };
+        let now = self.clock.read(now);
         let due = now + remaining.min(MIN_CHECKPOINT_INTERVAL.max(remaining / 10));
         self.timers.insert(id, Timer { lease, deadline: now + remaining, due });
         self.queue.insert((due, id));
@@ -76,6 +123,7 @@ impl Lessor {
 
     /// The time that a stored lease has left.
     pub fn remaining(&self, lease: &Lease, now: Duration) -> Duration {
+        let now = self.clock.read(now);
         let ignores_stamps = is_planted(self.bug, Bug::RenewalKeepsDeadline);
         let timer =
             self.timers.get(&lease.id).filter(|it| it.lease.stamp == lease.stamp || ignores_stamps);
@@ -87,15 +135,16 @@ impl Lessor {
     /// `leads` is false if this replica is not the leader or its last round failed.
     pub fn round(&mut self, leads: bool, now: Duration) -> Vec<CountDown> {
         self.leads_since = leads.then(|| self.leads_since.unwrap_or(now));
-        if self.leads_since.is_none_or(|since| now < since + self.grace) {
-            return Vec::new();
-        }
+        let Some(since) = self.leads_since else { return Vec::new() };
+        let is_new = now < since + self.grace;
+        let now = self.clock.read(now);
+        let cutoff = if is_new { now.saturating_sub(self.grace) } else { now };
         let count_down = |&(_, id): &(Duration, i64)| {
             let Timer { lease: Lease { stamp, .. }, deadline, .. } = self.timers[&id];
             let remaining_ms = deadline.saturating_sub(now).as_nanos().div_ceil(1_000_000) as u64;
             CountDown { id, stamp, remaining_ms }
         };
-        self.queue.range(..=(now, i64::MAX)).take(MAX_PER_ROUND).map(count_down).collect()
+        self.queue.range(..=(cutoff, i64::MAX)).take(MAX_PER_ROUND).map(count_down).collect()
     }
 }
 
@@ -128,9 +177,47 @@ mod tests {
         let mut lessor = Lessor::new(2 * SECOND, None);
         lessor.reset(&[lease(1, 1, 5)], SECOND);
         assert_eq!(round(&mut lessor, SECOND), []);
-        assert!(lessor.round(false, 9 * SECOND).is_empty());
-        assert_eq!(round(&mut lessor, 10 * SECOND), []);
-        assert_eq!(round(&mut lessor, 12 * SECOND), [(1, 1, 0)]);
+        assert!(lessor.round(false, 6 * SECOND).is_empty());
+        assert_eq!(round(&mut lessor, 6 * SECOND), []);
+        assert_eq!(round(&mut lessor, 7 * SECOND), []);
+        assert_eq!(round(&mut lessor, 8 * SECOND), [(1, 1, 0)]);
+    }
+
+    /// The first of these seconds, each with a quorum, in which a lease expires.
+    fn expiry(lessor: &mut Lessor, mut seconds: impl Iterator<Item = u32>) -> Option<u32> {
+        seconds.find(|second| {
+            lessor.confirm_quorum(Duration::ZERO, *second * SECOND);
+            !round(lessor, *second * SECOND).is_empty()
+        })
+    }
+
+    #[test]
+    fn an_outage_costs_a_lease_nothing() {
+        let mut lessor = Lessor::default().skipping_outages(SECOND);
+        lessor.reset(&[lease(1, 1, 30)], Duration::ZERO);
+        assert_eq!(expiry(&mut lessor, 1..=10), None);
+        lessor.confirm_quorum(80 * SECOND, 90 * SECOND);
+        assert_eq!(round(&mut lessor, 90 * SECOND), []);
+        assert_eq!(expiry(&mut lessor, 100..200), Some(120));
+    }
+
+    #[test]
+    fn a_renewal_applied_before_an_outage_is_seen_to_end_does_not_gain_its_length() {
+        let mut lessor = Lessor::default().skipping_outages(SECOND);
+        lessor.set(1, Some(lease(1, 1, 5)), 100 * SECOND);
+        assert_eq!(expiry(&mut lessor, 100..300), Some(106));
+    }
+
+    #[test]
+    fn frequent_elections_delay_an_expiry_by_one_grace_period() {
+        let mut lessor = Lessor::new(2 * SECOND, None).skipping_outages(SECOND);
+        lessor.reset(&[lease(1, 1, 5)], Duration::ZERO);
+        // Each term has one second with a quorum, after nine without.
+        let expired = (1..100).find(|term| {
+            lessor.round(false, (10 * term - 1) * SECOND);
+            expiry(&mut lessor, 10 * term..=10 * term + 1).is_some()
+        });
+        assert_eq!(expired, Some(5 + 2));
     }
 
     #[test]

@@ -64,6 +64,10 @@ pub struct Inner {
     pub(super) thrifty: Arc<Thrifty>,
     pub(super) reads: mpsc::UnboundedSender<WaitingRead>,
     pub(super) writes: mpsc::UnboundedSender<WaitingWrite>,
+    /// Renewals have entries of their own, so that they do not wait behind other writes.
+    pub(super) renewals: mpsc::UnboundedSender<WaitingWrite>,
+    /// What further refreshes may write to a full disk.
+    pub(super) refresh_bytes: tokio::sync::Semaphore,
     /// Held while members change: one change at a time.
     pub(super) changing: tokio::sync::Mutex<()>,
     /// When a leader showed last that it lives, as far as this replica knows.

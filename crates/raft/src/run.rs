@@ -13,6 +13,8 @@ use super::machine::state::State;
 use super::machine::state_machine::StateMachine;
 use super::message::{Call, Lane};
 use super::replica::{Inner, Replica};
+use super::serving::reserve::REFRESH_BYTES;
+use super::serving::writes::InFlight;
 use super::settings::{Settings, config};
 use super::storage::compaction::Retention;
 use super::storage::job::Jobs;
@@ -103,6 +105,7 @@ impl Replica {
             let raft = raft.map_err(|error| StartError::Raft(error.to_string()))?;
             let ((reads, reading), (writes, writing)) =
                 (mpsc::unbounded_channel(), mpsc::unbounded_channel());
+            let (renewals, renewing) = mpsc::unbounded_channel();
             let replica = Replica(Arc::new(Inner {
                 settings,
                 started: Instant::now(),
@@ -117,6 +120,8 @@ impl Replica {
                 thrifty,
                 reads,
                 writes,
+                renewals,
+                refresh_bytes: tokio::sync::Semaphore::new(REFRESH_BYTES as usize),
                 changing: tokio::sync::Mutex::default(),
                 led_at: Mutex::new(Instant::now()),
                 heard: Mutex::default(),
@@ -132,7 +137,8 @@ impl Replica {
             tokio::task::spawn_local(replica.clone().keep_time());
             tokio::task::spawn_local(replica.clone().check_quorum());
             tokio::task::spawn_local(replica.clone().ask_for_reads(reading));
-            tokio::task::spawn_local(replica.clone().append_waiting(writing));
+            tokio::task::spawn_local(replica.clone().append_waiting(writing, InFlight::COMMANDS));
+            tokio::task::spawn_local(replica.clone().append_waiting(renewing, InFlight::RENEWALS));
             tokio::task::spawn_local(replica.clone().expire());
             tokio::task::spawn_local(replica.clone().reclaim());
             Ok(replica)

@@ -71,6 +71,11 @@ impl Timers {
         Some((timer.lease.index, Ttl::from_millis(timer.remaining_ms(now()))))
     }
 
+    /// The size of a node, if it has a lease.
+    pub fn node_bytes(&self, kind: Kind, key: &Key) -> Option<u64> {
+        self.by_node.get(&(kind, key.clone())).map(|timer| timer.lease.node_bytes)
+    }
+
     /// When the next countdown is due.
     pub fn next_due(&self) -> Option<Duration> {
         self.queue.first_key_value().map(|((due, _), _)| *due)

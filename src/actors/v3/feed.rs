@@ -1,10 +1,11 @@
-//! Passes the v3 changes of a store to the watch hub and the lessor.
+//! Passes the v3 changes of a store to the watch hub, the lessor and contenders for locks.
 
 use std::sync::Arc;
 
 use mvcc::{Changes, Lease, Observer};
 use tokio::sync::Notify;
 
+use super::contenders::Contenders;
 use super::leases::Leases;
 use super::watches::Watches;
 use crate::raft::Store;
@@ -13,6 +14,7 @@ use crate::raft::Store;
 pub(crate) struct V3Feed {
     pub watches: Watches,
     pub leases: Leases,
+    pub contenders: Arc<Contenders>,
     activity: Arc<Notify>,
 }
 
@@ -21,7 +23,8 @@ impl V3Feed {
     /// changes while there are watchers.
     pub fn attach(store: &mut Store, activity: Arc<Notify>) -> Self {
         let watches = Watches::start(store.state().clone());
-        let feed = V3Feed { watches, leases: Leases::start(), activity };
+        let feed =
+            V3Feed { watches, leases: Leases::start(), contenders: Arc::default(), activity };
         store.observe_v3(feed.clone());
         feed
     }
@@ -29,6 +32,9 @@ impl V3Feed {
 
 impl Observer for V3Feed {
     fn changed(&mut self, mut changes: Changes) {
+        if !changes.tags.is_empty() {
+            self.contenders.applied(&changes.tags);
+        }
         if !changes.leases.is_empty() {
             self.leases.change(std::mem::take(&mut changes.leases));
         }

@@ -1,18 +1,20 @@
 //! The Lease service.
 
 use etcd_proto::{
-    Code, Error, LeaseGrantRequest, LeaseGrantResponse, LeaseKeepAliveRequest,
-    LeaseKeepAliveResponse, LeaseLeasesRequest, LeaseLeasesResponse, LeaseRevokeRequest,
-    LeaseRevokeResponse, LeaseStatus, LeaseTimeToLiveRequest, LeaseTimeToLiveResponse,
+    Error, LeaseGrantRequest, LeaseGrantResponse, LeaseKeepAliveRequest, LeaseKeepAliveResponse,
+    LeaseLeasesRequest, LeaseLeasesResponse, LeaseRevokeRequest, LeaseRevokeResponse, LeaseStatus,
+    LeaseTimeToLiveRequest, LeaseTimeToLiveResponse,
 };
-use futures::{StreamExt, TryStreamExt};
-use mvcc::{Command, Reader};
+use futures::{StreamExt, stream};
+use mvcc::Reader;
 
 use crate::config::Role;
 use crate::grpc::call::{Call, Messages};
 
-/// How many renewals of one stream are in flight. A client renews all its leases on one stream.
-const MAX_RENEWALS: usize = 128;
+/// Renewals that have arrived together are authorized and admitted in batches of up to this many.
+const BATCH_RENEWALS: usize = 256;
+/// How many batches of one stream are in flight. A client renews all its leases on one stream.
+const MAX_BATCHES: usize = 48;
 
 pub async fn grant(call: Call, request: LeaseGrantRequest) -> Result<LeaseGrantResponse, Error> {
     call.v3().lease_grant(request).await
@@ -27,22 +29,25 @@ pub async fn keep_alive(
     call: Call,
     requests: Messages<LeaseKeepAliveRequest>,
 ) -> Result<Messages<LeaseKeepAliveResponse>, Error> {
-    let renewals = requests.map_ok(move |request| renew(call.clone(), request.id));
-    Ok(renewals.try_buffered(MAX_RENEWALS).boxed_local())
+    let batches = requests.ready_chunks(BATCH_RENEWALS).map(move |batch| {
+        let mut ids = Vec::with_capacity(batch.len());
+        let error = batch.into_iter().try_for_each(|it| it.map(|it| ids.push(it.id))).err();
+        renew(call.clone(), ids, error)
+    });
+    Ok(batches.buffered(MAX_BATCHES).flat_map(stream::iter).boxed_local())
 }
 
-async fn renew(call: Call, id: i64) -> Result<LeaseKeepAliveResponse, Error> {
-    call.authorize_lease(id).await?;
-    let mut renewed = call.v3().execute(Command::Renew(id)).await;
-    // Renewing twice is harmless, and lets the stream outlast a leader that died with the request.
-    if renewed.as_ref().is_err_and(|error| error.code() == Code::Unavailable) {
-        renewed = call.v3().execute(Command::Renew(id)).await;
-    }
-    let ttl = match renewed {
-        Err(Error::LeaseNotFound) => 0,
-        renewed => renewed?.ttl,
-    };
-    Ok(LeaseKeepAliveResponse { header: Some(call.header()), id, ttl })
+/// The responses in order, up to the first error. `malformed` follows the last request.
+async fn renew(
+    call: Call,
+    mut ids: Vec<i64>,
+    malformed: Option<Error>,
+) -> impl Iterator<Item = Result<LeaseKeepAliveResponse, Error>> {
+    let denied = call.authorize_leases(&ids).await.inspect_err(|_| ids.clear()).err();
+    let (ttls, failed) = call.v3().renew(ids.clone()).await;
+    let header = Some(call.header());
+    let respond = move |(id, ttl)| Ok(LeaseKeepAliveResponse { header, id, ttl });
+    ids.into_iter().zip(ttls).map(respond).chain(failed.or(denied).or(malformed).map(Err))
 }
 
 pub async fn time_to_live(

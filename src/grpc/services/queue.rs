@@ -47,12 +47,8 @@ pub fn first(name: &[u8]) -> RangeRequest {
 
 /// Runs `request` only if `key` still has this create revision.
 pub fn if_created_at(key: Bytes, revision: i64, request: Request) -> TxnRequest {
-    if_equal(key, CompareTarget::Create, TargetUnion::CreateRevision(revision), request)
-}
-
-fn if_equal(key: Bytes, target: CompareTarget, value: TargetUnion, request: Request) -> TxnRequest {
-    let compare =
-        Compare { key, target: target.into(), target_union: Some(value), ..Compare::default() };
+    let (target, value) = (CompareTarget::Create.into(), TargetUnion::CreateRevision(revision));
+    let compare = Compare { key, target, target_union: Some(value), ..Compare::default() };
     let success = vec![RequestOp { request: Some(request) }];
     TxnRequest { compare: vec![compare], success, failure: Vec::new() }
 }
@@ -70,68 +66,88 @@ pub async fn acquire(
 ) -> Result<(Entry, ResponseHeader), Error> {
     let queue = first(name);
     call.authorize(Role::Write, &queue.key, &queue.range_end)?;
-    let (mut sender, result) = oneshot::channel();
-    let call = call.clone();
+    call.authorize_lease(lease).await?;
+    let lease = match lease {
+        0 => call.v3().lease_grant(LeaseGrantRequest { id: 0, ttl: DEFAULT_TTL_SECONDS }).await?.id,
+        lease => lease,
+    };
+    let suffix = format!("{}{:x}", if lease < 0 { "-" } else { "" }, lease.unsigned_abs());
+    let key = Bytes::from([&queue.key, suffix.as_bytes()].concat());
+    let mut contender = call.v3().contend(key.clone())?;
+    let (call, put) = (call.clone(), PutRequest { key, value, lease, ..PutRequest::default() });
+    let ((mut sender, result), (confirm, confirmed)) = (oneshot::channel(), oneshot::channel());
     // A task, so that the entry of a client that leaves is withdrawn and does not block the queue.
     actix::spawn(async move {
-        let mut waiter = match join(&call, &queue.key, lease, value).await {
-            Ok(waiter) => waiter,
-            Err(error) => return drop(sender.send(Err(error))),
+        let acquired = async {
+            let revision = contender.join(put.clone()).await?;
+            tokio::select! {
+                acquired = wait(&call, &queue, put, revision) => acquired,
+                () = sender.closed() => Err(Error::Stopped),
+            }
         };
-        let header = tokio::select! {
-            header = wait(&call, queue, &mut waiter) => header,
-            () = sender.closed() => Err(Error::Stopped),
-        };
-        let has_failed = header.is_err();
-        if sender.send(header.map(|header| (waiter.entry.clone(), header))).is_err() || has_failed {
-            waiter.withdraw(call.v3()).await;
+        let acquired = acquired.await;
+        // The call may end before it takes the result.
+        let _ = sender.send(acquired);
+        if confirmed.await.is_err() {
+            contender.withdraw(queue).await;
         }
     });
-    result.await.map_err(|_| Error::Stopped)?
+    let acquired = result.await.map_err(|_| Error::Stopped)??;
+    let _ = confirm.send(());
+    Ok(acquired)
 }
 
+/// Waits until the key that was put at `revision` is first.
 async fn wait(
     call: &Call,
-    queue: RangeRequest,
-    waiter: &mut Waiter,
-) -> Result<ResponseHeader, Error> {
-    let entry = &waiter.entry;
-    let predecessor = Request::RequestRange(RangeRequest {
+    queue: &RangeRequest,
+    put: PutRequest,
+    revision: i64,
+) -> Result<(Entry, ResponseHeader), Error> {
+    let expired = || Error::new(Code::Unknown, "mutex: session is expired");
+    // Any state that includes the put was current at some time during this call.
+    let mut serializable = call.v3().status().revision >= revision;
+    let key = put.key.clone();
+    let own =
+        RangeRequest { key: key.clone(), keys_only: true, serializable, ..Default::default() };
+    let create_revision =
+        call.v3().range(own.clone()).await?.kvs.pop().ok_or_else(expired)?.create_revision;
+    let entry = Entry { key: key.clone(), create_revision, lease: put.lease };
+    let predecessor = RangeRequest {
         sort_order: SortOrder::Descend.into(),
-        max_create_revision: entry.create_revision - 1,
+        max_create_revision: create_revision - 1,
         keys_only: true,
-        ..queue
-    });
-    // One linearizable read shows both that nobody is ahead and that the lease survived the wait.
-    let check = if_created_at(entry.key.clone(), entry.create_revision, predecessor);
+        ..queue.clone()
+    };
     loop {
-        let mut checked = kv::txn(call.clone(), check.clone()).await?;
-        let header = checked.header.unwrap_or_default();
-        let Some(Response::ResponseRange(mut ahead)) =
-            checked.responses.pop().and_then(|op| op.response)
-        else {
-            return Err(Error::new(Code::Unknown, "mutex: session is expired"));
+        // One read shows both that nobody is ahead and that the lease survived the wait.
+        let read = |range: &RangeRequest| {
+            Request::RequestRange(RangeRequest { serializable, ..range.clone() })
         };
-        let Some(ahead) = ahead.kvs.pop() else { return Ok(header) };
-        waiter.may_hold_already = false;
-        await_delete(call.v3(), [ahead.key, entry.key.clone()], header.revision + 1).await?;
+        let mut check = if_created_at(key.clone(), create_revision, read(&predecessor));
+        check.success.push(RequestOp { request: Some(read(&own)) });
+        let checked = kv::txn(call.clone(), check).await?;
+        let header = checked.header.unwrap_or_default();
+        let mut found = checked.responses.into_iter().map(|op| match op.response {
+            Some(Response::ResponseRange(mut range)) => range.kvs.pop(),
+            _ => None,
+        });
+        let (ahead, own) = (found.next().flatten(), found.next().flatten().ok_or_else(expired)?);
+        match ahead {
+            Some(ahead) => {
+                await_delete(call.v3(), [ahead.key, own.key], header.revision + 1).await?
+            }
+            None if own.mod_revision == revision => return Ok((entry, header)),
+            // Another call has put the key since. If that failed, its withdrawal must miss.
+            None => {
+                let again = if_created_at(key, create_revision, Request::RequestPut(put));
+                let again = kv::txn(call.clone(), again).await?;
+                let header = again.header.filter(|_| again.succeeded).ok_or_else(expired)?;
+                return Ok((entry, header));
+            }
+        }
+        serializable = false;
     }
-}
-
-/// Puts the contender's key. An existing key keeps its position.
-async fn join(call: &Call, prefix: &[u8], mut lease: i64, value: Bytes) -> Result<Waiter, Error> {
-    if lease == 0 {
-        lease =
-            call.v3().lease_grant(LeaseGrantRequest { id: 0, ttl: DEFAULT_TTL_SECONDS }).await?.id;
-    }
-    let suffix = format!("{}{:x}", if lease < 0 { "-" } else { "" }, lease.unsigned_abs());
-    let key = Bytes::from([prefix, suffix.as_bytes()].concat());
-    let put = PutRequest { key: key.clone(), value, lease, prev_kv: true, ..PutRequest::default() };
-    let put = kv::put(call.clone(), put).await?;
-    let mod_revision = put.header.unwrap_or_default().revision;
-    let create_revision = put.prev_kv.map_or(mod_revision, |kv| kv.create_revision);
-    let may_hold_already = create_revision < mod_revision;
-    Ok(Waiter { entry: Entry { key, create_revision, lease }, mod_revision, may_hold_already })
 }
 
 /// Waits until one of the keys is deleted, or compaction has hidden whether it was.
@@ -155,30 +171,6 @@ pub async fn next_events(stream: &mut WatchStream) -> Result<Option<Vec<Event>>,
             }
             (true, false) => {}
             (false, is_compacted) => return Ok((!is_compacted).then_some(response.events)),
-        }
-    }
-}
-
-struct Waiter {
-    entry: Entry,
-    /// Of this call's put. A retry puts again, so a late withdrawal cannot release its lock.
-    mod_revision: i64,
-    /// Whether an earlier call may have given the client the lock.
-    may_hold_already: bool,
-}
-
-impl Waiter {
-    async fn withdraw(self, v3: &V3) {
-        if self.may_hold_already {
-            return;
-        }
-        let (key, revision) = (self.entry.key, TargetUnion::ModRevision(self.mod_revision));
-        let withdraw = if_equal(key.clone(), CompareTarget::Mod, revision, delete(key));
-        if let Err(error) = v3.txn(withdraw).await {
-            log::warn!(
-                "a canceled waiter stays queued until lease {:x} ends: {error}",
-                self.entry.lease
-            );
         }
     }
 }

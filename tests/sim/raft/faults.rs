@@ -203,7 +203,7 @@ async fn change(world: &Rc<World>, asked: ReplicaId, change: MemberChange) {
 }
 
 /// Has the leader hand over.
-fn hand_over(world: &Rc<World>) {
+pub fn hand_over(world: &Rc<World>) {
     let machines = world.machines.borrow();
     for (id, machine) in machines.iter().filter(|(id, _)| world.leads(**id)) {
         let Some(life) = &machine.life else { continue };

@@ -5,6 +5,7 @@
 
 mod clients;
 mod model;
+mod outage;
 mod services;
 mod watchers;
 
@@ -52,6 +53,7 @@ pub async fn exercise(world: &Rc<World>, directory: &Path) -> Option<Vec<Replica
     if timeout(EXPIRY_DEADLINE, expired).await.is_err() {
         world.fail("a lease does not expire".into());
     }
+    outage::outlast(world).await;
     let members = world.heal_after(Vec::new()).await?;
     healed.get_or_init(|| members.clone());
     match timeout(CATCH_UP_DEADLINE, join_all(watchers)).await {

@@ -13,6 +13,10 @@ impl<R: Rows> Batch<'_, R> {
     pub fn apply(&mut self, proposal: &Proposal) -> Result<Result<Output, Error>, Error> {
         match proposal.command().and_then(|command| self.execute(&command)) {
             Err(error) if error.code() == Code::DataLoss => Err(error),
+            Ok(output) if output.revision > output.base => {
+                self.changes.tags.extend(proposal.tag().map(|tag| (tag, output.revision)));
+                Ok(Ok(output))
+            }
             result => Ok(result),
         }
     }

@@ -71,8 +71,20 @@ impl Command {
 
     /// Whether it may store a value that it does not carry, so that its size understates it.
     pub(crate) fn rewrites_value(&self) -> bool {
-        matches!(self, Command::Write(write) if write.refresh)
+        let carries_it =
+            |write: &Write| write.operation.compare().is_some_and(|it| it.value.is_some());
+        matches!(self, Command::Write(write) if write.refresh && !carries_it(write))
             || matches!(self, Command::V3(proposal) if proposal.rewrites_value())
+    }
+
+    /// Whether it renews a v3 lease.
+    pub(crate) fn is_keep_alive(&self) -> bool {
+        matches!(self, Command::V3(proposal) if proposal.is_renewal())
+    }
+
+    /// Whether it renews a lease or a TTL. Renewals do not wait behind other commands.
+    pub fn is_renewal(&self) -> bool {
+        self.is_keep_alive() || matches!(self, Command::Write(write) if write.is_renewal())
     }
 }
 

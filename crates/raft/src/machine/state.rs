@@ -291,6 +291,11 @@ impl State {
         counted.map_or(Ttl::from_millis(lease.remaining_ms), |(_, ttl)| ttl)
     }
 
+    /// The size of a node, if it has a TTL.
+    pub(crate) fn leased_bytes(&self, kind: Kind, key: &Key) -> Option<u64> {
+        self.read().expiry.timers.node_bytes(kind, key)
+    }
+
     /// The time until the next countdown is due.
     pub(crate) fn next_countdown(&self) -> Option<Duration> {
         self.read().expiry.timers.next_due().map(|due| due.saturating_sub(self.clock.now()))

@@ -11,7 +11,7 @@ use openraft::raft::{ClientWriteResponse, ReadPolicy};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, timeout_at};
 
-use super::writes::{WaitingWrite, Written, append_groups};
+use super::writes::{InFlight, WaitingWrite, Written, append_groups};
 use crate::machine::command::{Command, Output};
 use crate::machine::state::position;
 use crate::message::NotLeader;
@@ -72,17 +72,22 @@ impl Replica {
                 return Ok(Err(Refusal::Failed(too_low.to_string())));
             }
         }
-        if !matches!(&command, Command::Submit(_, submission) if submission.is_read())
-            && let Some(full) = self.who_is_full()
-            && !self.may_use_reserve(&command)
-        {
-            let why = format!("no space is left on the disk of {full}");
-            return Ok(Err(Refusal::Full(why)));
-        }
+        let is_read = matches!(&command, Command::Submit(_, submission) if submission.is_read());
+        let _share = match (!is_read).then(|| self.who_is_full()).flatten() {
+            None => None,
+            Some(full) => match Box::pin(self.share_of_reserve(&command, deadline)).await {
+                None => {
+                    let why = format!("no space is left on the disk of {full}");
+                    return Ok(Err(Refusal::Full(why)));
+                }
+                share => share,
+            },
+        };
+        let queue = if self.is_small_renewal(&command) { &self.renewals } else { &self.writes };
         self.thrifty.note_queued(true);
         let (written, result) = oneshot::channel();
         // Nobody takes it when the replica has stopped.
-        let _ = self.writes.send(WaitingWrite { command, deadline, written });
+        let _ = queue.send(WaitingWrite { command, deadline, written });
         match timeout_at(deadline, result).await {
             Ok(Ok(result)) => result,
             Ok(Err(_)) => unknown("the replica has stopped; it may have taken effect"),
@@ -126,8 +131,13 @@ impl Replica {
     }
 
     /// Appends the commands that wait, entry after entry.
-    pub(crate) async fn append_waiting(self, queue: mpsc::UnboundedReceiver<WaitingWrite>) {
-        append_groups(queue, self.settings.election.1, |group| self.clone().append(group)).await;
+    pub(crate) async fn append_waiting(
+        self,
+        queue: mpsc::UnboundedReceiver<WaitingWrite>,
+        in_flight: InFlight,
+    ) {
+        let append = |group| self.clone().append(group);
+        append_groups(queue, in_flight, self.settings.election.1, append).await;
     }
 
     async fn append(self, group: Vec<WaitingWrite>) {

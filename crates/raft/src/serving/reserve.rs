@@ -1,19 +1,32 @@
-//! Which commands may use the reserve of a full disk: those that free space.
+//! Which commands may use the reserve of a full disk: those that free space, and renewals.
 
 use openraft::EntryPayload;
+use tokio::sync::SemaphorePermit;
+use tokio::time::{Instant, timeout_at};
 
 use crate::machine::command::Command;
 use crate::planted::{Bug, is_planted};
 use crate::replica::Replica;
 use crate::types::{Entry, Request};
-use kv::Submission;
-use kv::v2::Operation;
+use kv::v2::{Operation, Write};
+use kv::{Key, MAX_VALUE_BYTES, RequestTable, Submission};
 use tree::Kind;
+
+/// What the refreshes in flight may write to a full disk together. A larger one goes alone.
+pub const REFRESH_BYTES: u32 = 1 << 20;
+/// Refreshes leave this much of the reserve to the deletes that can free the disk.
+const KEPT_FOR_DELETES_BYTES: u64 = 1 << 20;
+/// What an entry and its rows take besides names and values, roughly.
+const OVERHEAD_BYTES: u64 = 256;
+/// A write with a request id rewrites its key's table, which may hold two values per request.
+const TABLE_BYTES: usize = 2 * RequestTable::MAX_REQUESTS * RequestTable::MAX_VALUE_BYTES;
 
 /// What a command does to the stored data.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Effect {
     MayGrow,
+    /// It rewrites a node. The previous copy is reclaimed later.
+    Refreshes,
     /// It removes at most a few rows.
     Deletes,
     /// It may remove every row, and each removal is written before any space is freed.
@@ -27,6 +40,7 @@ impl Effect {
             Command::Write(write) => match write.operation {
                 Operation::Delete if write.recursive => Effect::DeletesMany,
                 Operation::Delete | Operation::CompareAndDelete(_) => Effect::Deletes,
+                _ if write.only_refreshes() => Effect::Refreshes,
                 _ => Effect::MayGrow,
             },
             Command::CountDown(due) if due.kind == Kind::Directory => Effect::DeletesMany,
@@ -58,15 +72,54 @@ impl Effect {
     }
 }
 
+/// Permission to write to the reserve.
+pub struct Share<'a> {
+    _permit: Option<SemaphorePermit<'a>>,
+}
+
 impl Replica {
-    /// Whether a leader appends a command although its disk or those of a quorum are full.
-    pub(crate) fn may_use_reserve(&self, command: &Command) -> bool {
-        let (disk, size_bytes) = (self.state.disk(), command.size_bytes() as u64);
-        match Effect::of(command) {
-            Effect::MayGrow => false,
-            Effect::Deletes => disk.has_space_for_deletes(size_bytes),
-            Effect::DeletesMany => disk.has_space_for_deletes(size_bytes + disk.deletion_bytes()),
-        }
+    /// Lets a leader append a command although its disk or those of a quorum are full, or returns
+    /// `None`. The caller holds the share until the command is applied.
+    pub(crate) async fn share_of_reserve(
+        &self,
+        command: &Command,
+        deadline: Instant,
+    ) -> Option<Share<'_>> {
+        let (disk, mut permit) = (self.state.disk(), None);
+        let more_bytes = match (Effect::of(command), command) {
+            (Effect::Refreshes, Command::Write(write)) => {
+                let bytes = self.refresh_bytes(write);
+                let turn = self.refresh_bytes.acquire_many(bytes.min(REFRESH_BYTES.into()) as u32);
+                permit = Some(timeout_at(deadline, turn).await.ok()?.ok()?);
+                bytes.max(REFRESH_BYTES.into()) + KEPT_FOR_DELETES_BYTES
+            }
+            (Effect::MayGrow | Effect::Refreshes, _) => return None,
+            (Effect::Deletes, _) => 0,
+            (Effect::DeletesMany, _) => disk.deletion_bytes(),
+        };
+        let has_space = disk.has_space_for_deletes(command.size_bytes() as u64 + more_bytes);
+        has_space.then_some(Share { _permit: permit })
+    }
+
+    /// What a refresh writes at most.
+    fn refresh_bytes(&self, write: &Write) -> u64 {
+        let table_bytes = if write.request_id.is_some() { TABLE_BYTES } else { 0 };
+        let bytes = 2 * write.name.len() + write.size_bytes() + table_bytes;
+        OVERHEAD_BYTES + bytes as u64 + self.refreshed_bytes(write)
+    }
+
+    /// Whether a command belongs in the leader's queue for renewals. A refresh rewrites its value,
+    /// so one of a large value would hold the others up.
+    pub(super) fn is_small_renewal(&self, command: &Command) -> bool {
+        let is_large = |write| self.refreshed_bytes(write) > Write::MAX_RENEWAL_BYTES as u64;
+        command.is_renewal() && !matches!(command, Command::Write(write) if is_large(write))
+    }
+
+    /// The size of the node that a refresh rewrites. It is known only if the node has a TTL.
+    pub(super) fn refreshed_bytes(&self, write: &Write) -> u64 {
+        let kind = if write.dir { Kind::Directory } else { Kind::Key };
+        let key = Key::try_from(write.name.as_str()).ok();
+        key.and_then(|key| self.state.leased_bytes(kind, &key)).unwrap_or(MAX_VALUE_BYTES as u64)
     }
 
     /// Whether a follower whose disk is full takes entries.
@@ -81,7 +134,11 @@ impl Replica {
         match self.full_quorum() {
             Some(_) if is_planted(self.settings.bug, Bug::FullDisksEndReads) => false,
             Some(_) => disk.has_space_for(bytes),
-            None => !has(Effect::MayGrow) && disk.has_space_for_deletes(bytes),
+            None => {
+                !has(Effect::MayGrow)
+                    && !has(Effect::Refreshes)
+                    && disk.has_space_for_deletes(bytes)
+            }
         }
     }
 }

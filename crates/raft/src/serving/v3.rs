@@ -1,8 +1,9 @@
-//! Commands of the v3 keyspace, and the pace of its physical compaction.
+//! What the v3 keyspace needs from a replica: commands, quorum contact and physical compaction.
 
 use std::time::Duration;
 
 use futures::future::LocalBoxFuture;
+use openraft::async_runtime::Instant as _;
 use openraft::async_runtime::watch::WatchReceiver;
 use tokio::time::{Instant, sleep, timeout_at};
 
@@ -10,6 +11,8 @@ use super::serve::unexpected;
 use crate::machine::command::{Command, Output};
 use crate::replica::Replica;
 use crate::storage::job::Job;
+use crate::support::lock::lock;
+use crate::transport::reachability::is_quorum;
 use kv::Refusal;
 use mvcc::Proposal;
 
@@ -39,11 +42,13 @@ impl Replica {
         deadline: Instant,
     ) -> LocalBoxFuture<'_, Executed> {
         Box::pin(async move {
+            let has_response_to_render = !proposal.is_renewal();
             let executed = self.execute(Command::V3(proposal), deadline).await?;
             let Output::V3(result) = executed.value else {
                 return Err(unexpected(&executed.value));
             };
             if let (Ok(output), Some(position)) = (&result, executed.position)
+                && has_response_to_render
                 && output.revision > self.state.v3_status().revision
             {
                 // The command is done either way.
@@ -56,6 +61,21 @@ impl Replica {
     /// The current term. Unlike [`Replica::metrics`], it is cheap enough for every response.
     pub fn term(&self) -> u64 {
         self.raft.server_metrics().borrow_watched().vote.leader_id().term
+    }
+
+    /// How long ago this replica last had a quorum: one acknowledged it as the leader, or it heard
+    /// a leader, which falls silent without one. `None` while it knows of no leader.
+    pub fn since_quorum(&self) -> Option<Duration> {
+        let me = self.settings.id;
+        if self.leader()? != me {
+            return Some(lock(&self.led_at).elapsed());
+        }
+        let metrics = self.raft.metrics();
+        let metrics = metrics.borrow_watched();
+        match is_quorum(&[me].into(), metrics.membership_config.membership()) {
+            true => Some(Duration::ZERO),
+            false => metrics.last_quorum_acked.map(|acked| acked.into_inner().elapsed()),
+        }
     }
 
     /// Removes compacted versions step by step, using at most half of the storage thread's time.

@@ -33,23 +33,39 @@ pub struct WaitingWrite {
 
 /// How many commands an entry holds at most.
 const MAX_COMMANDS: usize = 256;
+/// This many keep-alives count as one command: each changes only one small row.
+const KEEP_ALIVES_PER_COMMAND: usize = 16;
 /// An entry takes no more commands once they reach this many bytes.
 const ENTRY_BYTES: usize = 256 << 10;
 /// How many commands of an entry may rewrite a stored value, which may have 1 MiB.
 const MAX_REWRITES: usize = 8;
-/// How many entries with commands are under way at once.
-const MAX_ENTRIES: usize = 12;
+
+/// How many entries of one queue may be in flight.
+#[derive(Clone, Copy)]
+pub struct InFlight {
+    entries: usize,
+    /// Of them, entries that had room for more commands.
+    short_entries: usize,
+}
+
+impl InFlight {
+    /// For everything but renewals.
+    pub const COMMANDS: InFlight = InFlight { entries: 12, short_entries: 1 };
+    /// Renewals are small, and [`MAX_REWRITES`] refreshes may fill an entry.
+    pub const RENEWALS: InFlight = InFlight { entries: 512, short_entries: 2 };
+}
 
 /// Gives the commands that wait to `append`, entry after entry, until no more will come.
 pub async fn append_groups<Appended: Future<Output = ()> + 'static>(
     mut queue: mpsc::UnboundedReceiver<WaitingWrite>,
+    in_flight: InFlight,
     stuck_after: Duration,
     append: impl Fn(Vec<WaitingWrite>) -> Appended,
 ) {
-    let entries = Arc::new(Semaphore::new(MAX_ENTRIES));
+    let entries = Arc::new(Semaphore::new(in_flight.entries));
     // Behind an entry that had room for more, commands collect until it is applied: a
     // follower gets one message at a time anyway.
-    let short_entries = Arc::new(Semaphore::new(1));
+    let short_entries = Arc::new(Semaphore::new(in_flight.short_entries));
     while let Ok(entry) = entries.clone().acquire_owned().await
         && let Ok(short) = short_entries.clone().acquire_owned().await
         && let Some((group, is_full)) = next_group(&mut queue).await
@@ -78,14 +94,16 @@ async fn next_group(
     let mut next = Some(queue.recv().await?);
     gather(|| 1 + queue.len() >= MAX_COMMANDS).await;
     let mut group = Vec::with_capacity(MAX_COMMANDS.min(1 + queue.len()));
-    let (mut bytes, mut rewrites, mut is_full) = (0, 0, false);
+    let (mut bytes, mut rewrites, mut keep_alives, mut is_full) = (0, 0, 0, false);
     while let Some(waiting) = next {
         if !waiting.written.is_closed() {
             bytes += waiting.command.size_bytes();
             rewrites += usize::from(waiting.command.rewrites_value());
+            keep_alives += usize::from(waiting.command.is_keep_alive());
             group.push(waiting);
         }
-        is_full = group.len() >= MAX_COMMANDS || bytes >= ENTRY_BYTES || rewrites >= MAX_REWRITES;
+        let commands = group.len() - keep_alives + keep_alives / KEEP_ALIVES_PER_COMMAND;
+        is_full = commands >= MAX_COMMANDS || bytes >= ENTRY_BYTES || rewrites >= MAX_REWRITES;
         next = if is_full { None } else { queue.try_recv().ok() };
     }
     Some((group, is_full))
@@ -120,7 +138,9 @@ mod tests {
         let (sender, queue) = mpsc::unbounded_channel();
         let tasks = tokio::task::LocalSet::new();
         // A client hears of it when its command is taken. No entry is ever applied.
-        tasks.spawn_local(append_groups(queue, STUCK_AFTER, |_| std::future::pending()));
+        tasks.spawn_local(append_groups(queue, InFlight::COMMANDS, STUCK_AFTER, |_| {
+            std::future::pending()
+        }));
         let began = Instant::now();
         for waited in [Duration::ZERO, STUCK_AFTER] {
             assert!(tasks.run_until(timeout(2 * STUCK_AFTER, send(&sender))).await.is_ok());
@@ -136,6 +156,20 @@ mod tests {
         let send = |_| send_command(&sender, Command::Write(refresh.clone()));
         let _results: Vec<_> = (0..100).map(send).collect();
         assert_eq!(next_group(&mut queue).await.unwrap().0.len(), MAX_REWRITES);
+    }
+
+    #[tokio::test]
+    async fn an_entry_takes_thousands_of_keep_alives_and_hundreds_of_lock_renewals() {
+        let keep_alive = mvcc::Proposal::new(&mvcc::Command::Renew(i64::MAX)).unwrap();
+        let holder = kv::Compare { value: Some("holder".into()), index: None };
+        let mut refresh = Write::new("k", Operation::CompareAndSwap(holder), "".into());
+        refresh.refresh = true;
+        for (command, count) in [(Command::V3(keep_alive), 4096), (Command::Write(refresh), 256)] {
+            let (sender, mut queue) = mpsc::unbounded_channel();
+            let _results =
+                Vec::from_iter((0..5000).map(|_| send_command(&sender, command.clone())));
+            assert_eq!(next_group(&mut queue).await.unwrap().0.len(), count);
+        }
     }
 
     #[tokio::test]

@@ -156,7 +156,7 @@ async fn read(world: &World) {
 }
 
 /// Sends a command whose effect the model checks in the replicas' state.
-async fn execute(world: &World, command: Command) {
+pub async fn execute(world: &World, command: Command) {
     world.note(|| format!("a client sends {command:?}"));
     ask(world, async move |replica, deadline| replica.execute_v3(&command, deadline).await).await;
 }

@@ -56,6 +56,11 @@ impl Model {
         !self.leases.is_empty()
     }
 
+    /// When a lease was last granted or renewed, unless it has ended.
+    pub fn renewed_at(&self, id: i64) -> Option<Instant> {
+        self.leases.get(&id).map(|(_, at)| *at)
+    }
+
     /// The events of the revisions `first..=last`.
     pub fn events(&self, first: i64, last: i64) -> impl Iterator<Item = &Event> {
         let revisions = self.events.range(first..).take_while(move |(at, _)| **at <= last);

@@ -4,16 +4,21 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
-use futures::future::join_all;
+use futures::future::{join, join_all};
 use mvcc::watch::{Delivery, Hub, Limits, StreamId};
 use mvcc::{Changes, Command, Lease, Lessor, Observer};
 use raft::{Bug, Clock, Replica, ReplicaId, Store};
+use rand::Rng;
 use seeds::pick;
 use tokio::time::{Instant, sleep};
 
 use crate::raft::world::World;
 
 const ROUND_TIMEOUT: Duration = Duration::from_millis(500);
+/// The grace period of the replicas that have one.
+const GRACE: Duration = Duration::from_millis(500);
+/// A longer time without a quorum is an outage.
+const MAX_GAP: Duration = Duration::from_millis(400);
 
 #[derive(Clone)]
 pub struct Services {
@@ -35,8 +40,11 @@ impl Services {
         limits.recent_bytes = *pick(&mut world.random(), &[300, 2_000, 1 << 20]);
         limits.delivery_bytes = *pick(&mut world.random(), &[50, 500, 1 << 20]);
         limits.fragment_bytes = 40;
-        // No grace period: safety must not depend on it.
-        let (hub, lessor) = (Hub::new(limits, bug), Lessor::new(Duration::ZERO, bug));
+        // Safety must not depend on the grace period.
+        let has_grace = world.random().random_bool(0.5);
+        let grace = if has_grace { GRACE } else { Duration::ZERO };
+        let (hub, lessor) =
+            (Hub::new(limits, bug), Lessor::new(grace, bug).skipping_outages(MAX_GAP));
         let actors = Actors { hub, mailbox: VecDeque::new(), deliveries: BTreeMap::new(), lessor };
         let services = Services { actors: Arc::new(Mutex::new(actors)), clock };
         store.observe_v3(services.clone());
@@ -86,8 +94,22 @@ impl Observer for Services {
     }
 }
 
-/// Proposes expiries whenever the replica believes that it leads.
+/// Counts leases down and expires them.
 pub async fn expire(services: Services, replica: Replica, id: ReplicaId) {
+    join(confirm_quorum(&services, &replica), propose_expiries(&services, &replica, id)).await;
+}
+
+async fn confirm_quorum(services: &Services, replica: &Replica) {
+    loop {
+        sleep(Lessor::ROUND_INTERVAL).await;
+        if let Some(ago) = replica.since_quorum() {
+            services.lock().lessor.confirm_quorum(ago, services.clock.now());
+        }
+    }
+}
+
+/// Proposes expiries whenever the replica believes that it leads.
+async fn propose_expiries(services: &Services, replica: &Replica, id: ReplicaId) {
     loop {
         sleep(Lessor::ROUND_INTERVAL).await;
         let due = services.lock().lessor.round(replica.leader() == Some(id), services.clock.now());

@@ -1,0 +1,154 @@
+//! What a member remembers about its Lock and Campaign calls, until each has won or withdrawn.
+
+use std::collections::{BTreeSet, HashMap};
+use std::sync::{Arc, Mutex, MutexGuard};
+
+use bytes::Bytes;
+use etcd_proto::{Error, KeyValue};
+use tokio::sync::{Semaphore, oneshot};
+
+/// How many contenders there may be. One counts once more for each KiB of its key.
+const MAX_CONTENDERS: usize = 1 << 17;
+/// How many failed puts are remembered per key.
+const MAX_FAILURES: usize = 256;
+/// How many withdrawals are in flight.
+const MAX_WITHDRAWALS: usize = 1024;
+
+pub(crate) struct Contenders {
+    state: Mutex<State>,
+    pub(super) withdrawals: Semaphore,
+}
+
+#[derive(Default)]
+struct State {
+    weight: usize,
+    /// Who waits for the revision of the put with this tag.
+    puts: HashMap<u64, oneshot::Sender<i64>>,
+    keys: HashMap<Bytes, Calls>,
+}
+
+/// The calls for one key, which share a lease.
+#[derive(Default)]
+struct Calls {
+    count: usize,
+    /// The revisions at which failed calls put the key.
+    failures: BTreeSet<i64>,
+}
+
+impl Default for Contenders {
+    fn default() -> Self {
+        Contenders { state: Mutex::default(), withdrawals: Semaphore::new(MAX_WITHDRAWALS) }
+    }
+}
+
+impl Contenders {
+    pub(super) fn register(self: &Arc<Self>, key: Bytes) -> Result<Registration, Error> {
+        let mut state = self.lock();
+        if state.weight + weight(&key) > MAX_CONTENDERS {
+            return Err(Error::TooManyRequests);
+        }
+        let (tag, (sender, applied)) = (rand::random(), oneshot::channel());
+        state.weight += weight(&key);
+        state.puts.insert(tag, sender);
+        state.keys.entry(key.clone()).or_default().count += 1;
+        Ok(Registration { contenders: self.clone(), key, tag, applied })
+    }
+
+    /// Reports the tags and revisions of applied puts, whichever member proposed them.
+    pub(super) fn applied(&self, tags: &[(u64, i64)]) {
+        let mut state = self.lock();
+        for (tag, revision) in tags {
+            if let Some(sender) = state.puts.remove(tag) {
+                let _ = sender.send(*revision);
+            }
+        }
+    }
+
+    fn lock(&self) -> MutexGuard<'_, State> {
+        self.state.lock().expect("nothing panics while it holds the lock")
+    }
+}
+
+fn weight(key: &[u8]) -> usize {
+    1 + key.len() / 1024
+}
+
+/// One call's share of [`Contenders`].
+pub(super) struct Registration {
+    contenders: Arc<Contenders>,
+    pub key: Bytes,
+    /// For the call's put.
+    pub tag: u64,
+    /// Receives the revision of that put when this member applies it.
+    pub applied: oneshot::Receiver<i64>,
+}
+
+impl Registration {
+    /// Records that the call has failed after putting the key at this revision.
+    pub fn fail(&self, revision: i64) {
+        let mut state = self.contenders.lock();
+        let failures = &mut state.keys.get_mut(&self.key).expect("it is registered").failures;
+        failures.insert(revision);
+        if failures.len() > MAX_FAILURES {
+            failures.pop_first();
+        }
+    }
+
+    /// Whether failed calls made the latest put of the key, and whether they made all of them.
+    pub fn failed_puts(&self, kv: &KeyValue) -> (bool, bool) {
+        let state = self.contenders.lock();
+        let failures = &state.keys[&self.key].failures;
+        let count = failures.range(kv.create_revision..=kv.mod_revision).count();
+        (failures.contains(&kv.mod_revision), count as i64 == kv.version)
+    }
+}
+
+impl Drop for Registration {
+    fn drop(&mut self) {
+        let mut state = self.contenders.lock();
+        state.weight -= weight(&self.key);
+        state.puts.remove(&self.tag);
+        let calls = state.keys.get_mut(&self.key).expect("it is registered");
+        calls.count -= 1;
+        if calls.count == 0 {
+            state.keys.remove(&self.key);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_put_of_another_call_is_not_taken_for_a_failed_one() {
+        let contenders = Arc::<Contenders>::default();
+        let [mut first, second] = [(); 2].map(|()| contenders.register("k".into()).unwrap());
+        contenders.applied(&[(second.tag, 5), (first.tag, 7)]);
+        assert_eq!(first.applied.try_recv(), Ok(7));
+        first.fail(7);
+        drop(first);
+        let kv = |mod_revision, version| KeyValue {
+            create_revision: 5,
+            mod_revision,
+            version,
+            ..KeyValue::default()
+        };
+        assert_eq!(second.failed_puts(&kv(7, 2)), (true, false));
+        second.fail(5);
+        assert_eq!(second.failed_puts(&kv(7, 2)), (true, true));
+        assert_eq!(second.failed_puts(&kv(8, 3)), (false, false));
+    }
+
+    #[test]
+    fn contenders_are_bounded_and_leave_nothing_behind() {
+        let contenders = Arc::<Contenders>::default();
+        let key = Bytes::from(vec![0; 9000]);
+        let register = |number: usize| contenders.register(key.slice(..8192 + number % 2)).ok();
+        let registered: Vec<_> = (0..MAX_CONTENDERS).map_while(register).collect();
+        assert_eq!(registered.len(), MAX_CONTENDERS / 9);
+        drop(registered);
+        let state = contenders.lock();
+        assert_eq!((state.weight, state.puts.len(), state.keys.len()), (0, 0, 0));
+    }
+}

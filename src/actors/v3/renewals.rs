@@ -1,0 +1,58 @@
+//! Lease renewals. They have their own admission limit, so no other load can starve them.
+
+use std::time::Duration;
+
+use etcd_proto::{Code, Error};
+use futures::future::join_all;
+use mvcc::Command;
+use tokio::sync::oneshot;
+use tokio::task::spawn_local;
+use tokio::time::Instant;
+
+use super::{FAILED_PROPOSALS, MAX_TIMED_KEYS, TIME_PER_KEY, V3, explain};
+
+/// How long one attempt may wait for a quorum.
+const TIMEOUT: Duration = Duration::from_secs(3);
+
+/// The TTLs of the first leases, where 0 means that one does not exist, and why the next one was
+/// not renewed.
+type Renewed = (Vec<i64>, Option<Error>);
+
+impl V3 {
+    /// Renews leases concurrently. Once they are admitted, dropping the future cancels nothing.
+    pub(crate) async fn renew(&self, ids: Vec<i64>) -> Renewed {
+        let (v3, (mut sender, renewed)) = (self.clone(), oneshot::channel());
+        // A task, so that a client that reads no responses holds no permits.
+        spawn_local(async move {
+            let _permit = tokio::select! {
+                biased;
+                permit = v3.leases().admit(ids.len()) => permit,
+                () = sender.closed() => return,
+            };
+            let timeout = TIMEOUT + TIME_PER_KEY * v3.status().keys.min(MAX_TIMED_KEYS) as u32;
+            let results = join_all(ids.into_iter().map(|id| v3.renew_one(id, timeout))).await;
+            let mut ttls = Vec::with_capacity(results.len());
+            let error = results.into_iter().try_for_each(|ttl| ttl.map(|it| ttls.push(it))).err();
+            // The client may have left.
+            let _ = sender.send((ttls, error));
+        });
+        renewed.await.unwrap_or((Vec::new(), Some(Error::Stopped)))
+    }
+
+    async fn renew_one(&self, id: i64, timeout: Duration) -> Result<i64, Error> {
+        let attempt = async || {
+            let replica = self.replica();
+            let result = replica.execute_v3(&Command::Renew(id), Instant::now() + timeout).await;
+            result.inspect_err(|_| FAILED_PROPOSALS.inc()).map_err(|it| explain(replica, it))?
+        };
+        let mut renewed = attempt().await;
+        // Renewing twice is harmless, and lets a stream outlast a leader that died with the request.
+        if renewed.as_ref().is_err_and(|error| error.code() == Code::Unavailable) {
+            renewed = attempt().await;
+        }
+        match renewed {
+            Err(Error::LeaseNotFound) => Ok(0),
+            renewed => Ok(renewed?.ttl),
+        }
+    }
+}

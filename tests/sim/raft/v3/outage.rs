@@ -1,0 +1,57 @@
+//! A lease that nobody renews must outlast an outage, and then expire despite constant elections.
+
+use std::rc::Rc;
+use std::time::Duration;
+
+use etcd_proto::LeaseGrantRequest;
+use mvcc::Command;
+use rand::Rng;
+use tokio::time::{Instant, sleep};
+
+use super::clients::execute;
+use super::model::TTL;
+use crate::raft::faults::hand_over;
+use crate::raft::network::Cut;
+use crate::raft::world::World;
+
+const LEASE: i64 = 3;
+const OUTAGE: Duration = Duration::from_millis(2_500);
+/// How much of the outage may count, for messages that were in flight when it began.
+const SLACK: Duration = Duration::from_millis(500);
+/// Shorter than a leader's grace period.
+const TERM: Duration = Duration::from_millis(250);
+/// Several times the TTL and the grace period, on the slowest clock too.
+const DEADLINE: Duration = Duration::from_secs(30);
+
+/// Runs in half of the seeds, on a healed cluster.
+pub async fn outlast(world: &Rc<World>) {
+    if world.random().random_bool(0.5) {
+        return;
+    }
+    let Some(members) = world.heal_after(Vec::new()).await else { return };
+    execute(world, Command::Grant(LeaseGrantRequest { id: LEASE, ttl: TTL.as_secs() as i64 }))
+        .await;
+    let renewed_at = || world.model.borrow().renewed_at(LEASE);
+    let Some(granted) = renewed_at().filter(|_| members.len() > 1) else { return };
+
+    world.note(|| "all members are partitioned from each other".into());
+    let cuts = members
+        .iter()
+        .flat_map(|from| members.iter().map(|to| Cut { from: *from, to: *to, calls_only: false }));
+    world.network.cuts.borrow_mut().extend(cuts);
+    sleep(OUTAGE).await;
+    world.network.cuts.borrow_mut().clear();
+
+    let mended = Instant::now();
+    while renewed_at().is_some() {
+        if mended.elapsed() > DEADLINE {
+            return world.fail("elections keep an abandoned lease alive".into());
+        }
+        hand_over(world);
+        sleep(TERM).await;
+    }
+    if granted.elapsed() < TTL + OUTAGE - SLACK {
+        world
+            .fail(format!("the outage counted against a lease that lived {:?}", granted.elapsed()));
+    }
+}
