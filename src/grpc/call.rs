@@ -97,13 +97,34 @@ impl Call {
         let Some(directory) = self.directory().filter(|_| !ids.is_empty()) else { return Ok(()) };
         // Boxed to keep the futures of ordinary requests small.
         Box::pin(self.v3().catch_up()).await?;
-        let (replica, directory) = (self.v3().replica().clone(), directory.to_owned());
-        let ids: BTreeSet<i64> = ids.iter().copied().collect();
+        permit(self.first_foreign_lease(directory, ids).await?.is_none())
+    }
+
+    /// Like [`Call::authorize_leases`], but after an error `ids` keeps those that come before it.
+    pub async fn authorize_renewals(&self, ids: &mut Vec<i64>) -> Result<(), Error> {
+        let Some(directory) = self.directory() else { return Ok(()) };
+        let foreign = async {
+            self.v3().catch_up_to_renew().await?;
+            self.first_foreign_lease(directory, ids).await
+        };
+        let foreign = foreign.await.inspect_err(|_| ids.clear())?;
+        ids.truncate(foreign.unwrap_or(ids.len()));
+        permit(foreign.is_none())
+    }
+
+    /// The position of the first lease that has a key outside the directory.
+    async fn first_foreign_lease(
+        &self,
+        directory: &str,
+        ids: &[i64],
+    ) -> Result<Option<usize>, Error> {
+        let (replica, directory, ids) =
+            (self.v3().replica().clone(), directory.to_owned(), ids.to_vec());
         offload(move || {
-            let reader = replica.state().v3();
-            ids.into_iter().try_for_each(|id| {
-                permit(reader.lease_keys(id).iter().all(|key| is_within(&directory, key, &[])))
-            })
+            let (reader, mut seen) = (replica.state().v3(), BTreeSet::from([0]));
+            let is_own =
+                |id| reader.lease_keys(id).iter().all(|key| is_within(&directory, key, &[]));
+            Ok(ids.into_iter().position(|id| seen.insert(id) && !is_own(id)))
         })
         .await
     }

@@ -39,6 +39,12 @@ impl V3 {
         renewed.await.unwrap_or((Vec::new(), Some(Error::Stopped)))
     }
 
+    /// Like [`V3::catch_up`], but for authorizing renewals, so it needs no permit.
+    pub(crate) async fn catch_up_to_renew(&self) -> Result<(), Error> {
+        let caught_up = self.replica().catch_up(Instant::now() + TIMEOUT).await;
+        caught_up.map_err(|refusal| explain(self.replica(), refusal))
+    }
+
     async fn renew_one(&self, id: i64, timeout: Duration) -> Result<i64, Error> {
         let attempt = async || {
             let replica = self.replica();

@@ -43,7 +43,7 @@ async fn renew(
     mut ids: Vec<i64>,
     malformed: Option<Error>,
 ) -> impl Iterator<Item = Result<LeaseKeepAliveResponse, Error>> {
-    let denied = call.authorize_leases(&ids).await.inspect_err(|_| ids.clear()).err();
+    let denied = call.authorize_renewals(&mut ids).await.err();
     let (ttls, failed) = call.v3().renew(ids.clone()).await;
     let header = Some(call.header());
     let respond = move |(id, ttl)| Ok(LeaseKeepAliveResponse { header, id, ttl });

@@ -3,6 +3,7 @@
 mod access;
 mod bursts;
 mod coordination;
+mod leases;
 mod members;
 mod transports;
 
