@@ -1,19 +1,53 @@
 //! Runs one seed.
 
-use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::cell::Cell;
+use std::panic::{self, AssertUnwindSafe, catch_unwind};
 use std::path::Path;
+use std::rc::Rc;
+use std::sync::Once;
 
 use raft::Bug;
 use tokio::task::LocalSet;
 
 use super::statistics::Statistics;
-use super::world::{self, Run};
+use super::world::{self, Run, World};
 
 /// Snapshots are files that are synced; here that costs nothing.
 const MEMORY: &str = "/dev/shm";
 
+const PANIC: &str = "a panic; see above";
+
+thread_local! {
+    static HAS_PANICKED: Cell<bool> = const { Cell::new(false) };
+}
+
+/// tokio swallows the panic of a task that nobody awaits, so that a broken invariant would look
+/// like a replica that hangs until its next crash.
+fn record_panics() {
+    static INSTALLED: Once = Once::new();
+    INSTALLED.call_once(|| {
+        let print = panic::take_hook();
+        panic::set_hook(Box::new(move |panic| {
+            HAS_PANICKED.set(true);
+            print(panic);
+        }));
+    });
+    HAS_PANICKED.set(false);
+}
+
 /// Runs one seed.
 pub fn run(seed: u64, bug: Option<Bug>, is_printed: bool) -> Run {
+    run_script(seed, bug, is_printed, async |world, directory| world.live(directory).await)
+}
+
+/// Runs a script, with a directory for snapshots. It fails if any task panics.
+pub fn run_script(
+    seed: u64,
+    bug: Option<Bug>,
+    is_printed: bool,
+    script: impl AsyncFnOnce(&Rc<World>, &Path),
+) -> Run {
+    record_panics();
     let in_memory = Path::new(MEMORY).is_dir();
     let directory = if in_memory { tempfile::tempdir_in(MEMORY) } else { tempfile::tempdir() };
     let directory = directory.expect("there is room for snapshots");
@@ -24,11 +58,16 @@ pub fn run(seed: u64, bug: Option<Bug>, is_printed: bool) -> Run {
             .build()
             .expect("a runtime without sockets");
         let tasks = LocalSet::new();
-        tasks.block_on(&runtime, world::run(seed, bug, directory.path(), is_printed))
+        let script = async |world: &Rc<World>| script(world, directory.path()).await;
+        tasks.block_on(&runtime, world::run(seed, bug, is_printed, script))
     }));
-    ran.unwrap_or_else(|_| Run {
+    let mut run = ran.unwrap_or_else(|_| Run {
         statistics: Statistics::default(),
         digest: 0,
-        result: Err("a panic; see above".to_string()),
-    })
+        result: Ok(()),
+    });
+    if HAS_PANICKED.get() {
+        run.result = run.result.and(Err(PANIC.into()));
+    }
+    run
 }

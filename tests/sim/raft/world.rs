@@ -74,8 +74,13 @@ pub struct Run {
     pub result: Result<(), String>,
 }
 
-/// Runs a seed; its snapshots go into the directory.
-pub async fn run(seed: u64, bug: Option<Bug>, directory: &Path, is_printed: bool) -> Run {
+/// Runs a script in the world of a seed.
+pub async fn run(
+    seed: u64,
+    bug: Option<Bug>,
+    is_printed: bool,
+    script: impl AsyncFnOnce(&Rc<World>),
+) -> Run {
     let mut random = SmallRng::seed_from_u64(seed);
     let parameters = Parameters::draw(seed, &mut random, bug);
     let (calls, queue) = mpsc::unbounded_channel();
@@ -108,7 +113,7 @@ pub async fn run(seed: u64, bug: Option<Bug>, directory: &Path, is_printed: bool
     tokio::select! {
         biased;
         () = world.has_failed.notified() => {}
-        () = world.live(directory) => {}
+        () = script(&world) => {}
     }
     carrier.abort();
     blinker.abort();
@@ -119,13 +124,16 @@ pub async fn run(seed: u64, bug: Option<Bug>, directory: &Path, is_printed: bool
 }
 
 impl World {
-    /// A time of faults, and then one to recover.
-    async fn live(self: &Rc<Self>, directory: &Path) {
-        let founders: BTreeMap<ReplicaId, String> =
-            (1..=self.parameters.founders).map(|id| (id, url(id))).collect();
+    fn bootstrap(self: &Rc<Self>, directory: &Path, count: u64) {
+        let founders: BTreeMap<ReplicaId, String> = (1..=count).map(|id| (id, url(id))).collect();
         for id in founders.keys() {
             self.add_machine(*id, directory, Some(founders.clone()));
         }
+    }
+
+    /// A period of faults, and then one to recover. Snapshots go into the directory.
+    pub async fn live(self: &Rc<Self>, directory: &Path) {
+        self.bootstrap(directory, self.parameters.founders);
         let mut works: Vec<JoinHandle<()>> = (0..self.parameters.clients)
             .map(|client| spawn_local(ask(self.clone(), client)))
             .collect();
