@@ -33,6 +33,8 @@ struct Doubt {
     has_new_hint: bool,
     /// `None` while a command is in flight.
     due: Option<Instant>,
+    /// When a command first failed, if nothing has been learned about the key since.
+    failing_since: Option<Instant>,
 }
 
 impl Doubt {
@@ -69,6 +71,13 @@ impl Learning {
         self.doubts.get(key).is_none_or(|doubt| doubt.has_reached(hinted))
     }
 
+    /// The keys that no quorum has confirmed for five timeouts, although they may have changed.
+    pub fn unreadable(&self, now: Instant) -> impl Iterator<Item = &Key> {
+        let is_long_ago = move |since| now >= since + self.settings.timeout * 5;
+        let doubts = self.doubts.iter();
+        doubts.filter(move |(_, it)| it.failing_since.is_some_and(is_long_ago)).map(|(key, _)| key)
+    }
+
     /// An acceptor reported an index above that in the mirror.
     pub fn on_hint(&mut self, key: Key, index: u64, now: Instant) {
         let doubt = self.raise(key, now);
@@ -96,7 +105,7 @@ impl Learning {
 
     pub fn on_chosen(&mut self, key: &Key, index: u64) {
         if let Some(doubt) = self.doubts.get_mut(key) {
-            doubt.found = index;
+            (doubt.found, doubt.failing_since) = (index, None);
         }
     }
 
@@ -126,6 +135,7 @@ impl Learning {
         let Some(key) = self.running.remove(&id) else { return };
         let doubt = self.doubts.get_mut(&key).expect("a key stays in doubt while it is read");
         doubt.reads_needed = doubt.reads_needed.saturating_sub(is_done.into());
+        doubt.failing_since = (!is_done).then(|| doubt.failing_since.unwrap_or(now));
         let is_outdated = doubt.has_new_hint || doubt.reads_needed > 0;
         if doubt.has_reached(doubt.hinted) || (is_done && doubt.settles && !is_outdated) {
             self.doubts.remove(&key);

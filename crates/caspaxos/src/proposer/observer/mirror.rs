@@ -123,7 +123,8 @@ impl Mirror {
         !self.is_empty() && !key.is_reserved() && self.scopes_of(key).next().is_some()
     }
 
-    fn scopes_of(&self, key: &Key) -> impl Iterator<Item = Scope> {
+    /// The mirrored scopes that include a key.
+    pub fn scopes_of(&self, key: &Key) -> impl Iterator<Item = Scope> {
         let names = parents(key).chain([key.as_str()]);
         let names = names.filter(|name| self.tree_lengths.contains_key(&name.len()));
         let scopes = names.map(|name| Scope::Tree(name.into())).chain([Scope::Key(key.clone())]);

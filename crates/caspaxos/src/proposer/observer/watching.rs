@@ -1,7 +1,7 @@
 //! Watchers. Each holds only a position and pulls its events from the mirror, so a slow one
 //! costs no memory.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use super::bookmarks::{Bookmark, Bookmarks};
@@ -26,7 +26,7 @@ pub enum Notice {
     Started(WatcherId, Box<Result<Indexed<()>, Failure>>),
     /// It may have events.
     Changed(WatcherId),
-    /// It fell too far behind, or its keys no longer fit in memory. It is gone.
+    /// It fell too far behind, or its keys cannot be read or no longer fit in memory. It is gone.
     Dropped(WatcherId),
 }
 
@@ -57,6 +57,8 @@ pub struct Watching {
     pub notices: Vec<Notice>,
     watchers: BTreeMap<WatcherId, Watcher>,
     barriers: BTreeMap<WatcherId, Barrier>,
+    /// The scopes in which the mirror is behind and cannot catch up.
+    stalled: BTreeSet<Scope>,
     should_check: bool,
     swept_at: Instant,
 }
@@ -71,6 +73,7 @@ impl Watching {
             notices: Vec::new(),
             watchers: BTreeMap::new(),
             barriers: BTreeMap::new(),
+            stalled: BTreeSet::new(),
             should_check: false,
             swept_at: Instant::ZERO,
         }
@@ -105,8 +108,9 @@ impl Watching {
         }
         let view = self.mirror.views.get_mut(&scope).expect("it is open");
         view.watchers.insert(id);
+        let is_usable = view.is_loaded && !self.stalled.contains(&scope);
         self.watchers.insert(id, Watcher { watch, scope, position: None });
-        if !(view.is_loaded && self.try_start(id, false, context)) {
+        if !(is_usable && self.try_start(id, false, context)) {
             let deadline = now + self.settings.timeout * 5;
             self.barriers.insert(id, Barrier { round, age: context.age, deadline, doubts: None });
             feeds.poll_soon(None);
@@ -212,6 +216,7 @@ impl Watching {
         if context.now >= self.swept_at + self.settings.timeout {
             self.sweep(feeds, context.now);
             self.report_uncertain(context.now);
+            self.drop_stalled(context.now);
         }
     }
 
@@ -247,6 +252,18 @@ impl Watching {
                 watcher.position = Some(Position::Key(None));
                 self.notices.push(Notice::Changed(*id));
             }
+        }
+    }
+
+    /// Ends the watchers of keys that cannot be read, so that they move to another proposer. This
+    /// happens even while other keys can be read: a changed key may need a write to a full disk.
+    fn drop_stalled(&mut self, now: Instant) {
+        let unreadable = self.learning.unreadable(now);
+        self.stalled = unreadable.flat_map(|key| self.mirror.scopes_of(key)).collect();
+        let watchers = self.stalled.iter().flat_map(|scope| &self.mirror.views[scope].watchers);
+        for id in Vec::from_iter(watchers.copied().filter(|id| !self.barriers.contains_key(id))) {
+            self.remove(id, now);
+            self.notices.push(Notice::Dropped(id));
         }
     }
 
@@ -309,5 +326,96 @@ fn move_bookmark(all: &mut Bookmarks, watch: &Watch, from: &Bookmark, to: &Bookm
     if to.index < from.index {
         // A client that keeps the highest index it has seen must advance too.
         all.claim(&watch.name, &Bookmark { index: from.index, state: to.state.clone() }, 0, now);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use super::super::Observer;
+    use super::*;
+    use crate::proposer::context::Report;
+    use crate::{Configuration, Epoch, Proposer, Settings};
+    use kv::Record;
+
+    struct Watched {
+        observer: Observer,
+        context: Context,
+    }
+
+    impl Watched {
+        /// Watcher 0 is established on `a`, and watcher 1 on `b`. Both keys have changed since.
+        fn new() -> Self {
+            let configuration = Configuration::uniform(Epoch::FOUNDING, &["a1".into()], 1, 1);
+            let proposer =
+                Proposer::new("p1".parse().unwrap(), None, configuration, Settings::default(), 1);
+            let observer = Observer::new(ObserverSettings::default());
+            let mut watched = Watched { observer, context: proposer.context };
+            watched.context.reports_all = true;
+            for (name, id) in [("a", 0), ("b", 1)] {
+                let (key, watching) =
+                    (Key::try_from(name).unwrap(), &mut watched.observer.watching);
+                watching.mirror.open(&Scope::Key(key.clone()), id, Instant::ZERO);
+                watching.on_chosen(key.clone(), version(1));
+                watching.mirror.views.values_mut().for_each(|view| view.is_loaded = true);
+                watching.learning.on_hint(key, 2, Instant::ZERO);
+                watched.watch(id, name);
+            }
+            assert_eq!(watched.run(0, &[]), ["0 started", "1 started"]);
+            watched
+        }
+
+        fn watch(&mut self, id: WatcherId, name: &str) {
+            let Observer { watching, following, .. } = &mut self.observer;
+            watching.add(
+                id,
+                Watch::new(name, false, Since::Index(1)),
+                following,
+                &mut self.context,
+            );
+        }
+
+        /// Lets time pass. Reads fail, except those of the `readable` keys.
+        fn run(&mut self, seconds: u64, readable: &[&str]) -> Vec<String> {
+            let Watched { observer, context } = self;
+            for _ in 0..seconds {
+                context.now += Duration::from_secs(1);
+                let mut commands = Vec::new();
+                observer.watching.learning.start_due(&mut commands, context);
+                let first_id = context.rounds + 1 - commands.len() as u64;
+                for ((key, _), id) in commands.into_iter().zip(first_id..) {
+                    let is_done = readable.contains(&key.as_str());
+                    if is_done {
+                        observer.on_report(Report::Chosen(key, version(2)), context);
+                    }
+                    observer.on_report(Report::Ended(id, is_done.then_some(false)), context);
+                }
+                observer.on_timer(context);
+            }
+            let describe = |notice| match notice {
+                Notice::Started(id, result) if result.is_ok() => format!("{id} started"),
+                Notice::Started(id, _) => format!("{id} rejected"),
+                Notice::Changed(id) => format!("{id} changed"),
+                Notice::Dropped(id) => format!("{id} dropped"),
+            };
+            observer.watching.notices.drain(..).map(describe).collect()
+        }
+    }
+
+    fn version(modified_index: u64) -> Version {
+        Version::new(Record { value: Some("v".into()), created_index: 1, modified_index }, None)
+    }
+
+    #[test]
+    fn a_watch_ends_if_its_changed_key_stays_unreadable() {
+        let mut watched = Watched::new();
+        assert!(watched.run(4, &[]).is_empty());
+        assert_eq!(watched.run(3, &["b"]), ["1 changed", "0 dropped"]);
+        watched.watch(2, "a");
+        assert_eq!(watched.run(6, &["b"]), ["2 rejected"]);
+        assert!(watched.run(1, &["a", "b"]).is_empty());
+        watched.watch(3, "a");
+        assert_eq!(watched.run(20, &["a", "b"]), ["3 started"]);
     }
 }
