@@ -26,7 +26,7 @@ impl Reader {
         let query = self.query();
         let (revision, leases) = (Meta::load(query.rows)?.revision, load_leases(query.rows)?);
         let live = move |versions: &[Version]| live_before(versions, Position::after(revision));
-        let live = Box::new(query.index.scan(Span::ALL).select(live));
+        let live = Box::new(query.index.scan(Span::ALL, Position::after(revision)).select(live));
         Ok(Export { revision, leases, reader: self, live })
     }
 }

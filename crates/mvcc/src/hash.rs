@@ -36,7 +36,8 @@ impl Reader {
             let newer = versions.iter().filter(|it| (from..=to).contains(&it.position.revision));
             Vec::from_iter(older.into_iter().chain(newer.copied()))
         };
-        for (key, version) in query.index.scan(Span::ALL).select(readable) {
+        for (key, version) in query.index.scan(Span::ALL, Position::start_of(from)).select(readable)
+        {
             let (row, value) = version.write(&key, version.value(&key, query.rows)?);
             update(&row);
             update(&value.unwrap_or_default());

@@ -1,12 +1,26 @@
 //! Past events, for watchers that lag.
+//!
+//! There are two ways to find the changes of a range. The rows are in order, but include all other
+//! keys. The index has only the range, but every key in it must be visited for each page. Both
+//! searches advance in turn and the first to finish wins, so a page costs about as much as the
+//! cheaper one.
+
+use std::cmp::Reverse;
+use std::collections::BinaryHeap;
+use std::ops::Range;
 
 use etcd_proto::{Error, Event};
 
+use crate::index::{CHUNK_KEYS, Key, SharedIndex};
 use crate::key_range::{KeyRange, Span};
-use crate::query::{Query, SCAN_BYTES};
+use crate::query::{ITEM_BYTES, over_budget};
 use crate::reader::Reader;
 use crate::rows::{Change, HistoryRow, Position, Version, history};
 use crate::validation::require;
+use crate::work;
+
+/// Passing over this many bytes of rows takes about as long as visiting a chunk of the index.
+const TURN_BYTES: usize = 8 * CHUNK_KEYS;
 
 /// A page of events.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -18,9 +32,29 @@ pub struct History {
     pub next_revision: i64,
 }
 
+/// The changes of one page, without their values.
+#[derive(Debug)]
+pub struct Found {
+    /// In the order of their events.
+    changes: Vec<(Key, Version)>,
+    /// The revisions for which `changes` is complete.
+    pub revisions: Range<i64>,
+    /// What the events cost, without their previous versions.
+    bytes: usize,
+    /// Whether the search took more than one turn, so that its result is worth sharing.
+    pub was_costly: bool,
+}
+
+impl Found {
+    /// The memory that it takes.
+    pub fn size_bytes(&self) -> usize {
+        self.changes.iter().map(|change| size_of_val(change) + change.0.len()).sum()
+    }
+}
+
 impl Reader {
     /// The events of a range from a revision on. The page ends with the revision in which its
-    /// events and the changes that it passed over exceed `max_bytes`.
+    /// events exceed `max_bytes`.
     ///
     /// Events at the compacted revision are included, but have no `prev_kv`.
     pub fn history(
@@ -30,51 +64,180 @@ impl Reader {
         with_previous: bool,
         max_bytes: usize,
     ) -> Result<History, Error> {
+        self.events(&self.find(range, from, max_bytes)?, from, with_previous, max_bytes)
+    }
+
+    /// Finds the changes of a page.
+    pub(crate) fn find(
+        &self,
+        range: &KeyRange,
+        from: i64,
+        max_bytes: usize,
+    ) -> Result<Found, Error> {
         require(from >= self.compacted(), Error::Compacted)?;
-        let (mut query, mut events) = (self.query(), Vec::new());
-        let full_below = query.budget_bytes.saturating_sub(max_bytes);
-        let (mut previous, end) = (from, Position::after(self.revision()));
-        for stored in history(query.rows, Position::start_of(from).min(end)..end) {
-            let stored = stored?;
-            let revision = stored.position.revision;
-            if revision > previous && query.budget_bytes < full_below {
-                return Ok(History { events, next_revision: revision });
+        let (query, span) = (self.query(), range.span());
+        let (start, end) = (Position::start_of(from), Position::after(self.revision()));
+        let new_page = || Collector {
+            found: Found {
+                changes: Vec::new(),
+                revisions: from..from.max(end.revision),
+                bytes: 0,
+                was_costly: false,
+            },
+            max_bytes,
+            budget_bytes: query.budget_bytes,
+        };
+        let (mut scan, mut heads) = (query.index.scan(span, start), Heads::new(end, max_bytes));
+        let (mut rows, mut page) = (history(query.rows, start.min(end)..end), new_page());
+        loop {
+            scan.visit_chunk(|key, versions| heads.add(key, versions, start));
+            require(heads.bytes <= query.budget_bytes, over_budget())?;
+            if scan.is_done() {
+                let found = heads.merge(query.index, new_page())?;
+                return Ok(Found { was_costly: page.found.was_costly, ..found });
             }
-            previous = revision;
-            let with_previous = with_previous && revision > self.compacted();
-            add_events(&mut query, &stored, range.span(), with_previous, &mut events)?;
+            if page.add_rows(&mut rows, query.index, span)? {
+                return Ok(page.found);
+            }
+            page.found.was_costly = true;
         }
-        Ok(History { events, next_revision: from.max(end.revision) })
+    }
+
+    /// Reads a page from `found`, which must cover `from`. Another reader may have found it.
+    pub(crate) fn events(
+        &self,
+        found: &Found,
+        from: i64,
+        with_previous: bool,
+        max_bytes: usize,
+    ) -> Result<History, Error> {
+        require(from >= self.compacted(), Error::Compacted)?;
+        let (mut query, mut events, mut last) = (self.query(), Vec::new(), from);
+        let full_below = query.budget_bytes.saturating_sub(max_bytes);
+        let end = found.revisions.end.min(self.revision() + 1).max(from);
+        let first = found.changes.partition_point(|(_, it)| it.position.revision < from);
+        for (key, version) in &found.changes[first..] {
+            let revision = version.position.revision;
+            if revision >= end || (revision > last && query.budget_bytes < full_below) {
+                return Ok(History { events, next_revision: revision.min(end) });
+            }
+            last = revision;
+            let with_previous = with_previous && revision > self.compacted();
+            events.push(if version.is_live() {
+                let kv = query.read(key, *version)?;
+                query.put_event(kv, with_previous)?
+            } else {
+                query.delete_event(key, revision, with_previous)?
+            });
+        }
+        Ok(History { events, next_revision: end })
     }
 }
 
-fn add_events(
-    query: &mut Query,
-    stored: &HistoryRow,
-    watched: Span,
-    with_previous: bool,
-    events: &mut Vec<Event>,
-) -> Result<(), Error> {
-    let position = stored.position;
-    query.charge(stored.size_bytes())?;
-    match stored.change()? {
-        Change::Put { key, attributes } if watched.contains(key) => {
-            let kv = query.read(key, Version { position, attributes })?;
-            events.push(query.put_event(kv, with_previous)?);
+/// Fills a page with changes that arrive in order.
+struct Collector {
+    found: Found,
+    max_bytes: usize,
+    budget_bytes: usize,
+}
+
+impl Collector {
+    fn takes(&self, position: Position) -> bool {
+        position.revision < self.found.revisions.end
+    }
+
+    fn add(&mut self, key: Key, version: Version) -> Result<(), Error> {
+        let found = &mut self.found;
+        found.bytes += ITEM_BYTES + key.len() + version.attributes.value_bytes;
+        if found.bytes > self.max_bytes {
+            found.revisions.end = version.position.revision + 1;
         }
-        Change::Put { .. } => {}
-        Change::Delete { key, end, .. } => {
-            let Some(span) = watched.intersection(Span::new(key, end)) else { return Ok(()) };
-            let mut scanned = 0;
-            let tombstone = |versions: &[Version]| {
-                scanned += 1;
-                Some(versions[versions.binary_search_by_key(&position, |it| it.position).ok()?])
+        found.changes.push((key, version));
+        require(found.bytes <= self.budget_bytes, over_budget())
+    }
+
+    /// Takes one turn at searching the rows. Returns whether the page is complete.
+    fn add_rows(
+        &mut self,
+        rows: &mut impl Iterator<Item = Result<HistoryRow, Error>>,
+        index: &SharedIndex,
+        watched: Span,
+    ) -> Result<bool, Error> {
+        let mut passed_bytes = 0;
+        while passed_bytes < TURN_BYTES {
+            let Some(stored) = rows.next().transpose()?.filter(|it| self.takes(it.position)) else {
+                return Ok(true);
             };
-            for (key, _) in query.index.scan(span).select(tombstone) {
-                events.push(query.delete_event(&key, position.revision, with_previous)?);
+            work::count(1);
+            let (position, count) = (stored.position, self.found.changes.len());
+            match stored.change()? {
+                Change::Put { key, attributes } if watched.contains(key) => {
+                    self.add(Key::from_slice(key), Version { position, attributes })?;
+                }
+                Change::Put { .. } => {}
+                Change::Delete { key, end, .. } => {
+                    for key in index.deleted_at(Span::new(key, end), position, watched) {
+                        self.add(key, Version { position, ..Version::default() })?;
+                    }
+                }
             }
-            query.charge(scanned * SCAN_BYTES)?;
+            // A match is not wasted work.
+            if self.found.changes.len() == count {
+                passed_bytes += stored.size_bytes();
+            }
+        }
+        Ok(false)
+    }
+}
+
+/// The next change of each key, as far as it may belong to the page.
+struct Heads {
+    changes: Vec<(Position, Key)>,
+    /// Changes from here on do not belong to it.
+    end: Position,
+    /// A page is full with this many changes.
+    page_count: usize,
+    /// The number of changes at which those beyond the page are dropped.
+    trim_count: usize,
+    bytes: usize,
+}
+
+impl Heads {
+    fn new(end: Position, max_bytes: usize) -> Self {
+        let page_count = max_bytes / ITEM_BYTES + 1;
+        Heads { changes: Vec::new(), end, page_count, trim_count: 2 * page_count, bytes: 0 }
+    }
+
+    fn add(&mut self, key: &Key, versions: &[Version], start: Position) {
+        let next = versions.get(versions.partition_point(|version| version.position < start));
+        let Some(next) = next.filter(|version| version.position < self.end) else { return };
+        self.changes.push((next.position, key.clone()));
+        self.bytes += size_of::<(Position, Key)>() + key.len();
+        if self.changes.len() >= self.trim_count {
+            let (_, (last, _), _) =
+                self.changes.select_nth_unstable_by_key(self.page_count - 1, |(at, _)| *at);
+            self.end = Position::after(last.revision);
+            for (_, key) in self.changes.extract_if(.., |(position, _)| *position >= self.end) {
+                self.bytes -= size_of::<(Position, Key)>() + key.len();
+            }
+            self.trim_count = 2 * self.changes.len();
         }
     }
-    Ok(())
+
+    /// Follows the keys through their versions, in the order of the changes.
+    fn merge(self, index: &SharedIndex, mut page: Collector) -> Result<Found, Error> {
+        let revisions = &mut page.found.revisions;
+        revisions.end = self.end.revision.max(revisions.start);
+        let mut heads = BinaryHeap::from_iter(self.changes.into_iter().map(Reverse));
+        while let Some(Reverse((position, key))) = heads.pop().filter(|it| page.takes(it.0.0)) {
+            work::count(1);
+            let index = index.read();
+            let versions = index.versions(&key);
+            let mut rest = versions[versions.partition_point(|it| it.position < position)..].iter();
+            let version = rest.next().ok_or(Error::Compacted)?;
+            heads.extend(rest.next().map(|next| Reverse((next.position, key.clone()))));
+            page.add(key, *version)?;
+        }
+        Ok(page.found)
+    }
 }

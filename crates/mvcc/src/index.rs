@@ -1,5 +1,8 @@
 //! The versions of all keys and the leases, in memory. One writer and many readers share them;
 //! none holds the lock for more than a chunk of keys, or while it reads a row.
+//!
+//! Deleted keys stay until compaction, but apart from the live ones. So a deletion, or a read of
+//! the current revision, does not pay for the keys that were deleted before it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound::{Included, Unbounded};
@@ -10,6 +13,7 @@ use smallvec::SmallVec;
 use crate::command::Lease;
 use crate::key_range::Span;
 use crate::rows::{Attributes, Position, Version};
+use crate::work;
 
 /// How many keys are handled under one lock. Unit tests cross chunk boundaries with few keys.
 pub const CHUNK_KEYS: usize = if cfg!(test) { 3 } else { 512 };
@@ -21,11 +25,17 @@ pub type Versions = SmallVec<[Version; 1]>;
 
 #[derive(Default)]
 pub struct Index {
-    pub keys: BTreeMap<Key, Versions>,
+    /// The keys whose latest version is live.
+    pub live: BTreeMap<Key, Versions>,
+    /// The keys whose latest version is a tombstone.
+    pub deleted: BTreeMap<Key, Versions>,
+    /// The position of the latest tombstone.
+    last_deletion: Position,
+    /// The keys that each deletion of a range removed, in order. Its row does not list them.
+    pub range_deletions: BTreeMap<Position, Arc<[Key]>>,
     pub leases: BTreeMap<i64, Lease>,
     /// The live keys that have a lease, by lease.
     attached: BTreeSet<(i64, Key)>,
-    pub live_count: u64,
     pub version_count: u64,
     /// Reads before this revision may miss versions.
     pub floor: i64,
@@ -39,12 +49,16 @@ impl Index {
         position: Position,
         next: impl FnOnce(Attributes) -> Attributes,
     ) -> Version {
-        let versions = self.keys.entry(Key::from_slice(key)).or_default();
+        let revived = |key: &Key| self.deleted.remove(key).unwrap_or_default();
+        let versions = self.live.entry(Key::from_slice(key)).or_insert_with_key(revived);
         let old = versions.last().copied().unwrap_or_default();
         let new = Version { position, attributes: next(old.attributes) };
         versions.push(new);
         self.version_count += 1;
-        self.live_count = self.live_count + u64::from(new.is_live()) - u64::from(old.is_live());
+        if !new.is_live() {
+            self.deleted.extend(self.live.remove_entry(key));
+            self.last_deletion = position;
+        }
         if old.attributes.lease != new.attributes.lease {
             self.attached.remove(&(old.attributes.lease, Key::from_slice(key)));
             if new.attributes.lease != 0 {
@@ -53,6 +67,23 @@ impl Index {
         }
         new
     }
+
+    /// The versions of a key; none if it is unknown.
+    pub fn versions(&self, key: &[u8]) -> &[Version] {
+        self.live.get(key).or_else(|| self.deleted.get(key)).map_or(&[], Versions::as_slice)
+    }
+}
+
+/// The entries of two ranges that have no key in common, in key order.
+pub fn merge<'a, Value>(
+    one: impl Iterator<Item = (&'a Key, Value)>,
+    other: impl Iterator<Item = (&'a Key, Value)>,
+) -> impl Iterator<Item = (&'a Key, Value)> {
+    let (mut one, mut other) = (one.peekable(), other.peekable());
+    std::iter::from_fn(move || match other.peek() {
+        None => one.next(),
+        Some((bound, _)) => one.next_if(|(key, _)| key < bound).or_else(|| other.next()),
+    })
 }
 
 /// The version that is live just before a position.
@@ -74,7 +105,7 @@ impl SharedIndex {
     }
 
     pub fn get(&self, key: &[u8], before: Position) -> Option<Version> {
-        live_before(self.read().keys.get(key)?, before)
+        live_before(self.read().versions(key), before)
     }
 
     pub fn lease(&self, id: i64) -> Option<Lease> {
@@ -90,37 +121,53 @@ impl SharedIndex {
             keys.extend(rest.by_ref().take(CHUNK_KEYS).map(|(_, key)| key.clone()));
             from = rest.next().cloned();
         }
+        work::count(keys.len());
         keys
     }
 
-    pub fn scan<'a>(&'a self, span: Span<'a>) -> Scan<'a> {
-        Scan { index: self, span, next: Some(Key::from_slice(span.key)) }
+    /// A pass over the keys of a span. It may omit keys that were deleted before `since`.
+    pub fn scan<'a>(&'a self, span: Span<'a>, since: Position) -> Scan<'a> {
+        Scan { index: self, span, since, next: Some(Key::from_slice(span.key)) }
     }
 
     /// Adds a tombstone to each live key of a span; with a lease, only to the keys attached to
-    /// it. The iterator does the work, and yields the keys.
-    pub fn delete<'a>(
-        &'a self,
-        span: Span<'a>,
-        lease: Option<i64>,
-        position: Position,
-    ) -> impl Iterator<Item = Key> {
-        let mut scan = self.scan(span);
-        let next_chunk = move || {
-            let mut keys = Vec::new();
-            scan.visit_chunk(|key, versions| {
-                let live = live_before(versions, position);
-                if live.is_some_and(|it| lease.is_none_or(|lease| it.attributes.lease == lease)) {
-                    keys.push(key.clone());
-                }
-            })?;
+    /// it. Returns those keys in order. `position` must be later than all versions.
+    pub fn delete(&self, span: Span, lease: Option<i64>, position: Position) -> Arc<[Key]> {
+        let mut keys = Vec::new();
+        if let Some(lease) = lease {
+            keys = self.attached(lease);
+            keys.retain(|key| span.contains(key) && self.get(key, position).is_some());
+        } else {
+            let mut scan = self.scan(span, Position::LAST);
+            while scan.visit_chunk(|key, _| keys.push(key.clone())).is_some() {}
+        }
+        for chunk in keys.chunks(CHUNK_KEYS) {
             let mut index = self.write();
-            for key in &keys {
+            for key in chunk {
                 index.push(key, position, |_| Attributes::default());
             }
-            Some(keys)
+        }
+        let keys = Arc::<[Key]>::from(keys);
+        if !span.end.is_empty() && !keys.is_empty() {
+            self.write().range_deletions.insert(position, keys.clone());
+        }
+        keys
+    }
+
+    /// The keys in `within` that the stored deletion of `span` at a position removed, in order.
+    pub fn deleted_at(
+        &self,
+        span: Span,
+        position: Position,
+        within: Span,
+    ) -> impl Iterator<Item = Key> {
+        let keys = match span.end {
+            [] => Arc::from([Key::from_slice(span.key)]),
+            _ => self.read().range_deletions.get(&position).cloned().unwrap_or_default(),
         };
-        std::iter::from_fn(next_chunk).flatten()
+        let first = keys.partition_point(|key| &key[..] < within.key);
+        let count = keys[first..].partition_point(|key| within.contains(key));
+        (first..first + count).map(move |at| keys[at].clone())
     }
 }
 
@@ -128,6 +175,7 @@ impl SharedIndex {
 pub struct Scan<'a> {
     index: &'a SharedIndex,
     span: Span<'a>,
+    since: Position,
     next: Option<Key>,
 }
 
@@ -135,7 +183,12 @@ impl Scan<'_> {
     /// Visits the next keys under the lock. Returns their number, or `None` after the last chunk.
     pub fn visit_chunk(&mut self, mut visit: impl FnMut(&Key, &[Version])) -> Option<usize> {
         let (from, index) = (self.next.take()?, self.index.read());
-        let rest = index.keys.range::<[u8], _>((Included(&from[..]), Unbounded));
+        let bounds = (Included(&from[..]), Unbounded);
+        let deleted = match index.last_deletion >= self.since {
+            true => index.deleted.range::<[u8], _>(bounds),
+            false => Default::default(),
+        };
+        let rest = merge(index.live.range::<[u8], _>(bounds), deleted);
         let mut rest = rest.take_while(|(key, _)| self.span.contains(key)).fuse();
         let mut count = 0;
         for (key, versions) in rest.by_ref().take(CHUNK_KEYS) {
@@ -143,7 +196,13 @@ impl Scan<'_> {
             count += 1;
         }
         self.next = rest.next().map(|(key, _)| key.clone());
+        work::count(count);
         Some(count)
+    }
+
+    /// Whether the last chunk has been visited.
+    pub fn is_done(&self) -> bool {
+        self.next.is_none()
     }
 
     /// The versions that `pick` selects, with their keys.

@@ -60,14 +60,4 @@ impl<'a> Span<'a> {
             end => self.key <= key && (end == OPEN || key < end),
         }
     }
-
-    /// The keys that are in both.
-    pub fn intersection(self, other: Self) -> Option<Self> {
-        let key = self.key.max(other.key);
-        let end = match (self.end, other.end) {
-            (OPEN, end) | (end, OPEN) => end,
-            (one, other) => one.min(other),
-        };
-        (self.contains(key) && other.contains(key)).then_some(Span { key, end })
-    }
 }

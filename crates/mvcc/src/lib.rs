@@ -36,6 +36,7 @@ mod tests;
 mod txn;
 mod validation;
 pub mod watch;
+mod work;
 
 pub use batch::Batch;
 pub use changes::{Changes, Observer};

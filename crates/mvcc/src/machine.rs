@@ -117,14 +117,14 @@ impl Machine {
                     index.write().push(key, stored.position, |_| attributes);
                 }
                 Change::Delete { key, end, lease } => {
-                    index.delete(Span::new(key, end), lease, stored.position).for_each(drop);
+                    index.delete(Span::new(key, end), lease, stored.position);
                 }
             }
         }
         *self = Machine { index, meta, counters: self.counters, ..Machine::with_bug(self.bug) };
         if is_planted(self.bug, Bug::RestartLowersRevision) && meta.revision == meta.compacted {
             let index = self.index.read();
-            let live = index.keys.values().filter_map(|it| it.last().filter(|it| it.is_live()));
+            let live = index.live.values().filter_map(|versions| versions.last());
             self.meta.revision = live.map(|it| it.position.revision).max().unwrap_or(1);
         }
         Ok(())
@@ -141,7 +141,7 @@ impl Machine {
             revision,
             compacted,
             reclaimed: self.reclaimed,
-            keys: index.live_count,
+            keys: index.live.len() as u64,
             versions: index.version_count,
             leases: index.leases.len() as u64,
             ..self.counters

@@ -17,6 +17,8 @@ pub enum Bug {
     EarlyProgress,
     /// A renewal is acknowledged, but the previous countdown continues.
     RenewalKeepsDeadline,
+    /// A page of a backlog has the newest revision in its header, as in etcd.
+    HeaderOvertakesBacklog,
 }
 
 pub(crate) fn is_planted(planted: Option<Bug>, bug: Bug) -> bool {

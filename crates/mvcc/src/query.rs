@@ -105,11 +105,25 @@ impl Query<'_> {
         if range.keys_only {
             found.iter_mut().for_each(|(_, version)| version.attributes.value_bytes = 0);
         }
+        Ok(RangeResponse { header: None, kvs: self.key_values(found)?, more, count })
+    }
+
+    /// What the stored deletion of a span at a position removed.
+    pub fn deleted(&mut self, span: Span, position: Position) -> Result<Vec<KeyValue>, Error> {
+        let (index, mut found) = (self.index, Vec::new());
+        for key in index.deleted_at(span, position, span) {
+            self.charge(ITEM_BYTES + key.len())?;
+            found.extend(index.get(&key, position).map(|version| (key, version)));
+        }
+        self.key_values(found)
+    }
+
+    fn key_values(&mut self, found: Vec<(Key, Version)>) -> Result<Vec<KeyValue>, Error> {
         let values = self.values(&found)?;
         let kvs = found.into_iter().zip(values).map(|((key, version), value)| {
             key_value(key.into_boxed_slice().into(), version.attributes, value)
         });
-        Ok(RangeResponse { header: None, kvs: kvs.collect(), more, count })
+        Ok(kvs.collect())
     }
 
     /// The first `wanted` keys that pass the filters, and the number of all keys in the range.
@@ -120,7 +134,7 @@ impl Query<'_> {
         wanted: usize,
     ) -> Result<(Vec<(Key, Version)>, i64), Error> {
         let (mut found, mut count, mut bytes) = (Vec::new(), 0, 0);
-        let mut scan = self.index.scan(Span::new(&range.key, &range.range_end));
+        let mut scan = self.index.scan(Span::new(&range.key, &range.range_end), before);
         while let Some(scanned) = scan.visit_chunk(|key, versions| {
             let Some(version) = live_before(versions, before) else { return };
             count += 1;

@@ -7,9 +7,10 @@
 use bytes::Bytes;
 use etcd_proto::Error;
 
-use crate::index::{CHUNK_KEYS, Key, SharedIndex, Versions};
+use crate::index::{CHUNK_KEYS, Key, SharedIndex, Versions, merge};
 use crate::planted::{Bug, is_planted};
 use crate::rows::{Change, Position, RowWrite, Rows, history};
+use crate::work;
 
 /// The most rows that one step writes, roughly.
 const STEP_ROWS: usize = 2 * CHUNK_KEYS;
@@ -21,8 +22,8 @@ const STEP_BYTES: usize = 256 << 10;
 /// The removal of what precedes one revision.
 pub struct Pass {
     pub revision: i64,
-    /// Where the search for puts continues.
-    next_key: Option<Key>,
+    /// Where the search for puts continues: a key, and how many of its versions are done.
+    next_key: Option<(Key, usize)>,
     /// Where the search for deletions continues.
     next_position: Option<Position>,
     bug: Option<Bug>,
@@ -40,7 +41,7 @@ impl Pass {
     /// A pass that follows a complete one up to `reclaimed`.
     pub fn new(reclaimed: i64, revision: i64, bug: Option<Bug>) -> Self {
         let next_position = Some(Position::start_of(reclaimed));
-        Pass { revision, next_key: Some(Key::new()), next_position, bug }
+        Pass { revision, next_key: Some((Key::new(), 0)), next_position, bug }
     }
 
     pub fn is_done(&self) -> bool {
@@ -53,7 +54,7 @@ impl Pass {
             self.next_key = step.remove_puts(index, from, self.revision);
         } else if let Some(from) = self.next_position {
             let end = self.revision + i64::from(is_planted(self.bug, Bug::CompactionDropsDeletes));
-            self.next_position = step.remove_deletions(rows, from, end)?;
+            self.next_position = step.remove_deletions(index, rows, from, end)?;
         }
         Ok(step.writes)
     }
@@ -64,31 +65,41 @@ impl Step {
         self.writes.len() >= STEP_ROWS || self.examined >= STEP_KEYS || self.bytes >= STEP_BYTES
     }
 
-    /// Returns the key at which to continue.
-    fn remove_puts(&mut self, index: &SharedIndex, from: Key, revision: i64) -> Option<Key> {
+    /// Returns where to continue.
+    fn remove_puts(
+        &mut self,
+        index: &SharedIndex,
+        (from, mut done): (Key, usize),
+        revision: i64,
+    ) -> Option<(Key, usize)> {
         let index = &mut *index.write();
         index.floor = index.floor.max(revision);
         let (mut emptied, mut next) = (Vec::new(), None);
-        for (key, versions) in index.keys.range_mut(from..) {
-            index.version_count -= self.prune(key, versions, revision) as u64;
-            emptied.extend(versions.is_empty().then(|| key.clone()));
-            self.examined += 1;
+        let keys = merge(index.live.range_mut(from.clone()..), index.deleted.range_mut(from..));
+        for (key, versions) in keys {
+            let count = self.prune(key, versions, std::mem::take(&mut done), revision);
             if self.is_full() {
-                next = Some(key.clone());
+                // Dropping versions moves all later ones, so it waits until the key is done.
+                next = Some((key.clone(), count));
                 break;
             }
+            index.version_count -= count as u64;
+            drop_oldest(versions, count);
+            emptied.extend(versions.is_empty().then(|| key.clone()));
+            self.examined += 1;
         }
         for key in emptied {
-            index.keys.remove(&key);
+            index.deleted.remove(&key);
         }
         next
     }
 
-    /// Removes obsolete versions of a key until the step is full, and returns their number.
-    fn prune(&mut self, key: &[u8], versions: &mut Versions, revision: i64) -> usize {
-        let mut count = 0;
+    /// Removes the rows of a key's obsolete versions until the step is full. Takes and returns the
+    /// number of versions that are done.
+    fn prune(&mut self, key: &[u8], versions: &mut Versions, done: usize, revision: i64) -> usize {
+        let (mut count, drops_deletes) = (done, is_planted(self.bug, Bug::CompactionDropsDeletes));
         while let [version, later @ ..] = &mut versions[count..]
-            && version.position.revision < revision
+            && version.position.revision < revision + i64::from(drops_deletes && !version.is_live())
             && !self.is_full()
         {
             if version.is_live() {
@@ -98,7 +109,7 @@ impl Step {
                 // its keys, so their last puts remain, without values.
                 let keeps_key = !successor.is_live()
                     && successor.position.revision == revision
-                    && !is_planted(self.bug, Bug::CompactionDropsDeletes);
+                    && !drops_deletes;
                 if keeps_key && version.attributes.value_bytes == 0 {
                     break;
                 }
@@ -112,16 +123,13 @@ impl Step {
             }
             count += 1;
         }
-        versions.drain(..count);
-        if versions.len() <= versions.capacity() / 2 {
-            versions.shrink_to_fit();
-        }
         count
     }
 
     /// Returns the position at which to continue.
     fn remove_deletions(
         &mut self,
+        index: &SharedIndex,
         rows: &dyn Rows,
         from: Position,
         revision: i64,
@@ -135,8 +143,21 @@ impl Step {
             self.bytes += stored.size_bytes();
             if matches!(stored.change()?, Change::Delete { .. }) {
                 self.writes.push((stored.row, None));
+                // Freed outside the lock.
+                let keys = index.write().range_deletions.remove(&stored.position);
+                self.examined += keys.map_or(0, |keys| keys.len());
             }
         }
         Ok(None)
+    }
+}
+
+fn drop_oldest(versions: &mut Versions, count: usize) {
+    if count > 0 {
+        work::count(versions.len());
+        versions.drain(..count);
+    }
+    if versions.len() <= versions.capacity() / 2 {
+        versions.shrink_to_fit();
     }
 }

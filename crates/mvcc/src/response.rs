@@ -2,15 +2,15 @@
 
 use std::slice::Iter;
 
-use bytes::Bytes;
 use etcd_proto::request_op::Request;
 use etcd_proto::response_op::Response;
 use etcd_proto::{
-    Code, DeleteRangeRequest, DeleteRangeResponse, Error, KeyValue, PutRequest, PutResponse,
-    RangeRequest, RangeResponse, ResponseHeader, ResponseOp, TxnRequest, TxnResponse,
+    Code, DeleteRangeRequest, DeleteRangeResponse, Error, PutRequest, PutResponse, RangeRequest,
+    RangeResponse, ResponseHeader, ResponseOp, TxnRequest, TxnResponse,
 };
 
 use crate::command::Output;
+use crate::key_range::Span;
 use crate::query::{Query, check_revision};
 use crate::reader::Reader;
 use crate::rows::Position;
@@ -117,36 +117,43 @@ impl Replay<'_> {
     }
 
     fn range(&mut self, range: &RangeRequest) -> Result<RangeResponse, Error> {
+        let before = if range.revision > 0 { Position::after(range.revision) } else { self.next };
+        let response = self.read(before, |query| query.range(range, before))?;
+        Ok(RangeResponse { header: self.header(), ..response })
+    }
+
+    /// Runs a read of the state just before a position, if this replica has that state.
+    fn read<T>(
+        &mut self,
+        before: Position,
+        read: impl FnOnce(&mut Query) -> Result<T, Error>,
+    ) -> Result<T, Error> {
         if !self.is_applied {
             return Err(Error::new(Code::Unavailable, "this member has fallen behind"));
         }
-        let before = if range.revision > 0 { Position::after(range.revision) } else { self.next };
-        let response = self.query.range(range, before);
+        let result = read(&mut self.query);
         // Checked afterwards, because the floor may rise during the read.
         if before.revision <= self.query.index.read().floor {
             return Err(Error::Compacted);
         }
-        Ok(RangeResponse { header: self.header(), ..response? })
+        result
     }
 
     fn put(&mut self, put: &PutRequest) -> Result<PutResponse, Error> {
-        let prev_kv = if put.prev_kv { self.kvs(&put.key, &Bytes::new())?.pop() } else { None };
+        let range = || RangeRequest { key: put.key.clone(), ..RangeRequest::default() };
+        let prev_kv = if put.prev_kv { self.range(&range())?.kvs.pop() } else { None };
         self.next.sub += 1;
         Ok(PutResponse { header: self.header(), prev_kv })
     }
 
     fn delete(&mut self, delete: &DeleteRangeRequest) -> Result<DeleteRangeResponse, Error> {
         let deleted = self.deleted.next().copied().unwrap_or(0);
+        let (span, position) = (Span::new(&delete.key, &delete.range_end), self.next);
         let prev_kvs = match delete.prev_kv && deleted > 0 {
-            true => self.kvs(&delete.key, &delete.range_end)?,
+            true => self.read(position, |query| query.deleted(span, position))?,
             false => Vec::new(),
         };
         self.next.sub += u32::from(deleted > 0);
         Ok(DeleteRangeResponse { header: self.header(), deleted, prev_kvs })
-    }
-
-    fn kvs(&mut self, key: &Bytes, end: &Bytes) -> Result<Vec<KeyValue>, Error> {
-        let range = RangeRequest { key: key.clone(), range_end: end.clone(), ..Default::default() };
-        Ok(self.range(&range)?.kvs)
     }
 }

@@ -104,6 +104,9 @@ pub struct Position {
 }
 
 impl Position {
+    /// Later than every change.
+    pub const LAST: Position = Position { revision: i64::MAX, sub: u32::MAX };
+
     /// The first position of a revision.
     pub fn start_of(revision: i64) -> Self {
         Position { revision: revision.max(0), sub: 0 }

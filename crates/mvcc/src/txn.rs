@@ -57,7 +57,7 @@ impl<'a> Plan<'a> {
         query: &mut Query,
         before: Position,
     ) -> Result<bool, Error> {
-        let mut scan = query.index.scan(Span::new(&compare.key, &compare.range_end));
+        let mut scan = query.index.scan(Span::new(&compare.key, &compare.range_end), before);
         let (mut chunk, mut is_empty) = (Vec::new(), true);
         while let Some(scanned) = scan.visit_chunk(|key, versions| {
             chunk.extend(live_before(versions, before).map(|version| (key.clone(), version)));

@@ -215,6 +215,11 @@ fn finds_v3_progress_that_overtakes_events() {
 }
 
 #[test]
+fn finds_v3_headers_that_overtake_a_backlog() {
+    is_found(Bug::V3(mvcc::Bug::HeaderOvertakesBacklog), &["header overtook"]);
+}
+
+#[test]
 fn finds_v3_renewals_that_keep_the_deadline() {
     is_found(Bug::V3(mvcc::Bug::RenewalKeepsDeadline), &["expired early"]);
 }

@@ -77,15 +77,15 @@ impl<R: Rows> Batch<'_, R> {
 
     /// Deletes keys with one row, and returns their number.
     pub(super) fn delete(&mut self, span: Span, lease: Option<i64>) -> Result<i64, Error> {
-        let (index, at, mut count) = (self.machine.index.clone(), self.next, 0);
-        for key in index.delete(span, lease, at) {
-            count += 1;
-            self.emit(|query, with_previous| query.delete_event(&key, at.revision, with_previous))?;
+        let at = self.next;
+        let keys = self.machine.index.delete(span, lease, at);
+        for key in keys.iter() {
+            self.emit(|query, with_previous| query.delete_event(key, at.revision, with_previous))?;
         }
-        if count > 0 {
+        if !keys.is_empty() {
             let Span { key, end } = span;
             self.append(Change::Delete { key, end, lease }.write(at, Bytes::new()));
         }
-        Ok(count)
+        Ok(keys.len() as i64)
     }
 }

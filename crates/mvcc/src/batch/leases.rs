@@ -11,7 +11,7 @@ use crate::validation::require;
 /// Shorter TTLs are raised to this, as by etcd with its default election timeout.
 const MIN_TTL_SECONDS: i64 = 2;
 /// Up to this size, a revocation has a row per key. Beyond it, one row spans all of its keys,
-/// which bounds the commit but costs a scan of that span.
+/// which bounds the commit.
 const MAX_LISTED_BYTES: usize = if cfg!(test) { 80 } else { 32 << 10 };
 /// The longest bound of such a span.
 const MAX_BOUND_BYTES: usize = 400;

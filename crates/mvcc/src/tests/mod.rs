@@ -1,6 +1,7 @@
 //! A machine on an in-memory map, and builders of requests.
 
 mod cases;
+mod costs;
 mod model;
 mod random;
 mod watches;

@@ -173,7 +173,8 @@ fn check_history(model: &Model, reader: &Reader, range: &KeyRange) {
     let (mut events, mut from) = (Vec::new(), model.compacted);
     assert_eq!(reader.history(range, from - 1, true, 0), Err(Error::Compacted));
     while from <= reader.revision() {
-        let page = reader.history(range, from, true, 1000).unwrap();
+        let page =
+            reader.history(range, from, true, 500 * (from.unsigned_abs() as usize % 4)).unwrap();
         events.extend(page.events);
         from = page.next_revision;
     }

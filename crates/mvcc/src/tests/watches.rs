@@ -10,16 +10,16 @@ use super::Store;
 use crate::watch::{Hub, Limits, Response, StreamId};
 use crate::{Command, KeyRange};
 
-const STREAM: StreamId = 0;
+pub const STREAM: StreamId = 0;
 const NOTHING: [&str; 0] = [];
 
-struct Member {
-    store: Store,
-    hub: Hub,
+pub struct Member {
+    pub store: Store,
+    pub hub: Hub,
 }
 
 impl Member {
-    fn new(limits: Limits) -> Self {
+    pub fn new(limits: Limits) -> Self {
         let mut hub = Hub::new(limits, None);
         hub.skip_to(1, -1);
         hub.open(STREAM);
@@ -36,7 +36,7 @@ impl Member {
         self.apply(Command::Put(PutRequest { key: key.into(), ..PutRequest::default() }));
     }
 
-    fn watch(&mut self, request: WatchCreateRequest) {
+    pub fn watch(&mut self, request: WatchCreateRequest) {
         self.hub.request(STREAM, &CreateRequest(request));
     }
 
@@ -44,15 +44,15 @@ impl Member {
         self.hub.request(STREAM, &ProgressRequest(WatchProgressRequest {}));
     }
 
-    fn responses(&mut self) -> Vec<Response> {
-        let mut responses = Vec::new();
+    pub fn responses(&mut self) -> Vec<Response> {
+        let (reader, mut responses) = (self.store.reader(), Vec::new());
         while let Some(delivery) = self.hub.next_delivery() {
             if !delivery.responses.is_empty() {
                 self.hub.demand(STREAM);
             }
             responses.extend(delivery.responses);
             if let Some(fetch) = delivery.fetch {
-                self.hub.fetched(STREAM, fetch.run(&self.store.reader()).unwrap());
+                self.hub.fetched(STREAM, fetch.run(&reader).unwrap());
             }
         }
         responses
@@ -163,6 +163,46 @@ fn a_revision_is_split_only_into_requested_fragments() {
     let all = DeleteRangeRequest { key: "a".into(), range_end: "c".into(), prev_kv: false };
     member.apply(Command::DeleteRange(all));
     assert_eq!(member.read()[2..], ["0: [4, 4]", "1: [4]...", "1: [4]"]);
+}
+
+/// For each response with events: its watcher, its last event, and the revision in its header.
+fn headers(member: &mut Member) -> Vec<(i64, i64, i64)> {
+    let header = |response: &Response| {
+        let it = response.decode();
+        Some((it.watch_id, it.events.last()?.kv.as_ref()?.mod_revision, it.header?.revision))
+    };
+    member.responses().iter().filter_map(header).collect()
+}
+
+#[test]
+fn a_header_stays_at_the_last_event_while_more_are_pending() {
+    for recent_bytes in [0, 1 << 20] {
+        let mut member =
+            Member::new(Limits { recent_bytes, delivery_bytes: 1, ..Limits::default() });
+        member.watch(from(0));
+        member.watch(WatchCreateRequest { key: "b".into(), ..from(0) });
+        assert_eq!(member.read(), ["0: created", "1: created"]);
+        ["a", "b", "z", "a"].into_iter().for_each(|key| member.put(key));
+        let (one, other): (Vec<_>, Vec<_>) =
+            headers(&mut member).into_iter().partition(|it| it.0 == 0);
+        assert_eq!(one, [(0, 2, 2), (0, 3, 3), (0, 5, 5)]);
+        // Only the recent events show at once that this watcher has nothing more to come.
+        assert_eq!(other, [(1, 3, if recent_bytes > 0 { 5 } else { 3 })]);
+    }
+}
+
+#[test]
+fn fragments_have_the_header_of_their_revision() {
+    let mut member = Member::new(Limits { fragment_bytes: 40, ..Limits::default() });
+    ["a", "a1", "b"].into_iter().for_each(|key| member.put(key));
+    member.watch(WatchCreateRequest { fragment: true, ..from(4) });
+    member.apply(Command::DeleteRange(super::delete("a", "c")));
+    ["a", "z"].into_iter().for_each(|key| member.put(key));
+    member.watch(WatchCreateRequest { fragment: true, ..from(4) });
+    let responses = member.responses();
+    let events = responses.iter().filter(|it| it.head.watch_id == 1 && !it.head.created);
+    let seen = events.map(|it| format!("{} at {}", describe(it), it.head.header.unwrap().revision));
+    assert_eq!(Vec::from_iter(seen), ["1: [4, 5, 5]... at 5", "1: [5] at 5", "1: [6] at 7"]);
 }
 
 #[test]

@@ -4,7 +4,8 @@ use std::ops::Range;
 
 use bytes::Bytes;
 
-use super::response::{encode, revision_of};
+use super::response::{Encoded, encode, revision_of};
+use super::searches::Searches;
 use super::selector::Selector;
 use crate::{Error, Reader};
 
@@ -15,6 +16,7 @@ pub struct Fetch {
     pub(super) selector: Selector,
     pub(super) revisions: Range<i64>,
     pub(super) max_bytes: usize,
+    pub(super) searches: Searches,
 }
 
 /// The result of a [`Fetch`].
@@ -23,7 +25,7 @@ pub struct Page(pub(super) Contents);
 
 #[derive(Debug)]
 pub(super) enum Contents {
-    Events { events: Vec<Bytes>, next: i64 },
+    Events { events: Vec<Encoded>, next: i64 },
     Compacted(i64),
 }
 
@@ -31,7 +33,7 @@ impl Page {
     /// The size of its events.
     pub fn size_bytes(&self) -> usize {
         match &self.0 {
-            Contents::Events { events, .. } => events.iter().map(Bytes::len).sum(),
+            Contents::Events { events, .. } => events.iter().map(|(_, it)| it.len()).sum(),
             Contents::Compacted(_) => 0,
         }
     }
@@ -39,7 +41,7 @@ impl Page {
     /// Keeps `guard` alive for as long as the last event.
     pub fn attach(&mut self, guard: impl Send + 'static) {
         if let Contents::Events { events, .. } = &mut self.0
-            && let Some(last) = events.last_mut()
+            && let Some((_, last)) = events.last_mut()
         {
             *last = Bytes::from_owner(Guarded { event: std::mem::take(last), _guard: guard });
         }
@@ -60,18 +62,21 @@ impl<Guard> AsRef<[u8]> for Guarded<Guard> {
 impl Fetch {
     /// Reads and encodes the events. Fails only if the store cannot be read.
     pub fn run(self, reader: &Reader) -> Result<Page, Error> {
-        let Fetch { selector, revisions, max_bytes } = self;
+        let Fetch { selector, revisions, max_bytes, searches } = self;
         let with_previous = selector.with_previous;
-        let history =
-            match reader.history(&selector.range, revisions.start, with_previous, max_bytes) {
-                Err(Error::Compacted) => return Ok(Page(Contents::Compacted(reader.compacted()))),
-                history => history?,
-            };
+        let found = searches.find(reader, &selector, revisions.start, max_bytes);
+        let history = match found
+            .and_then(|it| reader.events(&it, revisions.start, with_previous, max_bytes))
+        {
+            Err(Error::Compacted) => return Ok(Page(Contents::Compacted(reader.compacted()))),
+            history => history?,
+        };
         // The store may be ahead of the hub, and no event may be newer than the hub's next header.
         let next = history.next_revision.min(revisions.end);
         let events = history.events.into_iter();
         let events = events.filter(|event| revision_of(event) < next && selector.matches(event));
-        let events = events.map(|event| encode(event, with_previous)).collect();
+        let events =
+            events.map(|event| (revision_of(&event), encode(event, with_previous))).collect();
         Ok(Page(Contents::Events { events, next }))
     }
 }
@@ -84,12 +89,12 @@ mod tests {
 
     #[test]
     fn a_guard_lives_as_long_as_the_last_event() {
-        let (guard, events) = (Arc::new(()), vec!["one".into(), "other".into()]);
+        let (guard, events) = (Arc::new(()), vec![(1, "one".into()), (2, "other".into())]);
         let mut page = Page(Contents::Events { events, next: 3 });
         page.attach(guard.clone());
         assert_eq!(page.size_bytes(), 8);
         let Contents::Events { mut events, .. } = page.0 else { unreachable!() };
-        let last = events.pop().unwrap();
+        let (_, last) = events.pop().unwrap();
         drop(events);
         assert_eq!((&last[..], Arc::strong_count(&guard)), (&b"other"[..], 2));
         drop(last);

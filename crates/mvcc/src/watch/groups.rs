@@ -6,7 +6,7 @@ use std::ops::Bound::{Included, Unbounded};
 use bytes::Bytes;
 use etcd_proto::Event;
 
-use super::response::{encode, revision_of};
+use super::response::{Encoded, encode, revision_of};
 use super::selector::{Selector, shared_length};
 use super::{StreamId, WatchId};
 use crate::planted::{Bug, is_planted};
@@ -26,13 +26,13 @@ pub(super) struct Group {
     /// `events` is complete from this revision on.
     pub since: i64,
     pub idle: BTreeSet<(StreamId, WatchId)>,
-    events: VecDeque<(i64, Bytes)>,
+    events: VecDeque<Encoded>,
     watchers: usize,
 }
 
 impl Group {
     /// Whole revisions from `from` on, until `budget_bytes` is spent, and the first one left out.
-    pub fn read(&self, from: i64, budget_bytes: &mut usize) -> (Vec<Bytes>, Option<i64>) {
+    pub fn read(&self, from: i64, budget_bytes: &mut usize) -> (Vec<Encoded>, Option<i64>) {
         let first = self.events.partition_point(|(revision, _)| *revision < from);
         let (mut events, mut last) = (Vec::new(), 0);
         for (revision, event) in self.events.range(first..) {
@@ -40,7 +40,7 @@ impl Group {
                 return (events, Some(*revision));
             }
             *budget_bytes = budget_bytes.saturating_sub(event.len());
-            events.push(event.clone());
+            events.push((*revision, event.clone()));
             last = *revision;
         }
         (events, None)

@@ -11,7 +11,8 @@
 //! | lagging | Its group no longer has them, or never had. It reads the store, a page at a time. |
 //!
 //! Cursors only advance, by whole revisions, so events are ordered, unique and gapless. Progress is
-//! reported only for idle watchers, so it never overtakes an event.
+//! reported only for idle watchers, so it never overtakes an event. Nor does the header of a
+//! response with events, because clients resume after it.
 //!
 //! The caller feeds a [`Hub`] with changes, requests and demand, and carries out each [`Delivery`].
 
@@ -20,6 +21,7 @@ mod groups;
 mod hub;
 mod limits;
 mod response;
+mod searches;
 mod selector;
 mod stream;
 

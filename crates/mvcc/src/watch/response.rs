@@ -9,6 +9,9 @@ use super::WatchId;
 /// The watch ID that addresses a whole stream.
 pub(super) const WHOLE_STREAM: WatchId = -1;
 
+/// The revision and the wire format of an event.
+pub(super) type Encoded = (i64, Bytes);
+
 /// A `WatchResponse`. Its wire format is `head` followed by `events`.
 #[derive(Clone, PartialEq, Debug)]
 #[non_exhaustive]
@@ -41,19 +44,30 @@ impl Response {
         message
     }
 
-    /// Splits the events into fragments of at most `max_bytes`, or of one larger event.
-    pub(super) fn split_into(self, max_bytes: usize, responses: &mut Vec<Response>) {
-        let (mut events, mut bytes) = (Vec::new(), 0);
-        for event in self.events {
-            if bytes > 0 && bytes + event.len() > max_bytes {
-                let head = WatchResponse { fragment: true, ..self.head.clone() };
-                responses.push(Response { head, events: std::mem::take(&mut events) });
+    /// Adds the responses for whole revisions of events. Only the last has this header; each
+    /// earlier one has the revision of its own last event.
+    ///
+    /// A response ends before the event that would make it larger than `max_bytes`. The fragments
+    /// of a revision include no later one, because clients merge them under the first header.
+    pub(super) fn fill(
+        self,
+        events: Vec<Encoded>,
+        max_bytes: usize,
+        responses: &mut Vec<Response>,
+    ) {
+        let (mut taken, mut bytes, mut last, mut is_split) = (Vec::new(), 0, 0, false);
+        for (revision, event) in events {
+            if bytes > 0 && (bytes + event.len() > max_bytes || (is_split && revision > last)) {
+                is_split = revision == last;
+                let mut response = Response::new(self.head.watch_id, last);
+                (response.head.fragment, response.events) = (is_split, std::mem::take(&mut taken));
+                responses.push(response);
                 bytes = 0;
             }
-            bytes += event.len();
-            events.push(event);
+            (bytes, last) = (bytes + event.len(), revision);
+            taken.push(event);
         }
-        responses.push(Response { head: self.head, events });
+        responses.push(Response { head: self.head, events: taken });
     }
 }
 

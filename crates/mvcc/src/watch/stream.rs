@@ -2,13 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use bytes::Bytes;
 use etcd_proto::{Error, WatchCreateRequest};
 
 use super::fetch::{Contents, Fetch, Page};
 use super::groups::{GroupId, Groups};
 use super::limits::Limits;
-use super::response::{Response, WHOLE_STREAM};
+use super::response::{Encoded, Response, WHOLE_STREAM};
+use super::searches::Searches;
 use super::selector::Selector;
 use super::{StreamId, WatchId};
 use crate::planted::{Bug, is_planted};
@@ -36,6 +36,7 @@ pub(super) struct Shared {
     pub revision: i64,
     pub compacted: i64,
     pub groups: Groups,
+    pub searches: Searches,
     pub limits: Limits,
     pub events_sent: u64,
     pub bug: Option<Bug>,
@@ -176,7 +177,7 @@ impl Stream {
         let Fetching::For(id) = std::mem::take(&mut self.fetching) else { return };
         match contents {
             Contents::Events { events, next } => {
-                self.send(id, events, shared);
+                self.send(id, events, next <= shared.revision, shared);
                 self.wake(id, |_| next);
             }
             Contents::Compacted(revision) => self.cancel(id, Some(revision), shared),
@@ -238,7 +239,7 @@ impl Stream {
                     Some(rest) => self.wake(id, |_| rest),
                     None => _ = group.idle.insert((self.id, id)),
                 }
-                self.send(id, events, shared);
+                self.send(id, events, rest.is_some(), shared);
             }
             budget_bytes = budget_bytes.saturating_sub(WATCHER_BYTES);
         }
@@ -254,20 +255,27 @@ impl Stream {
             selector: shared.groups.get(self.watchers[&id].group).selector.clone(),
             revisions: next..shared.revision + 1,
             max_bytes: shared.limits.delivery_bytes,
+            searches: shared.searches.clone(),
         })
     }
 
-    fn send(&mut self, id: WatchId, events: Vec<Bytes>, shared: &mut Shared) {
-        if events.is_empty() {
-            return;
-        }
+    /// Clients resume after the header's revision, so it stays at the last event while the watcher
+    /// `may_have_more` up to the hub's revision.
+    fn send(
+        &mut self,
+        id: WatchId,
+        events: Vec<Encoded>,
+        may_have_more: bool,
+        shared: &mut Shared,
+    ) {
+        let Some(&(last, _)) = events.last() else { return };
+        let is_partial = may_have_more && !is_planted(shared.bug, Bug::HeaderOvertakesBacklog);
         let watcher = self.watchers.get_mut(&id).expect("canceled watchers are not served");
         watcher.was_active = true;
         shared.events_sent += events.len() as u64;
-        let response = Response { events, ..Response::new(id, shared.revision) };
-        match watcher.allows_fragments {
-            true => response.split_into(shared.limits.fragment_bytes, &mut self.outbox),
-            false => self.outbox.push(response),
-        }
+        let max_bytes =
+            if watcher.allows_fragments { shared.limits.fragment_bytes } else { usize::MAX };
+        let response = Response::new(id, if is_partial { last } else { shared.revision });
+        response.fill(events, max_bytes, &mut self.outbox);
     }
 }

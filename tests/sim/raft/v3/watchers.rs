@@ -183,11 +183,14 @@ impl Watcher {
             return require(response.events.is_empty(), "events preceded the created response");
         }
         self.fragments.extend_from_slice(&response.events);
+        let header = response.header.unwrap_or_default().revision;
         if response.fragment {
+            let last = response.events.last().map(revision);
+            require(last == Some(header), "the header of a fragment is not at its last event")?;
             return require(self.request.fragment, "fragments were not requested");
         }
         let events = std::mem::take(&mut self.fragments);
-        self.advance(model, &events, response.header.unwrap_or_default().revision)
+        self.advance(model, &events, header)
     }
 
     /// Takes whole revisions of events or, without any, a progress notification.
@@ -216,6 +219,8 @@ impl Watcher {
                 event.prev_kv.is_none() && model.compactions.contains(&revision(event));
             require(event.prev_kv.as_ref() == previous || is_compacted, "prev_kv is wrong")?;
         }
+        let skips = model.events(last + 1, header).any(|it| self.selects(it));
+        require(!skips, "a header overtook events")?;
         self.request.start_revision = last + 1;
         Ok(())
     }
