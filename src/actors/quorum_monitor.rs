@@ -1,7 +1,8 @@
-//! Ends the watchers of a node that has lost its quorum, so that they move to another node.
+//! Ends the watchers of a node that has lost its quorum or fallen behind, so that they move to
+//! another node.
 //!
-//! To a watcher, a partitioned node looks like a key that does not change. So while there are
-//! watchers, one linearizable read per interval checks the node on behalf of all of them.
+//! To a watcher, such a node looks like a key that does not change. So while there are watchers,
+//! one probe per interval checks the node on behalf of all of them.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -31,11 +32,12 @@ pub(super) struct QuorumMonitor(watch::Sender<State>);
 
 impl QuorumMonitor {
     /// Fails unless a quorum has responded recently. Keeps probing while there are
-    /// subscriptions, which must include the caller's.
+    /// subscriptions, which must include the caller's. A probe is told whether watches are
+    /// established, in which case nobody waits for its result.
     pub async fn confirm(
         &self,
         subscriptions: &Arc<Subscriptions>,
-        probe: impl AsyncFn() -> Result<(), Refusal> + 'static,
+        probe: impl AsyncFn(bool) -> Result<(), Refusal> + 'static,
     ) -> Result<(), Refusal> {
         if self.set_if(|state| *state == State::Idle, State::Starting) {
             actix::spawn(self.clone().run(subscriptions.clone(), probe));
@@ -50,11 +52,11 @@ impl QuorumMonitor {
     async fn run(
         self,
         subscriptions: Arc<Subscriptions>,
-        probe: impl AsyncFn() -> Result<(), Refusal>,
+        probe: impl AsyncFn(bool) -> Result<(), Refusal>,
     ) {
         let mut confirmed: Option<Instant> = None;
         while !self.set_if(|_| subscriptions.counts().watchers == 0, State::Idle) {
-            match probe().await {
+            match probe(confirmed.is_some()).await {
                 Ok(()) => {
                     confirmed = Some(Instant::now());
                     self.0.send_replace(State::Connected);

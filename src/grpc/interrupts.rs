@@ -1,29 +1,41 @@
-//! Ends long calls when the node stops, loses its leader, or no longer knows their user.
+//! Ends long calls when the node stops, loses its leader, falls behind, or no longer knows their
+//! user.
 //!
 //! One task checks these conditions on behalf of all calls, so an idle stream has no timer.
 
+use std::cell::Cell;
 use std::rc::Rc;
 use std::time::Duration;
 
-use etcd_proto::Error;
-use futures::future::LocalBoxFuture;
+use etcd_proto::{Code, Error};
+use futures::future::{LocalBoxFuture, join};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
 use super::call::{Call, Node};
-use crate::config::Users;
+use super::method::{Access, Method, Shape};
+use crate::actors::V3;
+use crate::config::{Role, Users};
+use crate::kv::Refusal;
+use crate::raft::Lag;
 
 const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 /// Streams outlast this many election timeouts without a leader, as in etcd.
 const GRACE_ELECTIONS: u32 = 3;
 const MIN_GRACE: Duration = Duration::from_secs(2);
+/// How often a member with watchers checks that it keeps up with the cluster.
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(2);
+/// After this many checks in a row, a leader that is heard but confirms nothing is no election.
+const MAX_UNCONFIRMED: u32 = 2;
+const BEHIND: &str = "this member has fallen behind the cluster; use another one";
 /// Streams and waiting calls on a node.
 const MAX_STREAMS: usize = 65_536;
 
 #[derive(Default, PartialEq)]
 struct Conditions {
     is_leaderless: bool,
+    is_behind: bool,
     users: Option<Users>,
 }
 
@@ -35,7 +47,9 @@ impl Interrupts {
         let sender = watch::Sender::new(Some(Conditions::default()));
         let interrupts = Interrupts(sender.clone());
         actix::spawn(async move {
-            stopping.run_until_cancelled(monitor(&node, &sender)).await;
+            let is_behind = Cell::new(false);
+            let checks = join(monitor(&node, &sender, &is_behind), follow(&node.v3, &is_behind));
+            stopping.run_until_cancelled(checks).await;
             sender.send_replace(None);
         });
         interrupts
@@ -45,17 +59,27 @@ impl Interrupts {
     pub fn register(
         &self,
         call: Call,
+        method: &Method,
         requires_leader: bool,
     ) -> Result<LocalBoxFuture<'static, Error>, Error> {
         if self.0.receiver_count() >= MAX_STREAMS {
             return Err(Error::TooManyRequests);
         }
         let mut conditions = self.0.subscribe();
+        let awaits_events = awaits_events(method);
         let check = move |conditions: &Option<Conditions>| {
-            let is_leaderless = conditions.as_ref().ok_or(Error::Stopped)?.is_leaderless;
+            let Conditions { is_leaderless, is_behind, .. } =
+                *conditions.as_ref().ok_or(Error::Stopped)?;
             // A leader may have appeared since the last check.
             if requires_leader && is_leaderless && !call.v3().replica().hears_leader() {
                 return Err(Error::NoLeader);
+            }
+            if awaits_events && is_behind {
+                // etcd's Go client reports the first error, and reconnects after the second.
+                return Err(match requires_leader {
+                    true => Error::NoLeader,
+                    false => Error::new(Code::Unavailable, BEHIND),
+                });
             }
             call.check_user()
         };
@@ -72,7 +96,13 @@ impl Interrupts {
     }
 }
 
-async fn monitor(node: &Node, sender: &watch::Sender<Option<Conditions>>) {
+/// Whether a long call depends on what this member applies: watches, observers and waiters do.
+/// Lease renewals do not, because the leader applies them.
+fn awaits_events(method: &Method) -> bool {
+    method.shape == Shape::Waiting || method.access == Access::Keys(Role::Read)
+}
+
+async fn monitor(node: &Node, sender: &watch::Sender<Option<Conditions>>, is_behind: &Cell<bool>) {
     let replica = node.v3.replica();
     let grace = MIN_GRACE.max(GRACE_ELECTIONS * replica.election_timeout());
     let mut led_at = Instant::now();
@@ -80,12 +110,31 @@ async fn monitor(node: &Node, sender: &watch::Sender<Option<Conditions>>) {
         if replica.hears_leader() {
             led_at = Instant::now();
         }
-        let is_leaderless = led_at.elapsed() > grace;
+        let (is_leaderless, is_behind) = (led_at.elapsed() > grace, is_behind.get());
+        node.v3.watches().set_stale(is_leaderless || is_behind);
         let users = node.users.as_ref().map(|users| users.borrow().clone());
-        let conditions = Some(Conditions { is_leaderless, users });
+        let conditions = Some(Conditions { is_leaderless, is_behind, users });
         if is_leaderless || *sender.borrow() != conditions {
             sender.send_replace(conditions);
         }
         sleep(CHECK_INTERVAL).await;
+    }
+}
+
+/// Keeps `is_behind` up to date while there are watchers, which include waiters and observers.
+async fn follow(v3: &V3, is_behind: &Cell<bool>) {
+    let (replica, mut unconfirmed) = (v3.replica(), 0);
+    loop {
+        sleep(PROGRESS_INTERVAL).await;
+        let is_needed = is_behind.get() || v3.watches().has_watchers();
+        let lag = if is_needed { replica.check_progress().await.err() } else { None };
+        let is_ignored = matches!(lag, Some(Lag::Unconfirmed(_))) && replica.hears_leader();
+        unconfirmed = if is_ignored { unconfirmed + 1 } else { 0 };
+        let cause = lag.filter(|it| matches!(it, Lag::Behind(_)) || unconfirmed >= MAX_UNCONFIRMED);
+        match (is_behind.replace(cause.is_some()), cause) {
+            (false, Some(lag)) => log::warn!("ending all v3 watches: {}", Refusal::from(lag)),
+            (true, None) if replica.hears_leader() => log::info!("serving v3 watches again"),
+            _ => {}
+        }
     }
 }

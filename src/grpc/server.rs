@@ -106,7 +106,7 @@ impl Endpoint {
         let call = self.admit(&metadata).await?;
         let mut interrupt = match self.method.shape {
             Shape::Unary => Box::pin(std::future::pending()),
-            _ => self.interrupts.register(call.clone(), metadata.requires_leader)?,
+            _ => self.interrupts.register(call.clone(), &self.method, metadata.requires_leader)?,
         };
         let responses = tokio::select! {
             biased;

@@ -1,5 +1,7 @@
 //! Disks that have no space left, or that take a write and do not answer.
 
+mod streams;
+
 use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::path::PathBuf;

@@ -104,6 +104,7 @@ pub use planted::Bug;
 pub use replica::Replica;
 pub use run::StartError;
 pub use serving::gathering::gather;
+pub use serving::progress::Lag;
 pub use serving::raising::MAX_INDEX_FLOOR;
 pub use settings::Settings;
 pub use storage::job::{Job, Jobs};

@@ -154,7 +154,8 @@ impl Service {
         let (sink, subscription) = self.subscriptions.open(watch.stream)?;
         self.check_open()?;
         let service = self.clone();
-        self.quorum.confirm(&self.subscriptions, async move || service.probe().await).await?;
+        let probe = async move |may_wait| service.probe(may_wait).await;
+        self.quorum.confirm(&self.subscriptions, probe).await?;
         Ok(self.keyspace()?.watch(watch, sink).await?.map(|()| subscription))
     }
 
@@ -167,7 +168,11 @@ impl Service {
     }
 
     /// A linearizable read with its own permit, since overload says nothing about the quorum.
-    async fn probe(&self) -> Result<(), Refusal> {
+    /// If it `may_wait`, a replica that is merely busy passes too.
+    async fn probe(&self, may_wait: bool) -> Result<(), Refusal> {
+        if let Some(v3) = self.v3().filter(|_| may_wait) {
+            return Ok(v3.replica().check_progress().await?);
+        }
         let service = Service { commands: Arc::new(Semaphore::new(1)), ..self.clone() };
         let absent = Key::try_from("\0absent").expect("a constant");
         service.submit(absent, Command::Get).await.map(drop)

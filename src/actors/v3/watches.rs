@@ -43,6 +43,8 @@ pub(crate) struct Watches {
 struct Shared {
     has_watchers: AtomicBool,
     needs_previous: AtomicBool,
+    /// Whether the member cannot show that it is current.
+    is_stale: AtomicBool,
     next_stream: AtomicU64,
 }
 
@@ -69,7 +71,12 @@ impl Watches {
         WatchStream { id, actor, batches, batch, has_demand: false, last_event: None }
     }
 
-    pub(super) fn has_watchers(&self) -> bool {
+    /// A stale member sends no periodic progress, which clients would take as a sign of health.
+    pub fn set_stale(&self, is_stale: bool) {
+        self.shared.is_stale.store(is_stale, Relaxed);
+    }
+
+    pub fn has_watchers(&self) -> bool {
         self.shared.has_watchers.load(Relaxed)
     }
 
@@ -186,6 +193,7 @@ impl Handler<Input> for WatchActor {
                 self.streams.remove(&id);
                 self.hub.close(id);
             }
+            Input::NotifyProgress if self.shared.is_stale.load(Relaxed) => {}
             Input::NotifyProgress => self.hub.notify_progress(),
             Input::NextTurn => self.turn_bytes = 0,
         }

@@ -190,7 +190,7 @@ impl Replica {
 
     /// The entry that must have been applied before a read that begins now is
     /// served.
-    async fn read_index(&self, deadline: Instant) -> Result<LogPosition, Refusal> {
+    pub(super) async fn read_index(&self, deadline: Instant) -> Result<LogPosition, Refusal> {
         let mut why = "the timeout was too short".to_owned();
         while Instant::now() < deadline {
             let (read, position) = oneshot::channel();

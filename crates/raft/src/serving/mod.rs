@@ -7,6 +7,7 @@ pub mod expiring;
 pub mod gathering;
 pub mod leader;
 pub mod leadership;
+pub mod progress;
 pub mod raising;
 pub mod receiving;
 pub mod reserve;
