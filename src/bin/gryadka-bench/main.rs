@@ -4,11 +4,12 @@ use std::future::Future;
 use std::io::{Write, stdout};
 use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};
+use std::str::FromStr;
 use std::time::Duration;
 
 use gryadka::perseus::bench::{
-    BenchError, Dimension, GrowthOptions, Options, Place, Scale, SoakOptions, Subject, Table,
-    Workload, measure, measure_growth, soak,
+    Accumulation, BenchError, Dimension, GrowthOptions, Options, Place, Scale, SoakOptions,
+    Subject, Table, Workload, measure, measure_growth, soak,
 };
 use gryadka::process::{self, LogFormat, fail, parse_duration, start_log};
 use serde::Serialize;
@@ -24,6 +25,8 @@ const EXAMPLES: &str = "EXAMPLES:
         compares the v3 API over gRPC: about three minutes
     bin/bench growth --svg growth.svg
         measures how write throughput scales: about 25 minutes
+    bin/bench growth --dimensions leases,watchers,versions,deletes
+        looks for quadratic costs in the v3 keyspace: under two minutes
     bin/bench soak raft
         runs at full load for ten minutes
     bin/bench --before ../old/target/release
@@ -92,7 +95,8 @@ struct Files {
 #[derive(StructOpt)]
 enum Instead {
     Rows(Rows),
-    /// Measure how writes scale with connections, keys, value size, nodes and shards
+    /// Measure how writes scale with connections, keys, value size, nodes and shards, and CPU
+    /// time with leases, watchers, versions and deletes
     Growth {
         /// Runs per data point
         #[structopt(long, default_value = "3", value_name = "N")]
@@ -100,10 +104,10 @@ enum Instead {
         /// Duration of each run
         #[structopt(long, default_value = "4s", parse(try_from_str = parse_duration), value_name = "TIME")]
         duration: Duration,
-        /// Comma-separated dimensions to vary: connections, keys, value-bytes, nodes, shards
-        /// (default: all)
+        /// Comma-separated dimensions to vary: connections, keys, value-bytes, nodes, shards,
+        /// leases, watchers, versions, deletes (default: all). The last four run once, on raft
         #[structopt(long, use_delimiter = true, value_name = "DIMENSIONS")]
-        dimensions: Vec<Dimension>,
+        dimensions: Vec<Varied>,
         /// Comma-separated systems to benchmark: caspaxos, raft, caspaxos-on-redis, etcd-v2
         #[structopt(
             long,
@@ -205,6 +209,44 @@ impl Rows {
     }
 }
 
+/// A value of `growth --dimensions`.
+enum Varied {
+    Dimension(Dimension),
+    Accumulation(Accumulation),
+}
+
+impl FromStr for Varied {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        let dimension = |_| text.parse().map(Varied::Dimension);
+        let varied = text.parse().map(Varied::Accumulation).or_else(dimension);
+        varied.map_err(|error| format!("{error}, `leases`, `watchers`, `versions`, `deletes`"))
+    }
+}
+
+impl Varied {
+    /// What to measure. Without a selection, that is all that applies to the subjects.
+    fn split(selected: Vec<Varied>, subjects: &[Subject]) -> (Vec<Dimension>, Vec<Accumulation>) {
+        let has_raft = subjects.contains(&Subject::Raft);
+        if selected.is_empty() {
+            let accumulations = if has_raft { Accumulation::ALL } else { &[] };
+            return (Dimension::ALL.into(), accumulations.into());
+        }
+        let (mut dimensions, mut accumulations) = (Vec::new(), Vec::new());
+        for varied in selected {
+            match varied {
+                Varied::Dimension(dimension) => dimensions.push(dimension),
+                Varied::Accumulation(it) if has_raft => accumulations.push(it),
+                Varied::Accumulation(it) => {
+                    fail(2, format!("error: {it} needs raft in --subjects"))
+                }
+            }
+        }
+        (dimensions, accumulations)
+    }
+}
+
 /// Those whose keys can be filled over the v2 API.
 fn parse_filled(text: &str) -> Result<Subject, String> {
     match text.parse()? {
@@ -255,28 +297,26 @@ fn main() {
             print(&table.markdown())
         }),
         Some(Instead::Rows(rows)) => run(rows.measure()),
-        Some(Instead::Growth {
-            rounds,
-            duration,
-            mut dimensions,
-            subjects,
-            svg,
-            compared,
-            files,
-        }) => run(async {
-            if dimensions.is_empty() {
-                dimensions = Dimension::ALL.into();
-            }
-            let place = files.place(compared)?;
-            let options = GrowthOptions { rounds, duration, dimensions, subjects, place };
-            let growth = measure_growth(&options).await;
-            if let Some(path) = svg {
-                write(&path, &growth.svg()?)?;
-            }
-            files.write_json(&growth)?;
-            print(&growth.markdown())?;
-            growth.check()
-        }),
+        Some(Instead::Growth { rounds, duration, dimensions, subjects, svg, compared, files }) => {
+            run(async {
+                let (dimensions, accumulations) = Varied::split(dimensions, &subjects);
+                if svg.is_some() && dimensions.is_empty() {
+                    fail(2, "error: --svg plots PUT/s, which none of these dimensions measures");
+                }
+                let place = files.place(compared)?;
+                let options = GrowthOptions { rounds, duration, dimensions, subjects, place };
+                let mut growth = measure_growth(&options).await;
+                for accumulation in accumulations {
+                    growth.add(accumulation, &options.place).await;
+                }
+                if let Some(path) = svg {
+                    write(&path, &growth.svg()?)?;
+                }
+                files.write_json(&growth)?;
+                print(&growth.markdown())?;
+                growth.check()
+            })
+        }
         Some(Instead::Soak { subject, windows, window, keys, files }) => run(async {
             let place = files.place(Compared { before: None })?;
             let soak = soak(&SoakOptions { subject, windows, window, keys, place }).await?;

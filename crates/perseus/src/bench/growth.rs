@@ -1,7 +1,9 @@
 //! How the cost of a write grows: with the connections, the keys, the size of
 //! the values and the nodes; one of them at a time, the others as in the table.
 
+mod accumulation;
 mod goals;
+mod workloads;
 
 use std::fmt;
 use std::str::FromStr;
@@ -11,6 +13,8 @@ use indicatif::ProgressBar;
 use serde::{Deserialize, Serialize};
 use tokio::time::sleep;
 
+pub use self::accumulation::Accumulation;
+use self::accumulation::Cost;
 use super::fill::fill;
 use super::picture::{self, Panel};
 use super::table::{CONNECTIONS, KEYS, VALUE_BYTES};
@@ -104,6 +108,8 @@ pub struct GrowthOptions {
 pub struct Growth {
     points: Vec<Point>,
     broken_off: Vec<BrokenOff>,
+    #[serde(default)]
+    costs: Vec<Cost>,
 }
 
 /// Why the rest of a curve is missing.
@@ -327,6 +333,7 @@ impl Growth {
             text += "\n";
         }
         text += &self.goals();
+        text += &self.costs();
         for BrokenOff { dimension, subject, why } in &self.broken_off {
             text += &format!("{subject} by {dimension} broke off: {why}\n\n");
         }
@@ -335,7 +342,7 @@ impl Growth {
 
     /// An error when there are holes in it.
     pub fn check(&self) -> Result<(), BenchError> {
-        match self.broken_off.len() {
+        match self.broken_off.len() + self.costs.iter().filter(|it| it.has_failed()).count() {
             0 => Ok(()),
             curves => Err(BenchError::BrokenOff(curves)),
         }

@@ -18,7 +18,7 @@ mod wrk;
 
 pub use cluster::{ClusterSize, Place, RunningCluster, Subject};
 pub use error::BenchError;
-pub use growth::{Dimension, Growth, GrowthOptions, measure_growth};
+pub use growth::{Accumulation, Dimension, Growth, GrowthOptions, measure_growth};
 pub use rows::{Scale, Workload};
 pub use soak::{Soak, SoakOptions, soak};
 pub use table::{Options, Table, measure};
