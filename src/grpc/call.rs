@@ -9,7 +9,7 @@ use etcd_proto::{Error, ResponseHeader, TxnRequest};
 use futures::stream::LocalBoxStream;
 
 use super::codec::{Format, offload};
-use super::identity::{Identity, is_within};
+use super::identity::{Grant, is_within};
 use crate::actors::V3;
 use crate::config::{Role, Users};
 use crate::http::ClientState;
@@ -30,7 +30,7 @@ pub struct Node {
 pub struct Call {
     pub(super) node: Rc<Node>,
     /// `None` if the node or the method needs no authentication.
-    pub(super) identity: Option<Rc<Identity>>,
+    pub(super) grant: Option<Rc<Grant>>,
     pub(super) format: Format,
 }
 
@@ -52,22 +52,19 @@ impl Call {
         self.v3().header(self.v3().status().revision)
     }
 
-    /// Fails if the user was removed or changed after the call began.
+    /// Fails if a reload has removed the user, its token, or a right that the call relies on.
     pub fn check_user(&self) -> Result<(), Error> {
-        match self.identity.as_ref().zip(self.users()) {
-            Some((identity, users)) if !identity.is_current(&users) => Err(Error::InvalidAuthToken),
-            _ => Ok(()),
-        }
+        let Some((grant, users)) = self.grant.as_ref().zip(self.users()) else { return Ok(()) };
+        grant.check(&users).map(drop)
     }
 
     pub fn require_role(&self, role: Role) -> Result<(), Error> {
-        permit(self.identity.as_ref().is_none_or(|identity| identity.user.role >= role))
+        self.require(role, |_| true)
     }
 
     /// Requires `role` on every key that the range can hold.
     pub fn authorize(&self, role: Role, key: &[u8], range_end: &[u8]) -> Result<(), Error> {
-        self.require_role(role)?;
-        permit(self.directory().is_none_or(|directory| is_within(directory, key, range_end)))
+        self.require(role, |directory| is_within(directory, key, range_end))
     }
 
     /// Checks the comparisons and both branches, and collects the leases that they put keys on.
@@ -94,7 +91,10 @@ impl Call {
 
     /// Like [`Call::authorize_lease`], with one read for several leases.
     pub async fn authorize_leases(&self, ids: &[i64]) -> Result<(), Error> {
-        let Some(directory) = self.directory().filter(|_| !ids.is_empty()) else { return Ok(()) };
+        if ids.is_empty() {
+            return Ok(());
+        }
+        let Some(directory) = self.directory()? else { return Ok(()) };
         // Boxed to keep the futures of ordinary requests small.
         Box::pin(self.v3().catch_up()).await?;
         permit(self.first_foreign_lease(directory, ids).await?.is_none())
@@ -102,7 +102,7 @@ impl Call {
 
     /// Like [`Call::authorize_leases`], but after an error `ids` keeps those that come before it.
     pub async fn authorize_renewals(&self, ids: &mut Vec<i64>) -> Result<(), Error> {
-        let Some(directory) = self.directory() else { return Ok(()) };
+        let Some(directory) = self.directory().inspect_err(|_| ids.clear())? else { return Ok(()) };
         let foreign = async {
             self.v3().catch_up_to_renew().await?;
             self.first_foreign_lease(directory, ids).await
@@ -115,11 +115,10 @@ impl Call {
     /// The position of the first lease that has a key outside the directory.
     async fn first_foreign_lease(
         &self,
-        directory: &str,
+        directory: String,
         ids: &[i64],
     ) -> Result<Option<usize>, Error> {
-        let (replica, directory, ids) =
-            (self.v3().replica().clone(), directory.to_owned(), ids.to_vec());
+        let (replica, ids) = (self.v3().replica().clone(), ids.to_vec());
         offload(move || {
             let (reader, mut seen) = (replica.state().v3(), BTreeSet::from([0]));
             let is_own =
@@ -129,8 +128,15 @@ impl Call {
         .await
     }
 
-    fn directory(&self) -> Option<&str> {
-        self.identity.as_ref()?.user.keys.as_deref()
+    fn require(&self, role: Role, sufficient: impl FnOnce(&str) -> bool) -> Result<(), Error> {
+        let Some((grant, users)) = self.grant.as_ref().zip(self.users()) else { return Ok(()) };
+        grant.require(&users, role, sufficient)
+    }
+
+    /// The directory that the user is restricted to now.
+    fn directory(&self) -> Result<Option<String>, Error> {
+        let Some((grant, users)) = self.grant.as_ref().zip(self.users()) else { return Ok(None) };
+        Ok(grant.check(&users)?.keys.clone())
     }
 }
 

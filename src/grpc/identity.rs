@@ -1,26 +1,66 @@
 //! Maps v3 credentials to the node's users, and a user's `keys` to ranges of v3 keys.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 
-use base64::Engine;
-use base64::engine::general_purpose::STANDARD;
 use etcd_proto::Error;
 
-use crate::config::{Token, User, Users};
+use crate::config::{Role, User, Users};
+use crate::http::request::credentials;
 use crate::tls::Caller;
 
 /// An authenticated user, as the users file described it at the time.
 pub struct Identity {
     name: String,
-    pub user: User,
+    user: User,
+    /// `None` if a certificate names the user.
     credentials: Option<Vec<u8>>,
 }
 
 impl Identity {
-    /// False once a reload has removed or changed the user.
-    pub fn is_current(&self, users: &Users) -> bool {
-        users.0.get(&self.name) == Some(&self.user)
+    /// The user's present rights. Fails once a reload has removed it, or the token that it used.
+    fn current<'a>(&self, users: &'a Users) -> Result<&'a User, Error> {
+        let is_valid = |user: &&User| self.credentials.is_none() || user.token == self.user.token;
+        users.0.get(&self.name).filter(is_valid).ok_or(Error::InvalidAuthToken)
+    }
+}
+
+/// The rights that one call has relied on. It may continue for as long as its user has them.
+pub struct Grant {
+    identity: Rc<Identity>,
+    role: Cell<Role>,
+    /// The user's `keys` when the call was last permitted something.
+    keys: RefCell<Option<String>>,
+}
+
+impl Grant {
+    pub fn new(identity: Rc<Identity>) -> Grant {
+        Grant { role: Cell::new(Role::Read), keys: identity.user.keys.clone().into(), identity }
+    }
+
+    /// The user, unless it has lost a right that the call has relied on.
+    pub fn check<'a>(&self, users: &'a Users) -> Result<&'a User, Error> {
+        let user = self.identity.current(users)?;
+        let has_rights =
+            user.role >= self.role.get() && user.may_use_all(self.keys.borrow().as_deref());
+        if has_rights { Ok(user) } else { Err(Error::PermissionDenied) }
+    }
+
+    /// Requires `role` and, if the user has `keys`, that they are `sufficient`. Rights that the
+    /// user has gained since the call began count too.
+    pub fn require(
+        &self,
+        users: &Users,
+        role: Role,
+        sufficient: impl FnOnce(&str) -> bool,
+    ) -> Result<(), Error> {
+        let user = self.check(users)?;
+        if user.role < role || !user.keys.as_deref().is_none_or(sufficient) {
+            return Err(Error::PermissionDenied);
+        }
+        self.role.set(self.role.get().max(role));
+        self.keys.borrow_mut().clone_from(&user.keys);
+        Ok(())
     }
 }
 
@@ -39,7 +79,7 @@ impl IdentityCache {
         let credentials = credentials.filter(|credentials| !credentials.is_empty());
         if let Some(last) = &*self.0.borrow()
             && last.credentials.as_deref() == credentials
-            && last.is_current(users)
+            && users.0.get(&last.name) == Some(&last.user)
         {
             return Ok(last.clone());
         }
@@ -57,17 +97,7 @@ impl IdentityCache {
 /// Accepts a bare token, as etcd's clients send it, and the schemes of the HTTP APIs.
 fn find_user<'a>(users: &'a Users, credentials: &[u8]) -> Option<(&'a String, &'a User)> {
     let credentials = str::from_utf8(credentials).ok()?;
-    let token = match credentials.split_once(' ') {
-        Some((scheme, encoded)) if scheme.eq_ignore_ascii_case("basic") => {
-            let decoded = STANDARD.decode(encoded.trim()).ok()?;
-            let (name, token) = str::from_utf8(&decoded).ok()?.split_once(':')?;
-            return users.by_name(name, token).and(users.0.get_key_value(name));
-        }
-        Some((scheme, token)) if scheme.eq_ignore_ascii_case("bearer") => token.trim(),
-        _ => credentials,
-    };
-    let token = Some(Token::of(token));
-    users.0.iter().find(|(_, user)| user.token == token)
+    credentials::find_user(users, credentials).or_else(|| users.token_holder(credentials))
 }
 
 /// Whether a key or range lies within `directory`: that key and all below it, with or without a
@@ -88,7 +118,7 @@ pub fn is_within(directory: &str, key: &[u8], range_end: &[u8]) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config::Role;
+    use crate::config::Token;
 
     #[test]
     fn a_range_must_lie_wholly_within_the_directory() {
@@ -112,6 +142,43 @@ mod tests {
         }
     }
 
+    fn ann(role: Role, keys: Option<&str>, token: &str) -> Users {
+        let user = User { role, keys: keys.map(Into::into), token: Some(Token::of(token)) };
+        Users([("ann".into(), user)].into())
+    }
+
+    #[test]
+    fn a_call_continues_exactly_while_its_user_has_the_rights_that_it_relied_on() {
+        use Role::{Admin, Read, Write};
+        let (denied, invalid) = (Some(Error::PermissionDenied), Some(Error::InvalidAuthToken));
+        let first = ann(Write, Some("shop/a"), "t");
+        let identity = IdentityCache::default().authenticate(&first, Some(b"t"), None).unwrap();
+        let (reader, writer) = (Grant::new(identity.clone()), Grant::new(identity));
+        writer.require(&first, Write, |_| true).unwrap();
+        assert_eq!(reader.require(&first, Admin, |_| true).err(), denied);
+        for (users, of_reader, of_writer) in [
+            (ann(Admin, None, "t"), &None, &None),
+            (ann(Write, Some("shop"), "t"), &None, &None),
+            (ann(Read, Some("shop/a"), "t"), &None, &denied),
+            (ann(Write, Some("shop/b"), "t"), &denied, &denied),
+            (ann(Write, Some("shop/a"), "new"), &invalid, &invalid),
+            (Users::default(), &invalid, &invalid),
+        ] {
+            let errors = (reader.check(&users).err(), writer.check(&users).err());
+            assert_eq!((&errors.0, &errors.1), (of_reader, of_writer), "{users:?}");
+        }
+        // A call that has used a new right ends when that is taken back.
+        reader.require(&ann(Write, None, "t"), Read, |_| false).unwrap();
+        assert_eq!(reader.check(&first).err(), denied);
+    }
+
+    #[test]
+    fn a_new_token_does_not_affect_a_call_with_a_certificate() {
+        let user = ann(Role::Read, None, "old").0["ann"].clone();
+        let grant = Grant::new(Rc::new(Identity { name: "ann".into(), user, credentials: None }));
+        assert!(grant.check(&ann(Role::Write, None, "new")).is_ok());
+    }
+
     #[test]
     fn a_cached_identity_serves_only_the_same_credentials_and_users() {
         let user = User { role: Role::Read, keys: None, token: Some(Token::of("t")) };
@@ -119,7 +186,7 @@ mod tests {
         let error =
             |users, given: &str| cache.authenticate(users, Some(given.as_ref()), None).err();
         let nobody = Users::default();
-        for good in ["t", "Bearer t", "Basic YW5uOnQ="] {
+        for good in ["t", "Bearer t", "Basic YW5uOnQ=", "Bearer Basic YW5uOnQ="] {
             assert_eq!(error(&users, good), None);
             assert_eq!(error(&users, ""), Some(Error::UserEmpty));
             assert_eq!(error(&users, "Basic YW5uOng="), Some(Error::InvalidAuthToken));

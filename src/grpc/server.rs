@@ -13,7 +13,7 @@ use tokio_util::sync::CancellationToken;
 use super::call::{Call, Messages, Node};
 use super::codec::{Format, Output, Response};
 use super::error::api_error;
-use super::identity::IdentityCache;
+use super::identity::{Grant, IdentityCache};
 use super::interrupts::Interrupts;
 use super::method::{Access, Method, Responses, Shape};
 use super::methods;
@@ -140,7 +140,8 @@ impl Endpoint {
         let users = self.node.users.as_ref().filter(|_| self.method.access != Access::Anyone);
         let identity =
             users.map(|it| identities.authenticate(&it.borrow(), credentials, certificate));
-        let call = Call { node: self.node.clone(), identity: identity.transpose()?, format };
+        let grant = identity.transpose()?.map(|identity| Rc::new(Grant::new(identity)));
+        let call = Call { node: self.node.clone(), grant, format };
         match self.method.access {
             Access::Anyone | Access::AnyUser => {}
             Access::Operator => call.require_role(Role::Admin)?,

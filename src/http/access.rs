@@ -10,13 +10,11 @@ use std::rc::Rc;
 
 use actix_web::dev::ServiceRequest;
 use actix_web::http::header::AUTHORIZATION;
-use base64::Engine;
-use base64::engine::general_purpose::STANDARD;
 
 use super::ApiError;
 use super::api::v2;
 use super::request::authorization::Authorization;
-use super::request::body;
+use super::request::{body, credentials};
 use super::routes::{RAW_KEYS, Route, V2_KEYS};
 use crate::config::{Role, User, Users};
 use crate::tls::Caller;
@@ -77,20 +75,8 @@ impl From<Access> for Authorization {
 /// Whom the header names; an error if that is nobody.
 fn user<'a>(request: &ServiceRequest, users: &'a Users) -> Result<Option<&'a User>, ApiError> {
     let Some(given) = request.headers().get(AUTHORIZATION) else { return Ok(None) };
-    let given = given.to_str().unwrap_or_default();
-    let (scheme, proof) = given.split_once(' ').unwrap_or_default();
-    let user = if scheme.eq_ignore_ascii_case("bearer") {
-        users.by_token(proof.trim())
-    } else if scheme.eq_ignore_ascii_case("basic") {
-        let decoded = STANDARD.decode(proof.trim()).ok();
-        let decoded = decoded.and_then(|bytes| String::from_utf8(bytes).ok()).unwrap_or_default();
-        decoded.split_once(':').and_then(|(name, token)| {
-            users.by_name(name, token).or_else(|| users.by_name(name, token.trim_end()))
-        })
-    } else {
-        None
-    };
-    user.map(Some).ok_or(ApiError::Unauthorized("No user has this token."))
+    let user = credentials::find_user(users, given.to_str().unwrap_or_default());
+    user.map(|(_, user)| Some(user)).ok_or(ApiError::Unauthorized("No user has this token."))
 }
 
 /// Whom the certificate names.
@@ -112,6 +98,8 @@ fn key(route: Option<&Route>, request: &ServiceRequest) -> Option<String> {
 mod tests {
     use actix_web::http::Method;
     use actix_web::test::TestRequest;
+    use base64::Engine;
+    use base64::engine::general_purpose::STANDARD;
 
     use super::*;
     use crate::config::Token;

@@ -57,6 +57,11 @@ impl User {
         let Some(own) = &self.keys else { return true };
         key.strip_prefix(own.as_str()).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
     }
+
+    /// Whether it may use every key that a user with these `keys` may.
+    pub fn may_use_all(&self, keys: Option<&str>) -> bool {
+        keys.map_or(self.keys.is_none(), |keys| self.may_use(keys))
+    }
 }
 
 /// The SHA-256 of a token, in hexadecimal: who reads the file cannot ask in anybody's
@@ -135,10 +140,20 @@ impl Users {
         Ok(())
     }
 
-    /// Who has this token.
+    /// The user that a token authenticates without a name; see [`Users::token_holder`].
     pub fn by_token(&self, token: &str) -> Option<&User> {
+        self.token_holder(token).map(|(_, user)| user)
+    }
+
+    /// The name and user that a token alone authenticates. If several users share it, that is
+    /// the one whose rights all the others have too, if any.
+    pub fn token_holder(&self, token: &str) -> Option<(&String, &User)> {
         let token = Some(Token::of(token));
-        self.0.values().find(|user| user.token == token)
+        let holders = self.0.iter().filter(|(_, user)| user.token == token);
+        holders.clone().find(|(_, least)| {
+            let keys = least.keys.as_deref();
+            holders.clone().all(|(_, other)| other.role >= least.role && other.may_use_all(keys))
+        })
     }
 
     /// The user of this name, if the token is its own.
@@ -167,6 +182,27 @@ mod tests {
         assert!(users.0["ann"].may_use("x") && users.0["shop"].may_use("shop"));
         assert!(users.0["shop"].may_use("shop/a") && !users.0["shop"].may_use("shopping"));
         assert!(!users.0["shop"].may_use("") && !users.0["shop"].may_use("a/shop"));
+    }
+
+    #[test]
+    fn a_shared_token_without_a_name_grants_only_common_rights() {
+        use Role::{Admin, Read, Write};
+        for (a, b, expected) in [
+            ((Admin, None), (Read, None), Some("b")),
+            ((Read, None), (Admin, None), Some("a")),
+            ((Write, None), (Write, None), Some("a")),
+            ((Write, Some("shop")), (Write, Some("shop/x")), Some("b")),
+            ((Write, Some("shop")), (Write, Some("shopping")), None),
+            ((Write, Some("shop")), (Read, None), None),
+        ] {
+            let user = |(role, keys): (Role, Option<&str>)| User {
+                role,
+                keys: keys.map(Into::into),
+                token: Some(Token::of("t")),
+            };
+            let users = Users([("a".into(), user(a)), ("b".into(), user(b))].into());
+            assert_eq!(users.token_holder("t").map(|(name, _)| name.as_str()), expected);
+        }
     }
 
     #[test]

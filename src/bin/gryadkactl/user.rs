@@ -38,13 +38,16 @@ pub struct Arguments {
     /// Restrict the user to this key or directory; "" allows all keys
     #[structopt(long, value_name = "KEY")]
     keys: Option<String>,
+    /// Keep the user's token, and so its open streams, instead of printing a new one
+    #[structopt(long, conflicts_with = "remove")]
+    keep_token: bool,
     /// Remove the user
     #[structopt(long, conflicts_with_all = &["role", "keys"])]
     remove: bool,
 }
 
 /// Changes the file, and ends the process.
-pub fn run(Arguments { name, file, role, keys, remove }: Arguments) -> ! {
+pub fn run(Arguments { name, file, role, keys, keep_token, remove }: Arguments) -> ! {
     let _lock = files::lock(&file).unwrap_or_else(|error| {
         fail(1, format!("{}: cannot be written: {error}; check its directory", file.display()))
     });
@@ -54,19 +57,20 @@ pub fn run(Arguments { name, file, role, keys, remove }: Arguments) -> ! {
     };
     let shown = file.display();
     let former = users.0.remove(&name);
+    if former.is_none() && (remove || keep_token) {
+        fail(EXIT_BAD_CONFIG, format!("{shown}: there is no user {name:?}"));
+    }
     let token = if remove {
-        if former.is_none() {
-            fail(EXIT_BAD_CONFIG, format!("{shown}: there is no user {name:?}"));
-        }
         None
     } else {
         let role = role.or(former.as_ref().map(|former| former.role));
         let role = role.unwrap_or_else(|| fail(EXIT_BAD_CONFIG, "a new user needs a --role"));
+        let kept = former.as_ref().and_then(|former| former.token.clone());
         let former = former.and_then(|former| former.keys).filter(|_| role != Role::Admin);
         let keys = keys.or(former).filter(|keys| !keys.is_empty());
-        let token = URL_SAFE_NO_PAD.encode(rand::random::<[u8; 32]>());
-        users.0.insert(name, User { role, keys, token: Some(Token::of(&token)) });
-        Some(token)
+        let new = (!keep_token).then(|| URL_SAFE_NO_PAD.encode(rand::random::<[u8; 32]>()));
+        users.0.insert(name, User { role, keys, token: new.as_deref().map(Token::of).or(kept) });
+        new
     };
     if let Err(error) = users.check() {
         fail(EXIT_BAD_CONFIG, error);

@@ -5,16 +5,18 @@ use etcd_proto::{
 };
 
 use crate::grpc::call::Call;
+use crate::http::request::credentials;
 
-/// A user's password is its token, which every node accepts, so there are no sessions to replicate
-/// or expire.
+/// The token holds the name and password, which every node can verify, so there are no sessions
+/// to replicate or expire.
 pub async fn authenticate(
     call: Call,
     request: AuthenticateRequest,
 ) -> Result<AuthenticateResponse, Error> {
     let users = call.users().ok_or(Error::AuthNotEnabled)?;
     users.by_name(&request.name, &request.password).ok_or(Error::AuthFailed)?;
-    Ok(AuthenticateResponse { header: Some(call.header()), token: request.password })
+    let token = credentials::with_name(&request.name, &request.password);
+    Ok(AuthenticateResponse { header: Some(call.header()), token })
 }
 
 pub async fn status(call: Call, _: AuthStatusRequest) -> Result<AuthStatusResponse, Error> {

@@ -3,6 +3,7 @@
 pub mod authorization;
 pub mod body;
 pub mod condition;
+pub mod credentials;
 pub mod etag;
 pub mod form;
 pub mod guard;

@@ -3,6 +3,7 @@
 mod access;
 mod bursts;
 mod coordination;
+mod identity;
 mod leases;
 mod members;
 mod transports;
