@@ -31,7 +31,7 @@ use self::disk::NodeDisk;
 use self::listeners::{Listener, listen_for_clients, listen_for_peers};
 use self::replica::start_replica;
 use self::security::Security;
-use crate::actors::{Service, end_with_broken_disk, start_load};
+use crate::actors::{Service, end_with_broken_disk, memory, start_load};
 use crate::chaos::Chaos;
 use crate::config::{ChaosAccess, Deployment, NodeOptions, Serving};
 use crate::http::PeerState;
@@ -74,6 +74,7 @@ fn start_and_run(
     let (mut threads, Deployment { node, cluster, .. }) = (Vec::new(), &deployment);
     let (release, wire) = (env!("CARGO_PKG_VERSION"), crate::rpc::WIRE_VERSION);
     log::info!("{node}: of cluster {cluster}, release {release}, wire version {wire}");
+    memory::configure(node, options.memory_budget);
     actix::System::new().block_on(async {
         let node = Node::start(&deployment, &mut threads).await?;
         if let Some(v3) = node.services.iter().find_map(Service::v3) {

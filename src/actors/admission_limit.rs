@@ -7,15 +7,27 @@
 //! itself much as TCP does (RFC 5681): what it allows doubles in each round that was
 //! in time, is halved when a value was late, and from then on grows by a quarter in
 //! a round. It allows no more than twice what was tried: that few values were in
-//! time says nothing of many (RFC 7661). What does not fit is refused before it has
-//! begun.
+//! time says nothing of many (RFC 7661). A value that does not fit waits for
+//! its turn. Small and large values wait in separate lines, and each line can always advance.
 
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
+use tokio::sync::Notify;
+
+use super::memory::SMALL_BYTES;
+
 /// The bytes of values under way. Clones share it.
 #[derive(Clone, Default)]
-pub struct AdmissionLimit(Arc<Mutex<State>>);
+pub struct AdmissionLimit(Arc<Shared>);
+
+#[derive(Default)]
+struct Shared {
+    state: Mutex<State>,
+    /// For small and for large values. The first in a line holds its lock, which is fair.
+    lines: [tokio::sync::Mutex<()>; 2],
+    released: Notify,
+}
 
 /// Permission for a value to be under way, until it is dropped.
 pub struct BytesPermit {
@@ -27,6 +39,8 @@ pub struct BytesPermit {
 struct State {
     limit_bytes: usize,
     under_way_bytes: usize,
+    /// The part of that in small values.
+    small_bytes: usize,
     /// The most that were under way at once since it was halved.
     most_bytes: usize,
     /// When it was halved last. A value that began before tells nothing of what
@@ -47,12 +61,37 @@ impl AdmissionLimit {
     /// in it is still answered.
     const IN_TIME: Duration = Duration::from_millis(500);
 
-    /// Lets a value in, if it fits. One always fits when nothing else
-    /// is under way.
+    /// Admits a value if it fits and its line is empty.
     pub fn take(&self, bytes: usize) -> Option<BytesPermit> {
+        let _first = self.line(bytes).try_lock().ok()?;
+        self.take_if_fits(bytes)
+    }
+
+    /// Admits a value after those that arrived before it.
+    pub async fn take_in_turn(&self, bytes: usize) -> BytesPermit {
+        let _first = self.line(bytes).lock().await;
+        loop {
+            let released = self.0.released.notified();
+            if let Some(permit) = self.take_if_fits(bytes) {
+                return permit;
+            }
+            released.await;
+        }
+    }
+
+    fn line(&self, bytes: usize) -> &tokio::sync::Mutex<()> {
+        &self.0.lines[usize::from(bytes > SMALL_BYTES)]
+    }
+
+    /// Whatever the limit, one large value and `MIN_BYTES` of small ones fit.
+    fn take_if_fits(&self, bytes: usize) -> Option<BytesPermit> {
         let mut state = self.lock();
         let under_way_bytes = state.under_way_bytes + bytes;
-        if state.under_way_bytes > 0 && under_way_bytes > state.limit_bytes {
+        let is_guaranteed = match bytes > SMALL_BYTES {
+            true => state.under_way_bytes == state.small_bytes,
+            false => state.small_bytes + bytes <= Self::MIN_BYTES,
+        };
+        if !is_guaranteed && under_way_bytes > state.limit_bytes {
             // Else a node with small values alone would never allow more.
             state.most_bytes = state.most_bytes.max(under_way_bytes);
             return None;
@@ -68,25 +107,27 @@ impl AdmissionLimit {
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {
-        self.0.lock().expect("nothing panics while it holds the lock")
+        self.0.state.lock().expect("nothing panics while it holds the lock")
     }
 }
 
 impl Default for State {
     fn default() -> Self {
         let limit_bytes = AdmissionLimit::FIRST_BYTES;
-        State { limit_bytes, under_way_bytes: 0, most_bytes: 0, halved_at: None }
+        State { limit_bytes, under_way_bytes: 0, small_bytes: 0, most_bytes: 0, halved_at: None }
     }
 }
 
 impl State {
     fn take(&mut self, bytes: usize) {
         self.under_way_bytes += bytes;
+        self.small_bytes += if bytes > SMALL_BYTES { 0 } else { bytes };
         self.most_bytes = self.most_bytes.max(self.under_way_bytes);
     }
 
     fn give_back(&mut self, bytes: usize, since: Instant, now: Instant) {
         self.under_way_bytes -= bytes;
+        self.small_bytes -= if bytes > SMALL_BYTES { 0 } else { bytes };
         if now - since <= AdmissionLimit::IN_TIME {
             let more_bytes = if self.halved_at.is_none() { bytes } else { bytes / 4 };
             let tried = (2 * self.most_bytes).clamp(self.limit_bytes, AdmissionLimit::MAX_BYTES);
@@ -102,6 +143,7 @@ impl State {
 impl Drop for BytesPermit {
     fn drop(&mut self) {
         self.limit.lock().give_back(self.bytes, self.since, Instant::now());
+        self.limit.0.released.notify_waiters();
     }
 }
 
@@ -112,12 +154,29 @@ mod tests {
     const MIB: usize = 1 << 20;
 
     #[test]
-    fn a_value_fits_when_nothing_is_under_way() {
+    fn neither_small_nor_large_values_can_keep_the_others_out() {
         let limit = AdmissionLimit::default();
-        let swap = limit.take(5 * MIB).expect("the first");
-        assert!(limit.take(1).is_none());
-        drop(swap);
-        assert!(limit.take(1).is_some());
+        let _small = limit.take(1).expect("the first");
+        let _swap = limit.take(5 * MIB).expect("the first large one");
+        assert!(limit.take(SMALL_BYTES + 1).is_none());
+        let small: Vec<_> = std::iter::from_fn(|| limit.take(SMALL_BYTES)).collect();
+        assert_eq!(small.len(), AdmissionLimit::MIN_BYTES / SMALL_BYTES - 1);
+    }
+
+    #[tokio::test]
+    async fn values_that_do_not_fit_wait_in_order() {
+        let limit = AdmissionLimit::default();
+        let held = limit.take(3 * MIB).expect("the first");
+        let mut waiting = [6 * MIB, MIB].map(|bytes| Box::pin(limit.take_in_turn(bytes)));
+        let [first, second] = &mut waiting;
+        assert!(futures::poll!(&mut *first).is_pending());
+        assert!(futures::poll!(&mut *second).is_pending() && limit.take(MIB).is_none());
+        drop(held);
+        let first = first.await;
+        assert!(futures::poll!(&mut *second).is_pending());
+        drop(first);
+        let _second = second.await;
+        assert_eq!(limit.in_use().0, MIB);
     }
 
     #[test]

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use tokio::sync::OwnedSemaphorePermit;
 
 use super::admission_limit::BytesPermit;
+use super::memory::Reservation;
 
 /// Permission for a command or a listing to be in flight; it ends with its last clone.
 #[derive(Clone)]
@@ -13,10 +14,15 @@ pub struct Permit(#[expect(dead_code, reason = "it is only held")] Arc<Held>);
 struct Held {
     _count: OwnedSemaphorePermit,
     _bytes: Option<BytesPermit>,
+    _memory: Option<Reservation>,
 }
 
 impl Permit {
     pub(super) fn new(count: OwnedSemaphorePermit, bytes: Option<BytesPermit>) -> Self {
-        Permit(Arc::new(Held { _count: count, _bytes: bytes }))
+        Permit(Arc::new(Held { _count: count, _bytes: bytes, _memory: None }))
+    }
+
+    pub(super) fn with_memory(count: OwnedSemaphorePermit, memory: Reservation) -> Self {
+        Permit(Arc::new(Held { _count: count, _bytes: None, _memory: Some(memory) }))
     }
 }

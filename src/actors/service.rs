@@ -1,6 +1,7 @@
 //! What stands between the client APIs and a protocol: the messages that its actor
 //! takes, what can be read without one, and how much may be under way.
 
+mod admission;
 mod nodes;
 mod v3;
 
@@ -14,6 +15,7 @@ use tokio::sync::{Semaphore, oneshot};
 
 use super::admission_limit::AdmissionLimit;
 use super::keyspace::Keyspace;
+use super::memory::Queue;
 pub use super::permit::Permit;
 use super::quorum_monitor::QuorumMonitor;
 use super::subscription::Subscriptions;
@@ -159,6 +161,8 @@ pub struct Service {
     refreshes: Arc<Semaphore>,
     values: AdmissionLimit,
     listings: Arc<Semaphore>,
+    /// Those that wait for any of these three.
+    queue: Arc<Queue>,
     is_closed: Arc<AtomicBool>,
 }
 
@@ -170,7 +174,7 @@ struct Local {
 }
 
 impl Service {
-    /// Commands under way at once; more are refused as overload.
+    /// The most commands in flight; more wait for their turn.
     pub const MAX_COMMANDS: usize = 4096;
     /// Listings under way at once: each may hold tens of MiB.
     pub const MAX_LISTINGS: usize = 4;
@@ -196,6 +200,7 @@ impl Service {
             refreshes: Arc::new(Semaphore::new(Self::MAX_COMMANDS)),
             values: AdmissionLimit::default(),
             listings: Arc::new(Semaphore::new(Self::MAX_LISTINGS)),
+            queue: Arc::default(),
             is_closed: Arc::default(),
         }
     }
@@ -226,7 +231,7 @@ impl Service {
     pub(super) async fn raise(&self, raise: Raise) -> Result<(), ChangeError> {
         let replica =
             self.raise.as_ref().ok_or(Refusal::Failed("this node has no replica".into()))?;
-        let _permit = self.permit(&self.commands, 0)?;
+        let _admitted = self.admit_command(0, Self::TIMEOUT).await?;
         replica.send(RaiseNumber(raise)).await.map_err(|_| Refusal::Unknown(STOPPED.into()))?
     }
 
@@ -237,7 +242,7 @@ impl Service {
         submission: impl Into<Submission>,
     ) -> Result<Answer, Refusal> {
         let submission = submission.into();
-        let timeout = Self::TIMEOUT + Self::TIME_PER_BYTE * submission.size_bytes() as u32;
+        let timeout = Self::timeout_for(submission.size_bytes());
         self.submit_within(key, submission, timeout).await
     }
 
@@ -249,7 +254,7 @@ impl Service {
         timeout: Duration,
     ) -> Result<Answer, Refusal> {
         let submission = submission.into();
-        let permit = self.permit(&self.commands, submission.size_bytes())?;
+        let (permit, timeout) = self.admit_command(submission.size_bytes(), timeout).await?;
         let is_read = submission.is_read();
         let (answer, result) = oneshot::channel();
         let actor = &self.submit[shard_of(&key, self.submit.len())];
@@ -309,7 +314,7 @@ impl Service {
         export: impl FnOnce(&dyn LocalView) -> Result<u64, Refusal> + Send + 'static,
     ) -> Option<Result<u64, Refusal>> {
         let view = self.replica.as_ref()?.view.clone();
-        let permit = match self.permit(&self.listings, 0) {
+        let permit = match self.scan_permit(0).await {
             Ok(permit) => permit,
             Err(refusal) => return Some(Err(refusal)),
         };
@@ -323,7 +328,7 @@ impl Service {
 
     /// Whether there may be a live record under a prefix: false is sure.
     pub async fn has_any(&self, prefix: String, consistency: Consistency) -> Result<bool, Refusal> {
-        let permit = self.permit(&self.commands, 0)?;
+        let (permit, _) = self.admit_command(0, Self::TIMEOUT).await?;
         let listed = match self.local_for(consistency) {
             Some(local) => local.list(&prefix, Scope::Any),
             None => self.list_with(prefix, Scope::Any, permit).await,
@@ -352,12 +357,11 @@ impl Service {
         change: MemberChange,
     ) -> Option<Result<Changed, ChangeError>> {
         let replica = self.replica.as_ref()?;
-        let permit = match self.permit(&self.commands, 0) {
-            Ok(permit) => permit,
+        let (permit, timeout) = match self.admit_command(0, Self::TIMEOUT).await {
+            Ok(admitted) => admitted,
             Err(refusal) => return Some(Err(refusal.into())),
         };
         let (answer, result) = oneshot::channel();
-        let timeout = Self::TIMEOUT;
         replica.change.do_send(ChangeMembers { change, timeout, answer, permit });
         let stopped = |_| Err(Refusal::Unknown(STOPPED.into()).into());
         Some(result.await.unwrap_or_else(stopped))
@@ -372,7 +376,7 @@ impl Service {
     /// as a listing.
     pub async fn hash(&self) -> Option<Result<serde_json::Value, Refusal>> {
         let view = self.replica.as_ref()?.view.clone();
-        Some(match self.permit(&self.listings, 0) {
+        Some(match self.scan_permit(0).await {
             Ok(permit) => blocking(permit, move || view.hash()).await,
             Err(refusal) => Err(refusal),
         })
@@ -398,6 +402,8 @@ impl Service {
             "mostCommands": Self::MAX_COMMANDS,
             "listings": under_way(Self::MAX_LISTINGS, &self.listings),
             "mostListings": Self::MAX_LISTINGS,
+            "waiting": self.queue.waiting(),
+            "rejected": self.queue.rejected(),
             "valueBytes": value_bytes,
             "mostValueBytes": most_value_bytes,
             "watchers": self.watch_counts().watchers,
@@ -439,24 +445,6 @@ impl Service {
 
     fn check_open(&self) -> Result<(), Refusal> {
         if self.is_closed.load(Ordering::Relaxed) { Err(Refusal::Stopping) } else { Ok(()) }
-    }
-
-    /// Many clients may list at the same moment, and wait for their turn.
-    async fn listing_permit(&self) -> Result<Permit, Refusal> {
-        let turn = tokio::time::timeout(Self::TIMEOUT, self.listings.clone().acquire_owned());
-        let turn = turn.await.map_err(|_| Refusal::Overloaded)?;
-        self.check_open()?;
-        Ok(Permit::new(turn.expect("nobody closes it"), None))
-    }
-
-    fn permit(&self, kind: &Arc<Semaphore>, bytes: usize) -> Result<Permit, Refusal> {
-        self.check_open()?;
-        let count = kind.clone().try_acquire_owned().map_err(|_| Refusal::Overloaded)?;
-        let bytes = match bytes {
-            0 => None,
-            bytes => Some(self.values.take(bytes).ok_or(Refusal::Overloaded)?),
-        };
-        Ok(Permit::new(count, bytes))
     }
 }
 

@@ -4,14 +4,15 @@
 //! that falls behind is ended, so it never sees a gap.
 
 use std::collections::{HashMap, VecDeque};
+use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
-use std::sync::atomic::{AtomicU64, AtomicUsize};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
 use std::task::{Context, Poll, Waker};
 use std::time::{Instant, SystemTime};
 
 use bytes::Bytes;
 
+use super::memory::V2_WATCHERS;
 use crate::kv::Refusal;
 use crate::kv::v2::{Cursor, Event};
 
@@ -21,15 +22,10 @@ pub(crate) const MAX_WATCHERS: usize = 65_536;
 const MAX_QUEUED_EVENTS: usize = 4096;
 /// How many bytes a watcher may be behind.
 const MAX_QUEUED_BYTES: usize = 8 << 20;
-/// Above this size of all notifications, the watchers that have stalled longest are evicted.
-const MAX_TOTAL_BYTES: usize = 128 << 20;
 /// A queue up to this size is not worth evicting.
 const SMALL_QUEUE_BYTES: usize = 4 << 10;
 /// A large event stays shared between its watchers; each connection copies only a chunk.
 const CHUNK_BYTES: usize = 16 << 10;
-
-/// The size of all notifications in this process.
-static TOTAL_BYTES: AtomicUsize = AtomicUsize::new(0);
 
 /// An event on its way to any number of watchers.
 pub(crate) struct Notification {
@@ -46,7 +42,7 @@ impl Notification {
     }
 
     pub fn at(time: SystemTime, event: Event, cursor: Option<Cursor>) -> Arc<Self> {
-        TOTAL_BYTES.fetch_add(event.size_bytes(), Relaxed);
+        V2_WATCHERS.charge(event.size_bytes());
         Arc::new(Notification { event, cursor, time, rendered: OnceLock::new() })
     }
 
@@ -54,7 +50,7 @@ impl Notification {
     fn rendered(&self, render: impl FnOnce(&Self) -> Bytes) -> &Bytes {
         self.rendered.get_or_init(|| {
             let bytes = render(self);
-            TOTAL_BYTES.fetch_add(bytes.len(), Relaxed);
+            V2_WATCHERS.charge(bytes.len());
             bytes
         })
     }
@@ -63,7 +59,7 @@ impl Notification {
 impl Drop for Notification {
     fn drop(&mut self) {
         let rendered_bytes = self.rendered.get().map_or(0, Bytes::len);
-        TOTAL_BYTES.fetch_sub(self.event.size_bytes() + rendered_bytes, Relaxed);
+        V2_WATCHERS.refund(self.event.size_bytes() + rendered_bytes);
     }
 }
 
@@ -141,7 +137,7 @@ impl Subscriptions {
 
     /// Keeps the total size bounded by discarding the queues that have been behind longest.
     fn evict_stalled(&self) {
-        if TOTAL_BYTES.load(Relaxed) <= MAX_TOTAL_BYTES {
+        if V2_WATCHERS.used_bytes() <= V2_WATCHERS.limit_bytes() {
             return;
         }
         let queues = lock(&self.queues);
@@ -149,8 +145,9 @@ impl Subscriptions {
             queues.values().filter(|queue| lock(queue).bytes > SMALL_QUEUE_BYTES).collect();
         large.sort_by_cached_key(|queue| lock(queue).behind_since);
         // Frees a quarter, so that the next event does not scan again.
-        for queue in
-            large.iter().take_while(|_| TOTAL_BYTES.load(Relaxed) > MAX_TOTAL_BYTES / 4 * 3)
+        for queue in large
+            .iter()
+            .take_while(|_| V2_WATCHERS.used_bytes() > V2_WATCHERS.limit_bytes() / 4 * 3)
         {
             let mut queue = lock(queue);
             (queue.events, queue.bytes) = (VecDeque::new(), 0);

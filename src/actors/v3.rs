@@ -5,6 +5,7 @@ mod contenders;
 mod feed;
 mod leases;
 mod pages;
+mod reads;
 mod renewals;
 mod requests;
 mod watches;
@@ -15,7 +16,7 @@ use std::time::Duration;
 
 use etcd_proto::{Code, Error, ResponseHeader};
 use futures::future::BoxFuture;
-use mvcc::{Command, Output, Proposal, Reader, Status, over_budget};
+use mvcc::{Command, Output, Proposal, Reader, Status};
 use tokio::task::{spawn_blocking, spawn_local};
 use tokio::time::Instant;
 
@@ -31,8 +32,6 @@ use crate::raft::{Replica, ReplicaId};
 
 /// A read that handles more than this starts over on the blocking pool.
 const INLINE_BYTES: usize = 32 << 10;
-/// A read that handles more than this also waits for its turn among the listings.
-const LARGE_BYTES: usize = 2 << 20;
 
 /// A write may be, or wait behind, a deletion of all keys. Its timeout grows with their number,
 /// up to etcd's 7 s.
@@ -42,7 +41,10 @@ const MAX_TIMED_KEYS: u64 = 1_000_000;
 /// Bounds the work in flight.
 pub(super) trait Limits: Send + Sync + 'static {
     /// Admits a request of this size, and returns how long it may wait for a quorum.
-    fn admit_request(&self, bytes: usize) -> Result<(Permit, Duration), Refusal>;
+    fn admit_request(&self, bytes: usize) -> BoxFuture<'_, Result<(Permit, Duration), Refusal>>;
+
+    /// The same if that takes no waiting, which saves an allocation.
+    fn try_admit_request(&self, bytes: usize) -> Option<(Permit, Duration)>;
 
     /// Waits until an admitted request may read much.
     fn admit_large_read(&self) -> BoxFuture<'_, Permit>;
@@ -121,11 +123,18 @@ impl V3 {
         self.read_blocking(self.prepare_read(false).await?, usize::MAX, read).await
     }
 
+    async fn admit(&self, bytes: usize) -> Result<(Permit, Duration), Error> {
+        match self.0.limits.try_admit_request(bytes) {
+            Some(admitted) => Ok(admitted),
+            None => self.0.limits.admit_request(bytes).await.map_err(v3_error),
+        }
+    }
+
     async fn propose(&self, proposal: Proposal) -> Result<(Output, Permit), Error> {
         // Large values in flight must not hold up lease renewals or deletions.
         let is_light = !proposal.may_grow() && proposal.size_bytes() < INLINE_BYTES;
         let bytes = if is_light { 0 } else { proposal.size_bytes() };
-        let (permit, timeout) = self.0.limits.admit_request(bytes).map_err(v3_error)?;
+        let (permit, timeout) = self.admit(bytes).await?;
         let timeout = timeout + TIME_PER_KEY * self.status().keys.min(MAX_TIMED_KEYS) as u32;
         let replica = self.replica().clone();
         let task = spawn_local(async move {
@@ -138,7 +147,7 @@ impl V3 {
 
     /// Admits a read, and waits until the applied state is recent enough.
     async fn prepare_read(&self, is_serializable: bool) -> Result<Permit, Error> {
-        let (permit, timeout) = self.0.limits.admit_request(0).map_err(v3_error)?;
+        let (permit, timeout) = self.admit(0).await?;
         if is_serializable && self.replica().has_caught_up() {
             return Ok(permit);
         }
@@ -148,26 +157,6 @@ impl V3 {
             result.map(|()| permit).map_err(|refusal| explain(&replica, refusal))
         });
         task.await.map_err(|_| Error::Stopped)?
-    }
-
-    /// Reads the applied state, on the event loop if that turns out to be cheap.
-    async fn read<T: Send + 'static>(
-        &self,
-        permit: Permit,
-        read: impl Fn(&Reader) -> Result<T, Error> + Send + Sync + 'static,
-    ) -> Result<T, Error> {
-        let is_final =
-            |result: &Result<T, _>| !result.as_ref().is_err_and(|it| *it == over_budget());
-        let result = read(&self.reader(INLINE_BYTES));
-        if is_final(&result) {
-            return result;
-        }
-        let read = Arc::new(read);
-        let result = self.read_blocking(permit.clone(), LARGE_BYTES, read.clone()).await;
-        if is_final(&result) {
-            return result;
-        }
-        self.read_blocking(self.0.limits.admit_large_read().await, usize::MAX, read).await
     }
 
     async fn read_blocking<T: Send + 'static>(

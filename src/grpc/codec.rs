@@ -12,6 +12,8 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 use tokio::sync::Semaphore;
 
+use crate::actors::memory::{Reservation, Reserved};
+
 /// Messages up to this size are converted on the event loop.
 const INLINE_BYTES: usize = 64 << 10;
 /// Smaller pieces are cheaper to copy than to send as chunks of their own.
@@ -44,6 +46,30 @@ pub trait Response: Send + 'static {
     /// Whether writing protobuf only passes on bytes that are already encoded.
     fn is_encoded(&self) -> bool {
         false
+    }
+
+    /// Takes the memory that was reserved for it, which then covers its encoding.
+    fn take_memory(&mut self) -> Option<Reservation> {
+        None
+    }
+}
+
+impl<T: Response> Response for Reserved<T> {
+    fn protobuf_len(&self) -> usize {
+        self.value.protobuf_len()
+    }
+
+    fn write_protobuf(&self, output: &mut Output) {
+        self.value.write_protobuf(output);
+    }
+
+    fn write_json(&self, output: &mut Output) {
+        self.value.write_json(output);
+    }
+
+    fn take_memory(&mut self) -> Option<Reservation> {
+        let nothing = self.memory.budget().nothing();
+        Some(std::mem::replace(&mut self.memory, nothing))
     }
 }
 

@@ -21,7 +21,8 @@ use super::identity::IdentityCache;
 use super::method::Shape;
 use super::requests::{MAX_MESSAGE_BYTES, too_large};
 use super::server::{Endpoint, Metadata, Reply, Server};
-use super::unsent::{SMALL_BYTES, Unsent};
+use super::unsent::{self, Unsent};
+use crate::actors::memory::{READ_RESPONSES, REQUESTS, Reservation};
 use crate::http::request::{body, guard};
 use crate::http::{ApiError, Connections};
 
@@ -37,12 +38,12 @@ pub fn path(head: &RequestHead) -> Option<&str> {
 pub async fn respond(server: Rc<Server>, mut request: ServiceRequest) -> ServiceResponse {
     let mut format = Format::Json;
     let response = async {
-        let body = read(&mut request).await?;
+        let (body, memory) = read(&mut request).await?;
         let endpoint = server.find(path(request.head()).unwrap_or_default())?;
         if matches!(endpoint.method.shape, Shape::ServerStream | Shape::Duplex) {
             format = Format::JsonLines;
         }
-        call(endpoint, &request, body, format).await
+        call(endpoint, &request, body, memory, format).await
     };
     let response = response.await.unwrap_or_else(|error| {
         let mut response = HttpResponse::build(http_status(error.code()));
@@ -51,10 +52,11 @@ pub async fn respond(server: Rc<Server>, mut request: ServiceRequest) -> Service
     request.into_response(response)
 }
 
-async fn read(request: &mut ServiceRequest) -> Result<Bytes, Error> {
+async fn read(request: &mut ServiceRequest) -> Result<(Bytes, Reservation), Error> {
     guard::check_json(request.headers()).map_err(api_error)?;
     let payload = request.extract::<web::Payload>().await.map_err(malformed)?;
-    let body = body::read(payload, MAX_BODY_BYTES).await.map_err(|error| match error {
+    let body = body::read_reserved(&REQUESTS, request.headers(), payload, MAX_BODY_BYTES).await;
+    let body = body.map_err(|error| match error {
         ApiError::TooLarge(_) => too_large(),
         error => api_error(error),
     })?;
@@ -70,6 +72,7 @@ async fn call(
     endpoint: &Endpoint,
     request: &ServiceRequest,
     body: Bytes,
+    memory: Reservation,
     format: Format,
 ) -> Result<HttpResponse, Error> {
     let header = |name| request.headers().get(name).map(HeaderValue::as_bytes);
@@ -86,18 +89,23 @@ async fn call(
         // Lets the connection start listening for a disconnect.
         tokio::task::yield_now().await;
     }
-    let requests = match endpoint.method.shape {
-        Shape::Duplex => split(body),
-        _ => Box::pin(stream::iter([Ok(body)])),
+    // Only a unary call keeps its reservation to the end, because the others may last for days.
+    let (requests, _memory): (Messages<Bytes>, _) = match endpoint.method.shape {
+        Shape::Unary => (Box::pin(stream::iter([Ok(body)])), Some(memory)),
+        Shape::Duplex => (split(body, memory), None),
+        Shape::Waiting | Shape::ServerStream => {
+            drop(memory);
+            (Box::pin(stream::iter([Ok(body)])), None)
+        }
     };
     let reply = endpoint.call(metadata, requests).await?;
     let mut response = HttpResponse::Ok();
     response.insert_header(ContentType::json());
     Ok(match reply {
-        Reply::Message(message) if message.len() <= SMALL_BYTES => response.body(message),
-        Reply::Message(message) => {
+        Reply::Message(message, None) => response.body(message),
+        Reply::Message(message, Some(memory)) => {
             let length = message.len() as u64;
-            let chunks = Unsent::default().track(message)?.map(Ok::<_, Infallible>);
+            let chunks = Unsent::default().track(message, memory).map(Ok::<_, Infallible>);
             response.body(SizedStream::new(length, stream::iter(chunks)))
         }
         Reply::Stream(lines) => {
@@ -118,19 +126,19 @@ fn counted(lines: Messages<Bytes>) -> Messages<Bytes> {
     Box::pin(stream::try_unfold((lines, None), |(mut lines, previous)| async move {
         drop(previous);
         let Some(line) = lines.try_next().await? else { return Ok(None) };
-        let count = (line.len() > SMALL_BYTES).then(|| Unsent::default().count(line.len()));
-        Ok(Some((line, (lines, count.transpose()?))))
+        let memory = unsent::reserve(READ_RESPONSES.nothing(), line.len()).await?;
+        Ok(Some((line, (lines, memory))))
     }))
 }
 
 /// The JSON values in a body, one after another.
-fn split(body: Bytes) -> Messages<Bytes> {
-    Box::pin(stream::try_unfold(body, |mut rest| async {
+fn split(body: Bytes, memory: Reservation) -> Messages<Bytes> {
+    Box::pin(stream::try_unfold((body, memory), |(mut rest, memory)| async {
         tokio::task::coop::consume_budget().await;
         let mut values = Deserializer::from_slice(&rest).into_iter::<IgnoredAny>();
         let value = values.next().transpose().map_err(malformed)?;
         let length = values.byte_offset();
-        Ok(value.map(|_| (rest.split_to(length), rest)))
+        Ok(value.map(|_| (rest.split_to(length), (rest, memory))))
     }))
 }
 

@@ -28,7 +28,7 @@ use super::methods::backlog_budget;
 use super::requests::Inbox;
 use super::server::{Metadata, Reply, Server};
 use super::socket::Socket;
-use super::unsent::{SMALL_BYTES, Unsent};
+use super::unsent::Unsent;
 use crate::http::connection::connections::Connection;
 use crate::http::{SEND_TIMEOUT, Stream};
 use crate::tls::Caller;
@@ -142,8 +142,10 @@ impl Client {
             inbox.release_message();
         }
         Ok(match reply {
-            Reply::Message(it) if it.len() <= SMALL_BYTES => Box::pin(stream::iter([Ok(it)])),
-            Reply::Message(large) => Box::pin(stream::iter(self.unsent.track(large)?.map(Ok))),
+            Reply::Message(small, None) => Box::pin(stream::iter([Ok(small)])),
+            Reply::Message(large, Some(memory)) => {
+                Box::pin(stream::iter(self.unsent.track(large, memory).map(Ok)))
+            }
             Reply::Stream(chunks) => self.unsent.follow(chunks),
         })
     }

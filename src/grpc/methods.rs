@@ -11,10 +11,11 @@ use crate::config::Role::{Read, Write};
 #[rustfmt::skip]
 pub fn all() -> Vec<Method> {
     vec![
-        unary("/etcdserverpb.KV/Range", &["kv/range"], Keys(Read), kv::range),
-        unary("/etcdserverpb.KV/Put", &["kv/put"], Keys(Write), kv::put),
-        unary("/etcdserverpb.KV/Txn", &["kv/txn"], Keys(Read), kv::txn),
-        unary("/etcdserverpb.KV/DeleteRange", &["kv/deleterange"], Keys(Write), kv::delete_range),
+        unary("/etcdserverpb.KV/Range", &["kv/range"], Keys(Read), kv::range_reserved),
+        unary("/etcdserverpb.KV/Put", &["kv/put"], Keys(Write), kv::put_reserved),
+        unary("/etcdserverpb.KV/Txn", &["kv/txn"], Keys(Read), kv::txn_reserved),
+        unary("/etcdserverpb.KV/DeleteRange", &["kv/deleterange"],
+            Keys(Write), kv::delete_range_reserved),
         unary("/etcdserverpb.KV/Compact", &["kv/compaction"], Keys(Write), kv::compact),
 
         duplex("/etcdserverpb.Watch/Watch", &["watch"], Keys(Read), watch::watch),

@@ -15,7 +15,7 @@
 //! | `services` | the handlers, which know nothing of transports |
 //! | `call`, `identity` | a handler's context: the node, the caller and its permissions |
 //! | `interrupts` | ends streams on shutdown, leader loss or revoked access |
-//! | `codec`, `unsent` | encoding, and the memory limit for responses |
+//! | `codec`, `unsent` | encoding, and the memory of responses until they are sent |
 //! | `metrics` | counts calls by method and outcome |
 //! | `error` | maps errors shared with the HTTP APIs to gRPC codes |
 

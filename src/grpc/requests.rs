@@ -9,7 +9,6 @@ use std::future::poll_fn;
 use std::pin::Pin;
 use std::rc::Rc;
 use std::task::{Context, Poll, Waker};
-use std::time::Duration;
 
 use bytes::Bytes;
 use etcd_proto::{Code, Error};
@@ -22,11 +21,10 @@ use super::codec::PREFIX_BYTES;
 use super::method::{REQUEST_TIMEOUT, too_slow};
 use crate::actors::memory::{Budget, REQUESTS, Reservation, SMALL_BYTES};
 use crate::actors::v3_error;
+use crate::http::request::body::MEMORY_TIMEOUT;
 
 /// etcd's transport limit: its request limit of 1.5 MiB plus 512 KiB.
 pub const MAX_MESSAGE_BYTES: usize = 2 << 20;
-/// How long a large message may wait for memory. The rest of its timeout is for the transfer.
-const MEMORY_TIMEOUT: Duration = Duration::from_secs(7);
 
 pub fn too_large() -> Error {
     let why = format!("grpc: received message larger than max ({MAX_MESSAGE_BYTES} bytes)");

@@ -16,8 +16,9 @@ use super::error::api_error;
 use super::identity::{Grant, IdentityCache};
 use super::interrupts::Interrupts;
 use super::method::{Access, Method, Responses, Shape};
-use super::methods;
 use super::metrics::{Measurement, MethodMetrics};
+use super::{methods, unsent};
+use crate::actors::memory::{READ_RESPONSES, Reservation};
 use crate::config::{Role, Users};
 use crate::http::ClientState;
 use crate::tls::Caller;
@@ -74,7 +75,8 @@ pub(super) struct Metadata<'a> {
 
 /// The encoded result of a call.
 pub(super) enum Reply {
-    Message(Bytes),
+    /// With a reservation if it is large.
+    Message(Bytes, Option<Reservation>),
     Stream(Messages<Bytes>),
 }
 
@@ -119,9 +121,12 @@ impl Endpoint {
         }
         let mut output = Output::default();
         Ok(match responses {
-            Responses::One(response) => {
+            Responses::One(mut response) => {
+                let memory = response.take_memory().unwrap_or_else(|| READ_RESPONSES.nothing());
                 output.push(call.format, response).await?;
-                Reply::Message(output.pop().unwrap_or_default())
+                let message = output.pop().unwrap_or_default();
+                let memory = unsent::reserve(memory, message.len()).await?;
+                Reply::Message(message, memory)
             }
             Responses::Many(responses) => {
                 let encoder = Box::new(Encoder { call, responses, interrupt, output, end: None });

@@ -1,22 +1,28 @@
-//! Bounds the memory of large responses that clients have not read yet.
+//! Holds the reservations of large responses until they are sent, and notices stalled clients.
 
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::Relaxed;
-use std::sync::atomic::{AtomicBool, AtomicUsize};
 
 use bytes::Bytes;
 use etcd_proto::{Code, Error};
 use futures::{TryStreamExt, stream};
+use tokio::time::Instant;
 
 use super::call::Messages;
+use crate::actors::memory::{self, RESPONSE_TIMEOUT, Reservation, SMALL_BYTES};
 
-/// Responses up to this size are not counted.
-pub const SMALL_BYTES: usize = 16 << 10;
-/// Further responses are dropped while this much is unsent. The last one may exceed it.
-const MAX_UNSENT_BYTES: usize = 512 << 20;
 const CHUNK_BYTES: usize = 64 << 10;
 
-static UNSENT_BYTES: AtomicUsize = AtomicUsize::new(0);
+/// Adjusts a reservation to an encoded response. Small responses need none.
+pub async fn reserve(memory: Reservation, bytes: usize) -> Result<Option<Reservation>, Error> {
+    if bytes <= SMALL_BYTES {
+        return Ok(None);
+    }
+    let fitted = Box::pin(memory::fit(memory, bytes, Instant::now() + RESPONSE_TIMEOUT)).await;
+    let why = "the request was executed, but too many large responses are in flight";
+    fitted.map(Some).map_err(|_| Error::new(Code::Unavailable, why))
+}
 
 /// The large responses of one connection.
 #[derive(Default)]
@@ -26,19 +32,9 @@ pub struct Unsent {
 }
 
 impl Unsent {
-    /// Counts a response until the result is dropped.
-    pub fn count(&self, bytes: usize) -> Result<Counted, Error> {
-        if UNSENT_BYTES.load(Relaxed) >= MAX_UNSENT_BYTES {
-            let why = "the request was executed, but too many large responses are in flight";
-            return Err(Error::new(Code::Unavailable, why));
-        }
-        UNSENT_BYTES.fetch_add(bytes, Relaxed);
-        Ok(Counted { bytes, is_waiting: self.is_waiting.clone() })
-    }
-
-    /// Splits a response into chunks. It counts until the transport has dropped them all.
-    pub fn track(&self, bytes: Bytes) -> Result<impl Iterator<Item = Bytes> + use<>, Error> {
-        Ok(self.count(bytes.len())?.split(bytes))
+    /// Splits a response into chunks. It stays reserved until the transport has dropped them all.
+    pub fn track(&self, bytes: Bytes, memory: Reservation) -> impl Iterator<Item = Bytes> + use<> {
+        Counted { _memory: Some(memory), is_waiting: self.is_waiting.clone() }.split(bytes)
     }
 
     /// Makes [`Self::check_stalled`] cover a stream. Its chunks are not counted: watchers share
@@ -47,7 +43,7 @@ impl Unsent {
         let is_waiting = Arc::downgrade(&self.is_waiting);
         let split = move |chunk: Bytes| {
             let counted =
-                Counted { bytes: 0, is_waiting: is_waiting.upgrade().unwrap_or_default() };
+                Counted { _memory: None, is_waiting: is_waiting.upgrade().unwrap_or_default() };
             stream::iter(counted.split(chunk).map(Ok))
         };
         Box::pin(chunks.map_ok(split).try_flatten())
@@ -60,8 +56,8 @@ impl Unsent {
     }
 }
 
-pub struct Counted {
-    bytes: usize,
+struct Counted {
+    _memory: Option<Reservation>,
     is_waiting: Arc<AtomicBool>,
 }
 
@@ -72,12 +68,6 @@ impl Counted {
             let chunk = bytes.split_to(bytes.len().min(CHUNK_BYTES));
             (!chunk.is_empty()).then(|| Bytes::from_owner(Chunk(chunk, counted.clone())))
         })
-    }
-}
-
-impl Drop for Counted {
-    fn drop(&mut self) {
-        UNSENT_BYTES.fetch_sub(self.bytes, Relaxed);
     }
 }
 
@@ -98,6 +88,7 @@ impl Drop for Chunk {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::actors::memory::Budget;
 
     #[test]
     fn a_stream_stalls_only_while_it_holds_a_chunk() {
@@ -116,16 +107,18 @@ mod tests {
     #[test]
     fn a_response_counts_until_its_last_chunk_is_sent() {
         let unsent = Unsent::default();
-        let mut chunks = unsent.track(vec![0; MAX_UNSENT_BYTES].into()).unwrap();
+        let (budget, bytes) =
+            (&*Box::leak(Box::new(Budget::new("test", 1 << 20))), 3 * CHUNK_BYTES);
+        let mut chunks = unsent.track(vec![0; bytes].into(), budget.try_reserve(bytes).unwrap());
         assert!(!unsent.check_stalled());
         drop(chunks.next());
         assert!(!unsent.check_stalled());
         let held = chunks.next();
         drop(chunks);
         assert!(unsent.check_stalled());
-        assert!(unsent.track("next".into()).is_err());
+        assert_eq!(budget.used_bytes(), bytes);
         drop(held);
         assert!(!unsent.check_stalled());
-        assert!(unsent.track("next".into()).unwrap().eq(["next"]));
+        assert_eq!(budget.used_bytes(), 0);
     }
 }

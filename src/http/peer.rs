@@ -16,6 +16,7 @@ use actix_web::{HttpRequest, HttpResponse, ResponseError};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, SemaphorePermit};
 
 use super::request::body;
+use crate::actors::memory::PEERS;
 use crate::actors::{Preempted, shard_of};
 use crate::caspaxos::{AcceptorId, Call};
 use crate::chaos::Chaos;
@@ -26,10 +27,6 @@ use crate::rpc::{
 };
 use crate::store::Disk;
 use crate::tls::Caller;
-
-/// What all batches that are being read may hold together. Clients have a
-/// budget of their own: they must not be able to cut a node off.
-static READING_BYTES: Semaphore = Semaphore::const_new(256 << 20);
 
 /// Up to this many bytes a batch is decoded at once. A larger one may hold so many items
 /// that all others would wait for them: that is decoded on another thread.
@@ -66,9 +63,9 @@ pub async fn batch(
     if caller.is_some_and(|caller| !caller.is_any_node()) {
         return HttpResponse::Forbidden().body("not a node certificate: it needs serverAuth in extendedKeyUsage and must not name a user\n");
     }
-    let read = body::read_within(&READING_BYTES, payload, MAX_REQUEST_BYTES).await;
+    let read = body::read_reserved(&PEERS, request.headers(), payload, MAX_REQUEST_BYTES).await;
     let (body, held) = match read {
-        Ok(read) => read,
+        Ok((body, memory)) => (body, memory.into_permit()),
         Err(error) => return error.error_response(),
     };
     // What can be read has one.

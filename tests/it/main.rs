@@ -31,6 +31,7 @@ mod leaderless_coordination;
 mod link;
 mod malformed;
 mod membership;
+mod memory;
 mod monitoring;
 mod node;
 mod original_steps;

@@ -24,7 +24,6 @@ on_both_protocols! {
     a_slow_body_gets_408_and_a_slow_head_is_hung_up_on
     bounds_are_answered_with_their_status
     peers_that_make_no_sense_get_a_clear_answer
-    clients_that_do_not_read_their_answers_do_not_fill_the_memory
     many_large_values_at_once_are_taken_or_refused
 }
 
@@ -396,29 +395,6 @@ fn peers_that_make_no_sense_get_a_clear_answer(protocol: Protocol) {
     wait_until("the cluster still serves", || {
         put(&format!("{}/k", cluster.url(0)), b"v").status == 204
     });
-}
-
-fn clients_that_do_not_read_their_answers_do_not_fill_the_memory(protocol: Protocol) {
-    let mut cluster = Cluster::start(protocol, 1);
-    let url = cluster.url(0);
-    for number in 0..16 {
-        assert_eq!(put(&format!("{url}/large/{number}"), &vec![b'x'; 1 << 20]).status, 204);
-    }
-    let before_bytes = cluster.node(0).memory_bytes();
-    let lazy: Vec<TcpStream> = (0..60)
-        .map(|_| {
-            let mut stream = TcpStream::connect(cluster.host(0)).unwrap();
-            stream.write_all(b"GET /v2/keys/large HTTP/1.1\r\nHost: localhost\r\n\r\n").unwrap();
-            stream
-        })
-        .collect();
-    // A good client asks on until all of them have been taken in.
-    for number in 0..500 {
-        assert_eq!(put(&format!("{url}/small"), number.to_string().as_bytes()).status, 204);
-    }
-    let grown_bytes = cluster.node(0).memory_bytes().saturating_sub(before_bytes);
-    judge("60 answers of 16 MiB that nobody reads, MiB", grown_bytes >> 20, 640);
-    drop(lazy);
 }
 
 fn many_large_values_at_once_are_taken_or_refused(protocol: Protocol) {

@@ -16,7 +16,7 @@ use serde_json::json;
 use tls::{Files, Tls};
 use tokio_rustls::rustls::ClientConnection;
 
-use crate::support::campaign::{judge, rounds};
+use crate::support::campaign::{is_campaign, judge, rounds};
 use crate::support::redis_server::RedisServer;
 use crate::support::{
     Cluster, Protocol, file_at, move_to_redis, own_address, program, wait_for_end, wait_until,
@@ -231,7 +231,7 @@ fn nodes_and_users_are_known_by_certificates_and_tokens(protocol: Protocol) {
     assert_eq!(ask(&eve_asks, 0, "/k").0, "401");
     assert_eq!(ask(&ann_asks, 0, "/k").0, "200");
 
-    malformed_handshakes_do_no_harm(&mut cluster, 2);
+    malformed_handshakes_are_closed(&mut cluster, 2);
 
     // A node with the certificate of another authority gets no answer from the others.
     cluster.stop(2);
@@ -250,8 +250,8 @@ fn nodes_and_users_are_known_by_certificates_and_tokens(protocol: Protocol) {
     assert_eq!(written.0, "200", "{written:?}");
 }
 
-/// A client says what no client should say before a connection is secure.
-fn malformed_handshakes_do_no_harm(cluster: &mut Cluster, index: usize) {
+/// The node closes each connection whose TLS handshake is corrupt or truncated.
+fn malformed_handshakes_are_closed(cluster: &mut Cluster, index: usize) {
     let authorities = cluster.dir.path().join("certs/ca.pem");
     let client = Tls::load(Files { authorities, own: None }).unwrap().client();
     let mut hello = Vec::new();
@@ -280,10 +280,14 @@ fn malformed_handshakes_do_no_harm(cluster: &mut Cluster, index: usize) {
         // The node may hang up before it has read all.
         let _ = stream.write_all(&bytes);
         let _ = stream.shutdown(Shutdown::Write);
-        let _ = stream.read_to_end(&mut Vec::new());
+        stream.set_read_timeout(Some(crate::support::TIMEOUT)).unwrap();
+        let error = stream.read_to_end(&mut Vec::new()).err().map(|error| error.kind());
+        assert_ne!(error, Some(std::io::ErrorKind::WouldBlock), "{number} is still open");
     }
-    let grown_bytes = cluster.node(index).memory_bytes().saturating_sub(before_bytes);
-    judge(&format!("MiB more after {count} malformed handshakes"), grown_bytes >> 20, 8);
+    if is_campaign() {
+        let grown_bytes = cluster.node(index).memory_bytes().saturating_sub(before_bytes);
+        judge(&format!("MiB more after {count} malformed handshakes"), grown_bytes >> 20, 8);
+    }
     assert!(!cluster.log(index).contains("panicked"), "{}", cluster.log(index));
 }
 

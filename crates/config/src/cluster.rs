@@ -28,7 +28,7 @@ pub struct Cluster {
     acceptors: BTreeMap<AcceptorId, AcceptorPlace>,
     /// The node of each proposer, by the proposer's name.
     proposers: BTreeMap<String, String>,
-    /// The options of each node that has a replica.
+    /// The options of each node.
     options: BTreeMap<String, NodeOptions>,
 }
 
@@ -55,11 +55,15 @@ impl Cluster {
         let proposers = file.proposers.iter().map(home).collect();
         let document: serde_json::Value = json::parse(text)?;
         let shared = NodeOptions::default().with(&document["raft"]);
-        let options = BTreeMap::from_iter(file.replicas.iter().map(|(name, replica)| {
+        let mut options = BTreeMap::from_iter(file.replicas.iter().map(|(name, replica)| {
             (replica.node.clone(), shared.with(&document["replicas"][name]["settings"]))
         }));
         let mut order: Vec<String> = file.nodes.keys().cloned().collect();
         let (deployments, redis) = expand(file)?;
+        for name in deployments.keys() {
+            let own = options.entry(name.clone()).or_default();
+            *own = own.with_node(&document).with_node(&document["nodes"][name]);
+        }
         // Those that only proposers and loads speak of.
         let implied: Vec<_> = deployments.keys().filter(|name| !order.contains(name)).collect();
         order.extend(implied.into_iter().cloned());

@@ -14,6 +14,7 @@ use super::chaos::ChaosAccess;
 use super::collection::CollectionSettings;
 use super::deployment::{AcceptorPlace, LoadFormat, QuorumSizes, Serving, Storage, one};
 use super::listen::Listen;
+use super::memory_budget::MemoryBudget;
 use super::names::{self, GivenProposerId};
 use super::original;
 use super::raft::{RaftSettings, RaftSettingsFields};
@@ -47,6 +48,9 @@ pub(super) struct ClusterFile {
     pub collection: CollectionSettings,
     #[serde(default)]
     pub loads: BTreeMap<String, LoadFields>,
+    /// Only validated here; `NodeOptions` holds it.
+    #[serde(default, rename = "memory_budget_mib")]
+    pub _memory_budget: Option<MemoryBudget>,
 }
 
 /// Where the certificates of all nodes are.
@@ -70,6 +74,9 @@ pub(super) struct NodeFields {
     pub chaos: ChaosAccess,
     pub slow_ms: Option<NonZeroU64>,
     pub serves: Option<Serving>,
+    /// Only validated here; `NodeOptions` holds it.
+    #[serde(rename = "memory_budget_mib")]
+    pub _memory_budget: Option<MemoryBudget>,
 }
 
 #[derive(Deserialize)]

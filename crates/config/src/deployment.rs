@@ -10,7 +10,7 @@ use std::time::Duration;
 use caspaxos::{AcceptorId, Configuration, Epoch, ProposerId};
 use serde::{Deserialize, Serialize};
 
-use super::address::{self, Host, HttpUrl, Port, RedisAddress};
+use super::address::{Host, HttpUrl, Port, RedisAddress};
 use super::chaos::ChaosAccess;
 use super::collection::CollectionSettings;
 use super::listen::Listen;
@@ -18,59 +18,50 @@ use super::names;
 use super::raft::RaftActor;
 
 /// Everything a node needs to know.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields, expecting = "an object that describes a node")]
+#[derive(Debug, Clone, PartialEq, Serialize)]
 pub struct Deployment {
     /// Names the cluster; nodes of another one are refused.
-    #[serde(deserialize_with = "names::name")]
     pub cluster: String,
     /// This node's name.
-    #[serde(deserialize_with = "names::name")]
     pub node: String,
     /// Where the node keeps its files; `data/<node>` unless given. A relative
     /// path counts from the working directory.
-    #[serde(default)]
     pub data_dir: PathBuf,
     /// Where the node listens.
-    #[serde(default, skip_serializing_if = "Listen::is_nowhere")]
+    #[serde(skip_serializing_if = "Listen::is_nowhere")]
     pub listen: Listen,
     /// The name or address of its host, under which others reach its listeners; the
     /// address that each of them is at unless given.
-    #[serde(
-        default,
-        deserialize_with = "address::optional_host",
-        skip_serializing_if = "Option::is_none"
-    )]
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub host: Option<String>,
     /// Its certificates. With them its listeners speak TLS, and nothing else.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub tls: Option<TlsFiles>,
     /// The file that says who may use the client and admin listeners; everybody unless
     /// given.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub users: Option<PathBuf>,
     /// Whether everybody may use what other machines can reach.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub insecure: bool,
     /// The peer listeners of the other nodes, by node.
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub peers: BTreeMap<String, HttpUrl>,
     /// Where clients reach the proposers' nodes, this one too, by node. Clients that ask
     /// for the machines of the cluster are told so.
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub clients: BTreeMap<String, HttpUrl>,
     /// Who may cut the node's connections and kill it, over its admin listener.
-    #[serde(default)]
     pub chaos: ChaosAccess,
     /// The nodes whose connections its page can upset together, in the order of the
     /// matrix; none where that is not allowed.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[serde(skip_serializing_if = "Vec::is_empty")]
     pub chaos_nodes: Vec<ChaosNode>,
     /// The log names requests of clients that take longer; 500 ms unless given.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub slow_ms: Option<NonZeroU64>,
     /// Who serves the client listener; needed where both could.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub serves: Option<Serving>,
     /// What the node runs; at least one actor.
     pub actors: Actors,

@@ -42,7 +42,8 @@ impl Deployment {
         let loaded = json::read(file).and_then(|text| {
             let deployment = Self::read(&text)?;
             let document: serde_json::Value = json::parse(&text)?;
-            Ok((deployment, NodeOptions::default().with(&document["actors"]["raft"]["settings"])))
+            let options = NodeOptions::default().with(&document["actors"]["raft"]["settings"]);
+            Ok((deployment, options.with_node(&document)))
         });
         loaded.map_err(|problem| problem.in_file(file))
     }

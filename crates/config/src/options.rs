@@ -5,6 +5,7 @@ use serde_json::Value;
 
 use super::auto_compaction::AutoCompaction;
 use super::deployment::Deployment;
+use super::memory_budget::MemoryBudget;
 
 /// What a deployment file says beyond its [`Deployment`].
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -12,13 +13,21 @@ use super::deployment::Deployment;
 pub struct NodeOptions {
     /// How much v3 history the replica keeps while it leads.
     pub auto_compaction: AutoCompaction,
+    /// The memory for data in transit; `None` derives it from the machine's memory.
+    pub memory_budget: Option<MemoryBudget>,
 }
 
 impl NodeOptions {
     /// Overrides them with the Raft settings of a file that has been validated.
     pub(super) fn with(self, settings: &Value) -> Self {
         let given = AutoCompaction::deserialize(&settings["auto_compaction"]);
-        NodeOptions { auto_compaction: given.unwrap_or(self.auto_compaction) }
+        NodeOptions { auto_compaction: given.unwrap_or(self.auto_compaction), ..self }
+    }
+
+    /// Overrides them with the fields of a node, or of a whole file, that have been validated.
+    pub(super) fn with_node(self, fields: &Value) -> Self {
+        let given = MemoryBudget::deserialize(&fields["memory_budget_mib"]).ok();
+        NodeOptions { memory_budget: given.or(self.memory_budget), ..self }
     }
 
     /// The deployment file. It omits default options, which earlier releases would reject.
@@ -27,8 +36,13 @@ impl NodeOptions {
             return serde_json::to_string_pretty(deployment);
         }
         let mut file = serde_json::to_value(deployment)?;
-        file["actors"]["raft"]["settings"]["auto_compaction"] =
-            serde_json::to_value(self.auto_compaction)?;
+        if self.auto_compaction != AutoCompaction::default() {
+            file["actors"]["raft"]["settings"]["auto_compaction"] =
+                serde_json::to_value(self.auto_compaction)?;
+        }
+        if let Some(budget) = self.memory_budget {
+            file["memory_budget_mib"] = serde_json::to_value(budget)?;
+        }
         serde_json::to_string_pretty(&file)
     }
 }

@@ -75,6 +75,12 @@ impl Budget {
         Reservation { budget: self, permit: Some(permit.expect("it is never closed")) }
     }
 
+    /// The rising amounts to reserve for a read of unknown size. The last one has no limit.
+    pub fn steps_from(&self, first_bytes: usize) -> impl Iterator<Item = usize> + use<> {
+        let middle = Some(self.limit_bytes() / 8).filter(|bytes| *bytes > first_bytes);
+        [first_bytes].into_iter().chain(middle).chain([usize::MAX])
+    }
+
     /// Counts bytes that can neither wait nor be rejected. Their owner must free memory once
     /// [`Budget::used_bytes`] exceeds the limit.
     pub fn charge(&self, bytes: usize) {

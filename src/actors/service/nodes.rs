@@ -13,7 +13,8 @@ use crate::kv::v2::{
     Error, Event, Failure, Indexed, Listing, Node, Page, PageRequest, Watch, Write,
 };
 use crate::kv::{
-    Command, Consistency, Key, Listed, MAX_LISTING_BYTES, Refusal, Submission, Verdict,
+    Command, Consistency, Key, Listed, MAX_LISTING_BYTES, MAX_VALUE_BYTES, Refusal, Submission,
+    Verdict,
 };
 
 impl Service {
@@ -29,7 +30,7 @@ impl Service {
     /// Applies a write. Unless it is plain, the caller has checked the feature level.
     pub(crate) async fn write(&self, write: Write) -> Result<Indexed<Event>, Failure> {
         if self.has_keyspace() || !write.is_plain() {
-            let admission = self.admit(write.size_bytes())?;
+            let admission = self.admit(write.size_bytes()).await?;
             return self.keyspace()?.write(write, admission).await;
         }
         let key = Key::try_from(write.name.as_str()).expect("a plain write names a key");
@@ -45,7 +46,7 @@ impl Service {
     /// See [`Keyspace::load`]. The caller has checked the feature level.
     pub(crate) async fn load(&self, writes: Vec<Write>) -> Result<Vec<Error>, Failure> {
         let admission =
-            self.admit(writes.iter().map(|it| it.name.len() + it.size_bytes()).sum())?;
+            self.admit(writes.iter().map(|it| it.name.len() + it.size_bytes()).sum()).await?;
         Ok(self.keyspace()?.load(writes, admission).await?.value)
     }
 
@@ -69,7 +70,7 @@ impl Service {
                 return Ok(Indexed::new(node, answer.index, answer.position));
             }
         }
-        self.keyspace()?.get(key, consistency, self.admit(0)?).await
+        self.keyspace()?.get(key, consistency, self.admit(0).await?).await
     }
 
     /// Lists a directory and renders it on a thread that may block.
@@ -98,7 +99,7 @@ impl Service {
         consistency: Consistency,
         render: impl FnOnce(Page) -> T + Send + 'static,
     ) -> Result<Indexed<T>, Failure> {
-        let permit = self.listing_permit().await?;
+        let permit = self.scan_permit(request.max_bytes + MAX_VALUE_BYTES).await?;
         let page = self.page_with(request, consistency, permit.clone()).await?;
         Ok(blocking(permit, move || Ok(page.map(render))).await?)
     }
@@ -178,9 +179,9 @@ impl Service {
         service.submit(absent, Command::Get).await.map(drop)
     }
 
-    fn admit(&self, bytes: usize) -> Result<Admission, Refusal> {
-        let timeout = Self::TIMEOUT + Self::TIME_PER_BYTE * bytes as u32;
-        Ok(Admission { timeout, permit: self.permit(&self.commands, bytes)?, connection: 0 })
+    async fn admit(&self, bytes: usize) -> Result<Admission, Refusal> {
+        let (permit, timeout) = self.admit_command(bytes, Self::timeout_for(bytes)).await?;
+        Ok(Admission { timeout, permit, connection: 0 })
     }
 
     fn enabled_keyspace(&self) -> Option<&dyn Keyspace> {

@@ -23,9 +23,13 @@ impl Service {
 }
 
 impl Limits for Service {
-    fn admit_request(&self, bytes: usize) -> Result<(Permit, Duration), Refusal> {
-        let timeout = Self::TIMEOUT + Self::TIME_PER_BYTE * bytes as u32;
-        Ok((self.permit(&self.commands, bytes)?, timeout))
+    fn try_admit_request(&self, bytes: usize) -> Option<(Permit, Duration)> {
+        self.check_open().ok()?;
+        Some((self.try_admit_command(bytes)?, Self::timeout_for(bytes)))
+    }
+
+    fn admit_request(&self, bytes: usize) -> BoxFuture<'_, Result<(Permit, Duration), Refusal>> {
+        Box::pin(self.admit_command(bytes, Self::timeout_for(bytes)))
     }
 
     fn admit_large_read(&self) -> BoxFuture<'_, Permit> {

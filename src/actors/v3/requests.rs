@@ -12,6 +12,7 @@ use mvcc::{Command, Output, Proposal, Reader};
 use tokio::time::{sleep, timeout};
 
 use super::V3;
+use crate::actors::memory::{READ_RESPONSES, Reserved, WRITE_RESPONSES};
 
 /// How long a physical compaction waits for its versions to be removed, and how often it looks.
 const RECLAIM_TIMEOUT: Duration = Duration::from_secs(600);
@@ -20,20 +21,12 @@ const RECLAIM_POLL: Duration = Duration::from_millis(10);
 impl V3 {
     /// Reads keys.
     pub async fn range(&self, range: RangeRequest) -> Result<RangeResponse, Error> {
-        mvcc::check_range(&range)?;
-        let permit = self.prepare_read(range.serializable).await?;
-        let response = self.read(permit, move |reader| reader.range(&range)).await?;
-        Ok(RangeResponse { header: self.complete(response.header), ..response })
+        Ok(self.range_reserved(range).await?.value)
     }
 
     /// Writes a key.
     pub async fn put(&self, put: PutRequest) -> Result<PutResponse, Error> {
-        if !put.prev_kv {
-            let revision = self.execute(Command::Put(put)).await?.revision;
-            return Ok(PutResponse { header: Some(self.header(revision)), prev_kv: None });
-        }
-        let response = self.write(put, Command::Put, Reader::put_response).await?;
-        Ok(PutResponse { header: self.complete(response.header), ..response })
+        Ok(self.put_reserved(put).await?.value)
     }
 
     /// Deletes keys.
@@ -41,20 +34,62 @@ impl V3 {
         &self,
         delete: DeleteRangeRequest,
     ) -> Result<DeleteRangeResponse, Error> {
-        let response = self.write(delete, Command::DeleteRange, Reader::delete_response).await?;
-        Ok(DeleteRangeResponse { header: self.complete(response.header), ..response })
+        Ok(self.delete_range_reserved(delete).await?.value)
     }
 
     /// Runs a transaction. One that cannot write does not enter the Raft log.
     pub async fn txn(&self, txn: TxnRequest) -> Result<TxnResponse, Error> {
-        let response = if mvcc::is_read_only(&txn) {
+        Ok(self.txn_reserved(txn).await?.value)
+    }
+
+    pub(crate) async fn range_reserved(
+        &self,
+        range: RangeRequest,
+    ) -> Result<Reserved<RangeResponse>, Error> {
+        mvcc::check_range(&range)?;
+        let permit = self.prepare_read(range.serializable).await?;
+        let mut read = self.read(permit, &READ_RESPONSES, move |it| it.range(&range)).await?;
+        read.value.header = self.complete(read.value.header);
+        Ok(read)
+    }
+
+    pub(crate) async fn put_reserved(
+        &self,
+        put: PutRequest,
+    ) -> Result<Reserved<PutResponse>, Error> {
+        if !put.prev_kv {
+            let revision = self.execute(Command::Put(put)).await?.revision;
+            let value = PutResponse { header: Some(self.header(revision)), prev_kv: None };
+            return Ok(Reserved { value, memory: WRITE_RESPONSES.nothing() });
+        }
+        let mut response = self.write(put, Command::Put, Reader::put_response).await?;
+        response.value.header = self.complete(response.value.header);
+        Ok(response)
+    }
+
+    pub(crate) async fn delete_range_reserved(
+        &self,
+        delete: DeleteRangeRequest,
+    ) -> Result<Reserved<DeleteRangeResponse>, Error> {
+        let mut response =
+            self.write(delete, Command::DeleteRange, Reader::delete_response).await?;
+        response.value.header = self.complete(response.value.header);
+        Ok(response)
+    }
+
+    pub(crate) async fn txn_reserved(
+        &self,
+        txn: TxnRequest,
+    ) -> Result<Reserved<TxnResponse>, Error> {
+        let mut response = if mvcc::is_read_only(&txn) {
             mvcc::check_txn(&txn)?;
             let permit = self.prepare_read(mvcc::is_serializable(&txn)).await?;
-            self.read(permit, move |reader| reader.txn(&txn)).await?
+            self.read(permit, &READ_RESPONSES, move |reader| reader.txn(&txn)).await?
         } else {
             self.write(txn, Command::Txn, Reader::txn_response).await?
         };
-        Ok(TxnResponse { header: self.complete(response.header), ..response })
+        response.value.header = self.complete(response.value.header);
+        Ok(response)
     }
 
     /// Discards the history before a revision.
@@ -101,12 +136,13 @@ impl V3 {
         request: Request,
         command: fn(Request) -> Command,
         render: fn(&Reader, &Request, &Output) -> Result<Response, Error>,
-    ) -> Result<Response, Error> {
+    ) -> Result<Reserved<Response>, Error> {
         let proposal = Proposal::new(&command(request.clone()))?;
         let _history = self.replica().state().pin_v3();
         let (output, permit) = self.propose(proposal).await?;
         let revision = output.revision;
-        let response = self.read(permit, move |reader| render(reader, &request, &output)).await;
+        let render = move |reader: &Reader| render(reader, &request, &output);
+        let response = self.read(permit, &WRITE_RESPONSES, render).await;
         // The original code and text would tell clients that the write had failed.
         response.map_err(|error| {
             let message =

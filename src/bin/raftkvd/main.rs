@@ -8,7 +8,9 @@ use std::num::NonZeroU16;
 use std::path::{Path, PathBuf};
 
 use gryadka::config::raftkv::{self, CommandLine};
-use gryadka::config::{AutoCompaction, EXIT_BAD_CONFIG, HttpUrl, NodeOptions, TlsFiles};
+use gryadka::config::{
+    AutoCompaction, EXIT_BAD_CONFIG, HttpUrl, MemoryBudget, NodeOptions, TlsFiles,
+};
 use gryadka::ctl;
 use gryadka::node::preflight;
 use gryadka::process;
@@ -89,6 +91,10 @@ struct Arguments {
     /// (default: 0, which keeps everything)
     #[structopt(long, value_name = "AMOUNT")]
     auto_compaction_retention: Option<String>,
+    /// Memory for requests, responses and events in transit, at least 64 (default: a quarter of
+    /// the cgroup limit or physical memory, at most 1024)
+    #[structopt(long, value_name = "MIB")]
+    memory_budget_mib: Option<MemoryBudget>,
     /// Log format: text or json (default: text)
     #[structopt(long, value_name = "FORMAT")]
     log_format: Option<process::LogFormat>,
@@ -119,6 +125,7 @@ impl Arguments {
         let setting = AutoCompaction::parse(self.auto_compaction_mode.as_deref(), retention);
         let mut options = NodeOptions::default();
         options.auto_compaction = setting.map_err(|why| format!("auto-compaction: {why}"))?;
+        options.memory_budget = self.memory_budget_mib;
         Ok(options)
     }
 

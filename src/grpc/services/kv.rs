@@ -5,37 +5,58 @@ use etcd_proto::{
     PutRequest, PutResponse, RangeRequest, RangeResponse, TxnRequest, TxnResponse,
 };
 
+use crate::actors::memory::Reserved;
 use crate::config::Role::{Read, Write};
 use crate::grpc::call::Call;
 
-pub async fn range(call: Call, request: RangeRequest) -> Result<RangeResponse, Error> {
+pub async fn range_reserved(
+    call: Call,
+    request: RangeRequest,
+) -> Result<Reserved<RangeResponse>, Error> {
     call.authorize(Read, &request.key, &request.range_end)?;
-    call.v3().range(request).await
+    call.v3().range_reserved(request).await
 }
 
-pub async fn put(call: Call, request: PutRequest) -> Result<PutResponse, Error> {
+pub async fn put_reserved(call: Call, request: PutRequest) -> Result<Reserved<PutResponse>, Error> {
     call.authorize(Write, &request.key, &[])?;
     call.authorize_lease(request.lease).await?;
-    call.v3().put(request).await
+    call.v3().put_reserved(request).await
 }
 
-pub async fn delete_range(
+pub async fn delete_range_reserved(
     call: Call,
     request: DeleteRangeRequest,
-) -> Result<DeleteRangeResponse, Error> {
+) -> Result<Reserved<DeleteRangeResponse>, Error> {
     call.authorize(Write, &request.key, &request.range_end)?;
-    call.v3().delete_range(request).await
+    call.v3().delete_range_reserved(request).await
 }
 
-pub async fn txn(call: Call, request: TxnRequest) -> Result<TxnResponse, Error> {
+pub async fn txn_reserved(call: Call, request: TxnRequest) -> Result<Reserved<TxnResponse>, Error> {
     let mut leases = Vec::new();
     call.authorize_txn(&request, &mut leases)?;
     call.authorize_leases(&leases).await?;
-    call.v3().txn(request).await
+    call.v3().txn_reserved(request).await
 }
 
 /// Compaction discards the history of all keys, so it needs write access to all of them.
 pub async fn compact(call: Call, request: CompactionRequest) -> Result<CompactionResponse, Error> {
     call.authorize(Write, b"\0", b"\0")?;
     call.v3().compact(request).await
+}
+
+// For the services that are built on KV, whose responses hold a key or two.
+
+pub async fn range(call: Call, request: RangeRequest) -> Result<RangeResponse, Error> {
+    Ok(range_reserved(call, request).await?.value)
+}
+
+pub async fn delete_range(
+    call: Call,
+    request: DeleteRangeRequest,
+) -> Result<DeleteRangeResponse, Error> {
+    Ok(delete_range_reserved(call, request).await?.value)
+}
+
+pub async fn txn(call: Call, request: TxnRequest) -> Result<TxnResponse, Error> {
+    Ok(txn_reserved(call, request).await?.value)
 }

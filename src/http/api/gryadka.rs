@@ -9,18 +9,20 @@ use std::collections::BTreeMap;
 
 use actix_web::http::StatusCode;
 use actix_web::{HttpRequest, HttpResponse, web};
+use futures::TryFutureExt;
 use serde::Deserialize;
 use serde_json::json;
 use serde_json::value::RawValue;
 
-use crate::http::connection::sending::Sending;
+use crate::actors::memory::REQUESTS;
+use crate::http::connection::sending;
 use crate::http::outcome::Outcome;
 use crate::http::request::body::MAX_JSON_BYTES;
 use crate::http::request::idempotency::request_id;
 use crate::http::request::{body, write_options};
 use crate::http::{ApiError, ClientState};
 use crate::kv::Refusal;
-use crate::kv::{Command, Record, Submission, VersionedJson};
+use crate::kv::{Command, Key, Record, Submission, VersionedJson};
 
 /// The largest body of `POST /register-change`; a function's text is refused anyway.
 const MAX_FUNCTION_BYTES: usize = 64 << 10;
@@ -84,18 +86,22 @@ pub async fn change(
     payload: web::Payload,
     state: web::Data<ClientState>,
 ) -> Result<HttpResponse, ApiError> {
-    let body = body::read(payload, MAX_JSON_BYTES).await?;
+    let (body, _memory) =
+        body::read_reserved(&REQUESTS, request.headers(), payload, MAX_JSON_BYTES).await?;
     let change: Change = match serde_json::from_slice(&body) {
         Ok(change) => change,
         Err(error) => return Ok(malformed(&error)),
     };
     let key = body::key(&change.key)?;
-    let submission = match change.name.as_str() {
-        "read" | "id" => Command::Get.into(),
+    let answered = match change.name.as_str() {
+        name @ ("read" | "id") => {
+            sending::read(async || run(&state, name, key.clone(), Command::Get.into()).await).await
+        }
         "write" => match write_command(change.params)? {
             Ok(command) => {
                 check_extra_fields(&body, &["name", "key", "params"])?;
-                Submission::new(command, request_id(&request)?)
+                let submission = Submission::new(command, request_id(&request)?);
+                run(&state, "write", key, submission).and_then(sending::write).await
             }
             Err(why) => return Ok(refuse(StatusCode::BAD_REQUEST, "UpdateError", why)),
         },
@@ -104,27 +110,8 @@ pub async fn change(
             return Ok(refuse(StatusCode::NOT_FOUND, "UnknownChangeFunction", why));
         }
     };
-    let result = match state.check_not_restoring().await {
-        Ok(()) => state.service.submit(key, submission).await,
-        Err(refusal) => Err(refusal),
-    };
-    // A write with the wrong version changes nothing, yet returns 200.
-    let is_done = change.name != "write"
-        || result.as_ref().is_ok_and(|answer| {
-            answer.outcome.before.modified_index != answer.outcome.after.modified_index
-        });
-    let answered = result.and_then(|answer| {
-        state.check_no_restore_began(change.name != "write")?;
-        let absent = if change.name == "id" { "null" } else { VersionedJson::ABSENT };
-        let value = render(&answer.outcome.after, absent);
-        let body = format!(r#"{{"value":{value}}}"#).into();
-        if change.name == "write" { Sending::of_change(body) } else { Sending::new(body) }
-    });
     match answered {
-        Ok(body) => {
-            let response = HttpResponse::Ok().content_type("application/json").body(body);
-            Ok(if is_done { response } else { Outcome::Precondition.attach(response) })
-        }
+        Ok(response) => Ok(response),
         // The original answers 400 to all three; its clients tell them by the code.
         Err(Refusal::Failed(why) | Refusal::Full(why)) => {
             Ok(refuse(StatusCode::BAD_REQUEST, "PrepareError", why))
@@ -140,6 +127,24 @@ pub async fn change(
             Err(refusal.into())
         }
     }
+}
+
+/// Runs the change function of this name.
+async fn run(
+    state: &ClientState,
+    name: &str,
+    key: Key,
+    submission: Submission,
+) -> Result<HttpResponse, Refusal> {
+    state.check_not_restoring().await?;
+    let outcome = state.service.submit(key, submission).await?.outcome;
+    state.check_no_restore_began(name != "write")?;
+    let value = render(&outcome.after, if name == "id" { "null" } else { VersionedJson::ABSENT });
+    let body = format!(r#"{{"value":{value}}}"#);
+    let response = HttpResponse::Ok().content_type("application/json").body(body);
+    // A write with the wrong version changes nothing, yet returns 200.
+    let is_done = name != "write" || outcome.before.modified_index != outcome.after.modified_index;
+    Ok(if is_done { response } else { Outcome::Precondition.attach(response) })
 }
 
 fn malformed(error: &serde_json::Error) -> HttpResponse {

@@ -6,7 +6,8 @@ use serde_json::json;
 
 use super::indices::Indices;
 use super::{members, v2_answer};
-use crate::http::connection::sending::Sending;
+use crate::actors::memory::REQUESTS;
+use crate::http::connection::sending;
 use crate::http::request::condition::Condition;
 use crate::http::request::idempotency::request_id;
 use crate::http::request::{body, etag};
@@ -33,7 +34,9 @@ pub async fn key(
     let can_change_members = state.service.can_change_members();
     match *request.method() {
         Method::GET | Method::HEAD if name.is_empty() => Err(ApiError::NotFound(GUIDE.into())),
-        Method::GET | Method::HEAD => get(&request, &state, body::key(&name)?).await,
+        Method::GET | Method::HEAD => {
+            sending::read(async || get(&request, &state, body::key(&name)?).await).await
+        }
         Method::PUT => put(&request, payload, &state, body::key(&name)?).await,
         Method::POST if can_change_members => members::add(&request, &name, payload, &state).await,
         Method::DELETE if can_change_members => {
@@ -51,7 +54,8 @@ async fn put(
     key: Key,
 ) -> Result<HttpResponse, ApiError> {
     let request_id = request_id(request)?;
-    let value = body::read(payload, MAX_VALUE_BYTES).await?;
+    let (value, _memory) =
+        body::read_reserved(&REQUESTS, request.headers(), payload, MAX_VALUE_BYTES).await?;
     let (condition, ttl_seconds) = Condition::from_query(request.query_string())?;
     let operation = condition.with_headers(request)?.put()?;
     state.check_not_restoring().await?;
@@ -112,7 +116,7 @@ async fn get(
     Ok(match etag::read_status(request.headers(), answer.outcome.after.modified_index) {
         StatusCode::OK => response(StatusCode::OK, &answer)
             .content_type("application/octet-stream")
-            .body(Sending::new(answer.outcome.after.value.unwrap_or_default())?),
+            .body(answer.outcome.after.value.unwrap_or_default()),
         StatusCode::NOT_MODIFIED => response(StatusCode::NOT_MODIFIED, &answer).finish(),
         _ => precondition_failed(&answer, "the key has a different ETag"),
     })

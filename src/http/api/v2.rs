@@ -22,6 +22,8 @@ use self::parameters::Parameters;
 use super::indices;
 use super::v2_answer::{Answerer, BYTES, EtcdError, put_cursor};
 use super::v2_json;
+use crate::actors::memory::{REQUESTS, Reservation};
+use crate::http::connection::sending;
 use crate::http::request::body::{self, MAX_FORM_BYTES};
 use crate::http::request::form::Form;
 use crate::http::request::guard;
@@ -42,10 +44,10 @@ pub async fn keys(
     state: web::Data<ClientState>,
 ) -> HttpResponse {
     let answerer = Answerer::new(&state.cluster_id);
-    let mut response = match handle(&request, payload, &state, &answerer).await {
-        Ok(response) => response,
-        Err(error) => answerer.error(&error),
-    };
+    let response = handle(&request, payload, &state, &answerer).await;
+    // Even an error may quote a large value.
+    let response = sending::write(response.unwrap_or_else(|error| answerer.error(&error))).await;
+    let mut response = response.unwrap_or_else(|refusal| answerer.error(&refusal.into()));
     indices::complete_term(&mut response, state.protocol);
     response
 }
@@ -75,7 +77,7 @@ async fn handle(
     }
     let path = request.uri().path().strip_prefix("/v2/keys").unwrap_or_default();
     let name = clean(&body::decode_path(path)?);
-    let form = read_form(request, payload).await?;
+    let (form, _memory) = read_form(request, payload).await?;
     let parameters = Parameters::parse(&form, method)?;
     state.check_not_restoring().await?;
     if parameters.wait {
@@ -83,7 +85,8 @@ async fn handle(
         return Box::pin(watch::start(request, state, answerer, watch)).await;
     }
     if *method == Method::GET || *method == Method::HEAD {
-        let response = get(request, state, answerer, &name, &parameters).await;
+        let read = async || get(request, state, answerer, &name, &parameters).await;
+        let response = sending::read(read).await;
         state.check_no_restore_began(true)?;
         let is_found = response.as_ref().is_ok_and(|response| response.status().is_success());
         state.metrics.operations().count(None, is_found);
@@ -95,7 +98,7 @@ async fn handle(
     let event = apply(state, write).await;
     state.check_no_restore_began(false)?;
     state.metrics.operations().count(Some(action), event.is_ok());
-    Ok(answerer.event(&event?, no_value)?)
+    Ok(answerer.event(&event?, no_value))
 }
 
 async fn apply(state: &ClientState, write: Write) -> Result<Indexed<Event>, EtcdError> {
@@ -132,7 +135,7 @@ async fn get(
     if let Some(after) = &parameters.after {
         let mut page = Box::pin(listing::page(state, name, after, parameters)).await?;
         let text = page.value.take().ok_or_else(|| not_found(name, &page))?;
-        return Ok(answerer.read(&page, text)?);
+        return Ok(answerer.read(&page, text));
     }
     let wants_bytes = request.headers().get(ACCEPT).is_some_and(|media| media == BYTES);
     if !(name.is_empty() || parameters.dir && has_any().await?) {
@@ -141,15 +144,15 @@ async fn get(
         let needs_cursor = parameters.recursive && state.protocol == Protocol::Caspaxos;
         match &found.value {
             Some(node) if node.dir => {}
-            Some(node) if wants_bytes => return Ok(answerer.value(&found, node)?),
-            Some(node) => return Ok(answerer.read(&found, v2_json::key(node))?),
+            Some(node) if wants_bytes => return Ok(answerer.value(&found, node)),
+            Some(node) => return Ok(answerer.read(&found, v2_json::key(node))),
             None if needs_cursor || has_any().await? => {}
             None => return Err(not_found(name, &found)),
         }
     }
     let mut listed = Box::pin(listing::whole(request, state, name, parameters)).await?;
     if let Some(text) = listed.value.take() {
-        return Ok(answerer.read(&listed, text)?);
+        return Ok(answerer.read(&listed, text));
     }
     let mut response = answerer.error(&not_found(name, &listed));
     put_cursor(listed.cursor.as_ref(), &mut response);
@@ -179,13 +182,17 @@ pub(crate) fn clean(path: &str) -> String {
 
 /// The parameters of the query and of the body of a PUT or POST, which is a form. What a
 /// write says elsewhere would be lost in etcd; here it is refused.
-async fn read_form(request: &HttpRequest, payload: web::Payload) -> Result<Form, EtcdError> {
+async fn read_form(
+    request: &HttpRequest,
+    payload: web::Payload,
+) -> Result<(Form, Reservation), EtcdError> {
     const FORM: &str = "application/x-www-form-urlencoded";
     let bad_form = |cause: String| EtcdError::Invalid { code: 210, cause };
     let content_type = request.headers().get(CONTENT_TYPE).and_then(|value| value.to_str().ok());
     let media_type = content_type.and_then(|value| value.split(';').next()).unwrap_or_default();
     let is_form = media_type.trim().eq_ignore_ascii_case(FORM);
-    let body = body::read(payload, MAX_FORM_BYTES).await?;
+    let (body, memory) =
+        body::read_reserved(&REQUESTS, request.headers(), payload, MAX_FORM_BYTES).await?;
     let body = match *request.method() {
         Method::PUT | Method::POST if is_form || body.is_empty() => body,
         Method::PUT | Method::POST => {
@@ -201,7 +208,7 @@ async fn read_form(request: &HttpRequest, payload: web::Payload) -> Result<Form,
     let query = request.uri().query().unwrap_or_default();
     let form = Form::parse(body, query).map_err(|error| bad_form(error.to_string()))?;
     form.check_known().map_err(|cause| EtcdError::Invalid { code: 209, cause })?;
-    Ok(form)
+    Ok((form, memory))
 }
 
 #[cfg(test)]

@@ -8,7 +8,6 @@ use serde::Serialize;
 use super::indices::Indices;
 use super::v2_json::{self, line};
 use crate::http::ApiError;
-use crate::http::connection::sending::Sending;
 use crate::http::outcome::Outcome;
 use crate::identity::OwnCluster;
 use crate::kv::Refusal;
@@ -132,7 +131,7 @@ impl Answerer {
     }
 
     /// The response to a write that took place.
-    pub fn event(&self, written: &Indexed<Event>, no_value: bool) -> Result<HttpResponse, Refusal> {
+    pub fn event(&self, written: &Indexed<Event>, no_value: bool) -> HttpResponse {
         let event = &written.value;
         let is_created =
             matches!(event.action, Action::Create | Action::Set) && event.prev_node.is_none();
@@ -141,18 +140,17 @@ impl Answerer {
             true => v2_json::action(event),
             false => v2_json::event(event, None, None),
         };
-        Ok(self.success(written).status(status).body(Sending::of_change(text.into())?))
+        self.success(written).status(status).body(text)
     }
 
-    /// The response to a read, which counts until it is sent.
-    pub fn read<T>(&self, read: &Indexed<T>, text: String) -> Result<HttpResponse, Refusal> {
-        Ok(self.success(read).body(Sending::new(text.into())?))
+    /// The response to a read.
+    pub fn read<T>(&self, read: &Indexed<T>, text: String) -> HttpResponse {
+        self.success(read).body(text)
     }
 
     /// The response to a read that asks for the value alone.
-    pub fn value<T>(&self, read: &Indexed<T>, node: &Node) -> Result<HttpResponse, Refusal> {
-        let body = Sending::new(node.value.clone().unwrap_or_default())?;
-        Ok(self.success(read).content_type(BYTES).body(body))
+    pub fn value<T>(&self, read: &Indexed<T>, node: &Node) -> HttpResponse {
+        self.success(read).content_type(BYTES).body(node.value.clone().unwrap_or_default())
     }
 
     /// etcd's plain text for a method that it does not know.
@@ -191,11 +189,7 @@ impl Answerer {
         };
         let (message, cause, index) = (message(code), cause.as_str(), indices.index);
         let body = ErrorBody { error_code: code, message, cause, index, outcome };
-        // It may tell of a large value.
-        match Sending::new(line(&body).into()) {
-            Ok(body) => self.head(response, indices).body(body),
-            Err(refusal) => self.error(&ApiError::from(refusal).into()),
-        }
+        self.head(response, indices).body(line(&body))
     }
 }
 

@@ -1,57 +1,72 @@
-//! Large answers, which count until they are sent.
+//! Counts large responses until they are sent, so that clients that do not read cannot fill the
+//! memory. The node disconnects such clients after [`crate::http::SEND_TIMEOUT`].
 
 use std::convert::Infallible;
 use std::pin::Pin;
-use std::sync::{Arc, LazyLock};
 use std::task::{Context, Poll};
 
-use actix_web::body::{BodySize, MessageBody};
+use actix_web::HttpResponse;
+use actix_web::body::{BodySize, BoxBody, MessageBody};
 use actix_web::web::Bytes;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::time::Instant;
 
+use crate::actors::Service;
+use crate::actors::memory::{self, READ_RESPONSES, Reservation, SMALL_BYTES, WRITE_RESPONSES};
 use crate::kv::Refusal;
 
-/// What all large answers that are on their way may hold together, so that
-/// clients that do not read theirs cannot fill the memory. The node hangs up
-/// on them after a while ([`crate::http::SEND_TIMEOUT`]).
-static SENDING_BYTES: LazyLock<Arc<Semaphore>> =
-    LazyLock::new(|| Arc::new(Semaphore::new(256 << 20)));
-
-/// The same for answers to changes, so that readers cannot block them.
-static CHANGED_BYTES: LazyLock<Arc<Semaphore>> =
-    LazyLock::new(|| Arc::new(Semaphore::new(128 << 20)));
-
-/// Answers up to this size do not count.
-const SMALL_BYTES: usize = 16 << 10;
-
-/// The body of an answer; it gives its place back when it has left the node.
-pub struct Sending {
-    bytes: Bytes,
-    permit: Option<OwnedSemaphorePermit>,
+/// Runs a read, and reserves memory for its response.
+///
+/// Only the read can tell how large that is. So a response that does not fit is dropped, and the
+/// read is repeated once the memory is reserved. Waiting requests therefore hold nothing.
+pub async fn read<E: From<Refusal>>(
+    respond: impl AsyncFn() -> Result<HttpResponse, E>,
+) -> Result<HttpResponse, E> {
+    let (mut memory, mut deadline) = (READ_RESPONSES.nothing(), None);
+    loop {
+        let response = respond().await?;
+        let Some(bytes) = large_size(&response) else { return Ok(response) };
+        if memory.try_resize(bytes) {
+            return Ok(counted(response, memory));
+        }
+        drop((response, memory));
+        let deadline = *deadline.get_or_insert_with(|| Instant::now() + Service::TIMEOUT);
+        // The margin allows for data that grows meanwhile.
+        memory = READ_RESPONSES.reserve(bytes + bytes / 8, deadline).await?;
+    }
 }
 
-impl Sending {
-    /// A body, or an error when too much is on its way already. Nothing was changed.
-    pub fn new(bytes: Bytes) -> Result<Sending, Refusal> {
-        Sending::within(&SENDING_BYTES, bytes)
-    }
+/// Reserves memory for the response to a write, which cannot be repeated. Streams and the
+/// results of [`read`] pass unchanged.
+pub async fn write(response: HttpResponse) -> Result<HttpResponse, Refusal> {
+    let Some(bytes) = large_size(&response) else { return Ok(response) };
+    let (head, body) = response.into_parts();
+    let response = match body.try_into_bytes() {
+        Ok(body) => head.set_body(BoxBody::new(body)),
+        Err(counted) => return Ok(head.set_body(counted)),
+    };
+    let fitting = memory::fit(WRITE_RESPONSES.nothing(), bytes, Instant::now() + Service::TIMEOUT);
+    let why = "the outcome cannot be sent: too many large responses are in flight";
+    Ok(counted(response, fitting.await.map_err(|_| Refusal::Unknown(why.into()))?))
+}
 
-    /// The same for the answer to a change that was made.
-    pub fn of_change(bytes: Bytes) -> Result<Sending, Refusal> {
-        let why = "the outcome cannot be sent: too many large answers are on their way";
-        Sending::within(&CHANGED_BYTES, bytes).map_err(|_| Refusal::Unknown(why.into()))
+fn large_size(response: &HttpResponse) -> Option<usize> {
+    match response.body().size() {
+        BodySize::Sized(bytes) if bytes > SMALL_BYTES as u64 => Some(bytes as usize),
+        _ => None,
     }
+}
 
-    fn within(bound: &Arc<Semaphore>, bytes: Bytes) -> Result<Sending, Refusal> {
-        let permit = match bytes.len() {
-            0..=SMALL_BYTES => None,
-            length => {
-                let permit = bound.clone().try_acquire_many_owned(length as u32);
-                Some(permit.map_err(|_| Refusal::Overloaded)?)
-            }
-        };
-        Ok(Sending { bytes, permit })
-    }
+fn counted(response: HttpResponse, memory: Reservation) -> HttpResponse {
+    response.map_body(|_, body| match body.try_into_bytes() {
+        Ok(bytes) => BoxBody::new(Sending { bytes, _memory: memory }),
+        Err(body) => body,
+    })
+}
+
+/// A body that frees its reservation when it has left the node.
+struct Sending {
+    bytes: Bytes,
+    _memory: Reservation,
 }
 
 impl MessageBody for Sending {
@@ -61,13 +76,8 @@ impl MessageBody for Sending {
         BodySize::Sized(self.bytes.len() as u64)
     }
 
-    /// What does not count goes as it is.
-    fn try_into_bytes(self) -> Result<Bytes, Sending> {
-        if self.permit.is_none() { Ok(self.bytes) } else { Err(self) }
-    }
-
-    /// Hands over piece by piece, so that most of it waits here, counted, and
-    /// not in the connection's buffer.
+    /// Yields small chunks, so that most of it waits here, counted, and not in the connection's
+    /// buffer.
     fn poll_next(
         mut self: Pin<&mut Self>,
         _: &mut Context<'_>,

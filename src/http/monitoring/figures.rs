@@ -142,6 +142,7 @@ const fn figure(
     Figure { name, help, kind, at, labels }
 }
 
+const SHARE: &[&str] = &["share"];
 const SHARD: &[&str] = &["shard"];
 const ACCEPTOR: &[&str] = &["shard", "acceptor"];
 
@@ -155,10 +156,18 @@ const FIGURES: &[Figure] = &[
     figure(Kind::Gauge, "gryadka_killed", "killed", &[], "1 if fault injection is simulating a crash of this node."),
     figure(Kind::Gauge, "gryadka_chaos_in_force", "chaosInForce", &[], "1 if fault injection is active."),
     figure(Kind::Gauge, "gryadka_commands_under_way", "underWay/commands", &[], "Commands in flight."),
-    figure(Kind::Gauge, "gryadka_commands_limit", "underWay/mostCommands", &[], "Maximum number of commands in flight; more are rejected."),
+    figure(Kind::Gauge, "gryadka_commands_limit", "underWay/mostCommands", &[], "Maximum number of commands in flight; more wait."),
+    figure(Kind::Gauge, "gryadka_admission_waiting", "underWay/waiting", &[], "Commands and listings waiting to be admitted."),
+    figure(Kind::Counter, "gryadka_admission_rejected_total", "underWay/rejected", &[], "Commands and listings that could not be admitted in time."),
     figure(Kind::Gauge, "gryadka_listings_under_way", "underWay/listings", &[], "Directory listings in flight."),
     figure(Kind::Gauge, "gryadka_value_bytes_under_way", "underWay/valueBytes", &[], "Value bytes in flight."),
-    figure(Kind::Gauge, "gryadka_value_bytes_limit", "underWay/mostValueBytes", &[], "Current limit on value bytes in flight; more are rejected."),
+    figure(Kind::Gauge, "gryadka_value_bytes_limit", "underWay/mostValueBytes", &[], "Current limit on value bytes in flight; more wait."),
+    figure(Kind::Gauge, "gryadka_memory_budget_bytes", "memory/totalBytes", &[], "Total memory budget for requests, responses and events in transit."),
+    figure(Kind::Gauge, "gryadka_memory_limit_bytes", "memory/shares/*/limitBytes", SHARE, "Size of a share of the memory budget."),
+    figure(Kind::Gauge, "gryadka_memory_used_bytes", "memory/shares/*/usedBytes", SHARE, "Reserved part of a share."),
+    figure(Kind::Gauge, "gryadka_memory_peak_bytes", "memory/shares/*/peakBytes", SHARE, "Highest use of a share since the node started."),
+    figure(Kind::Gauge, "gryadka_memory_waiting", "memory/shares/*/waiting", SHARE, "Requests waiting for a share."),
+    figure(Kind::Counter, "gryadka_memory_rejected_total", "memory/shares/*/rejected", SHARE, "Requests rejected because a share was used up."),
     figure(Kind::Gauge, "gryadka_log_segments", "disk/segments", &[], "Segment files in the store."),
     figure(Kind::Gauge, "gryadka_log_written_bytes", "disk/writtenBytes", &[], "Size of the store, including data that compaction will remove."),
     figure(Kind::Gauge, "gryadka_log_live_bytes", "disk/liveBytes", &[], "Size of the live data in the store."),

@@ -2,28 +2,23 @@
 
 use std::time::Duration;
 
+use actix_web::http::header::{CONTENT_LENGTH, HeaderMap, TRANSFER_ENCODING};
 use actix_web::web::{Bytes, BytesMut, Payload};
 use futures::StreamExt;
 use percent_encoding::percent_decode_str;
-use tokio::sync::{Semaphore, SemaphorePermit};
+use tokio::time::{Instant, timeout};
 
+use crate::actors::memory::{Budget, REQUESTS, Reservation, SMALL_BYTES};
 use crate::http::ApiError;
-use crate::kv::Refusal;
 use crate::kv::{Key, MAX_VALUE_BYTES};
 
-/// What the large bodies of clients that are being read may hold together, so that
-/// many slow senders cannot fill the memory.
-static READING_BYTES: Semaphore = Semaphore::const_new(256 << 20);
-
-/// Up to this many bytes a body is a small one: those are bounded by the number of
-/// connections, so that large ones do not keep them out.
-const SMALL_BYTES: usize = 16 << 10;
-
 /// What a body counts besides its bytes: the buffers of its connection.
-const OVERHEAD_BYTES: u32 = 64 << 10;
+const OVERHEAD_BYTES: usize = 64 << 10;
 
 /// How long a client may take to send a body.
 const TIMEOUT: Duration = Duration::from_secs(10);
+/// How much of that time it may wait for memory.
+pub const MEMORY_TIMEOUT: Duration = Duration::from_secs(7);
 
 /// The largest body of a form: a value may triple when it is percent-encoded.
 pub const MAX_FORM_BYTES: usize = 3 * MAX_VALUE_BYTES + 64 * 1024;
@@ -37,30 +32,30 @@ pub const MAX_JSON_BYTES: usize = MAX_VALUE_BYTES + 64 * 1024;
 const FREE_PIECES: usize = 1024;
 const PIECE_BYTES: usize = 32;
 
-/// Reads a client's body of up to `limit` bytes.
+/// Reads an operator's body of up to `limit` bytes.
 pub async fn read(payload: Payload, limit: usize) -> Result<Bytes, ApiError> {
-    read_within(&READING_BYTES, payload, limit).await.map(|(body, _)| body)
+    read_reserved(&REQUESTS, &HeaderMap::new(), payload, limit).await.map(|(body, _)| body)
 }
 
-/// Reads a body of up to `limit` bytes, as long as the budget has room. A large one
-/// comes with its part of the budget.
-pub async fn read_within(
-    budget: &Semaphore,
+/// Reads a body of up to `limit` bytes. A large one waits until `budget` has room for all of it.
+/// Keep the reservation while the request waits and runs.
+pub async fn read_reserved(
+    budget: &'static Budget,
+    headers: &HeaderMap,
     payload: Payload,
     limit: usize,
-) -> Result<(Bytes, Option<SemaphorePermit<'_>>), ApiError> {
-    tokio::time::timeout(TIMEOUT, read_all(budget, payload, limit))
-        .await
-        .unwrap_or(Err(ApiError::TooSlow(TIMEOUT.as_secs())))
+) -> Result<(Bytes, Reservation), ApiError> {
+    let reading = timeout(TIMEOUT, read_all(budget, headers, payload, limit));
+    reading.await.unwrap_or(Err(ApiError::TooSlow(TIMEOUT.as_secs())))
 }
 
 async fn read_all(
-    budget: &Semaphore,
+    budget: &'static Budget,
+    headers: &HeaderMap,
     mut payload: Payload,
     limit: usize,
-) -> Result<(Bytes, Option<SemaphorePermit<'_>>), ApiError> {
-    let mut body = Blocks::default();
-    let mut reserved: Option<SemaphorePermit> = None;
+) -> Result<(Bytes, Reservation), ApiError> {
+    let (mut body, mut memory) = (Blocks::default(), budget.nothing());
     let mut pieces = 0;
     while let Some(piece) = payload.next().await {
         let broken = |error| ApiError::Malformed(format!("the body is broken: {error}"));
@@ -73,20 +68,19 @@ async fn read_all(
         if pieces > FREE_PIECES + length / PIECE_BYTES {
             return Err(ApiError::TooFragmented { pieces, length });
         }
-        if length > SMALL_BYTES {
-            let more = match reserved {
-                Some(_) => piece.len() as u32,
-                None => OVERHEAD_BYTES + length as u32,
-            };
-            let more = budget.try_acquire_many(more).map_err(|_| Refusal::Overloaded)?;
-            match &mut reserved {
-                Some(reserved) => reserved.merge(more),
-                None => reserved = Some(more),
-            }
+        if length > SMALL_BYTES && body.length <= SMALL_BYTES {
+            let bytes = OVERHEAD_BYTES + announced_length(headers).unwrap_or(limit).min(limit);
+            memory = budget.reserve(bytes, Instant::now() + MEMORY_TIMEOUT).await?;
         }
         body.push(piece);
     }
-    Ok((body.join(), reserved))
+    memory.shrink_to(OVERHEAD_BYTES + body.length);
+    Ok((body.join(), memory))
+}
+
+fn announced_length(headers: &HeaderMap) -> Option<usize> {
+    let length = headers.get(CONTENT_LENGTH).filter(|_| !headers.contains_key(TRANSFER_ENCODING));
+    length?.to_str().ok()?.trim().parse().ok()
 }
 
 /// A body as it comes, in blocks of one size. In one piece that grows it would take
@@ -181,6 +175,7 @@ mod tests {
     use actix_web::test::TestRequest;
 
     use super::*;
+    use crate::kv::Refusal;
 
     #[test]
     fn a_body_is_what_came() {
@@ -198,22 +193,24 @@ mod tests {
     }
 
     #[actix_web::test]
-    async fn small_bodies_are_read_when_large_ones_have_used_the_budget_up() {
-        let payload = |length: usize| async move {
-            let (request, mut payload) =
-                TestRequest::default().set_payload(vec![b'x'; length]).to_http_parts();
-            Payload::from_request(&request, &mut payload).await.expect("it has one")
+    async fn large_bodies_wait_for_memory_and_small_ones_do_not() {
+        tokio::time::pause();
+        let budget = &*Box::leak(Box::new(Budget::new("test", 200 << 10)));
+        let read = async |length: usize| {
+            let request = TestRequest::default().insert_header((CONTENT_LENGTH, length));
+            let (request, mut payload) = request.set_payload(vec![b'x'; length]).to_http_parts();
+            let payload = Payload::from_request(&request, &mut payload).await.expect("it has one");
+            read_reserved(budget, request.headers(), payload, 1 << 20).await
         };
-        let budget = Semaphore::new(100 << 10);
-        let held = budget.try_acquire_many(40 << 10).unwrap();
-        let read = read_within(&budget, payload(SMALL_BYTES).await, 1 << 20).await;
-        assert_eq!(read.unwrap().0.len(), SMALL_BYTES);
-        let refused = read_within(&budget, payload(SMALL_BYTES + 1).await, 1 << 20).await;
-        assert!(matches!(refused, Err(ApiError::Refused(Refusal::Overloaded))), "{refused:?}");
+        let held = budget.try_reserve(140 << 10).unwrap();
+        assert_eq!(read(SMALL_BYTES).await.unwrap().0.len(), SMALL_BYTES);
+        let rejected = read(SMALL_BYTES + 1).await.err();
+        assert!(matches!(rejected, Some(ApiError::Refused(Refusal::Overloaded))), "{rejected:?}");
+        let mut waiting = Box::pin(read(2 * SMALL_BYTES));
+        assert!(futures::poll!(&mut waiting).is_pending());
         drop(held);
-        let read = read_within(&budget, payload(SMALL_BYTES + 1).await, 1 << 20).await;
-        assert_eq!(read.unwrap().0.len(), SMALL_BYTES + 1);
-        assert_eq!(budget.available_permits(), 100 << 10, "it is given back");
+        let (body, _memory) = waiting.await.unwrap();
+        assert_eq!(budget.used_bytes(), OVERHEAD_BYTES + body.len());
     }
 
     #[test]

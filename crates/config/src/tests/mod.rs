@@ -3,6 +3,7 @@
 mod auto_compaction;
 mod cluster;
 mod deployment;
+mod memory_budget;
 mod raft;
 mod raftkv;
 mod security;

@@ -1,0 +1,103 @@
+//! How much memory this process may use, according to Linux.
+
+use std::fs::read_to_string;
+use std::path::{Path, PathBuf};
+
+/// The lowest of the physical memory and the limits of the process's cgroup and its ancestors.
+/// `root` is the root of the file system. `None` if nothing can be read.
+pub fn limit_bytes(root: &Path) -> Option<u64> {
+    let read = |path| read_to_string(root.join(path)).unwrap_or_default();
+    let physical = field(&read("proc/meminfo"), "MemTotal:").map(|kib| kib.saturating_mul(1024));
+    let (groups, mounts) = (read("proc/self/cgroup"), read("proc/self/mountinfo"));
+    let directories = mounts.lines().filter_map(|mount| group_directories(root, mount, &groups));
+    directories.flatten().filter_map(|directory| group_limit(&directory)).chain(physical).min()
+}
+
+/// The directories of the process's group and its visible ancestors, if this line of `mountinfo`
+/// is a hierarchy that can limit memory. See proc_pid_mountinfo(5) and cgroups(7).
+fn group_directories(root: &Path, mount: &str, groups: &str) -> Option<Vec<PathBuf>> {
+    let has_memory = |list: &str| list.split(',').any(|name| name == "memory");
+    let (place, file_system) = mount.split_once(" - ")?;
+    let is_v2 = match file_system.split(' ').collect::<Vec<_>>()[..] {
+        ["cgroup2", ..] => true,
+        ["cgroup", _, options] if has_memory(options) => false,
+        _ => return None,
+    };
+    let group = groups.lines().find_map(|line| {
+        let (controllers, path) = line.split_once(':')?.1.split_once(':')?;
+        (if is_v2 { controllers.is_empty() } else { has_memory(controllers) }).then_some(path)
+    })?;
+    let mut paths = place.split(' ').skip(3).map(unescape);
+    let (mounted_group, mount_point) = (paths.next()?, paths.next()?);
+    // A container may see only its own part of the hierarchy.
+    let below = Path::new(group).strip_prefix(mounted_group).ok()?;
+    let top = root.join(mount_point.trim_start_matches('/'));
+    Some(below.ancestors().map(|ancestor| top.join(ancestor)).collect())
+}
+
+fn unescape(path: &str) -> String {
+    path.replace("\\040", " ").replace("\\134", "\\")
+}
+
+/// Without a limit, v2 says `max` and v1 a huge number.
+fn group_limit(directory: &Path) -> Option<u64> {
+    let read = |name| read_to_string(directory.join(name)).unwrap_or_default();
+    let own = ["memory.max", "memory.high", "memory.limit_in_bytes"].map(read);
+    // On v1 this includes the ancestors that are not visible.
+    let inherited = field(&read("memory.stat"), "hierarchical_memory_limit ");
+    own.iter().filter_map(|text| text.trim().parse().ok()).chain(inherited).min()
+}
+
+/// The number on the line that starts with `name`.
+fn field(text: &str, name: &str) -> Option<u64> {
+    text.lines().find_map(|line| line.strip_prefix(name))?.split_whitespace().next()?.parse().ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const V2: &str = "30 23 0:26 / /cg rw shared:4 - cgroup2 cgroup2 rw,nsdelegate";
+    const V1: &str = "31 23 0:27 / /cpu rw - cgroup cgroup rw,cpu\n\
+                      32 23 0:28 /pods/a\\134x2db /cg rw - cgroup cgroup rw,memory";
+
+    fn limit(mounts: &str, groups: &str, files: &[(&str, &str)]) -> Option<u64> {
+        let root = tempfile::tempdir().unwrap();
+        let proc = [
+            ("proc/self/mountinfo", mounts),
+            ("proc/self/cgroup", groups),
+            ("proc/meminfo", "MemTotal:       8 kB\nMemFree:        1 kB\n"),
+        ];
+        for (name, text) in proc.iter().chain(files) {
+            let path = root.path().join(name);
+            std::fs::create_dir_all(path.parent().unwrap()).unwrap();
+            std::fs::write(path, text).unwrap();
+        }
+        limit_bytes(root.path())
+    }
+
+    #[test]
+    fn the_lowest_limit_of_nested_v2_groups_applies() {
+        let nested = |files: &[(&str, &str)]| limit(V2, "0::/a/b\n", files);
+        assert_eq!(nested(&[("cg/a/b/memory.max", "max\n"), ("cg/c/memory.max", "1")]), Some(8192));
+        assert_eq!(nested(&[("cg/a/b/memory.max", "9000\n")]), Some(8192));
+        assert_eq!(nested(&[("cg/a/b/memory.max", "7\n"), ("cg/a/memory.max", "5\n")]), Some(5));
+        assert_eq!(nested(&[("cg/a/b/memory.high", "4\n"), ("cg/memory.max", "5\n")]), Some(4));
+        assert_eq!(limit(V2, "0::/\n", &[("cg/memory.max", "6\n")]), Some(6));
+    }
+
+    #[test]
+    fn a_v1_container_sees_its_own_and_inherited_limits() {
+        let groups = "5:cpu:/\n4:memory:/pods/a\\x2db/c\n0::/\n";
+        let unlimited = ("cg/c/memory.limit_in_bytes", "9223372036854771712\n");
+        assert_eq!(limit(V1, groups, &[unlimited]), Some(8192));
+        assert_eq!(limit(V1, groups, &[unlimited, ("cg/memory.limit_in_bytes", "7\n")]), Some(7));
+        let inherited = ("cg/c/memory.stat", "cache 1\nhierarchical_memory_limit 3\n");
+        assert_eq!(limit(V1, groups, &[unlimited, inherited]), Some(3));
+    }
+
+    #[test]
+    fn without_proc_there_is_no_limit() {
+        assert_eq!(limit_bytes(tempfile::tempdir().unwrap().path()), None);
+    }
+}

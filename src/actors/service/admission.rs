@@ -1,0 +1,128 @@
+//! Admits commands and listings. Those that do not fit wait in order of arrival, within their
+//! deadline, and are rejected before they have begun.
+
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+use super::Service;
+use crate::actors::memory::LISTINGS;
+use crate::actors::permit::Permit;
+use crate::kv::{MAX_LISTING_BYTES, Refusal};
+
+/// A command keeps this much of its time for running, or half if it has less than twice that. One
+/// that started later would risk an unknown outcome instead of a rejection.
+const MIN_RUN_TIME: Duration = Duration::from_millis(1500);
+
+impl Service {
+    /// How long a command with a value of this size may take.
+    pub(super) fn timeout_for(bytes: usize) -> Duration {
+        Self::TIMEOUT + Self::TIME_PER_BYTE * bytes as u32
+    }
+
+    /// Admits a command with a value of this size, and returns what is left of its timeout.
+    pub(super) async fn admit_command(
+        &self,
+        bytes: usize,
+        timeout: Duration,
+    ) -> Result<(Permit, Duration), Refusal> {
+        self.check_open()?;
+        match self.try_admit_command(bytes) {
+            Some(permit) => Ok((permit, timeout)),
+            // Boxed to keep the futures of ordinary requests small.
+            None => Box::pin(self.wait_for_admission(bytes, timeout)).await,
+        }
+    }
+
+    pub(super) fn try_admit_command(&self, bytes: usize) -> Option<Permit> {
+        let count = self.commands.clone().try_acquire_owned().ok()?;
+        let value = if bytes > 0 { Some(self.values.take(bytes)?) } else { None };
+        Some(Permit::new(count, value))
+    }
+
+    async fn wait_for_admission(
+        &self,
+        bytes: usize,
+        timeout: Duration,
+    ) -> Result<(Permit, Duration), Refusal> {
+        let arrived = Instant::now();
+        let turn = async {
+            // The value first, so that those waiting for it keep no other command out.
+            let value = if bytes > 0 { Some(self.values.take_in_turn(bytes).await) } else { None };
+            let count = self.commands.clone().acquire_owned().await;
+            Permit::new(count.expect("it is never closed"), value)
+        };
+        let deadline = arrived + timeout - MIN_RUN_TIME.min(timeout / 2);
+        let permit = self.queue.wait(deadline, turn).await?;
+        self.check_open()?;
+        Ok((permit, timeout.saturating_sub(arrived.elapsed())))
+    }
+
+    /// Admits a listing, and reserves memory for the largest one.
+    pub(super) async fn listing_permit(&self) -> Result<Permit, Refusal> {
+        self.scan_permit(MAX_LISTING_BYTES).await
+    }
+
+    /// Admits a scan of many keys that holds up to this many bytes.
+    pub(super) async fn scan_permit(&self, bytes: usize) -> Result<Permit, Refusal> {
+        let deadline = Instant::now() + Self::TIMEOUT;
+        let memory = LISTINGS.reserve(bytes, deadline).await?;
+        let turn = self.queue.wait(deadline, self.listings.clone().acquire_owned()).await?;
+        self.check_open()?;
+        Ok(Permit::with_memory(turn.expect("it is never closed"), memory))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use actix::{Actor, Context, Handler};
+    use futures::poll;
+
+    use super::*;
+    use crate::actors::{List, Submit};
+
+    struct Idle;
+
+    impl Actor for Idle {
+        type Context = Context<Self>;
+    }
+
+    impl Handler<Submit> for Idle {
+        type Result = ();
+        fn handle(&mut self, _: Submit, _: &mut Context<Self>) {}
+    }
+
+    impl Handler<List> for Idle {
+        type Result = ();
+        fn handle(&mut self, _: List, _: &mut Context<Self>) {}
+    }
+
+    fn service() -> Service {
+        tokio::time::pause();
+        let idle = Idle.start();
+        Service::new(vec![idle.clone().recipient()], idle.recipient())
+    }
+
+    #[actix_web::test]
+    async fn a_command_waits_for_a_permit_and_that_counts_towards_its_timeout() {
+        let (service, second) = (service(), Duration::from_secs(1));
+        let mut held = Vec::from_iter(std::iter::from_fn(|| service.try_admit_command(0)));
+        assert_eq!(held.len(), Service::MAX_COMMANDS);
+        let mut waiting = Box::pin(service.admit_command(1, 3 * second));
+        assert!(poll!(&mut waiting).is_pending());
+        tokio::time::advance(second).await;
+        held.pop();
+        assert!(service.try_admit_command(0).is_none(), "a newcomer does not overtake");
+        assert_eq!(waiting.await.unwrap().1, 2 * second);
+    }
+
+    #[actix_web::test]
+    async fn a_value_that_cannot_start_in_time_is_rejected_before_its_deadline() {
+        let (service, bytes) = (service(), 1 << 20);
+        let _held = Vec::from_iter(std::iter::from_fn(|| service.try_admit_command(bytes)));
+        let (arrived, timeout) = (Instant::now(), Service::timeout_for(bytes));
+        assert_eq!(service.admit_command(bytes, timeout).await.err(), Some(Refusal::Overloaded));
+        assert!((timeout - MIN_RUN_TIME..timeout).contains(&arrived.elapsed()));
+        assert_eq!(service.admit_command(100, timeout).await.unwrap().1, timeout);
+    }
+}

@@ -1,0 +1,63 @@
+//! Builds responses from the applied state, within the memory budgets.
+//!
+//! The size of a response is unknown until it has been read. So a read gets a limit, for which
+//! memory is reserved first, and starts over with a higher limit if it exceeds that.
+
+use std::sync::Arc;
+
+use etcd_proto::Error;
+use mvcc::{Reader, over_budget};
+use tokio::task::spawn_blocking;
+use tokio::time::Instant;
+
+use super::{INLINE_BYTES, V3, v3_error};
+use crate::actors::memory::{Budget, RESPONSE_TIMEOUT, Reserved, SMALL_BYTES};
+use crate::actors::permit::Permit;
+
+/// A read that handles more than this also waits for its turn among the listings.
+const LARGE_BYTES: usize = 2 << 20;
+
+impl V3 {
+    /// Reads the applied state, on the event loop if that turns out to be cheap.
+    pub(super) async fn read<T: Send + 'static>(
+        &self,
+        permit: Permit,
+        budget: &'static Budget,
+        read: impl Fn(&Reader) -> Result<T, Error> + Send + Sync + 'static,
+    ) -> Result<Reserved<T>, Error> {
+        let mut memory = budget.nothing();
+        let limit_bytes = if memory.try_resize(INLINE_BYTES) { INLINE_BYTES } else { SMALL_BYTES };
+        match read(&self.reader(limit_bytes)) {
+            Err(error) if error == over_budget() => {}
+            result => return result.map(|value| Reserved { value, memory }),
+        }
+        // The budget bounds large reads from here on, so that they cannot keep out small requests.
+        drop((permit, memory));
+        Box::pin(self.read_large(budget, Arc::new(read))).await
+    }
+
+    async fn read_large<T: Send + 'static>(
+        &self,
+        budget: &'static Budget,
+        read: Arc<impl Fn(&Reader) -> Result<T, Error> + Send + Sync + 'static>,
+    ) -> Result<Reserved<T>, Error> {
+        let deadline = Instant::now() + RESPONSE_TIMEOUT;
+        for limit_bytes in budget.steps_from(LARGE_BYTES) {
+            let memory = budget.reserve(limit_bytes, deadline).await.map_err(v3_error)?;
+            let turn = match limit_bytes > LARGE_BYTES {
+                true => Some(self.0.limits.admit_large_read().await),
+                false => None,
+            };
+            let (v3, read) = (self.clone(), read.clone());
+            let task = spawn_blocking(move || {
+                let _turn = turn;
+                read(&v3.reader(limit_bytes)).map(|value| Reserved { value, memory })
+            });
+            match task.await.map_err(|_| Error::Stopped)? {
+                Err(error) if error == over_budget() => {}
+                result => return result,
+            }
+        }
+        Err(over_budget())
+    }
+}
