@@ -237,10 +237,11 @@ impl Waiting {
     }
 
     /// Answers the clients for whose change there is no space, unless it was tried already.
-    /// Deletes go on until their deadline: they may have to wait for cleaning.
+    /// Deletes and refreshes go on until their deadline: they may have to wait for cleaning.
     pub fn refuse_changes(&mut self, context: &mut Context) {
         let is_change = |pending: &Pending| {
             matches!(pending.asker, Asker::Client(_))
+                && !matches!(pending.lifetime(), Lifetime::Refresh(_))
                 && !matches!(
                     pending.submission.command,
                     Command::Get | Command::Delete | Command::CompareAndDelete(_)
