@@ -25,7 +25,7 @@ use super::support::told::Told;
 use super::transport::peers::{End, OwnPeers};
 use super::transport::reachability::{Contact, QuorumCheck};
 use super::transport::thrifty::Thrifty;
-use super::types::{StoredMembership, Types};
+use super::types::{StoredMembership, Types, Vote};
 use identity::ReplicaId;
 use kv::{LogPosition, Refusal};
 
@@ -72,6 +72,8 @@ pub struct Inner {
     pub(super) changing: tokio::sync::Mutex<()>,
     /// When a leader showed last that it lives, as far as this replica knows.
     pub(super) led_at: Mutex<Instant>,
+    /// A leader's vote, and the index up to which its log is durable here and was acknowledged.
+    pub(super) acknowledged: Mutex<Option<(Vote, Option<u64>)>>,
     /// The newest members that others have told, until it takes part.
     pub(super) heard: Mutex<StoredMembership>,
     pub(super) has_caught_up: AtomicBool,

@@ -124,6 +124,7 @@ impl Replica {
                 refresh_bytes: tokio::sync::Semaphore::new(REFRESH_BYTES as usize),
                 changing: tokio::sync::Mutex::default(),
                 led_at: Mutex::new(Instant::now()),
+                acknowledged: Mutex::default(),
                 heard: Mutex::default(),
                 has_caught_up: false.into(),
                 why_it_waits: Mutex::new("no cluster yet: it is being looked for".into()),

@@ -201,10 +201,14 @@ impl Replica {
 
     /// Waits a little, or until another leader is known, but not beyond the deadline.
     pub(crate) async fn pause(&self, deadline: Instant) {
+        self.pause_for(PAUSE, deadline).await;
+    }
+
+    pub(crate) async fn pause_for(&self, pause: Duration, deadline: Instant) {
         let before = self.elected();
         let changed = self.until_elected(|leader| leader != before);
         // Either way it was long enough.
-        let _ = timeout_at(deadline.min(Instant::now() + PAUSE), changed).await;
+        let _ = timeout_at(deadline.min(Instant::now() + pause), changed).await;
     }
 
     /// Hands leadership to another member, if this replica leads and there is

@@ -1,6 +1,8 @@
 //! What other replicas ask of this one, and what this one asks of the leader, which
 //! may be itself.
 
+mod heartbeats;
+
 use std::time::Duration;
 
 use futures::future::LocalBoxFuture;
@@ -22,6 +24,8 @@ use kv::{Answer, Refusal};
 
 /// How long a leader that was deposed may take to answer what it has done.
 const LAST_ANSWERS: Duration = Duration::from_millis(150);
+/// Keep-alives wait by the thousand. Frequent retries would starve the election that they wait for.
+const KEEP_ALIVE_PAUSE: Duration = Duration::from_millis(250);
 /// So many marks of a member a full replica takes no note of: those of ten minutes.
 const MARKS_MISSED: u64 = 600;
 /// How long the note of a member may take.
@@ -54,7 +58,7 @@ impl Replica {
         }
         Ok(match call {
             Call::Append(rpc) => {
-                let response = self.raft.append_entries(rpc).await.map_err(refused)?;
+                let response = self.append_entries(rpc).await.map_err(refused)?;
                 if !matches!(response, AppendEntriesResponse::HigherVote(_)) {
                     *lock(&self.led_at) = Instant::now();
                 }
@@ -140,6 +144,8 @@ impl Replica {
         loop {
             let timeout = deadline.saturating_duration_since(Instant::now());
             let call = call(timeout.as_millis() as u32);
+            let is_keep_alive =
+                matches!(&call, Call::Execute { command, .. } if command.is_keep_alive());
             let reply = match leader.filter(|leader| *leader != me) {
                 None => Ok(Box::pin(self.answer(me, call)).await.unwrap_or_else(|reply| reply)),
                 Some(leader) => match self.url_of(leader) {
@@ -164,7 +170,10 @@ impl Replica {
             if hint.is_some() && hint != leader && hint != Some(me) {
                 leader = hint;
             } else {
-                self.pause(deadline).await;
+                match is_keep_alive {
+                    true => self.pause_for(KEEP_ALIVE_PAUSE, deadline).await,
+                    false => self.pause(deadline).await,
+                }
                 leader = self.leader();
             }
             if Instant::now() >= deadline {
