@@ -18,9 +18,12 @@ use gryadka::identity::ClusterId;
 use gryadka::kv::{Command, Key};
 use gryadka::raft::{Call, Lane, Message, Peers, Reply};
 use gryadka::rpc::{BatchReplies, OtherReplicas, ReplicaLinks, RpcError, ServeReplica, encode};
+use std::sync::LazyLock;
+use tokio::sync::Barrier;
 
 const SHORT: Duration = Duration::from_millis(50);
 const LONG: Duration = Duration::from_secs(10);
+const RENEWALS: usize = 2048;
 
 /// Answers a submit with its key, and a read index never.
 struct FakeReplica;
@@ -47,6 +50,12 @@ impl Handler<ServeReplica> for FakeReplica {
                     Reply::Refused(format!("served {}", SERVED.load(Ordering::SeqCst)))
                 }
                 Call::Submit { key, .. } => Reply::Refused(key.to_string()),
+                // No call is answered until thousands are in flight.
+                Call::Execute { .. } => {
+                    static ALL: LazyLock<Barrier> = LazyLock::new(|| Barrier::new(RENEWALS));
+                    ALL.wait().await;
+                    Reply::Noted
+                }
                 Call::ReadIndex => futures::future::pending().await,
                 Call::Hello => Reply::Noted,
                 other => panic!("nobody asks {other:?} here"),
@@ -111,6 +120,22 @@ async fn heard_again_within(peers: &OtherReplicas, address: SocketAddr) -> Durat
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
     started.elapsed()
+}
+
+#[actix::test]
+async fn thousands_of_renewals_are_forwarded_at_once_past_commands_that_hang() {
+    let (address, _server) = serve(any_port());
+    let (peers, url) = (peers(), format!("http://{address}"));
+    let forward = |call| peers.call(2, &url, Lane::Forward, message(call), 6 * LONG);
+    let commands = join_all((0..1024).map(|_| forward(Call::ReadIndex)));
+    let renew = mvcc::Proposal::new(&mvcc::Command::Renew(1)).unwrap();
+    let renew = Call::Execute { command: raft::MachineCommand::V3(renew), timeout_ms: 1000 };
+    let renewals = join_all((0..RENEWALS).map(|_| forward(renew.clone())));
+    tokio::select! {
+        biased;
+        _ = commands => panic!("the commands have timed out"),
+        replies = renewals => assert!(replies.iter().all(|it| matches!(it, Ok(Reply::Noted)))),
+    }
 }
 
 #[actix::test]
