@@ -16,8 +16,9 @@ use super::error::api_error;
 use super::identity::{Grant, IdentityCache};
 use super::interrupts::Interrupts;
 use super::method::{Access, Method, Responses, Shape};
+use super::methods;
 use super::metrics::{Measurement, MethodMetrics};
-use super::{methods, unsent};
+use super::unsent::reserve;
 use crate::actors::memory::{READ_RESPONSES, Reservation};
 use crate::config::{Role, Users};
 use crate::http::ClientState;
@@ -125,7 +126,7 @@ impl Endpoint {
                 let memory = response.take_memory().unwrap_or_else(|| READ_RESPONSES.nothing());
                 output.push(call.format, response).await?;
                 let message = output.pop().unwrap_or_default();
-                let memory = unsent::reserve(memory, message.len()).await?;
+                let memory = reserve(memory, message.len()).await?;
                 Reply::Message(message, memory)
             }
             Responses::Many(responses) => {
