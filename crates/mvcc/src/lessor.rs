@@ -83,7 +83,8 @@ impl Lessor {
 
     /// Counts only the time between confirmations of a quorum that are at most `max_gap` apart.
     pub fn skipping_outages(mut self, max_gap: Duration) -> Self {
-        self.clock.max_gap = Some(max_gap);
+        let counts_outages = is_planted(self.bug, Bug::OutagesCountAgainstLeases);
+        self.clock.max_gap = (!counts_outages).then_some(max_gap);
         self
     }
 
@@ -137,6 +138,9 @@ impl Lessor {
         self.leads_since = leads.then(|| self.leads_since.unwrap_or(now));
         let Some(since) = self.leads_since else { return Vec::new() };
         let is_new = now < since + self.grace;
+        if is_new && is_planted(self.bug, Bug::ElectionsKeepLeases) {
+            return Vec::new();
+        }
         let now = self.clock.read(now);
         let cutoff = if is_new { now.saturating_sub(self.grace) } else { now };
         let count_down = |&(_, id): &(Duration, i64)| {

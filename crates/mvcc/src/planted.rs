@@ -17,6 +17,10 @@ pub enum Bug {
     EarlyProgress,
     /// A renewal is acknowledged, but the previous countdown continues.
     RenewalKeepsDeadline,
+    /// Leases are counted down while there is no quorum to renew them.
+    OutagesCountAgainstLeases,
+    /// Every new leader spares all leases for a while, however overdue.
+    ElectionsKeepLeases,
     /// A page of a backlog has the newest revision in its header, as in etcd.
     HeaderOvertakesBacklog,
 }

@@ -5,12 +5,14 @@ use std::time::Duration;
 
 use etcd_proto::LeaseGrantRequest;
 use mvcc::Command;
+use raft::Bug;
 use rand::Rng;
 use tokio::time::{Instant, sleep};
 
 use super::clients::execute;
 use super::model::TTL;
 use crate::raft::faults::hand_over;
+use crate::raft::is_found;
 use crate::raft::network::Cut;
 use crate::raft::world::World;
 
@@ -54,4 +56,14 @@ pub async fn outlast(world: &Rc<World>) {
         world
             .fail(format!("the outage counted against a lease that lived {:?}", granted.elapsed()));
     }
+}
+
+#[test]
+fn finds_outages_that_count_against_v3_leases() {
+    is_found(Bug::V3(mvcc::Bug::OutagesCountAgainstLeases), &["the outage counted"]);
+}
+
+#[test]
+fn finds_elections_that_keep_v3_leases_alive() {
+    is_found(Bug::V3(mvcc::Bug::ElectionsKeepLeases), &["elections keep"]);
 }

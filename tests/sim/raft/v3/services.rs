@@ -41,7 +41,8 @@ impl Services {
         limits.delivery_bytes = *pick(&mut world.random(), &[50, 500, 1 << 20]);
         limits.fragment_bytes = 40;
         // Safety must not depend on the grace period.
-        let has_grace = world.random().random_bool(0.5);
+        let has_grace =
+            world.random().random_bool(0.5) || bug == Some(mvcc::Bug::ElectionsKeepLeases);
         let grace = if has_grace { GRACE } else { Duration::ZERO };
         let (hub, lessor) =
             (Hub::new(limits, bug), Lessor::new(grace, bug).skipping_outages(MAX_GAP));
