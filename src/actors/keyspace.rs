@@ -44,8 +44,22 @@ pub(crate) trait Keyspace: Send + Sync {
     fn write(&self, write: Write, admission: Admission) -> Reply<'_, Event>;
 
     /// Applies writes to distinct keys, and returns the errors of those that were rejected. If it
-    /// fails with an unknown outcome, any of them may have been applied.
-    fn load(&self, writes: Vec<Write>, admission: Admission) -> Reply<'_, Vec<Error>>;
+    /// fails with an unknown outcome, any of them may have been applied. None is applied once
+    /// the restore mark has risen above `run`.
+    fn load(
+        &self,
+        run: RestoreMark,
+        writes: Vec<Write>,
+        admission: Admission,
+    ) -> Reply<'_, Vec<Error>>;
+
+    /// Likewise for an import into the v3 keyspace. Returns the number of written keys.
+    fn import(
+        &self,
+        run: RestoreMark,
+        import: mvcc::Proposal,
+        admission: Admission,
+    ) -> Reply<'_, u64>;
 
     /// The restore mark as this node knows it. Called for every request.
     fn restore_mark(&self) -> RestoreMark;

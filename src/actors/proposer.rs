@@ -25,6 +25,7 @@ use crate::caspaxos::{
     Event, Failure, Leases, Lifetime, Listing, ProposerId, ReconfigurationError, Reply, Settings,
     Token, Unidentified, WatcherId,
 };
+use crate::identity::RestoreMark;
 use crate::kv::{Answer, Key, Outcome, Refusal, Submission};
 use crate::raft::Clock;
 use crate::rpc::{AcceptorLink, CallId, RepeatedWarning, Replies};
@@ -35,7 +36,7 @@ const MARK_EVERY: Duration = Duration::from_secs(1);
 
 enum Responder {
     Plain(oneshot::Sender<Result<Answer, Refusal>>),
-    Timed(Lifetime, oneshot::Sender<Result<(Answer, Leases), Refusal>>),
+    Timed(Lifetime, Option<RestoreMark>, oneshot::Sender<Result<(Answer, Leases), Refusal>>),
 }
 
 struct Client {
@@ -198,7 +199,9 @@ impl Proposer {
         let mut effects = std::mem::take(&mut self.effects);
         for event in events {
             match self.lifetime_of(&event) {
-                Some(lifetime) => self.core.handle_with(now, event, lifetime, &mut effects),
+                Some((lifetime, run)) => {
+                    self.core.handle_in_run(now, event, lifetime, run, &mut effects)
+                }
                 None => self.core.handle(now, event, &mut effects),
             }
         }
@@ -241,10 +244,10 @@ impl Proposer {
         );
     }
 
-    fn lifetime_of(&self, event: &Event) -> Option<Lifetime> {
+    fn lifetime_of(&self, event: &Event) -> Option<(Lifetime, Option<RestoreMark>)> {
         let Event::Submitted { id, .. } = event else { return None };
         match self.clients.get(id)?.answer {
-            Responder::Timed(lifetime, _) => Some(lifetime),
+            Responder::Timed(lifetime, run, _) => Some((lifetime, run)),
             Responder::Plain(_) => None,
         }
     }
@@ -254,7 +257,7 @@ impl Proposer {
         let (result, leases) = (self.answer(result), self.core.take_leases(id));
         match self.clients.remove(&id).map(|client| client.answer) {
             Some(Responder::Plain(to)) => drop(to.send(result)),
-            Some(Responder::Timed(_, to)) => drop(to.send(result.map(|it| (it, leases)))),
+            Some(Responder::Timed(.., to)) => drop(to.send(result.map(|it| (it, leases)))),
             None => {}
         }
     }
@@ -321,8 +324,8 @@ impl Handler<SubmitTimed> for Proposer {
     type Result = ();
 
     fn handle(&mut self, message: SubmitTimed, ctx: &mut Context<Self>) {
-        let SubmitTimed { key, submission, lifetime, timeout, answer, permit } = message;
-        let client = Client { answer: Responder::Timed(lifetime, answer), _permit: permit };
+        let SubmitTimed { key, submission, lifetime, run, timeout, answer, permit } = message;
+        let client = Client { answer: Responder::Timed(lifetime, run, answer), _permit: permit };
         self.submit(key, submission, timeout, client, ctx);
     }
 }

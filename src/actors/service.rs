@@ -164,6 +164,7 @@ pub struct Service {
     /// Those that wait for any of these three.
     queue: Arc<Queue>,
     is_closed: Arc<AtomicBool>,
+    awaits_restore: bool,
 }
 
 /// The replica of this node, whose cluster can change its members while it runs.
@@ -202,6 +203,7 @@ impl Service {
             listings: Arc::new(Semaphore::new(Self::MAX_LISTINGS)),
             queue: Arc::default(),
             is_closed: Arc::default(),
+            awaits_restore: false,
         }
     }
 

@@ -11,9 +11,10 @@ use std::time::Duration;
 use serde::Deserialize;
 use serde_json::value::RawValue;
 
+use super::backup::MissingKeys;
 use super::output::say;
 use super::{ControlError, require_one_cluster};
-use crate::client::{ClientError, Connection, Endpoint, Written};
+use crate::client::{ClientError, Connection, Endpoint, ErrorKind, Written};
 use crate::config::RedisAddress;
 use crate::kv::{Key, MAX_VALUE_BYTES};
 use crate::store::{OriginalAcceptor, OriginalRegister, RedisError};
@@ -83,13 +84,23 @@ impl Import {
         let first = urls.next().expect("a cluster file has a node that serves clients");
         let mut nodes =
             urls.fold(Connection::new(first, timeout).with_pin(&pin), Connection::with_other);
+        let run = if is_dry { None } else { MissingKeys::start(endpoints, &pin).await? };
+        let created = match run {
+            Some(run) => Some(create_missing(run, &mut nodes, &found).await?),
+            None => None,
+        };
         let count = found.len();
         let mut tally = Tally::default();
         for (name, value) in found {
             let name = String::from_utf8_lossy(&name).into_owned();
             let result = match value {
                 Ok(_) if is_dry => Ok(true),
-                Ok(value) => write(&mut nodes, &name, &value).await?,
+                Ok(value) => match &created {
+                    Some(created) => {
+                        compare(&mut nodes, &name, &value).await?.map(|()| created.contains(&name))
+                    }
+                    None => write(&mut nodes, &name, &value).await?,
+                },
                 Err(skipped) => Err(skipped),
             };
             match result {
@@ -179,6 +190,25 @@ fn open(address: &RedisAddress) -> Result<(OriginalAcceptor, BTreeSet<Vec<u8>>),
     Ok((acceptor, keys))
 }
 
+/// Creates the missing keys in batches, and returns their names.
+async fn create_missing(
+    run: MissingKeys,
+    nodes: &mut Connection,
+    found: &Found,
+) -> Result<BTreeSet<String>, ControlError> {
+    let mut missing = Vec::new();
+    for (name, value) in found {
+        let (Ok(name), Ok(value)) = (str::from_utf8(name), value) else { continue };
+        let is_missing = match nodes.get(name).await {
+            Err(error) if matches!(error.kind, ErrorKind::IsDirectory) => true,
+            read => read.map_err(failed(name))?.is_none(),
+        };
+        missing.extend(is_missing.then_some((name, value.as_str())));
+    }
+    run.create(&missing).await?;
+    Ok(missing.into_iter().map(|(name, _)| name.into()).collect())
+}
+
 /// Writes a key that is not there: true when it is written, false when it is there with
 /// this value.
 async fn write(
@@ -186,16 +216,28 @@ async fn write(
     name: &str,
     value: &str,
 ) -> Result<Result<bool, Skipped>, ControlError> {
-    let failed = |error: ClientError| {
+    if let Written::Done { .. } = nodes.create(name, value).await.map_err(failed(name))? {
+        return Ok(Ok(true));
+    }
+    Ok(compare(nodes, name, value).await?.map(|()| false))
+}
+
+/// Checks that a key has this value.
+async fn compare(
+    nodes: &mut Connection,
+    name: &str,
+    value: &str,
+) -> Result<Result<(), Skipped>, ControlError> {
+    let node = nodes.get(name).await.map_err(failed(name))?;
+    Ok(node.filter(|node| node.value == value).map(drop).ok_or(Skipped::Differs))
+}
+
+fn failed(name: &str) -> impl Fn(ClientError) -> ControlError {
+    move |error| {
         ControlError::NotNow(format!(
             "key {name:?}: {error}; imported keys are kept: rerun the command to resume"
         ))
-    };
-    if let Written::Done { .. } = nodes.create(name, value).await.map_err(failed)? {
-        return Ok(Ok(true));
     }
-    let node = nodes.get(name).await.map_err(failed)?;
-    Ok(if node.is_some_and(|node| node.value == value) { Ok(false) } else { Err(Skipped::Differs) })
 }
 
 /// The value of the highest ballot, as it is written here.

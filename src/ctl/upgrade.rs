@@ -14,6 +14,8 @@ use crate::rpc::level_of_version;
 const UPGRADE: &str = "/v2/admin/upgrade";
 /// Longer than a configuration step may take. Retries begin within this time too.
 const TIMEOUT: Duration = Duration::from_secs(20);
+/// Leaves time to try another node when one hangs.
+const PROBE_TIMEOUT: Duration = Duration::from_secs(5);
 const RETRY_AFTER: Duration = Duration::from_millis(200);
 
 /// What `/version` says about a node.
@@ -169,7 +171,7 @@ pub(super) async fn retry(
     let (began, mut unknown) = (Instant::now(), None);
     for endpoint in endpoints.iter().cycle() {
         let node = Operator::new(endpoint.url()).with_pin(pin);
-        let identified = node.cluster_id(TIMEOUT).await;
+        let identified = node.cluster_id(PROBE_TIMEOUT).await;
         let is_sent = identified.is_ok() && body.is_some();
         let result = match (identified, &body) {
             (Err(error), _) => Err(error),

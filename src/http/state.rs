@@ -12,9 +12,6 @@ use crate::identity::{FeatureLevel, OwnCluster, RestoreMark};
 use crate::kv::{Consistency, Refusal};
 use crate::store::Disk;
 
-const RESTORING: &str = "a restore is unfinished; if it was interrupted, run `gryadkactl restore` \
-                         again with the same file, or `gryadkactl abort-restore`";
-
 /// What the client APIs know of their node.
 #[derive(Clone)]
 pub struct ClientState {
@@ -54,28 +51,47 @@ impl ClientState {
         Ok(())
     }
 
-    /// Whether this node knows of an unfinished restore.
+    /// Whether this node knows of a restore that holds clients off.
     pub(crate) fn is_restoring(&self) -> bool {
-        self.service.restore_mark().unfinished().is_some()
+        self.check_mark(self.service.restore_mark()).is_err()
     }
 
-    /// The restore mark, confirmed by a quorum.
+    /// The restore mark, confirmed by a quorum. No write under a lower mark can be done any more.
     pub(crate) async fn restore_mark(&self) -> Result<RestoreMark, Refusal> {
-        self.upgrader().index().await.map(|_| self.service.restore_mark())
+        loop {
+            // A proposer may learn of a mark from one acceptor. Only a read that begins after
+            // that shows that a quorum has the fence.
+            let mark = self.service.restore_mark();
+            self.upgrader().index().await?;
+            if self.service.restore_mark() == mark {
+                return Ok(mark);
+            }
+        }
     }
 
-    /// Holds clients off during a restore. Call it before a request.
+    /// The cluster's mark as it applies to the clients of this node, given `--await-restore`.
+    pub(crate) fn with_awaited(&self, mark: RestoreMark) -> RestoreMark {
+        if self.service.awaits_restore() { mark.max(RestoreMark::AWAITED) } else { mark }
+    }
+
+    /// Rejects a request early during a restore. The protocol checks writes when it orders them.
     pub(crate) async fn check_not_restoring(&self) -> Result<(), Refusal> {
-        match self.is_restoring() && Box::pin(self.restore_mark()).await?.unfinished().is_some() {
-            true => Err(Refusal::Failed(RESTORING.into())),
+        match self.is_restoring() {
+            true => self.check_mark(Box::pin(self.restore_mark()).await?).map_err(Refusal::Failed),
             false => Ok(()),
         }
     }
 
-    /// Call it after a request, through which a lagging node may have learned of a restore.
+    /// Call it after a request that had a result, through which a lagging node may have learned of
+    /// a restore. That covers reads, and writes that a leader of an older release let through.
     pub(crate) fn check_no_restore_began(&self, is_read: bool) -> Result<(), Refusal> {
         let refusal = if is_read { Refusal::Failed } else { Refusal::Unknown };
-        if self.is_restoring() { Err(refusal(RESTORING.into())) } else { Ok(()) }
+        self.check_mark(self.service.restore_mark()).map_err(refusal)
+    }
+
+    fn check_mark(&self, mark: RestoreMark) -> Result<(), String> {
+        let mark = self.with_awaited(mark);
+        if mark.admits(None) { Ok(()) } else { Err(mark.rejection().into()) }
     }
 
     pub(crate) fn upgrader(&self) -> Upgrader<'_> {

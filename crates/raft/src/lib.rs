@@ -91,7 +91,9 @@ mod support;
 mod transport;
 mod types;
 
-pub use machine::command::{Command as MachineCommand, Observer, Output as MachineOutput};
+pub use machine::command::{
+    Command as MachineCommand, Observer, Output as MachineOutput, RestoreBatch,
+};
 pub use machine::rows::TREE_LEVEL;
 pub use machine::state::{Applied, Members, State, StateHash};
 pub use machine::state_machine::{SnapshotBuilder, StateMachine};

@@ -43,6 +43,12 @@ pub enum Bug {
     SnapshotBypassesWatchers,
     /// A bug in etcd v3's store, watches or leases.
     V3(mvcc::Bug),
+    /// A client's write is checked against the restore hold only when a member receives it.
+    #[cfg(feature = "planted-bugs")]
+    ChecksHoldOnReceipt,
+    /// A batch is checked against the identity of its restore only when a member receives it.
+    #[cfg(feature = "planted-bugs")]
+    ChecksBatchOnReceipt,
 }
 
 impl Bug {
@@ -55,4 +61,16 @@ impl Bug {
 /// Whether a test has planted this bug.
 pub fn is_planted(planted: Option<Bug>, bug: Bug) -> bool {
     cfg!(feature = "planted-bugs") && planted == Some(bug)
+}
+
+/// Whether a replica skips the check of the restore mark, for a batch or for another write.
+pub fn skips_restore_check(planted: Option<Bug>, is_batch: bool) -> bool {
+    #[cfg(feature = "planted-bugs")]
+    return planted
+        == Some(if is_batch { Bug::ChecksBatchOnReceipt } else { Bug::ChecksHoldOnReceipt });
+    #[cfg(not(feature = "planted-bugs"))]
+    {
+        let _ = (planted, is_batch);
+        false
+    }
 }

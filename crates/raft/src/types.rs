@@ -80,7 +80,11 @@ impl Request {
         }
         let submissions = commands.into_iter().filter_map(|command| match command {
             Command::Submit(key, submission) => Some((key, submission)),
-            Command::Write(_) | Command::CountDown(_) | Command::V3(_) | Command::Load(_) => None,
+            Command::Write(_)
+            | Command::CountDown(_)
+            | Command::V3(_)
+            | Command::Load(_)
+            | Command::Restore(..) => None,
         });
         Request::Submit(submissions.collect())
     }

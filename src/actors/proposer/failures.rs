@@ -1,15 +1,25 @@
 //! Turns a failed command into a message that names the acceptors at fault.
 
+use std::time::Duration;
+
 use super::Proposer;
 use crate::caspaxos::{AcceptorId, Failure, Unidentified};
 use crate::kv::Refusal;
 
+/// Shorter than the timeout of any request.
+const MAX_SILENCE: Duration = Duration::from_millis(500);
+
 impl Proposer {
     pub(super) fn explain(&self, failure: Failure) -> Refusal {
+        let mark = self.core.configuration().restore_mark();
         match (&failure, &self.unidentified) {
             (Failure::Failed, Some((why, _))) => Refusal::Failed(self.explain_unidentified(why)),
             (Failure::Full(full), _) => {
                 Refusal::Full(self.with_reasons(full, |rest| Failure::Full(rest).to_string()))
+            }
+            // A quorum that is missing shows by its silence, whatever the mark.
+            (Failure::Failed, None) if !mark.admits(None) && self.hears_quorum() => {
+                Refusal::Failed(mark.rejection().into())
             }
             (Failure::Failed, None) => self.explain_no_quorum(&failure, Refusal::Failed),
             (Failure::Unknown, _) => self.explain_no_quorum(&failure, Refusal::Unknown),
@@ -23,6 +33,12 @@ impl Proposer {
             }
             _ => why.to_string(),
         }
+    }
+
+    fn hears_quorum(&self) -> bool {
+        let heard = self.links.iter().filter(|(_, link)| link.load().silence < MAX_SILENCE);
+        let heard: Vec<AcceptorId> = heard.map(|(id, _)| id.clone()).collect();
+        self.core.configuration().prepare.is_met_by(&heard)
     }
 
     fn explain_no_quorum(&self, failure: &Failure, refusal: fn(String) -> Refusal) -> Refusal {

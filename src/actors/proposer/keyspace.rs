@@ -39,6 +39,7 @@ impl Shards<'_> {
         key: Key,
         submission: Submission,
         lifetime: Lifetime,
+        run: Option<RestoreMark>,
         admission: Option<&Admission>,
     ) -> Result<(Answer, Leases), Refusal> {
         let stopped = if submission.is_read() { Refusal::Failed } else { Refusal::Unknown };
@@ -46,7 +47,7 @@ impl Shards<'_> {
         let permit = admission.map(|admission| admission.permit.clone());
         let (answer, result) = oneshot::channel();
         let shard = &self.0[shard_of(&key, self.0.len())];
-        shard.do_send(SubmitTimed { key, submission, lifetime, timeout, answer, permit });
+        shard.do_send(SubmitTimed { key, submission, lifetime, run, timeout, answer, permit });
         let (answer, leases) = result.await.map_err(|_| stopped(STOPPED.into()))??;
         Ok((answer.unless_refused()?, leases))
     }
@@ -75,14 +76,20 @@ impl Shards<'_> {
         key: Key,
         admission: Option<&Admission>,
     ) -> Result<Indexed<Node>, Refusal> {
-        let read = self.submit(key.clone(), Command::Get.into(), Lifetime::Permanent, admission);
+        let read =
+            self.submit(key.clone(), Command::Get.into(), Lifetime::Permanent, None, admission);
         let (answer, leases) = read.await?;
         let ttl = self.remaining(&key, leases.after).await;
         let node = Node::from_record(key, answer.outcome.after).with_ttl(ttl);
         Ok(Indexed::new(node, answer.index, None))
     }
 
-    async fn write(self, write: &Write, admission: &Admission) -> Result<Indexed<Event>, Failure> {
+    async fn write(
+        self,
+        write: &Write,
+        run: Option<RestoreMark>,
+        admission: &Admission,
+    ) -> Result<Indexed<Event>, Failure> {
         let key = key_of(write)?;
         let lifetime = match write.ttl_seconds.map(|ttl| Duration::from_secs(ttl.into())) {
             None => Lifetime::Permanent,
@@ -91,7 +98,7 @@ impl Shards<'_> {
         };
         let submission = Submission::new(write.command(), write.request_id.clone());
         let (answer, leases) =
-            self.submit(key.clone(), submission, lifetime, Some(admission)).await?;
+            self.submit(key.clone(), submission, lifetime, run, Some(admission)).await?;
         if answer.outcome.verdict != Verdict::Done {
             return Err(Error::from_answer(&write.name, write.operation.compare(), &answer).into());
         }
@@ -142,7 +149,7 @@ impl ProposerKeyspace {
             Ok(()) if highest_index.is_some() && self.is_absent(&key, &admission).await => {
                 Err(Error::new(ErrorCode::KeyNotFound, key.as_str(), 0).into())
             }
-            Ok(()) => self.acceptors.shards().write(&write, &admission).await,
+            Ok(()) => self.acceptors.shards().write(&write, None, &admission).await,
             Err(failure) => Err(failure),
         };
         match (result, highest_index) {
@@ -179,7 +186,13 @@ impl ProposerKeyspace {
             }
             let deletes = stream::iter(keys).map(|key| {
                 let delete = Command::Delete.into();
-                self.acceptors.shards().submit(key, delete, Lifetime::Permanent, Some(admission))
+                self.acceptors.shards().submit(
+                    key,
+                    delete,
+                    Lifetime::Permanent,
+                    None,
+                    Some(admission),
+                )
             });
             let mut deletes = deletes.buffer_unordered(CONCURRENT_DELETES);
             while let Some(result) = deletes.next().await {
@@ -208,13 +221,19 @@ impl Keyspace for ProposerKeyspace {
             let task = actix::spawn(self.clone().delete_tree(write, admission));
             return Box::pin(async { task.await.map_err(|_| Refusal::Unknown(STOPPED.into()))? });
         }
-        Box::pin(async move { self.acceptors.shards().write(&write, &admission).await })
+        Box::pin(async move { self.acceptors.shards().write(&write, None, &admission).await })
     }
 
-    fn load(&self, writes: Vec<Write>, admission: Admission) -> Reply<'_, Vec<Error>> {
+    fn load(
+        &self,
+        run: RestoreMark,
+        writes: Vec<Write>,
+        admission: Admission,
+    ) -> Reply<'_, Vec<Error>> {
         Box::pin(async move {
             let (shards, mut rejected) = (self.acceptors.shards(), Vec::new());
-            let results = stream::iter(&writes).map(|write| shards.write(write, &admission));
+            let results =
+                stream::iter(&writes).map(|write| shards.write(write, Some(run), &admission));
             let mut results = results.buffer_unordered(CONCURRENT_LOADS);
             while let Some(result) = results.next().await {
                 match result {
@@ -229,6 +248,10 @@ impl Keyspace for ProposerKeyspace {
             }
             Ok(Indexed::new(rejected, 0, None))
         })
+    }
+
+    fn import(&self, _: RestoreMark, _: mvcc::Proposal, _: Admission) -> Reply<'_, u64> {
+        Box::pin(async { Err(Refusal::Failed("v3 data needs Raft".into()).into()) })
     }
 
     fn restore_mark(&self) -> RestoreMark {

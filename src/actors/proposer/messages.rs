@@ -11,6 +11,7 @@ use crate::actors::keyspace::Admission;
 use crate::actors::permit::Permit;
 use crate::actors::subscription::Sink;
 use crate::caspaxos::{Lease, Leases, Lifetime, ObserverSettings};
+use crate::identity::RestoreMark;
 use crate::kv::v2::{Failure, Indexed, Node, Ttl, Watch};
 use crate::kv::{Answer, Key, Listed, Refusal, Submission};
 
@@ -21,6 +22,8 @@ pub(super) struct SubmitTimed {
     pub key: Key,
     pub submission: Submission,
     pub lifetime: Lifetime,
+    /// The restore that it belongs to, if any.
+    pub run: Option<RestoreMark>,
     pub timeout: Duration,
     pub answer: oneshot::Sender<Result<(Answer, Leases), Refusal>>,
     /// `None` for the reads of a backup, which limits its own concurrency.

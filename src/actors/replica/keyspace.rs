@@ -18,7 +18,7 @@ use crate::kv::v2::{
     Error, Event, Failure, Indexed, Listing, Node, Page, PageRequest, Watch, Write,
 };
 use crate::kv::{Consistency, Key, Refusal};
-use crate::raft::{self, Observer, Store, TREE_LEVEL};
+use crate::raft::{self, MachineOutput, Observer, RestoreBatch, Store, TREE_LEVEL};
 
 /// How long events keep their previous node after the last watcher left: a long-polling
 /// client returns for what it missed.
@@ -112,6 +112,24 @@ impl ReplicaKeyspace {
         result.await.map_err(|_| Refusal::Failed(STOPPED.into()))?
     }
 
+    /// Applies a batch of a restore, and takes its result from the output.
+    fn restore<T: 'static>(
+        &self,
+        run: RestoreMark,
+        batch: RestoreBatch,
+        admission: Admission,
+        result_of: fn(MachineOutput) -> Result<T, Refusal>,
+    ) -> Reply<'_, T> {
+        let replica = self.replica.clone();
+        let task = actix::spawn(async move {
+            let result = replica.restore(run, batch, deadline(admission.timeout)).await;
+            drop(admission);
+            let output = result.map_err(|refusal| name_silent(&replica, refusal))?;
+            Ok(Indexed::new(result_of(output.value)?, output.index, output.position))
+        });
+        Box::pin(async { task.await.map_err(|_| Refusal::Unknown(STOPPED.into()))? })
+    }
+
     /// Runs a large read on a thread that may block.
     async fn scan<T: Send + 'static>(
         &self,
@@ -144,14 +162,28 @@ impl Keyspace for ReplicaKeyspace {
         Box::pin(async { result.await.map_err(|_| Refusal::Unknown(STOPPED.into()))? })
     }
 
-    fn load(&self, writes: Vec<Write>, admission: Admission) -> Reply<'_, Vec<Error>> {
-        let replica = self.replica.clone();
-        let task = actix::spawn(async move {
-            let result = replica.load(writes, deadline(admission.timeout)).await;
-            drop(admission);
-            result.map_err(|refusal| name_silent(&replica, refusal).into())
-        });
-        Box::pin(async { task.await.map_err(|_| Refusal::Unknown(STOPPED.into()))? })
+    fn load(
+        &self,
+        run: RestoreMark,
+        writes: Vec<Write>,
+        admission: Admission,
+    ) -> Reply<'_, Vec<Error>> {
+        self.restore(run, RestoreBatch::Nodes(writes), admission, |output| match output {
+            MachineOutput::Loaded(errors) => Ok(errors),
+            other => Err(Refusal::Unknown(format!("unexpected output: {other:?}"))),
+        })
+    }
+
+    fn import(
+        &self,
+        run: RestoreMark,
+        import: mvcc::Proposal,
+        admission: Admission,
+    ) -> Reply<'_, u64> {
+        self.restore(run, RestoreBatch::V3(import), admission, |output| match output {
+            MachineOutput::V3(Ok(output)) => Ok(output.imported),
+            other => Err(Refusal::Unknown(format!("unexpected output: {other:?}"))),
+        })
     }
 
     fn restore_mark(&self) -> RestoreMark {

@@ -44,10 +44,35 @@ impl Service {
     }
 
     /// See [`Keyspace::load`]. The caller has checked the feature level.
-    pub(crate) async fn load(&self, writes: Vec<Write>) -> Result<Vec<Error>, Failure> {
+    pub(crate) async fn load(
+        &self,
+        run: RestoreMark,
+        writes: Vec<Write>,
+    ) -> Result<Vec<Error>, Failure> {
         let admission =
             self.admit(writes.iter().map(|it| it.name.len() + it.size_bytes()).sum()).await?;
-        Ok(self.keyspace()?.load(writes, admission).await?.value)
+        Ok(self.keyspace()?.load(run, writes, admission).await?.value)
+    }
+
+    /// See [`Keyspace::import`]. The caller has checked the feature level.
+    pub(crate) async fn import(
+        &self,
+        run: RestoreMark,
+        import: mvcc::Import,
+    ) -> Result<u64, Failure> {
+        let import = mvcc::Proposal::new(&mvcc::Command::Import(import));
+        let import = import.map_err(|error| Refusal::Failed(error.to_string()))?;
+        let admission = self.admit(import.size_bytes()).await?;
+        Ok(self.keyspace()?.import(run, import, admission).await?.value)
+    }
+
+    /// Makes the client APIs reject requests until the cluster has had a restore.
+    pub(crate) fn await_restore(&mut self) {
+        self.awaits_restore = true;
+    }
+
+    pub(crate) fn awaits_restore(&self) -> bool {
+        self.awaits_restore
     }
 
     /// The restore mark as this node knows it. The cluster's may be higher.

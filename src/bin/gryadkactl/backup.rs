@@ -90,7 +90,8 @@ pub struct Restore {
 
 /// Give up an unfinished restore and let clients in
 ///
-/// The keys that were written stay. To complete the restore instead, run it again.
+/// It also ends an interrupted merge or import, and the wait of --await-restore. The keys that
+/// were written stay. To complete the restore instead, run it again.
 #[derive(StructOpt)]
 #[structopt(after_help = "EXAMPLES:
     gryadkactl abort-restore --cluster new.json

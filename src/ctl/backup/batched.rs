@@ -1,51 +1,29 @@
 //! Restores in batches, each of which costs a Raft cluster one log entry.
 
-use std::collections::VecDeque;
-use std::num::NonZeroU32;
-use std::time::{Duration, Instant};
-
-use bytes::Bytes;
-use serde_json::Value;
-
 use super::input::Input;
 use super::plan::Plan;
-use super::writes::{Merge, Progress, RETRY_AFTER, START_TIMEOUT, TIMEOUT, Target, how_to_go_on};
+use super::run::Run;
+use super::writes::{Merge, Progress, how_to_go_on};
 use crate::backup::{Batch, Entry, Item, Loaded};
-use crate::client::{Operator, OperatorError};
 use crate::ctl::ControlError;
 use crate::kv::Key;
 
-/// Longer than a node works on a batch, and leaves time to try another node.
-const BATCH_TIMEOUT: Duration = Duration::from_secs(20);
-
 /// Sends entries in order, one batch at a time.
-pub struct Loader {
-    /// The first one is in use.
-    nodes: VecDeque<Operator>,
-    /// Whether it is known to belong to the target.
-    is_identified: bool,
-    route: String,
-    merge: Option<Merge>,
+pub struct Loader<'a> {
+    run: &'a mut Run,
+    keep: bool,
+    /// The advice that ends an error message.
+    pub how_to_go_on: &'static str,
     batch: Batch,
     progress: Progress,
 }
 
-impl Loader {
-    /// `hold` names the backup if clients are held off.
-    pub fn new(
-        target: &Target,
-        keys: u64,
-        merge: Option<Merge>,
-        hold: Option<NonZeroU32>,
-    ) -> Loader {
-        let nodes = target.endpoints.iter().map(|it| Operator::new(it.url()).with_pin(&target.pin));
-        let keep = merge == Some(Merge::Keep);
-        let hold = hold.map(|backup| format!("&backup={backup}")).unwrap_or_default();
+impl<'a> Loader<'a> {
+    pub fn new(run: &'a mut Run, keys: u64, merge: Option<Merge>) -> Self {
         Loader {
-            nodes: nodes.collect(),
-            is_identified: false,
-            route: format!("/v2/admin/restore/keys?keep={keep}{hold}"),
-            merge,
+            run,
+            keep: merge == Some(Merge::Keep),
+            how_to_go_on: how_to_go_on(merge),
             batch: Batch::default(),
             progress: Progress::new(keys),
         }
@@ -73,6 +51,11 @@ impl Loader {
         self.flush().await?;
         // Repairs those that expired meanwhile and were recreated by a later key.
         self.push_directories(plan).await?;
+        self.finish().await
+    }
+
+    /// Sends the last batch.
+    pub async fn finish(mut self) -> Result<Progress, ControlError> {
         self.flush().await?;
         Ok(self.progress)
     }
@@ -112,7 +95,7 @@ impl Loader {
         Ok(())
     }
 
-    async fn push(&mut self, entry: Entry) -> Result<(), ControlError> {
+    pub async fn push(&mut self, entry: Entry) -> Result<(), ControlError> {
         let Some(full) = self.batch.push(entry) else { return Ok(()) };
         // Boxed to keep the future of each entry small.
         Box::pin(self.send(full)).await
@@ -132,37 +115,13 @@ impl Loader {
         if lines.is_empty() {
             return Ok(());
         }
-        let response = self.post(lines.into()).await.map_err(|error| error.to_string());
+        let response = self.run.load(self.keep, lines.into()).await.map_err(|it| it.to_string());
         let loaded =
             response.and_then(|it| serde_json::from_value(it).map_err(|it| it.to_string()));
-        let Loaded { written, skipped } = loaded
-            .map_err(|why| ControlError::NotNow(format!("{why}; {}", how_to_go_on(self.merge))))?;
+        let Loaded { written, skipped } =
+            loaded.map_err(|why| ControlError::NotNow(format!("{why}; {}", self.how_to_go_on)))?;
         self.progress.advance(keys, written);
         skipped.iter().for_each(|skipped| self.progress.skip(skipped));
         Ok(())
-    }
-
-    /// Tries the nodes in turn until one takes the batch, or there was no progress for too long.
-    async fn post(&mut self, lines: Bytes) -> Result<Value, OperatorError> {
-        let began = Instant::now();
-        loop {
-            match self.post_once(lines.clone()).await {
-                Err(
-                    OperatorError::Silent { .. }
-                    | OperatorError::Refused { status: 408 | 429 | 503 | 504, .. },
-                ) if began.elapsed() < TIMEOUT => {}
-                result => return result,
-            }
-            self.nodes.rotate_left(1);
-            self.is_identified = false;
-            tokio::time::sleep(RETRY_AFTER).await;
-        }
-    }
-
-    async fn post_once(&mut self, lines: Bytes) -> Result<Value, OperatorError> {
-        if !self.is_identified {
-            self.is_identified = self.nodes[0].cluster_id(START_TIMEOUT).await?.is_some();
-        }
-        self.nodes[0].post_bytes(&self.route, lines, BATCH_TIMEOUT).await
     }
 }

@@ -3,15 +3,15 @@
 use std::num::NonZeroU32;
 
 use serde::Deserialize;
-use serde_json::{Value, json};
+use serde_json::Value;
 
+use super::run::{ROUTE, Run};
 use super::writes::Target;
 use crate::client::{Endpoint, OperatorError};
-use crate::ctl::output::{say, warn};
+use crate::ctl::output::say;
 use crate::ctl::upgrade::{ask, retry};
 use crate::ctl::{ControlError, require_one_cluster};
-
-const ROUTE: &str = "/v2/admin/restore";
+use crate::identity::RestoreMark;
 
 /// The IDs under which the restore of one backup holds clients off.
 #[derive(Clone, Copy)]
@@ -34,20 +34,32 @@ impl Ids {
 pub struct Status {
     /// The backup that is being restored.
     pub unfinished: Option<NonZeroU32>,
+    /// Whether clients are held off until a restore begins.
+    #[serde(default)]
+    pub awaited: bool,
+    /// `None` if the server's release gives runs no identity.
+    mark: Option<RestoreMark>,
     /// Whether no key was found before `next`.
     empty: bool,
     next: Option<String>,
 }
 
 impl Status {
+    /// The run that would follow.
+    pub fn run(&self, target: &Target) -> Run {
+        Run::new(target, self.mark, self.unfinished)
+    }
+
     /// Finishes the search for a key, which takes many requests after a large delete.
-    pub async fn finds_no_key(mut self, target: &Target<'_>) -> Result<bool, ControlError> {
-        while let Some(next) = &self.next {
-            let after: String = form_urlencoded::byte_serialize(next.as_bytes()).collect();
+    pub async fn finds_no_key(&self, target: &Target<'_>) -> Result<bool, ControlError> {
+        let (mut empty, mut next) = (self.empty, self.next.clone());
+        while let Some(key) = &next {
+            let after: String = form_urlencoded::byte_serialize(key.as_bytes()).collect();
             let path = format!("{ROUTE}?after={after}");
-            self = Status::parse(ask(target.endpoints, &target.pin, &path, None).await?)?;
+            Status { empty, next, .. } =
+                Status::parse(ask(target.endpoints, &target.pin, &path, None).await?)?;
         }
-        Ok(self.empty)
+        Ok(empty)
     }
 
     fn parse(response: Value) -> Result<Status, ControlError> {
@@ -56,47 +68,39 @@ impl Status {
     }
 }
 
-/// `None` if the target offers this user neither a hold nor batches.
-pub async fn status(target: &Target<'_>) -> Result<Option<Status>, ControlError> {
+/// The inner error is for a target that offers this user neither a hold nor batches. It has the
+/// reason, unless the target does not know the route.
+pub async fn status(target: &Target<'_>) -> Result<Result<Status, Option<String>>, ControlError> {
     match retry(target.endpoints, &target.pin, ROUTE, None).await {
-        Err(OperatorError::Refused { status: 404, .. }) => Ok(None),
+        Err(OperatorError::Refused { status: 404, .. }) => Ok(Err(None)),
         Err(OperatorError::Refused { status: 403 | 409, code, message, .. }) if code.is_empty() => {
-            warn(format!("warning: clients are not held off during this restore: {message}"));
-            Ok(None)
+            Ok(Err(Some(message)))
         }
-        shown => Ok(serde_json::from_value(shown?).ok()),
+        shown => Ok(serde_json::from_value(shown?).map_err(|_| None)),
     }
 }
 
 /// Holds clients off, then checks that none wrote before that. An interrupted run leaves
 /// [`Ids::checking`], so the next one repeats the check.
-pub async fn begin(target: &Target<'_>, ids: Ids) -> Result<(), ControlError> {
-    post(target, json!({ "begin": ids.checking })).await?;
+pub async fn begin(target: &Target<'_>, mut run: Run, ids: Ids) -> Result<Run, ControlError> {
+    run.start(Some(ids.checking)).await?;
     let status = Status::parse(ask(target.endpoints, &target.pin, ROUTE, None).await?)?;
     if status.finds_no_key(target).await? {
-        return post(target, json!({ "replace": [ids.checking, ids.writing] })).await;
+        return run.rename(ids.writing).await.map(|()| run);
     }
-    end(target, ids.checking).await?;
+    run.finish().await?;
     Err(ControlError::Refused("the cluster is no longer empty".into()))
 }
 
-pub async fn end(target: &Target<'_>, backup: NonZeroU32) -> Result<(), ControlError> {
-    post(target, json!({ "end": backup })).await
-}
-
-async fn post(target: &Target<'_>, step: Value) -> Result<(), ControlError> {
-    ask(target.endpoints, &target.pin, ROUTE, Some(step)).await.map(drop)
-}
-
-/// Gives up an unfinished restore: the cluster serves clients with the keys written so far.
+/// Gives up an unfinished restore, merge or import: no batch of it takes effect any more, and the
+/// cluster serves clients with the keys written so far.
 pub async fn abort_restore(endpoints: &[Endpoint]) -> Result<(), ControlError> {
     let pin = require_one_cluster(endpoints.iter().map(Endpoint::url)).await?;
-    match Status::parse(ask(endpoints, &pin, ROUTE, None).await?)?.unfinished {
-        None => say("no restore is unfinished"),
-        Some(backup) => {
-            end(&Target { endpoints, pin }, backup).await?;
-            say("the restore is aborted; the cluster serves the keys that were written");
-        }
-    }
+    let status = Status::parse(ask(endpoints, &pin, ROUTE, None).await?)?;
+    status.run(&Target { endpoints, pin }).abort().await?;
+    say(match status.awaited || status.unfinished.is_some() {
+        true => "the restore is aborted; the cluster serves the keys that were written",
+        false => "no restore is unfinished",
+    });
     Ok(())
 }

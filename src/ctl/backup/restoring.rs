@@ -52,14 +52,20 @@ pub async fn restore_input(
     let pin = require_one_cluster(endpoints.iter().map(Endpoint::url)).await?;
     let target = Target { endpoints, pin };
     let ids = Ids::of(plan.origin.digest);
-    let method = Method::choose(&target, ids, merge).await?;
+    let status = hold::status(&target).await?;
+    if let Err(Some(why)) = &status {
+        warn(format!("warning: clients are not held off during this restore: {why}"));
+    }
+    let status = status.ok();
+    let method = Method::choose(&target, status.as_ref(), ids, merge).await?;
     match method {
         Method::OneByOne => plan.without_v3()?,
         Method::Online => plan.for_online_merge(),
         Method::Hold | Method::ResumeCheck | Method::Resume => {}
     }
     plan.fit(endpoints, &target.pin).await?;
-    if !matches!(method, Method::ResumeCheck | Method::Resume) {
+    // A cluster that holds clients off serves no reads, and had no keys when it began to.
+    if status.as_ref().is_none_or(|status| !status.awaited && status.unfinished.is_none()) {
         directories::check(&mut target.connect(0), &mut plan).await?;
     }
     let origin = &plan.origin;
@@ -72,16 +78,17 @@ pub async fn restore_input(
     if plan.revision > 0 {
         plan.revision = plan.revision.saturating_add_unsigned(bump);
     }
-    let loader = |hold| Loader::new(&target, plan.keys, merge, hold);
-    let progress = match method {
-        Method::OneByOne => one_by_one::write(&target, &mut input, &plan, merge).await?,
-        Method::Online => loader(None).write(&mut input, &plan).await?,
-        Method::Hold | Method::ResumeCheck | Method::Resume => {
-            if method != Method::Resume {
-                hold::begin(&target, ids).await?;
+    let progress = match status {
+        None => one_by_one::write(&target, &mut input, &plan, merge).await?,
+        Some(status) => {
+            let mut run = status.run(&target);
+            match method {
+                Method::Hold | Method::ResumeCheck => run = hold::begin(&target, run, ids).await?,
+                Method::Resume => run.start(Some(ids.writing)).await?,
+                Method::Online | Method::OneByOne => run.start(None).await?,
             }
-            let progress = loader(Some(ids.writing)).write(&mut input, &plan).await?;
-            hold::end(&target, ids.writing).await?;
+            let progress = Loader::new(&mut run, plan.keys, merge).write(&mut input, &plan).await?;
+            run.finish().await?;
             progress
         }
     };
@@ -111,16 +118,17 @@ enum Method {
 impl Method {
     async fn choose(
         target: &Target<'_>,
+        status: Option<&Status>,
         ids: Ids,
         merge: Option<Merge>,
     ) -> Result<Method, ControlError> {
         const NOT_EMPTY: &str = "the cluster is not empty; to handle existing keys, pass --merge \
                                  keep or --merge replace";
-        let why = match hold::status(target).await? {
-            Some(Status { unfinished: Some(it), .. }) if it == ids.checking => {
+        let why = match status {
+            Some(Status { unfinished: Some(it), .. }) if *it == ids.checking => {
                 return Ok(Method::ResumeCheck);
             }
-            Some(Status { unfinished: Some(it), .. }) if it == ids.writing => {
+            Some(Status { unfinished: Some(it), .. }) if *it == ids.writing => {
                 return Ok(Method::Resume);
             }
             Some(Status { unfinished: Some(_), .. }) => {
@@ -129,6 +137,10 @@ impl Method {
             }
             Some(status) => match status.finds_no_key(target).await? {
                 true => return Ok(Method::Hold),
+                false if status.awaited => {
+                    "clients wrote to the cluster before it awaited a restore; wipe it and start \
+                     every node with --await-restore, or run `gryadkactl abort-restore` and merge"
+                }
                 false if merge.is_some() => return Ok(Method::Online),
                 false => NOT_EMPTY,
             },

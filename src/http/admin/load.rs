@@ -10,6 +10,7 @@ use crate::backup::{Batch, Entry, Item, Loaded};
 use crate::http::api::{v2, v2_answer};
 use crate::http::request::body;
 use crate::http::{ApiError, ClientState, Protocol};
+use crate::identity::RestoreMark;
 use crate::kv::v2::{ErrorCode, Failure, MAX_TTL_SECONDS, Operation, Write};
 use crate::kv::{Consistency, Refusal};
 
@@ -18,7 +19,9 @@ use crate::kv::{Consistency, Refusal};
 struct Options {
     /// Whether existing keys are left alone.
     keep: bool,
-    /// The restore that holds clients off, if there is one.
+    /// The identity of the restore.
+    run: Option<RestoreMark>,
+    /// Without `run`: the restore that holds clients off, if there is one.
     backup: Option<NonZeroU32>,
 }
 
@@ -40,6 +43,9 @@ pub async fn batch(
     let lines = body::read(payload, Entry::MAX_LINE_BYTES).await?;
     let options = web::Query::<Options>::from_query(request.query_string());
     let options = options.map_err(|error| ApiError::Malformed(error.to_string()))?;
+    if options.run.is_some() && options.backup.is_some() {
+        return Err(ApiError::Malformed("pass either run or backup, not both".into()));
+    }
     let mut work = Work::default();
     for entry in Batch::parse(&lines).map_err(ApiError::Malformed)?.into_entries() {
         work.add(entry, !options.keep);
@@ -48,10 +54,12 @@ pub async fn batch(
     if state.protocol == Protocol::Caspaxos && (work.v3.is_some() || !work.directories.is_empty()) {
         return Err(ApiError::Conflict("v3 data and explicit directories need Raft".into()));
     }
-    if state.restore_mark().await?.unfinished() != options.backup {
+    // This check only gives a clear error. The protocol repeats it where it orders the writes.
+    let mark = state.restore_mark().await?;
+    if options.run.map_or(mark.unfinished() != options.backup, |run| run != mark) {
         return Err(ApiError::Conflict("this restore has ended, or another has begun".into()));
     }
-    let loaded = work.write(&state).await;
+    let loaded = work.write(&state, mark).await;
     Ok(HttpResponse::Ok().json(loaded.map_err(|error| Refusal::Unknown(error.to_string()))?))
 }
 
@@ -76,13 +84,13 @@ impl Work {
         }
     }
 
-    async fn write(self, state: &ClientState) -> Result<Loaded, ApiError> {
+    async fn write(self, state: &ClientState, run: RestoreMark) -> Result<Loaded, ApiError> {
         let mut loaded = Loaded { written: self.keys.len() as u64, skipped: self.skipped };
         if !self.directories.is_empty() {
-            write_directories(state, self.directories).await?;
+            write_directories(state, run, self.directories).await?;
         }
         if !self.keys.is_empty() {
-            for error in state.service.load(self.keys).await? {
+            for error in state.service.load(run, self.keys).await? {
                 loaded.written -= 1;
                 let why = match error.code {
                     ErrorCode::NodeExists if error.found_index.is_some() => continue,
@@ -92,16 +100,19 @@ impl Work {
                 loaded.skipped.push(format!("{:?}: {why}", error.cause.trim_start_matches('/')));
             }
         }
-        if let Some((import, v3)) = self.v3.zip(state.service.v3()) {
-            let output = v3.execute(mvcc::Command::Import(import)).await;
-            loaded.written += output.map_err(|it| Refusal::Unknown(it.to_string()))?.imported;
+        if let Some(import) = self.v3 {
+            loaded.written += state.service.import(run, import).await?;
         }
         Ok(loaded)
     }
 }
 
 /// Creates directories. One that exists without a TTL gets the TTL from the backup.
-async fn write_directories(state: &ClientState, mut writes: Vec<Write>) -> Result<(), ApiError> {
+async fn write_directories(
+    state: &ClientState,
+    run: RestoreMark,
+    mut writes: Vec<Write>,
+) -> Result<(), ApiError> {
     for write in writes.iter_mut().filter(|write| write.ttl_seconds.is_some()) {
         // The read of the restore mark has brought this node up to date.
         let found = match state.service.get_node(body::key(&write.name)?, Consistency::Stale).await
@@ -113,7 +124,7 @@ async fn write_directories(state: &ClientState, mut writes: Vec<Write>) -> Resul
             write.operation = Operation::Update;
         }
     }
-    Ok(state.service.load(writes).await.map(drop)?)
+    Ok(state.service.load(run, writes).await.map(drop)?)
 }
 
 fn to_write(Item { key, value, ttl, .. }: &Item, replace: bool) -> Result<Write, ApiError> {

@@ -1,4 +1,5 @@
-//! `/v2/admin/restore`: holds clients off while a backup is loaded into an empty cluster.
+//! `/v2/admin/restore`: starts and ends restores, and holds clients off during those into an
+//! empty cluster.
 
 use std::num::NonZeroU32;
 
@@ -8,11 +9,11 @@ use serde_json::json;
 
 use super::upgrade::read;
 use crate::http::{ApiError, ClientState};
-use crate::identity::Raise;
-use crate::kv::Consistency;
+use crate::identity::{Raise, RestoreMark, RestoreStep};
 use crate::kv::v2::{Page, PageRequest};
+use crate::kv::{Consistency, Refusal};
 
-/// Each step names its backup, and is safe to repeat.
+/// Each step is safe to repeat. Those that name only a backup cannot tell its runs apart.
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
 enum Step {
@@ -20,6 +21,7 @@ enum Step {
     /// Changes the ID without admitting clients.
     Replace(NonZeroU32, NonZeroU32),
     End(NonZeroU32),
+    Run(RestoreStep),
 }
 
 /// One step of the search for a key.
@@ -47,9 +49,11 @@ pub async fn status(
     let options = web::Query::<Options>::from_query(request.query_string());
     let options = options.map_err(|error| ApiError::Malformed(error.to_string()))?;
     state.require_keyspace().await?;
-    let backup = state.restore_mark().await?.unfinished();
+    let mark = state.restore_mark().await?;
     let mut status = json!(search(&state, options.into_inner().after).await?);
-    status["unfinished"] = json!(backup);
+    status["unfinished"] = json!(backup_of(mark));
+    status["awaited"] = json!(state.with_awaited(mark) == RestoreMark::AWAITED);
+    status["mark"] = json!(mark);
     Ok(HttpResponse::Ok().json(status))
 }
 
@@ -61,15 +65,16 @@ pub async fn step(
     let step = read(payload).await?;
     state.require_keyspace().await?;
     let mark = state.restore_mark().await?;
-    let raised = match (step, mark.unfinished()) {
+    let raised = match (step, backup_of(mark)) {
+        (Step::Run(step), _) => {
+            return Ok(HttpResponse::Ok().json(json!({ "mark": make(&state, step, mark).await? })));
+        }
         (Step::Replace(old, new), _) if new <= old => {
             return Err(ApiError::Malformed("the new ID must be greater than the old one".into()));
         }
         (Step::Begin(backup) | Step::Replace(_, backup), Some(held)) if held == backup => None,
         (Step::Begin(backup), None) => {
-            if !search(&state, String::new()).await?.empty {
-                return Err(ApiError::Conflict("the cluster is no longer empty".into()));
-            }
+            require_no_key(&state).await?;
             Some(mark.begin(backup))
         }
         (Step::Replace(old, new), Some(held)) if held == old => Some(mark.replace(new)),
@@ -84,6 +89,38 @@ pub async fn step(
         state.upgrader().raise(Raise::Restore(mark)).await?;
     }
     Ok(HttpResponse::NoContent().finish())
+}
+
+/// Makes a step if it is due, and returns the mark after it.
+async fn make(
+    state: &ClientState,
+    step: RestoreStep,
+    mark: RestoreMark,
+) -> Result<RestoreMark, ApiError> {
+    let Some(raised) = step.raise_at(mark) else { return Ok(mark) };
+    if mark.admits(None) && !raised.admits(None) {
+        require_no_key(state).await?;
+    }
+    state.upgrader().raise(Raise::Restore(raised)).await?;
+    Ok(state.restore_mark().await.map_err(|error| Refusal::Unknown(error.to_string()))?)
+}
+
+/// The backup that is being restored. Any restore may begin while one is awaited.
+fn backup_of(mark: RestoreMark) -> Option<NonZeroU32> {
+    mark.unfinished().filter(|_| mark != RestoreMark::AWAITED)
+}
+
+/// Spares the clients of a cluster that evidently has keys a brief hold.
+async fn require_no_key(state: &ClientState) -> Result<(), ApiError> {
+    match search(state, String::new()).await?.empty {
+        true => Ok(()),
+        false => Err(ApiError::Conflict("the cluster is no longer empty".into())),
+    }
+}
+
+/// Whether a single page proves the cluster empty.
+pub(super) async fn is_empty(state: &ClientState) -> Result<bool, ApiError> {
+    search(state, String::new()).await.map(|search| search.empty && search.next.is_none())
 }
 
 /// Looks for a key in one page. Deleted keys leave any number of tombstones and directories

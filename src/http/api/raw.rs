@@ -80,7 +80,9 @@ async fn put(
 async fn put_with_ttl(state: &ClientState, write: Write) -> Result<HttpResponse, ApiError> {
     state.require_keyspace().await?;
     let result = state.service.write(write).await;
-    state.check_no_restore_began(false)?;
+    if !matches!(result, Err(Failure::Refused(_))) {
+        state.check_no_restore_began(false)?;
+    }
     let error = match result {
         Ok(written) => {
             let tag = Some(written.value.node.modified_index);

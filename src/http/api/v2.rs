@@ -96,7 +96,6 @@ async fn handle(
     let write = parameters.into_write(name, &form, request)?;
     let action = write.operation.action();
     let event = apply(state, write).await;
-    state.check_no_restore_began(false)?;
     state.metrics.operations().count(Some(action), event.is_ok());
     Ok(answerer.event(&event?, no_value))
 }
@@ -112,6 +111,9 @@ async fn apply(state: &ClientState, write: Write) -> Result<Indexed<Event>, Etcd
     let prefix = (is_delete && !write.recursive).then(|| format!("{}/", write.name));
     let code = if write.dir { ErrorCode::DirectoryNotEmpty } else { ErrorCode::NotAFile };
     let mut result = state.service.write(write).await;
+    if !matches!(result, Err(Failure::Refused(_))) {
+        state.check_no_restore_began(false)?;
+    }
     // A client that deletes an implicit directory must not conclude that it is gone.
     if let (Err(Failure::Rejected(error)), Some(prefix)) = (&mut result, prefix)
         && error.code == ErrorCode::KeyNotFound

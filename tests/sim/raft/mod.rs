@@ -8,7 +8,8 @@
 //! members must come to hold the same. Bugs that are planted must be found.
 //!
 //! A fifth of the seeds have a second period of faults, in which clients use locks, TTLs and
-//! directories on clocks that drift. Another fifth uses etcd v3, and also pauses replicas.
+//! directories on clocks that drift. Another fifth uses etcd v3, and also pauses replicas. Most
+//! of a third fifth run restores and merges.
 //!
 //! ```text
 //! cargo test -p sim raft::                                     # 64 seeds
@@ -28,6 +29,7 @@ mod machine;
 mod network;
 mod other_disks;
 mod parameters;
+mod restoring;
 mod runner;
 mod statistics;
 mod v3;
@@ -67,6 +69,8 @@ fn every_seed_is_linearizable_and_comes_together_again() {
         ("refreshes", seen.refreshes),
         ("expiries", seen.expiries),
         ("recursive deletes", seen.recursive_deletes),
+        ("restores", seen.restores),
+        ("abandoned batches of restores", seen.abandoned_batches),
         ("pauses", seen.pauses),
         ("v3 transactions", seen.v3_transactions),
         ("v3 events", seen.v3_events),
@@ -187,6 +191,16 @@ fn finds_indices_that_an_expiry_frees() {
 #[test]
 fn finds_snapshots_that_bypass_watchers() {
     is_found(Bug::SnapshotBypassesWatchers, &["missed the final value"]);
+}
+
+#[test]
+fn finds_writes_that_are_acknowledged_during_a_restore() {
+    is_found(Bug::ChecksHoldOnReceipt, &["acknowledged during a restore"]);
+}
+
+#[test]
+fn finds_batches_that_outlive_their_restore() {
+    is_found(Bug::ChecksBatchOnReceipt, &["an ended restore overwrote"]);
 }
 
 #[test]

@@ -73,7 +73,7 @@ impl Scenario {
             Some(Bug::SnapshotOverNewerState | Bug::SnapshotBypassesWatchers) => Scenario::Behind,
             Some(Bug::V3(mvcc::Bug::RestartLowersRevision)) => Scenario::Blinking,
             Some(Bug::V3(_)) => Scenario::Behind,
-            Some(Bug::ReadWithoutReadIndex) => Scenario::Parted,
+            Some(Bug::ReadWithoutReadIndex | Bug::ChecksHoldOnReceipt) => Scenario::Parted,
             Some(
                 Bug::AppliedIndexApart
                 | Bug::ForgetsRequests
@@ -81,6 +81,7 @@ impl Scenario {
                 | Bug::LeadsUnreachable
                 | Bug::RefreshKeepsDeadline
                 | Bug::ExpiryFreesIndices
+                | Bug::ChecksBatchOnReceipt
                 | Bug::FullDisksEndReads,
             ) => Scenario::Any,
             Some(Bug::OldCopyIsLetIn | Bug::EmptiedMemberIsLetIn | Bug::OtherClusterIsServed) => {
@@ -162,6 +163,8 @@ pub struct Parameters {
     pub coordinates: bool,
     /// Whether clients use etcd v3 instead.
     pub uses_v3: bool,
+    /// Whether restores and merges run, if clients do neither.
+    pub restores: bool,
 }
 
 impl Parameters {
@@ -206,10 +209,11 @@ impl Parameters {
             },
             coordinates: bug.map_or_else(|| random.random_bool(0.25), concerns_ttls),
             uses_v3: bug.map_or(seed % 5 == 4, |bug| bug.v3().is_some()),
+            restores: bug.map_or(seed % 5 == 2, concerns_restores),
         };
-        if drawn.uses_v3 || bug.is_some_and(concerns_ttls) {
+        if drawn.uses_v3 || bug.is_some_and(|bug| concerns_ttls(bug) || concerns_restores(bug)) {
             (drawn.clients, drawn.duration) = (0, Duration::ZERO);
-        } else if drawn.coordinates {
+        } else if drawn.coordinates || drawn.restores {
             // Both periods together take about as long as the one of other seeds.
             drawn.duration /= 4;
         }
@@ -263,4 +267,8 @@ impl Parameters {
 
 fn concerns_ttls(bug: Bug) -> bool {
     matches!(bug, Bug::RestartEndsTtls | Bug::RefreshKeepsDeadline | Bug::ExpiryFreesIndices)
+}
+
+fn concerns_restores(bug: Bug) -> bool {
+    matches!(bug, Bug::ChecksHoldOnReceipt | Bug::ChecksBatchOnReceipt)
 }

@@ -46,6 +46,10 @@ seeds::statistics! {
     /// Expiries that a follower proposed because the leader did not.
     forwarded_expiries,
     recursive_deletes,
+    /// Restores, merges and aborts that were finished.
+    restores,
+    /// Batches that the tool gave up on.
+    abandoned_batches,
     pauses,
     v3_transactions,
     v3_events,

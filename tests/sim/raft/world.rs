@@ -28,11 +28,14 @@ use super::machine::{Machine, crash, start, url};
 use super::network::{Caller, Envelope, Network, carry};
 use super::other_disks::give_other_disks;
 use super::parameters::Parameters;
+use super::restoring;
 use super::statistics::Statistics;
 use super::v3::{self, Model};
 
 /// How long clients use locks and TTLs, or etcd v3.
 const COORDINATION: Duration = Duration::from_secs(3);
+/// How long restores and merges run.
+const RESTORES: Duration = Duration::from_secs(2);
 
 /// Everything in one seed; all of it runs on one thread.
 pub struct World {
@@ -146,6 +149,9 @@ impl World {
             healed = v3::exercise(self, directory).await;
         } else if healed.is_some() && self.parameters.coordinates {
             healed = self.coordinate(directory).await;
+        } else if healed.is_some() && self.parameters.restores {
+            self.ends.set(Instant::now() + RESTORES);
+            healed = restoring::exercise(self).await;
         }
         let Some(members) = healed else { return };
         endure(self, &members).await;

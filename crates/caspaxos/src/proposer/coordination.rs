@@ -24,9 +24,7 @@ impl Proposer {
         lifetime: Lifetime,
         effects: &mut Vec<Effect>,
     ) {
-        // The server still submits the batches of a restore through this method.
-        let run = Some(self.context.restore_mark).filter(|mark| !mark.admits(None));
-        self.handle_in_run(now, event, lifetime, run, effects);
+        self.handle_in_run(now, event, lifetime, None, effects);
     }
 
     /// As [`Proposer::handle_with`]. With a `run`, a submitted command belongs to that restore,

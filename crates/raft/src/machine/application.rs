@@ -5,13 +5,13 @@ use std::sync::Arc;
 use openraft::EntryPayload;
 use openraft::entry::RaftEntry;
 
-use super::command::{Command, Output};
+use super::command::{Command, Output, RESTORE_LEVEL, RestoreBatch};
 use super::resident::Resident;
 use super::rows::RESTORE_MARK;
 use super::state::{State, Summary};
 use super::transaction::{Effects, Transaction};
 use super::v3_rows::{Current, add_rows, broken};
-use crate::planted::Bug;
+use crate::planted::{Bug, skips_restore_check};
 use crate::types::{Entry, Published, Request, Response};
 use disk::StoreError;
 use kv::v2::{Error, Failure, Operation, Write};
@@ -31,6 +31,7 @@ pub struct Application<'a> {
     pub has_skipped: bool,
     rows: Transaction<'a>,
     v3: mvcc::Batch<'a, Current<'a>>,
+    bug: Option<Bug>,
 }
 
 impl<'a> Application<'a> {
@@ -45,7 +46,7 @@ impl<'a> Application<'a> {
         let summary = state.summary();
         let mut rows = Transaction::new(state, &summary, resident, bug);
         rows.needs_previous = needs_previous;
-        Application { summary, are_members_changed: false, has_skipped: false, rows, v3 }
+        Application { summary, are_members_changed: false, has_skipped: false, rows, v3, bug }
     }
 
     /// Whether it must be committed before the next entry. A sweep changes request tables, so it
@@ -83,6 +84,13 @@ impl<'a> Application<'a> {
                 }
                 Ok(Response::Nothing)
             }
+            // Only an output can tell of a rejection.
+            EntryPayload::Normal(Request::Submit(commands))
+                if !self.summary.restore.admits(None) =>
+            {
+                let commands = commands.into_iter().map(|(key, it)| Command::Submit(key, it));
+                self.execute_all(&commands.collect::<Vec<_>>(), is_awaited)
+            }
             EntryPayload::Normal(Request::Submit(commands)) => {
                 commands.iter().for_each(|(key, it)| self.prefetch_submission(key, it, is_awaited));
                 let mut outcomes = Vec::with_capacity(if is_awaited { commands.len() } else { 0 });
@@ -93,15 +101,33 @@ impl<'a> Application<'a> {
                 Ok(Response::Applied(outcomes))
             }
             EntryPayload::Normal(Request::Execute(commands)) => {
-                commands.iter().for_each(|command| self.prefetch(command, is_awaited));
-                let mut outputs = Vec::with_capacity(if is_awaited { commands.len() } else { 0 });
-                for command in &commands {
-                    let output = self.execute(command, is_awaited)?;
-                    outputs.extend(is_awaited.then_some((output, self.rows.index)));
-                }
-                Ok(Response::Executed(outputs))
+                self.execute_all(&commands, is_awaited)
             }
         }
+    }
+
+    fn execute_all(
+        &mut self,
+        commands: &[Command],
+        is_awaited: bool,
+    ) -> Result<Response, StoreError> {
+        commands.iter().for_each(|command| self.prefetch(command, is_awaited));
+        let mut outputs = Vec::with_capacity(if is_awaited { commands.len() } else { 0 });
+        for command in commands {
+            let output = match self.admits(command) {
+                true => self.execute(command, is_awaited)?,
+                false => Output::NotAdmitted(self.summary.restore),
+            };
+            outputs.extend(is_awaited.then_some((output, self.rows.index)));
+        }
+        Ok(Response::Executed(outputs))
+    }
+
+    /// Below [`RESTORE_LEVEL`] it admits everything, as the replicas of older releases do.
+    fn admits(&self, command: &Command) -> bool {
+        self.summary.level < RESTORE_LEVEL
+            || command.is_admitted(self.summary.restore)
+            || skips_restore_check(self.bug, matches!(command, Command::Restore(..)))
     }
 
     /// Passes a command to its state machine.
@@ -115,8 +141,12 @@ impl<'a> Application<'a> {
             Command::CountDown(countdown) => {
                 tree::count_down(rows, countdown).map(|()| Output::CountedDown)
             }
-            Command::V3(proposal) => self.v3.apply(proposal).map(Output::V3).map_err(broken),
-            Command::Load(writes) => self.load(writes).map(Output::Loaded),
+            Command::V3(proposal) | Command::Restore(_, RestoreBatch::V3(proposal)) => {
+                self.v3.apply(proposal).map(Output::V3).map_err(broken)
+            }
+            Command::Load(writes) | Command::Restore(_, RestoreBatch::Nodes(writes)) => {
+                self.load(writes).map(Output::Loaded)
+            }
         }
     }
 
@@ -148,7 +178,7 @@ impl<'a> Application<'a> {
                 }
             }
             Command::CountDown(due) if due.remaining_ms == 0 => self.rows.prefetch(&due.key),
-            Command::CountDown(_) | Command::V3(_) | Command::Load(_) => {}
+            Command::CountDown(_) | Command::V3(_) | Command::Load(_) | Command::Restore(..) => {}
         }
     }
 
@@ -174,6 +204,7 @@ mod tests {
     use crate::machine::state::{State, records, rows};
     use crate::types::LogId;
     use disk::{Disk, Durability, SimulatedDirectory};
+    use identity::{FeatureLevel, Raise, RestoreMark, RestoreStep};
     use kv::{Command, Outcome, Record, RequestId, Scope, Verdict};
 
     /// A state to which requests come, each in a batch of its own.
@@ -199,6 +230,13 @@ mod tests {
         }
 
         fn apply(&mut self, request: Request) -> Vec<Outcome> {
+            let Response::Applied(applied) = self.respond(request) else {
+                panic!("a command has an outcome");
+            };
+            applied.into_iter().map(|(outcome, _)| outcome).collect()
+        }
+
+        fn respond(&mut self, request: Request) -> Response {
             self.entries += 1;
             let log_id = LogId::new_term_index(1, self.entries);
             let state = self.state();
@@ -206,13 +244,19 @@ mod tests {
             let v3 = mvcc::Batch::new(&mut machine, Current(&self.disk, 0), false);
             let mut application = Application::new(&state, &mut self.resident, false, v3, None);
             let entry = Entry { log_id, payload: EntryPayload::Normal(request) };
-            let Response::Applied(applied) = application.apply(entry, self.leads).unwrap() else {
-                panic!("a command has an outcome");
-            };
+            let response = application.apply(entry, self.leads).unwrap();
             let (summary, effects, _) = application.finish();
             self.disk.commit(effects.writes, Durability::Now).unwrap();
             self.summary = summary;
-            applied.into_iter().map(|(outcome, _)| outcome).collect()
+            response
+        }
+
+        /// Whether a command is passed to its state machine.
+        fn admits(&mut self, command: &super::Command) -> bool {
+            match self.respond(Request::of(vec![command.clone()])) {
+                Response::Executed(outputs) => !matches!(outputs[0].0, Output::NotAdmitted(_)),
+                _ => true,
+            }
         }
 
         fn state(&self) -> State {
@@ -223,6 +267,56 @@ mod tests {
     fn named(key: &str, id: &str, command: Command) -> (Key, Submission) {
         let request_id = RequestId::try_from(id).ok();
         (Key::try_from(key).unwrap(), Submission::new(command, request_id))
+    }
+
+    fn v3(command: mvcc::Command) -> mvcc::Proposal {
+        mvcc::Proposal::new(&command).unwrap()
+    }
+
+    #[test]
+    fn a_hold_rejects_every_kind_of_write_from_its_feature_level_on() {
+        use super::Command::{CountDown, Load, Submit, V3, Write as WriteNode};
+        let (key, set) = named("k", "", Command::Set("v".into()));
+        let write = Write::new("k", Operation::Set, "v".into());
+        // Only its own crate can construct one.
+        let expiry = disk::decode(&disk::encode(&(tree::Kind::Key, &key, 9_u64, 0_u64))).unwrap();
+        let lease_expiry = mvcc::CountDown { id: 1, stamp: 1, remaining_ms: 0 };
+        let writes = [
+            Submit(key, set),
+            WriteNode(write.clone()),
+            CountDown(expiry),
+            Load(vec![write]),
+            V3(v3(mvcc::Command::Renew(1))),
+            V3(v3(mvcc::Command::CountDown(lease_expiry))),
+        ];
+        for (level, is_admitted) in [(FeatureLevel::new(2), true), (RESTORE_LEVEL, false)] {
+            let mut replica = Replica::new();
+            replica.respond(Request::Raise(Raise::FeatureLevel(level)));
+            replica.respond(Request::Raise(Raise::Restore(RestoreMark::AWAITED)));
+            for command in &writes {
+                assert_eq!(replica.admits(command), is_admitted, "level {level}: {command:?}");
+            }
+            assert_eq!(replica.summary.applied.changes > 0, is_admitted);
+            assert!(replica.admits(&V3(v3(mvcc::Command::Skip(5)))), "a recovery");
+        }
+    }
+
+    #[test]
+    fn a_batch_is_applied_only_while_its_run_lasts() {
+        let nodes = RestoreBatch::Nodes(vec![Write::new("k", Operation::Set, "v".into())]);
+        let import = RestoreBatch::V3(v3(mvcc::Command::Import(mvcc::Import::default())));
+        for (batch, backup) in [(&nodes, 0), (&nodes, 7), (&import, 0), (&import, 7)] {
+            let (after, backup) = (RestoreMark::default(), std::num::NonZeroU32::new(backup));
+            let run = RestoreStep::Start { after, backup }.target();
+            let ends = [RestoreStep::Finish { run }, RestoreStep::supersede(run)];
+            let mut replica = Replica::new();
+            replica.respond(Request::Raise(Raise::FeatureLevel(RESTORE_LEVEL)));
+            for mark in [after, run, ends[0].target(), ends[1].target()] {
+                replica.respond(Request::Raise(Raise::Restore(mark)));
+                let command = super::Command::Restore(run, batch.clone());
+                assert_eq!(replica.admits(&command), mark == run, "{command:?} at {mark:?}");
+            }
+        }
     }
 
     #[test]

@@ -16,10 +16,13 @@
 use serde::{Deserialize, Serialize};
 
 use super::rows::TREE_LEVEL;
-use identity::FeatureLevel;
+use identity::{FeatureLevel, RestoreMark};
 use kv::v2::{Error, Event, Failure, Write};
 use kv::{Key, Outcome, Submission};
 use tree::Countdown;
+
+/// From this level on, replicas check each command against the restore mark when they apply it.
+pub(crate) const RESTORE_LEVEL: FeatureLevel = FeatureLevel::new(3);
 
 /// What each write of a [`Command::Load`] counts besides its name and value.
 const LOADED_BYTES: usize = 32;
@@ -38,13 +41,45 @@ pub enum Command {
     V3(mvcc::Proposal),
     /// A batch of a restore: writes that store a node and have no request id.
     Load(Vec<Write>),
+    /// A batch of a restore, which takes effect only while its run is the restore mark.
+    Restore(RestoreMark, RestoreBatch),
+}
+
+/// What a restore writes with one command.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum RestoreBatch {
+    /// As [`Command::Load`].
+    Nodes(Vec<Write>),
+    /// An import into the v3 keyspace.
+    V3(mvcc::Proposal),
 }
 
 impl Command {
+    /// Whether it may take effect under this restore mark. While clients are held off, nothing
+    /// expires either, because they could not renew it.
+    pub(crate) fn is_admitted(&self, mark: RestoreMark) -> bool {
+        match self {
+            Command::Restore(run, _) => mark.admits(Some(*run)),
+            _ if mark.admits(None) => true,
+            Command::Submit(_, submission) => submission.is_read(),
+            // A recovery skips revisions even if a restore is unfinished.
+            Command::V3(proposal) => matches!(proposal.command(), Ok(mvcc::Command::Skip(_))),
+            _ => false,
+        }
+    }
+
+    /// Whether it is a batch of a restore in the form that names no run.
+    pub(crate) fn is_unmarked_batch(&self) -> bool {
+        matches!(self, Command::Load(_))
+            || matches!(self, Command::V3(it) if matches!(it.command(), Ok(mvcc::Command::Import(_))))
+    }
+
     /// The feature level that a release needs to store and apply it.
     pub(crate) fn feature_level(&self) -> FeatureLevel {
         match self {
             Command::Submit(..) => FeatureLevel::BASE,
+            Command::Restore(..) => RESTORE_LEVEL,
             Command::Write(_) | Command::CountDown(_) | Command::V3(_) | Command::Load(_) => {
                 TREE_LEVEL
             }
@@ -53,7 +88,12 @@ impl Command {
 
     /// The most indices that it takes.
     pub(crate) fn max_changes(&self) -> u64 {
-        if let Command::Load(writes) = self { writes.len() as u64 } else { 2 }
+        match self {
+            Command::Load(writes) | Command::Restore(_, RestoreBatch::Nodes(writes)) => {
+                writes.len() as u64
+            }
+            _ => 2,
+        }
     }
 
     /// The size of its names and values.
@@ -62,8 +102,10 @@ impl Command {
             Command::Submit(key, submission) => key.as_str().len() + submission.size_bytes(),
             Command::Write(write) => write.name.len() + write.size_bytes(),
             Command::CountDown(countdown) => countdown.key.as_str().len(),
-            Command::V3(proposal) => proposal.size_bytes(),
-            Command::Load(writes) => {
+            Command::V3(proposal) | Command::Restore(_, RestoreBatch::V3(proposal)) => {
+                proposal.size_bytes()
+            }
+            Command::Load(writes) | Command::Restore(_, RestoreBatch::Nodes(writes)) => {
                 writes.iter().map(|it| LOADED_BYTES + it.name.len() + it.size_bytes()).sum()
             }
         }
@@ -102,6 +144,8 @@ pub enum Output {
     V3(Result<mvcc::Output, mvcc::Error>),
     /// Of [`Command::Load`]: the errors of the rejected writes.
     Loaded(Vec<Error>),
+    /// Of any command that this restore mark did not admit. The leader turns it into a refusal.
+    NotAdmitted(RestoreMark),
 }
 
 /// Receives the changes that a replica applies. It runs on the storage thread and must not wait.

@@ -65,14 +65,17 @@ impl Replica {
                     Err(error.into())
                 }
                 Output::Written(Err(refused)) => Err(refused),
-                Output::Submitted(_) | Output::CountedDown | Output::V3(_) | Output::Loaded(_) => {
-                    Err(unexpected(&value).into())
-                }
+                Output::Submitted(_)
+                | Output::CountedDown
+                | Output::V3(_)
+                | Output::Loaded(_)
+                | Output::NotAdmitted(_) => Err(unexpected(&value).into()),
             }
         })
     }
 
     /// Applies writes that store a node in one entry, and returns the errors of rejected ones.
+    /// They belong to no run, so a restore uses [`Replica::restore`] instead.
     pub fn load(
         &self,
         writes: Vec<Write>,
@@ -114,7 +117,8 @@ impl Replica {
             command @ (Command::Write(_)
             | Command::CountDown(_)
             | Command::V3(_)
-            | Command::Load(_)) => Call::Execute { command, timeout_ms },
+            | Command::Load(_)
+            | Command::Restore(..)) => Call::Execute { command, timeout_ms },
         };
         let output = match self.at_leader(deadline, Lane::Forward, call).await? {
             Reply::Executed(result) => *result?,

@@ -30,7 +30,10 @@ impl Replica {
                 Some(wait) => sleep(wait.max(MIN_PAUSE)).await,
                 None => self.tick(MAX_PAUSE).await,
             }
-            if self.leader() == Some(self.settings.id) || self.is_expiry_stalled().await {
+            // Replicas would reject the countdowns while clients are held off.
+            if !self.state.restore_mark().admits(None) {
+                sleep(MAX_PAUSE).await;
+            } else if self.leader() == Some(self.settings.id) || self.is_expiry_stalled().await {
                 while self.count_down().await {}
             }
         }

@@ -12,7 +12,7 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, timeout_at};
 
 use super::writes::{InFlight, WaitingWrite, Written, append_groups};
-use crate::machine::command::{Command, Output};
+use crate::machine::command::{Command, Output, RESTORE_LEVEL};
 use crate::machine::state::position;
 use crate::message::NotLeader;
 use crate::planted::{Bug, is_planted};
@@ -84,11 +84,17 @@ impl Replica {
             },
         };
         let queue = if self.is_small_renewal(&command) { &self.renewals } else { &self.writes };
+        let unchecked = (self.state.feature_level() < RESTORE_LEVEL).then(|| command.clone());
+        let hold = || unchecked.as_ref().and_then(|command| self.check_hold(command).err());
+        if let Some(why) = hold() {
+            return Ok(Err(Refusal::Failed(why)));
+        }
         self.thrifty.note_queued(true);
         let (written, result) = oneshot::channel();
         // Nobody takes it when the replica has stopped.
         let _ = queue.send(WaitingWrite { command, deadline, written });
         match timeout_at(deadline, result).await {
+            Ok(Ok(Ok(Ok(output)))) => hold().map_or(Ok(Ok(output)), |why| unknown(&why)),
             Ok(Ok(result)) => result,
             Ok(Err(_)) => unknown("the replica has stopped; it may have taken effect"),
             Err(_) => unknown("no quorum of replicas took it in time; it may still take effect"),
@@ -151,7 +157,10 @@ impl Replica {
             Ok(Err(refusal)) => return respond(writers, repeat(Ok(Err(refusal)))),
             Err(not_leader) => return respond(writers, repeat(Err(not_leader))),
         };
-        let done = |(output, index)| Ok(Ok(Indexed::new(output, index, Some(position(&log_id)))));
+        let done = |(output, index)| match output {
+            Output::NotAdmitted(mark) => Ok(Err(Refusal::Failed(mark.rejection().into()))),
+            output => Ok(Ok(Indexed::new(output, index, Some(position(&log_id))))),
+        };
         match data {
             Response::Executed(outputs) => respond(writers, outputs.into_iter().map(done)),
             Response::Applied(outcomes) => {

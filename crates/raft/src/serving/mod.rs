@@ -11,6 +11,7 @@ pub mod progress;
 pub mod raising;
 pub mod receiving;
 pub mod reserve;
+pub mod restoring;
 pub mod serve;
 pub mod timing;
 pub mod v3;

@@ -247,8 +247,10 @@ pub fn to_answer(output: Indexed<Output>) -> Result<Answer, Refusal> {
     let Indexed { value, index, position, .. } = output;
     match value {
         Output::Submitted(outcome) => Ok(Answer { outcome, index, position }),
-        Output::Written(_) | Output::CountedDown | Output::V3(_) | Output::Loaded(_) => {
-            Err(unexpected(&value))
-        }
+        Output::Written(_)
+        | Output::CountedDown
+        | Output::V3(_)
+        | Output::Loaded(_)
+        | Output::NotAdmitted(_) => Err(unexpected(&value)),
     }
 }

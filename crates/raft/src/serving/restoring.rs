@@ -1,0 +1,53 @@
+//! Batches of restores, and what stands in for the checks at apply below feature level 3.
+//!
+//! From [`RESTORE_LEVEL`] on, every replica checks each command against the restore mark when it
+//! applies it. Below that level it must apply whatever is committed, as older replicas do, so the
+//! checks can only run as close to the append as possible.
+
+use futures::future::LocalBoxFuture;
+use tokio::time::Instant;
+
+use crate::machine::command::{Command, Output, RESTORE_LEVEL, RestoreBatch};
+use crate::replica::Replica;
+use identity::RestoreMark;
+use kv::Refusal;
+use kv::v2::Indexed;
+
+impl Replica {
+    /// Applies a batch if `run` is still the restore mark. The output is that of
+    /// [`Command::Load`] or [`Command::V3`].
+    pub fn restore(
+        &self,
+        run: RestoreMark,
+        batch: RestoreBatch,
+        deadline: Instant,
+    ) -> LocalBoxFuture<'_, Result<Indexed<Output>, Refusal>> {
+        Box::pin(async move {
+            if self.state.feature_level() < RESTORE_LEVEL {
+                self.catch_up(deadline).await?;
+            }
+            if self.state.feature_level() >= RESTORE_LEVEL {
+                return self.execute(Command::Restore(run, batch), deadline).await;
+            }
+            let mark = self.state.restore_mark();
+            if !mark.admits(Some(run)) {
+                return Err(Refusal::Failed(mark.rejection().into()));
+            }
+            let command = match batch {
+                RestoreBatch::Nodes(writes) => Command::Load(writes),
+                RestoreBatch::V3(proposal) => Command::V3(proposal),
+            };
+            self.execute(command, deadline).await
+        })
+    }
+
+    /// Below [`RESTORE_LEVEL`], the leader checks a command before it appends it and after it has
+    /// applied it. Unlike the member that received the command, the leader cannot lag.
+    pub(crate) fn check_hold(&self, command: &Command) -> Result<(), String> {
+        let mark = self.state.restore_mark();
+        match command.is_admitted(mark) || command.is_unmarked_batch() {
+            true => Ok(()),
+            false => Err(mark.rejection().into()),
+        }
+    }
+}
