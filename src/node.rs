@@ -76,7 +76,7 @@ fn start_and_run(
     log::info!("{node}: of cluster {cluster}, release {release}, wire version {wire}");
     memory::configure(node, options.memory_budget);
     actix::System::new().block_on(async {
-        let node = Node::start(&deployment, &mut threads).await?;
+        let node = Node::start(&deployment, options, &mut threads).await?;
         if let Some(v3) = node.services.iter().find_map(Service::v3) {
             actix::spawn(v3.compact_automatically(options.auto_compaction));
         }
@@ -120,6 +120,7 @@ impl Node {
     /// Opens the stores, starts the actors, and listens.
     async fn start(
         deployment: &Deployment,
+        options: NodeOptions,
         threads: &mut Vec<JoinHandle<()>>,
     ) -> Result<Node, StartError> {
         // A terminal that is closed ends no node: who has a handler goes on.
@@ -178,7 +179,10 @@ impl Node {
         if let Some(disk) = disk.opened() {
             listeners.extend(listen_for_peers(deployment, &security, peer_state, disk)?);
         }
-        if let Some(state) = clients {
+        if let Some(mut state) = clients {
+            if options.await_restore {
+                state.await_restore();
+            }
             listeners.extend(listen_for_clients(deployment, &security, state)?);
         }
         actix::spawn(security.reload_at(hangup));

@@ -35,6 +35,10 @@ struct Arguments {
     /// Shut down when standard input is closed
     #[structopt(long, requires = "DEPLOYMENT.json")]
     exit_with_stdin: bool,
+    /// Reject clients until `gryadkactl restore` has finished. Give it to every node of a new
+    /// cluster; it has no effect once the cluster is restored
+    #[structopt(long, requires = "DEPLOYMENT.json")]
+    await_restore: bool,
     /// Log format: text or json (default: text)
     #[structopt(long, value_name = "FORMAT", requires = "DEPLOYMENT.json")]
     log_format: Option<process::LogFormat>,
@@ -74,16 +78,17 @@ fn main() {
     let arguments: Arguments = process::arguments();
     process::start_log(arguments.log_format.unwrap_or_default());
     match arguments.deployment.clone() {
-        Some(file) => run_node(file, arguments.exit_with_stdin),
+        Some(file) => run_node(file, &arguments),
         None => run_demo(arguments),
     }
 }
 
-fn run_node(file: PathBuf, exits_with_stdin: bool) {
+fn run_node(file: PathBuf, arguments: &Arguments) {
     let loaded = Deployment::load_with_options(&file);
-    let (deployment, options) =
+    let (deployment, mut options) =
         loaded.unwrap_or_else(|error| process::fail(EXIT_BAD_CONFIG, error));
-    process::run_node_with(file.display(), deployment, options, exits_with_stdin);
+    options.await_restore = arguments.await_restore;
+    process::run_node_with(file.display(), deployment, options, arguments.exit_with_stdin);
 }
 
 fn run_demo(arguments: Arguments) {

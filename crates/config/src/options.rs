@@ -13,6 +13,8 @@ use super::memory_budget::MemoryBudget;
 pub struct NodeOptions {
     /// How much v3 history the replica keeps while it leads.
     pub auto_compaction: AutoCompaction,
+    /// Whether a new cluster rejects clients until it is restored. Only the command line sets it.
+    pub await_restore: bool,
     /// The memory for data in transit; `None` derives it from the machine's memory.
     pub memory_budget: Option<MemoryBudget>,
 }

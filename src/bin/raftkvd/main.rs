@@ -84,6 +84,10 @@ struct Arguments {
     /// bump that this data missed; with 0, indices may be reused (default: 1000000000)
     #[structopt(long, value_name = "N", requires = "force-new-cluster", parse(try_from_str = gryadka::ctl::parse_index_bump))]
     bump_index: Option<u64>,
+    /// Reject clients until `gryadkactl restore` has finished. Give it to every node of a new
+    /// cluster; it has no effect once the cluster is restored
+    #[structopt(long, conflicts_with = "force-new-cluster")]
+    await_restore: bool,
     /// How to read --auto-compaction-retention: periodic or revision (default: periodic)
     #[structopt(long, value_name = "MODE")]
     auto_compaction_mode: Option<String>,
@@ -126,6 +130,7 @@ impl Arguments {
         let mut options = NodeOptions::default();
         options.auto_compaction = setting.map_err(|why| format!("auto-compaction: {why}"))?;
         options.memory_budget = self.memory_budget_mib;
+        options.await_restore = self.await_restore;
         Ok(options)
     }
 

@@ -1,6 +1,7 @@
 //! Routes that operate the cluster, and the dashboard.
 
 pub mod acceptors;
+mod awaiting;
 pub mod backup;
 pub mod chaos;
 pub mod configuration;

@@ -2,6 +2,7 @@
 
 mod listing;
 mod restore;
+mod runs;
 mod v3;
 
 use std::io::Write;

@@ -1,0 +1,54 @@
+//! `--await-restore`: a new cluster serves no client before its restore has finished.
+//!
+//! The node rejects clients for as long as the cluster's restore mark has never been raised, so
+//! the flag has no effect after a restore. It also makes the hold durable and cluster-wide, but
+//! only in an unused cluster: a stray flag must not take a live one down.
+
+use std::time::Duration;
+
+use super::restore::is_empty;
+use crate::http::{ApiError, ClientState};
+use crate::identity::{FeatureLevel, Raise, RestoreMark};
+
+const RETRY_AFTER: Duration = Duration::from_millis(50);
+
+impl ClientState {
+    /// Rejects clients from now on, and extends that to the cluster once it has a quorum.
+    pub(crate) fn await_restore(&mut self) {
+        self.service.await_restore();
+        let state = self.clone();
+        actix::spawn(async move {
+            while state.hold_cluster().await.is_err() {
+                tokio::time::sleep(RETRY_AFTER).await;
+            }
+        });
+    }
+
+    async fn hold_cluster(&self) -> Result<(), ApiError> {
+        let (node, mut mark) = (&self.node, self.restore_mark().await?);
+        if mark == RestoreMark::default() {
+            if !self.is_unused().await? {
+                log::error!(
+                    "{node}: --await-restore: the cluster is already in use, so only this node \
+                     rejects clients; restart it without the flag, or wipe all nodes to restore"
+                );
+                return Ok(());
+            }
+            mark = RestoreMark::AWAITED;
+            self.upgrader().raise(Raise::Restore(mark)).await?;
+        }
+        match mark.admits(None) {
+            true => log::info!("{node}: --await-restore has no effect: the cluster was restored"),
+            false => log::warn!("{node}: clients are rejected: {}", mark.rejection()),
+        }
+        Ok(())
+    }
+
+    /// Whether the cluster is new and has never been written.
+    async fn is_unused(&self) -> Result<bool, ApiError> {
+        Ok(self.upgrader().index().await? == 0
+            && self.upgrader().known_level() > FeatureLevel::BASE
+            && self.service.v3().is_none_or(|v3| v3.status().revision <= 1)
+            && is_empty(self).await?)
+    }
+}
