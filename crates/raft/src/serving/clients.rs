@@ -128,8 +128,9 @@ impl Replica {
             }
             other => return Err(unexpected(&other)),
         };
-        // A full disk takes no entries.
-        if let Some(position) = output.position.filter(|_| !self.state.is_disk_full()) {
+        // A full disk takes no entries, and only linearizable reads show a keep-alive.
+        let awaits_entry = !self.state.is_disk_full() && !command.is_keep_alive();
+        if let Some(position) = output.position.filter(|_| awaits_entry) {
             let deadline = deadline.min(Instant::now() + APPLY_TIMEOUT);
             let _ = timeout_at(deadline, self.state.applied(position.index)).await;
         }
