@@ -19,6 +19,7 @@ on_both_protocols! {
     a_node_without_space_refuses_changes_until_it_has_some
     a_disk_that_hangs_holds_nobody_else_up
     deletes_and_expiries_free_a_full_disk
+    refreshes_go_on_while_all_disks_are_full
     a_file_system_without_a_size_takes_private_files
 }
 
@@ -126,6 +127,27 @@ fn deletes_and_expiries_free_a_full_disk(protocol: Protocol) {
         [200, 404].contains(&v2("DELETE", "large?recursive=true", "").status)
     });
     wait_until("writes resume", || put(&format!("{url}/new"), b"v").status == 204);
+}
+
+fn refreshes_go_on_while_all_disks_are_full(protocol: Protocol) {
+    let mut cluster = on_small_disks(protocol, 3, "64m");
+    let urls = cluster.urls();
+    let v2 = |url: &str, form| form_request("PUT", &format!("{url}/v2/keys/lock"), form);
+    for url in &urls {
+        wait_until("the key is written", || v2(url, "value=holder&ttl=9000").status < 300);
+    }
+    (0..3).for_each(|node| fill(&mut cluster, node));
+    for url in &urls {
+        wait_until("changes are rejected", || put(&format!("{url}/new"), b"v").status == 507);
+        for form in ["refresh=true&ttl=8000&prevValue=holder", "refresh=true&ttl=8000"] {
+            wait_until("the key is refreshed", || v2(url, form).json()["node"]["ttl"] == 8000);
+        }
+        wait_until("a new value is rejected", || {
+            let status = v2(url, "value=other&ttl=9000").status;
+            assert!(status >= 500, "{status}");
+            status == 507
+        });
+    }
 }
 
 fn a_file_system_without_a_size_takes_private_files(protocol: Protocol) {

@@ -3,9 +3,10 @@
 
 use std::time::Duration;
 
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout_at};
 
 use super::Service;
+use crate::actors::keyspace::Admission;
 use crate::actors::memory::LISTINGS;
 use crate::actors::permit::Permit;
 use crate::kv::{MAX_LISTING_BYTES, Refusal};
@@ -56,6 +57,16 @@ impl Service {
         let permit = self.queue.wait(deadline, turn).await?;
         self.check_open()?;
         Ok((permit, timeout.saturating_sub(arrived.elapsed())))
+    }
+
+    /// Admits a refresh. It competes only with other refreshes, also while it waits.
+    pub(super) async fn admit_refresh(&self) -> Result<Admission, Refusal> {
+        let deadline = Instant::now() + Self::TIMEOUT;
+        let turn = timeout_at(deadline - MIN_RUN_TIME, self.refreshes.clone().acquire_owned());
+        let turn = turn.await.map_err(|_| Refusal::Overloaded)?;
+        self.check_open()?;
+        let permit = Permit::new(turn.expect("it is never closed"), None);
+        Ok(Admission { timeout: deadline - Instant::now(), permit, connection: 0 })
     }
 
     /// Admits a listing, and reserves memory for the largest one.
@@ -124,5 +135,17 @@ mod tests {
         assert_eq!(service.admit_command(bytes, timeout).await.err(), Some(Refusal::Overloaded));
         assert!((timeout - MIN_RUN_TIME..timeout).contains(&arrived.elapsed()));
         assert_eq!(service.admit_command(100, timeout).await.unwrap().1, timeout);
+    }
+
+    #[actix_web::test]
+    async fn refreshes_have_a_limit_that_other_commands_cannot_exhaust() {
+        let service = service();
+        let _commands = Vec::from_iter(std::iter::from_fn(|| service.try_admit_command(0)));
+        let mut refreshes = Vec::new();
+        while let Ok(admission) = service.admit_refresh().await {
+            assert_eq!(admission.timeout, Service::TIMEOUT);
+            refreshes.push(admission);
+        }
+        assert_eq!(refreshes.len(), Service::MAX_COMMANDS);
     }
 }

@@ -30,7 +30,10 @@ impl Service {
     /// Applies a write. Unless it is plain, the caller has checked the feature level.
     pub(crate) async fn write(&self, write: Write) -> Result<Indexed<Event>, Failure> {
         if self.has_keyspace() || !write.is_plain() {
-            let admission = self.admit(write.size_bytes()).await?;
+            let admission = match write.is_renewal() {
+                true => self.admit_refresh().await?,
+                false => self.admit(write.size_bytes()).await?,
+            };
             return self.keyspace()?.write(write, admission).await;
         }
         let key = Key::try_from(write.name.as_str()).expect("a plain write names a key");

@@ -25,18 +25,28 @@ const MAX_RENEWALS: usize = 16_384;
 pub(crate) struct Leases {
     actor: Addr<LessorActor>,
     renewals: Arc<Semaphore>,
+    /// Held for a turn of the event loop by each batch of renewals that starts.
+    starting: Arc<Semaphore>,
 }
 
 impl Leases {
     pub(super) fn start() -> Self {
         let actor = LessorActor { lessor: Lessor::new(GRACE, None), clock: Clock::default() };
-        Leases { actor: actor.start(), renewals: Arc::new(Semaphore::new(MAX_RENEWALS)) }
+        let [renewals, starting] = [MAX_RENEWALS, 1].map(|it| Arc::new(Semaphore::new(it)));
+        Leases { actor: actor.start(), renewals, starting }
     }
 
     /// Waits until this many renewals may be in flight.
     pub(super) async fn admit(&self, count: usize) -> OwnedSemaphorePermit {
         assert!(count <= MAX_RENEWALS);
         self.renewals.clone().acquire_many_owned(count as u32).await.expect("nobody closes it")
+    }
+
+    /// Lets one batch of renewals start per turn of the event loop, so that Raft's heartbeats do
+    /// not wait behind thousands of them.
+    pub(super) async fn pace(&self) {
+        let _turn = self.starting.acquire().await;
+        tokio::task::yield_now().await;
     }
 
     pub(super) fn change(&self, leases: Vec<(i64, Option<Lease>)>) {

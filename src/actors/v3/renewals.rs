@@ -7,12 +7,17 @@ use futures::future::join_all;
 use mvcc::Command;
 use tokio::sync::oneshot;
 use tokio::task::spawn_local;
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep};
 
 use super::{FAILED_PROPOSALS, MAX_TIMED_KEYS, TIME_PER_KEY, V3, explain};
 
 /// How long one attempt may wait for a quorum.
 const TIMEOUT: Duration = Duration::from_secs(3);
+/// The second attempt may take this many times as long while the member hears a leader.
+const PATIENCE: u32 = 3;
+/// How often a batch checks for a leader, and after how long without one it is set aside.
+const LEADER_POLL: Duration = Duration::from_millis(100);
+const LEADERLESS: Duration = Duration::from_millis(300);
 
 /// The TTLs of the first leases, where 0 means that one does not exist, and why the next one was
 /// not renewed.
@@ -21,6 +26,9 @@ type Renewed = (Vec<i64>, Option<Error>);
 impl V3 {
     /// Renews leases concurrently. Once they are admitted, dropping the future cancels nothing.
     pub(crate) async fn renew(&self, ids: Vec<i64>) -> Renewed {
+        if ids.is_empty() {
+            return (Vec::new(), None);
+        }
         let (v3, (mut sender, renewed)) = (self.clone(), oneshot::channel());
         // A task, so that a client that reads no responses holds no permits.
         spawn_local(async move {
@@ -30,7 +38,7 @@ impl V3 {
                 () = sender.closed() => return,
             };
             let timeout = TIMEOUT + TIME_PER_KEY * v3.status().keys.min(MAX_TIMED_KEYS) as u32;
-            let results = join_all(ids.into_iter().map(|id| v3.renew_one(id, timeout))).await;
+            let results = v3.renew_with_leader(&ids, timeout).await;
             let mut ttls = Vec::with_capacity(results.len());
             let error = results.into_iter().try_for_each(|ttl| ttl.map(|it| ttls.push(it))).err();
             // The client may have left.
@@ -45,16 +53,50 @@ impl V3 {
         caught_up.map_err(|refusal| explain(self.replica(), refusal))
     }
 
+    /// Without a leader, a batch waits as a whole and then starts over. Thousands of renewals that
+    /// each looked for a leader would starve the election.
+    async fn renew_with_leader(&self, ids: &[i64], timeout: Duration) -> Vec<Result<i64, Error>> {
+        let give_up = Instant::now() + 2 * timeout;
+        while Instant::now() < give_up {
+            if !self.replica().hears_leader() {
+                sleep(LEADER_POLL).await;
+                continue;
+            }
+            self.leases().pace().await;
+            tokio::select! {
+                biased;
+                results = join_all(ids.iter().map(|id| self.renew_one(*id, timeout))) => return results,
+                () = self.until_leaderless() => {}
+            }
+        }
+        // One that was set aside may still take effect.
+        vec![Err(Error::Timeout)]
+    }
+
+    async fn until_leaderless(&self) {
+        let mut heard = Instant::now();
+        loop {
+            sleep(LEADER_POLL).await;
+            if self.replica().hears_leader() {
+                heard = Instant::now();
+            } else if heard.elapsed() >= LEADERLESS {
+                return;
+            }
+        }
+    }
+
     async fn renew_one(&self, id: i64, timeout: Duration) -> Result<i64, Error> {
-        let attempt = async || {
+        let attempt = async |timeout| {
             let replica = self.replica();
             let result = replica.execute_v3(&Command::Renew(id), Instant::now() + timeout).await;
             result.inspect_err(|_| FAILED_PROPOSALS.inc()).map_err(|it| explain(replica, it))?
         };
-        let mut renewed = attempt().await;
+        let mut renewed = attempt(timeout).await;
         // Renewing twice is harmless, and lets a stream outlast a leader that died with the request.
         if renewed.as_ref().is_err_and(|error| error.code() == Code::Unavailable) {
-            renewed = attempt().await;
+            // If the cluster is merely slow, ending the stream would waste all that is in flight.
+            let patience = if self.replica().hears_leader() { PATIENCE } else { 1 };
+            renewed = attempt(patience * timeout).await;
         }
         match renewed {
             Err(Error::LeaseNotFound) => Ok(0),

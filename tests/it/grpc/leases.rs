@@ -50,7 +50,7 @@ async fn renewals_of_one_stream_share_entries_and_are_answered_in_order() {
         for (id, line) in (1..).zip(response.text().lines()) {
             let result = &serde_json::from_str::<Value>(line).unwrap()["result"];
             assert_eq!(result["ID"], id.to_string(), "{line}");
-            assert_eq!(result["TTL"] == TTL.to_string(), [1, 1_500].contains(&id), "{line}");
+            assert_eq!(result["TTL"] == "9000", [1, 1_500].contains(&id), "{line}");
         }
     };
     let (term, before) = (cluster.term(), last_index());
