@@ -1,5 +1,6 @@
 //! Certificates and users, with real nodes, curl, and the tools of an operator.
 
+mod credentials;
 mod files_and_text;
 mod recovery;
 mod rotation;

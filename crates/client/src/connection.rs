@@ -29,7 +29,7 @@ pub use self::watch::{Change, ChangeKind, Watcher};
 use super::answer::{HttpAnswer, KeyNode, Written};
 use super::cluster::{self, ClusterPin};
 use super::retries::Numbering;
-use super::security::{Bounds, authorization, http_client};
+use super::security::{Bounds, Credentials, Security};
 use super::{ClientError, ErrorKind, Retries};
 
 /// One TCP connection to one node, opened by the first request and kept.
@@ -46,6 +46,7 @@ pub struct Connection {
     deadline: Option<Instant>,
     /// Whether reads ask a quorum.
     reads_ask_quorum: bool,
+    credentials: Credentials,
     client: awc::Client,
     retries: Option<Retries>,
     numbering: Numbering,
@@ -105,7 +106,8 @@ impl Connection {
             request_timeout,
             deadline: None,
             reads_ask_quorum: true,
-            client: new_client(request_timeout),
+            credentials: Credentials::default(),
+            client: new_client(&Credentials::default(), request_timeout),
             retries: Some(Retries::default()),
             numbering: Numbering::new(),
             heeds_names: None,
@@ -124,6 +126,28 @@ impl Connection {
         self.urls.push(url.to_owned());
         self.pin.get_or_insert_default();
         self
+    }
+
+    /// Uses these credentials instead of those given to [`secure`](crate::secure). Locks and
+    /// watchers made from this connection use them too.
+    pub fn with_security(self, security: &Security) -> Connection {
+        self.with_credentials(Credentials::own(security))
+    }
+
+    fn with_credentials(mut self, credentials: Credentials) -> Connection {
+        self.credentials = credentials;
+        self.reconnect(self.request_timeout);
+        self
+    }
+
+    /// Closes the TCP connection; the next request opens a new one.
+    fn reconnect(&mut self, request_timeout: Duration) {
+        self.client = new_client(&self.credentials, request_timeout);
+    }
+
+    /// The `Authorization` header for the current node.
+    fn authorization(&self) -> Option<String> {
+        self.credentials.authorization(&self.urls[self.current])
     }
 
     /// Stays on the same cluster as all other clients that share `pin`.
@@ -166,6 +190,7 @@ impl Connection {
             pin: self.pin.clone(),
             ..Connection::new(&self.urls[0], self.request_timeout)
         }
+        .with_credentials(self.credentials.clone())
     }
 
     /// Moves to the node that a fork has failed over to, to avoid repeating its timeouts.
@@ -309,7 +334,7 @@ impl Connection {
             let url = &self.urls[self.current];
             let timeout = self.request_timeout.min(self.time_left());
             let id =
-                cluster::probe(&self.client, url, authorization(url).as_deref(), timeout).await;
+                cluster::probe(&self.client, url, self.authorization().as_deref(), timeout).await;
             let (slot, checked) = match id {
                 Ok(Some(id)) => (&mut mismatch, pin.check(url, &id)),
                 // Some servers of the v2 API have no ID.
@@ -365,11 +390,11 @@ impl Connection {
             return Err(self.error(&request.method, kind));
         }
         if timeout < self.request_timeout {
-            self.client = new_client(timeout);
+            self.reconnect(timeout);
         }
         let url = format!("{}{}", self.urls[self.current], request.path);
         let mut sending = self.client.request(request.method.clone(), url);
-        if let Some(authorization) = authorization(&self.urls[self.current]) {
+        if let Some(authorization) = self.authorization() {
             sending = sending.insert_header((header::AUTHORIZATION, authorization));
         }
         if let Some(name) = &request.name {
@@ -407,7 +432,7 @@ impl Connection {
 
     /// An error, after which the connection is a new one.
     fn error(&mut self, method: &Method, kind: ErrorKind) -> ClientError {
-        self.client = new_client(self.request_timeout);
+        self.reconnect(self.request_timeout);
         self.is_verified = false;
         let endpoint = self.urls[self.current].clone();
         let error = ClientError { endpoint, kind, mutation: *method != Method::GET };
@@ -441,9 +466,9 @@ impl Response {
 /// Connecting may take nine tenths of the request's time. So when the time
 /// of a whole request is over, it was connected, and only then is the effect
 /// in doubt.
-fn new_client(request_timeout: Duration) -> awc::Client {
+fn new_client(credentials: &Credentials, request_timeout: Duration) -> awc::Client {
     let (connect, handshake) = (request_timeout / 10 * 6, request_timeout / 10 * 3);
-    http_client(Bounds { connections: 1, connect, handshake, idle: Duration::MAX })
+    credentials.http_client(Bounds { connections: 1, connect, handshake, idle: Duration::MAX })
 }
 
 /// What awc does not check: a connection that breaks inside the body looks

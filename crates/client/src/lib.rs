@@ -31,6 +31,7 @@ mod retries;
 mod security;
 pub mod v3;
 
+pub use ::tls::{Files as TlsFiles, Tls, TlsError};
 pub use answer::{Conflict, ConflictReason, KeyNode, Written};
 pub use cluster::ClusterPin;
 pub use connection::{

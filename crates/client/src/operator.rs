@@ -10,7 +10,7 @@ use serde_json::Value;
 
 use super::cluster::{self, ClusterPin};
 use super::error::ErrorKind;
-use super::security::{Bounds, authorization, http_client};
+use super::security::{Bounds, Credentials, Security};
 
 /// The longest answer that is read, in bytes: a listing of 32 MiB, whose bytes JSON may
 /// write in six each.
@@ -54,9 +54,20 @@ pub enum OperatorError {
 impl Operator {
     /// The listener at `http://HOST:PORT`. It belongs to an actix system.
     pub fn new(url: &str) -> Operator {
+        Operator::open(url, &Credentials::default())
+    }
+
+    /// Uses these credentials instead of those of the process.
+    pub fn with_security(self, security: &Security) -> Operator {
+        Operator { pin: self.pin, ..Operator::open(&self.url, &Credentials::own(security)) }
+    }
+
+    fn open(url: &str, credentials: &Credentials) -> Operator {
         let (connect, idle) = (Duration::from_secs(5), Duration::from_secs(15));
-        let client = http_client(Bounds { connections: 100, connect, handshake: connect, idle });
-        Operator { url: url.to_owned(), client, authorization: authorization(url), pin: None }
+        let bounds = Bounds { connections: 100, connect, handshake: connect, idle };
+        let (client, authorization) =
+            (credentials.http_client(bounds), credentials.authorization(url));
+        Operator { url: url.to_owned(), client, authorization, pin: None }
     }
 
     /// Checks [`Operator::cluster_id`] and responses of the v2 API against `pin`. A mismatch

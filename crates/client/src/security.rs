@@ -1,4 +1,4 @@
-//! As whom this process asks, and whom it trusts: the same on all its connections.
+//! The credentials of clients: one default for the process, or their own per connection.
 
 use std::env;
 use std::net::IpAddr;
@@ -18,7 +18,8 @@ const KEY_VARIABLE: &str = "GRYADKA_KEY";
 /// What a user is known by.
 pub const TOKEN_VARIABLE: &str = "GRYADKA_TOKEN";
 
-/// What connections of this process have in common.
+/// Credentials, for the whole process ([`secure`]) or for one connection
+/// ([`Connection::with_security`](crate::Connection::with_security)).
 #[derive(Clone, Debug, Default)]
 pub struct Security {
     /// Whom it trusts, and its certificate if it has one. Without that there is no https.
@@ -39,28 +40,75 @@ impl Security {
     }
 }
 
+/// A [`Security`] in the form that connections use.
+#[derive(Clone)]
 struct Prepared {
     source: Option<Tls>,
     tls: Option<Arc<rustls::ClientConfig>>,
     token: Option<String>,
 }
 
+impl From<Security> for Prepared {
+    fn from(Security { tls, token }: Security) -> Self {
+        // A token read from a file ends with a newline, which a header cannot hold.
+        let token = token.map(|token| token.trim().to_owned()).filter(|token| !token.is_empty());
+        Prepared { tls: tls.as_ref().map(Tls::client), source: tls, token }
+    }
+}
+
 static PREPARED: RwLock<Prepared> = RwLock::new(Prepared { source: None, tls: None, token: None });
 
-/// Says it for all clients that are made from now on.
-pub fn secure(Security { tls, token }: Security) {
-    // A token read from a file ends with a newline, which a header cannot hold.
-    let token = token.map(|token| token.trim().to_owned()).filter(|token| !token.is_empty());
-    let prepared = Prepared { tls: tls.as_ref().map(Tls::client), source: tls, token };
-    *PREPARED.write().unwrap_or_else(PoisonError::into_inner) = prepared;
+/// Sets the credentials of all clients in this process that have none of their own.
+pub fn secure(security: Security) {
+    *PREPARED.write().unwrap_or_else(PoisonError::into_inner) = security.into();
 }
 
 fn prepared() -> impl Deref<Target = Prepared> {
     PREPARED.read().unwrap_or_else(PoisonError::into_inner)
 }
 
-pub(super) fn tls_config() -> Option<Arc<rustls::ClientConfig>> {
-    prepared().tls.clone()
+/// The credentials of one client. By default they are those of the process.
+#[derive(Clone, Default)]
+pub(super) struct Credentials(Option<Arc<Prepared>>);
+
+impl Credentials {
+    /// Credentials that take nothing from those of the process.
+    pub(super) fn own(security: &Security) -> Self {
+        Credentials(Some(Arc::new(security.clone().into())))
+    }
+
+    fn read<T>(&self, read: impl FnOnce(&Prepared) -> T) -> T {
+        match &self.0 {
+            Some(own) => read(own),
+            None => read(&prepared()),
+        }
+    }
+
+    pub(super) fn tls(&self) -> Option<Arc<rustls::ClientConfig>> {
+        self.read(|prepared| prepared.tls.clone())
+    }
+
+    /// The `Authorization` header for a URL. The token is sent only over TLS or loopback.
+    pub(super) fn authorization(&self, url: &str) -> Option<String> {
+        self.read(|prepared| {
+            let token = prepared.token.as_ref().filter(|_| stays_secret(url))?;
+            Some(format!("Bearer {token}"))
+        })
+    }
+
+    pub(super) fn http_client(&self, bounds: Bounds) -> awc::Client {
+        let mut connector = awc::Connector::new()
+            .limit(bounds.connections)
+            .timeout(bounds.connect)
+            .handshake_timeout(bounds.handshake)
+            .conn_keep_alive(bounds.idle)
+            .conn_lifetime(Duration::MAX);
+        if let Some(tls) = self.tls() {
+            connector = connector.rustls_0_23(tls);
+        }
+        let client = awc::Client::builder().connector(connector);
+        client.disable_timeout().disable_redirects().no_default_headers().finish()
+    }
 }
 
 /// Where a node asks another one that was said to be at this URL. All nodes of a
@@ -90,31 +138,13 @@ pub struct Bounds {
     pub idle: Duration,
 }
 
-/// An HTTP client that leaves the time of a request to who asks.
+/// An HTTP client with the certificates of the process. The caller sets request timeouts.
 pub fn http_client(bounds: Bounds) -> awc::Client {
-    let mut connector = awc::Connector::new()
-        .limit(bounds.connections)
-        .timeout(bounds.connect)
-        .handshake_timeout(bounds.handshake)
-        .conn_keep_alive(bounds.idle)
-        .conn_lifetime(Duration::MAX);
-    if let Some(tls) = prepared().tls.clone() {
-        connector = connector.rustls_0_23(tls);
-    }
-    let client = awc::Client::builder().connector(connector);
-    client.disable_timeout().disable_redirects().no_default_headers().finish()
-}
-
-/// What says to the node at a URL who asks. The token leaves this machine encrypted, or not
-/// at all.
-pub(super) fn authorization(url: &str) -> Option<String> {
-    let prepared = prepared();
-    let token = prepared.token.as_ref().filter(|_| stays_secret(url))?;
-    Some(format!("Bearer {token}"))
+    Credentials::default().http_client(bounds)
 }
 
 /// Uses the HTTP client's own parser, so that both agree on the host.
-pub(super) fn stays_secret(url: &str) -> bool {
+fn stays_secret(url: &str) -> bool {
     let Ok(uri) = url.parse::<Uri>() else { return false };
     let host = uri.host().unwrap_or_default();
     let address: Result<IpAddr, _> = host.trim_matches(['[', ']']).parse();

@@ -13,7 +13,6 @@ use tokio::time::timeout;
 
 use super::{Connection, body_error};
 use crate::answer::HttpAnswer;
-use crate::security::authorization;
 use crate::{ErrorKind, MAX_ANSWER_BYTES};
 
 /// A frozen or unreachable node looks like a quiet one, so a quiet watch is reopened.
@@ -40,7 +39,7 @@ impl Events {
     pub(super) async fn open(connection: &mut Connection, path: &str) -> Result<Self, ErrorKind> {
         let url = &connection.urls[connection.current];
         let mut request = connection.client.get(format!("{url}{path}"));
-        if let Some(authorization) = authorization(url) {
+        if let Some(authorization) = connection.authorization() {
             request = request.insert_header((header::AUTHORIZATION, authorization));
         }
         let limit = connection.request_timeout;

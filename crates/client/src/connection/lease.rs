@@ -12,7 +12,7 @@ use rustix::time::{ClockId, clock_gettime};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, sleep_until};
 
-use super::{Connection, Expected, new_client};
+use super::{Connection, Expected};
 use crate::Written;
 
 /// Bounds the time until the holder notices that its key was deleted or overwritten.
@@ -129,7 +129,7 @@ impl Renewer {
     pub(super) fn spawn(mut self, mut lease: Lease) -> watch::Receiver<Result<Lease, LockLost>> {
         // Half of the TTL is available, so two unresponsive nodes leave time for a third.
         self.connection.request_timeout = self.connection.request_timeout.min(self.ttl / 6);
-        self.connection.client = new_client(self.connection.request_timeout);
+        self.connection.reconnect(self.connection.request_timeout);
         let (state, receiver) = watch::channel(Ok(lease));
         tokio::task::spawn_local(async move {
             loop {

@@ -1,6 +1,5 @@
 //! Unary calls and streams, with credentials and a timeout.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -10,7 +9,6 @@ use futures::channel::mpsc;
 use hyper::Uri;
 use hyper::http::uri::PathAndQuery;
 use prost::Message;
-use rustls::ClientConfig;
 use tonic::client::Grpc;
 use tonic::metadata::{AsciiMetadataValue, MetadataMap};
 use tonic::{Extensions, Request, Response, Status, Streaming};
@@ -18,7 +16,7 @@ use tonic_prost::ProstCodec;
 
 use super::methods::{Bidirectional, Unary};
 use super::transport::Transport;
-use crate::security::{self, Security};
+use crate::security::{Credentials, Security};
 
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(30);
 /// The same limit as etcd's own client.
@@ -38,28 +36,22 @@ impl Client {
     /// Connects to `http://HOST:PORT` or `https://HOST:PORT` with the credentials that were
     /// given to [`secure`](crate::secure).
     pub async fn connect(url: &str) -> Result<Client, Status> {
-        Self::dial(url, security::tls_config(), security::authorization(url)).await
+        Self::dial(url, Credentials::default()).await
     }
 
     /// Connects with these credentials instead. The token is sent only over TLS or loopback.
     pub async fn connect_with(url: &str, credentials: &Security) -> Result<Client, Status> {
-        let token = credentials.token.as_ref().filter(|_| security::stays_secret(url));
-        let tls = credentials.tls.as_ref().map(|tls| tls.client());
-        Self::dial(url, tls, token.map(|token| format!("Bearer {token}"))).await
+        Self::dial(url, Credentials::own(credentials)).await
     }
 
-    async fn dial(
-        url: &str,
-        tls: Option<Arc<ClientConfig>>,
-        authorization: Option<String>,
-    ) -> Result<Client, Status> {
+    async fn dial(url: &str, credentials: Credentials) -> Result<Client, Status> {
         let origin: Uri =
             url.parse().map_err(|error| Status::invalid_argument(format!("{url}: {error}")))?;
         let mut metadata = MetadataMap::new();
-        if let Some(authorization) = authorization {
+        if let Some(authorization) = credentials.authorization(url) {
             metadata.insert("authorization", secret(&authorization)?);
         }
-        let transport = Transport::connect(&origin, tls)
+        let transport = Transport::connect(&origin, credentials.tls())
             .await
             .map_err(|error| Status::unavailable(format!("cannot connect: {error}")))?;
         let grpc =
