@@ -10,8 +10,8 @@ macro_rules! packages {
     ($($package:ident),*) => {$(
         #[allow(missing_docs, clippy::all, reason = "generated code")]
         mod $package {
-            include!(concat!(env!("OUT_DIR"), "/", stringify!($package), ".rs"));
-            include!(concat!(env!("OUT_DIR"), "/", stringify!($package), ".serde.rs"));
+            include!(concat!("../generated/", stringify!($package), ".rs"));
+            include!(concat!("../generated/", stringify!($package), ".serde.rs"));
         }
         pub use $package::*;
     )*};
