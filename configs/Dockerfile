@@ -4,7 +4,7 @@
 FROM rust:1.95-bookworm AS build
 WORKDIR /source
 COPY . .
-RUN cargo build --release --bins && cd target/release && \
+RUN cargo build --release --bins --features zookeeper && cd target/release && \
   strip gryadka gryadkactl perseus raftkvd
 
 FROM debian:bookworm-slim

@@ -1,6 +1,7 @@
 //! A client of one node, in the words of its product.
 
 mod etcd3;
+#[cfg_attr(not(feature = "zookeeper"), path = "zookeeper_disabled.rs")]
 mod zookeeper;
 
 use std::str::FromStr;
@@ -25,6 +26,17 @@ pub enum Api {
     EtcdV3,
     /// ZooKeeper's protocol.
     Zookeeper,
+}
+
+const NO_ZOOKEEPER: &str =
+    "this build has no ZooKeeper client; use bin/lab, or build with `--features zookeeper`";
+
+impl Api {
+    /// Fails if this build has no client for the API.
+    pub fn require_client(self) -> Result<(), &'static str> {
+        let is_missing = self == Api::Zookeeper && !cfg!(feature = "zookeeper");
+        if is_missing { Err(NO_ZOOKEEPER) } else { Ok(()) }
+    }
 }
 
 impl FromStr for Api {

@@ -63,7 +63,10 @@ impl Target {
             Ok(said.lines().next().unwrap_or_default().trim().to_owned())
         };
         match self {
-            Target::Product(product) => product.version(),
+            Target::Product(product) => match product.api.require_client() {
+                Ok(()) => product.version(),
+                Err(why) => Err(LabError::Missing { target: self.to_string(), why: why.into() }),
+            },
             Target::Etcd2 | Target::Etcd3 => ask(Path::new("etcd"), "apt-get install etcd-server"),
             Target::Caspaxos | Target::Raft => ask(&own_node()?, "cargo build --release --bins"),
             Target::CaspaxosRedis => {
