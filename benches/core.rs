@@ -17,6 +17,9 @@ use gryadka::identity::ClusterId;
 use gryadka::kv::{Command, Key, Record, apply};
 use gryadka::rpc::{Batch, BatchCalls, decode, encode};
 
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 const VALUE: [u8; 100] = [b'v'; 100];
 
 fn ballot(counter: u64) -> Ballot {

@@ -17,9 +17,6 @@ use crate::node;
 use crate::rpc::WIRE_VERSION;
 use crate::store::STORE_FORMAT;
 
-#[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
-
 /// How wide the text of `--help` is.
 const HELP_COLUMNS: usize = 80;
 

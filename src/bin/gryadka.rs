@@ -8,6 +8,9 @@ use gryadka::config::{Deployment, EXIT_BAD_CONFIG, LoadFormat};
 use gryadka::{demo, process};
 use structopt::StructOpt;
 
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 /// Run a node of the gryadka replicated key-value store. Without a deployment file, run a demo:
 /// three local nodes under an increment workload, with throughput printed every second.
 #[derive(StructOpt)]

@@ -10,3 +10,7 @@ mod redis_server;
 mod rust_api;
 mod snapshot_files;
 mod stores;
+
+/// This would not compile if the library chose an allocator for the programs that use it.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;

@@ -16,6 +16,9 @@ use serde::Serialize;
 use structopt::StructOpt;
 use structopt::clap::AppSettings;
 
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 const EXAMPLES: &str = "EXAMPLES:
     bin/bench
         runs the main benchmarks in five interleaved rounds: about 15 minutes

@@ -28,6 +28,9 @@ use gryadka::process::{self, fail, parse_duration};
 use structopt::StructOpt;
 use structopt::clap::{AppSettings, Shell};
 
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 /// Command-line client and administration tool for gryadka clusters.
 #[derive(StructOpt)]
 #[structopt(

@@ -21,6 +21,9 @@ use gryadka::process::parse_duration;
 use structopt::StructOpt;
 use structopt::clap::AppSettings;
 
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 /// The most connections to a node, clients or keys.
 const MAX_COUNT: usize = 1024;
 
@@ -180,6 +183,7 @@ fn plan(run: Run) -> Result<LoadPlan, String> {
     // The defaults stand here, and below in the suite's, because clap takes an option
     // that lacks its value for its default.
     plan.api = run.api.unwrap_or(Api::EtcdV2);
+    plan.api.require_client()?;
     plan.format = run.format.unwrap_or(LoadFormat::Totals);
     plan.connections = run.connections.unwrap_or(1);
     plan.clients = run.clients.unwrap_or(3);

@@ -16,6 +16,9 @@ use gryadka::node::preflight;
 use gryadka::process;
 use structopt::StructOpt;
 
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 /// Run a member of a Raft cluster.
 ///
 /// Data is stored in raftkvd-ID and snapshots in raftkvd-ID-snap, under the working directory.
