@@ -300,8 +300,8 @@ pub fn step(register: &Register, request: &RegisterRequest) -> Step {
         RegisterRequest::Remove { accepted, floor } => remove(register, *accepted, *floor),
     };
     if let Some(write) = step.write.as_ref().filter(|write| !write.is_new()) {
-        debug_assert!(write.promise >= register.seen(), "rules 1 and 2: promises only rise");
-        debug_assert!(write.promise >= write.accepted, "rule 2: what is accepted is promised");
+        assert!(write.promise >= register.seen(), "rules 1 and 2: promises only rise");
+        assert!(write.promise >= write.accepted, "rule 2: what is accepted is promised");
     }
     step
 }

@@ -192,7 +192,10 @@ impl Membership {
                 if !is_founder {
                     self.admitted = fence.epoch;
                 }
-                debug_assert!(self.cluster.is_none() || self.cluster == cluster, "it changes none");
+                assert!(
+                    self.cluster.is_none() || self.cluster == cluster,
+                    "rule 12: the cluster ID changes"
+                );
                 self.cluster = cluster;
                 self.raise_fence(fence)
             }

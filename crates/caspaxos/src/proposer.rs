@@ -230,7 +230,7 @@ impl Proposer {
     }
 
     fn step(&mut self, now: Instant, effects: &mut Vec<Effect>, input: impl FnOnce(&mut Self)) {
-        debug_assert!(now >= self.context.now, "time goes back");
+        assert!(now >= self.context.now, "time goes back");
         self.context.now = now;
         std::mem::swap(&mut self.context.effects, effects);
         if self.context.cluster.is_none() {

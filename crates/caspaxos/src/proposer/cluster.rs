@@ -125,7 +125,7 @@ impl Proposer {
             context.cached.clear();
         }
         if let Some(configuration) = configuration {
-            debug_assert_eq!(configuration.validate(), Ok(()), "rule 11: quorums meet");
+            assert_eq!(configuration.validate(), Ok(()), "rule 11: quorums meet");
             context.configuration = configuration.clone();
             context.restore_mark = configuration.restore_mark();
             context.effects.push(Effect::Configured(configuration.clone()));

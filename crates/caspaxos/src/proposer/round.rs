@@ -73,7 +73,7 @@ impl Round<'_> {
         }
         let (value, outcomes) = self.work.waiting.apply(base, ballot, self.context);
         let next = self.context.next_ballot();
-        debug_assert!(ballot.same_author(&next) && ballot < next, "rule 5: ballots only rise");
+        assert!(ballot.same_author(&next) && ballot < next, "rule 5: ballots only rise");
         let accepted = Vec::new();
         self.work.phase = Phase::Accepting { next, value: value.clone(), accepted, outcomes };
         self.start(RegisterRequest::Accept { ballot, value, next });

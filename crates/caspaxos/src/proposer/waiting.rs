@@ -287,7 +287,7 @@ impl Waiting {
         outcomes: impl ExactSizeIterator<Item = Outcome>,
         context: &mut Context,
     ) {
-        debug_assert!(outcomes.len() <= self.0.len(), "rule 9: each outcome has its command");
+        assert!(outcomes.len() <= self.0.len(), "rule 9: each outcome has its command");
         let ended = self.0.drain(..outcomes.len()).zip(outcomes);
         for (pending, outcome) in ended.filter(|(pending, _)| !pending.is_answered) {
             pending.answer(Ok(outcome), context);

@@ -60,7 +60,7 @@ impl<'a> Application<'a> {
     /// Applies the next entry. Commands have outcomes only where the entry `is_awaited`.
     pub fn apply(&mut self, entry: Entry, is_awaited: bool) -> Result<Response, StoreError> {
         let (log_id, Summary { applied, members, level, .. }) = (entry.log_id(), &mut self.summary);
-        debug_assert!(applied.last < Some(log_id), "rule 1: {log_id} is applied twice");
+        assert!(applied.last < Some(log_id), "rule 1: {log_id} is applied twice");
         applied.last = Some(log_id);
         match entry.payload {
             EntryPayload::Blank => Ok(Response::Nothing),
