@@ -31,6 +31,7 @@ mod other_disks;
 mod parameters;
 mod restoring;
 mod runner;
+mod stability;
 mod statistics;
 mod v3;
 mod watcher;

@@ -134,6 +134,17 @@ impl World {
         }
     }
 
+    /// Starts a healthy cluster. Returns its members, unless the seed has failed.
+    pub async fn start_without_faults(
+        self: &Rc<Self>,
+        directory: &Path,
+        count: u64,
+    ) -> Option<Vec<ReplicaId>> {
+        self.ends.set(Instant::now());
+        self.bootstrap(directory, count);
+        heal(self).await
+    }
+
     /// A period of faults, and then one to recover. Snapshots go into the directory.
     pub async fn live(self: &Rc<Self>, directory: &Path) {
         self.bootstrap(directory, self.parameters.founders);
