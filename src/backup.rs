@@ -163,7 +163,7 @@ pub enum BackupError {
     #[error("it is cut off after line {0}")]
     CutOff(u64),
     /// There is something after its end.
-    #[error("line {0} comes after its end: are these several backups?")]
+    #[error("unexpected line {0} after the end of the backup; were several backups concatenated?")]
     TooLong(u64),
     /// A line of those without checksums makes no sense.
     #[error("line {line}: {why}")]

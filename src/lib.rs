@@ -26,12 +26,16 @@
 //! | [`backup`] | the lines of a backup, and how damage shows in them | where the keys come from |
 //! | [`ctl`] | how operators change the acceptors, step by step | who serves |
 //! | [`actors`] | who runs what on which thread | HTTP |
-//! | [`http`] | one file per API: parse, send one message, answer | protocols |
+//! | [`http`] | one file per API: parse, send one message, answer; each protocol's admin and peer routes | how a protocol reaches agreement |
 //! | [`grpc`] | the etcd v3 API: its transports, permissions and handlers | how keys are stored |
 //! | [`node`] | the composition root: a deployment file in, a running node out | the laboratory |
 //! | [`perseus`] | suites, the laboratory, benchmarks, processes | what a node is made of |
 //! | [`demo`] | three local nodes under load | |
 //! | [`process`] | what the programs share: arguments, the log, signals, exit codes | what a node does |
+//!
+//! `tests/contract/layers.rs` checks imports against this table. Three more crates lie below
+//! all of it: `crates/log` (the storage engine), `crates/address` (server addresses) and
+//! `crates/etcd-proto` (etcd v3's messages). `crates/migrate` is a separate tool.
 //!
 //! Deprecated names of earlier releases are all defined in `src/aliases.rs`.
 

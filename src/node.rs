@@ -73,7 +73,7 @@ fn start_and_run(
 ) -> Result<(), StartError> {
     let (mut threads, Deployment { node, cluster, .. }) = (Vec::new(), &deployment);
     let (release, wire) = (env!("CARGO_PKG_VERSION"), crate::rpc::WIRE_VERSION);
-    log::info!("{node}: of cluster {cluster}, release {release}, wire version {wire}");
+    log::info!("{node}: starting in cluster {cluster}, release {release}, wire version {wire}");
     memory::configure(node, options.memory_budget);
     actix::System::new().block_on(async {
         let node = Node::start(&deployment, options, &mut threads).await?;

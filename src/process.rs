@@ -229,9 +229,9 @@ pub async fn told_to_stop(exits_with_stdin: bool) -> &'static str {
         }
     };
     tokio::select! {
-        _ = terminate.recv() => "told to stop by SIGTERM",
-        _ = interrupt.recv() => "told to stop by Ctrl-C",
-        () = stdin_closed => "told to stop by the end of standard input",
+        _ = terminate.recv() => "received SIGTERM",
+        _ = interrupt.recv() => "received Ctrl-C",
+        () = stdin_closed => "standard input was closed",
     }
 }
 

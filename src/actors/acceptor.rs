@@ -111,11 +111,15 @@ impl Handler<ServeAcceptor> for Acceptor {
 fn refusal(reply: &Reply, store: &dyn AcceptorStore) -> Option<String> {
     match reply {
         Reply::OtherCluster { held } => Some(format!(
-            "a proposer of another cluster; its own is {held}: stop the node that has the data of \
-             the other one"
+            "calls from a proposer of another cluster; this acceptor belongs to cluster {held}: \
+             stop the node that has the other cluster's data"
         )),
         Reply::Full => Some(format!("changes: {}", store.why_full())),
-        Reply::TooHigh => Some("a number that nobody comes by counting; it looks made up".into()),
+        Reply::TooHigh => Some(
+            "a call with an implausibly high ballot or counter; check the proposers for corrupt \
+             data, and that only cluster nodes can reach the peer port"
+                .into(),
+        ),
         _ => None,
     }
 }

@@ -424,7 +424,7 @@ impl AcceptorAdmin {
 fn refusal(id: &AcceptorId, reply: &Reply) -> String {
     match reply {
         Reply::Fenced(fence) => {
-            format!("acceptor {id} follows configuration {} by now; try again", fence.epoch.0)
+            format!("acceptor {id} has moved on to configuration {}; try again", fence.epoch.0)
         }
         Reply::NotAMember => {
             format!("acceptor {id} belongs to no cluster: it lost its data, or was never added")

@@ -175,10 +175,10 @@ impl ConfigurationKeeper {
                 Ok(()) => {}
                 // The former one is there still, and the acceptors tell the newest.
                 Err(error) if error.kind() == ErrorKind::StorageFull => {
-                    log::error!("{}: the configuration is not kept: {error}", path.display());
+                    log::error!("{}: cannot save the configuration: {error}", path.display());
                 }
                 Err(error) => {
-                    let why = format!("the configuration cannot be kept: {error}");
+                    let why = format!("cannot save the configuration: {error}");
                     end_with_broken_disk(path.display(), why);
                 }
             }

@@ -430,7 +430,7 @@ impl Service {
         let all = futures::future::join3(commands, listings, refreshes);
         if tokio::time::timeout(timeout, all).await.is_err() {
             let under_way = Self::MAX_COMMANDS - self.commands.available_permits();
-            log::warn!("{under_way} commands are still under way after {timeout:?}");
+            log::warn!("{under_way} commands are still in flight after {timeout:?}");
         }
     }
 

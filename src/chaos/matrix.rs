@@ -238,7 +238,9 @@ impl ConnectionMatrix {
     fn check(&self) -> Result<(), BadMatrix> {
         let size = self.nodes.len();
         if size == 0 || size > MAX_MATRIX_NODES {
-            return Err(BadMatrix::Nodes(format!("{size} of them, not 1 to {MAX_MATRIX_NODES}")));
+            return Err(BadMatrix::Nodes(format!(
+                "{size} are listed; expected 1 to {MAX_MATRIX_NODES}"
+            )));
         }
         for (at, node) in self.nodes.iter().enumerate() {
             if self.nodes[..at].iter().any(|other| other.name == node.name) {

@@ -74,14 +74,12 @@ pub struct MessageCounts {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ChaosError {
     /// The deployment does not allow it.
-    #[error(
-        "chaos is off at this node; write \"chaos\": true into its deployment and start it anew"
-    )]
+    #[error("chaos is off at this node; set \"chaos\": true in its deployment file and restart it")]
     IsOff,
     /// Only who asks from the same machine may have it.
     #[error(
-        "chaos is for this machine alone, not for {0}; write \"chaos\": \"anywhere\" into the \
-         deployment and start the node anew"
+        "chaos is allowed only from this machine, not from {0}; set \"chaos\": \"anywhere\" in \
+         the deployment file and restart the node"
     )]
     NotFromThere(IpAddr),
     /// It says nothing of this node.

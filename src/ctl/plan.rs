@@ -83,15 +83,15 @@ pub struct NextLists {
 pub enum PlanError {
     /// Another acceptor is in the accept list alone.
     #[error(
-        "a change of {0} is under way; finish it first, with \
-         `gryadkactl acceptors grow` or `shrink` of {0}"
+        "a change of {0} is in progress; finish it first, with `gryadkactl acceptors grow` or \
+         `shrink` of {0}"
     )]
     UnderWay(AcceptorId),
     /// The lists are none that this tool makes.
     #[error(
         "the prepare list ({prepare}) and the accept list ({accept}) differ by more than one \
-         acceptor more that accepts; bring them together with add-accept, rm-accept, add-prepare \
-         or rm-prepare first"
+         extra accepting acceptor; align them with add-accept, rm-accept, add-prepare or \
+         rm-prepare first"
     )]
     UnknownShape {
         /// The prepare list.
@@ -101,8 +101,8 @@ pub enum PlanError {
     },
     /// A quorum is not a majority.
     #[error(
-        "the {phase} quorum is {size} of {count} acceptors, and only majorities ({majority}) are \
-         grown and shrunk; set it first with add-{phase}"
+        "the {phase} quorum is {size} of {count} acceptors, but grow and shrink need a majority \
+         quorum ({majority}); set it first with add-{phase}"
     )]
     NoMajority {
         /// `prepare` or `accept`.
@@ -121,7 +121,7 @@ pub enum PlanError {
     #[error("{0} is the last acceptor; grow by another one first, or replace it")]
     Last(AcceptorId),
     /// The one to be replaced is not there.
-    #[error("{old} is in neither list, so it cannot be replaced; to add {new}, grow by it")]
+    #[error("{old} is in neither list, so it cannot be replaced; to add {new}, use grow")]
     NoMember {
         /// Who is not there.
         old: AcceptorId,

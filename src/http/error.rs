@@ -47,8 +47,8 @@ pub enum ApiError {
     TooLarge(String),
     /// A body that costs more to read than it holds.
     #[error(
-        "the body came in {pieces} pieces for {length} bytes; send larger chunks, of some hundred \
-         bytes at least"
+        "the body came in {pieces} chunks for {length} bytes; send larger chunks, of at least a \
+         few hundred bytes"
     )]
     TooFragmented {
         /// How many pieces.

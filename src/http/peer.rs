@@ -76,7 +76,7 @@ pub async fn batch(
         Err(error) => return HttpResponse::BadRequest().body(format!("{error}\n")),
     };
     if caller.is_some_and(|caller| !caller.is_node(&batch.sender)) {
-        let why = "its certificate is not that of a node of this name";
+        let why = "its certificate does not name this node";
         return HttpResponse::Forbidden().body(format!("node {}: {why}\n", batch.sender));
     }
     if let Err(why) = check_release(&request, version) {

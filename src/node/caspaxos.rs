@@ -164,7 +164,7 @@ fn check_redis(deployment: &Deployment, configuration: &Configuration) -> Result
         match RedisStore::new(address, &deployment.cluster, acceptor, is_transient).check() {
             Ok(()) => {}
             Err(error @ RedisError::Unreachable { .. }) if !error.needs_migration() => {
-                log::warn!("acceptor {acceptor} is away and will be tried again: {error}");
+                log::warn!("acceptor {acceptor} is unreachable and will be tried again: {error}");
             }
             Err(error) => {
                 log::warn!("acceptor {acceptor} is not used: {error}");
@@ -236,11 +236,17 @@ impl Links {
                 (route, Chaos::default())
             }
             (None, Some(Err(why))) => {
-                log::error!("acceptor {id}: its address is of another release: {why}");
+                log::error!(
+                    "acceptor {id}: cannot parse its address, which another release may have \
+                     written: {why}"
+                );
                 (AcceptorRoute::Nowhere, Chaos::default())
             }
             (None, None) => {
-                log::error!("acceptor {id}: nobody says where it is");
+                log::error!(
+                    "acceptor {id}: neither the configuration nor the deployment file gives its \
+                     address"
+                );
                 (AcceptorRoute::Nowhere, Chaos::default())
             }
         };

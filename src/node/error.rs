@@ -98,10 +98,12 @@ const OUTGOING_PORTS: RangeInclusive<u16> = 32768..=60999;
 fn remedy(address: &SocketAddr, error: &io::Error) -> &'static str {
     match error.kind() {
         io::ErrorKind::AddrInUse if OUTGOING_PORTS.contains(&address.port()) => {
-            "stop what listens there; if nothing does, an outgoing connection has the port: try \
-             again, or choose one below 32768"
+            "stop the process that listens there; if there is none, an outgoing connection is \
+             using the port: try again, or choose one below 32768"
         }
-        io::ErrorKind::AddrInUse => "stop what listens there, or choose another address",
+        io::ErrorKind::AddrInUse => {
+            "stop the process that listens there, or choose another address"
+        }
         io::ErrorKind::AddrNotAvailable => {
             "this machine has no such address: choose one that `ip address` shows, or 0.0.0.0 for \
              all of them"

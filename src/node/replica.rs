@@ -121,7 +121,8 @@ fn settings(deployment: &Deployment, actor: &RaftActor) -> Settings {
 pub fn farewell(deployment: &Deployment, actor: &RaftActor) -> String {
     let (id, data, snapshots) = (actor.id, &deployment.data_dir, snapshot_dir(deployment, actor));
     format!(
-        "member {id} was removed from the cluster for good; its data in {} and {} is of no more use",
+        "member {id} was removed from the cluster permanently; its data in {} and {} can be \
+         deleted",
         data.display(),
         snapshots.display()
     )

@@ -111,7 +111,9 @@ impl Security {
         let open = deployment.open_listeners();
         OPEN_LISTENERS.set(open.len() as i64);
         for address in open {
-            log::warn!("{node}: insecure: everybody who reaches {address} may use it");
+            log::warn!(
+                "{node}: insecure: anyone who can reach {address} can use it without authentication"
+            );
         }
         Ok(security)
     }

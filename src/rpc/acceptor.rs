@@ -140,11 +140,11 @@ impl Destination for AcceptorDestination {
     ) -> Result<Vec<Reply>, RpcError> {
         let client = match &self.route {
             AcceptorRoute::Local(acceptor) => {
-                let silent = || RpcError::MaybeDelivered("its store gave no answer".into());
+                let silent = || RpcError::MaybeDelivered("its store did not respond".into());
                 return ServeAcceptor::ask(acceptor, calls, None).await.ok_or_else(silent);
             }
             AcceptorRoute::Nowhere => {
-                return Err(RpcError::NotSent("nobody says where it is".into()));
+                return Err(RpcError::NotSent("its address is not known".into()));
             }
             AcceptorRoute::Remote(client) => client,
         };
@@ -157,9 +157,9 @@ impl Destination for AcceptorDestination {
         };
         match client.exchange(&batch).await? {
             BatchReplies::Acceptor(replies) => Ok(replies),
-            BatchReplies::Replica(_) => {
-                Err(RpcError::MaybeDelivered("a replica answered for it".into()))
-            }
+            BatchReplies::Replica(_) => Err(RpcError::MaybeDelivered(
+                "unexpected response from a replica instead of an acceptor".into(),
+            )),
         }
     }
 

@@ -182,7 +182,7 @@ pub enum WireError {
     #[error("message checksum mismatch")]
     Changed,
     /// The bytes after the version do not make sense.
-    #[error("the body is not a message of a wire version: {0}")]
+    #[error("the body is not a valid peer message: {0}")]
     Malformed(String),
 }
 

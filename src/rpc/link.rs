@@ -68,7 +68,7 @@ const LONGEST_WAIT: Duration = Duration::from_millis(3);
 /// How many calls may wait for a batch, and how many be delayed; more are turned away.
 const MAX_QUEUE: usize = 16_384;
 
-const TOO_OLD: &str = "calls waited too long for it";
+const TOO_OLD: &str = "calls timed out in the send queue";
 
 /// How long the other nodes take to answer, by their peer listener; of the process, which
 /// is one node.
@@ -185,7 +185,7 @@ impl<D: Destination> Link<D> {
             }
             Delivery::Deliver | Delivery::Delay(_) => {
                 drop(state);
-                self.fail([call_id], RpcError::NotSent("too many calls wait for it".into()));
+                self.fail([call_id], RpcError::NotSent("the send queue is full".into()));
             }
             Delivery::Drop => destination.forget(call_id),
         }
@@ -320,7 +320,7 @@ impl<D: Destination> Link<D> {
         let mut ended = Vec::with_capacity(call_ids.len());
         for call_id in call_ids {
             let Some(reply) = replies.next() else {
-                let why = "it left the reply out".into();
+                let why = "its response lacked the reply to this call".into();
                 ended.push((call_id, Err(RpcError::MaybeDelivered(why))));
                 continue;
             };

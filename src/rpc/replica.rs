@@ -83,9 +83,9 @@ impl Destination for ReplicaDestination {
         };
         match self.client.exchange(&batch).await? {
             BatchReplies::Replica(replies) => Ok(replies),
-            BatchReplies::Acceptor(_) => {
-                Err(RpcError::MaybeDelivered("an acceptor answered for it".into()))
-            }
+            BatchReplies::Acceptor(_) => Err(RpcError::MaybeDelivered(
+                "unexpected response from an acceptor instead of a replica".into(),
+            )),
         }
     }
 
@@ -181,7 +181,7 @@ fn describe(lane: Lane) -> &'static str {
         Lane::Control => "heartbeats and votes",
         Lane::Read => "read indices",
         Lane::Forward => "commands",
-        Lane::Members => "changes of members",
+        Lane::Members => "membership changes",
         Lane::Snapshot => "snapshots",
     }
 }

@@ -257,8 +257,9 @@ fn the_directory_of_another_replica_is_refused() {
         let wanted = ReplicaIdentity { cluster: cluster.into(), id };
         let message = open(&directory, wanted).err().unwrap().to_string();
         let expected = format!(
-            "{} holds replica 1 of cluster \"test\", not replica {id} of cluster {cluster:?}; give \
-             each replica a data directory of its own, or empty this one if its data may go",
+            "{} holds replica 1 of cluster \"test\", not replica {id} of cluster {cluster:?}; \
+             give each replica a data directory of its own, or empty this one if its data is no \
+             longer needed",
             directory.path().display()
         );
         assert_eq!(message, expected);

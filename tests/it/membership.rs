@@ -320,7 +320,7 @@ fn what_is_unsafe_is_refused_with_the_remedy() {
     refused(&members, &["grow", "a9"], 2, "there are a1, a2, a3, a4, a5, a6");
     refused(&members, &["add-accept", "p9", "a4", "3"], 2, "there are p1, p2, p3");
     refused(&members, &["rescan", "--rate", "0"], 2, "use 1 or more");
-    refused(&members, &["add-accept", "all", "a4", "2"], 3, "need not meet");
+    refused(&members, &["add-accept", "all", "a4", "2"], 3, "might not overlap");
     refused(&members, &["replace", "a5", "a6"], 3, "a5 is in neither list");
     refused(&members, &["wipe", "a1"], 3, "take it out first");
     refused(&members, &["ls", "a4"], 3, "is in neither list");
@@ -328,7 +328,7 @@ fn what_is_unsafe_is_refused_with_the_remedy() {
     assert!(members.must(&["ls", "a1"]).contains("k\t1\t"));
     assert!(members.must(&["shrink", "a4"]).starts_with("done: a1,a2,a3"));
     members.must(&["add-accept", "p2", "a4", "3"]);
-    refused(&members, &["grow", "a5"], 3, "a change of a4 is under way");
+    refused(&members, &["grow", "a5"], 3, "a change of a4 is in progress");
     assert!(members.must(&["shrink", "a4"]).contains("done: a1,a2,a3"));
     refused(&members, &["grow", "a4"], 3, "gryadkactl acceptors wipe a4");
     members.must(&["wipe", "a4"]);

@@ -151,7 +151,7 @@ impl Terminals {
         let line = log.lines().rfind(|line| line.contains("removed from the cluster"));
         let line = line.unwrap_or_else(|| panic!("{log}"));
         let directory = format!("raftexample-{id}");
-        for part in [&format!("member {id} was removed"), "of no more use", directory.as_str()] {
+        for part in [&format!("member {id} was removed"), "can be deleted", directory.as_str()] {
             assert!(line.contains(part), "no {part:?} in {line}");
         }
         assert!(!log.contains("ERROR"), "{log}");
@@ -280,7 +280,7 @@ fn what_would_harm_the_cluster_is_refused() {
     let same = "curl http://127.0.0.1:22380/7 -d http://127.0.0.1:32379";
     refused(terminals.curl(same), "is member 3 already");
     let moved = "curl http://127.0.0.1:22380/3 -d http://127.0.0.1:33379";
-    refused(terminals.curl(moved), "member 3 is there already");
+    refused(terminals.curl(moved), "member 3 already exists");
     assert_eq!(terminals.remove(1, 9).1, 404);
     // One of three is down, and the new leader knows: a removal of another one
     // would leave no majority.
@@ -288,7 +288,7 @@ fn what_would_harm_the_cluster_is_refused() {
     let (one, other) = (1 + down % 3, 1 + (down + 1) % 3);
     terminals.members.get_mut(&down).unwrap().kill();
     wait_until("another one leads", || terminals.leader(one).is_some_and(|id| id != down));
-    refused(terminals.remove(one, other), "no majority");
+    refused(terminals.remove(one, other), "not a majority");
     assert_eq!(terminals.members(one).len(), 3);
     // But the one that is down may go; its id may never come back.
     terminals.remove_surely(one, down);

@@ -170,11 +170,11 @@ fn a_snapshot_that_cannot_be_written_is_tried_again_while_all_serve_on() {
         log_index(&cluster, leader, "purgedIndex") > applied
     });
     cluster.node(node).signal("CONT");
-    let words = "no snapshot could be made for replica";
+    let words = "cannot create a snapshot for replica";
     wait_closely(words, || cluster.log(leader).contains(words));
     overwrite(&cluster, other);
     fs::create_dir(&of_leader).expect("the directory");
-    let words = "snapshot could not be taken";
+    let words = "cannot receive the leader's snapshot";
     wait_closely(words, || cluster.log(node).contains(words));
     fs::create_dir(&own).expect("the directory");
     cluster.wait_ready(node);

@@ -165,9 +165,9 @@ pub enum UnsafeConfiguration {
     },
     /// Who has not heard of the step yet could miss what is accepted by it.
     #[error(
-        "until all proposers have heard of it, a listing by a prepare quorum of {prepare} could \
-         miss what an accept quorum of {accept} takes then; change the prepare quorum first, in a \
-         step of its own"
+        "proposers that still use the old prepare quorum of {prepare} could miss keys written \
+         with the new accept quorum of {accept}; change the prepare quorum first, in a separate \
+         step"
     )]
     Missed {
         /// The prepare quorum of now.
@@ -177,7 +177,8 @@ pub enum UnsafeConfiguration {
     },
     /// A prepare quorum and an accept quorum could miss each other.
     #[error(
-        "a prepare quorum of {prepare} and an accept quorum of {accept} need not meet among {count} acceptors; their sum must be greater than {count}"
+        "a prepare quorum of {prepare} and an accept quorum of {accept} might not overlap among \
+         {count} acceptors; their sum must be greater than {count}"
     )]
     NeedNotMeet {
         /// The prepare quorum.

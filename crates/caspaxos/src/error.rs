@@ -37,7 +37,7 @@ pub enum ReconfigurationError {
     #[error(transparent)]
     Unsafe(#[from] UnsafeConfiguration),
     /// This proposer makes another one.
-    #[error("another change of the configuration is under way; try again later")]
+    #[error("another configuration change is in progress; try again later")]
     Busy,
     /// An acceptor that is to be added holds data.
     #[error("acceptor {0} holds registers of an earlier membership; wipe it first")]
@@ -45,8 +45,8 @@ pub enum ReconfigurationError {
     /// An acceptor that is to be added is one of another cluster.
     #[error(
         "acceptor {id} belongs to another cluster, {held}, and this one is {ours}; nothing was \
-         changed: if the data of the other one may go, stop its node, remove its data directory \
-         (or flush its Redis), and start it again"
+         changed: if the acceptor's data is no longer needed, stop its node, remove its data \
+         directory (or flush its Redis), and start it again"
     )]
     OtherCluster {
         /// The acceptor.
@@ -58,14 +58,14 @@ pub enum ReconfigurationError {
     },
     /// An acceptor that is to be added knows a newer configuration than all members.
     #[error(
-        "acceptor {0} was one of an earlier cluster of this name; nothing was changed: stop its \
-         node, remove its data directory (or flush its Redis), and start it again"
+        "acceptor {0} belonged to an earlier cluster with the same name; nothing was changed: \
+         stop its node, remove its data directory (or flush its Redis), and start it again"
     )]
     Foreign(AcceptorId),
     /// An earlier step was decided and cannot be finished now.
     #[error(
-        "version {} of the configuration was decided earlier and must come into force first, and \
-         no quorum of it serves (missing: {}); start them",
+        "version {} of the configuration was decided earlier and must take effect first, but too \
+         few of its acceptors are available (missing: {}); start them",
         .epoch.0, Names(.silent)
     )]
     Unfinished {
@@ -79,18 +79,18 @@ pub enum ReconfigurationError {
     Unreachable(AcceptorId),
     /// Those that serve are no quorum of this configuration, or of the next one.
     #[error(
-        "no quorum of acceptors serves (missing: {}); nothing was changed: start them",
+        "no quorum of acceptors is available (missing: {}); nothing was changed: start them",
         Names(.0)
     )]
     NoQuorum(Vec<AcceptorId>),
     /// The proposer does not know its cluster yet.
-    #[error("the cluster is not founded yet, as far as this node knows; nothing was changed")]
+    #[error("this node has not bootstrapped or joined a cluster yet; nothing was changed")]
     NotFounded,
     /// No quorum answered; nothing was changed.
     #[error("no quorum of acceptors answered in time; nothing was changed")]
     Failed,
     /// Nobody knows yet whether it is made.
-    #[error("no quorum of acceptors confirmed the change in time; it may be made yet")]
+    #[error("no quorum of acceptors confirmed the change in time; it may still take effect")]
     Unknown,
 }
 
@@ -99,25 +99,25 @@ pub enum ReconfigurationError {
 pub enum Unidentified {
     /// Not everybody has answered who must.
     #[error(
-        "a cluster is founded by all of its acceptors together, and there is no answer from {}; \
-         start what is not running",
+        "bootstrapping a cluster needs all of its acceptors, and there is no answer from {}; \
+         start them",
         Names(.0)
     )]
     Silent(Vec<AcceptorId>),
     /// Two acceptors belong to different clusters.
     #[error(
-        "acceptor {} belongs to cluster {} and acceptor {} to cluster {}; one of them has the data \
-         of another cluster: stop it, remove its data directory (or flush its Redis) if that data \
-         may go, and add it as a new acceptor",
+        "acceptor {} belongs to cluster {} and acceptor {} to cluster {}; one of them has the \
+         data of another cluster: stop it, remove its data directory (or flush its Redis) if that \
+         data is no longer needed, and add it as a new acceptor",
         .0.0, .0.1, .1.0, .1.1
     )]
     TwoClusters((AcceptorId, ClusterId), (AcceptorId, ClusterId)),
     /// A quorum belongs to another cluster than the proposer was of before.
     #[error(
-        "this node belongs to cluster {previous}, as configuration.json in its data directory says, and \
-         acceptor {acceptor} and others that its configuration names belong to cluster {held}; \
-         correct its deployment file (acceptors, data_dir), or bring the right data back; only if \
-         this node is to change clusters, remove its data directory"
+        "this node belongs to cluster {previous}, according to configuration.json in its data \
+         directory, but acceptor {acceptor} and others in its configuration belong to cluster \
+         {held}; correct its deployment file (acceptors, data_dir), or restore the right data \
+         directory; remove its data directory only to move this node to the other cluster"
     )]
     OtherCluster {
         /// One of the quorum.
@@ -129,8 +129,8 @@ pub enum Unidentified {
     },
     /// An acceptor was founded with another configuration.
     #[error(
-        "acceptor {acceptor} belongs to a cluster that was founded with {founded}, and the \
-         deployment file of this node says {given}; write the same acceptors and quorums into the \
+        "acceptor {acceptor} belongs to a cluster that was bootstrapped with {founded}, but this \
+         node's deployment file says {given}; write the same acceptors and quorums into the \
          deployment files of all proposers"
     )]
     OtherConfiguration {
@@ -143,9 +143,9 @@ pub enum Unidentified {
     },
     /// Acceptors are empty whose cluster was founded.
     #[error(
-        "acceptor {holder} belongs to cluster {cluster}, which was founded already, and there is no \
-         data of {} any more, without which there is no quorum; bring the data back, or remove \
-         that of all acceptors to found a new cluster",
+        "acceptor {holder} belongs to the existing cluster {cluster}, which has no quorum because \
+         the data of {} is missing; restore that data, or remove the data of all acceptors to \
+         bootstrap a new cluster",
         Names(.empty)
     )]
     Lost {
@@ -158,9 +158,9 @@ pub enum Unidentified {
     },
     /// All acceptors are empty, and the proposer was of a cluster before.
     #[error(
-        "this node belongs to cluster {cluster}, as configuration.json in its data directory says, \
-         and there is no data of {} any more; bring the data back, or remove that of all nodes to \
-         found a new cluster",
+        "this node belongs to cluster {cluster}, according to configuration.json in its data \
+         directory, but the data of {} is missing; restore that data, or remove the data of all \
+         nodes to bootstrap a new cluster",
         Names(.empty)
     )]
     AllLost {

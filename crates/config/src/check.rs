@@ -119,7 +119,7 @@ impl Deployment {
         for (name, address) in self.listen.each() {
             let path = format!("listen.{name}");
             if self.tls.is_some() && address.is_ipv6() && self.host.is_none() {
-                let message = "is an IPv6 address, which certificates are not asked for here; \
+                let message = "is an IPv6 address, which certificates cannot be verified against; \
                                add \"host\" with a name";
                 return Err(Problem::at(path, message));
             }
@@ -134,8 +134,8 @@ impl Deployment {
                 (None, None) => "tls and users",
             };
             let message = format!(
-                "other machines reach {address}, and everybody there could use it; add {missing}, \
-                 or insecure if that is meant (docs/security.md)"
+                "{address} is reachable from other machines without authentication; add \
+                 {missing}, or set \"insecure\": true to allow that (docs/security.md)"
             );
             return Err(Problem::at(path, message));
         }
@@ -145,7 +145,9 @@ impl Deployment {
     /// An address with https needs an authority to trust.
     pub(super) fn check_url(&self, path: &str, url: &HttpUrl) -> Result<(), Problem> {
         match url.is_tls() && self.tls.is_none() {
-            true => Err(Problem::at(path, format!("{url} speaks TLS, and this node has no tls"))),
+            true => {
+                Err(Problem::at(path, format!("{url} uses TLS, but this node has no tls setting")))
+            }
             false => Ok(()),
         }
     }
@@ -277,8 +279,8 @@ pub(super) fn check_quorum(
         UnsafeConfiguration::NeedNotMeet { count, .. } => Problem::at(
             path,
             format!(
-                "read {read} and write {write} need not meet among {count} acceptors; \
-                 read + write must be greater than {count}"
+                "read {read} and write {write} might not overlap among {count} acceptors; read + \
+                 write must be greater than {count}"
             ),
         ),
         UnsafeConfiguration::Twice(_)

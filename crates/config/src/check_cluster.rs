@@ -33,8 +33,8 @@ pub(super) fn check_proposers(nodes: &Deployments, paths: &Paths) -> Result<(), 
         Some((node, other)) => {
             let path = |node| paths.in_cluster(node, "actors.proposer");
             let message = format!(
-                "{}, but {} {}: what one writes the other need not find; give all proposers the \
-                 same acceptors and quorum",
+                "{}, but {} {}: one could miss the other's writes; give all proposers the same \
+                 acceptors and quorum",
                 asks(other),
                 path(first_node),
                 asks(first),

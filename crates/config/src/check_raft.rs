@@ -30,7 +30,7 @@ impl Deployment {
         let Some(own) = raft.members.get(&id) else {
             return Err(Problem::at(
                 "actors.raft.members",
-                format!("lack {id}, this replica itself; add where the others reach it"),
+                format!("does not list {id}, this replica's own id; add its peer URL"),
             ));
         };
         // A name, or a listener on every interface, may stand behind a router
@@ -47,7 +47,8 @@ impl Deployment {
 
     fn check_snapshot_dir(&self, raft: &RaftActor) -> Result<(), Problem> {
         if raft.snapshot_dir.as_os_str().is_empty() {
-            let message = "has no last name to put -snap after for the snapshots; end it in one";
+            let message = "does not end in a directory name, so no default snapshot directory can \
+                           be derived from it; end it with a name";
             return Err(Problem::at("data_dir", format!("{} {message}", self.data_dir.display())));
         }
         if raft.snapshot_dir == self.data_dir {
@@ -65,13 +66,15 @@ fn check_members(raft: &RaftActor) -> Result<(), Problem> {
     let path = "actors.raft.members";
     let count = raft.members.len();
     if count > MAX_MEMBERS {
-        return Err(Problem::at(path, format!("are {count}; use at most {MAX_MEMBERS}")));
+        return Err(Problem::at(path, format!("lists {count} members; use at most {MAX_MEMBERS}")));
     }
     let mut taken = BTreeMap::new();
     for (id, url) in &raft.members {
         let path = format!("{path}.{id}");
         if url.ip().is_some_and(|ip| ip.is_unspecified()) {
-            let message = format!("nobody can reach {url}; use an address that the others can");
+            let message = format!(
+                "other members cannot connect to {url}; use an address that they can reach"
+            );
             return Err(Problem::at(path, message));
         }
         if let Some(other) = taken.insert(url, id) {
@@ -82,7 +85,7 @@ fn check_members(raft: &RaftActor) -> Result<(), Problem> {
         }
     }
     if raft.join && raft.members.keys().all(|id| *id == raft.id) {
-        let message = "there is nobody whose cluster could be joined; add a member that is running";
+        let message = "lists no other member to join; add a member that is running";
         return Err(Problem::at(path, message));
     }
     Ok(())
@@ -105,7 +108,7 @@ pub(super) fn check_settings(path: &str, settings: RaftSettings) -> Result<(), P
             format!("{min} is less than two heartbeats: {why}; use {least} or more"),
         )
     } else if max <= min {
-        let why = "replicas would stand for election together";
+        let why = "replicas would start elections at the same time";
         ("election_ms.max", format!("{max} is not more than min, {min}: {why}; use twice min"))
     } else if max > MAX_ELECTION_MS {
         ("election_ms.max", format!("{max} is out of bounds; use at most {MAX_ELECTION_MS}"))

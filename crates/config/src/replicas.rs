@@ -61,9 +61,9 @@ fn members(
             refused(format!("is missing, and replica {name} is reached there; add IP:PORT"))
         })?;
         let url = deployment.url_of(address).ok_or_else(|| {
-            let message = format!("nobody can reach replica {name} at {address}");
+            let message = format!("other members cannot connect to replica {name} at {address}");
             refused(format!(
-                "{message}; use an address that the others can, or add the \"host\" of {node}"
+                "{message}; use an address that they can reach, or add the \"host\" of {node}"
             ))
         })?;
         let id = replica_id(name, replica)?;

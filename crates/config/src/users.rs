@@ -83,9 +83,10 @@ impl<'de> Deserialize<'de> for Token {
         let is_digit = |byte: u8| byte.is_ascii_digit() || (b'a'..=b'f').contains(&byte);
         match text.len() == 64 && text.bytes().all(is_digit) {
             true => Ok(Token(text)),
-            false => {
-                Err(D::Error::custom("is not what is kept of a token; gryadkactl user makes both"))
-            }
+            false => Err(D::Error::custom(
+                "is not a token's SHA-256 hash (64 lowercase hexadecimal digits); create tokens \
+                 with gryadkactl user",
+            )),
         }
     }
 }
@@ -124,15 +125,15 @@ impl Users {
         // Those in certificates do not tell them apart.
         let mut seen = BTreeSet::new();
         if let Some(name) = self.0.keys().find(|name| !seen.insert(name.to_lowercase())) {
-            return Err(Problem::at(name, "differs from another name in capitals alone"));
+            return Err(Problem::at(name, "differs from another name only in letter case"));
         }
         for (name, user) in &self.0 {
             let Some(keys) = &user.keys else { continue };
             let is_clean = !keys.is_empty() && !keys.starts_with('/') && !keys.ends_with('/');
             if !is_clean || user.role == Role::Admin {
                 let message = match is_clean {
-                    true => "are for the roles read and write; an admin may use all",
-                    false => "are a directory or a key, without a slash before or behind it",
+                    true => "applies only to the roles read and write; an admin may use all keys",
+                    false => "must be a directory or a key, without a leading or trailing slash",
                 };
                 return Err(Problem::at(format!("{name}.keys"), message));
             }
@@ -211,9 +212,9 @@ mod tests {
             (r#"{"a":{}}"#, "a: missing field `role`"),
             (r#"{"a":{"role":"boss"}}"#, "a.role: "),
             (r#"{"a b":{"role":"read"}}"#, "\"a b\" is not a name"),
-            (r#"{"a":{"role":"read","token":"secret"}}"#, "a.token: is not what is kept"),
-            (r#"{"a":{"role":"read","keys":"/x"}}"#, "a.keys: are a directory or a key"),
-            (r#"{"a":{"role":"admin","keys":"x"}}"#, "a.keys: are for the roles read and write"),
+            (r#"{"a":{"role":"read","token":"secret"}}"#, "a.token: is not a token's SHA-256"),
+            (r#"{"a":{"role":"read","keys":"/x"}}"#, "a.keys: must be a directory or a key"),
+            (r#"{"a":{"role":"admin","keys":"x"}}"#, "a.keys: applies only to the roles read"),
             (r#"{"a":{"role":"read"},"A":{"role":"read"}}"#, "a: differs from another name"),
             (r#"{"a":{"role":"read"},"a":{"role":"admin"}}"#, ""),
         ] {

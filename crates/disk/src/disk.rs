@@ -384,7 +384,7 @@ pub(super) fn not_opened(directory: &Path, error: Error) -> OpenError {
         }
         Error::Full { why, .. } => {
             let error = io::Error::new(ErrorKind::StorageFull, why);
-            unusable(directory, "making room for a log", &error)
+            unusable(directory, "allocating space for the store", &error)
         }
         Error::Damaged(_) => {
             let directory = directory.display().to_string();

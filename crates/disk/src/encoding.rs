@@ -48,7 +48,7 @@ pub fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, String> {
     encoded_level(bytes)?;
     match postcard::take_from_bytes(&bytes[1..]) {
         Ok((value, [])) => Ok(value),
-        Ok((_, rest)) => Err(format!("{} bytes too many at its end", rest.len())),
+        Ok((_, rest)) => Err(format!("{} unexpected trailing bytes", rest.len())),
         Err(error) => Err(error.to_string()),
     }
 }

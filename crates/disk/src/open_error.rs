@@ -16,7 +16,7 @@ pub enum OpenError {
     /// the promises or votes of one stand for another's.
     #[error(
         "{directory} holds {held}, not {wanted}; give each {role} a data directory of its own, or \
-         empty this one if its data may go"
+         empty this one if its data is no longer needed"
     )]
     Foreign {
         /// The data directory.
@@ -55,8 +55,8 @@ pub enum OpenError {
     #[error(
         "{directory}: {why}; if its data is damaged, replace the acceptor (gryadkactl acceptors \
          replace) or the replica (raftkvd --rebuild; or curl -X DELETE http://ANOTHER-MEMBER/ID, \
-         then add a member with an id that was never used): an old copy of the directory would \
-         have forgotten promises or votes"
+         then add a member with an id that was never used); do not restore an old copy of the \
+         directory, which could lose writes"
     )]
     Failed {
         /// The data directory.
@@ -119,7 +119,7 @@ fn remedy(error: &io::Error) -> Option<&'static str> {
         ErrorKind::NotADirectory | ErrorKind::AlreadyExists => {
             Some("a file is in its place: move that away, or choose another directory")
         }
-        ErrorKind::StorageFull | ErrorKind::QuotaExceeded => Some("make room on its disk"),
+        ErrorKind::StorageFull | ErrorKind::QuotaExceeded => Some("free some disk space"),
         _ => None,
     }
 }
@@ -134,7 +134,7 @@ mod tests {
             (ErrorKind::PermissionDenied, "let the user"),
             (ErrorKind::ReadOnlyFilesystem, "mount it for writing"),
             (ErrorKind::NotADirectory, "a file is in its place"),
-            (ErrorKind::StorageFull, "make room"),
+            (ErrorKind::StorageFull, "free some disk space"),
             (ErrorKind::UnexpectedEof, "replace the acceptor"),
             (ErrorKind::Other, "replace the acceptor"),
         ] {

@@ -69,7 +69,7 @@ pub fn claim(disk: &Disk, directory: &Path, wanted: Owner) -> Result<(), OpenErr
     }
     if let Some(held) = fact(&wanted.role)? {
         let held: Owner = decode(&held)
-            .map_err(|why| failed(format!("it does not say whose data it is: {why}")))?;
+            .map_err(|why| failed(format!("its owner record is unreadable: {why}")))?;
         if held == wanted {
             return Ok(());
         }

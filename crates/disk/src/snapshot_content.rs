@@ -159,10 +159,14 @@ impl SnapshotReader {
             // A peer may have made it up.
             let is_key = |(key, _): &Pair| (1..=Writes::MAX_KEY_BYTES).contains(&key.len());
             let pairs = pairs.filter(|pairs| pairs.iter().all(is_key));
-            return pairs.map(Some).ok_or_else(|| self.damaged(at, "these are no records"));
+            return pairs
+                .map(Some)
+                .ok_or_else(|| self.damaged(at, "the block does not contain valid records"));
         }
         if self.offset != self.file.size_bytes {
-            return Err(self.damaged(self.offset, "something stands behind its end"));
+            return Err(
+                self.damaged(self.offset, "unexpected data follows the end of the snapshot")
+            );
         }
         self.is_at_end = true;
         Ok(None)

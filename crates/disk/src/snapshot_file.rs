@@ -101,11 +101,12 @@ pub fn prepare_snapshots(directory: &Path) -> Result<(SnapshotLock, Vec<PathBuf>
 /// free.
 pub fn check_space(directory: &Path, bytes: u64) -> Result<(), SnapshotError> {
     let free = File::open(directory).and_then(|it| RealDirectory::new(directory, it).free_bytes());
-    let free = free.map_err(failed(directory, "asking for its free space"))?;
+    let free = free.map_err(failed(directory, "reading its free space"))?;
     match free >= bytes.saturating_add(RESERVE_BYTES) {
         true => Ok(()),
         false => {
-            let why = format!("it may take {} MiB, and {} are free", bytes >> 20, free >> 20);
+            let why =
+                format!("it needs up to {} MiB, and {} MiB are free", bytes >> 20, free >> 20);
             let error = io::Error::new(io::ErrorKind::StorageFull, why);
             Err(failed(directory, "making room for a snapshot")(error))
         }
@@ -168,7 +169,7 @@ impl SnapshotFile {
     /// Opens a file without looking at what is in it.
     pub fn open(path: &Path) -> Result<Self, SnapshotError> {
         let file = File::open(path).map_err(failed(path, "opening it"))?;
-        let metadata = file.metadata().map_err(failed(path, "asking for its length"))?;
+        let metadata = file.metadata().map_err(failed(path, "reading its size"))?;
         Ok(SnapshotFile { path: path.into(), size_bytes: metadata.len(), file: Arc::new(file) })
     }
 

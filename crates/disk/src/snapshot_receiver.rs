@@ -84,10 +84,7 @@ impl SnapshotReceiver {
     fn begin(&self, name: &str, total_bytes: u64) -> Result<Incoming, SnapshotError> {
         path_of(&self.directory, name)?;
         if total_bytes > Self::MAX_TOTAL_BYTES {
-            let why = format!(
-                "{total_bytes} bytes are more than the {} that are taken",
-                Self::MAX_TOTAL_BYTES
-            );
+            let why = format!("{total_bytes} bytes exceed the limit of {}", Self::MAX_TOTAL_BYTES);
             return Err(SnapshotError::Refused { name: name.into(), why });
         }
         check_space(&self.directory, total_bytes)?;

@@ -109,7 +109,7 @@ impl OwnCluster {
 
 /// What is no cluster's id.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
-#[error("{0:?} is no cluster id, which has 16 hexadecimal digits")]
+#[error("{0:?} is not a cluster id; expected 16 hexadecimal digits")]
 pub struct BadClusterId(String);
 
 impl FromStr for ClusterId {

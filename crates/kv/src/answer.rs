@@ -64,7 +64,7 @@ pub enum Refusal {
     #[error("the node is stopping; use another one")]
     Stopping,
     /// Too much is under way; it took no effect.
-    #[error("too many requests are under way; try again later")]
+    #[error("too many requests are in flight; try again later")]
     Overloaded,
     /// The answer would be too large.
     #[error("{0}")]
@@ -76,8 +76,8 @@ pub enum Refusal {
     IdReused,
     /// A later request of the same client is known, so this one's outcome is not.
     #[error(
-        "a request of the same client with a higher number was made on this key, so that the \
-         outcome of this one is not remembered; number the requests upwards"
+        "this client has since made a request with a higher number on this key, so the outcome of \
+         this one is no longer stored; use increasing numbers in Idempotency-Key"
     )]
     Superseded,
     /// There is no space for it; it took no effect.

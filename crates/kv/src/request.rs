@@ -62,7 +62,7 @@ pub struct RequestId(Arc<str>);
 
 /// Why a text does not name a request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error("the name of a request is 1 to {} visible ASCII characters", RequestId::MAX_BYTES)]
+#[error("a request id must be 1 to {} visible ASCII characters", RequestId::MAX_BYTES)]
 pub struct BadRequestId;
 
 impl RequestId {

@@ -51,9 +51,9 @@ pub enum StartError {
     Settings(String),
     /// The others call it at another address.
     #[error(
-        "it is set up to be called at {own}, but its data says that the others call it at {known}, \
-         and nobody could: start it at {known}, or remove it (curl -X DELETE \
-         http://ANOTHER-MEMBER/{id}) and add a new member at {own} with an id that was never used"
+        "its peer address is configured as {own}, but the cluster knows it as {known}: start it \
+         at {known}, or remove it (curl -X DELETE http://ANOTHER-MEMBER/{id}) and add a new \
+         member at {own} with an id that was never used"
     )]
     Moved {
         /// The replica.
@@ -127,7 +127,7 @@ impl Replica {
                 acknowledged: Mutex::default(),
                 heard: Mutex::default(),
                 has_caught_up: false.into(),
-                why_it_waits: Mutex::new("no cluster yet: it is being looked for".into()),
+                why_it_waits: Mutex::new("no cluster yet: contacting the other members".into()),
                 told_why_it_waits: Told::default(),
                 told_of_stranger: Told::default(),
                 told_of_snapshot: Told::default(),

@@ -34,8 +34,8 @@ pub enum ConfigurationFileError {
     },
     /// It is not what was written.
     #[error(
-        "{path} is damaged: {error}; remove it: the acceptors tell the configuration to a \
-         proposer that knows an older one"
+        "{path} is damaged: {error}; remove it, and the proposer will fetch the current \
+         configuration from the acceptors"
     )]
     Damaged {
         /// The file.

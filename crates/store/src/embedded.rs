@@ -218,7 +218,7 @@ impl DiskRegisters {
                 .ok()
                 .and_then(|name| Key::try_from(name).ok());
             let key = key.ok_or_else(|| {
-                self.broken(format!("no key is like {:?}", String::from_utf8_lossy(&name)))
+                self.broken(format!("invalid stored key {:?}", String::from_utf8_lossy(&name)))
             })?;
             let register = match space {
                 Space::Registers => self.decode(key.as_str(), &value)?,

@@ -15,7 +15,7 @@ use crate::identity::ClusterId;
 use crate::rpc::CallId;
 
 /// What is done about an acceptor that lost data.
-const ANEW: &str = "take it out and add it anew: gryadkactl acceptors shrink";
+const ANEW: &str = "remove it and add it again: gryadkactl acceptors shrink";
 
 impl Proposer {
     pub(super) fn configured(&mut self, configuration: Configuration) {
@@ -24,7 +24,7 @@ impl Proposer {
         }
         if self.keeper.is_some() {
             log::info!(
-                "configuration {} is in force: accepts by {} of {:?}, promises by {} of {:?}",
+                "configuration {} is active: accept quorum {} of {:?}, prepare quorum {} of {:?}",
                 configuration.epoch.0,
                 configuration.accept.size,
                 configuration.accept.acceptors,
@@ -64,33 +64,38 @@ impl Proposer {
     /// Tells people of an acceptor whose store is an old copy.
     pub(super) fn found_old_copy(&mut self, old: &OldCopy) {
         let OldCopy { acceptor, told, witness, known } = old;
-        self.complain(acceptor, &format_args!(
-            "was put back from an old copy, or stood still while another one took its name, so it \
-             lacks promises and values: its store counts {} openings and marks since configuration \
-             {}, and acceptor {witness} knows of {} since {}; the others serve on without it. Bring \
-             back its newest data, or {ANEW} {acceptor}, then wipe its data and grow {acceptor}",
-            told.generation.count, told.epoch.0, known.generation.count, known.epoch.0,
-        ));
+        self.complain(
+            acceptor,
+            &format_args!(
+                "was restored from an old copy, or was replaced while it was stopped, so it lacks \
+                 acknowledged writes: its store is at generation {} of configuration {}, but \
+                 acceptor {witness} has recorded generation {} of configuration {}; the others \
+                 keep serving without it. Restore its newest data, or {ANEW} {acceptor}, then \
+                 wipe its data and grow {acceptor}",
+                told.generation.count, told.epoch.0, known.generation.count, known.epoch.0,
+            ),
+        );
     }
 
     /// Tells people of an acceptor that serves this proposer no more.
     pub(super) fn note_refusal(&mut self, id: &AcceptorId, reply: &Reply) {
         let why = match reply {
             Reply::NotAMember => format!(
-                "is not admitted, so it has lost its memory (was its data removed?); the others \
-                 serve on without it. To have it back, {ANEW} {id}, then grow {id}"
+                "is not admitted, so it has lost its data (was its data directory removed?); the \
+                 others keep serving without it. To repair it, {ANEW} {id}, then grow {id}"
             ),
             Reply::OtherCluster { held } => {
                 let ours = self.core.cluster().map_or("none".into(), |ours| ours.to_string());
                 format!(
-                    "belongs to cluster {held}, and this node to cluster {ours}; the one of the \
-                     two that has the data of another cluster must be stopped, and its data \
-                     removed. Where it is the acceptor, {ANEW} {id}, then grow {id}"
+                    "belongs to cluster {held}, and this node to cluster {ours}; stop whichever \
+                     has the data of another cluster, and remove that data. If that is the \
+                     acceptor, {ANEW} {id}, then grow {id}"
                 )
             }
-            Reply::TooHigh => "takes the ballots of this node for made up: they are far above \
-                               all that it knows"
-                .into(),
+            Reply::TooHigh => {
+                "rejects this node's ballots as implausibly high; check both nodes for corrupt data"
+                    .into()
+            }
             _ => return,
         };
         self.complain(id, &why);

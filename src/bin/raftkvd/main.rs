@@ -190,8 +190,8 @@ fn main() {
         let (cluster, others) = found.unwrap_or_else(|error| process::fail(1, error));
         let others = if others.is_empty() { "none".into() } else { others.join(", ") };
         log::warn!(
-            "alone in the new cluster {cluster}; left behind: {others}; start it without \
-             --force-new-cluster"
+            "this is now the only member of the new cluster {cluster}; removed members: {others}; \
+             start it without --force-new-cluster"
         );
         // Whoever starts it again with the same command would lose what came since.
         return;

@@ -80,7 +80,7 @@ impl FromStr for Delay {
         let delay = Delay { ms: number(ms)?, jitter_ms: number(jitter_ms)? };
         match delay.ms <= Delay::MAX_MS && delay.jitter_ms <= delay.ms {
             true => Ok(delay),
-            false => Err("is not up to 60000 ms with a jitter that is no larger"),
+            false => Err("must be at most 60000 ms, with a jitter no larger than the delay"),
         }
     }
 }

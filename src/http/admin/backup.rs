@@ -41,11 +41,13 @@ pub(crate) async fn stream(
     state: ClientState,
 ) -> Result<mpsc::Receiver<io::Result<Bytes>>, ApiError> {
     let Ok(turn) = BACKUPS.try_acquire() else {
-        let why = "two backups are being made here already: wait, or ask another node";
+        let why = "this node is already streaming two backups; wait, or use another node";
         return Err(ApiError::Conflict(why.into()));
     };
     let Some(cluster_id) = state.cluster_id.get() else {
-        return Err(ApiError::NotFound("this node knows no cluster yet".into()));
+        return Err(ApiError::NotFound(
+            "this node has not bootstrapped or joined a cluster yet".into(),
+        ));
     };
     let protocol = match state.protocol {
         Protocol::Caspaxos => "caspaxos",
@@ -65,7 +67,7 @@ pub(crate) async fn stream(
         };
         drop(turn);
         if let Err(why) = written {
-            log::warn!("a backup is broken off: {why}");
+            log::warn!("backup aborted: {why}");
             let _ = lines.send(Err(io::Error::other(why))).await;
         }
     });

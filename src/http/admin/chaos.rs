@@ -85,7 +85,7 @@ pub async fn install(
     let matrix: ConnectionMatrix = parse(&body::read(payload, MAX_MATRIX_BYTES).await?)?;
     let version = matrix.version;
     chaos.install(matrix)?;
-    log::warn!("connection matrix {version} is in force");
+    log::warn!("fault injection: connection matrix {version} is active");
     Ok(HttpResponse::NoContent().finish())
 }
 
@@ -111,11 +111,11 @@ pub async fn kill(
         false => parse(&body)?,
     };
     if kill.process {
-        log::warn!("told to abort");
+        log::warn!("fault injection: aborting the process");
         std::process::abort();
     }
     chaos.cut(true)?;
-    log::warn!("told to play dead");
+    log::warn!("fault injection: simulating a crash");
     Ok(HttpResponse::NoContent().finish())
 }
 
@@ -125,7 +125,7 @@ pub async fn revive(
     state: web::Data<ClientState>,
 ) -> Result<HttpResponse, ApiError> {
     admitted(&request, &state)?.cut(false)?;
-    log::warn!("told to live again");
+    log::warn!("fault injection: the simulated crash has ended");
     Ok(HttpResponse::NoContent().finish())
 }
 

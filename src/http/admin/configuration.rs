@@ -125,11 +125,15 @@ impl PostedNode {
             (None, Some(Location::Redis { address: RedisAddress { host, port }, .. }), None) => {
                 let id = parse_acceptor_id(&format!("{host}:{port}"));
                 let id = id.map_err(|why| {
-                    format!("a node without an id is called by its address; give it an id: {why}")
+                    format!(
+                        "a node without an id is named after its address, which is not a valid \
+                         name; give it an id: {why}"
+                    )
                 })?;
                 if known.contains_key(&id) {
                     return Err(format!(
-                        "acceptor {id} is known and is elsewhere; give the new one an id"
+                        "acceptor {id} already exists at another address; give the new one a \
+                         different id"
                     ));
                 }
                 id
@@ -170,9 +174,9 @@ pub(crate) fn check_known(
         Ok(Location::Peer(_)) | Err(_) => address.0.to_string(),
     };
     let why = format!(
-        "{place}, where acceptor {id} is said to be, is not known here: neither the \
-         configurations since this node started nor the peers of its deployment file have it; add \
-         the acceptor by POST /configuration on the admin listener (gryadkactl acceptors grow)"
+        "the address {place} of acceptor {id} is not known here: it is neither in a configuration \
+         used since this node started nor among the peers of its deployment file; add the \
+         acceptor by POST /configuration on the admin listener (gryadkactl acceptors grow)"
     );
     Err(Refused { status: StatusCode::FORBIDDEN, code: "UnknownPlace", why })
 }
@@ -339,7 +343,10 @@ mod tests {
         }
         for (posted, why) in [
             // That name is another server's.
-            (r#"{"host":"redis","port":6381}"#, "acceptor redis:6381 is known and is elsewhere"),
+            (
+                r#"{"host":"redis","port":6381}"#,
+                "acceptor redis:6381 already exists at another address",
+            ),
             (r#"{"host":"::1","port":0}"#, "0 is not a port"),
             (r#"{"peer":"http://redis:8101"}"#, "a node at a peer"),
             (r#"{}"#, "a node needs an id"),

@@ -334,7 +334,7 @@ fn who_asks_from_another_machine_is_refused() {
         ] {
             let why = answer.json()["message"].as_str().expect("a message").to_owned();
             assert_eq!(answer.status, 403, "{why}");
-            assert!(why.contains("for this machine alone, not for 198.18.0.254"), "{why}");
+            assert!(why.contains("only from this machine, not from 198.18.0.254"), "{why}");
         }
         assert_eq!(get(&url(&here, "/health")).json()["chaos"], Value::Null, "nothing changed");
         assert_eq!(get(&url(&there, "/chaos")).status, 200);

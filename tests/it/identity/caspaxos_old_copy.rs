@@ -40,7 +40,7 @@ impl World {
 }
 
 /// What a node says of the third acceptor.
-pub const TOLD: &str = "acceptor a3 is refused: it was put back from an old copy";
+pub const TOLD: &str = "acceptor a3 is refused: it was restored from an old copy";
 
 /// What only the first node and the third have acknowledged is not read as it was
 /// before from the third, which has an older copy of its data, and the second.

@@ -18,7 +18,7 @@ pub fn a_cluster_is_founded_by_all_and_only_as_all_were_told(protocol: Protocol)
         wait_until("a node says whom it waits for", || world.log(index).contains(silent));
     }
     for why in world.refusals(2) {
-        assert!(why.contains(silent) && why.contains("founded by all"), "{why}");
+        assert!(why.contains(silent) && why.contains("needs all of its"), "{why}");
     }
     if protocol == Protocol::Raft {
         other_members(&mut world);
@@ -41,7 +41,7 @@ fn other_members(world: &mut World) {
     world.edit(2, |node| {
         node["actors"]["raft"]["members"]["4"] = json!("http://127.0.0.1:1");
     });
-    let others = "was started with other members than this one";
+    let others = "was started with a different member list";
     world.cluster.launch(2);
     for index in 0..2 {
         wait_until("a founder says it", || world.log(index).contains(others));
@@ -64,7 +64,7 @@ fn other_configurations(world: &mut World) {
         std::fs::read(path).unwrap()
     };
     let before = own(world);
-    let parts = ["founded with quorums of 2 of", "the deployment file of this node says"];
+    let parts = ["bootstrapped with quorums of 2 of", "this node's deployment file says"];
     let quorum = json!({ "read": 1, "write": 3 });
     world.edit(2, |node| node["actors"]["proposer"]["quorum"] = quorum);
     world.expect(2, Fate::IsMute, &parts);

@@ -16,7 +16,7 @@ struct Case {
 
 const STRANGER: [&[&str]; 2] = [
     &["this node belongs to cluster", "configuration.json", "remove its data directory"],
-    &["data of another cluster", "must be stopped"],
+    &["data of another cluster", "stop whichever"],
 ];
 
 const CASES: [Case; 4] = [
@@ -26,7 +26,7 @@ const CASES: [Case; 4] = [
         what: "nothing",
         fate: [Fate::Serves, Fate::Ends],
         told: [
-            &["it has lost its memory", "acceptors shrink a3"],
+            &["so it has lost its data", "acceptors shrink a3"],
             &["its data is gone", "never used"],
         ],
         names_both: false,

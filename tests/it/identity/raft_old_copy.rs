@@ -16,7 +16,8 @@ const HOLDER: usize = 0;
 const STARTS: usize = 5;
 
 /// What the copied member says.
-const TOLD: [&str; 4] = ["older copy", "knows generation", "could lose writes", "never used"];
+const TOLD: [&str; 4] =
+    ["older copy", "has recorded generation", "could lose acknowledged writes", "never used"];
 
 fn cluster() -> World {
     let address = own_address();
@@ -72,7 +73,7 @@ fn ends_once(world: &mut World) {
     let log = world.log(COPIED)[before..].to_owned();
     assert!(!status.success(), "{log}");
     assert!(TOLD.iter().all(|part| log.contains(part)), "{log}");
-    assert!(log.contains("member 2 knows generation"), "{log}");
+    assert!(log.contains("member 2 has recorded generation"), "{log}");
     world.cluster.kill(COPIED);
 }
 

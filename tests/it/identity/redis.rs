@@ -345,7 +345,7 @@ fn nothing_is_acknowledged_without_a_quorum_of_the_true_cluster() {
         let since = redis.log_lengths();
         (0..3).for_each(|index| redis.world.cluster.launch(index));
         let told: &[&str] = match name {
-            "nothing" => &["no data of acceptor a1, acceptor a2", &own],
+            "nothing" => &["the data of acceptor a1, acceptor a2", &own],
             _ => &[&earlier, &own, "configuration.json"],
         };
         // Nobody asks them for anything.

@@ -105,7 +105,7 @@ fn clients_and_operators_get_the_reason_from_redis() {
         wait_until(reason, || {
             let response = put(&url, b"v");
             assert!(!response.text().contains("disk"), "{response:?}");
-            response.text().contains(reason) && !response.text().contains("not running")
+            response.text().contains(reason) && !response.text().contains("bootstrapping")
         });
     };
     fails_with("waiting for the AOF rewrite");

@@ -282,7 +282,7 @@ mod tests {
         assert!(why(found(&three(), &one)).contains("no answer from acceptor a3"));
         let lost = [("a1", of(7, 1, three())), ("a2", empty(2)), ("a3", empty(3))];
         let told = why(found(&three(), &lost));
-        assert!(told.contains("no data of acceptor a2, acceptor a3"), "{told}");
+        assert!(told.contains("the data of acceptor a2, acceptor a3 is missing"), "{told}");
     }
 
     #[test]

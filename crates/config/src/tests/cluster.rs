@@ -252,7 +252,7 @@ fn what_a_node_refuses_has_a_path_in_the_cluster() {
             ),
             (
                 &[("/proposers/p3/quorum/write", Some(json!(1)))],
-                "proposers.p3.quorum: read 2 and write 1 need not meet among 3 acceptors; read + write must be greater than 3",
+                "proposers.p3.quorum: read 2 and write 1 might not overlap among 3 acceptors; read + write must be greater than 3",
             ),
             (
                 &[("/proposers/p1/acceptors/2", Some(json!("a1")))],
@@ -289,7 +289,7 @@ fn proposers_have_the_same_acceptors_and_quorums() {
                     ("/proposers/p1/quorum", Some(json!({"read": 1, "write": 1}))),
                     ("/proposers/p2", Some(one(["a2"]))),
                 ],
-                "proposers.p2: asks a2 with read 1 and write 1, but proposers.p1 asks a1 with read 1 and write 1: what one writes the other need not find; give all proposers the same acceptors and quorum",
+                "proposers.p2: asks a2 with read 1 and write 1, but proposers.p1 asks a1 with read 1 and write 1: one could miss the other's writes; give all proposers the same acceptors and quorum",
             ),
             (
                 &[("/proposers/p3/acceptors/2", Some(json!("a4")))],

@@ -322,7 +322,7 @@ fn quorums_and_acceptors_must_fit() {
             ),
             (
                 &[("/actors/proposer/quorum/write", Some(json!(1)))],
-                "actors.proposer.quorum: read 2 and write 1 need not meet among 3 acceptors; read + write must be greater than 3",
+                "actors.proposer.quorum: read 2 and write 1 might not overlap among 3 acceptors; read + write must be greater than 3",
             ),
             (
                 &[("/actors/proposer/acceptors", Some(json!([])))],
@@ -392,7 +392,7 @@ fn the_originals_file_is_explained_in_its_own_terms() {
             ),
             (
                 &[("/quorum", Some(json!({"read": 1, "write": 1})))],
-                "quorum: read 1 and write 1 need not meet among 3 acceptors;…",
+                "quorum: read 1 and write 1 might not overlap among 3 acceptors;…",
             ),
             (
                 &[("/acceptors/1/storage/port", Some(json!(6379)))],

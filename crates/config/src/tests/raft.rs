@@ -205,7 +205,7 @@ fn members_and_listeners_must_fit() {
             ),
             (
                 &[("/actors/raft/members/1", None)],
-                "actors.raft.members: lack 1, this replica itself; add where the others reach it",
+                "actors.raft.members: does not list 1, this replica's own id; add its peer URL",
             ),
             (
                 &[
@@ -213,11 +213,11 @@ fn members_and_listeners_must_fit() {
                     join(),
                     ("/listen/peer", Some(json!("[::]:1"))),
                 ],
-                "actors.raft.members: lack 1, this replica itself; add where the others reach it",
+                "actors.raft.members: does not list 1, this replica's own id; add its peer URL",
             ),
             (
                 &[("/actors/raft/members", Some(json!({}))), join()],
-                "actors.raft.members: there is nobody whose cluster could be joined; add a member that is running",
+                "actors.raft.members: lists no other member to join; add a member that is running",
             ),
             (
                 &[("/listen/peer", Some(json!("127.0.0.1:8199")))],
@@ -229,11 +229,11 @@ fn members_and_listeners_must_fit() {
             ),
             (
                 &[("/actors/raft/members/2", Some(json!("http://0.0.0.0:8122")))],
-                "actors.raft.members.2: nobody can reach http://0.0.0.0:8122; use an address that the others can",
+                "actors.raft.members.2: other members cannot connect to http://0.0.0.0:8122; use an address that they can reach",
             ),
             (
                 &[("/data_dir", Some(json!("..")))],
-                "data_dir: .. has no last name to put -snap after for the snapshots; end it in one",
+                "data_dir: .. does not end in a directory name, so no default snapshot directory can be derived from it; end it with a name",
             ),
             (
                 &[("/actors/raft/snapshot_dir", Some(json!("data/r1/")))],
@@ -247,7 +247,7 @@ fn members_and_listeners_must_fit() {
         GOOD,
         &[(
             &[("/actors/raft/members", Some(json!(many)))],
-            "actors.raft.members: are 101; use at most 100",
+            "actors.raft.members: lists 101 members; use at most 100",
         )],
     );
 }
@@ -264,7 +264,7 @@ fn times_must_fit() {
         ),
         (
             json!({"election_ms": {"min": 300, "max": 300}}),
-            "election_ms.max: 300 is not more than min, 300: replicas would stand for election together; use twice min",
+            "election_ms.max: 300 is not more than min, 300: replicas would start elections at the same time; use twice min",
         ),
         (
             json!({"election_ms": {"min": 300, "max": 600_001}}),
@@ -426,7 +426,7 @@ fn a_cluster_is_explained_with_its_own_paths() {
             ),
             (
                 &[("/nodes/n1/listen/peer", Some(json!("0.0.0.0:8121")))],
-                "nodes.n1.listen.peer: nobody can reach replica r1 at 0.0.0.0:8121; use an address that the others can, or add the \"host\" of n1",
+                "nodes.n1.listen.peer: other members cannot connect to replica r1 at 0.0.0.0:8121; use an address that they can reach, or add the \"host\" of n1",
             ),
             (
                 &[("/nodes/n1/listen/client", None)],

@@ -115,11 +115,11 @@ fn mistakes_are_explained_in_the_options_names() {
         ),
         (
             line(1, "http://0.0.0.0:1"),
-            "--cluster: nobody can reach http://0.0.0.0:1; use an address that the others can",
+            "--cluster: other members cannot connect to http://0.0.0.0:1; use an address that they can reach",
         ),
         (
             joins("http://127.0.0.1:1"),
-            "--cluster: there is nobody whose cluster could be joined; add a member that is running",
+            "--cluster: lists no other member to join; add a member that is running",
         ),
         (
             on_port(12379),
@@ -127,7 +127,7 @@ fn mistakes_are_explained_in_the_options_names() {
         ),
         (
             in_dir(".."),
-            "--data-dir: .. has no last name to put -snap after for the snapshots; end it in one",
+            "--data-dir: .. does not end in a directory name, so no default snapshot directory can be derived from it; end it with a name",
         ),
     ] {
         let message = deployment(line).unwrap_err().to_string();

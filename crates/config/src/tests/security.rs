@@ -48,8 +48,8 @@ fn replicas_have_hosts_too() {
 fn what_others_reach_is_not_open_by_accident() {
     let exposed = |name: &str, missing: &str| {
         format!(
-            "listen.{name}: other machines reach 0.0.0.0:9, and everybody there could use it; \
-             add {missing}, or insecure if that is meant (docs/security.md)"
+            "listen.{name}: 0.0.0.0:9 is reachable from other machines without authentication; \
+             add {missing}, or set \"insecure\": true to allow that (docs/security.md)"
         )
     };
     let tls = json!({ "cert": "c", "key": "k", "ca": "a" });
@@ -68,13 +68,13 @@ fn what_others_reach_is_not_open_by_accident() {
         (vec![peer, certified.clone()], "fine".into()),
         (
             vec![certified.clone(), ("/listen/client", Some(json!("[::1]:9")))],
-            "listen.client: is an IPv6 address, which certificates are not asked for here; add \
-             \"host\" with a name"
+            "listen.client: is an IPv6 address, which certificates cannot be verified against; \
+             add \"host\" with a name"
                 .into(),
         ),
         (
             vec![("/peers/p2", Some(json!("https://127.0.0.1:8102")))],
-            "peers.p2: https://127.0.0.1:8102 speaks TLS, and this node has no tls".into(),
+            "peers.p2: https://127.0.0.1:8102 uses TLS, but this node has no tls setting".into(),
         ),
         (vec![("/host", Some(json!("a b")))], "host: \"a b\" is not a host…".into()),
     ] {

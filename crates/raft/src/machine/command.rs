@@ -1,8 +1,11 @@
 //! The interface between Raft and the state machines that it replicates.
 //!
-//! Raft batches, forwards and orders [`Command`]s without looking inside them. A state machine
-//! is a pure crate that reaches its rows through traits, which `transaction` implements for
-//! writes and `reading` for reads. It can rely on this:
+//! Raft batches, forwards and orders [`Command`]s, and leaves their meaning to the state
+//! machines. It inspects a command only to decide how to carry it: for example its size, the
+//! feature level it needs, and whether it may use a full disk's reserve (`serving/reserve.rs`).
+//!
+//! A state machine is a pure crate that reaches its rows through traits, which `transaction`
+//! implements for writes and `reading` for reads. It can rely on this:
 //!
 //! - A command may change many rows and clear ranges of any size. Readers and crashes see all
 //!   of it or none.
@@ -11,7 +14,7 @@
 //! - Snapshots and the state hash cover every row.
 //!
 //! Another machine adds variants here, takes a free prefix in `rows`, and gets an arm in
-//! `Application::execute`.
+//! `Application::execute` and, if a command frees space, in `serving/reserve.rs`.
 
 use serde::{Deserialize, Serialize};
 

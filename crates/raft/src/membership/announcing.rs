@@ -60,7 +60,7 @@ impl Replica {
     /// Announces this replica until it may take part; `None` when it has ended.
     pub(crate) async fn announce_until_confirmed(&self) -> Option<Noted> {
         let (began, mut noted) = (Instant::now(), Noted::new());
-        *lock(&self.why_it_waits) = "the others are being told that this one is back".into();
+        *lock(&self.why_it_waits) = "announcing this replica's restart to the other members".into();
         loop {
             self.announce(&mut noted).await?;
             let members = self.newest_members().await?;
@@ -79,8 +79,8 @@ impl Replica {
             }
             if has_waited {
                 self.tell_why_it_waits(format!(
-                    "no majority of the members has noted yet that this one is back; there is no \
-                     answer from {silent:?}: start them"
+                    "waiting for a majority of the members to acknowledge this replica's restart; \
+                     there is no answer from {silent:?}: start them"
                 ));
             }
             sleep(RETRY_AFTER).await;
@@ -219,12 +219,11 @@ impl Replica {
 
     fn outdated(&self, witness: ReplicaId, known: Generation) -> String {
         let (id, own) = (self.settings.id, self.generation());
-        let other = if own.count == known.count { "another " } else { "" };
+        let other = if own.count == known.count { "a different generation " } else { "" };
         format!(
-            "its data is an older copy of what it had, or has lost its end: member {witness} knows \
-             generation {} of it, and with this start the data has come to {other}{} only; what \
-             the replica promised and acknowledged since then is gone, and taking part again could \
-             lose writes; bring the newest data back, or remove it (curl -X DELETE \
+            "its data is an older copy or lacks its latest writes: member {witness} has recorded \
+             generation {} of its store, but the store is at {other}{}; rejoining could lose \
+             acknowledged writes; restore the newest data, or remove the member (curl -X DELETE \
              http://ANOTHER-MEMBER/{id}) and add a new member with an id that was never used",
             known.count, own.count
         )

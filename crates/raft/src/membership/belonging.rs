@@ -71,7 +71,7 @@ impl Replica {
                         // The storage has ended, and says why.
                         return false;
                     }
-                    log::info!("replica {}: of cluster {cluster}", self.settings.id);
+                    log::info!("replica {}: belongs to cluster {cluster}", self.settings.id);
                     self.peers.cluster().set(cluster);
                 }
                 Err(NoCluster::Never(why)) => self.peers.end(End::Refused(why)),
@@ -183,9 +183,9 @@ impl Replica {
                         && self.founding_level(*cluster, founders).is_none() =>
                 {
                     unsure = Some(format!(
-                        "cluster {cluster} of member {witness} was founded with other members than \
-                         this one was started with; start all founders with the same members \
-                         (--cluster)"
+                        "cluster {cluster} of member {witness} was bootstrapped with a different \
+                         member list than this replica's; start all initial members with the same \
+                         list (--cluster)"
                     ));
                 }
                 // Whatever others say: who knows a random number is right.
@@ -195,13 +195,14 @@ impl Replica {
                 Some(_) => refusals.push(self.forgotten(*witness)),
                 None if nonces.is_empty() => {
                     unsure = Some(format!(
-                        "member {witness} is of cluster {cluster} and does not know its members yet"
+                        "member {witness} belongs to cluster {cluster} but does not know its \
+                         members yet"
                     ));
                 }
                 None => refusals.push(format!(
-                    "member {witness} is of cluster {cluster}, which was founded without this \
-                     replica: to add it, give it an id that was never used, and --join (\"join\": \
-                     true)"
+                    "member {witness} belongs to cluster {cluster}, which was bootstrapped \
+                     without this replica: to add it, give it an id that was never used, and \
+                     --join (\"join\": true)"
                 )),
             }
         }
@@ -209,9 +210,9 @@ impl Replica {
         let is_sure = refusals.len() * 2 > answers.len();
         match (refusals.pop(), unsure) {
             (Some(why), _) if is_sure => Err(NoCluster::Never(why)),
-            (Some(why), _) => {
-                Err(NoCluster::NotYet(format!("{why}; or that member has other data")))
-            }
+            (Some(why), _) => Err(NoCluster::NotYet(format!(
+                "{why}; alternatively, that member has the wrong data directory"
+            ))),
             (None, Some(why)) => Err(NoCluster::NotYet(why)),
             (None, None) => Ok(None),
         }
@@ -226,8 +227,8 @@ impl Replica {
             .collect();
         if !silent.is_empty() {
             return Err(NoCluster::NotYet(format!(
-                "a cluster is founded by all of its members together, and there is no answer from \
-                 {}; start it",
+                "bootstrapping a cluster needs all of its members, and there is no answer from \
+                 {}; start them",
                 silent.join(", ")
             )));
         }
@@ -236,8 +237,8 @@ impl Replica {
         for (id, identity) in told {
             if identity.started_with != self.founding(FeatureLevel::NEWEST) {
                 return Err(NoCluster::NotYet(format!(
-                    "member {id} was started with other members than this one, or runs another \
-                     release; start all founders with the same members (--cluster) and release"
+                    "member {id} was started with a different member list, or runs another \
+                     release; start all initial members with the same list (--cluster) and release"
                 )));
             }
             founders.insert(id, identity.nonce);
@@ -274,8 +275,8 @@ impl Replica {
         };
         if let Some((other, held)) = told.iter().find(|(_, held)| *held != cluster) {
             return Err(NoCluster::NotYet(format!(
-                "member {witness} is of cluster {cluster}, and member {other} of cluster {held}; \
-                 one of them has the data of another cluster"
+                "member {witness} belongs to cluster {cluster}, and member {other} to cluster \
+                 {held}; one of them has the data of another cluster"
             )));
         }
         for (witness, _) in told {
@@ -300,16 +301,16 @@ impl Replica {
                 _ => {}
             }
         }
-        Err(NoCluster::NotYet(format!("cluster {cluster} has no leader that could let it in")))
+        Err(NoCluster::NotYet(format!("cannot join cluster {cluster} while it has no leader")))
     }
 
     fn forgotten(&self, witness: ReplicaId) -> String {
         let id = self.settings.id;
         format!(
-            "it was a member before, as member {witness} tells, but its data is gone, and with it \
-             what it promised and acknowledged: taking part again could lose writes; bring the \
-             data back, or remove it (curl -X DELETE http://ANOTHER-MEMBER/{id}) and add a new \
-             member with an id that was never used"
+            "it was a member before, according to member {witness}, but its data is gone; \
+             rejoining could lose acknowledged writes; restore the data, or remove the member \
+             (curl -X DELETE http://ANOTHER-MEMBER/{id}) and add a new member with an id that was \
+             never used"
         )
     }
 

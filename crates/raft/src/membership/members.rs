@@ -42,7 +42,7 @@ impl Replica {
         deadline: Instant,
     ) -> ChangeResult {
         let Ok(_turn) = timeout_at(deadline, self.changing.lock()).await else {
-            return conflict("another change of members is under way; try again later");
+            return conflict("another membership change is in progress; try again later");
         };
         // What was decided by earlier leaders must be known here.
         let Ok(position) = timeout_at(deadline, self.confirm_leadership()).await else {
@@ -50,13 +50,13 @@ impl Replica {
         };
         let position = position?;
         if timeout_at(deadline, self.state.applied(position.index)).await.is_err() {
-            let why = "the members are not known in time; try again";
+            let why = "timed out reading the current membership; try again";
             return Ok(Err(Refusal::Failed(why.into()).into()));
         }
         if is_joint(self.state.members().membership.membership())
             && self.finish_change(deadline).await?.is_err()
         {
-            return conflict("an earlier change of members is under way; try again later");
+            return conflict("an earlier membership change is in progress; try again later");
         }
         let members = self.state.members();
         if members.url(self.settings.id).is_none() {
@@ -94,7 +94,7 @@ impl Replica {
             }
             Some(_) => {}
             None if membership.get_node(&id).is_some() => {
-                return conflict(&format!("member {id} is there already, with another address"));
+                return conflict(&format!("member {id} already exists, with another address"));
             }
             None => {
                 let member = Member { peer_url: peer_url.into(), nonce: None };
@@ -156,8 +156,8 @@ impl Replica {
         let count = self.count_alive(&rest, deadline).await;
         if count <= rest.len() / 2 {
             return conflict(&format!(
-                "only {count} of the other {} voters answer and keep up, which is no majority; \
-                 start them, or remove those that are gone first",
+                "only {count} of the other {} voters are reachable and up to date, which is not a \
+                 majority; start them, or first remove those that are gone",
                 rest.len()
             ));
         }

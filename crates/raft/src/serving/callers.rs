@@ -49,7 +49,7 @@ impl Replica {
             return Some(Reply::Removed);
         }
         if !self.takes_part() && !call.is_preliminary() {
-            let why = format!("replica {id} waits until others know that it is back");
+            let why = format!("replica {id} is waiting for a majority to acknowledge its restart");
             return Some(Reply::Refused(why));
         }
         self.check_content(from, call).err().map(Reply::Refused)
@@ -83,14 +83,17 @@ impl Replica {
                 let generations = self.generations();
                 ensure(generations.is_plausible(from, *generation), || {
                     let (count, known) = (generation.count, generations.of(from).count);
-                    format!("generation {count} of replica {from} is made up: {known} is the last")
+                    format!(
+                        "generation {count} of replica {from} is implausibly high; the last known \
+                         one is {known}"
+                    )
                 })?;
                 self.check_position(*members.log_id(), self.last_plausible_term())?;
                 self.check_membership(from)
             }
-            Call::Join(Publication { id, .. }) => {
-                ensure(*id == from, || format!("replica {from} speaks for replica {id}"))
-            }
+            Call::Join(Publication { id, .. }) => ensure(*id == from, || {
+                format!("replica {from} sent a message on behalf of replica {id}")
+            }),
             // A member passes on to the leader whom it lets in.
             Call::ReadIndex
             | Call::Submit { .. }
@@ -113,9 +116,11 @@ impl Replica {
     /// given back.
     fn check_vote(&self, from: ReplicaId, vote: &Vote) -> Result<u64, String> {
         let (term, for_whom) = (vote.leader_id.term, vote.leader_id.voted_for);
-        ensure(for_whom == from, || format!("replica {from} speaks for replica {for_whom}"))?;
+        ensure(for_whom == from, || {
+            format!("replica {from} sent a message on behalf of replica {for_whom}")
+        })?;
         let last = self.last_plausible_term();
-        ensure(term <= last, || format!("term {term} of replica {from} is made up"))?;
+        ensure(term <= last, || format!("term {term} of replica {from} is implausibly high"))?;
         self.check_membership(from)?;
         Ok(term)
     }
@@ -149,9 +154,11 @@ impl Replica {
         let Some(position) = position else { return Ok(()) };
         let (term, index) = (**position.committed_leader_id(), position.index);
         let known = lock(&self.log).last.map_or(0, |last| last.index);
-        ensure(term <= last_term, || format!("entry {index} is of term {term}, a later one"))?;
+        ensure(term <= last_term, || {
+            format!("entry {index} has term {term}, which is later than the sender's")
+        })?;
         ensure(index <= known.saturating_add(MAX_ENTRIES), || {
-            format!("entry {index} is made up: {known} is the last one here")
+            format!("entry {index} is implausibly far ahead; the last entry here is {known}")
         })
     }
 
@@ -180,8 +187,10 @@ fn check_entry(
     applied: Option<LogId>,
 ) -> Result<(), String> {
     let (found, term) = (entry.index(), **entry.log_id().committed_leader_id());
-    ensure(found == index, || format!("entry {found} stands where {index} belongs"))?;
-    ensure(term <= leader_term, || format!("entry {index} is of term {term}, a later one"))?;
+    ensure(found == index, || format!("received entry {found} where entry {index} was expected"))?;
+    ensure(term <= leader_term, || {
+        format!("entry {index} has term {term}, which is later than the sender's")
+    })?;
     if let EntryPayload::Normal(Request::Raise(raise)) = &entry.payload {
         raise.check(MAX_INDEX_FLOOR)?;
     }

@@ -161,16 +161,19 @@ impl Replica {
         let was_silent = self.quorum.set(is_lost || hangs, is_silent);
         if is_silent && !was_silent {
             let (why, time) = match hangs {
-                true => ("its disk has not taken a write", writing),
+                true => ("its disk has not completed a write", writing),
                 false => ("no majority has answered", silence),
             };
             log::warn!(
-                "replica {me}: it led term {term}, but {why} for {} ms: it stops its heartbeats, so \
-                 that others can be elected",
+                "replica {me}: stepping down as leader of term {term} because {why} for {} ms; it \
+                 stops its heartbeats so that another member can be elected",
                 time.as_millis()
             );
         } else if was_silent && !is_silent {
-            log::info!("replica {me}: it can lead again, or another replica leads");
+            log::info!(
+                "replica {me}: no longer withholding heartbeats: it has recovered, or another \
+                 replica leads"
+            );
         }
     }
 
@@ -196,11 +199,14 @@ impl Replica {
             looks.hands_over_at = now + UNREACHED_ELECTIONS * longest;
             match is_uncalled {
                 true => log::warn!(
-                    "replica {me}: it leads, but no majority can call it, not {cut_off:?}: is {:?} \
-                     its address, and open to the others?",
+                    "replica {me}: transferring leadership because no majority can connect to it \
+                     (failing: {cut_off:?}); check that {:?} is its peer address and that no \
+                     firewall blocks it",
                     self.url_of(me).unwrap_or_default()
                 ),
-                false => log::warn!("replica {me}: it leads, but no space is left on its disk"),
+                false => log::warn!(
+                    "replica {me}: transferring leadership because no space is left on its disk"
+                ),
             }
             self.hand_over(now + longest).await;
         }

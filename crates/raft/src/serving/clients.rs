@@ -184,7 +184,8 @@ impl Replica {
             timeout_at(deadline, self.state.applied(position.index)).await.map_err(|_| {
                 let behind = self.state.summary().applied.index().unwrap_or(0);
                 Refusal::Failed(format!(
-                    "this replica has applied entry {behind} and needs {}; use another one",
+                    "this replica is behind: it has applied entry {behind} and needs {}; use \
+                     another one",
                     position.index
                 ))
             })?;

@@ -37,14 +37,16 @@ impl Replica {
     ) -> Result<Result<ClientWriteResponse<Types>, Refusal>, NotLeader> {
         let unknown = |why: &str| Ok(Err(Refusal::Unknown(why.into())));
         let Ok(result) = timeout_at(deadline, proposed).await else {
-            return unknown("no quorum of replicas took it in time; it may still take effect");
+            return unknown(
+                "no quorum of replicas confirmed the write in time; it may still take effect",
+            );
         };
         match result {
             Ok(written) => Ok(Ok(written)),
             Err(RaftError::APIError(error)) => match error {
                 ClientWriteError::ForwardToLeader(forward) => Err(NotLeader(forward.leader_id)),
                 ClientWriteError::LogEntryDiscarded(_) => {
-                    unknown("another replica took the lead meanwhile; it may have taken effect")
+                    unknown("the leader changed during the write; it may have taken effect")
                 }
                 ClientWriteError::ChangeMembershipError(_)
                 | ClientWriteError::PreconditionFailed(_) => {
@@ -97,7 +99,9 @@ impl Replica {
             Ok(Ok(Ok(Ok(output)))) => hold().map_or(Ok(Ok(output)), |why| unknown(&why)),
             Ok(Ok(result)) => result,
             Ok(Err(_)) => unknown("the replica has stopped; it may have taken effect"),
-            Err(_) => unknown("no quorum of replicas took it in time; it may still take effect"),
+            Err(_) => unknown(
+                "no quorum of replicas confirmed the write in time; it may still take effect",
+            ),
         }
     }
 

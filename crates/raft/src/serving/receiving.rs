@@ -23,8 +23,8 @@ impl Replica {
         let received = self.receive(chunk).await.inspect_err(|error| {
             if self.told_of_snapshot.is_due("") {
                 log::warn!(
-                    "replica {}: the leader's snapshot could not be taken: {error}. Without it this \
-                     replica stays behind; the leader goes on trying",
+                    "replica {}: cannot receive the leader's snapshot: {error}. This replica \
+                     stays behind until it can; the leader will retry",
                     self.settings.id
                 );
             }
@@ -44,7 +44,7 @@ impl Replica {
     /// Takes a piece if the log has space for the state that is made of the file: records take
     /// less than twice as much as the rows of the file.
     async fn receive(&self, chunk: SnapshotChunk) -> Result<Received, String> {
-        let no_space = || Err("the disk of the log has no space for it".to_owned());
+        let no_space = || Err("the data directory's disk has no space for it".to_owned());
         if chunk.offset == 0 {
             let is_one_disk = self.state.shares_disk_with(self.snapshots.directory());
             let needed_bytes = chunk.total_bytes.saturating_mul(2 + u64::from(is_one_disk));

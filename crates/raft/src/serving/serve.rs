@@ -52,7 +52,7 @@ impl Replica {
         if self.state.is_disk_full() && !self.has_space_for(from, &call) {
             let why = "no space is left on its disk";
             if self.told_of_full.is_due("") {
-                log::warn!("replica {}: it takes no entries: {why}", self.settings.id);
+                log::warn!("replica {}: rejecting new log entries: {why}", self.settings.id);
             }
             return Err(refused(why));
         }
@@ -154,13 +154,13 @@ impl Replica {
                         self.while_it_leads(leader, reply).await
                     }
                     None => Err(RpcError::NotSent(format!(
-                        "member {leader} leads, and has not told yet where it is"
+                        "member {leader} is the leader, but its address is not known yet"
                     ))),
                 },
             };
             let (hint, why) = match reply {
                 Ok(Reply::NotLeader { leader }) => {
-                    (leader, "no leader is known that a quorum follows".into())
+                    (leader, "no leader with a quorum is known".into())
                 }
                 Ok(Reply::Refused(why)) | Err(RpcError::NotSent(why)) => (None, why),
                 Err(RpcError::MaybeDelivered(why)) => return Err(Refusal::Unknown(why)),
@@ -203,7 +203,7 @@ impl Replica {
             biased;
             reply = reply => reply,
             () = deposed => {
-                let why = format!("replica {leader} leads no more and did not answer");
+                let why = format!("replica {leader} lost leadership before it responded");
                 Err(RpcError::MaybeDelivered(why))
             }
         }
@@ -239,7 +239,7 @@ fn refused(why: impl ToString) -> Reply {
 
 /// Of a leader that answers something else nobody knows what it did.
 pub fn unexpected(reply: &impl std::fmt::Debug) -> Refusal {
-    Refusal::Unknown(format!("the leader answered something else: {reply:?}"))
+    Refusal::Unknown(format!("unexpected response from the leader: {reply:?}"))
 }
 
 /// The result of a [`Command::Submit`].

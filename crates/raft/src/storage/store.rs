@@ -333,7 +333,10 @@ impl Store {
         if meta.last_log_id <= before.applied.last
             && !is_planted(self.bug, Bug::SnapshotOverNewerState)
         {
-            log::info!("a snapshot of {:?} is not newer than what is applied", meta.last_log_id);
+            log::info!(
+                "ignoring a snapshot up to {:?}: the applied state is at least as new",
+                meta.last_log_id
+            );
             return Ok(());
         }
         let upto = meta.last_log_id.map_or(0, |id| id.index);

@@ -106,7 +106,8 @@ impl Way {
         let Network { peers, quorum, .. } = &self.network;
         if quorum.is_silent() && matches!(call, Call::Append(_) | Call::Snapshot(_)) {
             return Err(unreachable(
-                "this leader has no quorum, or its disk hangs: it must not renew leases",
+                "this leader has lost its quorum or its disk hangs, so it withholds entries and \
+                 heartbeats",
             ));
         }
         let url = lock(&self.url).clone();
@@ -135,7 +136,7 @@ impl Way {
         let matched = rpc.prev_log_id.as_ref().map(|id| id.index);
         if !rpc.entries.is_empty() && retention.is_snapshot_better(matched) {
             // openraft goes on with a snapshot, once these entries are to be purged.
-            let why = "it lacks more than the newest snapshot holds, which it gets instead";
+            let why = "the follower is so far behind that it gets a snapshot instead";
             return Err(unreachable(why));
         }
         let mut append = Append::new(self.to, &rpc);
@@ -168,7 +169,7 @@ impl Way {
     fn unexpected(&self, reply: Reply) -> RPCError<Types> {
         let why = match reply {
             Reply::Refused(why) => why,
-            other => format!("replica {} answered something else: {other:?}", self.to),
+            other => format!("unexpected response from replica {}: {other:?}", self.to),
         };
         NetworkError::from_string(why).into()
     }
@@ -185,8 +186,8 @@ pub fn other_cluster(to: ReplicaId, held: Option<ClusterId>, own: Option<Cluster
         cluster.map_or_else(|| "none yet".to_owned(), |cluster| cluster.to_string())
     };
     format!(
-        "replica {to} is of cluster {}, and this one of cluster {}; the one of the two that has \
-         the data of another cluster must be stopped and its data removed",
+        "replica {to} belongs to cluster {}, and this replica to cluster {}; stop whichever has \
+         the data of another cluster, and remove that data",
         name(held),
         name(own)
     )
@@ -309,16 +310,18 @@ impl Way {
             self.call(self.lane, Call::Identify, CHUNK_TIMEOUT).await?;
         }
         let (meta, file) = match rows {
-            SnapshotRows::State(builder) => builder.file(meta.last_log_id).await.map_err(|error| {
-                if self.network.told_of_snapshot.is_due("") {
-                    log::warn!(
-                        "no snapshot could be made for replica {}: {error}. It stays behind until \
-                         one can; this replica goes on trying",
-                        self.to
-                    );
-                }
-                unreachable(&error.to_string())
-            })?,
+            SnapshotRows::State(builder) => {
+                builder.file(meta.last_log_id).await.map_err(|error| {
+                    if self.network.told_of_snapshot.is_due("") {
+                        log::warn!(
+                            "cannot create a snapshot for replica {}: {error}. That replica stays \
+                             behind until a retry succeeds",
+                            self.to
+                        );
+                    }
+                    unreachable(&error.to_string())
+                })?
+            }
             SnapshotRows::File(file) => (meta, file),
         };
         let total_bytes = file.size_bytes;
@@ -343,7 +346,7 @@ impl Way {
                     offset = next_offset;
                 }
                 SnapshotReply::Taken { .. } => {
-                    let why = "a snapshot was taken, but not installed".to_string();
+                    let why = "the snapshot was received, but not installed".to_string();
                     return Err(RPCError::from(NetworkError::from_string(why)).into());
                 }
                 SnapshotReply::Installed { vote } => {

@@ -118,7 +118,8 @@ impl OwnPeers {
         timeout: Duration,
     ) -> BoxFuture<'static, Result<Reply, RpcError>> {
         if !self.is_confirmed() && !call.is_preliminary() {
-            let why = "this replica waits until the others know that it is back".to_owned();
+            let why =
+                "this replica is waiting for a majority to acknowledge its restart".to_owned();
             return Box::pin(std::future::ready(Err(RpcError::NotSent(why))));
         }
         let reply = self.peers.call(to, url, lane, Message { cluster, call }, timeout);

@@ -25,7 +25,7 @@ pub struct ScriptReply {
 /// Reads the answer of a script; the error says what is wrong with it.
 pub fn parse(answer: RedisValue) -> Result<ScriptReply, String> {
     let RedisValue::Array(fields) = answer else {
-        return Err(format!("a script answered {answer:?}, which is no list"));
+        return Err(format!("a Lua script returned {answer:?} instead of a list"));
     };
     let mut fields = Fields(fields.into_iter());
     let kind = fields.text()?;
@@ -97,7 +97,7 @@ pub fn parse(answer: RedisValue) -> Result<ScriptReply, String> {
                 dead,
             })
         }
-        kind => return Err(format!("a script answered an unknown {kind:?}")),
+        kind => return Err(format!("a Lua script returned the unknown reply {kind:?}")),
     };
     Ok(ScriptReply { reply, is_alarm })
 }
@@ -117,8 +117,8 @@ impl Fields {
         match self.0.next() {
             Some(RedisValue::BulkString(bytes)) => Ok(Some(bytes)),
             Some(RedisValue::Nil) => Ok(None),
-            Some(other) => Err(format!("a script answered {other:?} where text belongs")),
-            None => Err("the answer of a script ends too soon".into()),
+            Some(other) => Err(format!("a Lua script returned {other:?} instead of a string")),
+            None => Err("a Lua script returned a truncated reply".into()),
         }
     }
 
@@ -135,14 +135,14 @@ impl Fields {
     fn integer(&mut self) -> Result<u64, String> {
         match self.0.next() {
             Some(RedisValue::Int(number)) => u64::try_from(number).map_err(|e| e.to_string()),
-            other => Err(format!("a script answered {other:?} where a number belongs")),
+            other => Err(format!("a Lua script returned {other:?} instead of a number")),
         }
     }
 
     /// What the acceptor knows of others: a list of names and store versions.
     fn known(&mut self) -> Result<BTreeMap<AcceptorId, StoreVersion>, String> {
         let Some(RedisValue::Array(fields)) = self.0.next() else {
-            return Err("a script answered no list of acceptors".into());
+            return Err("a Lua script returned no list of acceptors".into());
         };
         let (mut fields, mut known) = (Fields(fields.into_iter()), BTreeMap::new());
         while fields.0.len() > 0 {
@@ -183,7 +183,9 @@ impl Fields {
             Some(text) => {
                 let parsed = serde_json::from_slice(&text);
                 Some(parsed.map_err(|error| {
-                    format!("the configuration is damaged, or of another release: {error}")
+                    format!(
+                        "the configuration is damaged, or was written by another release: {error}"
+                    )
                 })?)
             }
         };
