@@ -13,8 +13,8 @@ use indicatif::ProgressBar;
 use serde::{Deserialize, Serialize};
 use tokio::time::sleep;
 
-pub use self::accumulation::Accumulation;
 use self::accumulation::Cost;
+pub use self::workloads::Accumulation;
 use super::fill::fill;
 use super::picture::{self, Panel};
 use super::table::{CONNECTIONS, KEYS, VALUE_BYTES};
@@ -191,6 +191,14 @@ async fn start(
 }
 
 impl Growth {
+    /// Adds the server's CPU time for a workload and for the restart after it, at N and at 10N. It
+    /// runs once on a single Raft node, and on the earlier build if `place` has one.
+    pub async fn add(&mut self, accumulation: Accumulation, place: &Place) {
+        for subject in place.with_before(&[Subject::Raft]) {
+            self.costs.push(Cost::measure(accumulation, subject, place).await);
+        }
+    }
+
     /// Has a cluster go on, and measures it.
     async fn measure(
         &mut self,
@@ -333,7 +341,7 @@ impl Growth {
             text += "\n";
         }
         text += &self.goals();
-        text += &self.costs();
+        text += &accumulation::table(&self.costs);
         for BrokenOff { dimension, subject, why } in &self.broken_off {
             text += &format!("{subject} by {dimension} broke off: {why}\n\n");
         }

@@ -1,5 +1,7 @@
 //! The workload of each [`Accumulation`]. All of its parts are proportional to `count`.
 
+use std::fmt;
+use std::str::FromStr;
 use std::time::Duration;
 
 use client::v3::{Client, Duplex, Status, prefix_range};
@@ -10,8 +12,7 @@ use etcd_proto::{
     RequestOp, TxnRequest, WatchCreateRequest, WatchRequest,
 };
 use futures::{StreamExt, TryStreamExt, stream};
-
-use super::Accumulation;
+use serde::{Deserialize, Serialize};
 
 const IN_FLIGHT: usize = 32;
 const TXN_PUTS: usize = 100;
@@ -22,6 +23,49 @@ const LEASE_KEY_BYTES: usize = 320;
 /// The changes of other keys for each watcher, and the previously deleted keys for each deletion.
 const UNRELATED: usize = 20;
 const VERSIONED_KEYS: usize = 4;
+
+/// What accumulates in a v3 keyspace.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+#[non_exhaustive]
+pub enum Accumulation {
+    /// Leases whose keys are interleaved. All are revoked.
+    Leases,
+    /// Watchers of quiet keys, which resume from before the changes of other keys.
+    Watchers,
+    /// Versions of a few keys, which are replayed and compacted.
+    Versions,
+    /// Deletions of a prefix that once had many keys.
+    Deletes,
+}
+
+impl Accumulation {
+    /// All of them.
+    pub const ALL: &[Accumulation] = &[Self::Leases, Self::Watchers, Self::Versions, Self::Deletes];
+
+    /// The smaller size, N.
+    pub(super) fn count(self) -> usize {
+        match self {
+            Self::Leases => 100,
+            Self::Watchers | Self::Deletes => 500,
+            Self::Versions => 5_000,
+        }
+    }
+}
+
+impl fmt::Display for Accumulation {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&format!("{self:?}").to_lowercase())
+    }
+}
+
+impl FromStr for Accumulation {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        serde_json::from_value(text.into()).map_err(|error| error.to_string())
+    }
+}
 
 /// Fills a new cluster.
 pub(super) async fn prepare(
