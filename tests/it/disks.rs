@@ -20,6 +20,7 @@ on_both_protocols! {
     a_disk_that_hangs_holds_nobody_else_up
     deletes_and_expiries_free_a_full_disk
     refreshes_go_on_while_all_disks_are_full
+    refreshes_leave_space_for_deletes
     a_file_system_without_a_size_takes_private_files
 }
 
@@ -148,6 +149,21 @@ fn refreshes_go_on_while_all_disks_are_full(protocol: Protocol) {
             status == 507
         });
     }
+}
+
+fn refreshes_leave_space_for_deletes(protocol: Protocol) {
+    let mut cluster = on_small_disks(protocol, 1, "96m");
+    let url = cluster.url(0);
+    let v2 = |method, key, form: &str| form_request(method, &format!("{url}/v2/keys/{key}"), form);
+    write(&format!("{url}/other"), b"v");
+    assert_eq!(v2("PUT", "lock", &format!("ttl=9000&value={}", "x".repeat(500_000))).status, 201);
+    fill(&mut cluster, 0);
+    // Each rewrites the value, and together they exceed the disk.
+    let refresh = || v2("PUT", "lock", "refresh=true&ttl=9000").status;
+    let refreshed = (0..200).take_while(|_| refresh() == 200).count();
+    assert!(refreshed > 0);
+    assert!([200, 504, 507].contains(&refresh()));
+    wait_until("a key is deleted", || [200, 404].contains(&v2("DELETE", "other", "").status));
 }
 
 fn a_file_system_without_a_size_takes_private_files(protocol: Protocol) {

@@ -170,12 +170,17 @@ impl<R: Registers> Acceptor<R> {
             return Ok(true);
         }
         let Request::Register(key, request) = request else { return Ok(false) };
+        let takes_refreshes = self.registers.has_space_for_refreshes();
         let adds_no_data = |register: &Register| match request {
+            // A prepare rewrites the register too, and a rejected refresh is retried.
+            RegisterRequest::Prepare { .. } if register.value.lineage.lease().is_some() => {
+                takes_refreshes
+            }
             RegisterRequest::Prepare { .. } => !register.is_new(),
             RegisterRequest::Accept { value, .. } => {
                 let (old, new) = (&register.value.record, &value.record);
                 let is_refresh = value.lineage.lease().is_some() && new.value == old.value;
-                !new.is_live() || new == old || is_refresh
+                !new.is_live() || new == old || (is_refresh && takes_refreshes)
             }
             RegisterRequest::Read | RegisterRequest::Remove { .. } => true,
         };

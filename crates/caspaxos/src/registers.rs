@@ -56,6 +56,12 @@ pub trait Registers {
     fn has_space_for_deletes(&self) -> bool {
         !self.is_full()
     }
+
+    /// Whether keys can be refreshed. That must leave enough of the reserve for the deletes that
+    /// can free the disk.
+    fn has_space_for_refreshes(&self) -> bool {
+        !self.is_full()
+    }
 }
 
 /// Registers in memory.

@@ -323,6 +323,12 @@ impl Registers for DiskRegisters {
     fn has_space_for_deletes(&self) -> bool {
         self.disk.has_space_for_deletes(self.writes.size_bytes() as u64)
     }
+
+    fn has_space_for_refreshes(&self) -> bool {
+        // The refreshed value itself, and as much again for deletes.
+        let bytes = self.writes.size_bytes() + 2 * kv::MAX_VALUE_BYTES;
+        self.disk.has_space_for_deletes(bytes as u64)
+    }
 }
 
 impl AcceptorStore for EmbeddedStore {
