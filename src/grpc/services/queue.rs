@@ -138,8 +138,10 @@ async fn wait(
                 await_delete(call.v3(), [ahead.key, own.key], header.revision + 1).await?
             }
             None if own.mod_revision == revision => return Ok((entry, header)),
-            // Another call has put the key since. If that failed, its withdrawal must miss.
+            // Another call has put the key since. If that failed, its withdrawal must miss. Its
+            // value is newer, and stays.
             None => {
+                let put = PutRequest { value: Bytes::new(), ignore_value: true, ..put };
                 let again = if_created_at(key, create_revision, Request::RequestPut(put));
                 let again = kv::txn(call.clone(), again).await?;
                 let header = again.header.filter(|_| again.succeeded).ok_or_else(expired)?;

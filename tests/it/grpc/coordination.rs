@@ -21,6 +21,7 @@ async fn clients_coordinate_through_one_node() {
             many_streams_get_every_event(&client).await;
             a_lock_skips_waiters_that_left(&client).await;
             an_observer_follows_the_leaders(&client).await;
+            an_older_campaign_keeps_the_newer_value(&client).await;
         });
         a_large_delete_arrives_in_fragments_before_progress(&client).await;
     };
@@ -180,4 +181,23 @@ async fn an_observer_follows_the_leaders(client: &Client) {
     });
     assert_eq!(observed().await, "second");
     assert_eq!(proclaim().await.unwrap_err().message(), "election: not leader");
+}
+
+/// A client that retries over a new connection has two calls with one lease.
+async fn an_older_campaign_keeps_the_newer_value(client: &Client) {
+    let (mut events, mut calls) = (watch(client, "retry/", 0).await, Vec::new());
+    grant(client, 0x30).await;
+    grant(client, 0x31).await;
+    for (lease, value) in [(0x30, "holder"), (0x31, "old"), (0x31, "new")] {
+        let request = pb::CampaignRequest { name: "retry".into(), lease, value: value.into() };
+        let (client, path) = (client.clone(), "/v3electionpb.Election/Campaign");
+        calls.push(tokio::spawn(async move {
+            client.call_at::<_, pb::CampaignResponse>(path, request).await.unwrap()
+        }));
+        expect(&mut events, &[(Put, &format!("retry/{lease:x}"))]).await;
+    }
+    calls.remove(0).await.unwrap();
+    client.call(pb::LeaseRevokeRequest { id: 0x30 }).await.unwrap();
+    futures::future::try_join_all(calls).await.unwrap();
+    assert_eq!(client.get("retry/31").await.unwrap().unwrap().value, "new");
 }
