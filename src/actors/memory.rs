@@ -32,11 +32,13 @@ const MAX_DEFAULT_BYTES: u64 = 1 << 30;
 static TOTAL_BYTES: OnceLock<u64> = OnceLock::new();
 
 /// Large client requests, from their first bytes until they have been executed.
-pub static REQUESTS: LazyLock<Budget> = LazyLock::new(|| share("requests", 6));
+pub static REQUESTS: LazyLock<Budget> = LazyLock::new(|| share("requests", 5));
 /// Bytes that already exist and wait for another share, or for their stream's handler.
 pub static BACKLOG: LazyLock<Budget> = LazyLock::new(|| share("backlog", 2));
 /// Lease renewals that have arrived but not been processed.
 pub static RENEWALS: LazyLock<Budget> = LazyLock::new(|| share("renewals", 1));
+/// Requests of v3 watch streams that have arrived but not been processed.
+pub static WATCH_REQUESTS: LazyLock<Budget> = LazyLock::new(|| share("watch_requests", 1));
 /// Large batches from other nodes, until they have been served.
 pub static PEERS: LazyLock<Budget> = LazyLock::new(|| share("peers", 4));
 /// Large responses to reads, until they have been sent.
@@ -50,10 +52,11 @@ pub static V2_WATCHERS: LazyLock<Budget> = LazyLock::new(|| share("v2_watchers",
 /// Large pages of history for lagging v3 watchers.
 pub static V3_WATCHERS: LazyLock<Budget> = LazyLock::new(|| share("v3_watchers", 2));
 
-static SHARES: [&LazyLock<Budget>; 9] = [
+static SHARES: [&LazyLock<Budget>; 10] = [
     &REQUESTS,
     &BACKLOG,
     &RENEWALS,
+    &WATCH_REQUESTS,
     &PEERS,
     &READ_RESPONSES,
     &WRITE_RESPONSES,

@@ -37,7 +37,8 @@ use crate::tls::Caller;
 const MAX_CALLS: u32 = 10_000;
 /// Above [`MAX_CALLS`], because clients queue calls beyond HTTP/2's limit without an error.
 const MAX_STREAMS: u32 = MAX_CALLS + 1000;
-const STREAM_WINDOW_BYTES: u32 = 512 << 10;
+/// What a call that waits for memory holds at most.
+const STREAM_WINDOW_BYTES: u32 = 128 << 10;
 /// Practically unlimited, so that streams whose requests wait cannot block the others, such as
 /// renewals. The memory budgets bound what they hold instead.
 const CONNECTION_WINDOW_BYTES: u32 = 1 << 30;

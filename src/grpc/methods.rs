@@ -5,7 +5,7 @@ use etcd_proto::{Code, Error};
 use super::method::Access::{AnyUser, Anyone, Keys, Operator};
 use super::method::{Method, duplex, server_stream, unary};
 use super::services::{auth, cluster, election, kv, lease, lock, maintenance, snapshot, watch};
-use crate::actors::memory::{BACKLOG, Budget, RENEWALS};
+use crate::actors::memory::{BACKLOG, Budget, RENEWALS, WATCH_REQUESTS};
 use crate::config::Role::{Read, Write};
 
 #[rustfmt::skip]
@@ -73,7 +73,11 @@ pub fn all() -> Vec<Method> {
 
 /// The budget for the unread requests of a call to this gRPC path.
 pub fn backlog_budget(path: &str) -> &'static Budget {
-    if path == "/etcdserverpb.Lease/LeaseKeepAlive" { &RENEWALS } else { &BACKLOG }
+    match path {
+        "/etcdserverpb.Lease/LeaseKeepAlive" => &RENEWALS,
+        "/etcdserverpb.Watch/Watch" => &WATCH_REQUESTS,
+        _ => &BACKLOG,
+    }
 }
 
 /// The error for a gRPC or gateway path that is not in the table.

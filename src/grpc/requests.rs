@@ -109,7 +109,12 @@ impl Inbox {
 
     async fn receive_large(&self, bytes: usize) -> Result<(), Error> {
         self.release_message();
-        let reserved = REQUESTS.reserve(bytes, Instant::now() + MEMORY_TIMEOUT).await;
+        // A failed call must end at once, because h2 buffers its frames outside the budgets.
+        let reserved = tokio::select! {
+            biased;
+            reserved = REQUESTS.reserve(bytes, Instant::now() + MEMORY_TIMEOUT) => reserved,
+            Err(error) = self.wait_for(bytes) => return Err(error),
+        };
         self.0.borrow_mut().cover(bytes, reserved.map_err(v3_error)?);
         self.wait_for(bytes).await.map(drop)
     }

@@ -8,7 +8,7 @@ use std::time::Duration;
 use ::client::v3::Client;
 use bytes::Bytes;
 use etcd_proto::{LeaseGrantRequest, LeaseKeepAliveRequest, RangeRequest};
-use futures::future::join_all;
+use futures::future::{join_all, select_all};
 use gryadka::rpc::{BATCH_CONTENT_TYPE, BATCH_PATH};
 use prost::Message;
 use serde_json::json;
@@ -92,7 +92,7 @@ fn incomplete_bodies_stay_within_their_share(protocol: Protocol) {
 }
 
 fn unread_responses_stay_within_their_share(protocol: Protocol) {
-    let mut cluster = start(protocol, rounds(128, 1024));
+    let mut cluster = start(protocol, rounds(160, 1024));
     // More than the sockets buffer.
     let (url, values, count) = (cluster.url(0), rounds(12, 16), rounds(4, 60));
     for number in 0..values {
@@ -100,7 +100,9 @@ fn unread_responses_stay_within_their_share(protocol: Protocol) {
     }
     let before_bytes = cluster.node(0).memory_bytes();
     let request = b"GET /v2/keys/large HTTP/1.1\r\nHost: x\r\n\r\n";
-    let fitting = share(&cluster, "read_responses", "limit_bytes") / (values * MIB + MIB / 2);
+    // Responses of this size get three quarters of the share.
+    let each_bytes = (values * MIB + MIB / 2) * 4 / 3;
+    let fitting = share(&cluster, "read_responses", "limit_bytes") / each_bytes;
     let mut lazy = Vec::new();
     for number in 0..count {
         lazy.push(send(&cluster, 8001, request));
@@ -109,7 +111,7 @@ fn unread_responses_stay_within_their_share(protocol: Protocol) {
             let status = BufReader::new(&lazy[number]).lines().next().unwrap().unwrap();
             assert_eq!(status, "HTTP/1.1 200 OK");
         } else {
-            wait_until_full(&cluster, "read_responses", number + 1, values * MIB);
+            wait_until_full(&cluster, "read_responses", number + 1, each_bytes);
         }
     }
     write(&format!("{url}/small"), b"passes");
@@ -194,9 +196,18 @@ async fn v3_requests_beyond_the_budget_keep_out_neither_renewals_nor_small_reque
     client.put("small", "passes").await.unwrap();
     let mut renewals = client.open(LeaseKeepAliveRequest { id: 1 }).await.unwrap();
     assert_eq!(renewals.next().await.unwrap().ttl, 9000);
-    assert!((10 * MIB..=12 * MIB).contains(&share(&cluster, "requests", "peak_bytes")));
+    assert!((9 * MIB..=10 * MIB).contains(&share(&cluster, "requests", "peak_bytes")));
 
-    drop(slow);
+    // Waiting calls that have sent a whole window overflow the backlog, and the excess fails.
+    let part = Bytes::from([&prefix[..], &[0; 200_000]].concat());
+    let mut waiting = join_all((0..60).map(|_| call(&sender, &url, part.clone(), true))).await;
+    let (failed, ..) = select_all(waiting.iter_mut().map(|(response, _)| response)).await;
+    assert_eq!(failed.unwrap().headers()["grpc-status"], "8");
+    assert!(share(&cluster, "backlog", "peak_bytes") <= 4 * MIB);
+    renewals.send(LeaseKeepAliveRequest { id: 1 }).await.unwrap();
+    assert_eq!(renewals.next().await.unwrap().ttl, 9000);
+
+    drop((slow, waiting));
     // The same client's largest write fits again, and needs several flow-control windows.
     client.put("large", vec![7; 1_500_000]).await.unwrap();
     wait_until_free(&cluster, "requests");

@@ -12,12 +12,18 @@ use crate::kv::Refusal;
 
 /// The bytes per permit. A semaphore grants at most `u32::MAX` permits in one step.
 const UNIT_BYTES: usize = 1 << 10;
+/// A reservation above 2 MiB is large.
+const LARGE_UNITS: usize = (2 << 20) / UNIT_BYTES;
 
 /// An amount of memory that any thread may reserve parts of, first come first served.
+///
+/// Large reservations first wait for one another, and together take at most three quarters.
+/// Otherwise one that waits for a slow client's response would hold up all smaller ones.
 pub struct Budget {
     name: &'static str,
     units: usize,
     free: Semaphore,
+    free_for_large: Semaphore,
     queue: Queue,
     charged_bytes: AtomicUsize,
     peak_bytes: AtomicUsize,
@@ -27,7 +33,8 @@ impl Budget {
     pub fn new(name: &'static str, limit_bytes: usize) -> Budget {
         let units = (limit_bytes / UNIT_BYTES).min(u32::MAX as usize);
         let (queue, charged_bytes, peak_bytes) = Default::default();
-        Budget { name, units, free: Semaphore::new(units), queue, charged_bytes, peak_bytes }
+        let (free, free_for_large) = (Semaphore::new(units), Semaphore::new(units / 4 * 3));
+        Budget { name, units, free, free_for_large, queue, charged_bytes, peak_bytes }
     }
 
     pub fn name(&self) -> &'static str {
@@ -45,7 +52,7 @@ impl Budget {
 
     /// An empty reservation, which can grow.
     pub fn nothing(&'static self) -> Reservation {
-        Reservation { budget: self, permit: None }
+        Reservation { budget: self, permit: None, large: None }
     }
 
     /// Reserves bytes if they are free and nobody waits.
@@ -70,9 +77,15 @@ impl Budget {
 
     /// Like [`Budget::reserve`], for work that has no deadline and bounds its own waiters.
     pub async fn reserve_eventually(&'static self, bytes: usize) -> Reservation {
-        let permit = self.free.acquire_many(self.units_for(bytes) as u32).await;
+        let acquire = async |semaphore: &'static Semaphore, units| match units {
+            0 => None,
+            units => Some(semaphore.acquire_many(units as u32).await.expect("it is never closed")),
+        };
+        let units = self.units_for(bytes);
+        let large = acquire(&self.free_for_large, large_units(units)).await;
+        let permit = acquire(&self.free, units).await;
         self.record_peak();
-        Reservation { budget: self, permit: Some(permit.expect("it is never closed")) }
+        Reservation { budget: self, permit, large }
     }
 
     /// The rising amounts to reserve for a read of unknown size. The last one has no limit.
@@ -122,7 +135,36 @@ impl Budget {
 /// Part of a budget, until it is dropped.
 pub struct Reservation {
     budget: &'static Budget,
-    permit: Option<SemaphorePermit<'static>>,
+    permit: Permit,
+    /// As many units again, if it is large.
+    large: Permit,
+}
+
+type Permit = Option<SemaphorePermit<'static>>;
+
+fn large_units(units: usize) -> usize {
+    if units > LARGE_UNITS { units } else { 0 }
+}
+
+fn units_of(permit: &Permit) -> usize {
+    permit.as_ref().map_or(0, SemaphorePermit::num_permits)
+}
+
+fn try_grow(permit: &mut Permit, semaphore: &'static Semaphore, units: usize) -> bool {
+    let more @ 1.. = units.saturating_sub(units_of(permit)) else { return true };
+    let Ok(more) = semaphore.try_acquire_many(more as u32) else { return false };
+    match permit {
+        Some(permit) => permit.merge(more),
+        None => *permit = Some(more),
+    }
+    true
+}
+
+fn shrink(permit: &mut Permit, units: usize) {
+    let excess = units_of(permit).saturating_sub(units);
+    if let Some(permit) = permit.as_mut().filter(|_| excess > 0) {
+        drop(permit.split(excess));
+    }
 }
 
 impl Reservation {
@@ -133,34 +175,31 @@ impl Reservation {
     /// Changes its size without waiting. Shrinking always succeeds; a failure changes nothing.
     #[must_use]
     pub fn try_resize(&mut self, bytes: usize) -> bool {
-        let Some(more @ 1..) = self.budget.units_for(bytes).checked_sub(self.units()) else {
+        let (budget, held) = (self.budget, units_of(&self.permit));
+        let units = budget.units_for(bytes);
+        if units <= held {
             self.shrink_to(bytes);
             return true;
-        };
-        let Ok(more) = self.budget.free.try_acquire_many(more as u32) else { return false };
-        match &mut self.permit {
-            Some(permit) => permit.merge(more),
-            None => self.permit = Some(more),
         }
-        self.budget.record_peak();
-        true
+        let has_grown = try_grow(&mut self.large, &budget.free_for_large, large_units(units))
+            && try_grow(&mut self.permit, &budget.free, units);
+        match has_grown {
+            true => budget.record_peak(),
+            false => shrink(&mut self.large, large_units(held)),
+        }
+        has_grown
     }
 
     /// Frees what it holds beyond `bytes`.
     pub fn shrink_to(&mut self, bytes: usize) {
-        let excess = self.units().saturating_sub(self.budget.units_for(bytes));
-        if let Some(permit) = self.permit.as_mut().filter(|_| excess > 0) {
-            drop(permit.split(excess));
-        }
+        let units = self.budget.units_for(bytes);
+        shrink(&mut self.permit, units);
+        shrink(&mut self.large, large_units(units));
     }
 
     /// The same reservation, as [`rpc::Held`](crate::rpc::Held).
     pub fn into_permit(self) -> Option<SemaphorePermit<'static>> {
         self.permit
-    }
-
-    fn units(&self) -> usize {
-        self.permit.as_ref().map_or(0, SemaphorePermit::num_permits)
     }
 }
 
@@ -218,6 +257,22 @@ mod tests {
         drop(waiters);
         assert_eq!((budget.queue.waiting(), budget.queue.rejected()), (0, 2));
         assert_eq!(budget.used_bytes(), 70 * KIB);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_waiting_large_reservation_holds_up_no_smaller_one() {
+        const MIB: usize = 1 << 20;
+        let budget = budget(100 * MIB);
+        let mut slow_client = budget.try_reserve(40 * MIB).unwrap();
+        let mut list = Box::pin(budget.reserve(usize::MAX, soon()));
+        assert!(poll!(&mut list).is_pending());
+        let small = budget.try_reserve(2 * MIB).unwrap();
+        assert!(budget.try_reserve(3 * MIB).is_none());
+        slow_client.shrink_to(MIB);
+        let list = list.await.unwrap();
+        assert_eq!(budget.used_bytes(), 78 * MIB);
+        drop((list, small, slow_client));
+        assert!(budget.try_reserve(usize::MAX).is_some());
     }
 
     #[test]
