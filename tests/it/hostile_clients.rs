@@ -393,7 +393,7 @@ fn requests_have_a_size_that_fits_them(protocol: Protocol) {
         let mut answer = String::new();
         let _ = stream.read_to_string(&mut answer);
         assert!(answer.starts_with("HTTP/1.1 400 "), "{port}: {answer}");
-        assert!(answer.contains("pieces"), "{port}: {answer}");
+        assert!(answer.contains("send larger chunks"), "{port}: {answer}");
     }
     // Three bytes of a batch can be an entry of the log, which takes some hundred.
     let append = |count| {

@@ -31,9 +31,10 @@ fn what_is_wrong_is_named_with_its_place() {
         let error = Square::<Probability>::read(text, 2).unwrap_err();
         assert_eq!(error.to_string(), expected);
     }
-    for (text, value) in [("0 5~6\n0 0", "5~6"), ("0 60001\n0 0", "60001"), ("0 ~\n0 0", "~")] {
-        let error = Square::<Delay>::read(text, 2).unwrap_err().to_string();
-        assert!(error.starts_with(&format!("row 0, column 1: {value} is not")), "{error}");
+    for (value, why) in [("5~6", "must be at most"), ("60001", "must be at most"), ("~", "is not")]
+    {
+        let error = Square::<Delay>::read(&format!("0 {value}\n0 0"), 2).unwrap_err().to_string();
+        assert!(error.starts_with(&format!("row 0, column 1: {value} {why}")), "{error}");
     }
     let sent = r#"{"version":1,"nodes":[{"name":"a"},{"name":"b"}],"drop":[[0,0],[2,0]]}"#;
     let error = serde_json::from_str::<ConnectionMatrix>(sent).unwrap_err().to_string();

@@ -265,7 +265,7 @@ fn a_server_with_an_old_copy_of_its_data_is_left_out() {
     redis.exchange(2, Some(("old", 2)));
     redis.servers[1].restart();
     redis.expect_mute();
-    redis.expect_told(since, &[TOLD, "acceptor a2 knows"], false);
+    redis.expect_told(since, &[TOLD, "acceptor a2 has recorded"], false);
     // Also when it is started again and again.
     for _ in 0..3 {
         redis.servers[2].kill();

@@ -293,12 +293,12 @@ fn proposers_have_the_same_acceptors_and_quorums() {
             ),
             (
                 &[("/proposers/p3/acceptors/2", Some(json!("a4")))],
-                "proposers.p3: asks a3, a2, a4 with read 2 and write 2, but proposers.p1 asks a1, a2, a3 with read 2 and write 2: what…",
+                "proposers.p3: asks a3, a2, a4 with read 2 and write 2, but proposers.p1 asks a1, a2, a3 with read 2 and write 2: one…",
             ),
             // They meet, and are others than the acceptors will know.
             (
                 &[("/proposers/p2/quorum/write", Some(json!(3)))],
-                "proposers.p2: asks a1, a2, a3 with read 2 and write 3, but proposers.p1 asks a1, a2, a3 with read 2 and write 2: what…",
+                "proposers.p2: asks a1, a2, a3 with read 2 and write 3, but proposers.p1 asks a1, a2, a3 with read 2 and write 2: one…",
             ),
             (
                 &[("/proposers/p2/quorum", Some(json!({"read": 3, "write": 1})))],
