@@ -100,7 +100,7 @@ pub async fn abort_restore(endpoints: &[Endpoint]) -> Result<(), ControlError> {
     status.run(&Target { endpoints, pin }).abort().await?;
     say(match status.awaited || status.unfinished.is_some() {
         true => "the restore is aborted; the cluster serves the keys that were written",
-        false => "no restore is unfinished",
+        false => "no restore is unfinished; a merge or import that was running has been ended",
     });
     Ok(())
 }

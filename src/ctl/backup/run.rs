@@ -17,6 +17,8 @@ pub const ROUTE: &str = "/v2/admin/restore";
 
 /// Longer than a node works on a request, and leaves time to try another node.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(20);
+const STILL_HELD: &str = "another restore has begun and still holds clients off; let it finish, \
+                          or run `gryadkactl abort-restore`";
 
 /// No batch of a run takes effect once it has finished or another has started.
 pub struct Run {
@@ -58,14 +60,16 @@ impl Run {
         Ok(())
     }
 
-    /// Ends the run, unless another has ended it already.
+    /// Ends the run, unless another has ended it already. Fails if clients are still held off.
     pub async fn finish(mut self) -> Result<(), ControlError> {
-        let step = match (self.mark, self.backup) {
-            (Some(run), _) => json!({ "run": RestoreStep::Finish { run } }),
-            (None, Some(backup)) => json!({ "end": backup }),
-            (None, None) => return Ok(()),
-        };
-        self.post_step(step).await.map(drop)
+        match (self.mark, self.backup) {
+            (Some(run), _) => match self.make(RestoreStep::Finish { run }).await?.unfinished() {
+                None => Ok(()),
+                Some(_) => Err(ControlError::Refused(STILL_HELD.into())),
+            },
+            (None, Some(backup)) => self.post_step(json!({ "end": backup })).await.map(drop),
+            (None, None) => Ok(()),
+        }
     }
 
     /// Ends whatever run the cluster has, also one whose start a hung node has yet to deliver.

@@ -6,7 +6,10 @@
 
 use std::time::Duration;
 
+use futures::future::join_all;
+
 use super::restore::is_empty;
+use crate::caspaxos::ListKind;
 use crate::http::{ApiError, ClientState};
 use crate::identity::{FeatureLevel, Raise, RestoreMark};
 
@@ -49,6 +52,18 @@ impl ClientState {
         Ok(self.upgrader().index().await? == 0
             && self.upgrader().known_level() > FeatureLevel::BASE
             && self.service.v3().is_none_or(|v3| v3.status().revision <= 1)
-            && is_empty(self).await?)
+            && is_empty(self).await?
+            && !self.has_tombstones().await)
+    }
+
+    /// On CASPaxos, a deleted key shows in the index only once it has been collected.
+    async fn has_tombstones(&self) -> bool {
+        let Some(acceptors) = self.upgrader().acceptors else { return false };
+        let configuration = acceptors.configuration();
+        let pages = configuration
+            .acceptors()
+            .map(|id| acceptors.page(id.clone(), None, ListKind::Dead, None));
+        let mut dead = join_all(pages).await.into_iter().flatten().flat_map(|page| page.entries);
+        dead.any(|entry| entry.record.modified_index > 0)
     }
 }

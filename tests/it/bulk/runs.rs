@@ -24,6 +24,7 @@ on_both_protocols! {
     no_request_outlives_its_run
     an_awaited_restore_comes_before_any_client
     a_stray_flag_does_not_stop_a_cluster_in_use
+    a_cluster_whose_keys_were_deleted_is_in_use
 }
 
 /// Repeats a request until the node has a definite response.
@@ -187,4 +188,16 @@ fn a_stray_flag_does_not_stop_a_cluster_in_use(protocol: Protocol) {
     );
     assert!(run(&cluster, "abort-restore").contains("is aborted"));
     assert_eq!(ask("GET", &format!("{}/k", cluster.url(0)), None).text(), "live");
+}
+
+/// As one that holds only locks, while all of them are free.
+fn a_cluster_whose_keys_were_deleted_is_in_use(protocol: Protocol) {
+    let mut cluster = with_flags(protocol);
+    (0..3).for_each(|node| restart(&mut cluster, node, ""));
+    let key = format!("{}/v2/keys/lock", cluster.url(1));
+    assert!(ask("PUT", &format!("{key}?value=held"), None).status < 300);
+    assert!([200, 404].contains(&ask("DELETE", &key, None).status));
+    restart(&mut cluster, 0, "--await-restore");
+    wait_until("the node logs the mistake", || cluster.log(0).contains("already in use"));
+    assert_eq!(ask("GET", &key, None).status, 404);
 }

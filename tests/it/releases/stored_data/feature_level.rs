@@ -1,4 +1,6 @@
-//! Clusters of earlier releases stay at feature level 1 until the upgrade is finished.
+//! Clusters of earlier releases stay at their feature level until the upgrade is finished.
+
+use std::collections::BTreeSet;
 
 use gryadka::rpc::{
     BATCH_CONTENT_TYPE, BATCH_PATH, Batch, BatchCalls, FORMER_WIRE_VERSION, encode_in,
@@ -6,13 +8,13 @@ use gryadka::rpc::{
 use gryadka::store::{Space, StoppedStore};
 use redis::Commands;
 
-use super::fixture::{Fixture, OLDEST, index, isolated, releases};
-use crate::support::{Answer, request};
+use super::fixture::{Fixture, OLDEST, escape, index, isolated, releases};
+use crate::support::{Answer, get, put, request, wait_until};
 
 const RESTORE: &str = "gryadkactl restore --cluster cluster.json --merge keep --lines lines";
 
-/// Whether the first store has the stamp of the newest level. Restarts the cluster.
-fn is_stamped(fixture: &mut Fixture, kind: &str) -> bool {
+/// The format stamp of the first store. Restarts the cluster.
+fn stamp(fixture: &mut Fixture, kind: &str) -> String {
     fixture.kill();
     fixture.start_redis();
     let mut stamp = String::new();
@@ -26,10 +28,15 @@ fn is_stamped(fixture: &mut Fixture, kind: &str) -> bool {
             (Space::Owner, b"format") => stamp = String::from_utf8_lossy(value).into(),
             _ => newest_encoding = newest_encoding.max(value.first().copied().unwrap_or(0)),
         });
-        assert!(dumped.unwrap() && (stamp == "7" || newest_encoding == 3));
+        assert!(dumped.unwrap() && (stamp != "5" || newest_encoding == 3));
     }
     fixture.start_nodes();
-    match stamp.as_str() {
+    stamp
+}
+
+/// Whether the first store has the stamp of the newest level, and not that of level 1.
+fn is_stamped(fixture: &mut Fixture, kind: &str) -> bool {
+    match stamp(fixture, kind).as_str() {
         "5" | "a1" => false,
         "7" | "a1 at feature level 3" => true,
         other => panic!("unknown stamp {other:?}"),
@@ -83,6 +90,45 @@ fn is_raised_only_by_finish(kind: &str) {
         assert!(index("PUT", &url, "after", "?value=1") > 1_000_000_007);
         assert!(kind != "raft" || put_v3(&url).status == 200);
     }
+}
+
+/// At level 2 a restore must be checked without storing anything that 0.2.0 cannot read.
+#[test]
+fn a_restore_at_level_2_holds_clients_off_and_allows_a_rollback() {
+    isolated(|| {
+        let mut fixture = Fixture::unpack(&releases().join("0.2.0"), "raft");
+        fixture.start_nodes();
+        let (urls, line) = (fixture.urls(), r#"{"key":"restored","value":"v"}"#);
+        let route = format!("{}/v2/admin/restore", urls[0]);
+        let post = |url: &str, body: &str| {
+            let mut response = None;
+            wait_until("the outcome is known", || {
+                response = request("POST", url, Some(("application/json", body.as_bytes()))).ok();
+                response.as_ref().is_some_and(|it| it.status < 500)
+            });
+            response.unwrap()
+        };
+        // Only an empty cluster holds clients off.
+        let names = fixture.expected.keys().map(|key| key.split('/').next().unwrap());
+        for name in BTreeSet::from_iter(names) {
+            let url = format!("{}/v2/keys/{}?recursive=true", urls[0], escape(name));
+            wait_until("it is deleted", || request("DELETE", &url, None).unwrap().status < 500);
+        }
+        let run = post(&route, r#"{"run":{"start":{"after":0,"backup":7}}}"#).json()["mark"].take();
+        let batches = format!("{route}/keys?keep=false&run={run}");
+        assert_eq!(post(&batches, &format!("{line}\n")).status, 200);
+        for url in &urls {
+            assert!(put(&format!("{url}/early"), b"v").status >= 500);
+        }
+        fixture.run("gryadkactl abort-restore --cluster cluster.json", 0);
+        assert_eq!(post(&batches, &format!("{line}\n")).status, 409);
+        assert!(index("GET", &urls[1], "restored", "") > 0);
+        assert_eq!(get(&format!("{}/early", urls[1])).status, 404);
+        assert_eq!(stamp(&mut fixture, "raft"), "6");
+        fixture.run("gryadkactl upgrade finish --cluster cluster.json", 0);
+        index("PUT", &urls[0], "after", "?value=1");
+        assert_eq!(stamp(&mut fixture, "raft"), "7");
+    });
 }
 
 #[test]

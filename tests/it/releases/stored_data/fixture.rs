@@ -176,7 +176,7 @@ fn send(method: &str, url: &str) -> Answer {
     result.unwrap()
 }
 
-fn escape(key: &str) -> String {
+pub fn escape(key: &str) -> String {
     const RESERVED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'/');
     utf8_percent_encode(key, RESERVED).to_string()
 }
