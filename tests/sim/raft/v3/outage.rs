@@ -13,7 +13,6 @@ use super::clients::execute;
 use super::model::TTL;
 use crate::raft::faults::hand_over;
 use crate::raft::is_found;
-use crate::raft::network::Cut;
 use crate::raft::world::World;
 
 const LEASE: i64 = 3;
@@ -37,12 +36,10 @@ pub async fn outlast(world: &Rc<World>) {
     let Some(granted) = renewed_at().filter(|_| members.len() > 1) else { return };
 
     world.note(|| "all members are partitioned from each other".into());
-    let cuts = members
-        .iter()
-        .flat_map(|from| members.iter().map(|to| Cut { from: *from, to: *to, calls_only: false }));
-    world.network.cuts.borrow_mut().extend(cuts);
+    // Not by cuts, which the delayed end of an earlier fault could mend.
+    world.network.parameters.borrow_mut().loss = 1.0;
     sleep(OUTAGE).await;
-    world.network.cuts.borrow_mut().clear();
+    world.network.parameters.borrow_mut().loss = 0.0;
 
     let mended = Instant::now();
     while renewed_at().is_some() {
