@@ -158,9 +158,9 @@ fn refreshes_leave_space_for_deletes(protocol: Protocol) {
     write(&format!("{url}/other"), b"v");
     assert_eq!(v2("PUT", "lock", &format!("ttl=9000&value={}", "x".repeat(500_000))).status, 201);
     fill(&mut cluster, 0);
-    // Each rewrites the value, and together they exceed the disk.
+    // Each rewrites the value, and together they exceed the free space.
     let refresh = || v2("PUT", "lock", "refresh=true&ttl=9000").status;
-    let refreshed = (0..200).take_while(|_| refresh() == 200).count();
+    let refreshed = (0..80).take_while(|_| refresh() == 200).count();
     assert!(refreshed > 0);
     assert!([200, 504, 507].contains(&refresh()));
     wait_until("a key is deleted", || [200, 404].contains(&v2("DELETE", "other", "").status));

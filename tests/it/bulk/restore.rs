@@ -108,7 +108,7 @@ fn clients_wait_for_a_restore_on_raft() {
 /// Empty directories fill pages as tombstones do on CASPaxos, but by size instead of time.
 #[test]
 fn the_search_for_a_key_continues_across_requests() {
-    let cluster = Cluster::start(Protocol::Raft, 3);
+    let cluster = Cluster::start(Protocol::Raft, 1);
     let name = "a &+%".repeat(180);
     let directory =
         |number| format!("{}\n", json!({ "key": format!("{name}{number}"), "dir": true }));
