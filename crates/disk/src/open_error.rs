@@ -30,7 +30,7 @@ pub enum OpenError {
     },
     /// It was written by a program of another format.
     #[error(
-        "{directory} is in format {found}, and this release reads formats 5 and 6; {}",
+        "{directory} is in format {found}, and this release reads formats 5 to {STORE_FORMAT}; {}",
         format_remedy(.directory, .found)
     )]
     Format {
