@@ -130,13 +130,8 @@ fn upgrade(previous: &Path, protocol: Protocol, on_redis: bool) {
     let snapshots = (0..3).map(|node| cluster.log(node).matches("is installed").count());
     println!("{} snapshots installed", snapshots.sum::<usize>());
 
+    let before = values(&cluster, 0);
     cluster.stop(0);
-    let store = cluster.dir.path().join("data/p1/store");
-    let modification_times = || {
-        let files = fs::read_dir(&store).into_iter().flatten().map(Result::unwrap);
-        files.map(|it| (it.path(), it.metadata().unwrap().modified().unwrap())).collect::<Vec<_>>()
-    };
-    let before = modification_times();
     programs.install(0, previous);
     cluster.launch(0);
     if on_redis {
@@ -147,8 +142,26 @@ fn upgrade(previous: &Path, protocol: Protocol, on_redis: bool) {
     } else {
         assert!(!wait_for_end(cluster.node(0)).success());
         assert!(cluster.log(0).contains("format 7"), "{}", cluster.log(0));
-        assert!(!before.is_empty() && modification_times() == before);
     }
+    // The previous release opens the store before it rejects the stamp, which must do no harm.
+    cluster.kill(0);
+    programs.install(0, &program("gryadka"));
+    cluster.launch(0);
+    cluster.wait_ready(0);
+    cluster.stop(1);
+    assert_eq!(values(&cluster, 0), before);
+}
+
+/// What the writers have left, read through a node.
+fn values(cluster: &Cluster, node: usize) -> serde_json::Value {
+    let (url, mut listing) = (format!("{}/v2/keys/?sorted=true", cluster.url(node)), None);
+    wait_until("the keys are listed", || {
+        listing = Some(get(&url)).filter(|response| response.status == 200);
+        listing.is_some()
+    });
+    let nodes = listing.unwrap().json()["node"]["nodes"].take();
+    assert_eq!(nodes.as_array().map(Vec::len), Some(cluster.size()), "{nodes}");
+    nodes
 }
 
 /// The third node still runs the previous release.
