@@ -151,4 +151,33 @@ errors! {
     Unhealthy = Unavailable, "etcdserver: unhealthy cluster";
     /// Stored data is damaged.
     Corrupt = DataLoss, "etcdserver: corrupt cluster";
+    /// Too few of the members have started for this change.
+    NotEnoughStartedMembers = FailedPrecondition,
+        "etcdserver: re-configuration failed due to not enough started members";
+    /// The cluster has as many learners as it may.
+    TooManyLearners = FailedPrecondition, "etcdserver: too many learner members in cluster";
+    /// Authentication needs a user named root.
+    RootUserMissing = FailedPrecondition, "etcdserver: root user does not exist";
+    /// Authentication needs root to have the role root.
+    RootRoleMissing = FailedPrecondition, "etcdserver: root user does not have root role";
+    /// The user name is in use.
+    UserExists = FailedPrecondition, "etcdserver: user name already exists";
+    /// No user has this name.
+    UserNotFound = FailedPrecondition, "etcdserver: user name not found";
+    /// The role name is in use.
+    RoleExists = FailedPrecondition, "etcdserver: role name already exists";
+    /// No role has this name.
+    RoleNotFound = FailedPrecondition, "etcdserver: role name not found";
+    /// The role name is empty.
+    RoleEmpty = InvalidArgument, "etcdserver: role name is empty";
+    /// A grant names no permission.
+    PermissionNotGiven = InvalidArgument, "etcdserver: permission not given";
+    /// The user does not have the role.
+    RoleNotGranted = FailedPrecondition, "etcdserver: role is not granted to the user";
+    /// The role does not have the permission.
+    PermissionNotGranted = FailedPrecondition, "etcdserver: permission is not granted to the role";
+    /// The change would lock root out, or its range is invalid.
+    InvalidAuthManagement = InvalidArgument, "etcdserver: invalid auth management";
+    /// Users or roles changed while the request was in progress.
+    AuthOldRevision = InvalidArgument, "etcdserver: revision of auth store is old";
 }

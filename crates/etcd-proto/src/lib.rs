@@ -17,7 +17,7 @@ macro_rules! packages {
     )*};
 }
 
-packages!(mvccpb, etcdserverpb, v3lockpb, v3electionpb);
+packages!(authpb, mvccpb, etcdserverpb, v3lockpb, v3electionpb);
 
 pub use error::{Code, Error};
 
