@@ -2,7 +2,7 @@
 //!
 //! A node is one process; its deployment file says which actors it runs. The
 //! layers, from the bottom up (a module imports only from those before it in
-//! this list; `perseus` and those up to `raft` are crates of their own):
+//! this list; `perseus` and those up to `ctl` are crates of their own):
 //!
 //! | module | what it knows | what it must not know |
 //! |---|---|---|
@@ -22,9 +22,9 @@
 //! | [`store`] | acceptors on the node's disk, on Redis, in memory | who asks |
 //! | [`raft`] | replicas: the log, the state machine, who answers what | sockets, actors |
 //! | [`chaos`] | what becomes of messages where the operator wants them lost | what they say |
-//! | [`rpc`] | how calls travel between nodes, and what their senders learn | what comes of them |
 //! | [`backup`] | the lines of a backup, and how damage shows in them | where the keys come from |
 //! | [`ctl`] | how operators change the acceptors, step by step | who serves |
+//! | [`rpc`] | how calls travel between nodes, and what their senders learn | what comes of them |
 //! | [`actors`] | who runs what on which thread | HTTP |
 //! | [`http`] | one file per API: parse, send one message, answer; each protocol's admin and peer routes | how a protocol reaches agreement |
 //! | [`grpc`] | the etcd v3 API: its transports, permissions and handlers | how keys are stored |
@@ -39,15 +39,12 @@
 //!
 //! Deprecated names of earlier releases are all defined in `src/aliases.rs`.
 
-pub use ::{config, identity, linearizability, tls};
+pub use ::{backup, chaos, config, ctl, identity, linearizability, tls};
 pub use ::identity::generation;
 pub use aliases::{bench, caspaxos, client, control, kv, perseus, raft, store, transport};
 
 pub mod actors;
 mod aliases;
-pub mod backup;
-pub mod chaos;
-pub mod ctl;
 pub mod demo;
 pub mod grpc;
 pub mod http;

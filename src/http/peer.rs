@@ -23,7 +23,7 @@ use crate::chaos::Chaos;
 use crate::raft::ReplicaId;
 use crate::rpc::{
     Batch, BatchCalls, BatchReplies, Held, MAX_REQUEST_BYTES, ServeAcceptor, ServeReplica,
-    WIRE_VERSION, WireError, decode_batch, encode_replies, level_of_version,
+    WIRE_VERSION, WireError, decode_batch, encode_replies,
 };
 use crate::store::Disk;
 use crate::tls::Caller;
@@ -115,7 +115,7 @@ fn check_release(request: &HttpRequest, version: u8) -> Result<(), String> {
         return Ok(());
     };
     let level = disk.feature_level().map_err(|error| error.to_string())?;
-    match level <= level_of_version(version) {
+    match level <= FeatureLevel::of_wire_version(version) {
         true => Ok(()),
         false => Err(format!("the cluster is at feature level {level}; upgrade the sending node")),
     }

@@ -45,11 +45,6 @@ pub const WIRE_HEADER: &str = "gryadka-wire-version";
 /// The first version with a checksum.
 const CHECKSUMS: u8 = 10;
 
-/// The newest feature level of a release that speaks this version.
-pub(crate) fn level_of_version(version: u8) -> FeatureLevel {
-    FeatureLevel::new(version.saturating_sub(OLDEST_WIRE_VERSION - 1))
-}
-
 /// The feature level that an acceptor must support to read a request.
 fn level_of_request(request: &Request) -> FeatureLevel {
     match request {

@@ -14,7 +14,7 @@ use tokio::sync::oneshot;
 
 use super::batch::{
     BATCH_CONTENT_TYPE, BATCH_PATH, Batch, BatchReplies, MAX_REPLY_BYTES, OLDEST_WIRE_VERSION,
-    WIRE_HEADER, WIRE_VERSION, decode, encode_in, level_of_version,
+    WIRE_HEADER, WIRE_VERSION, decode, encode_in,
 };
 use super::pool::Pool;
 use super::resending::{MAX_RESENT_BYTES, Resend, Resender};
@@ -84,7 +84,7 @@ impl PeerClient {
 
     /// The newest feature level that both nodes support, as of the last response.
     pub(crate) fn shared_level(&self) -> FeatureLevel {
-        level_of_version(self.version.get())
+        FeatureLevel::of_wire_version(self.version.get())
     }
 
     /// Sends a batch and waits for the replies: for as long as the batch says

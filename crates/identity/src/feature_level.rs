@@ -44,6 +44,12 @@ impl FeatureLevel {
         FeatureLevel(number)
     }
 
+    /// The newest level of a release that speaks this wire version. See the table above.
+    #[doc(hidden)]
+    pub const fn of_wire_version(version: u8) -> FeatureLevel {
+        FeatureLevel(version.saturating_sub(9))
+    }
+
     /// Its number.
     pub const fn number(self) -> u8 {
         self.0

@@ -91,7 +91,7 @@ fn with_checksum(body: &[u8]) -> Vec<u8> {
 
 #[test]
 fn only_new_calls_need_the_new_version() {
-    assert_eq!(level_of_version(WIRE_VERSION), FeatureLevel::NEWEST);
+    assert_eq!(FeatureLevel::of_wire_version(WIRE_VERSION), FeatureLevel::NEWEST);
     for batch in [to_acceptor(), to_replica(raft_calls())] {
         assert_eq!(batch.calls.least_version(), OLDEST_WIRE_VERSION);
         assert!(decode_batch(&encode_in(OLDEST_WIRE_VERSION, &batch)).is_ok());

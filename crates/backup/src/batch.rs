@@ -1,0 +1,61 @@
+//! The lines of a backup that one request restores, and the response to it.
+
+use serde::{Deserialize, Serialize};
+
+use super::entry::Entry;
+
+/// Few enough entries for one entry of a Raft log.
+#[derive(Default)]
+#[doc(hidden)]
+pub struct Batch {
+    entries: Vec<Entry>,
+    bytes: usize,
+}
+
+impl Batch {
+    const MAX_ENTRIES: usize = 1024;
+    /// Of names and values. A larger entry forms its own batch.
+    const MAX_BYTES: usize = 256 << 10;
+
+    pub fn parse(lines: &[u8]) -> Result<Batch, String> {
+        let (mut batch, mut start) = (Batch::default(), 0);
+        for (number, end) in (1..).zip(memchr::memchr_iter(b'\n', lines).chain([lines.len()])) {
+            let line = lines[std::mem::replace(&mut start, end)..end].trim_ascii();
+            if line.is_empty() {
+                continue;
+            }
+            let entry = Entry::parse(line).map_err(|why| format!("line {number}: {why}"))?;
+            if batch.push(entry).is_some() {
+                let (entries, bytes) = (Batch::MAX_ENTRIES, Batch::MAX_BYTES);
+                return Err(format!(
+                    "a batch has at most {entries} lines and {bytes} bytes of data"
+                ));
+            }
+        }
+        Ok(batch)
+    }
+
+    /// Adds an entry. If it does not fit, it starts a new batch, and the full one is returned.
+    pub fn push(&mut self, entry: Entry) -> Option<Batch> {
+        let fits = self.entries.len() < Batch::MAX_ENTRIES
+            && self.bytes + entry.size_bytes() <= Batch::MAX_BYTES;
+        let full = (!fits && !self.entries.is_empty()).then(|| std::mem::take(self));
+        self.bytes += entry.size_bytes();
+        self.entries.push(entry);
+        full
+    }
+
+    pub fn into_entries(self) -> Vec<Entry> {
+        self.entries
+    }
+}
+
+/// What became of the keys of a batch. Those that are not mentioned existed and were kept, or
+/// their lease has expired.
+#[derive(Default, Serialize, Deserialize)]
+#[doc(hidden)]
+pub struct Loaded {
+    pub written: u64,
+    /// The keys that the cluster cannot store, each with the reason.
+    pub skipped: Vec<String>,
+}

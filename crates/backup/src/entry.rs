@@ -1,0 +1,144 @@
+//! A line of data in a backup, from either keyspace.
+
+use std::fmt;
+
+use etcd_proto::KeyValue;
+use xxhash_rust::xxh3::xxh3_128_with_seed;
+
+use super::item::{Item, Saved};
+use super::v3::{LeaseId, SavedKey, SavedLease, SavedRevision};
+use kv::{Key, MAX_VALUE_BYTES};
+
+/// Any line but the header and the checksums.
+#[derive(Clone, PartialEq, Debug)]
+#[doc(hidden)]
+pub enum Entry {
+    Node(Item),
+    /// The revision that the v3 keyspace had reached.
+    Revision(i64),
+    /// A v3 lease with its granted TTL.
+    Lease {
+        id: i64,
+        ttl_seconds: i64,
+    },
+    KeyValue(KeyValue),
+}
+
+impl Entry {
+    /// The longest line: a key and a value whose bytes JSON writes in six each, and the rest.
+    pub const MAX_LINE_BYTES: usize = 6 * (MAX_VALUE_BYTES + Key::MAX_BYTES) + 1024;
+    /// The largest v3 key with its value: etcd's default limit on a request.
+    pub const MAX_V3_BYTES: usize = 3 << 19;
+
+    pub fn parse(line: &[u8]) -> Result<Entry, String> {
+        let line = str::from_utf8(line.trim_ascii_end()).map_err(|error| error.to_string())?;
+        // The caller knows which line of the file it is.
+        let parsed =
+            Entry::from_json(line).map_err(|it| it.to_string().replace("at line 1 ", "at "));
+        Ok(parsed??)
+    }
+
+    /// The first field says what a line is.
+    fn from_json(line: &str) -> serde_json::Result<Result<Entry, &'static str>> {
+        Ok(match line.split('"').nth(1) {
+            Some("v3Revision") => {
+                Ok(Entry::Revision(serde_json::from_str::<SavedRevision>(line)?.v3_revision.0))
+            }
+            Some("v3Lease") => {
+                let SavedLease { v3_lease: LeaseId(id), ttl } = serde_json::from_str(line)?;
+                Ok(Entry::Lease { id, ttl_seconds: ttl.0 })
+            }
+            Some("v3Key" | "v3KeyBase64") => {
+                serde_json::from_str::<SavedKey>(line)?.into_key_value().map(Entry::KeyValue)
+            }
+            _ => serde_json::from_str::<Saved>(line)?.into_item().map(Entry::Node),
+        })
+    }
+
+    pub fn write_line(self, lines: &mut Vec<u8>) {
+        let output = &mut *lines;
+        let written = match self {
+            Entry::Node(item) => serde_json::to_writer(output, &Saved::new(item)),
+            Entry::Revision(revision) => {
+                serde_json::to_writer(output, &SavedRevision::new(revision))
+            }
+            Entry::Lease { id, ttl_seconds } => {
+                serde_json::to_writer(output, &SavedLease::new(id, ttl_seconds))
+            }
+            Entry::KeyValue(pair) => serde_json::to_writer(output, &SavedKey::new(&pair)),
+        };
+        written.expect("strings and numbers are JSON");
+        lines.push(b'\n');
+    }
+
+    pub fn is_key(&self) -> bool {
+        matches!(self, Entry::Node(Item { value: Some(_), .. }) | Entry::KeyValue(_))
+    }
+
+    /// The size of its name and value.
+    pub fn size_bytes(&self) -> usize {
+        match self {
+            Entry::Node(item) => {
+                item.key.as_str().len() + item.value.as_deref().map_or(0, <[u8]>::len)
+            }
+            Entry::KeyValue(pair) => pair.key.len() + pair.value.len(),
+            Entry::Revision(_) | Entry::Lease { .. } => 0,
+        }
+    }
+
+    /// A hash of its kind and name. A directory may share its name with a key.
+    pub fn fingerprint(&self) -> u128 {
+        let (name, kind) = match self {
+            Entry::Node(item) => (item.key.as_str().as_bytes(), u64::from(self.is_key())),
+            Entry::Revision(_) => (&[][..], 2),
+            Entry::Lease { id, .. } => (&id.to_be_bytes()[..], 3),
+            Entry::KeyValue(pair) => (&pair.key[..], 4),
+        };
+        xxh3_128_with_seed(name, kind)
+    }
+}
+
+impl fmt::Display for Entry {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Entry::Node(item) => write!(f, "{:?}", item.key),
+            Entry::Revision(_) => write!(f, "the v3 revision"),
+            Entry::Lease { id, .. } => write!(f, "lease {id:x}"),
+            Entry::KeyValue(pair) => write!(f, "v3 key \"{}\"", pair.key.escape_ascii()),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn v3_lines_are_written_as_they_are_read() {
+        for line in [
+            r#"{"v3Revision":12}"#,
+            r#"{"v3Lease":"ffffffffffffffff","ttl":60}"#,
+            r#"{"v3Key":"/a","value":"","createRevision":4,"modRevision":9,"version":2}"#,
+            r#"{"v3KeyBase64":"/w==","base64":"AA==","createRevision":4,"modRevision":4,"version":1,"lease":"7b"}"#,
+        ] {
+            let mut written = Vec::new();
+            Entry::parse(line.as_bytes()).unwrap().write_line(&mut written);
+            assert_eq!(str::from_utf8(&written).unwrap().trim_end(), line);
+        }
+    }
+
+    #[test]
+    fn invalid_v3_lines_are_rejected() {
+        for line in [
+            r#"{"v3Revision":-1}"#,
+            r#"{"v3Revision":9223372036854775807}"#,
+            r#"{"v3Lease":"0","ttl":60}"#,
+            r#"{"v3Key":"","value":"","createRevision":4,"modRevision":9,"version":2}"#,
+            r#"{"v3Key":"a","createRevision":4,"modRevision":9,"version":2}"#,
+            r#"{"v3Key":"a","value":"","createRevision":9,"modRevision":4,"version":2}"#,
+            r#"{"v3Key":"a","value":"","createRevision":4,"modRevision":9,"version":2,"ttl":5}"#,
+        ] {
+            assert!(Entry::parse(line.as_bytes()).is_err(), "{line}");
+        }
+    }
+}

@@ -1,0 +1,107 @@
+//! A key or a directory in a backup, and its line.
+
+use std::num::NonZeroU64;
+use std::ops::Not;
+use std::time::Duration;
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+
+use kv::Key;
+use kv::v2::Node;
+
+/// The version of the format.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[doc(hidden)]
+pub enum Format {
+    /// Permanent keys only.
+    Plain = 1,
+    /// Any [`Item`].
+    Extended = 2,
+}
+
+/// A key or a directory.
+#[derive(Clone, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub struct Item {
+    /// Its name.
+    pub key: Key,
+    /// `None` for a directory.
+    pub value: Option<Bytes>,
+    /// The time it had left, rounded up to seconds. `None` if it is permanent.
+    pub ttl: Option<Duration>,
+    /// Whether U+FFFD in its name or value may stand for other bytes.
+    pub is_lossy: bool,
+    /// The index of its creation.
+    pub created_index: u64,
+    /// The index of its last change.
+    pub modified_index: u64,
+}
+
+impl Item {
+    /// `None` for a deleted key.
+    #[doc(hidden)]
+    pub fn from_node(node: Node) -> Option<Item> {
+        let Node { key, value, dir, created_index, modified_index, ttl, .. } = node;
+        let ttl = ttl.map(|ttl| Duration::from_secs(ttl.seconds().max(1)));
+        let exists = dir || value.is_some();
+        exists.then_some(Item { key, value, ttl, is_lossy: false, created_index, modified_index })
+    }
+
+    /// The oldest format that can express it.
+    #[doc(hidden)]
+    pub fn format(&self) -> Format {
+        let is_plain = self.value.is_some() && self.ttl.is_none() && !self.is_lossy;
+        if is_plain { Format::Plain } else { Format::Extended }
+    }
+}
+
+/// The line of an [`Item`].
+#[derive(Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct Saved {
+    key: Key,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    value: Option<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    base64: Option<String>,
+    #[serde(default, skip_serializing_if = "Not::not")]
+    dir: bool,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    ttl: Option<NonZeroU64>,
+    #[serde(default, skip_serializing_if = "Not::not")]
+    lossy: bool,
+    #[serde(default)]
+    created_index: u64,
+    #[serde(default)]
+    modified_index: u64,
+}
+
+impl Saved {
+    pub(super) fn new(item: Item) -> Saved {
+        let Item { key, value, ttl, is_lossy: lossy, created_index, modified_index } = item;
+        let (value, base64, dir) = match value.map(|value| String::from_utf8(value.into())) {
+            Some(Ok(text)) => (Some(text), None, false),
+            Some(Err(bytes)) => (None, Some(STANDARD.encode(bytes.as_bytes())), false),
+            None => (None, None, true),
+        };
+        let ttl = ttl.map(|ttl| NonZeroU64::new(ttl.as_secs()).unwrap_or(NonZeroU64::MIN));
+        Saved { key, value, base64, dir, ttl, lossy, created_index, modified_index }
+    }
+
+    pub(super) fn into_item(self) -> Result<Item, &'static str> {
+        let Saved { key, value, base64, dir, ttl, lossy, created_index, modified_index } = self;
+        let value = match (value, base64.map(|text| STANDARD.decode(text))) {
+            (None, None) if dir => None,
+            _ if dir => return Err("a directory cannot have a value"),
+            (Some(text), None) => Some(text.into()),
+            (None, Some(Ok(value))) => Some(value.into()),
+            (None, Some(Err(_))) => return Err("invalid base64"),
+            _ => return Err("it needs either value or base64"),
+        };
+        let ttl = ttl.map(|seconds| Duration::from_secs(seconds.get()));
+        Ok(Item { key, value, ttl, is_lossy: lossy, created_index, modified_index })
+    }
+}

@@ -1,0 +1,106 @@
+//! Holds clients off while an empty cluster is restored.
+
+use std::num::NonZeroU32;
+
+use serde::Deserialize;
+use serde_json::Value;
+
+use super::run::{ROUTE, Run};
+use super::writes::Target;
+use crate::output::say;
+use crate::upgrade::{ask, retry};
+use crate::{ControlError, require_one_cluster};
+use client::{Endpoint, OperatorError};
+use identity::RestoreMark;
+
+/// The IDs under which the restore of one backup holds clients off.
+#[derive(Clone, Copy)]
+pub struct Ids {
+    /// Until the cluster is known to be empty: any key is a client's.
+    pub checking: NonZeroU32,
+    /// From then on: any key is the backup's.
+    pub writing: NonZeroU32,
+}
+
+impl Ids {
+    pub fn of(digest: u64) -> Ids {
+        let checking = NonZeroU32::new((digest as u32).saturating_sub(1));
+        let checking = checking.unwrap_or(NonZeroU32::MIN);
+        Ids { checking, writing: checking.saturating_add(1) }
+    }
+}
+
+#[derive(Deserialize)]
+pub struct Status {
+    /// The backup that is being restored.
+    pub unfinished: Option<NonZeroU32>,
+    /// Whether clients are held off until a restore begins.
+    #[serde(default)]
+    pub awaited: bool,
+    /// `None` if the server's release gives runs no identity.
+    mark: Option<RestoreMark>,
+    /// Whether no key was found before `next`.
+    empty: bool,
+    next: Option<String>,
+}
+
+impl Status {
+    /// The run that would follow.
+    pub fn run(&self, target: &Target) -> Run {
+        Run::new(target, self.mark, self.unfinished)
+    }
+
+    /// Finishes the search for a key, which takes many requests after a large delete.
+    pub async fn finds_no_key(&self, target: &Target<'_>) -> Result<bool, ControlError> {
+        let (mut empty, mut next) = (self.empty, self.next.clone());
+        while let Some(key) = &next {
+            let after: String = form_urlencoded::byte_serialize(key.as_bytes()).collect();
+            let path = format!("{ROUTE}?after={after}");
+            Status { empty, next, .. } =
+                Status::parse(ask(target.endpoints, &target.pin, &path, None).await?)?;
+        }
+        Ok(empty)
+    }
+
+    fn parse(response: Value) -> Result<Status, ControlError> {
+        serde_json::from_value(response)
+            .map_err(|error| ControlError::NotNow(format!("invalid response: {error}")))
+    }
+}
+
+/// The inner error is for a target that offers this user neither a hold nor batches. It has the
+/// reason, unless the target does not know the route.
+pub async fn status(target: &Target<'_>) -> Result<Result<Status, Option<String>>, ControlError> {
+    match retry(target.endpoints, &target.pin, ROUTE, None).await {
+        Err(OperatorError::Refused { status: 404, .. }) => Ok(Err(None)),
+        Err(OperatorError::Refused { status: 403 | 409, code, message, .. }) if code.is_empty() => {
+            Ok(Err(Some(message)))
+        }
+        shown => Ok(serde_json::from_value(shown?).map_err(|_| None)),
+    }
+}
+
+/// Holds clients off, then checks that none wrote before that. An interrupted run leaves
+/// [`Ids::checking`], so the next one repeats the check.
+pub async fn begin(target: &Target<'_>, mut run: Run, ids: Ids) -> Result<Run, ControlError> {
+    run.start(Some(ids.checking)).await?;
+    let status = Status::parse(ask(target.endpoints, &target.pin, ROUTE, None).await?)?;
+    if status.finds_no_key(target).await? {
+        return run.rename(ids.writing).await.map(|()| run);
+    }
+    run.finish().await?;
+    Err(ControlError::Refused("the cluster is no longer empty".into()))
+}
+
+/// Gives up an unfinished restore, merge or import: no batch of it takes effect any more, and the
+/// cluster serves clients with the keys written so far.
+pub async fn abort_restore(endpoints: &[Endpoint]) -> Result<(), ControlError> {
+    let pin = require_one_cluster(endpoints.iter().map(Endpoint::url)).await?;
+    let status = Status::parse(ask(endpoints, &pin, ROUTE, None).await?)?;
+    status.run(&Target { endpoints, pin }).abort().await?;
+    say(match status.awaited || status.unfinished.is_some() {
+        true => "the restore is aborted; the cluster serves the keys that were written",
+        false => "no restore is unfinished; a merge or import that was running has been ended",
+    });
+    Ok(())
+}

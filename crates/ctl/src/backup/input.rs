@@ -1,0 +1,90 @@
+//! Reads backups from files and pipes.
+
+use std::fs::File;
+use std::io::{self, BufRead, BufReader, Seek};
+use std::path::{Path, PathBuf};
+
+use crate::ControlError;
+use ::backup::{BackupError, Entry, Origin, Reader};
+
+const ZSTD_MAGIC: &[u8] = &[0x28, 0xb5, 0x2f, 0xfd];
+const BUFFER_BYTES: usize = 128 << 10;
+
+/// A backup or plain lines, compressed or not, that can be read repeatedly.
+pub struct Input {
+    pub name: PathBuf,
+    pub file: File,
+    pub are_lines: bool,
+}
+
+impl Input {
+    /// `-` is standard input. A pipe is copied to a temporary file without a name, so that all
+    /// of it is checked before anything is written.
+    pub fn open(path: &Path, are_lines: bool) -> Result<Input, ControlError> {
+        let open = || {
+            if path == Path::new("-") {
+                return spool(io::stdin());
+            }
+            let file = File::open(path)?;
+            if file.metadata()?.is_file() { Ok(file) } else { spool(file) }
+        };
+        let file = open().map_err(|error| bad(path, error.into()))?;
+        Ok(Input { name: path.into(), file, are_lines })
+    }
+
+    /// Starts at the beginning.
+    pub(super) fn entries(&mut self) -> Result<Entries<'_>, ControlError> {
+        let mut file = BufReader::with_capacity(BUFFER_BYTES, &self.file);
+        let are_lines = self.are_lines;
+        let begin = move || {
+            file.rewind()?;
+            let lines: Box<dyn BufRead> = match file.fill_buf()?.starts_with(ZSTD_MAGIC) {
+                true => Box::new(BufReader::new(zstd::Decoder::with_buffer(file)?)),
+                false => Box::new(file),
+            };
+            if are_lines { Ok(Reader::of_lines(lines)) } else { Reader::begin(lines) }
+        };
+        Ok(Entries { name: &self.name, reader: begin().map_err(|error| bad(&self.name, error))? })
+    }
+}
+
+/// One pass over an [`Input`].
+pub(super) struct Entries<'a> {
+    name: &'a Path,
+    reader: Reader<Box<dyn BufRead + 'a>>,
+}
+
+impl Entries<'_> {
+    pub fn into_origin(self) -> Origin {
+        self.reader.into_origin()
+    }
+}
+
+impl Iterator for Entries<'_> {
+    type Item = Result<Entry, ControlError>;
+
+    fn next(&mut self) -> Option<Self::Item> {
+        self.reader.next_entry().map_err(|error| bad(self.name, error)).transpose()
+    }
+}
+
+/// Reads a backup to its end. Returns the number of keys.
+pub fn verify(path: &Path) -> Result<u64, ControlError> {
+    Input::open(path, false)?.entries()?.map(|entry| Ok(u64::from(entry?.is_key()))).sum()
+}
+
+fn spool(pipe: impl io::Read) -> io::Result<File> {
+    let mut pipe = BufReader::new(pipe);
+    // Endless garbage, such as /dev/zero, must not fill the disk.
+    let is_start = |byte: &u8| byte.is_ascii_whitespace() || [b'{', ZSTD_MAGIC[0]].contains(byte);
+    if !pipe.fill_buf()?.first().is_none_or(is_start) {
+        return Err(io::Error::other("it is neither JSON nor Zstandard"));
+    }
+    let copy = |mut file| io::copy(&mut pipe, &mut file).map(|_| file);
+    let copied = tempfile::tempfile().and_then(copy);
+    copied.map_err(|error| io::Error::other(format!("copying it to $TMPDIR failed: {error}")))
+}
+
+fn bad(path: &Path, error: BackupError) -> ControlError {
+    ControlError::Arguments(format!("{}: {error}", path.display()))
+}

@@ -1,0 +1,101 @@
+//! Backups through etcd's v2 API.
+
+use std::path::Path;
+
+use super::download::{ROUTE, download};
+use super::output::Unfinished;
+use super::writes::TIMEOUT;
+use crate::ControlError;
+use crate::listing::ImpliedDirectories;
+use crate::output::warn;
+use crate::upgrade::reached_index;
+use ::backup::{Format, Item, Writer};
+use client::{ClientError, Connection, Endpoint, Entry, Operator, OperatorError, Pages};
+use kv::Key;
+
+/// Saves the keys of a server through its client listener, and returns their number.
+///
+/// Our nodes stream a complete backup to administrators. Otherwise the v2 API lists the keys, and
+/// what that loses is reported on standard error. A real etcd replaces invalid UTF-8 with U+FFFD;
+/// each key that may be affected is also marked in the backup.
+pub async fn back_up_listed(endpoint: &Endpoint, path: &Path) -> Result<u64, ControlError> {
+    let mut backup = Unfinished::new(path)?;
+    let server = Operator::new(endpoint.url());
+    let is_gryadka = server.get("/version", TIMEOUT).await?["gryadka"].is_string();
+    if is_gryadka {
+        match download(&server, ROUTE, &mut backup).await? {
+            Err(OperatorError::Refused { status: 404, .. }) => {}
+            Err(OperatorError::Refused { status: 403, .. }) => {
+                warn(
+                    "warning: without the admin role, a backup has no v3 keys and is not a snapshot",
+                );
+            }
+            sent => return sent.map_err(Into::into).and_then(|()| backup.finish()),
+        }
+    } else {
+        warn("warning: etcd does not list hidden keys (_name) or v3 keys; they are not saved");
+    }
+    let mut listing = Listing {
+        connection: Connection::new(endpoint.url(), TIMEOUT),
+        pages: Pages::of("").with_hidden(true),
+        implied: ImpliedDirectories::default(),
+        is_gryadka,
+    };
+    let first = listing.next().await?.unwrap_or_default();
+    // The format precedes the keys, so it must allow for any later page.
+    let least = if listing.pages.is_finished() { Format::Plain } else { Format::Extended };
+    let format = first.iter().map(Item::format).fold(least, Format::max);
+    let cluster_id = server.cluster_id(TIMEOUT).await?.unwrap_or_default();
+    let index = reached_index(&server).await?;
+    let (mut writer, heading) =
+        Writer::begin_at(endpoint.name(), cluster_id, "etcd", index, format);
+    backup.write(&[heading, writer.items(first)].concat())?;
+    while let Some(items) = listing.next().await? {
+        backup.write(&writer.items(items))?;
+    }
+    backup.write(&writer.end(None))?;
+    backup.finish()
+}
+
+struct Listing {
+    connection: Connection,
+    pages: Pages,
+    implied: ImpliedDirectories,
+    is_gryadka: bool,
+}
+
+impl Listing {
+    async fn next(&mut self) -> Result<Option<Vec<Item>>, ControlError> {
+        let failed = |error: ClientError| ControlError::NotNow(error.to_string());
+        let page = self.connection.next_page(&mut self.pages).await.map_err(failed)?;
+        let Some(entries) = page else { return Ok(None) };
+        let mut items = Vec::new();
+        for entry in self.implied.remove(entries, self.pages.is_finished()) {
+            let mut item = item_of(entry)?;
+            let name = item.key.as_str();
+            if item.is_lossy && !self.is_gryadka {
+                warn(format!(
+                    "warning: {name:?} may not be saved exactly: it contains U+FFFD, which etcd \
+                     returns in place of invalid UTF-8"
+                ));
+            } else if std::mem::take(&mut item.is_lossy) && item.value.is_some() {
+                // Our nodes list U+FFFD too, but return the bytes of a single value.
+                item.value = self.connection.get_value(name).await.map_err(failed)?;
+                if item.value.is_none() {
+                    continue;
+                }
+            }
+            items.push(item);
+        }
+        Ok(Some(items))
+    }
+}
+
+fn item_of(entry: Entry) -> Result<Item, ControlError> {
+    let Entry { key, value, is_directory, created_index, modified_index, ttl, .. } = entry;
+    let is_lossy = [&key, &value].iter().any(|text| text.contains(char::REPLACEMENT_CHARACTER));
+    let invalid = |error| ControlError::Refused(format!("{key:?}: {error}"));
+    let key = Key::try_from(key.as_str()).map_err(invalid)?;
+    let value = (!is_directory).then(|| value.into());
+    Ok(Item { key, value, ttl, is_lossy, created_index, modified_index })
+}

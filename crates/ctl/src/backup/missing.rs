@@ -1,0 +1,51 @@
+//! Creates missing keys under the identity of a run, for an import that has no backup file.
+
+use super::batched::Loader;
+use super::hold;
+use super::run::Run;
+use super::writes::{Merge, Target};
+use crate::ControlError;
+use ::backup::{Entry, Item};
+use client::{ClusterPin, Endpoint};
+use kv::Key;
+
+/// A merge that keeps existing keys.
+pub struct MissingKeys(Run);
+
+impl MissingKeys {
+    /// Ends earlier runs. `None` if the target takes no batches from this user.
+    pub async fn start(
+        endpoints: &[Endpoint],
+        pin: &ClusterPin,
+    ) -> Result<Option<MissingKeys>, ControlError> {
+        let target = Target { endpoints, pin: pin.clone() };
+        let Ok(status) = hold::status(&target).await? else { return Ok(None) };
+        if status.awaited || status.unfinished.is_some() {
+            let why = "a restore holds clients off; complete it, or run `gryadkactl abort-restore`";
+            return Err(ControlError::Refused(why.into()));
+        }
+        let mut run = status.run(&target);
+        run.start(None).await?;
+        Ok(Some(MissingKeys(run)))
+    }
+
+    /// Creates those that do not exist, and ends the run.
+    pub async fn create(mut self, pairs: &[(&str, &str)]) -> Result<(), ControlError> {
+        let mut loader = Loader::new(&mut self.0, pairs.len() as u64, Some(Merge::Keep));
+        loader.how_to_go_on = "imported keys are kept: rerun the command to resume";
+        for (name, value) in pairs {
+            let item = Item {
+                key: Key::try_from(*name).expect("the name was checked"),
+                value: Some(value.to_string().into()),
+                ttl: None,
+                is_lossy: false,
+                created_index: 0,
+                modified_index: 0,
+            };
+            loader.push(Entry::Node(item)).await?;
+        }
+        let progress = loader.finish().await?;
+        self.0.finish().await?;
+        progress.finish().map(drop)
+    }
+}

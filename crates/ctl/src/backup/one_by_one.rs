@@ -1,0 +1,94 @@
+//! Restores through the v2 keys API: to etcd, at feature level 1, or without the admin role.
+
+use std::cell::RefCell;
+use std::time::Instant;
+
+use futures::future::try_join_all;
+
+use super::directories;
+use super::input::Input;
+use super::plan::Plan;
+use super::writes::{
+    Merge, Progress, RETRY_AFTER, START_TIMEOUT, TIMEOUT, Target, is_misfit, retrying, stopped,
+};
+use crate::ControlError;
+use ::backup;
+use client::{Entry, Operator, OperatorError, Written};
+
+/// How many keys are written concurrently.
+const WRITERS: usize = 32;
+
+pub async fn write(
+    target: &Target<'_>,
+    input: &mut Input,
+    plan: &Plan,
+    merge: Option<Merge>,
+) -> Result<Progress, ControlError> {
+    directories::create(&mut target.connect(0), plan, merge).await?;
+    let (entries, progress) = (RefCell::new(input.entries()?), Progress::new(plan.keys));
+    let next = || entries.borrow_mut().next();
+    let writers = (0..WRITERS).map(async |number: usize| {
+        let mut connection = target.connect(number);
+        while let Some(entry) = next() {
+            let backup::Entry::Node(item) = entry? else { continue };
+            let (key, Some(value)) = (item.key.as_str(), &item.value) else { continue };
+            let write = async || match (merge == Some(Merge::Replace), plan.ttl_of(&item)) {
+                (true, None) => connection.set(key, value).await,
+                (true, Some(ttl)) => connection.set_with_ttl(key, value, ttl).await,
+                (false, None) => connection.create(key, value).await,
+                (false, Some(ttl)) => connection.create_with_ttl(key, value, ttl).await,
+            };
+            let done = retrying(write).await;
+            progress.advance(1, matches!(done, Ok(Written::Done { .. })).into());
+            let misfit = match done {
+                Ok(Written::Done { .. }) => None,
+                Ok(Written::Conflict(_) | Written::NotFound { .. }) => {
+                    let there = connection.get(key).await.err().filter(is_misfit);
+                    if there.is_none() && merge.is_none() {
+                        let why = format!("another client wrote {key:?} during the restore");
+                        return Err(ControlError::Refused(why));
+                    }
+                    there
+                }
+                Err(error) if is_misfit(&error) => Some(error),
+                Err(error) => return Err(stopped(key, &error, merge)),
+            };
+            if let Some(error) = misfit {
+                progress.skip(&format!("{key:?}: {error}"));
+            }
+        }
+        Ok(())
+    });
+    try_join_all(writers).await?;
+    directories::reapply_ttls(&mut target.connect(0), plan, merge).await?;
+    Ok(progress)
+}
+
+pub async fn is_empty(Target { endpoints, pin }: &Target<'_>) -> Result<bool, ControlError> {
+    let mut all = "/v2/keys/?recursive=true&hidden=true&quorum=true&limit=1";
+    let (began, mut tries) = (Instant::now(), 0);
+    let has_keys = loop {
+        let node = &endpoints[tries % endpoints.len()];
+        tries += 1;
+        let is_last = tries >= endpoints.len() && began.elapsed() >= START_TIMEOUT;
+        match Operator::new(node.url()).with_pin(pin).get(all, TIMEOUT).await {
+            Ok(answer) => {
+                let Ok(entries) = Entry::from_listing(&answer["node"]) else { break true };
+                // Deleted keys leave their directories behind, which do not count.
+                let has_keys = entries.iter().any(|it| !it.is_directory || it.ttl.is_some());
+                match all.strip_suffix("&limit=1") {
+                    Some(unlimited) if !has_keys && !entries.is_empty() => all = unlimited,
+                    Some(_) | None => break has_keys,
+                }
+            }
+            // More than a listing holds.
+            Err(OperatorError::Refused { status: 413 | 507, .. }) => break true,
+            Err(error @ OperatorError::Refused { status: 400..429, .. }) => {
+                return Err(error.into());
+            }
+            Err(error) if is_last => return Err(error.into()),
+            Err(_) => tokio::time::sleep(RETRY_AFTER).await,
+        }
+    };
+    Ok(!has_keys)
+}

@@ -1,0 +1,175 @@
+//! What a backup contains beyond plain keys, and how much of that a target can store.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use super::input::Input;
+use crate::ControlError;
+use crate::output::warn;
+use crate::upgrade::{Server, identify};
+use ::backup::{Entry, Item, Origin};
+use client::{ClusterPin, Endpoint};
+use kv::v2::MAX_TTL_SECONDS;
+
+const MAX_TTL: Duration = Duration::from_secs(MAX_TTL_SECONDS as u64);
+
+/// Directories by name, with their TTLs. Parents precede their children.
+pub type Directories = BTreeMap<String, Option<Duration>>;
+
+/// The result of reading a whole backup.
+#[derive(Default)]
+pub struct Plan {
+    pub keys: u64,
+    pub origin: Origin,
+    /// The directories that keys do not imply: those that are empty or expire.
+    pub directories: Directories,
+    /// Directories that the target cannot store. Their keys take over the TTL.
+    flattened: Directories,
+    /// The highest v3 revision; 0 if there is no v3 keyspace to restore.
+    pub revision: i64,
+    /// The v3 leases with their TTLs in seconds.
+    pub leases: BTreeMap<i64, i64>,
+    v3_keys: u64,
+    leased_keys: u64,
+    expiring: u64,
+    overlong: u64,
+    binary: u64,
+    lossy: u64,
+}
+
+impl Plan {
+    pub fn read(input: &mut Input) -> Result<Plan, ControlError> {
+        let (mut plan, mut entries) = (Plan::default(), input.entries()?);
+        // Corruption is reported first, because it may be the cause.
+        let mut consistent = Ok(());
+        for entry in &mut entries {
+            consistent = consistent.and(plan.add(entry?));
+        }
+        consistent?;
+        plan.origin = entries.into_origin();
+        let mut entries = input.entries()?;
+        while !plan.directories.is_empty()
+            && let Some(entry) = entries.next()
+        {
+            let Entry::Node(item) = entry? else { continue };
+            for parent in parents(item.key.as_str()) {
+                if plan.directories.get(parent) == Some(&None) {
+                    plan.directories.remove(parent);
+                }
+            }
+        }
+        Ok(plan)
+    }
+
+    fn add(&mut self, entry: Entry) -> Result<(), ControlError> {
+        self.keys += u64::from(entry.is_key());
+        match &entry {
+            Entry::Node(item) => {
+                self.expiring += u64::from(item.ttl.is_some());
+                self.overlong += u64::from(item.ttl > Some(MAX_TTL));
+                self.lossy += u64::from(item.is_lossy);
+                if let Some(value) = &item.value {
+                    self.binary += u64::from(str::from_utf8(value).is_err());
+                } else {
+                    self.directories.insert(item.key.as_str().into(), self.ttl_of(item));
+                }
+            }
+            Entry::Revision(revision) => self.revision = self.revision.max(*revision),
+            Entry::Lease { id, ttl_seconds } => drop(self.leases.insert(*id, *ttl_seconds)),
+            Entry::KeyValue(pair) if pair.lease != 0 && !self.leases.contains_key(&pair.lease) => {
+                let why = format!("{entry} must follow the line of its lease, {:x}", pair.lease);
+                return Err(ControlError::Arguments(why));
+            }
+            Entry::KeyValue(pair) => {
+                self.v3_keys += 1;
+                self.leased_keys += u64::from(pair.lease != 0);
+                self.revision = self.revision.max(pair.mod_revision);
+            }
+        }
+        Ok(())
+    }
+
+    /// For a target that cannot take v3 data. Fails if that would lose keys.
+    pub fn without_v3(&mut self) -> Result<(), ControlError> {
+        if self.v3_keys > 0 {
+            return Err(ControlError::Refused(format!(
+                "the backup has {} v3 keys, which need a gryadka Raft cluster at feature level 2 \
+                 and the admin role. No key was written. Select the other keys with --lines",
+                self.v3_keys
+            )));
+        }
+        report(std::mem::take(&mut self.leases).len() as u64, "v3 leases are left out");
+        self.revision = 0;
+        Ok(())
+    }
+
+    /// For a target that keeps serving clients. Locks and elections are ordered by create revision,
+    /// so a restored key of a session would own a lock beside its current holder.
+    pub fn for_online_merge(&mut self) {
+        let why = "they could duplicate a lock; restore into an empty cluster to keep them";
+        report(self.leased_keys, &format!("v3 keys with a lease are left out of a merge: {why}"));
+        self.keys -= self.leased_keys;
+        self.leases.clear();
+        // An unused v3 keyspace is no reason to compact the target's history.
+        if self.revision == 1 && self.v3_keys == 0 {
+            self.revision = 0;
+        }
+    }
+
+    /// Warns of everything that the target will not keep. Fails if expiring keys would become
+    /// permanent, because a restored lock would then never be released.
+    pub async fn fit(
+        &mut self,
+        endpoints: &[Endpoint],
+        pin: &ClusterPin,
+    ) -> Result<(), ControlError> {
+        report(self.lossy, "keys were saved with U+FFFD and may differ from the originals");
+        report(self.overlong, &format!("TTLs are shortened to {MAX_TTL_SECONDS} seconds"));
+        let has_v3 = self.revision > 0 || !self.leases.is_empty();
+        if self.expiring + self.binary == 0 && self.directories.is_empty() && !has_v3 {
+            return Ok(());
+        }
+        match identify(endpoints, pin).await? {
+            Server::Raft => return Ok(()),
+            Server::Etcd => report(self.binary, "values are not UTF-8; etcd will show U+FFFD"),
+            Server::BaseLevel if self.expiring > 0 => {
+                return Err(ControlError::Refused(format!(
+                    "the backup has {} TTLs, which a cluster at feature level 1 cannot store. \
+                     No key was written. Upgrade all nodes and run `gryadkactl upgrade finish`, \
+                     or restore selected keys with --lines",
+                    self.expiring
+                )));
+            }
+            Server::BaseLevel | Server::Caspaxos => {
+                self.flattened = std::mem::take(&mut self.directories);
+                let expiring = self.flattened.values().flatten().count() as u64;
+                let empty = self.flattened.len() as u64 - expiring;
+                let why = "this cluster has no explicit directories";
+                report(empty, &format!("empty directories are left out: {why}"));
+                report(expiring, &format!("directory TTLs move to the keys inside, if any: {why}"));
+            }
+        }
+        self.without_v3()
+    }
+
+    /// The TTL to restore an item with.
+    pub fn ttl_of(&self, item: &Item) -> Option<Duration> {
+        let inherited = parents(item.key.as_str()).filter_map(|name| *self.flattened.get(name)?);
+        inherited.chain(item.ttl).min().map(|ttl| ttl.min(MAX_TTL))
+    }
+
+    /// Leaves these directories alone. Their restored keys take over the TTL.
+    pub fn flatten(&mut self, names: BTreeSet<String>) {
+        self.flattened.extend(names.iter().filter_map(|name| self.directories.remove_entry(name)));
+    }
+}
+
+fn parents(name: &str) -> impl Iterator<Item = &str> {
+    name.match_indices('/').map(|(end, _)| &name[..end])
+}
+
+fn report(count: u64, what: &str) {
+    if count > 0 {
+        warn(format!("warning: {count} {what}"));
+    }
+}

@@ -1,0 +1,140 @@
+//! How a restore treats existing keys and failed writes.
+
+use std::cell::Cell;
+use std::str::FromStr;
+use std::time::{Duration, Instant};
+
+use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
+
+use crate::ControlError;
+use crate::output::say;
+use client::{ClientError, ClusterPin, Connection, Endpoint, ErrorKind, Retries};
+
+/// How long a key waits that was refused.
+pub const RETRY_AFTER: Duration = Duration::from_millis(50);
+
+/// How long a node may send nothing.
+pub const TIMEOUT: Duration = Duration::from_secs(30);
+
+/// How long a cluster that was just started may take to serve.
+pub const START_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// What becomes of a key that the cluster has already.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Merge {
+    /// It stays as it is.
+    Keep,
+    /// It gets the value of the backup.
+    Replace,
+}
+
+/// How to go on with a restore that was broken off.
+pub fn how_to_go_on(merge: Option<Merge>) -> &'static str {
+    match merge {
+        Some(Merge::Replace) => "restored keys are kept: rerun the command to resume",
+        Some(Merge::Keep) | None => "restored keys are kept: resume with --merge keep",
+    }
+}
+
+impl FromStr for Merge {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        match text {
+            "keep" => Ok(Merge::Keep),
+            "replace" => Ok(Merge::Replace),
+            _ => Err(format!("\"{text}\" is not a merge mode; choose keep or replace")),
+        }
+    }
+}
+
+/// Repeats a request that failed from overload or a brief loss of quorum.
+pub async fn retrying<T>(
+    mut request: impl AsyncFnMut() -> Result<T, ClientError>,
+) -> Result<T, ClientError> {
+    let began = Instant::now();
+    loop {
+        match request().await {
+            Err(error) if !error.is_unknown() && error.may_pass() && began.elapsed() < TIMEOUT => {
+                tokio::time::sleep(RETRY_AFTER).await;
+            }
+            done => return done,
+        }
+    }
+}
+
+/// Whether a key will never be taken: its value is too large for this cluster, or it is one
+/// of `a` and `a/b`, of which an etcd has only one.
+pub fn is_misfit(error: &ClientError) -> bool {
+    const NOT_A_FILE: u16 = 102;
+    const NOT_A_DIRECTORY: u16 = 104;
+    match &error.kind {
+        ErrorKind::Status { status, error_code, .. } => {
+            *status == 413 || matches!(error_code, Some(NOT_A_FILE | NOT_A_DIRECTORY))
+        }
+        ErrorKind::IsDirectory => true,
+        _ => false,
+    }
+}
+
+pub fn stopped(key: &str, error: &ClientError, merge: Option<Merge>) -> ControlError {
+    ControlError::NotNow(format!("{key:?}: {error}; {}", how_to_go_on(merge)))
+}
+
+/// The cluster that is restored.
+pub struct Target<'a> {
+    pub endpoints: &'a [Endpoint],
+    pub pin: ClusterPin,
+}
+
+impl Target<'_> {
+    /// Connections begin at the nodes in turn, and fail over to the others.
+    pub fn connect(&self, number: usize) -> Connection {
+        let mut urls = self.endpoints.iter().map(Endpoint::url).cycle().skip(number);
+        let connection =
+            Connection::new(urls.next().expect("it has a node"), Duration::from_secs(5))
+                .with_retries(Some(Retries { tries: u32::MAX, within: TIMEOUT }))
+                .with_pin(&self.pin);
+        urls.take(self.endpoints.len() - 1).fold(connection, Connection::with_other)
+    }
+}
+
+/// Counts and shows what became of the keys.
+pub struct Progress {
+    bar: ProgressBar,
+    written: Cell<u64>,
+    skipped: Cell<u64>,
+}
+
+impl Progress {
+    pub fn new(keys: u64) -> Progress {
+        let style = ProgressStyle::with_template("{bar:30} {pos}/{len} keys, {eta} left");
+        let bar = ProgressBar::new(keys).with_style(style.expect("a constant"));
+        Progress {
+            bar: bar.with_finish(ProgressFinish::AndClear),
+            written: 0.into(),
+            skipped: 0.into(),
+        }
+    }
+
+    pub fn advance(&self, keys: u64, written: u64) {
+        self.bar.inc(keys);
+        self.written.update(|before| before + written);
+    }
+
+    pub fn skip(&self, key_and_reason: &str) {
+        self.bar.suspend(|| say(&format!("skipped {key_and_reason}")));
+        self.skipped.update(|before| before + 1);
+    }
+
+    /// The number of written keys, unless any were skipped.
+    pub fn finish(self) -> Result<u64, ControlError> {
+        match self.skipped.get() {
+            0 => Ok(self.written.get()),
+            skipped => {
+                let why = format!("{skipped} keys were not restored: the cluster rejected them");
+                Err(ControlError::NotNow(why))
+            }
+        }
+    }
+}

@@ -1,0 +1,307 @@
+//! Keys, as a person asks for them: at whichever node answers, again until the
+//! outcome is known, and told as what it is when it stays unknown.
+
+pub(super) mod directory;
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use bytes::Bytes;
+use tokio::time::Instant;
+
+use super::output::{print, print_value, say};
+use super::{KeyFormat, listing, one_cluster};
+use client::{
+    ClientError, ClusterPin, Connection, Endpoint, Entry, Expected, KeyNode, Retries, Written,
+};
+
+/// Why there is nothing to print.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum KeyError {
+    /// No node did it; nothing was changed.
+    #[error("failed, and nothing was changed: {0}")]
+    Failed(String),
+    /// No node tells it, or it is not done to the end.
+    #[error("{0}")]
+    Silent(String),
+    /// It makes no sense.
+    #[error("{0}")]
+    Arguments(String),
+    /// The key is absent.
+    #[error("key {0:?} does not exist")]
+    Absent(String),
+    /// The key is not as it should be.
+    #[error("the key is not as expected: {0}")]
+    Unexpected(String),
+    /// It may have been done, or may be yet.
+    #[error("the outcome is unknown, so it may have been done: {0}")]
+    Unknown(String),
+}
+
+impl KeyError {
+    /// The status that the program ends with.
+    pub fn exit_status(&self) -> i32 {
+        match self {
+            KeyError::Failed(_) | KeyError::Silent(_) => 1,
+            KeyError::Arguments(_) => 2,
+            KeyError::Absent(_) => 3,
+            KeyError::Unexpected(_) => 4,
+            KeyError::Unknown(_) => 5,
+        }
+    }
+}
+
+impl From<ClientError> for KeyError {
+    fn from(error: ClientError) -> Self {
+        match Trial::from(error) {
+            Trial::Again(why) => KeyError::Silent(why),
+            Trial::Over(error) => error,
+        }
+    }
+}
+
+/// What is asked for.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum KeyCommand {
+    /// The value of a key.
+    Get(String),
+    /// The value of a key is to be the content of a file.
+    Save(String, PathBuf),
+    /// A key is to have a value.
+    Put(String, Bytes),
+    /// A key that has the first value is to have the second.
+    Swap(String, Bytes, Bytes),
+    /// A key is to be no more.
+    Delete(String),
+    /// The keys in a directory and in those in it are to be no more.
+    DeleteAll {
+        /// Its name.
+        directory: String,
+        /// Nobody is asked whether that is meant.
+        is_confirmed: bool,
+    },
+    /// The keys in a directory and in those in it.
+    List {
+        /// Its name; empty for all keys.
+        directory: String,
+        /// Also those that are hidden.
+        all: bool,
+        /// No more than so many, the first ones.
+        limit: Option<u64>,
+    },
+    /// A key that holds a number is to hold the next one; an absent one, 1.
+    Increment(String),
+}
+
+/// A connection to the first node that answers, until a time.
+fn connect(urls: &[String], timeout: Duration, pin: &ClusterPin) -> (Connection, Instant) {
+    let deadline = Instant::now() + timeout;
+    let connection = Connection::new(&urls[0], timeout.min(Keys::NODE_TIMEOUT))
+        .with_retries(Some(Retries { tries: u32::MAX, within: timeout }))
+        .with_deadline(deadline);
+    let connection = urls[1..]
+        .iter()
+        .fold(connection, |connection, url| connection.with_other(url).with_pin(pin));
+    (connection, deadline)
+}
+
+/// Keys of a cluster.
+pub struct Keys {
+    connection: Connection,
+    urls: Vec<String>,
+    pin: ClusterPin,
+    timeout: Duration,
+    deadline: Instant,
+    format: KeyFormat,
+    ttl: Option<Duration>,
+}
+
+impl Keys {
+    const RETRY_AFTER: Duration = Duration::from_millis(100);
+    /// How long a node may take to answer while others could be asked.
+    const NODE_TIMEOUT: Duration = Duration::from_secs(4);
+
+    /// The keys that these nodes serve; at least one. After `timeout` from now it is
+    /// tried no more. It belongs to an actix system.
+    pub fn new(endpoints: &[Endpoint], timeout: Duration, format: KeyFormat) -> Keys {
+        let urls: Vec<String> = endpoints.iter().map(|each| each.url().to_owned()).collect();
+        let pin = ClusterPin::default();
+        let (connection, deadline) = connect(&urls, timeout, &pin);
+        Keys { connection, urls, pin, timeout, deadline, format, ttl: None }
+    }
+
+    /// Makes the value of a [`KeyCommand::Put`] expire after `ttl`.
+    pub fn with_ttl(self, ttl: Option<Duration>) -> Keys {
+        Keys { ttl, ..self }
+    }
+
+    /// The connection, after checking that the nodes belong to one cluster.
+    pub async fn into_connection(self) -> Result<Connection, KeyError> {
+        self.check_cluster().await?;
+        Ok(self.connection)
+    }
+
+    async fn check_cluster(&self) -> Result<(), KeyError> {
+        // An unresponsive node must leave most of the time to the command.
+        let timeout = (self.time_left() / 10).min(one_cluster::TIMEOUT);
+        one_cluster::check(&self.pin, &self.urls, timeout).await.map_err(KeyError::Failed)
+    }
+
+    fn time_left(&self) -> Duration {
+        let left = self.deadline.saturating_duration_since(Instant::now());
+        // Part of messages.
+        Duration::from_millis(left.as_millis() as u64)
+    }
+
+    /// Does it, and prints the answer.
+    pub async fn perform(&mut self, command: KeyCommand) -> Result<(), KeyError> {
+        self.check_cluster().await?;
+        match command {
+            KeyCommand::DeleteAll { directory, is_confirmed } => {
+                self.delete_all(&directory, is_confirmed).await
+            }
+            KeyCommand::List { directory, all, limit } => self.list(&directory, all, limit).await,
+            command => self.until_done(async |keys| keys.try_to(&command).await).await,
+        }
+    }
+
+    /// Tries again what changed nothing, as long as there is time.
+    async fn until_done<T>(
+        &mut self,
+        attempt: impl AsyncFn(&mut Keys) -> Result<T, Trial>,
+    ) -> Result<T, KeyError> {
+        loop {
+            match attempt(self).await {
+                Err(Trial::Again(_)) if self.time_left() > Self::RETRY_AFTER => {
+                    tokio::time::sleep(Self::RETRY_AFTER).await;
+                }
+                Err(Trial::Again(why)) => return Err(KeyError::Failed(why)),
+                Err(Trial::Over(error)) => return Err(error),
+                Ok(done) => return Ok(done),
+            }
+        }
+    }
+
+    async fn try_to(&mut self, command: &KeyCommand) -> Result<(), Trial> {
+        let connection = &mut self.connection;
+        match command {
+            KeyCommand::Get(key) if matches!(self.format, KeyFormat::Simple | KeyFormat::Raw) => {
+                let value = connection.get_value(key).await?;
+                self.show_value(&value.ok_or_else(|| KeyError::Absent(key.clone()))?);
+            }
+            KeyCommand::Get(key) => match connection.entry(key).await? {
+                Some(entry) if entry.is_directory => {
+                    Err(KeyError::Arguments("the key is a directory".into()))?
+                }
+                Some(mut entry) => {
+                    entry.key.clone_from(key);
+                    listing::show(&[entry], self.format);
+                }
+                None => Err(KeyError::Absent(key.clone()))?,
+            },
+            KeyCommand::Save(key, path) => {
+                let value = connection.get_value(key).await?;
+                let value = value.ok_or_else(|| KeyError::Absent(key.clone()))?;
+                let failed = |error| KeyError::Silent(format!("{}: {error}", path.display()));
+                std::fs::write(path, value).map_err(failed)?;
+            }
+            KeyCommand::Put(key, value) => {
+                let written = match self.ttl {
+                    Some(ttl) => connection.set_with_ttl(key, value, ttl).await?,
+                    None => connection.set(key, value).await?,
+                };
+                let node = done(key, written)?;
+                self.show(key, &node, false);
+            }
+            KeyCommand::Swap(key, old, new) => {
+                let written = connection.compare_and_swap(key, Expected::Value(old), new).await?;
+                let node = done(key, written)?;
+                self.show(key, &node, false);
+            }
+            KeyCommand::Delete(key) => {
+                let node = done(key, connection.delete(key).await?)?;
+                self.show(key, &node, false);
+            }
+            KeyCommand::Increment(key) => self.increment(key).await?,
+            KeyCommand::DeleteAll { .. } | KeyCommand::List { .. } => {
+                unreachable!("it is many of these")
+            }
+        }
+        Ok(())
+    }
+
+    async fn increment(&mut self, key: &str) -> Result<(), Trial> {
+        loop {
+            let written = match self.connection.get(key).await? {
+                None => self.connection.create(key, "1").await?,
+                Some(node) => {
+                    let next = node.value.parse::<i64>().ok().and_then(|now| now.checked_add(1));
+                    let next = next.ok_or_else(|| {
+                        KeyError::Unexpected(format!(
+                            "{:?} is not an integer that can be incremented",
+                            node.value
+                        ))
+                    })?;
+                    let read = Expected::Index(node.modified_index);
+                    self.connection.compare_and_swap(key, read, &next.to_string()).await?
+                }
+            };
+            // Somebody else was faster.
+            if let Written::Done { after: node, .. } = written {
+                self.show(key, &node, true);
+                return Ok(());
+            }
+        }
+    }
+
+    fn show_value(&self, value: &[u8]) {
+        if self.format == KeyFormat::Simple { print_value(value) } else { print(value) }
+    }
+
+    /// `asks_for_value`: whether the value is what was asked for.
+    fn show(&self, key: &str, node: &KeyNode, asks_for_value: bool) {
+        match self.format {
+            KeyFormat::Simple | KeyFormat::Raw if asks_for_value => say(&node.value),
+            KeyFormat::Simple | KeyFormat::Raw => say("OK"),
+            KeyFormat::Json | KeyFormat::Table => {
+                let mut entry = Entry::default();
+                (entry.key, entry.value, entry.ttl) = (key.into(), node.value.clone(), self.ttl);
+                entry.created_index = node.created_index;
+                entry.modified_index = node.modified_index;
+                listing::show(&[entry], self.format);
+            }
+        }
+    }
+}
+
+fn done(key: &str, written: Written) -> Result<KeyNode, KeyError> {
+    match written {
+        Written::Done { after, .. } => Ok(after),
+        Written::NotFound { .. } => Err(KeyError::Absent(key.to_owned())),
+        Written::Conflict(conflict) => Err(KeyError::Unexpected(conflict.cause)),
+    }
+}
+
+/// Why one try came to nothing.
+enum Trial {
+    /// Another one may do better; nothing was changed.
+    Again(String),
+    /// It would not.
+    Over(KeyError),
+}
+
+impl From<KeyError> for Trial {
+    fn from(error: KeyError) -> Self {
+        Trial::Over(error)
+    }
+}
+
+impl From<ClientError> for Trial {
+    fn from(error: ClientError) -> Self {
+        match (error.is_unknown(), error.may_pass()) {
+            (true, _) => Trial::Over(KeyError::Unknown(error.to_string())),
+            (false, true) => Trial::Again(error.to_string()),
+            (false, false) => Trial::Over(KeyError::Arguments(error.to_string())),
+        }
+    }
+}

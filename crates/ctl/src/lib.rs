@@ -1,0 +1,72 @@
+//! How an operator changes the acceptors of a running cluster, and upsets its
+//! connections.
+//!
+//! The nodes guard themselves: a step that could hide a value is refused, and
+//! a proposer that missed a step is turned away by the acceptors and learns it from
+//! them. So nothing here is needed for safety; this layer is there to make the
+//! right steps in the right order, and to say what happens.
+//!
+//! - [`plan`] and [`single`] are pure: from the lists in force to the next ones.
+//! - [`Layout`] is what the cluster file says: where acceptors and proposers are.
+//! - [`ChaosControl`] puts connection matrices in force and kills nodes.
+//! - [`Keys`] gets and puts keys for people.
+//! - [`back_up`] saves all keys to a file, and [`restore`] writes them back.
+//! - [`show_store`] shows what a stopped node has on its disk.
+//! - [`found_anew`] makes a new cluster of what one node has, when most others are lost.
+//! - [`replace_member`] gives a member of a Raft cluster a successor without data.
+//! - [`Import`] copies the keys of the original, Gryadka in JavaScript.
+//! - [`AcceptorControl`] asks the proposers, makes steps and rescans.
+//!
+//! Nothing is kept between runs. What an interrupted operation has done is in
+//! the configuration, and the next run reads it there.
+
+mod backup;
+mod chaos;
+mod dump;
+mod error;
+mod import;
+mod keys;
+mod layout;
+mod listing;
+mod lock;
+mod one_cluster;
+mod operate;
+mod output;
+pub mod plan;
+mod rebuild;
+mod recover;
+mod rescan;
+pub mod single;
+mod status;
+mod stored;
+mod survey;
+mod top;
+mod upgrade;
+mod v3_keys;
+mod watch;
+
+pub use backup::{
+    EtcdSource, Merge, abort_restore, back_up, back_up_listed, how_to_go_on, restore,
+    restore_with_bump, verify as verify_backup,
+};
+pub use chaos::ChaosControl;
+pub use dump::{Format, UnknownFormat};
+pub use error::ControlError;
+pub use import::Import;
+pub use keys::{KeyCommand, KeyError, Keys};
+pub use layout::{Layout, ProposerAt};
+pub use listing::KeyFormat;
+pub use lock::{hold_lock, run_if_lock_guard};
+pub use one_cluster::require_one_cluster;
+pub use operate::{AcceptorControl, At, Pace};
+#[doc(hidden)]
+pub use output::warn;
+pub use output::{output_failure, say};
+pub use rebuild::{RebuildError, RebuildPlan, replace_member, write_members};
+pub use recover::{WHAT_MAY_BE_LOST, found_anew, lock_own_store, parse_index_bump, recover};
+pub use status::show_status;
+pub use stored::show_store;
+pub use top::show_top;
+pub use upgrade::{finish_upgrade, show_upgrade};
+pub use v3_keys::V3Keys;
+pub use watch::{show_changes, show_leaders};

@@ -1,0 +1,109 @@
+//! What the operator reads on standard output.
+
+use std::borrow::Cow;
+use std::io::{self, IsTerminal, Write};
+use std::sync::{LazyLock, OnceLock};
+
+static IS_TERMINAL: LazyLock<bool> = LazyLock::new(|| io::stdout().is_terminal());
+
+/// The first thing that went wrong.
+static FAILURE: OnceLock<io::Error> = OnceLock::new();
+
+/// Prints a line. That it cannot be written stops no step: [`output_failure`] tells
+/// it at the end. On a terminal, control characters other than newline and tab are escaped.
+pub fn say(line: &str) {
+    let line = if *IS_TERMINAL { for_terminal(line) } else { line.into() };
+    print(format!("{line}\n").as_bytes());
+}
+
+/// Puts the cursor of a terminal at its upper left, and clears it.
+const CLEAR: &str = "\x1b[H\x1b[2J";
+
+/// Prints lines that will be printed again: on a terminal in the place of all others.
+pub(super) fn say_anew(lines: &[String]) {
+    if *IS_TERMINAL {
+        print(CLEAR.as_bytes());
+    }
+    say(&lines.join("\n"));
+}
+
+/// Prints a value in the simple format. Text gets a newline; other values are escaped on a
+/// terminal and exact elsewhere.
+pub(super) fn print_value(value: &[u8]) {
+    let is_binary = |c: char| c.is_control() && !"\t\n\r".contains(c);
+    match str::from_utf8(value) {
+        Ok(text) if *IS_TERMINAL || !text.contains(is_binary) => say(text),
+        Err(_) if *IS_TERMINAL => say(&value.escape_ascii().to_string()),
+        Ok(_) | Err(_) => print(value),
+    }
+}
+
+/// Prints these bytes and nothing else, as [`say`] does.
+pub(super) fn print(bytes: &[u8]) {
+    let mut output = io::stdout().lock();
+    if let Err(error) = output.write_all(bytes).and_then(|()| output.flush()) {
+        FAILURE.get_or_init(|| error);
+    }
+}
+
+/// Why not all could be printed; `None` when it was, or when its reader has left,
+/// who had what he wanted.
+pub fn output_failure() -> Option<&'static io::Error> {
+    FAILURE.get().filter(|error| error.kind() != io::ErrorKind::BrokenPipe)
+}
+
+/// Whether standard output has failed or its reader has left.
+pub(super) fn is_output_closed() -> bool {
+    FAILURE.get().is_some()
+}
+
+/// Prints a line on standard error. Unlike `eprintln!`, it never panics.
+pub fn warn(line: impl std::fmt::Display) {
+    let line = line.to_string();
+    let line = if io::stderr().is_terminal() { for_terminal(&line) } else { line.as_str().into() };
+    let _ = writeln!(io::stderr(), "{line}");
+}
+
+/// Keeps a key or table cell on one line, without control characters.
+pub(super) fn escaped(text: &str) -> Cow<'_, str> {
+    escape_where(text, is_control)
+}
+
+fn for_terminal(text: &str) -> Cow<'_, str> {
+    escape_where(text, |c| is_control(c) && !matches!(c, '\n' | '\t'))
+}
+
+/// Includes Unicode's line separators and bidirectional overrides, which rearrange a line.
+fn is_control(c: char) -> bool {
+    c.is_control() || matches!(c, '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
+}
+
+/// Uses JSON's escapes, so that JSON output keeps its meaning.
+fn escape_where(text: &str, needs_escape: fn(char) -> bool) -> Cow<'_, str> {
+    if !text.contains(needs_escape) {
+        return text.into();
+    }
+    let mut escaped = String::new();
+    for c in text.chars() {
+        match c {
+            _ if !needs_escape(c) => escaped.push(c),
+            '\n' | '\r' | '\t' => escaped.extend(c.escape_default()),
+            _ => escaped += &format!("\\u{:04x}", u32::from(c)),
+        }
+    }
+    escaped.into()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_controls_are_escaped_and_json_stays_valid() {
+        let text = "я\\\n\t\r\x1b\u{9b}\u{202e}";
+        assert_eq!(escaped(text), r"я\\n\t\r\u001b\u009b\u202e");
+        assert_eq!(for_terminal(text), "я\\\n\t\\r\\u001b\\u009b\\u202e");
+        let json = serde_json::to_string(text).unwrap();
+        assert_eq!(serde_json::from_str::<String>(&for_terminal(&json)).unwrap(), text);
+    }
+}

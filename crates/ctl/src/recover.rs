@@ -1,0 +1,155 @@
+//! A new cluster from what one node has stored, when a majority of the former one is lost
+//! for good.
+
+use std::error::Error;
+use std::path::Path;
+use std::{fs, io};
+
+use disk::Owner;
+
+use caspaxos::{AcceptorAddress, Configuration};
+use config::{AcceptorActor, Deployment};
+use identity::{ClusterId, Nonce, Raise};
+use kv::DEFAULT_INDEX_BUMP;
+use raft;
+use store::{
+    AcceptorIdentity, Disk, EmbeddedStore, OpenError, ReplicaIdentity, Space, StoppedStore,
+    StoredConfiguration, claim, decode, sync_directory, write_configuration,
+};
+
+/// What an operator must know before.
+pub const WHAT_MAY_BE_LOST: &str = "\
+this creates a new cluster from this node's data. Writes stored only on other nodes are lost,
+acknowledged or not, and an unacknowledged write may take effect. Nodes of the previous cluster
+are rejected permanently: remove their data and add them as new members. If a majority of
+them can come back, start them instead";
+
+/// Makes the node of a deployment, which does not run, the only one of a new cluster. Gives
+/// its id, and who is left behind.
+pub fn found_anew(deployment: &Deployment) -> Result<(ClusterId, Vec<String>), Box<dyn Error>> {
+    recover(deployment, DEFAULT_INDEX_BUMP)
+}
+
+/// As [`found_anew`]. Indices continue `bump` above the highest that the node knows.
+pub fn recover(
+    deployment: &Deployment,
+    bump: u64,
+) -> Result<(ClusterId, Vec<String>), Box<dyn Error>> {
+    let directory = deployment.data_dir.join("store");
+    verify(deployment, &directory)?;
+    let cluster = ClusterId::new(rand::random::<u64>().max(1)).expect("it is not 0");
+    let (disk, mut left_behind) = (Disk::open(&directory)?, Vec::new());
+    let name = &deployment.cluster;
+    // On a node with both roles, neither changes until both have passed their checks.
+    let mut acceptor = None;
+    if let Some(AcceptorActor { id, .. }) = &deployment.actors.acceptor {
+        let identity = AcceptorIdentity { cluster: name.clone(), acceptor: id.clone() };
+        let mut store = EmbeddedStore::new(disk.clone(), &directory, identity, rand::random())?;
+        if store.membership().cluster.is_none() {
+            return Err(format!("acceptor {id} belongs to no cluster").into());
+        }
+        let known = store.membership().fence.configuration.clone();
+        if known.as_ref().is_some_and(|known| known.acceptors().all(|member| member != id)) {
+            return Err(format!("acceptor {id} was taken out of the cluster before").into());
+        }
+        let floor = store.highest_index()?.saturating_add(bump);
+        Raise::IndexFloor(floor).check(Configuration::MAX_INDEX_FLOOR)?;
+        let others = known.iter().flat_map(|known| known.acceptors()).filter(|other| *other != id);
+        left_behind.extend(others.map(|other| format!("acceptor {other}")));
+        acceptor = Some((id, store, floor));
+    }
+    if let Some(actor) = &deployment.actors.raft {
+        let id = actor.id;
+        claim(&disk, &directory, ReplicaIdentity { cluster: name.clone(), id }.into())?;
+        let mut store = raft::Store::open(disk, Nonce(rand::random()), None)?;
+        let floor = store.highest_index()?.saturating_add(bump);
+        Raise::IndexFloor(floor).check(raft::MAX_INDEX_FLOOR)?;
+        let others = store.recover_at(id, Some(actor.peer_url().to_string()), cluster, floor)?;
+        let others =
+            others.ok_or_else(|| format!("replica {id} is not a member of its cluster"))?;
+        left_behind.extend(others.iter().map(|other| format!("member {other}")));
+    }
+    if let Some((id, store, floor)) = acceptor {
+        let address = deployment.peer_url().map(|url| url.to_string()).unwrap_or_default();
+        let address = AcceptorAddress(address.as_str().into());
+        // The node's proposer starts from this file. The old one goes first, so that a crash
+        // cannot leave it next to an acceptor of the new cluster.
+        let path = deployment.data_dir.join("configuration.json");
+        match fs::remove_file(&path) {
+            Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error.into()),
+            _ => sync_directory(&deployment.data_dir)?,
+        }
+        let configuration = store.recover(cluster, id, address, floor)?;
+        write_configuration(&path, &StoredConfiguration { cluster, configuration })?;
+    }
+    Ok((cluster, left_behind))
+}
+
+/// Checks, without writing, that the store is intact and holds each role of the deployment.
+fn verify(deployment: &Deployment, directory: &Path) -> Result<(), Box<dyn Error>> {
+    let (wanted, shown) = (roles(deployment), directory.display());
+    if wanted.is_empty() {
+        return Err("the node has neither an acceptor nor a replica".into());
+    }
+    let held = match directory.try_exists()? {
+        true => owners(&StoppedStore::open(directory)?),
+        false => Ok(Vec::new()),
+    };
+    // The usual advice, to replace the member, needs a quorum.
+    if let Err(OpenError::Failed { why, .. }) = &held {
+        return Err(format!("{why}; recover from another node or restore a backup").into());
+    }
+    let held = held?;
+    match (held.first(), wanted.iter().find(|role| !held.contains(role))) {
+        (None, _) => Err(format!("{shown}: nothing is stored there").into()),
+        (Some(held), Some(wanted)) => Err(format!("{shown} holds {held}, not {wanted}").into()),
+        (Some(_), None) => Ok(()),
+    }
+}
+
+/// Locks a deployment's store, if there is one. It may be corrupt, but not another node's.
+#[doc(hidden)]
+pub fn lock_own_store(deployment: &Deployment) -> Result<Option<StoppedStore>, Box<dyn Error>> {
+    let directory = deployment.data_dir.join("store");
+    if !directory.try_exists()? {
+        return Ok(None);
+    }
+    let store = StoppedStore::open(&directory)?;
+    let held = match owners(&store) {
+        Err(OpenError::Failed { .. }) => Vec::new(),
+        held => held?,
+    };
+    match held.iter().find(|owner| !roles(deployment).contains(owner)) {
+        Some(other) => {
+            Err(format!("{} holds {other}, which is another node", directory.display()).into())
+        }
+        None => Ok(Some(store)),
+    }
+}
+
+fn roles(Deployment { cluster, actors, .. }: &Deployment) -> Vec<Owner> {
+    let acceptor =
+        actors.acceptor.iter().map(|it| Owner::acceptor(cluster.clone(), it.id.to_string()));
+    let replica =
+        actors.raft.iter().map(|it| ReplicaIdentity { cluster: cluster.clone(), id: it.id });
+    acceptor.chain(replica.map(Owner::from)).collect()
+}
+
+/// Whose data a store holds. Verifies every checksum.
+fn owners(store: &StoppedStore) -> Result<Vec<Owner>, OpenError> {
+    let mut owners = Vec::new();
+    store.dump(|space, key, value| {
+        if matches!((space, key), (Space::Owner, b"acceptor" | b"replica")) {
+            owners.extend(decode::<Owner>(value));
+        }
+    })?;
+    Ok(owners)
+}
+
+/// Parses the value of `--bump-index`.
+pub fn parse_index_bump(text: &str) -> Result<u64, String> {
+    // Indices cannot be lowered again, so a typo must not use up their range.
+    const MAX_BUMP: u64 = 100 * DEFAULT_INDEX_BUMP;
+    let bump = text.parse().ok().filter(|bump| *bump <= MAX_BUMP);
+    bump.ok_or_else(|| format!("expected a whole number from 0 to {MAX_BUMP}"))
+}

@@ -1,0 +1,270 @@
+//! How the nodes of a cluster are.
+
+mod summary;
+
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+use futures::future::join_all;
+use serde_json::{Value, json};
+
+use super::ControlError;
+use super::dump::{Format, aligned, row};
+use super::output::{say, say_anew};
+use client::{Operator, OperatorError};
+use config::{Cluster, Deployment};
+use kv::SILENT;
+
+/// How long a node may take to answer.
+const TIMEOUT: Duration = Duration::from_secs(3);
+const POLL: Duration = Duration::from_millis(200);
+/// How often `--wait` looks again when all nodes are ready but have not all noticed that yet.
+const SETTLING_POLLS: u32 = 10;
+
+/// Shows how each node of a cluster file is, once all are
+/// ready or `within` is over; with `watch` again and again, after so long each. It belongs
+/// to an actix system.
+///
+/// Fails when one of them is not ready, or when they belong to different clusters.
+pub async fn show_status(
+    file: &Path,
+    within: Duration,
+    watch: Option<Duration>,
+    format: Format,
+) -> Result<(), ControlError> {
+    let cluster = Cluster::load(file)?;
+    let nodes: Vec<&Deployment> = cluster.in_order().collect();
+    let (began, mut settling_polls) = (Instant::now(), 0);
+    loop {
+        let mut statuses = join_all(nodes.iter().map(|node| status(node))).await;
+        note_acceptors(&nodes, &mut statuses).await;
+        summary::note_copies(&nodes, &mut statuses);
+        let is_away = |status: &&Value| status["ready"] == false;
+        let waits_for: Vec<&str> =
+            statuses.iter().filter(is_away).filter_map(|status| status["node"].as_str()).collect();
+        let is_settling = settling_polls < SETTLING_POLLS && summary::has_problems(&statuses);
+        settling_polls += u32::from(waits_for.is_empty() && is_settling);
+        if (!waits_for.is_empty() || is_settling) && began.elapsed() < within {
+            tokio::time::sleep(POLL).await;
+            continue;
+        }
+        let mismatch = cluster_mismatch(&statuses);
+        let mut lines = match format {
+            Format::Json => vec![serde_json::to_string_pretty(&statuses).expect("plain values")],
+            Format::Table => {
+                [aligned(&table(&statuses)), troubles(&statuses), summary::lines(&statuses)]
+                    .concat()
+            }
+        };
+        if let Some(pause) = watch {
+            lines.extend(mismatch.filter(|_| matches!(format, Format::Table)));
+            say_anew(&lines);
+            tokio::time::sleep(pause).await;
+            continue;
+        }
+        say(&lines.join("\n"));
+        if let Some(mismatch) = mismatch {
+            return Err(ControlError::NotNow(mismatch));
+        }
+        return match waits_for[..] {
+            [] => Ok(()),
+            _ => Err(ControlError::NotNow(format!("not ready: {}", waits_for.join(", ")))),
+        };
+    }
+}
+
+/// Names every cluster and its nodes, if there is more than one.
+fn cluster_mismatch(statuses: &[Value]) -> Option<String> {
+    let mut clusters: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
+    for status in statuses {
+        if let Some(id) = status["clusterId"].as_str() {
+            clusters.entry(id).or_default().extend(status["node"].as_str());
+        }
+    }
+    let each = clusters.iter().map(|(id, nodes)| format!("{id} ({})", nodes.join(", ")));
+    (clusters.len() > 1).then(|| {
+        format!(
+            "cluster ID mismatch: the nodes belong to clusters {}; stop the nodes of the \
+             obsolete cluster",
+            each.collect::<Vec<_>>().join(" and ")
+        )
+    })
+}
+
+/// A node whose acceptor does not serve is not ready, though its proposer may be. All
+/// proposers are asked: the network may be cut between one of them and an acceptor.
+async fn note_acceptors(nodes: &[&Deployment], statuses: &mut [Value]) {
+    let asked = nodes.iter().zip(&*statuses);
+    let asked = asked.filter(|(_, told)| told["protocol"] == "caspaxos" && told["ready"] == true);
+    let told = join_all(asked.filter_map(|(node, _)| node.admin_url()).map(async |admin| {
+        Operator::new(&admin.to_string()).get("/acceptors", TIMEOUT).await.unwrap_or_default()
+    }));
+    let told = told.await;
+    let mut standings: BTreeMap<&str, &Value> = BTreeMap::new();
+    for acceptor in told.iter().filter_map(Value::as_array).flatten() {
+        let id = acceptor["id"].as_str().unwrap_or_default();
+        let known = standings.entry(id).or_insert(&acceptor["status"]);
+        if known.is_null() {
+            *known = &acceptor["status"];
+        }
+    }
+    for (id, standing) in standings {
+        let has_it = |node: &&Deployment| {
+            node.actors.acceptor.as_ref().is_some_and(|own| own.id.to_string() == id)
+        };
+        let Some(index) = nodes.iter().position(has_it) else { continue };
+        let trouble = match (standing.is_null(), &standing["isMember"], &standing["isConfirmed"]) {
+            (true, ..) => "does not answer",
+            (_, Value::Bool(false), _) => {
+                "is rejected: it has lost its data or belongs to another cluster"
+            }
+            (.., Value::Bool(false)) => "does not serve yet: the others have not confirmed it",
+            _ => "",
+        };
+        let shown = &mut statuses[index];
+        if !trouble.is_empty() && shown["ready"] != false {
+            shown["reason"] = format!("acceptor {id} {trouble}").into();
+        }
+        shown["ready"] = (trouble.is_empty() && shown["ready"] != false).into();
+    }
+}
+
+/// What one node tells of itself.
+async fn status(node: &Deployment) -> Value {
+    let client = node.client_url().map(|url| url.to_string());
+    let admin = node.admin_url().map(|url| url.to_string());
+    let mut shown = json!({
+        "node": node.node,
+        "client": client,
+        "admin": admin,
+        "peer": node.peer_url(),
+        "data": node.data_dir,
+    });
+    let Some(url) = client else { return shown };
+    let client = Operator::new(&url);
+    let told = async {
+        let admin = Operator::new(&admin?);
+        Some(admin.get("/debug", TIMEOUT).await)
+    };
+    let (version, health, told) =
+        futures::join!(client.get("/version", TIMEOUT), client.get("/readyz", TIMEOUT), told);
+    let (told, refused) = match told {
+        Some(Ok(told)) => (told, None),
+        Some(Err(error @ OperatorError::Refused { .. })) => (Value::Null, Some(error.to_string())),
+        Some(Err(OperatorError::Silent { .. })) | None => (Value::Null, None),
+    };
+    // Without its cluster ID a node cannot be called ready.
+    let health = health.and_then(|health| version.clone().map(|_| health));
+    let version = version.unwrap_or_default();
+    (shown["protocol"], shown["pid"]) = (version["protocol"].clone(), version["pid"].clone());
+    shown["clusterId"] = version["clusterId"].clone();
+    shown["release"] = version["gryadka"].clone();
+    shown["ready"] = health.is_ok().into();
+    match health {
+        Ok(health) => shown["chaos"] = health["chaos"].clone(),
+        Err(error) => shown["reason"] = error.to_string().into(),
+    }
+    for field in ["role", "leaderName", "term", "uptimeSeconds", "redundancy", "v3"] {
+        shown[field] = told[field].clone();
+    }
+    shown["appliedIndex"] = told["log"]["appliedIndex"].clone();
+    shown["diskBytes"] = told["disk"]["writtenBytes"].clone();
+    let contacts = told["silentSeconds"].as_object().into_iter().flatten();
+    let silent = contacts.filter_map(|(who, seconds)| {
+        let seconds = seconds.as_f64().filter(|seconds| *seconds >= SILENT.as_secs_f64())?;
+        Some(format!("{who} has not answered it for {seconds:.1} s"))
+    });
+    let full = (told["disk"]["isFull"] == true).then(|| "its disk is full".to_owned());
+    shown["troubles"] =
+        refused.into_iter().chain(full).chain(silent).collect::<Vec<String>>().into();
+    shown
+}
+
+fn table(statuses: &[Value]) -> Vec<Vec<String>> {
+    let columns =
+        ["node", "ready", "role", "leader", "term", "applied", "lag", "up", "log", "release"];
+    let applied = |status: &Value| status["appliedIndex"].as_u64();
+    let newest = statuses.iter().filter_map(applied).max();
+    let mut table = vec![row(columns)];
+    for status in statuses {
+        let text = |field: &str| match &status[field] {
+            Value::Null => "-".to_owned(),
+            Value::String(text) => text.clone(),
+            other => other.to_string(),
+        };
+        let ready = match (&status["ready"], status["chaos"].is_null()) {
+            (Value::Bool(true), true) => "yes",
+            (Value::Bool(true), false) => "chaos",
+            (Value::Bool(false), _) => "no",
+            // It serves no clients.
+            _ => "-",
+        };
+        let role = match (status["protocol"].as_str(), &status["role"]) {
+            (Some("caspaxos"), _) => "proposer".to_owned(),
+            _ => text("role"),
+        };
+        let lag = newest.zip(applied(status)).map(|(newest, applied)| newest - applied);
+        let uptime = status["uptimeSeconds"].as_u64().map(short_time);
+        let log =
+            status["diskBytes"].as_u64().map(|bytes| format!("{} MB", bytes.div_ceil(1_000_000)));
+        let or_dash = |text: Option<String>| text.unwrap_or_else(|| "-".into());
+        table.push(vec![
+            text("node"),
+            ready.into(),
+            role,
+            text("leaderName"),
+            text("term"),
+            text("appliedIndex"),
+            or_dash(lag.map(|lag| lag.to_string())),
+            or_dash(uptime),
+            or_dash(log),
+            text("release"),
+        ]);
+    }
+    table
+}
+
+/// Seconds as people read them: 59s, 59m, 47h, 3d.
+fn short_time(seconds: u64) -> String {
+    match seconds {
+        0..60 => format!("{seconds}s"),
+        60..3600 => format!("{}m", seconds / 60),
+        3600..172_800 => format!("{}h", seconds / 3600),
+        _ => format!("{}d", seconds / 86_400),
+    }
+}
+
+/// Why a node is not ready, and who does not answer it.
+fn troubles(statuses: &[Value]) -> Vec<String> {
+    let lines = statuses.iter().flat_map(|status| {
+        let node = status["node"].as_str().unwrap_or_default();
+        let more = status["troubles"].as_array().into_iter().flatten();
+        let all = [&status["reason"]].into_iter().chain(more).filter_map(Value::as_str);
+        all.map(move |why| format!("{node}: {why}"))
+    });
+    lines.collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_table_fits_a_terminal_and_tells_who_lags() {
+        let replica = |number: u64, role: &str, applied: u64| {
+            json!({
+                "node": format!("node-{number}"), "ready": true, "protocol": "raft", "role": role,
+                "leaderName": "node-2", "term": 12, "appliedIndex": applied,
+                "uptimeSeconds": 40_000 * number, "diskBytes": 750_000_000_u64, "release": "0.10.2",
+            })
+        };
+        let statuses = [replica(1, "follower", 1_234_000), replica(2, "leader", 1_234_567)];
+        let lines = aligned(&table(&statuses));
+        assert!(lines.iter().all(|line| line.len() <= 80), "{lines:#?}");
+        assert!(lines[1].contains(" 567 ") && lines[1].contains("11h"), "{lines:#?}");
+        let away =
+            json!({ "node": "p3", "ready": false, "reason": "no answer", "troubles": ["x"] });
+        assert_eq!(troubles(&[away]), ["p3: no answer", "p3: x"]);
+    }
+}

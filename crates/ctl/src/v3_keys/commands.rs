@@ -1,0 +1,158 @@
+//! The key commands. Revision 0 means the current one.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use etcd_proto::{
+    CompactionRequest, DeleteRangeRequest, LeaseGrantRequest, PutRequest, RangeRequest,
+    WatchCreateRequest,
+};
+use serde::Serialize;
+
+use super::format::{show_json, show_keys, text};
+use super::nodes::Nodes;
+use super::watch::Watch;
+use crate::keys::directory::confirm;
+use crate::output::{is_output_closed, print, print_value, say};
+use crate::{KeyError, KeyFormat};
+use client::Endpoint;
+use client::v3::prefix_range;
+
+const KEYS_PER_PAGE: u64 = 10_000;
+const VALUES_PER_PAGE: u64 = 200;
+
+/// The v3 keys of a cluster. Each command prints its result.
+#[doc(hidden)]
+pub struct V3Keys {
+    nodes: Nodes,
+    format: KeyFormat,
+}
+
+impl V3Keys {
+    /// Needs at least one endpoint. `timeout` applies to each request, including its retries.
+    pub async fn new(
+        endpoints: &[Endpoint],
+        timeout: Duration,
+        format: KeyFormat,
+    ) -> Result<V3Keys, KeyError> {
+        Ok(V3Keys { nodes: Nodes::new(endpoints, timeout).await?, format })
+    }
+
+    /// Prints a key's value.
+    pub async fn get(mut self, key: Bytes, revision: i64) -> Result<(), KeyError> {
+        let range = RangeRequest { key, revision, ..Default::default() };
+        let found = self.nodes.read(&range).await?.kvs.pop();
+        let found = found.ok_or_else(|| KeyError::Absent(text(&range.key)))?;
+        match self.format {
+            KeyFormat::Simple => print_value(&found.value),
+            KeyFormat::Raw => print(&found.value),
+            KeyFormat::Json | KeyFormat::Table => show_keys(&[found], self.format),
+        }
+        Ok(())
+    }
+
+    /// Sets a key, attached to a new lease if it has a TTL.
+    pub async fn put(
+        mut self,
+        key: Bytes,
+        value: Bytes,
+        ttl: Option<Duration>,
+    ) -> Result<(), KeyError> {
+        let mut put = PutRequest { key: key.clone(), value, ..Default::default() };
+        if let Some(ttl) = ttl {
+            let grant = LeaseGrantRequest { ttl: ttl.as_secs() as i64, id: 0 };
+            put.lease = self.nodes.write(&key, grant).await?.id;
+        }
+        let response = self.nodes.write(&key, put).await?;
+        self.report(&response, "OK");
+        Ok(())
+    }
+
+    /// Deletes a key.
+    pub async fn delete(mut self, key: Bytes) -> Result<(), KeyError> {
+        let delete = DeleteRangeRequest { key: key.clone(), ..Default::default() };
+        let response = self.nodes.write(&key, delete).await?;
+        if response.deleted == 0 {
+            return Err(KeyError::Absent(text(&key)));
+        }
+        self.report(&response, "OK");
+        Ok(())
+    }
+
+    /// Deletes the keys with a prefix atomically, and prints their number.
+    pub async fn delete_prefix(
+        mut self,
+        prefix: Bytes,
+        is_confirmed: bool,
+    ) -> Result<(), KeyError> {
+        let (key, range_end) = prefix_range(&prefix);
+        if !is_confirmed {
+            confirm(format!("delete all v3 keys that start with \"{}\"?", text(&prefix))).await?;
+        }
+        let delete = DeleteRangeRequest { key: key.clone(), range_end, prev_kv: false };
+        let response = self.nodes.write(&key, delete).await?;
+        self.report(&response, &response.deleted.to_string());
+        Ok(())
+    }
+
+    /// Lists the keys with a prefix, in pages that are all read at one revision.
+    pub async fn list(
+        mut self,
+        prefix: Bytes,
+        revision: i64,
+        limit: Option<u64>,
+    ) -> Result<(), KeyError> {
+        let keys_only = matches!(self.format, KeyFormat::Simple | KeyFormat::Raw);
+        let (key, range_end) = prefix_range(prefix);
+        let mut range = RangeRequest { key, range_end, revision, keys_only, ..Default::default() };
+        let (mut left, mut unprinted) = (limit.unwrap_or(u64::MAX), Vec::new());
+        while left > 0 && !is_output_closed() {
+            range.limit = left.min(if keys_only { KEYS_PER_PAGE } else { VALUES_PER_PAGE }) as i64;
+            let page = self.nodes.read(&range).await?;
+            let Some(last) = page.kvs.last() else { break };
+            range.key = [&last.key[..], b"\0"].concat().into();
+            if range.revision == 0 {
+                range.revision = page.header.unwrap_or_default().revision;
+            }
+            left = if page.more { left.saturating_sub(page.kvs.len() as u64) } else { 0 };
+            match self.format {
+                // Column widths depend on all rows.
+                KeyFormat::Table => unprinted.extend(page.kvs),
+                format => show_keys(&page.kvs, format),
+            }
+        }
+        show_keys(&unprinted, self.format);
+        Ok(())
+    }
+
+    /// Prints `count` events, or all until the output closes. Revision 0 skips past events.
+    pub async fn watch(
+        mut self,
+        key: Bytes,
+        is_prefix: bool,
+        revision: i64,
+        count: Option<usize>,
+    ) -> Result<(), KeyError> {
+        let (key, range_end) = if is_prefix { prefix_range(key) } else { (key, Bytes::new()) };
+        let current = self.nodes.revision(&key).await?;
+        let start_revision = if revision == 0 { current + 1 } else { revision };
+        let request = WatchCreateRequest { key, range_end, start_revision, ..Default::default() };
+        Watch::new(request, count, self.format).run(&mut self.nodes).await
+    }
+
+    /// Discards the history before a revision.
+    pub async fn compact(mut self, mut revision: i64) -> Result<(), KeyError> {
+        let (lowest_key, _) = prefix_range("");
+        if revision == 0 {
+            revision = self.nodes.revision(&lowest_key).await?;
+        }
+        let compact = CompactionRequest { revision, physical: false };
+        let response = self.nodes.write(&lowest_key, compact).await?;
+        self.report(&response, &format!("compacted to revision {revision}"));
+        Ok(())
+    }
+
+    fn report(&self, response: &impl Serialize, summary: &str) {
+        if self.format == KeyFormat::Json { show_json(response) } else { say(summary) }
+    }
+}
