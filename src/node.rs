@@ -164,7 +164,9 @@ impl Node {
         }
         let mut replica = None;
         if let Some(actor) = &actors.raft {
-            let running = start_replica(deployment, actor, &mut disk, &chaos, threads).await?;
+            let running =
+                start_replica(deployment, actor, &Default::default(), &mut disk, &chaos, threads)
+                    .await?;
             let members = running.replica.state().members();
             security.add_nodes(members.profiles.values().map(|profile| profile.name.clone()));
             peer_state.replica = Some(running.address);

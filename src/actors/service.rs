@@ -20,6 +20,7 @@ pub use super::permit::Permit;
 use super::quorum_monitor::QuorumMonitor;
 use super::subscription::Subscriptions;
 use super::v3::V3;
+use crate::config::EtcdOptions;
 use crate::identity::{FeatureLevel, Raise};
 use crate::kv::v2::Node;
 use crate::kv::{Answer, Command, Consistency, Key, Listed, Record, Refusal, Scope, Submission};
@@ -154,6 +155,7 @@ pub struct Service {
     raise: Option<Recipient<RaiseNumber>>,
     keyspace: Option<Arc<dyn Keyspace>>,
     v3: Option<V3>,
+    etcd: Arc<EtcdOptions>,
     subscriptions: Arc<Subscriptions>,
     quorum: QuorumMonitor,
     commands: Arc<Semaphore>,
@@ -195,6 +197,7 @@ impl Service {
             raise: None,
             keyspace: None,
             v3: None,
+            etcd: Arc::default(),
             subscriptions: Arc::default(),
             quorum: QuorumMonitor::default(),
             commands: Arc::new(Semaphore::new(Self::MAX_COMMANDS)),

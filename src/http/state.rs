@@ -7,7 +7,7 @@ use serde::Serialize;
 use super::{ApiError, Metrics};
 use crate::actors::{AcceptorAdmin, CollectorView, Service, Upgrader};
 use crate::chaos::Chaos;
-use crate::config::{ChaosNode, HttpUrl};
+use crate::config::{ChaosNode, EtcdOptions, HttpUrl};
 use crate::identity::{FeatureLevel, OwnCluster, RestoreMark};
 use crate::kv::{Consistency, Refusal};
 use crate::store::Disk;
@@ -42,6 +42,11 @@ pub struct ClientState {
 }
 
 impl ClientState {
+    /// How this node serves etcd's API.
+    pub(crate) fn etcd(&self) -> &EtcdOptions {
+        self.service.etcd_options()
+    }
+
     /// Rejects TTLs, explicit directories and watches until the upgrade is finished.
     pub(crate) async fn require_keyspace(&self) -> Result<(), ApiError> {
         if !self.service.has_keyspace() {

@@ -12,7 +12,7 @@ use super::disk::NodeDisk;
 use super::error::StartError;
 use crate::actors::{self, Feed, ReplicaKeyspace, Service, V3Feed, start_replica_storage};
 use crate::chaos::Chaos;
-use crate::config::{Deployment, RaftActor, ReadDefault};
+use crate::config::{Deployment, EtcdOptions, RaftActor, ReadDefault};
 use crate::http::{ClientState, Configurations, Metrics, Protocol};
 use crate::identity::{Nonce, OwnCluster};
 use crate::kv::Consistency;
@@ -34,6 +34,7 @@ pub struct RunningReplica {
 pub async fn start_replica(
     deployment: &Deployment,
     actor: &RaftActor,
+    etcd: &Arc<EtcdOptions>,
     disk: &mut NodeDisk,
     chaos: &Chaos,
     threads: &mut Vec<JoinHandle<()>>,
@@ -70,6 +71,7 @@ pub async fn start_replica(
     actix::spawn(v3_feed.leases.clone().expire(replica.clone(), id));
     let keyspace = ReplicaKeyspace { replica: replica.clone(), actor: address.clone(), feed };
     let service = Service::new(submit, address.clone().recipient())
+        .with_etcd_options(etcd.clone())
         .with_replica(Arc::new(view), address.clone().recipient())
         .with_keyspace(Arc::new(keyspace))
         .with_v3(replica.clone(), cluster.clone(), v3_feed)

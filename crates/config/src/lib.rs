@@ -42,6 +42,7 @@ mod deploy;
 mod deployment;
 mod deployment_file;
 mod error;
+mod etcd;
 mod expand;
 mod json;
 mod legacy;
@@ -72,6 +73,8 @@ pub use deployment::{
     LoadFormat, LocalStorage, ProposerActor, QuorumSizes, Serving, TlsFiles,
 };
 pub use error::{ConfigError, EXIT_BAD_CONFIG};
+#[doc(hidden)]
+pub use etcd::EtcdOptions;
 pub use json::wrong_beginning;
 pub use legacy::OldData;
 pub use listen::Listen;

@@ -42,6 +42,12 @@ impl Caller {
         fields::has_name(&self.certificate, name)
     }
 
+    /// The common name (CN) of the certificate's subject.
+    #[doc(hidden)]
+    pub fn common_name(&self) -> Option<&str> {
+        self.common_name.as_deref()
+    }
+
     /// The user that a subject alternative name identifies, or else the common name (CN).
     pub fn user<'a, U>(&self, users: &'a BTreeMap<String, U>) -> Option<(&'a String, &'a U)> {
         let named = users.iter().find(|(name, _)| self.has_name(name));

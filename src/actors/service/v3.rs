@@ -1,5 +1,6 @@
 //! The v3 keyspace of a [`Service`]. It shares the admission limits of the other APIs.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
@@ -7,11 +8,20 @@ use futures::future::BoxFuture;
 use super::Service;
 use crate::actors::permit::Permit;
 use crate::actors::v3::{Limits, V3, V3Feed};
+use crate::config::EtcdOptions;
 use crate::identity::OwnCluster;
 use crate::kv::Refusal;
 use crate::raft::Replica;
 
 impl Service {
+    pub(crate) fn with_etcd_options(self, etcd: Arc<EtcdOptions>) -> Self {
+        Service { etcd, ..self }
+    }
+
+    pub(crate) fn etcd_options(&self) -> &EtcdOptions {
+        &self.etcd
+    }
+
     pub(crate) fn with_v3(self, replica: Replica, cluster: OwnCluster, feed: V3Feed) -> Self {
         Service { v3: Some(V3::new(replica, cluster, feed, self.clone())), ..self }
     }

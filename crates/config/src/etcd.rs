@@ -1,0 +1,49 @@
+//! Settings of the v3 API that only `gryadka-etcd` can change.
+
+use std::time::Duration;
+
+/// How a node serves etcd's API. The default is that of `gryadka` and `raftkvd`.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct EtcdOptions {
+    /// Whether the node stands in for etcd.
+    pub is_etcd: bool,
+    /// The size of the data above which writes are rejected.
+    pub quota_bytes: Option<u64>,
+    /// Replaces the default limit on the size of a request.
+    pub max_request_bytes: Option<usize>,
+    /// Replaces the default limit on the operations of a transaction.
+    pub max_txn_ops: Option<usize>,
+    /// The advertised client URLs. If empty, the deployment's client URL is advertised.
+    pub client_urls: Vec<String>,
+    /// Replaces the default interval of progress notifications.
+    pub watch_progress_interval: Option<Duration>,
+    /// Whether to record the duration of each gRPC method.
+    pub extensive_metrics: bool,
+    /// How long a token of the Auth service is valid.
+    pub auth_token_ttl: Duration,
+    /// The cost of new password hashes.
+    pub bcrypt_cost: u32,
+    /// Whether the common name of a client certificate identifies a user.
+    pub client_cert_auth: bool,
+    /// Whether a node that stands in for etcd also serves the v2 API.
+    pub serves_v2: bool,
+}
+
+impl Default for EtcdOptions {
+    fn default() -> Self {
+        EtcdOptions {
+            is_etcd: false,
+            quota_bytes: None,
+            max_request_bytes: None,
+            max_txn_ops: None,
+            client_urls: Vec::new(),
+            watch_progress_interval: None,
+            extensive_metrics: false,
+            auth_token_ttl: Duration::from_secs(300),
+            bcrypt_cost: 10,
+            client_cert_auth: false,
+            serves_v2: false,
+        }
+    }
+}
