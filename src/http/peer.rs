@@ -20,6 +20,7 @@ use crate::actors::memory::PEERS;
 use crate::actors::{Preempted, shard_of};
 use crate::caspaxos::{AcceptorId, Call};
 use crate::chaos::Chaos;
+use crate::identity::FeatureLevel;
 use crate::raft::ReplicaId;
 use crate::rpc::{
     Batch, BatchCalls, BatchReplies, Held, MAX_REQUEST_BYTES, ServeAcceptor, ServeReplica,

@@ -41,6 +41,12 @@ pub struct Item {
 }
 
 impl Item {
+    /// A key or a directory without indices.
+    #[doc(hidden)]
+    pub fn new(key: Key, value: Option<Bytes>, ttl: Option<Duration>) -> Item {
+        Item { key, value, ttl, is_lossy: false, created_index: 0, modified_index: 0 }
+    }
+
     /// `None` for a deleted key.
     #[doc(hidden)]
     pub fn from_node(node: Node) -> Option<Item> {

@@ -36,8 +36,9 @@ impl<'a> Loader<'a> {
         self.push_directories(plan).await?;
         for entry in input.entries()? {
             match entry? {
-                Entry::Node(item) if item.value.is_some() => {
-                    self.push(Entry::Node(Item { ttl: plan.ttl_of(&item), ..item })).await?;
+                Entry::Node(mut item) if item.value.is_some() => {
+                    item.ttl = plan.ttl_of(&item);
+                    self.push(Entry::Node(item)).await?;
                 }
                 Entry::KeyValue(pair) if pair.lease == 0 => {
                     self.push(Entry::KeyValue(pair)).await?
@@ -63,14 +64,7 @@ impl<'a> Loader<'a> {
     async fn push_directories(&mut self, plan: &Plan) -> Result<(), ControlError> {
         for (name, &ttl) in &plan.directories {
             let key = Key::try_from(name.as_str()).expect("it was read as a key");
-            let item = Item {
-                key,
-                value: None,
-                ttl,
-                is_lossy: false,
-                created_index: 0,
-                modified_index: 0,
-            };
+            let item = Item::new(key, None, ttl);
             self.push(Entry::Node(item)).await?;
         }
         Ok(())

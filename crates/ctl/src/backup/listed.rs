@@ -97,5 +97,9 @@ fn item_of(entry: Entry) -> Result<Item, ControlError> {
     let invalid = |error| ControlError::Refused(format!("{key:?}: {error}"));
     let key = Key::try_from(key.as_str()).map_err(invalid)?;
     let value = (!is_directory).then(|| value.into());
-    Ok(Item { key, value, ttl, is_lossy, created_index, modified_index })
+    let mut item = Item::new(key, value, ttl);
+    item.is_lossy = is_lossy;
+    item.created_index = created_index;
+    item.modified_index = modified_index;
+    Ok(item)
 }

@@ -34,14 +34,8 @@ impl MissingKeys {
         let mut loader = Loader::new(&mut self.0, pairs.len() as u64, Some(Merge::Keep));
         loader.how_to_go_on = "imported keys are kept: rerun the command to resume";
         for (name, value) in pairs {
-            let item = Item {
-                key: Key::try_from(*name).expect("the name was checked"),
-                value: Some(value.to_string().into()),
-                ttl: None,
-                is_lossy: false,
-                created_index: 0,
-                modified_index: 0,
-            };
+            let key = Key::try_from(*name).expect("the name was checked");
+            let item = Item::new(key, Some(value.to_string().into()), None);
             loader.push(Entry::Node(item)).await?;
         }
         let progress = loader.finish().await?;
