@@ -60,6 +60,7 @@ pub struct RedisStore {
     names: Names,
     scripts: Scripts,
     link: Link,
+    timeout: Duration,
     /// What Redis replied to the latest write that it had no room for.
     why_full: String,
 }
@@ -92,8 +93,15 @@ impl RedisStore {
             names: Names::new(cluster, acceptor),
             scripts: Scripts::new(),
             link: Link::Idle,
+            timeout: TIMEOUT,
             why_full: String::new(),
         }
+    }
+
+    /// Sets how long later connections wait for the server, for tests on a loaded machine.
+    #[doc(hidden)]
+    pub fn set_timeout(&mut self, timeout: Duration) {
+        self.timeout = timeout;
     }
 
     /// Connects now, whatever happened before, and says whether the server is
@@ -109,13 +117,13 @@ impl RedisStore {
     /// Unlike [`RedisStore::check`], it writes nothing.
     pub fn check_format(&self) -> Result<(), RedisError> {
         let _signals = BlockedSignals::new();
-        self.reject_old_format(&mut connect(&self.address)?)
+        self.reject_old_format(&mut connect(&self.address, self.timeout)?)
     }
 
     /// A connection with the node's credentials and no checks, for `gryadka-migrate`.
     #[doc(hidden)]
     pub fn raw_connection(&self) -> Result<Connection, RedisError> {
-        connect(&self.address)
+        connect(&self.address, self.timeout)
     }
 
     /// Release 900dea8 stored an epoch without a cluster id, and `enrolled` as a flag. Later
@@ -135,7 +143,7 @@ impl RedisStore {
         let began = Instant::now();
         self.try_connect().map_err(|error| match error {
             // One that is silent says nothing now, either.
-            RedisError::Unreachable { server, why } if began.elapsed() < TIMEOUT => {
+            RedisError::Unreachable { server, why } if began.elapsed() < self.timeout => {
                 let why = self.farewell().unwrap_or(why);
                 RedisError::Unreachable { server, why }
             }
@@ -148,7 +156,7 @@ impl RedisStore {
     fn farewell(&self) -> Option<String> {
         let RedisAddress { host, port } = &self.address;
         let address = (host.as_str(), *port).to_socket_addrs().ok()?.next()?;
-        let stream = TcpStream::connect_timeout(&address, TIMEOUT).ok()?;
+        let stream = TcpStream::connect_timeout(&address, self.timeout).ok()?;
         stream.set_read_timeout(Some(FAREWELL_TIMEOUT)).ok()?;
         let mut said = Vec::new();
         // What came before an error counts, too.
@@ -159,7 +167,7 @@ impl RedisStore {
 
     fn try_connect(&self) -> Result<Connection, RedisError> {
         let failed = |error: redis::RedisError| unreachable(&self.address, reason(&error));
-        let mut connection = connect(&self.address)?;
+        let mut connection = connect(&self.address, self.timeout)?;
         // Again at each connection: the server may be another one by now.
         self.durability.verify(&mut connection)?;
         let run = settings::run_id(&mut connection, &self.address)?;

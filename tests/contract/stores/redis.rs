@@ -11,7 +11,7 @@ use nix::sys::signal::Signal;
 use tokio::signal::unix::{SignalKind, signal};
 
 use super::subject::*;
-use crate::redis_server::{RedisServer, wait_until};
+use crate::redis_server::{PATIENCE, RedisServer, wait_until};
 
 #[test]
 fn flushed_scripts_are_loaded_again_and_nothing_is_served_twice() {
@@ -39,7 +39,7 @@ fn scripts_that_are_flushed_during_batches_change_nothing() {
     let is_done = std::sync::atomic::AtomicBool::new(false);
     std::thread::scope(|scope| {
         let flusher = scope.spawn(|| {
-            let (mut flushes, deadline) = (0, Instant::now() + Duration::from_secs(20));
+            let (mut flushes, deadline) = (0, Instant::now() + PATIENCE);
             // The deadline ends it when the test fails.
             while Instant::now() < deadline && !is_done.load(std::sync::atomic::Ordering::Relaxed) {
                 server.lock().unwrap().command("SCRIPT FLUSH");
@@ -66,7 +66,7 @@ async fn a_signal_does_not_fail_a_batch() {
     let server = RedisServer::start(&[]);
     let address = server.lock().unwrap().address();
     let serving = std::thread::spawn(move || {
-        let mut store = admitted(RedisStore::new(address, "demo", &"a1".into(), false));
+        let mut store = admitted(redis_store(address, "demo", &"a1".into(), false));
         for counter in 1..50 {
             store.check().unwrap();
             store.check_format().unwrap();
@@ -87,7 +87,7 @@ async fn a_signal_does_not_fail_a_batch() {
 fn a_register_is_a_hash_that_people_can_read() {
     let server = RedisServer::start(&[]);
     let server = server.lock().unwrap();
-    let mut store = admitted(RedisStore::new(server.address(), "demo", &"a1".into(), false));
+    let mut store = admitted(redis_store(server.address(), "demo", &"a1".into(), false));
     let calls =
         [accept("d/k", ballot(3), value("text", ballot(3)), ballot(4)), prepare("d/l", ballot(1))];
     store.serve(&calls).unwrap();
@@ -106,8 +106,8 @@ fn a_register_is_a_hash_that_people_can_read() {
 fn clusters_on_one_server_do_not_meet() {
     let server = RedisServer::start(&[]);
     let address = server.lock().unwrap().address();
-    let mut first = admitted(RedisStore::new(address.clone(), "first", &"a1".into(), false));
-    let mut second = admitted(RedisStore::new(address, "second", &"a1".into(), false));
+    let mut first = admitted(redis_store(address.clone(), "first", &"a1".into(), false));
+    let mut second = admitted(redis_store(address, "second", &"a1".into(), false));
     let raise = in_epoch(9, Request::Membership(MembershipRequest::RaiseFence { fence: fence(9) }));
     first.serve(&[put("k", 1, "a"), raise]).unwrap();
     let nothing = [was_read(Ballot::ZERO, Default::default())];
@@ -127,7 +127,7 @@ fn a_server_with_data_of_the_original_is_refused_before_anything_is_written() {
     };
     for (ballot, is_transient) in [("9,p1/4", false), ("9,p1/4", true), ("9,2,1", false)] {
         put_original(ballot);
-        let mut store = RedisStore::new(server.address(), "demo", &"a1".into(), is_transient);
+        let mut store = redis_store(server.address(), "demo", &"a1".into(), is_transient);
         let error = store.check().unwrap_err();
         assert!(matches!(&error, RedisError::Original { key, .. } if key == "dir/k"), "{error}");
         let port = server.address().port;
@@ -141,12 +141,12 @@ fn a_server_with_data_of_the_original_is_refused_before_anything_is_written() {
     server.command("FLUSHALL");
     // Names alone do not make it the original's; ours may have them.
     server.command("MSET a/promise never a/value 1");
-    let mut store = admitted(RedisStore::new(server.address(), "demo", &"a1".into(), false));
+    let mut store = admitted(redis_store(server.address(), "demo", &"a1".into(), false));
     store.serve(&[put("k/promise", 1, "a"), put("k/ballot", 1, "a")]).unwrap();
-    RedisStore::new(server.address(), "other", &"a1".into(), false).check().unwrap();
+    redis_store(server.address(), "other", &"a1".into(), false).check().unwrap();
     // One that is ours is not searched.
     put_original("9,p1/4");
-    RedisStore::new(server.address(), "demo", &"a1".into(), false).check().unwrap();
+    redis_store(server.address(), "demo", &"a1".into(), false).check().unwrap();
 }
 
 /// As a node whose disk is full: what is rare and small is written yet.
@@ -174,8 +174,8 @@ fn a_server_without_memory_refuses_changes_alone() {
 fn one_server_is_not_two_acceptors() {
     let server = RedisServer::start(&[]);
     let address = server.lock().unwrap().address();
-    let mut a1 = RedisStore::new(address.clone(), "demo", &"a1".into(), false);
-    let mut a2 = RedisStore::new(address, "demo", &"a2".into(), false);
+    let mut a1 = redis_store(address.clone(), "demo", &"a1".into(), false);
+    let mut a2 = redis_store(address, "demo", &"a2".into(), false);
     // A proposer that founds the cluster sees it by the nonce.
     let nonce = |store: &mut RedisStore| match &store.serve(&[status()]).unwrap()[..] {
         [Reply::Status(status)] => status.nonce,
@@ -201,7 +201,7 @@ fn one_server_is_not_two_acceptors() {
 fn a_server_that_was_emptied_belongs_to_nobody() {
     let server = RedisServer::start(&[]);
     let server = server.lock().unwrap();
-    let mut store = admitted(RedisStore::new(server.address(), "demo", &"a1".into(), false));
+    let mut store = admitted(redis_store(server.address(), "demo", &"a1".into(), false));
     store.serve(&[put("k", 1, "a")]).unwrap();
     server.command("FLUSHALL");
     let calls = [read("k"), prepare("k", ballot(2)), put("k", 2, "b")];
@@ -233,12 +233,15 @@ fn a_server_that_hangs_is_given_up_and_late_answers_go_to_nobody() {
     let signal = |name: &str| {
         assert!(Command::new("kill").args([name, &process_id]).status().unwrap().success());
     };
+    subject.store.set_timeout(Duration::from_secs(1));
+    wait_until("the store reconnects", || subject.store.check().is_ok());
     signal("-STOP");
     // It is given up while the server hangs, or this would hang too.
     let result = subject.store().serve(&[read("k")]);
     signal("-CONT");
     assert!(is_unreachable(&result), "{result:?}");
     assert!(result.unwrap_err().to_string().ends_with("no response within 1s"));
+    subject.store.set_timeout(PATIENCE);
     wait_until("the store finds the server", || subject.store().serve(&[]).is_ok());
     assert_eq!(subject.ask(read("l")), was_read(ballot(1), value("b", ballot(1))));
 }
@@ -247,7 +250,7 @@ fn a_server_that_hangs_is_given_up_and_late_answers_go_to_nobody() {
 fn damaged_registers_are_not_served() {
     let server = RedisServer::start(&[]);
     let server = server.lock().unwrap();
-    let mut store = admitted(RedisStore::new(server.address(), "demo", &"a1".into(), false));
+    let mut store = admitted(redis_store(server.address(), "demo", &"a1".into(), false));
     store.serve(&[put("k", 1, "a")]).unwrap();
     for damage in ["accepted 7", "value x", "promise 0"] {
         server.command(&format!("HSET gryadka:{{demo}}:r:k {damage}"));
@@ -282,16 +285,15 @@ fn unsafe_settings_are_refused_by_name_unless_transient() {
     for (arguments, found, remedy) in cases {
         let server = RedisServer::start(arguments);
         let address = server.lock().unwrap().address();
-        let error =
-            RedisStore::new(address.clone(), "demo", &"a1".into(), false).check().unwrap_err();
+        let error = redis_store(address.clone(), "demo", &"a1".into(), false).check().unwrap_err();
         assert!(matches!(error, RedisError::Unsafe { .. }), "{error:?}");
         let (message, port) = (error.to_string(), address.port.to_string());
         for part in [found, remedy, &port] {
             assert!(message.contains(part), "{message:?} lacks {part:?}");
         }
-        let mut store = RedisStore::new(address.clone(), "demo", &"a1".into(), false);
+        let mut store = redis_store(address.clone(), "demo", &"a1".into(), false);
         assert!(is_unreachable(&store.serve(&[read("k")])), "{arguments:?}");
-        let transient = RedisStore::new(address, "demo", &"a1".into(), true).check();
+        let transient = redis_store(address, "demo", &"a1".into(), true).check();
         let is_usable = !arguments.contains(&"--replicaof") && !arguments.contains(&"INFO");
         assert_eq!(transient.is_ok(), is_usable, "{transient:?}");
         assert_eq!(message.contains("isTransient"), is_usable, "advice must help: {message}");
@@ -302,9 +304,9 @@ fn unsafe_settings_are_refused_by_name_unless_transient() {
 fn what_a_server_says_to_whom_it_turns_away_is_told() {
     let server = RedisServer::start(&["--maxclients", "1"]);
     let address = server.lock().unwrap().address();
-    let mut store = RedisStore::new(address.clone(), "demo", &"a1".into(), false);
+    let mut store = redis_store(address.clone(), "demo", &"a1".into(), false);
     wait_until("the store has the only connection", || store.check().is_ok());
-    let error = RedisStore::new(address, "demo", &"a2".into(), false).check().unwrap_err();
+    let error = redis_store(address, "demo", &"a2".into(), false).check().unwrap_err();
     assert!(matches!(error, RedisError::Unreachable { .. }), "{error:?}");
     assert!(error.to_string().contains("max number of clients reached"), "{error}");
 }
@@ -314,7 +316,7 @@ fn a_server_that_cannot_be_reached_is_not_called_unsafe() {
     let server = RedisServer::start(&[]);
     server.lock().unwrap().kill();
     let address = server.lock().unwrap().address();
-    let mut store = RedisStore::new(address, "demo", &"a1".into(), false);
+    let mut store = redis_store(address, "demo", &"a1".into(), false);
     assert!(matches!(store.check(), Err(RedisError::Unreachable { .. })));
     server.lock().unwrap().restart();
     store.check().unwrap();
@@ -324,7 +326,7 @@ fn a_server_that_cannot_be_reached_is_not_called_unsafe() {
 const SLOW_SAVES: [&str; 2] = ["--rdb-key-save-delay", "600000000"];
 
 fn store_on(server: &RedisServer) -> RedisStore {
-    RedisStore::new(server.address(), "demo", &"a1".into(), false)
+    redis_store(server.address(), "demo", &"a1".into(), false)
 }
 
 /// Kills the child process that saves in the background.

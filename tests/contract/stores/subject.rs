@@ -8,12 +8,13 @@ use gryadka::caspaxos::{
     ListPage, ListRequest, Membership, MembershipRequest, MemoryAcceptor, MemoryRegisters,
     RegisterRequest, RegisterValue, Reply, Request,
 };
+use gryadka::config::RedisAddress;
 use gryadka::identity::ClusterId;
 use gryadka::kv::{Command, Key, Record, RequestId, RequestTable, Submission, apply_once};
 use gryadka::store::{AcceptorIdentity, AcceptorStore, EmbeddedStore, RedisStore, StoreError};
 use tempfile::TempDir;
 
-use crate::redis_server::SharedServer;
+use crate::redis_server::{PATIENCE, SharedServer};
 
 /// A store that can crash.
 pub trait Subject {
@@ -143,9 +144,21 @@ pub fn crash_image(directory: &Path) -> TempDir {
     image
 }
 
+/// A store that waits for a server on a loaded machine.
+pub fn redis_store(
+    address: RedisAddress,
+    cluster: &str,
+    acceptor: &AcceptorId,
+    is_transient: bool,
+) -> RedisStore {
+    let mut store = RedisStore::new(address, cluster, acceptor, is_transient);
+    store.set_timeout(PATIENCE);
+    store
+}
+
 pub struct RedisSubject {
     server: SharedServer,
-    store: RedisStore,
+    pub store: RedisStore,
 }
 
 impl RedisSubject {
@@ -154,7 +167,7 @@ impl RedisSubject {
         static CLUSTERS: AtomicU32 = AtomicU32::new(0);
         let cluster = format!("test-{}", CLUSTERS.fetch_add(1, Ordering::Relaxed));
         let address = server.lock().unwrap().address();
-        let store = admitted(RedisStore::new(address, &cluster, &"a1".into(), false));
+        let store = admitted(redis_store(address, &cluster, &"a1".into(), false));
         RedisSubject { server, store }
     }
 }

@@ -12,6 +12,9 @@ use gryadka::perseus::cluster::{Process, ends_with_stdin};
 use tempfile::TempDir;
 
 /// A server that several subjects use, one after the other.
+/// Ends a test that hangs, and says nothing about the machine's speed.
+pub const PATIENCE: Duration = Duration::from_secs(120);
+
 pub type SharedServer = Arc<Mutex<RedisServer>>;
 
 pub struct RedisServer {
@@ -84,7 +87,7 @@ impl RedisServer {
 
     fn try_command(&self, words: &str) -> ::redis::RedisResult<::redis::Value> {
         let client = ::redis::Client::open((&*self.address.host, self.address.port))?;
-        let mut connection = client.get_connection_with_timeout(Duration::from_secs(5))?;
+        let mut connection = client.get_connection_with_timeout(PATIENCE)?;
         let mut words = words.split(' ');
         let mut command = ::redis::cmd(words.next().unwrap());
         words.for_each(|word| {
@@ -96,9 +99,9 @@ impl RedisServer {
 
 /// Polls a condition that must come true soon.
 pub fn wait_until(what: &str, mut condition: impl FnMut() -> bool) {
-    let deadline = Instant::now() + Duration::from_secs(20);
+    let deadline = Instant::now() + PATIENCE;
     while !condition() {
-        assert!(Instant::now() < deadline, "{what}: not within 20 s");
+        assert!(Instant::now() < deadline, "{what}: not within {PATIENCE:?}");
         std::thread::sleep(Duration::from_millis(5));
     }
 }

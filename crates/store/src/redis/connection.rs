@@ -128,7 +128,7 @@ fn with_password(settings: RedisConnectionInfo) -> RedisConnectionInfo {
 }
 
 /// A connection to a server, as it is.
-pub fn connect(address: &RedisAddress) -> Result<Connection, RedisError> {
+pub fn connect(address: &RedisAddress, timeout: Duration) -> Result<Connection, RedisError> {
     let failed = |error: redis::RedisError| unreachable(address, reason(&error));
     let server = (address.host.as_str(), address.port).into_connection_info();
     // Without Nagle's algorithm, which would hold back the end of a batch.
@@ -136,9 +136,9 @@ pub fn connect(address: &RedisAddress) -> Result<Connection, RedisError> {
     let server = server.map_err(failed)?.set_tcp_settings(tcp);
     let login = with_password(server.redis_settings().clone());
     let server = server.set_redis_settings(login);
-    let connection = open(address, server)?.get_connection_with_timeout(TIMEOUT).map_err(failed)?;
-    connection.set_read_timeout(Some(TIMEOUT)).map_err(failed)?;
-    connection.set_write_timeout(Some(TIMEOUT)).map_err(failed)?;
+    let connection = open(address, server)?.get_connection_with_timeout(timeout).map_err(failed)?;
+    connection.set_read_timeout(Some(timeout)).map_err(failed)?;
+    connection.set_write_timeout(Some(timeout)).map_err(failed)?;
     Ok(connection)
 }
 

@@ -6,7 +6,7 @@
 
 use redis::{Connection, RedisResult};
 
-use super::connection::{RedisError, connect, reason, unreachable};
+use super::connection::{RedisError, TIMEOUT, connect, reason, unreachable};
 use config::RedisAddress;
 
 /// How many keys a step over all keys looks at.
@@ -111,7 +111,7 @@ impl OriginalBallot {
 impl OriginalAcceptor {
     /// Connects to a server.
     pub fn open(address: RedisAddress) -> Result<Self, RedisError> {
-        let connection = connect(&address)?;
+        let connection = connect(&address, TIMEOUT)?;
         Ok(OriginalAcceptor { address, connection })
     }
 
