@@ -19,13 +19,14 @@ on_both_protocols! {
     the_raw_api_and_the_v2_api_see_the_same_keys
     the_originals_api_reads_and_writes
     absent_keys_can_be_read_by_many_at_once
-    an_empty_condition_is_refused
-    an_unknown_parameter_or_another_body_is_refused_by_name
     what_is_not_served_has_an_error_code
     a_directory_is_not_deleted_as_a_key
     clients_are_told_where_the_other_nodes_are
     what_is_not_stored_is_not_acknowledged_and_other_apis_are_not_keys
-    a_directory_of_many_pages_of_short_keys_is_listed
+    a_directory_of_many_pages_of_short_keys_is_listed;
+    once:
+    an_empty_condition_is_refused
+    an_unknown_parameter_or_another_body_is_refused_by_name
 }
 
 /// Asked of the nodes in turn: each must see what the others have answered.

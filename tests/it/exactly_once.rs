@@ -20,7 +20,8 @@ on_both_protocols! {
     what_is_acknowledged_is_done_once_though_nodes_are_killed
     a_retry_elsewhere_gets_the_answer_of_a_node_that_was_killed_before_it_came
     a_retry_gets_the_first_answer_of_every_kind
-    a_name_belongs_to_one_request
+    a_name_belongs_to_one_request;
+    once:
     names_that_make_no_sense_are_refused
 }
 

@@ -19,11 +19,12 @@ use openraft::raft::AppendEntriesRequest;
 use serde_json::{Value, json};
 
 on_both_protocols! {
-    web_pages_change_and_see_nothing
     requests_of_the_nodes_own_pages_and_of_programs_pass
-    an_offer_to_upgrade_is_ignored
     requests_have_a_size_that_fits_them
-    answers_that_are_not_read_stop_the_reading_of_requests
+    answers_that_are_not_read_stop_the_reading_of_requests;
+    once:
+    web_pages_change_and_see_nothing
+    an_offer_to_upgrade_is_ignored
 }
 
 const JSON: &str = "application/json";

@@ -21,10 +21,11 @@ use rand::{Rng, RngCore, SeedableRng};
 
 on_both_protocols! {
     a_thousand_malformed_requests_do_no_harm
-    a_slow_body_gets_408_and_a_slow_head_is_hung_up_on
     bounds_are_answered_with_their_status
     peers_that_make_no_sense_get_a_clear_answer
-    many_large_values_at_once_are_taken_or_refused
+    many_large_values_at_once_are_taken_or_refused;
+    once:
+    a_slow_body_gets_408_and_a_slow_head_is_hung_up_on
 }
 
 const REQUESTS: usize = 1000;

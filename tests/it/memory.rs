@@ -19,8 +19,9 @@ use crate::support::{
 };
 
 on_both_protocols! {
+    unread_responses_stay_within_their_share;
+    once:
     incomplete_bodies_stay_within_their_share
-    unread_responses_stay_within_their_share
 }
 
 const MIB: usize = 1 << 20;

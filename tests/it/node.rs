@@ -14,13 +14,14 @@ use crate::support::{
 };
 
 on_both_protocols! {
-    a_port_that_is_taken_is_named
     a_data_directory_serves_one_process
     idle_connections_make_room_and_leave_descriptors_for_the_node
     sigterm_and_ctrl_c_stop_cleanly_and_data_stays
     what_is_under_way_is_answered_before_the_node_stops
     a_client_that_disconnects_cancels_nothing
-    a_node_with_only_a_load_counts_and_ends_with_it
+    a_node_with_only_a_load_counts_and_ends_with_it;
+    once:
+    a_port_that_is_taken_is_named
 }
 
 /// Runs the node with a deployment of this text; its status and what it said. It has

@@ -25,9 +25,9 @@ use gryadka::perseus::lab::Host;
 use tempfile::TempDir;
 
 /// Makes a test of each of these functions on each protocol: `caspaxos::NAME`
-/// and `raft::NAME`.
+/// and `raft::NAME`. Those after `; once:` never reach a protocol, and run only on Raft.
 macro_rules! on_both_protocols {
-    ($($name:ident)*) => {
+    ($($name:ident)* $(; once: $($once:ident)*)?) => {
         mod caspaxos {
             $(#[test]
             fn $name() {
@@ -39,6 +39,10 @@ macro_rules! on_both_protocols {
             fn $name() {
                 super::$name($crate::support::Protocol::Raft);
             })*
+            $($(#[test]
+            fn $once() {
+                super::$once($crate::support::Protocol::Raft);
+            })*)?
         }
     };
 }
