@@ -14,7 +14,7 @@ use rcgen::{
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 
 use super::error::TlsError;
-use super::fields::parse;
+use super::fields::{has_name, parse};
 use super::nodes::{LOOPBACK_NAMES, Names};
 use super::pem_file::certificates;
 use super::signer::Signer;
@@ -139,6 +139,35 @@ impl Authority {
         let authorities = std::slice::from_ref(&self.certificate);
         Chain { leaf, intermediates: &[], authorities }.validate(purpose, names, &Names::default())
     }
+}
+
+/// Writes a self-signed certificate for `hosts` and its key, unless the files hold one for these
+/// hosts that is still valid.
+pub fn self_sign(
+    hosts: &[String],
+    life: Duration,
+    (certificate, key): (&Path, &Path),
+) -> Result<(), TlsError> {
+    let is_current = |leaf: &CertificateDer<'_>| {
+        check_period(leaf, UnixTime::now()).is_ok()
+            && hosts.iter().all(|host| has_name(leaf, host))
+            && parse(leaf).zip(Signer::read(key).ok()).is_some_and(|(leaf, key)| {
+                *leaf.public_key().subject_public_key.data == *key.der_bytes()
+            })
+    };
+    if certificates(certificate).is_ok_and(|chain| is_current(&chain[0])) {
+        return Ok(());
+    }
+    let failed = |error: rcgen::Error| TlsError::new(certificate, error);
+    let mut params = CertificateParams::new(hosts).map_err(failed)?;
+    params.distinguished_name = called(NAME);
+    params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
+    params.extended_key_usages =
+        vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
+    set_life(&mut params, life);
+    let pair = KeyPair::generate_for(ALGORITHM).map_err(failed)?;
+    let signed = params.self_signed(&pair).map_err(failed)?;
+    write_pair((certificate, key), &signed.pem(), &pair)
 }
 
 /// The usable CA certificate of this key. During a rotation, a bundle holds several CAs.

@@ -8,18 +8,22 @@
 
 mod authority;
 mod caller;
+mod diagnosis;
 mod error;
 mod fields;
 mod nodes;
 mod pem_file;
+mod policy;
+#[cfg(test)]
+mod policy_tests;
 mod provider;
 mod signer;
 #[cfg(test)]
 mod third_party_tests;
 mod validation;
 
-use std::path::PathBuf;
-use std::sync::{Arc, RwLock};
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex, RwLock};
 use std::time::SystemTime;
 
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
@@ -34,11 +38,18 @@ use rustls::{
 };
 use tokio::sync::watch;
 
+#[doc(hidden)]
+pub use authority::self_sign;
 pub use authority::{Authority, Holder};
 pub use caller::Caller;
+#[doc(hidden)]
+pub use diagnosis::{hosts, rejection};
 pub use error::TlsError;
 use nodes::Names;
-use pem_file::{certificates, private_key};
+use pem_file::{Stamp, certificates, private_key};
+use policy::Restricted;
+#[doc(hidden)]
+pub use policy::{ClientCertificates, Policy, Versions};
 use provider::provider;
 use validation::Chain;
 pub use validation::Purpose;
@@ -59,6 +70,9 @@ pub struct Tls(Arc<Shared>);
 #[derive(Debug)]
 struct Shared {
     files: Files,
+    policy: Policy,
+    /// The files as they were before they were last read.
+    stamps: Mutex<Vec<Option<Stamp>>>,
     loaded: RwLock<Arc<Loaded>>,
     names: RwLock<Arc<Names>>,
     /// The purpose and names that a reloaded certificate must have.
@@ -71,6 +85,8 @@ struct Shared {
 #[derive(Debug)]
 struct Loaded {
     own: Option<Arc<CertifiedKey>>,
+    /// Replaces `own` on outgoing connections.
+    outgoing: Option<Arc<CertifiedKey>>,
     authorities: Vec<CertificateDer<'static>>,
     verifier: Arc<WebPkiServerVerifier>,
     client_verifier: Arc<dyn ClientCertVerifier>,
@@ -97,14 +113,30 @@ pub enum Callers {
 impl Tls {
     /// Reads the files.
     pub fn load(files: Files) -> Result<Tls, TlsError> {
-        let loaded = RwLock::new(Arc::new(Loaded::read(&files)?));
+        Tls::load_with(files, Policy::default())
+    }
+
+    /// As [`Tls::load`], with other rules.
+    #[doc(hidden)]
+    pub fn load_with(files: Files, policy: Policy) -> Result<Tls, TlsError> {
+        let stamps = Mutex::new(stamps(&files, &policy));
+        let loaded = RwLock::new(Arc::new(Loaded::read(&files, &policy)?));
         let (names, required, generation) = Default::default();
-        Ok(Tls(Arc::new(Shared { files, loaded, names, required, generation })))
+        Ok(Tls(Arc::new(Shared { files, policy, stamps, loaded, names, required, generation })))
+    }
+
+    /// [Reloads](Tls::reload) if a file has changed since the last attempt.
+    #[doc(hidden)]
+    pub fn reload_if_changed(&self) -> Option<Result<(), TlsError>> {
+        let current = stamps(&self.0.files, &self.0.policy);
+        let last =
+            std::mem::replace(&mut *self.0.stamps.lock().expect(UNPOISONED), current.clone());
+        (current != last).then(|| self.reload())
     }
 
     /// Reads the files again. After an error, the previous certificates stay in use.
     pub fn reload(&self) -> Result<(), TlsError> {
-        let loaded = Arc::new(Loaded::read(&self.0.files)?);
+        let loaded = Arc::new(Loaded::read(&self.0.files, &self.0.policy)?);
         if let Some((purpose, names)) = &*self.0.required.read().expect(UNPOISONED) {
             self.0.validate(&loaded, *purpose, names)?;
         }
@@ -165,8 +197,9 @@ impl Tls {
 
     /// For connections to others, those after a [reload](Tls::reload) too.
     pub fn client(&self) -> Arc<ClientConfig> {
-        let builder = ClientConfig::builder_with_provider(provider());
-        let builder = builder.with_safe_default_protocol_versions().expect("ring has both");
+        let builder = ClientConfig::builder_with_provider(self.0.policy.provider());
+        let builder = builder.with_protocol_versions(&self.0.policy.versions());
+        let builder = builder.expect("the policy was checked when the files were read");
         let builder = builder.dangerous().with_custom_certificate_verifier(self.0.clone());
         let mut config = builder.with_client_cert_resolver(self.0.clone());
         // A session that is resumed shows no certificate.
@@ -202,13 +235,28 @@ impl Tls {
 
 const UNPOISONED: &str = "nothing panics while it is held";
 
+fn stamps(files: &Files, policy: &Policy) -> Vec<Option<Stamp>> {
+    let pairs = files.own.iter().chain(&policy.outgoing).flat_map(|(cert, key)| [cert, key]);
+    pairs.chain([&files.authorities]).chain(&policy.revocations).map(|it| Stamp::of(it)).collect()
+}
+
+fn certified_key(certificate: &Path, key: &Path) -> Result<Arc<CertifiedKey>, TlsError> {
+    let (chain, read) = (certificates(certificate)?, private_key(key)?);
+    CertifiedKey::from_der(chain, read, &provider()).map(Arc::new).map_err(|error| match error {
+        Error::InconsistentKeys(_) => {
+            TlsError::new(key, format!("is not the key of {}", certificate.display()))
+        }
+        error => TlsError::new(key, error),
+    })
+}
+
 impl Loaded {
     fn chain(&self) -> Option<Chain<'_>> {
         let (leaf, intermediates) = self.own.as_ref()?.cert.split_first()?;
         Some(Chain { leaf, intermediates, authorities: &self.authorities })
     }
 
-    fn read(files: &Files) -> Result<Loaded, TlsError> {
+    fn read(files: &Files, policy: &Policy) -> Result<Loaded, TlsError> {
         let path = &files.authorities;
         let failed = |error: Error| TlsError::new(path, error);
         let mut roots = RootCertStore::empty();
@@ -216,30 +264,30 @@ impl Loaded {
         for certificate in &authorities {
             roots.add(certificate.clone()).map_err(failed)?;
         }
-        let (roots, provider) = (Arc::new(roots), provider());
+        let (roots, provider) = (Arc::new(roots), policy.provider());
+        let builder = ServerConfig::builder_with_provider(provider.clone());
+        let builder = builder.with_protocol_versions(&policy.versions()).map_err(failed)?;
         let verifier =
             WebPkiServerVerifier::builder_with_provider(roots.clone(), provider.clone()).build();
         let verifier = verifier.map_err(|error| TlsError::new(path, error))?;
-        let clients =
-            || WebPkiClientVerifier::builder_with_provider(roots.clone(), provider.clone());
-        let client_verifier = clients().build().map_err(|error| TlsError::new(path, error))?;
-        let Some((certificate, key)) = &files.own else {
-            return Ok(Loaded { own: None, authorities, verifier, client_verifier, servers: None });
+        let clients = |is_optional| -> Result<Arc<dyn ClientCertVerifier>, TlsError> {
+            let chains =
+                WebPkiClientVerifier::builder_with_provider(roots.clone(), provider.clone());
+            let chains = if is_optional { chains.allow_unauthenticated() } else { chains };
+            let chains = chains.build().map_err(|error| TlsError::new(path, error))?;
+            Ok(Arc::new(Restricted { chains, policy: policy.clone(), revoked: policy.revoked()? }))
         };
-        let chain = certificates(certificate)?;
-        let read = private_key(key)?;
-        let own = CertifiedKey::from_der(chain, read, &provider).map_err(|error| match error {
-            Error::InconsistentKeys(_) => {
-                TlsError::new(key, format!("is not the key of {}", certificate.display()))
-            }
-            error => TlsError::new(key, error),
-        })?;
-        let own = Arc::new(own);
+        let client_verifier = clients(false)?;
+        let outgoing = policy.outgoing.as_ref().map(|(cert, key)| certified_key(cert, key));
+        let outgoing = outgoing.transpose()?;
+        let Some((certificate, key)) = &files.own else {
+            let (own, servers) = (None, None);
+            return Ok(Loaded { own, outgoing, authorities, verifier, client_verifier, servers });
+        };
+        let own = certified_key(certificate, key)?;
         let server = |verifier| {
-            let builder = ServerConfig::builder_with_provider(provider.clone());
-            let builder = builder.with_safe_default_protocol_versions().expect("ring has both");
             let resolver = Arc::new(SingleCertAndKey::from(own.clone()));
-            let builder = builder.with_client_cert_verifier(verifier);
+            let builder = builder.clone().with_client_cert_verifier(verifier);
             let mut config = builder.with_cert_resolver(resolver);
             config.alpn_protocols = vec![b"http/1.1".to_vec()];
             // A session that is resumed shows no certificate, which may have ended since.
@@ -247,13 +295,16 @@ impl Loaded {
             config.send_tls13_tickets = 0;
             Arc::new(config)
         };
-        let optional = clients().allow_unauthenticated().build();
-        let for_all = server(optional.map_err(|error| TlsError::new(path, error))?);
+        let for_all = server(match policy.client_certificates {
+            ClientCertificates::Optional => clients(true)?,
+            ClientCertificates::Required => client_verifier.clone(),
+            ClientCertificates::Ignored => WebPkiClientVerifier::no_client_auth(),
+        });
         let mut with_http2 = for_all.clone();
         Arc::make_mut(&mut with_http2).alpn_protocols.push(b"h2".to_vec());
         let servers =
             Some(Servers { for_nodes: server(client_verifier.clone()), for_all, with_http2 });
-        Ok(Loaded { own: Some(own), authorities, verifier, client_verifier, servers })
+        Ok(Loaded { own: Some(own), outgoing, authorities, verifier, client_verifier, servers })
     }
 }
 
@@ -281,7 +332,8 @@ impl Shared {
 
 impl ResolvesClientCert for Shared {
     fn resolve(&self, _: &[&[u8]], _: &[SignatureScheme]) -> Option<Arc<CertifiedKey>> {
-        self.loaded().own.clone()
+        let loaded = self.loaded();
+        loaded.outgoing.clone().or_else(|| loaded.own.clone())
     }
 
     fn has_certs(&self) -> bool {
@@ -298,6 +350,9 @@ impl ServerCertVerifier for Shared {
         ocsp_response: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
+        if self.policy.trusts_any_server {
+            return Ok(ServerCertVerified::assertion());
+        }
         let (verifier, names) = (&self.loaded().verifier, self.names());
         let verified = verifier.verify_server_cert(
             end_entity,
@@ -306,6 +361,7 @@ impl ServerCertVerifier for Shared {
             ocsp_response,
             now,
         )?;
+        self.policy.check_names(end_entity)?;
         match names.is_empty() || names.is_node(end_entity) {
             true => Ok(verified),
             false => Err(Error::General(
@@ -340,7 +396,6 @@ impl ServerCertVerifier for Shared {
 #[cfg(test)]
 mod tests {
     use std::fs;
-    use std::path::Path;
     use std::time::Duration;
 
     use rustls::{ClientConnection, ServerConnection};

@@ -2,15 +2,43 @@
 
 use std::fs::File;
 use std::io::{self, Read};
+use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
 use rustls::pki_types::pem::{self, PemObject};
-use rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use rustls::pki_types::{CertificateDer, CertificateRevocationListDer, PrivateKeyDer};
 
 use super::error::TlsError;
 
 /// Far more than a bundle of all public CAs.
 const MAX_FILE_BYTES: u64 = 16 << 20;
+
+/// Changes when a file is rewritten or replaced, also behind a symbolic link.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Stamp {
+    inode: u64,
+    bytes: u64,
+    changed: (i64, i64),
+}
+
+impl Stamp {
+    pub fn of(path: &Path) -> Option<Stamp> {
+        let it = path.metadata().ok()?;
+        Some(Stamp { inode: it.ino(), bytes: it.len(), changed: (it.ctime(), it.ctime_nsec()) })
+    }
+}
+
+/// The revocation lists in a PEM file, or else its bytes as one in DER.
+pub(crate) fn revocation_lists(
+    path: &Path,
+) -> Result<Vec<CertificateRevocationListDer<'static>>, TlsError> {
+    let bytes = read_bytes(path)?;
+    let found: Result<Vec<_>, _> = CertificateRevocationListDer::pem_slice_iter(&bytes).collect();
+    match found {
+        Ok(found) if found.is_empty() => Ok(vec![bytes.into()]),
+        found => found.map_err(|error| unreadable(path, error)),
+    }
+}
 
 /// The certificates in a file; at least one.
 pub(crate) fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, TlsError> {
@@ -33,6 +61,11 @@ pub(crate) fn private_key(path: &Path) -> Result<PrivateKeyDer<'static>, TlsErro
 
 /// Drops indentation and byte order marks, which would hide a certificate of a bundle.
 fn read(path: &Path) -> Result<String, TlsError> {
+    let text = String::from_utf8_lossy(&read_bytes(path)?).replace('\u{feff}', "");
+    Ok(text.lines().flat_map(|line| [line.trim(), "\n"]).collect())
+}
+
+fn read_bytes(path: &Path) -> Result<Vec<u8>, TlsError> {
     let mut bytes = Vec::new();
     File::open(path)
         .and_then(|file| file.take(MAX_FILE_BYTES + 1).read_to_end(&mut bytes))
@@ -40,8 +73,7 @@ fn read(path: &Path) -> Result<String, TlsError> {
     if bytes.len() as u64 > MAX_FILE_BYTES {
         return Err(TlsError::new(path, "is larger than the limit of 16 MiB"));
     }
-    let text = String::from_utf8_lossy(&bytes).replace('\u{feff}', "");
-    Ok(text.lines().flat_map(|line| [line.trim(), "\n"]).collect())
+    Ok(bytes)
 }
 
 fn unreadable(path: &Path, error: pem::Error) -> TlsError {

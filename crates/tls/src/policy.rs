@@ -1,0 +1,184 @@
+//! Rules beyond the defaults, which etcd's flags can ask for.
+
+use std::collections::BTreeSet;
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use rustls::client::danger::HandshakeSignatureValid;
+use rustls::crypto::CryptoProvider;
+use rustls::pki_types::{CertificateDer, UnixTime};
+use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
+use rustls::version::{TLS12, TLS13};
+use rustls::{
+    CertificateError, DigitallySignedStruct, DistinguishedName, Error, SignatureScheme,
+    SupportedCipherSuite, SupportedProtocolVersion,
+};
+
+use super::error::TlsError;
+use super::provider::provider;
+use super::{fields, pem_file};
+
+/// What a [`Tls`](crate::Tls) accepts. The default is that of [`Tls::load`](crate::Tls::load).
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Policy {
+    /// Whether [`Callers::All`](crate::Callers::All) asks for a certificate.
+    pub client_certificates: ClientCertificates,
+    /// Outgoing connections are encrypted, but accept any certificate.
+    pub trusts_any_server: bool,
+    /// The certificate and key for outgoing connections, if they differ from the server's.
+    pub outgoing: Option<(PathBuf, PathBuf)>,
+    /// A certificate revocation list, in PEM or DER.
+    pub revocations: Option<PathBuf>,
+    /// Unless empty, the other end's common name must be one of these.
+    pub common_names: Vec<String>,
+    /// Unless empty, the other end's certificate must be valid for one of these hosts.
+    pub hosts: Vec<String>,
+    /// The protocol versions.
+    pub versions: Versions,
+    /// Unless empty, the only cipher suites of TLS 1.2, by their IANA names.
+    pub cipher_suites: Vec<String>,
+}
+
+/// Whether a listener asks clients for a certificate.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum ClientCertificates {
+    /// It verifies one that is presented.
+    #[default]
+    Optional,
+    /// It rejects clients without one.
+    Required,
+    /// It does not ask.
+    Ignored,
+}
+
+/// The permitted versions of TLS.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Versions {
+    /// TLS 1.2 and 1.3.
+    #[default]
+    Both,
+    /// TLS 1.2.
+    Only12,
+    /// TLS 1.3.
+    Only13,
+}
+
+impl Policy {
+    /// Whether this build implements a cipher suite of TLS 1.2.
+    pub fn has_cipher_suite(name: &str) -> bool {
+        provider().cipher_suites.iter().any(|suite| is_called(suite, name))
+    }
+
+    pub(crate) fn provider(&self) -> Arc<CryptoProvider> {
+        let mut provider = provider();
+        Arc::make_mut(&mut provider).cipher_suites.retain(|suite| {
+            self.cipher_suites.is_empty()
+                || suite.tls13().is_some()
+                || self.cipher_suites.iter().any(|name| is_called(suite, name))
+        });
+        provider
+    }
+
+    pub(crate) fn versions(&self) -> Vec<&'static SupportedProtocolVersion> {
+        match self.versions {
+            Versions::Both => vec![&TLS13, &TLS12],
+            Versions::Only12 => vec![&TLS12],
+            Versions::Only13 => vec![&TLS13],
+        }
+    }
+
+    /// Checks the names of the other end, whose chain has been verified.
+    pub(crate) fn check_names(&self, leaf: &CertificateDer<'_>) -> Result<(), Error> {
+        if !self.common_names.is_empty() {
+            let name = fields::common_name(leaf).unwrap_or_default();
+            if !self.common_names.contains(&name) {
+                return Err(Error::General(format!(
+                    "the certificate's CN {name:?} is not allowed"
+                )));
+            }
+        }
+        match self.hosts.is_empty() || self.hosts.iter().any(|host| fields::has_name(leaf, host)) {
+            true => Ok(()),
+            false => Err(Error::General("the certificate names none of the allowed hosts".into())),
+        }
+    }
+
+    /// The serial numbers in the revocation list. As in etcd, its signature is not checked: the
+    /// operator vouches for the file.
+    pub(crate) fn revoked(&self) -> Result<BTreeSet<Vec<u8>>, TlsError> {
+        let mut serials = BTreeSet::new();
+        let Some(path) = &self.revocations else { return Ok(serials) };
+        for der in pem_file::revocation_lists(path)? {
+            let (_, list) = x509_parser::parse_x509_crl(&der)
+                .map_err(|_| TlsError::new(path, "is not a certificate revocation list"))?;
+            serials.extend(list.iter_revoked_certificates().map(|it| it.serial().to_bytes_be()));
+        }
+        Ok(serials)
+    }
+}
+
+/// Go also knows the ChaCha20 suites without their last part.
+fn is_called(suite: &SupportedCipherSuite, name: &str) -> bool {
+    let own = suite.suite().as_str().unwrap_or_default();
+    let is_short = name.ends_with("POLY1305") && own.strip_suffix("_SHA256") == Some(name);
+    suite.tls13().is_none() && (own == name || is_short)
+}
+
+/// Adds a policy's names and revocations to the verification of client certificates.
+#[derive(Debug)]
+pub(crate) struct Restricted {
+    pub chains: Arc<dyn ClientCertVerifier>,
+    pub policy: Policy,
+    pub revoked: BTreeSet<Vec<u8>>,
+}
+
+impl ClientCertVerifier for Restricted {
+    fn client_auth_mandatory(&self) -> bool {
+        self.chains.client_auth_mandatory()
+    }
+
+    fn root_hint_subjects(&self) -> &[DistinguishedName] {
+        self.chains.root_hint_subjects()
+    }
+
+    fn verify_client_cert(
+        &self,
+        leaf: &CertificateDer<'_>,
+        intermediates: &[CertificateDer<'_>],
+        now: UnixTime,
+    ) -> Result<ClientCertVerified, Error> {
+        let verified = self.chains.verify_client_cert(leaf, intermediates, now)?;
+        let is_revoked = |der: &[u8]| {
+            fields::parse(der).is_none_or(|it| self.revoked.contains(&it.serial.to_bytes_be()))
+        };
+        if !self.revoked.is_empty()
+            && (is_revoked(leaf) || intermediates.iter().any(|der| is_revoked(der)))
+        {
+            return Err(CertificateError::Revoked.into());
+        }
+        self.policy.check_names(leaf).map(|()| verified)
+    }
+
+    fn verify_tls12_signature(
+        &self,
+        message: &[u8],
+        certificate: &CertificateDer<'_>,
+        signature: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, Error> {
+        self.chains.verify_tls12_signature(message, certificate, signature)
+    }
+
+    fn verify_tls13_signature(
+        &self,
+        message: &[u8],
+        certificate: &CertificateDer<'_>,
+        signature: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, Error> {
+        self.chains.verify_tls13_signature(message, certificate, signature)
+    }
+
+    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
+        self.chains.supported_verify_schemes()
+    }
+}
