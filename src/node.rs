@@ -6,6 +6,7 @@ mod certificate;
 mod directories;
 mod disk;
 mod error;
+mod front;
 mod listeners;
 mod replica;
 mod security;
@@ -23,14 +24,18 @@ use tokio::time::Instant;
 
 pub use directories::{check_directories, is_volume, snapshot_dir};
 pub use error::StartError;
+#[doc(hidden)]
+pub use front::{Endpoint, EtcdFront, Listeners, Serves};
 pub use listeners::try_addresses;
+#[doc(hidden)]
+pub use listeners::try_endpoints;
 pub use security::{check_security, secure_connections, tls_files};
 
 use self::caspaxos::{start_own_acceptor, start_proposer};
 use self::disk::NodeDisk;
-use self::listeners::{Listener, listen_for_clients, listen_for_peers};
+use self::listeners::{Listener, listen_as_etcd, listen_for_clients, listen_for_peers};
 use self::replica::start_replica;
-use self::security::Security;
+use self::security::{Security, reload_when_replaced};
 use crate::actors::{Service, end_with_broken_disk, memory, start_load};
 use crate::chaos::Chaos;
 use crate::config::{ChaosAccess, Deployment, NodeOptions, Serving};
@@ -62,13 +67,14 @@ pub fn run_with(
     options: NodeOptions,
     stop: impl Future<Output = &'static str>,
 ) -> Result<(), StartError> {
-    start_and_run(deployment, options, stop.boxed_local())
+    start_and_run(deployment, options, None, stop.boxed_local())
 }
 
 /// Not generic, so that it is compiled here and not again in each binary.
-fn start_and_run(
+pub(crate) fn start_and_run(
     deployment: Deployment,
     options: NodeOptions,
+    front: Option<EtcdFront>,
     stop: LocalBoxFuture<'_, &'static str>,
 ) -> Result<(), StartError> {
     let (mut threads, Deployment { node, cluster, .. }) = (Vec::new(), &deployment);
@@ -76,7 +82,7 @@ fn start_and_run(
     log::info!("{node}: starting in cluster {cluster}, release {release}, wire version {wire}");
     memory::configure(node, options.memory_budget);
     actix::System::new().block_on(async {
-        let node = Node::start(&deployment, options, &mut threads).await?;
+        let node = Node::start(&deployment, options, front, &mut threads).await?;
         if let Some(v3) = node.services.iter().find_map(Service::v3) {
             actix::spawn(v3.compact_automatically(options.auto_compaction));
         }
@@ -121,6 +127,7 @@ impl Node {
     async fn start(
         deployment: &Deployment,
         options: NodeOptions,
+        front: Option<EtcdFront>,
         threads: &mut Vec<JoinHandle<()>>,
     ) -> Result<Node, StartError> {
         // A terminal that is closed ends no node: who has a handler goes on.
@@ -129,7 +136,10 @@ impl Node {
             return Err(StartError::OldData(old));
         }
         try_addresses(deployment)?;
-        let mut security = Security::load(deployment)?;
+        let (mut security, etcd) = match &front {
+            Some(front) => (Security::none(&deployment.node), front.options.clone()),
+            None => (Security::load(deployment)?, Default::default()),
+        };
         let actors = &deployment.actors;
         let mut disk = NodeDisk::new(&deployment.data_dir);
         let chaos = match deployment.chaos {
@@ -165,8 +175,7 @@ impl Node {
         let mut replica = None;
         if let Some(actor) = &actors.raft {
             let running =
-                start_replica(deployment, actor, &Default::default(), &mut disk, &chaos, threads)
-                    .await?;
+                start_replica(deployment, actor, &etcd, &mut disk, &chaos, threads).await?;
             let members = running.replica.state().members();
             security.add_nodes(members.profiles.values().map(|profile| profile.name.clone()));
             peer_state.replica = Some(running.address);
@@ -177,8 +186,13 @@ impl Node {
             replica = Some((running.replica, replica::farewell(deployment, actor)));
         }
         let mut listeners = Vec::new();
-        // Only an acceptor or a replica opens the disk, and only they are called by peers.
-        if let Some(disk) = disk.opened() {
+        if let Some(front) = front {
+            let parts = disk.opened().zip(replica.clone()).zip(clients.take());
+            let ((disk, (replica, _)), state) = parts.expect("it runs a replica");
+            listeners = listen_as_etcd(&front, (peer_state, disk, replica), state)?;
+            actix::spawn(reload_when_replaced(deployment.node.clone(), front));
+        } else if let Some(disk) = disk.opened() {
+            // Only an acceptor or a replica opens the disk, and only they are called by peers.
             listeners.extend(listen_for_peers(deployment, &security, peer_state, disk)?);
         }
         if let Some(mut state) = clients {

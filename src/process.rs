@@ -20,6 +20,12 @@ use crate::store::STORE_FORMAT;
 /// How wide the text of `--help` is.
 const HELP_COLUMNS: usize = 80;
 
+/// Quiets the libraries. openraft calls it an error when a change of members must be finished by
+/// another leader, which then does so.
+#[doc(hidden)]
+pub const LIBRARY_LOG_FILTER: &str =
+    "actix_server=warn,openraft=error,openraft::raft::api::management=off,tracing=warn";
+
 /// How the lines of the log are written.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum LogFormat {
@@ -46,10 +52,7 @@ impl FromStr for LogFormat {
 /// Logs to standard error: what `RUST_LOG` says, or else what matters to an
 /// operator.
 pub fn start_log(format: LogFormat) {
-    // openraft calls it an error when a change of members must be finished by
-    // another leader, which then does so.
-    let filter = "info,actix_server=warn,openraft=error,\
-                  openraft::raft::api::management=off,tracing=warn";
+    let filter = format!("info,{LIBRARY_LOG_FILTER}");
     let environment = env_logger::Env::default().default_filter_or(filter);
     let mut builder = env_logger::Builder::from_env(environment);
     if format == LogFormat::Json {
@@ -118,7 +121,8 @@ fn matches<'a>(
 
 /// What `--version` tells: nodes work together when they have one wire version, and
 /// read the stores of their own format.
-fn version() -> String {
+#[doc(hidden)]
+pub fn version() -> String {
     let release = env!("CARGO_PKG_VERSION");
     let commit = option_env!("GRYADKA_COMMIT").unwrap_or("unknown");
     format!("{release} (commit {commit}, wire version {WIRE_VERSION}, store format {STORE_FORMAT})")
@@ -138,7 +142,8 @@ pub fn parse_duration(text: &str) -> Result<Duration, String> {
 }
 
 /// Prints a text on standard output and ends the process.
-fn show(text: &str) -> ! {
+#[doc(hidden)]
+pub fn show(text: &str) -> ! {
     let mut output = stdout();
     match writeln!(output, "{text}").and_then(|()| output.flush()) {
         // A reader that has left had what it wanted.
@@ -197,6 +202,18 @@ pub fn run_node_with(
     if let Err(error) = node::run_with(deployment, options, told_to_stop(exits_with_stdin)) {
         fail(EXIT_BAD_CONFIG, format!("{source}: {error}"));
     }
+}
+
+/// Runs a node that stands in for etcd until the process is [told to stop](told_to_stop).
+#[doc(hidden)]
+pub fn run_as_etcd(
+    deployment: Deployment,
+    options: NodeOptions,
+    front: node::EtcdFront,
+) -> Result<(), node::StartError> {
+    end_on_panic();
+    allow_descriptors();
+    node::start_and_run(deployment, options, Some(front), Box::pin(told_to_stop(false)))
 }
 
 /// Has the system allow as many descriptors as it may: by default it is often 1,024,

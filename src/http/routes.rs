@@ -3,6 +3,8 @@
 //! A resource cannot be added without saying who may use it. [`Access`](super::Access)
 //! heeds that on a node that knows its users.
 
+pub(super) mod etcd;
+
 use actix_web::dev::HttpServiceFactory;
 use actix_web::guard::{Post, fn_guard};
 use actix_web::http::Method;
@@ -202,7 +204,7 @@ pub fn add_all(routes: &[Route], config: &mut web::ServiceConfig) {
 /// In scopes, so that no pattern is tried: neither on a key below it nor on what is
 /// not.
 fn v2_scope() -> actix_web::Scope {
-    web::scope("/v2")
+    let scope = web::scope("/v2")
         .service(web::scope("/keys").default_service(web::to(v2::keys)))
         .service(
             web::resource(["/members", "/members/"])
@@ -215,7 +217,12 @@ fn v2_scope() -> actix_web::Scope {
         .service(web::resource("/stats/self").to(stats::own))
         .service(web::resource("/stats/leader").to(stats::leader))
         .service(web::resource("/stats/store").to(stats::store))
-        .service(web::resource("/machines").to(members::machines))
+        .service(web::resource("/machines").to(members::machines));
+    with_v2_admin(scope).default_service(web::to(v2::nothing))
+}
+
+fn with_v2_admin(scope: actix_web::Scope) -> actix_web::Scope {
+    scope
         .service(
             writable("/admin/upgrade", upgrade::raise_level)
                 .route(web::get().to(upgrade::level))
@@ -229,7 +236,6 @@ fn v2_scope() -> actix_web::Scope {
                 .default_service(otherwise("GET, POST", JSON)),
         )
         .service(writable("/admin/restore/keys", load::batch))
-        .default_service(web::to(v2::nothing))
 }
 
 fn configuration_resource<F, Args>(path: &str, change: F) -> Resource

@@ -1,6 +1,8 @@
 //! The listeners of a node.
 
 mod accept;
+mod front;
+mod hosts;
 
 use std::io;
 use std::net::SocketAddr;
@@ -15,7 +17,8 @@ use futures::FutureExt;
 use futures::future::Either;
 use tokio::net::{TcpListener, TcpSocket};
 
-use self::accept::{HEAD_TIMEOUT, Servers};
+use self::accept::{HEAD_TIMEOUT, Rules, Servers};
+pub use self::front::{listen_as_etcd, try_endpoints};
 use super::error::StartError;
 use super::security::Security;
 use crate::actors::MAX_WATCHERS;
@@ -45,6 +48,7 @@ const USUAL_DESCRIPTORS: u64 = 1024;
 /// A listener that is to be, and who may use it.
 struct Planned {
     name: &'static str,
+    socket: TcpListener,
     address: SocketAddr,
     /// The certificates of the node, and whom it asks for theirs.
     tls: Option<(Tls, Callers)>,
@@ -54,10 +58,56 @@ struct Planned {
     chaos: Chaos,
     /// Counts its requests, if somebody wants to know.
     metrics: Option<Metrics>,
-    /// How many watchers the node may have.
-    watch_cap: usize,
-    /// The v3 API, on the client listener.
+    connections: Connections,
+    /// The v3 API, on the client listener: by gRPC, and by the JSON gateway.
     grpc: Option<Rc<grpc::Server>>,
+    gateway: Option<Rc<grpc::Server>>,
+    guard: Guard,
+    /// Unless empty, the only values of `Host` that it serves.
+    hosts: Vec<String>,
+    /// Whether handlers learn whose certificate was presented.
+    names_callers: bool,
+    rules: Rules,
+}
+
+impl Planned {
+    /// A listener that serves everybody, counts nothing, and has neither watchers nor v3.
+    fn new(
+        name: &'static str,
+        socket: TcpListener,
+        address: SocketAddr,
+        tls: Option<(Tls, Callers)>,
+    ) -> Planned {
+        Planned {
+            name,
+            socket,
+            address,
+            guard: Guard::new(address, tls.is_some()),
+            tls,
+            access: None,
+            chaos: Chaos::default(),
+            metrics: None,
+            connections: connections(0, None),
+            grpc: None,
+            gateway: None,
+            hosts: Vec::new(),
+            names_callers: true,
+            rules: Rules::default(),
+        }
+    }
+
+    fn bind(
+        name: &'static str,
+        address: SocketAddr,
+        tls: Option<(Tls, Callers)>,
+    ) -> Result<Planned, StartError> {
+        let failed = |error| StartError::Listen { listener: name, address, error };
+        Ok(Planned::new(name, bind(address).map_err(failed)?, address, tls))
+    }
+}
+
+fn connections(watch_cap: usize, metrics: Option<&Metrics>) -> Connections {
+    Connections::with_watch_cap(connection_cap(), watch_cap, metrics.map(Metrics::connections))
 }
 
 /// Listens to other nodes, where the deployment says so.
@@ -73,9 +123,7 @@ pub fn listen_for_peers(
         config.app_data(state.clone()).app_data(disk.clone()).configure(http::peer_routes);
     };
     let tls = security.tls.clone().map(|tls| (tls, Callers::Certified));
-    let (access, chaos, metrics, watch_cap, grpc) = (None, Chaos::default(), None, 0, None);
-    let planned = Planned { name: "peer", address, tls, access, chaos, metrics, watch_cap, grpc };
-    serve(planned, routes).map(Some)
+    Ok(Some(serve(Planned::bind("peer", address, tls)?, routes)))
 }
 
 /// Listens to clients and operators.
@@ -90,20 +138,24 @@ pub fn listen_for_clients(
         let state = state.clone();
         let is_counted = name == "client";
         let users = security.access(routes).map(|access| access.users);
+        let tls = security.tls.clone().map(|tls| (tls, Callers::All));
+        let planned = Planned::bind(name, address, tls)?;
+        let metrics = is_counted.then(|| state.metrics.clone());
+        let watch_cap = watch_cap(deployment.chaos != Default::default());
+        let grpc = is_counted.then(|| grpc::Server::start(state.get_ref().clone(), users));
         let planned = Planned {
-            name,
-            address,
-            tls: security.tls.clone().map(|tls| (tls, Callers::All)),
             access: security.access(routes),
             chaos: if is_counted { state.chaos.clone() } else { Chaos::default() },
-            metrics: is_counted.then(|| state.metrics.clone()),
-            watch_cap: watch_cap(deployment.chaos != Default::default()),
-            grpc: is_counted.then(|| grpc::Server::start(state.get_ref().clone(), users)),
+            connections: connections(watch_cap, metrics.as_ref()),
+            metrics,
+            gateway: grpc.clone(),
+            grpc,
+            ..planned
         };
-        serve(planned, move |config| {
+        Ok::<_, StartError>(serve(planned, move |config| {
             config.app_data(state.clone());
             http::add_routes(routes, config);
-        })
+        }))
     };
     let (mut servers, node) = (Vec::new(), &deployment.node);
     let scheme = if security.tls.is_some() { "https" } else { "http" };
@@ -146,19 +198,12 @@ impl Drop for Listener {
 /// request does not wait for another thread to wake up, twice each way, which on
 /// a small machine takes longer than the request itself. The HTTP server of
 /// actix-web has threads of its own, always.
-fn serve(
-    planned: Planned,
-    routes: impl Fn(&mut web::ServiceConfig),
-) -> Result<Listener, StartError> {
-    let Planned { name, address, tls, access, chaos, metrics, watch_cap, grpc } = planned;
-    let failed = |error| StartError::Listen { listener: name, address, error };
-    let listener = bind(address).map_err(failed)?;
-    let gauge = metrics.as_ref().map(Metrics::connections);
-    let connections = Connections::with_watch_cap(connection_cap(), watch_cap, gauge);
+fn serve(planned: Planned, routes: impl Fn(&mut web::ServiceConfig)) -> Listener {
+    let Planned { name, socket, address, tls, access, chaos, metrics, connections, .. } = planned;
+    let Planned { grpc, gateway: v3, guard, hosts, names_callers, rules, .. } = planned;
     let most = socket_limit(connections.clone());
     let authorization = access.clone().map(Authorization::from);
-    let guard = Guard::new(address, tls.is_some());
-    let v3 = grpc.clone();
+    let drained = grpc.clone().or_else(|| v3.clone());
     let app = App::new()
         .wrap_fn(move |mut request, service| {
             let activity = request.conn_data::<Rc<Activity>>().expect("each has one").clone();
@@ -170,6 +215,7 @@ fn serve(
             let persistence = http::Persistence::of(request.head());
             let checked = Connections::check(request.request())
                 .and_then(|()| guard.check(request.head()))
+                .and_then(|()| hosts::check_host(&hosts, request.head()))
                 .and_then(|()| access.as_ref().map_or(Ok(()), |access| access.check(&request)));
             let answer = match checked {
                 Ok(()) => Either::Left(match v3 {
@@ -194,8 +240,8 @@ fn serve(
             })
         })
         .configure(&routes);
-    let callers = tls.as_ref().map(|(tls, _)| tls.clone());
-    let shared = (connections.clone(), chaos.clone(), grpc.clone());
+    let callers = tls.as_ref().filter(|_| names_callers).map(|(tls, _)| tls.clone());
+    let shared = (connections.clone(), chaos.clone());
     let server = HttpService::build()
         .on_connect_ext(move |stream: &Portions, extensions| {
             if let Some(caller) = callers.as_ref().and_then(|tls| tls.caller(stream.certificates()))
@@ -219,16 +265,20 @@ fn serve(
         let http1 = Box::new(move |stream, peer| {
             server.call((Portions::new(stream), Some(peer))).map(drop).boxed_local()
         });
-        let (connections, chaos, grpc) = shared;
-        Rc::new(Servers { name, tls, connections, chaos, http1, grpc })
-            .accept(listener, most)
+        let ((connections, chaos), rejections) = (shared, Default::default());
+        Rc::new(Servers { name, tls, connections, chaos, http1, grpc, rules, rejections })
+            .accept(socket, most)
             .await;
     });
-    Ok(Listener { task, grpc })
+    Listener { task, grpc: drained }
 }
 
 fn bind(address: SocketAddr) -> io::Result<TcpListener> {
     let socket = if address.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }?;
+    bind_socket(socket, address)
+}
+
+fn bind_socket(socket: TcpSocket, address: SocketAddr) -> io::Result<TcpListener> {
     socket.set_reuseaddr(true)?;
     socket.bind(address)?;
     socket.listen(BACKLOG)

@@ -13,6 +13,7 @@ use tokio::signal::unix::Signal;
 
 use super::certificate;
 use super::error::StartError;
+use super::front::EtcdFront;
 use crate::client::{self, TOKEN_VARIABLE};
 use crate::config::{Deployment, TlsFiles, Users};
 use crate::http::{Access, Route};
@@ -33,6 +34,9 @@ static OPEN_LISTENERS: LazyLock<IntGauge> = LazyLock::new(|| {
 
 /// So long before the end of a certificate the log warns.
 const WARNING_TIME: Duration = Duration::from_secs(30 * 86_400);
+
+/// How often a node that stands in for etcd looks for replaced certificates.
+const RELOAD_INTERVAL: Duration = Duration::from_millis(500);
 
 /// The files of its certificates, if a deployment has some.
 pub fn tls_files(deployment: &Deployment) -> Option<Files> {
@@ -89,7 +93,49 @@ fn expiry_warning(end: SystemTime) -> Option<String> {
     }
 }
 
+/// Reloads a front's certificates whenever their files change.
+pub async fn reload_when_replaced(node: String, front: EtcdFront) {
+    let all = [("client", front.client_tls), ("peer", front.peer_tls)];
+    let all: Vec<_> = all.into_iter().filter_map(|(name, tls)| Some((name, tls?))).collect();
+    let report = || {
+        let earliest = all.iter().filter_map(|(_, tls)| tls.expires()).min();
+        earliest.inspect(|end| report_expiry(&node, *end));
+    };
+    report();
+    while !all.is_empty() {
+        tokio::time::sleep(RELOAD_INTERVAL).await;
+        for (name, tls) in all.clone() {
+            // A slow volume must not stall the event loop.
+            match tokio::task::spawn_blocking(move || tls.reload_if_changed()).await {
+                Ok(Some(Ok(()))) => {
+                    log::info!("{node}: reloaded the {name} certificates");
+                    report();
+                }
+                Ok(Some(Err(error))) => {
+                    log::warn!("{node}: keeping the previous {name} certificates: {error}");
+                }
+                Ok(None) | Err(_) => {}
+            }
+        }
+    }
+}
+
+fn report_expiry(node: &str, end: SystemTime) {
+    let since_1970 = end.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
+    CERTIFICATE_END.set(since_1970.as_secs() as i64);
+    let date = humantime::format_rfc3339_seconds(end);
+    match expiry_warning(end) {
+        None => log::info!("{node}: the certificate is valid until {date}"),
+        Some(warning) => log::warn!("{node}: {warning}"),
+    }
+}
+
 impl Security {
+    /// For a node whose [`EtcdFront`] has the certificates.
+    pub fn none(node: &str) -> Security {
+        Security { node: node.to_owned(), nodes: Vec::new(), tls: None, users: None }
+    }
+
     /// Reads what the deployment names. All connections of the process use it from now on.
     pub fn load(deployment: &Deployment) -> Result<Security, StartError> {
         let tls = secure_connections(deployment)?;
@@ -165,13 +211,8 @@ impl Security {
 
     /// Says until when the certificate is good.
     fn tell(&self) {
-        let Some(end) = self.tls.as_ref().and_then(Tls::expires) else { return };
-        let since_1970 = end.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
-        CERTIFICATE_END.set(since_1970.as_secs() as i64);
-        let (node, date) = (&self.node, humantime::format_rfc3339_seconds(end));
-        match expiry_warning(end) {
-            None => log::info!("{node}: the certificate is valid until {date}"),
-            Some(warning) => log::warn!("{node}: {warning}"),
+        if let Some(end) = self.tls.as_ref().and_then(Tls::expires) {
+            report_expiry(&self.node, end);
         }
     }
 }

@@ -23,6 +23,7 @@
 mod acceptor;
 mod batch;
 mod client;
+mod discovery;
 mod link;
 mod pool;
 mod replica;
@@ -40,7 +41,12 @@ pub use batch::{
     WIRE_VERSION, WireError, decode, decode_batch, encode, encode_in, encode_replies,
 };
 pub use client::PeerClient;
+pub(crate) use discovery::MEMBERS_PATH;
+#[doc(hidden)]
+pub use discovery::discover;
 pub use link::{Link, LinkLoad};
+#[doc(hidden)]
+pub use pool::wait_at_least;
 pub use replica::{OtherReplicas, ReplicaLinks, ServeReplica};
 pub(crate) use session::{Arrival, SESSION_HEADER, Sessions, Ticket};
 pub use warning::RepeatedWarning;

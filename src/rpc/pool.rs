@@ -1,6 +1,7 @@
 //! The connections to another node.
 
 use std::cell::{Cell, RefCell};
+use std::sync::OnceLock;
 use std::time::Duration;
 
 use super::window::MAX_BATCHES;
@@ -18,12 +19,23 @@ const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(1);
 /// it.
 const IDLE: Duration = Duration::from_secs(15);
 
-const BOUNDS: Bounds = Bounds {
-    connections: MAX_BATCHES,
-    connect: CONNECT_TIMEOUT,
-    handshake: HANDSHAKE_TIMEOUT,
-    idle: IDLE,
-};
+static LEAST_TIMEOUT: OnceLock<Duration> = OnceLock::new();
+
+/// Raises this process's timeouts for connecting to a node and for its heartbeats to at least
+/// `timeout`. Only the first call counts.
+pub fn wait_at_least(timeout: Duration) {
+    LEAST_TIMEOUT.get_or_init(|| timeout);
+}
+
+/// A default timeout, as [`wait_at_least`] has raised it.
+pub fn raised(timeout: Duration) -> Duration {
+    LEAST_TIMEOUT.get().map_or(timeout, |least| timeout.max(*least))
+}
+
+fn connect() -> awc::Client {
+    let (connect, handshake) = (raised(CONNECT_TIMEOUT), raised(HANDSHAKE_TIMEOUT));
+    http_client(Bounds { connections: MAX_BATCHES, connect, handshake, idle: IDLE })
+}
 
 /// Connections made with the same certificates.
 pub struct Pool {
@@ -34,15 +46,20 @@ pub struct Pool {
 impl Pool {
     /// No connections yet.
     pub fn new() -> Pool {
-        Pool { generation: tls_generation().into(), client: http_client(BOUNDS).into() }
+        Pool { generation: tls_generation().into(), client: connect().into() }
     }
 
     /// Reconnects after a reload, so that both ends verify again. Batches in flight finish.
     pub fn post(&self, url: &str) -> awc::ClientRequest {
         if self.generation.get().is_some() && self.generation.get() != tls_generation() {
             self.generation.set(tls_generation());
-            self.client.replace(http_client(BOUNDS));
+            self.client.replace(connect());
         }
         self.client.borrow().post(url)
+    }
+
+    /// A GET, for pools that do not outlive a reload.
+    pub fn get(&self, url: &str) -> awc::ClientRequest {
+        self.client.borrow().get(url)
     }
 }

@@ -12,6 +12,7 @@ use tokio::sync::oneshot;
 use super::batch::{Batch, BatchCalls, BatchReplies, Held, MAX_BATCH_CALLS};
 use super::client::PeerClient;
 use super::link::{Destination, Ended, Link};
+use super::pool::raised;
 use super::resending::Resend;
 use crate::chaos::Chaos;
 use crate::raft::{Call, Lane, Message, Peers, ReplicaId, Reply, RpcError};
@@ -236,7 +237,7 @@ impl Peers for OtherReplicas {
         timeout: Duration,
     ) -> BoxFuture<'static, Result<Reply, RpcError>> {
         let timeout = match lane {
-            Lane::Control | Lane::Read => timeout.min(ReplicaLinks::CONTROL_TIMEOUT),
+            Lane::Control | Lane::Read => timeout.min(raised(ReplicaLinks::CONTROL_TIMEOUT)),
             Lane::Log | Lane::Forward | Lane::Members | Lane::Snapshot => timeout,
         };
         let (answer, reply) = oneshot::channel();

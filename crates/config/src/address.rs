@@ -168,7 +168,9 @@ impl HttpUrl {
         &self.host
     }
 
-    pub(super) fn is_tls(&self) -> bool {
+    /// Whether its scheme is https.
+    #[doc(hidden)]
+    pub fn is_tls(&self) -> bool {
         self.is_tls
     }
 
@@ -182,7 +184,9 @@ impl HttpUrl {
         self.host.eq_ignore_ascii_case("localhost")
     }
 
-    pub(super) fn port(&self) -> u16 {
+    /// Its port, never 0.
+    #[doc(hidden)]
+    pub fn port(&self) -> u16 {
         self.port
     }
 

@@ -1,6 +1,6 @@
 //! Accepts connections, begins TLS, and hands each to the HTTP/1 or the gRPC server.
 
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
 use std::io;
 use std::net::SocketAddr;
@@ -15,13 +15,15 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::{sleep, timeout};
 use tokio_rustls::TlsAcceptor;
-use tokio_rustls::rustls::ServerConfig;
 use tokio_rustls::rustls::pki_types::CertificateDer;
+use tokio_rustls::rustls::{Error as TlsError, ServerConfig};
 
+use super::hosts;
 use crate::chaos::Chaos;
 use crate::grpc;
 use crate::http::{self, Connections, Stream};
-use crate::tls::{Callers, Tls};
+use crate::rpc::RepeatedWarning;
+use crate::tls::{self, Callers, Tls};
 
 /// How long a client may take to send the head of a request.
 pub const HEAD_TIMEOUT: Duration = Duration::from_secs(5);
@@ -44,6 +46,17 @@ pub struct Servers {
     pub chaos: Chaos,
     pub http1: Box<dyn Fn(Stream, SocketAddr) -> LocalBoxFuture<'static, ()>>,
     pub grpc: Option<Rc<grpc::Server>>,
+    pub rules: Rules,
+    pub rejections: RefCell<RepeatedWarning>,
+}
+
+/// Restrictions that only etcd's flags ask for.
+#[derive(Clone, Copy, Default)]
+pub struct Rules {
+    /// A caller must connect from a host that its certificate names.
+    pub checks_hosts: bool,
+    /// HTTP/1 is not served.
+    pub is_grpc_only: bool,
 }
 
 impl Servers {
@@ -80,8 +93,20 @@ impl Servers {
         let config =
             if self.grpc.is_some() { tls.server_with_http2() } else { tls.server(*callers) };
         let shaken = shake_hands(stream, config.expect("a node has its own certificate")).await;
-        is_shaken.set(true);
         let name = self.name;
+        if let Ok(stream) = &shaken
+            && self.rules.checks_hosts
+            && let Some(hosts) = certificates(stream).first().map(tls::hosts)
+            && timeout(HEAD_TIMEOUT, hosts::is_among(peer.ip(), &hosts)).await != Ok(true)
+        {
+            is_shaken.set(true);
+            let why = format!(
+                "its certificate is for {hosts:?}; add this address to it, or set \
+                 --peer-skip-client-san-verification"
+            );
+            return self.log_rejection(peer, &why);
+        }
+        is_shaken.set(true);
         match shaken {
             Ok(stream) => tokio::select! {
                 biased;
@@ -90,13 +115,25 @@ impl Servers {
                 }
                 () = self.dispatch(stream, peer) => {}
             },
-            Err(error) => log::debug!("{name}: {peer} does not speak TLS: {error}"),
+            Err(error) => match tls::rejection(&error) {
+                Some(why) => self.log_rejection(peer, &why),
+                None => log::debug!("{name}: {peer} does not speak TLS: {error}"),
+            },
         }
+    }
+
+    /// Omits the port, so that a client which retries repeats the same line, which is logged rarely.
+    fn log_rejection(&self, peer: SocketAddr, why: &str) {
+        let (name, address) = (self.name, peer.ip().to_canonical());
+        let line = format_args!("{name}: rejected the TLS handshake of {address}: {why}");
+        self.rejections.borrow_mut().say(&line);
     }
 
     async fn dispatch(&self, mut stream: Stream, peer: SocketAddr) {
         const TOO_SLOW: &[u8] =
             b"HTTP/1.1 408 Request Timeout\r\nconnection: close\r\ncontent-length: 0\r\n\r\n";
+        const GRPC_ONLY: &[u8] = b"HTTP/1.1 505 HTTP Version Not Supported\r\n\
+            connection: close\r\ncontent-length: 0\r\n\r\n";
         let Some(server) = &self.grpc else { return (self.http1)(stream, peer).await };
         // The cap and injected faults also apply to a client that has sent nothing yet.
         let (connection, chaos) = (self.connections.track(), self.chaos.note_client(tcp(&stream)));
@@ -111,6 +148,9 @@ impl Servers {
                 let caller =
                     self.tls.as_ref().and_then(|(tls, _)| tls.caller(certificates(&stream)));
                 Box::pin(grpc::http2::serve(server.clone(), stream, connection, caller)).await;
+            }
+            Ok(Ok(false)) if self.rules.is_grpc_only => {
+                drop(stream.write_all(GRPC_ONLY).await.and(stream.shutdown().await));
             }
             Ok(Ok(false)) => {
                 // The HTTP/1 server registers the connection itself.
@@ -202,7 +242,8 @@ async fn shake_hands(mut stream: TcpStream, tls: Arc<ServerConfig>) -> io::Resul
             stream.shutdown().await?;
             // So that the system does not throw away the answer.
             tokio::io::copy(&mut stream.take(1 << 20), &mut tokio::io::sink()).await?;
-            return Err(io::Error::other("it speaks HTTP"));
+            let why = "it speaks plain HTTP; use https";
+            return Err(io::Error::other(TlsError::General(why.into())));
         }
         let stream = TlsAcceptor::from(tls).accept(stream).await?;
         Ok(Stream::Right(Box::new(stream)))

@@ -1,0 +1,99 @@
+//! What the `initial-*` settings say about a member that has no data yet.
+
+use std::collections::BTreeMap;
+
+use gryadka::config::HttpUrl;
+use gryadka::identity::ReplicaId;
+use sha1::{Digest, Sha1};
+
+use crate::addresses::url;
+use crate::given::{Given, invalid};
+use crate::settings::{NO_DISCOVERY, Treatment};
+
+const CLUSTER: &str = "initial-cluster";
+/// As in a deployment file.
+const MAX_MEMBERS: usize = 100;
+
+#[derive(Debug, PartialEq, Eq)]
+pub enum Bootstrap {
+    /// It starts a cluster with these members.
+    New { id: ReplicaId, members: BTreeMap<ReplicaId, HttpUrl> },
+    /// It asks the `others` for the ID of the member at one of its `own` URLs.
+    Existing { own: Vec<HttpUrl>, others: Vec<HttpUrl> },
+}
+
+/// `advertised` is this member's peer URLs.
+pub fn plan(given: &Given, name: &str, advertised: &[HttpUrl]) -> Result<Bootstrap, String> {
+    let joins = given.choice("initial-cluster-state", &[("new", false), ("existing", true)])?;
+    let token = given.text("initial-cluster-token");
+    let mut members = members(given)?;
+    if members.is_empty() {
+        let discovers = |treatment| matches!(treatment, Treatment::Discovery);
+        if let Some((it, _)) =
+            given.iter().find(|(it, _)| discovers(it.treatment) && given.has(it.name))
+        {
+            return Err(invalid(it.name, NO_DISCOVERY));
+        }
+        members.insert(name.to_owned(), advertised.to_vec());
+    }
+    if members.values().flatten().any(|url| url.is_tls() != advertised[0].is_tls()) {
+        return Err(invalid(CLUSTER, "all peer URLs must use http, or all https"));
+    }
+    if joins {
+        let mut own = advertised.to_vec();
+        // The member list may spell the host as `--initial-cluster` does.
+        let listed = members.get(name).into_iter().flatten();
+        own.extend(
+            listed.filter(|url| is_among(url, advertised) && !advertised.contains(url)).cloned(),
+        );
+        let others: Vec<_> =
+            members.into_values().flatten().filter(|it| !own.contains(it)).collect();
+        if others.is_empty() {
+            let why =
+                "lists no other member to join; use the value that `etcdctl member add` printed";
+            return Err(invalid(CLUSTER, why));
+        }
+        return Ok(Bootstrap::Existing { own, others });
+    }
+    let own =
+        members.get(name).ok_or_else(|| invalid(CLUSTER, format!("lacks --name {name:?}")))?;
+    if let Some(url) = own.iter().find(|url| !is_among(url, advertised)) {
+        let why = format!("has {url} for {name:?}, which --initial-advertise-peer-urls lacks");
+        return Err(invalid(CLUSTER, why));
+    }
+    let by_id = members.values().map(|urls| (member_id(urls, token), urls[0].clone()));
+    Ok(Bootstrap::New { id: member_id(own, token), members: by_id.collect() })
+}
+
+/// The peer URLs of each name, sorted as text.
+fn members(given: &Given) -> Result<BTreeMap<String, Vec<HttpUrl>>, String> {
+    let (pairs, mut members) = (given.list(CLUSTER), BTreeMap::<_, Vec<_>>::new());
+    if pairs.len() > MAX_MEMBERS {
+        return Err(invalid(CLUSTER, format!("lists more than {MAX_MEMBERS} URLs")));
+    }
+    for pair in &pairs {
+        let malformed = || invalid(CLUSTER, format!("{pair:?} is not NAME=URL"));
+        let (name, text) = pair.split_once('=').ok_or_else(malformed)?;
+        let url = url(CLUSTER, text.trim())?;
+        if members.values().flatten().any(|other| *other == url) {
+            return Err(invalid(CLUSTER, format!("lists {url} twice")));
+        }
+        members.entry(name.to_owned()).or_default().push(url);
+    }
+    members.values_mut().for_each(|urls| urls.sort_by_key(HttpUrl::to_string));
+    Ok(members)
+}
+
+/// etcd resolves names to compare URLs. Here a name may stand for any host with the same port.
+fn is_among(url: &HttpUrl, others: &[HttpUrl]) -> bool {
+    let has_name = |url: &HttpUrl| url.host().parse::<std::net::IpAddr>().is_err();
+    others.iter().any(|it| it == url || it.port() == url.port() && has_name(it) != has_name(url))
+}
+
+/// The ID that etcd gives the same member. Members with different tokens disagree on all IDs, and
+/// so never form a cluster.
+fn member_id(urls: &[HttpUrl], token: &str) -> ReplicaId {
+    let text: String = urls.iter().map(HttpUrl::to_string).chain([token.to_owned()]).collect();
+    let digest = Sha1::digest(text);
+    u64::from_be_bytes(digest[..8].try_into().expect("a digest has 20 bytes")).max(1)
+}

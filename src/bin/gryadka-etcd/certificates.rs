@@ -1,0 +1,187 @@
+//! etcd's TLS settings, for the client side and for the peer side.
+
+use std::env;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use gryadka::config::HttpUrl;
+use gryadka::tls::{self, ClientCertificates, Files, Policy, Tls, Versions};
+use log::Level;
+
+use crate::given::{Given, Note, invalid};
+
+/// Where Linux distributions keep the CAs that Go trusts by default.
+const SYSTEM_BUNDLES: [&str; 4] = [
+    "/etc/ssl/certs/ca-certificates.crt",
+    "/etc/pki/tls/certs/ca-bundle.crt",
+    "/etc/ssl/ca-bundle.pem",
+    "/etc/ssl/cert.pem",
+];
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Side {
+    Client,
+    Peer,
+}
+
+impl Side {
+    fn name(self) -> &'static str {
+        if self == Side::Peer { "peer" } else { "client" }
+    }
+
+    /// The name of a setting that only the peer side has a prefix for.
+    fn setting(self, name: &str) -> String {
+        if self == Side::Peer { format!("peer-{name}") } else { name.to_owned() }
+    }
+}
+
+/// The TLS of one side, before any file is read.
+#[derive(Debug, PartialEq, Eq)]
+pub struct Certificates {
+    /// The certificate and its key.
+    pub own: (PathBuf, PathBuf),
+    /// The hosts and the validity of `own`, if it is generated.
+    pub generated: Option<(Vec<String>, Duration)>,
+    pub authorities: Authorities,
+    pub policy: Policy,
+}
+
+#[derive(Debug, PartialEq, Eq)]
+pub enum Authorities {
+    File(PathBuf),
+    System,
+    /// No certificate of the other end is verified.
+    Unused,
+}
+
+/// `None` if none of the side's `urls` uses https.
+pub fn plan(
+    given: &Given,
+    (side, urls): (Side, &[HttpUrl]),
+    data_dir: &Path,
+    notes: &mut Vec<Note>,
+) -> Result<Option<Certificates>, String> {
+    let (name, is_peer) = (side.name(), side == Side::Peer);
+    let own = pair(given, &side.setting("cert-file"), &side.setting("key-file"))?;
+    let ca = given.path(&side.setting("trusted-ca-file"));
+    let is_required = given.is_on(&side.setting("client-cert-auth")) || ca.is_some();
+    let is_generated = given.is_on(&side.setting("auto-tls")) && own.is_none();
+    let mut policy = policy(given, side, is_required)?;
+    let hosts: Vec<_> = urls.iter().filter(|it| it.is_tls()).map(|it| it.host().into()).collect();
+    if own.is_some() || is_required || is_generated {
+        for url in urls.iter().filter(|url| !url.is_tls()) {
+            let line = format!("{url} is plain HTTP, so the {name} TLS settings do not protect it");
+            notes.push((Level::Warn, line));
+        }
+    }
+    if hosts.is_empty() {
+        return Ok(None);
+    }
+    let is_restricted =
+        policy.revocations.is_some() || !policy.common_names.is_empty() || !policy.hosts.is_empty();
+    if is_restricted && !is_required {
+        let why = format!("is required to restrict or revoke {name} certificates");
+        return Err(invalid(&side.setting("trusted-ca-file"), why));
+    }
+    if is_generated && is_peer && is_required {
+        let why = "peers cannot verify generated certificates; use --peer-cert-file, or drop \
+                   --peer-client-cert-auth and --peer-trusted-ca-file";
+        return Err(invalid("peer-auto-tls", why));
+    }
+    policy.trusts_any_server = is_generated && is_peer;
+    let authorities = match ca {
+        Some(file) => Authorities::File(file),
+        None if is_required || is_peer && !is_generated => Authorities::System,
+        None => Authorities::Unused,
+    };
+    let years = given.number("self-signed-cert-validity");
+    let (own, generated) = match own {
+        Some(own) => (own, None),
+        None if !is_generated => {
+            let why = format!("is required for https, or --{}", side.setting("auto-tls"));
+            return Err(invalid(&side.setting("cert-file"), why));
+        }
+        None if !(1..=1000).contains(&years) => {
+            return Err(invalid("self-signed-cert-validity", "expected 1 to 1000 years"));
+        }
+        None => {
+            // etcd's own generated keys use P-521, which this build lacks.
+            let directory = data_dir.join("fixtures").join(format!("gryadka-{name}"));
+            let life = Duration::from_hours(years * 365 * 24);
+            ((directory.join("cert.pem"), directory.join("key.pem")), Some((hosts, life)))
+        }
+    };
+    Ok(Some(Certificates { own, generated, authorities, policy }))
+}
+
+fn pair(given: &Given, cert: &str, key: &str) -> Result<Option<(PathBuf, PathBuf)>, String> {
+    match (given.path(cert), given.path(key)) {
+        (Some(_), None) => Err(invalid(key, format!("is required with --{cert}"))),
+        (None, Some(_)) => Err(invalid(cert, format!("is required with --{key}"))),
+        (cert, key) => Ok(cert.zip(key)),
+    }
+}
+
+fn policy(given: &Given, side: Side, is_required: bool) -> Result<Policy, String> {
+    let (mut policy, name) = (Policy::default(), side.name());
+    policy.client_certificates =
+        if is_required { ClientCertificates::Required } else { ClientCertificates::Ignored };
+    policy.revocations = given.path(&format!("{name}-crl-file"));
+    policy.common_names = given.list(&format!("{name}-cert-allowed-cn"));
+    policy.hosts = given.list(&format!("{name}-cert-allowed-hostname"));
+    if side == Side::Peer {
+        policy.outgoing = pair(given, "peer-client-cert-file", "peer-client-key-file")?;
+    }
+    let version = |name| given.choice(name, &[("TLS1.2", 2), ("TLS1.3", 3)]);
+    policy.versions = match (version("tls-min-version")?, version("tls-max-version")?) {
+        (2, 2) => Versions::Only12,
+        (2, 3) => Versions::Both,
+        (3, 3) => Versions::Only13,
+        _ => return Err(invalid("tls-max-version", "is below --tls-min-version")),
+    };
+    policy.cipher_suites = given.list("cipher-suites");
+    Ok(policy)
+}
+
+/// Offering fewer suites than permitted is safe, as long as one remains.
+pub fn check_cipher_suites(given: &Given, notes: &mut Vec<Note>) -> Result<(), String> {
+    let mut suites = given.list("cipher-suites");
+    // As in Go, the suites of TLS 1.3 are always offered.
+    suites.retain(|name| !name.starts_with("TLS_AES_") && !name.starts_with("TLS_CHACHA20_"));
+    let (offered, lacking): (Vec<_>, Vec<_>) =
+        suites.iter().partition(|name| Policy::has_cipher_suite(name));
+    let needs_one = !lacking.is_empty() || given.text("tls-max-version") == "TLS1.2";
+    if offered.is_empty() && given.has("cipher-suites") && needs_one {
+        let why = "lists no supported suite; add one with ECDHE and either GCM or CHACHA20";
+        return Err(invalid("cipher-suites", why));
+    }
+    if !lacking.is_empty() {
+        notes.push((Level::Warn, format!("--cipher-suites: not offering {lacking:?}")));
+    }
+    Ok(())
+}
+
+impl Certificates {
+    /// Generates what is missing, and reads the files.
+    pub fn load(self) -> Result<Tls, String> {
+        let Certificates { own: (cert, key), generated, authorities, policy } = self;
+        if let Some((hosts, life)) = generated {
+            tls::self_sign(&hosts, life, (&cert, &key)).map_err(|error| error.to_string())?;
+        }
+        let authorities = match authorities {
+            Authorities::File(file) => file,
+            Authorities::System => system_bundle()?,
+            // `Tls` needs some CA, although this policy never consults it.
+            Authorities::Unused => cert.clone(),
+        };
+        let files = Files { authorities, own: Some((cert, key)) };
+        Tls::load_with(files, policy).map_err(|error| error.to_string())
+    }
+}
+
+fn system_bundle() -> Result<PathBuf, String> {
+    let named = env::var_os("SSL_CERT_FILE").filter(|path| !path.is_empty()).map(PathBuf::from);
+    let found = named.or_else(|| SYSTEM_BUNDLES.iter().map(PathBuf::from).find(|it| it.exists()));
+    let why = "this system has no CA bundle; set --trusted-ca-file or --peer-trusted-ca-file";
+    found.ok_or_else(|| why.to_owned())
+}

@@ -1,0 +1,98 @@
+//! The settings that an operator gave, whatever their source.
+
+use std::collections::BTreeMap;
+use std::fmt::Display;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use crate::settings::{Setting, Treatment};
+
+/// Checked values, and etcd's defaults for the rest.
+#[derive(Default)]
+pub struct Given {
+    values: BTreeMap<&'static str, String>,
+    /// Lines for the log.
+    pub notes: Vec<Note>,
+    /// Lets a test prove that every honoured setting is used.
+    #[cfg(test)]
+    pub read: std::cell::RefCell<std::collections::BTreeSet<&'static str>>,
+}
+
+/// A line for the log, which starts only after the settings are read.
+pub type Note = (log::Level, String);
+
+/// An error about one setting.
+pub fn invalid(name: &str, why: impl Display) -> String {
+    format!("--{name}: {why}")
+}
+
+impl Given {
+    /// Sets a value. `source` is how the operator wrote the name.
+    pub fn set(&mut self, setting: &Setting, source: &str, text: &str) -> Result<(), String> {
+        let value = setting.kind.normalize(text).map_err(|why| format!("{source}: {why}"))?;
+        self.values.insert(setting.name, value);
+        Ok(())
+    }
+
+    pub fn warn(&mut self, line: String) {
+        self.notes.push((log::Level::Warn, line));
+    }
+
+    /// The given settings with their plain values.
+    pub fn iter(&self) -> impl Iterator<Item = (&'static Setting, &str)> {
+        self.values.iter().map(|(name, value)| (setting(name), value.as_str()))
+    }
+
+    /// Whether the setting was given, and is not empty.
+    pub fn has(&self, name: &str) -> bool {
+        self.values.get(setting(name).name).is_some_and(|value| !value.is_empty())
+    }
+
+    /// The value of an honoured setting. An empty one stands for the default.
+    pub fn text(&self, name: &str) -> &str {
+        let setting = setting(name);
+        let Treatment::Honoured { default, .. } = setting.treatment else {
+            panic!("{name} is not honoured")
+        };
+        #[cfg(test)]
+        self.read.borrow_mut().insert(setting.name);
+        self.values.get(name).filter(|value| !value.is_empty()).map_or(default, String::as_str)
+    }
+
+    pub fn list(&self, name: &str) -> Vec<String> {
+        let items = self.text(name).split(',').map(str::trim);
+        items.filter(|item| !item.is_empty()).map(str::to_owned).collect()
+    }
+
+    pub fn path(&self, name: &str) -> Option<PathBuf> {
+        Some(self.text(name)).filter(|path| !path.is_empty()).map(PathBuf::from)
+    }
+
+    pub fn is_on(&self, name: &str) -> bool {
+        self.text(name) == "true"
+    }
+
+    /// A negative number counts as zero.
+    pub fn number(&self, name: &str) -> u64 {
+        self.text(name).parse().unwrap_or(0)
+    }
+
+    /// `None` for zero.
+    pub fn duration(&self, name: &str) -> Option<Duration> {
+        Some(Duration::from_nanos(self.number(name))).filter(|duration| !duration.is_zero())
+    }
+
+    /// The value that belongs to the setting's text.
+    pub fn choice<T: Copy>(&self, name: &str, choices: &[(&str, T)]) -> Result<T, String> {
+        let text = self.text(name);
+        let found = choices.iter().find(|(choice, _)| *choice == text);
+        found.map(|(_, value)| *value).ok_or_else(|| {
+            let names: Vec<_> = choices.iter().map(|(choice, _)| *choice).collect();
+            invalid(name, format!("invalid value {text:?}; expected one of {}", names.join(", ")))
+        })
+    }
+}
+
+fn setting(name: &str) -> &'static Setting {
+    Setting::find(name).unwrap_or_else(|| panic!("{name} is not in the table"))
+}

@@ -1,0 +1,77 @@
+//! The output of `--help` and `--version`.
+
+use std::fmt::Write;
+
+use crate::settings::{NO_DISCOVERY, SETTINGS, Treatment};
+use crate::values::Kind;
+
+const INTRODUCTION: &str = "\
+Run a member of a Raft cluster with etcd's settings and data directory.
+
+USAGE:
+    gryadka-etcd [--FLAG=VALUE]...
+
+Each flag is also a variable (--data-dir is ETCD_DATA_DIR) and a key of
+--config-file. Any flag may have the prefix experimental-. Lists are separated
+by commas. See docs/replacing-etcd.md.
+";
+
+const END: &str = "
+EXAMPLES:
+    gryadka-etcd
+        runs a single member that serves clients at http://localhost:2379
+    gryadka-etcd --config-file /etc/etcd/etcd.yaml
+        runs in place of etcd, and converts its data at the first start
+
+EXIT CODES:
+    0   clean shutdown, or removed from the cluster
+    1   failed to run
+    2   invalid or unsupported settings
+    70  a Raft invariant was violated
+    74  disk failure";
+
+/// Deployers read the first line to learn which API they get.
+pub fn version() -> String {
+    let (api, own) = (etcd_proto::SERVER_VERSION, gryadka::process::version());
+    format!("etcd Version: {api}\ngryadka Version: {own}")
+}
+
+pub fn help() -> String {
+    let [mut honoured, mut needless, mut rejected] = [const { String::new() }; 3];
+    for setting in SETTINGS {
+        let (section, text) = match setting.treatment {
+            Treatment::Honoured { default: "", help } => (&mut honoured, help.to_owned()),
+            Treatment::Honoured { default, help } => {
+                (&mut honoured, format!("{help} (default: {default})"))
+            }
+            Treatment::Needless(why) => (&mut needless, why.to_owned()),
+            Treatment::Rejected { why, .. } => (&mut rejected, why.to_owned()),
+            Treatment::Discovery => (&mut rejected, NO_DISCOVERY.to_owned()),
+        };
+        let value = match setting.kind {
+            Kind::Bool => "",
+            Kind::Count | Kind::Signed => " N",
+            Kind::Time => " DURATION",
+            Kind::Text => " VALUE",
+        };
+        writeln!(section, "    --{}{value}", setting.name).expect("it is a string");
+        section.push_str(&wrapped(&text));
+    }
+    format!(
+        "gryadka-etcd {}\n{INTRODUCTION}\nOPTIONS:\n{honoured}\nACCEPTED WITHOUT EFFECT:\n{needless}\n\
+         REJECTED:\n{rejected}{END}",
+        env!("CARGO_PKG_VERSION")
+    )
+}
+
+/// Indented lines of at most 80 columns.
+fn wrapped(text: &str) -> String {
+    let mut lines: Vec<String> = Vec::new();
+    for word in text.split(' ') {
+        match lines.last_mut().filter(|line| line.len() + word.len() < 80) {
+            Some(line) => line.extend([" ", word]),
+            None => lines.push(format!("        {word}")),
+        }
+    }
+    lines.join("\n") + "\n"
+}

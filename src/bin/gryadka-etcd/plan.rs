@@ -1,0 +1,275 @@
+//! Translates etcd's settings into those of a node. Reads no file and no clock.
+
+use std::num::NonZeroU64;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use gryadka::config::{
+    Actors, AutoCompaction, Deployment, ElectionTimes, EtcdOptions, HttpUrl, Listen, NodeOptions,
+    RaftActor, RaftSettings,
+};
+use gryadka::node::{Listeners, Serves};
+use log::Level;
+
+use crate::addresses::{self, urls};
+use crate::bootstrap::{self, Bootstrap};
+use crate::certificates::{self, Certificates, Side};
+use crate::given::{Given, Note, invalid};
+use crate::identity::Identity;
+use crate::logging::Logging;
+use crate::settings::{FEATURE_GATES, NO_DISCOVERY, Treatment};
+use crate::values;
+
+/// The name of every cluster. Random IDs tell clusters apart.
+pub const CLUSTER: &str = "etcd";
+const MAX_NAME_BYTES: usize = 255;
+/// etcd's own limit.
+const MAX_ELECTION_MS: u64 = 50_000;
+const MAX_TXN_OPS: u64 = 128;
+
+/// All that the settings say.
+#[derive(Debug)]
+pub struct Plan {
+    pub member: Member,
+    pub wal_dir: Option<PathBuf>,
+    /// An error matters only to a member without data.
+    pub bootstrap: Result<Bootstrap, String>,
+    pub forces_new_cluster: bool,
+    pub listeners: Listeners,
+    pub client_tls: Option<Certificates>,
+    pub peer_tls: Option<Certificates>,
+    pub node: NodeOptions,
+    pub api: EtcdOptions,
+    pub logging: Logging,
+    pub notes: Vec<Note>,
+}
+
+/// A deployment, except for the member's [`Identity`].
+#[derive(Debug)]
+pub struct Member {
+    pub name: String,
+    /// etcd's data directory.
+    pub data_dir: PathBuf,
+    pub peer_url: HttpUrl,
+    pub raft: RaftSettings,
+    listen: Listen,
+    slow: Duration,
+}
+
+impl Plan {
+    pub fn new(given: &Given) -> Result<Plan, String> {
+        let mut notes = given.notes.clone();
+        check_unhonoured(given, &mut notes)?;
+        certificates::check_cipher_suites(given, &mut notes)?;
+        let listeners = addresses::listeners(given)?;
+        let peer_urls = urls(given, "initial-advertise-peer-urls")?;
+        let member = Member::new(given, &listeners, peer_urls[0].clone())?;
+        if peer_urls.len() > 1 {
+            notes.push((Level::Warn, format!("members use only one peer URL: {}", peer_urls[0])));
+        }
+        let wal_dir = given.path("wal-dir");
+        if wal_dir.is_some() {
+            let line = "--wal-dir is only read to convert etcd's data; all writes go to --data-dir";
+            notes.push((Level::Warn, line.into()));
+        }
+        let mut plan_tls = |side, names: &[&str]| {
+            let all = names.iter().map(|name| urls(given, name)).collect::<Result<Vec<_>, _>>()?;
+            let mut all = all.concat();
+            all.sort();
+            all.dedup();
+            if side == Side::Client {
+                // Metrics are commonly plain HTTP beside a TLS client listener.
+                all.extend(urls(given, "listen-metrics-urls")?.into_iter().filter(HttpUrl::is_tls));
+            }
+            certificates::plan(given, (side, &all), &member.data_dir, &mut notes)
+        };
+        let mut client_tls =
+            plan_tls(Side::Client, &["listen-client-urls", "listen-client-http-urls"])?;
+        let peer_tls = plan_tls(Side::Peer, &["listen-peer-urls", "initial-advertise-peer-urls"])?;
+        if let Some((hosts, _)) = client_tls.as_mut().and_then(|tls| tls.generated.as_mut()) {
+            hosts.extend(urls(given, "advertise-client-urls")?.iter().map(|it| it.host().into()));
+        }
+        let mut node = NodeOptions::default();
+        node.auto_compaction = auto_compaction(given)?;
+        Ok(Plan {
+            wal_dir,
+            bootstrap: bootstrap::plan(given, &member.name, &peer_urls),
+            forces_new_cluster: given.is_on("force-new-cluster"),
+            member,
+            listeners,
+            client_tls,
+            peer_tls,
+            node,
+            api: api(given, &mut notes)?,
+            logging: Logging::plan(given)?,
+            notes,
+        })
+    }
+}
+
+impl Member {
+    fn new(given: &Given, listeners: &Listeners, peer_url: HttpUrl) -> Result<Member, String> {
+        let name = given.text("name").to_owned();
+        if name.len() > MAX_NAME_BYTES || name.contains(char::is_control) {
+            let why = format!("expected at most {MAX_NAME_BYTES} bytes without control characters");
+            return Err(invalid("name", why));
+        }
+        let first = |kinds: &[Serves]| {
+            listeners.endpoints.iter().find(|it| kinds.contains(&it.serves)).map(|it| it.address)
+        };
+        let (client, peer) = (first(&[Serves::Clients, Serves::Grpc]), first(&[Serves::Peers]));
+        let slow = given.duration("warning-unary-request-duration");
+        Ok(Member {
+            data_dir: given.path("data-dir").unwrap_or_else(|| format!("{name}.etcd").into()),
+            name,
+            peer_url,
+            raft: raft_settings(given)?,
+            listen: Listen { client, peer, admin: None },
+            slow: slow.unwrap_or(Duration::from_millis(300)),
+        })
+    }
+
+    /// Below `member/`, which operators delete to reset a member.
+    pub fn directory(&self) -> PathBuf {
+        self.data_dir.join("member").join("gryadka")
+    }
+
+    pub fn election_timeout(&self) -> Duration {
+        Duration::from_millis(self.raft.election_ms.max)
+    }
+
+    /// It is not checked as a file would be: etcd permits more names and addresses.
+    pub fn deployment(&self, Identity { id, members, join }: Identity) -> Deployment {
+        let snapshot_dir = self.directory().join("snapshots");
+        let raft = RaftActor { id, members, join, snapshot_dir, settings: self.raft };
+        Deployment {
+            cluster: CLUSTER.into(),
+            node: self.name.clone(),
+            data_dir: self.directory(),
+            listen: self.listen.clone(),
+            host: None,
+            tls: None,
+            users: None,
+            insecure: true,
+            peers: Default::default(),
+            clients: Default::default(),
+            chaos: Default::default(),
+            chaos_nodes: Vec::new(),
+            slow_ms: NonZeroU64::new(self.slow.as_millis().max(1) as u64),
+            serves: None,
+            actors: Actors { raft: Some(raft), ..Actors::default() },
+        }
+    }
+}
+
+/// Notes each needless setting, and fails at the first rejected one.
+fn check_unhonoured(given: &Given, notes: &mut Vec<Note>) -> Result<(), String> {
+    for (setting, value) in given.iter().filter(|(_, value)| !value.is_empty()) {
+        let why = match setting.treatment {
+            Treatment::Honoured { .. } => continue,
+            Treatment::Rejected { off, .. } if value == off => continue,
+            Treatment::Rejected { why, .. } => return Err(invalid(setting.name, why)),
+            Treatment::Needless(why) => why,
+            Treatment::Discovery => NO_DISCOVERY,
+        };
+        if setting.name == "feature-gates" {
+            check_feature_gates(value).map_err(|why| invalid(setting.name, why))?;
+        }
+        notes.push((Level::Info, format!("--{} has no effect: {why}", setting.name)));
+    }
+    Ok(())
+}
+
+/// A gate of a later etcd might affect security or durability.
+fn check_feature_gates(gates: &str) -> Result<(), String> {
+    gates.split(',').filter(|gate| !gate.trim().is_empty()).try_for_each(|gate| {
+        let (name, value) = gate.split_once('=').unwrap_or((gate, ""));
+        match (FEATURE_GATES.contains(&name.trim()), values::boolean(value.trim())) {
+            (true, Some(_)) => Ok(()),
+            (true, None) => Err(format!("{gate:?} is not NAME=true or NAME=false")),
+            (false, _) => Err(format!("unknown gate {name:?}")),
+        }
+    })
+}
+
+fn raft_settings(given: &Given) -> Result<RaftSettings, String> {
+    let (heartbeat_ms, election) =
+        (given.number("heartbeat-interval"), given.number("election-timeout"));
+    if heartbeat_ms == 0 {
+        return Err(invalid("heartbeat-interval", "must be greater than 0"));
+    }
+    if !(heartbeat_ms.saturating_mul(5)..=MAX_ELECTION_MS).contains(&election) {
+        let why =
+            format!("must be at least five heartbeat intervals, and at most {MAX_ELECTION_MS}");
+        return Err(invalid("election-timeout", why));
+    }
+    let usual = RaftSettings::default();
+    Ok(RaftSettings {
+        heartbeat_ms,
+        // A follower that has lost its leader campaigns shortly after `max`, as in etcd.
+        election_ms: ElectionTimes { min: election / 2, max: election },
+        snapshot_entries: NonZeroU64::new(given.number("snapshot-count"))
+            .unwrap_or(usual.snapshot_entries),
+        keep_entries: given.number("snapshot-catchup-entries"),
+        ..usual
+    })
+}
+
+fn auto_compaction(given: &Given) -> Result<AutoCompaction, String> {
+    let modes = [("periodic", "periodic"), ("revision", "revision")];
+    let mode = given.choice("auto-compaction-mode", &modes)?;
+    let retention = given.text("auto-compaction-retention");
+    // Go's durations include fractions such as 0.5h.
+    let plain = values::duration(retention).filter(|_| mode == "periodic" && retention != "0");
+    let plain = plain.map_or(retention.to_owned(), |time| format!("{}ms", time.as_millis()));
+    AutoCompaction::parse(Some(mode), &plain)
+        .map_err(|why| invalid("auto-compaction-retention", why))
+}
+
+fn api(given: &Given, notes: &mut Vec<Note>) -> Result<EtcdOptions, String> {
+    // Zero stands for the default, which is also the most that the state machine accepts.
+    let limit = |name, most: u64| match given.number(name) {
+        limit if limit > most => Err(invalid(name, format!("cannot be raised above {most}"))),
+        limit => Ok((limit != 0 && limit != most).then_some(limit as usize)),
+    };
+    let mut api = EtcdOptions::default();
+    api.is_etcd = true;
+    api.serves_v2 = given.is_on("enable-v2");
+    api.client_urls =
+        urls(given, "advertise-client-urls")?.iter().map(HttpUrl::to_string).collect();
+    api.quota_bytes = Some(given.number("quota-backend-bytes")).filter(|bytes| *bytes > 0);
+    api.max_request_bytes = limit("max-request-bytes", mvcc::MAX_REQUEST_BYTES as u64)?;
+    api.max_txn_ops = limit("max-txn-ops", MAX_TXN_OPS)?;
+    api.watch_progress_interval = given.duration("watch-progress-notify-interval");
+    api.extensive_metrics = given.choice("metrics", &[("basic", false), ("extensive", true)])?;
+    api.client_cert_auth = given.is_on("client-cert-auth");
+    api.auth_token_ttl = token_ttl(given, notes)?.unwrap_or(api.auth_token_ttl);
+    api.bcrypt_cost = match given.number("bcrypt-cost") {
+        0 => api.bcrypt_cost,
+        cost @ 4..=16 => cost as u32,
+        _ => return Err(invalid("bcrypt-cost", "expected 4 to 16")),
+    };
+    Ok(api)
+}
+
+/// `None` for the default.
+fn token_ttl(given: &Given, notes: &mut Vec<Note>) -> Result<Option<Duration>, String> {
+    let seconds = given.number("auth-token-ttl").min(u32::MAX.into());
+    let options = given.list("auth-token");
+    let option = |name| options.iter().find_map(|it| it.strip_prefix(name)?.strip_prefix('='));
+    match options.first().map(String::as_str) {
+        None | Some("simple") => Ok((seconds > 0).then(|| Duration::from_secs(seconds))),
+        Some("jwt") if option("priv-key").is_none() => {
+            Err(invalid("auth-token", "tokens from another issuer are not supported"))
+        }
+        Some("jwt") => {
+            let line = "--auth-token: the JWT keys are not used; the cluster signs tokens with its \
+                        own key, and every member accepts them";
+            notes.push((Level::Warn, line.into()));
+            let ttl = option("ttl").map(|ttl| values::duration(ttl).filter(|it| !it.is_zero()));
+            let malformed = || invalid("auth-token", "ttl must be a duration such as 10m");
+            ttl.map(|ttl| ttl.ok_or_else(malformed)).transpose()
+        }
+        Some(_) => Err(invalid("auth-token", "expected simple or jwt")),
+    }
+}

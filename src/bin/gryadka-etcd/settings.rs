@@ -1,0 +1,246 @@
+//! Every setting of etcd 3.4 to 3.7, and what becomes of it here.
+
+use Kind::{Bool, Count, Signed, Text, Time};
+
+use crate::values::Kind;
+
+/// One flag. Its variable and its key in a configuration file follow from its name.
+pub struct Setting {
+    pub name: &'static str,
+    pub kind: Kind,
+    pub treatment: Treatment,
+}
+
+#[derive(Clone, Copy)]
+pub enum Treatment {
+    Honoured {
+        default: &'static str,
+        help: &'static str,
+    },
+    /// Accepted, with the reason in the log.
+    Needless(&'static str),
+    /// Stops the start, unless it has the value that turns it off.
+    Rejected {
+        off: &'static str,
+        why: &'static str,
+    },
+    /// Rejected only while the member has no data, since etcd ignores it afterwards.
+    Discovery,
+}
+
+impl Setting {
+    /// Any name may have the prefix `experimental-`, which etcd has dropped release by release.
+    pub fn find(name: &str) -> Option<&'static Setting> {
+        let name = match name.strip_prefix("experimental-").unwrap_or(name) {
+            "log-output" => "log-outputs",
+            "snapshot-catch-up-entries" => "snapshot-catchup-entries",
+            name => name,
+        };
+        SETTINGS.iter().find(|setting| setting.name == name)
+    }
+}
+
+type Str = &'static str;
+
+const fn honoured(name: Str, kind: Kind, default: Str, help: Str) -> Setting {
+    Setting { name, kind, treatment: Treatment::Honoured { default, help } }
+}
+
+const fn needless(name: Str, kind: Kind, why: Str) -> Setting {
+    Setting { name, kind, treatment: Treatment::Needless(why) }
+}
+
+const fn rejected(name: Str, kind: Kind, off: Str, why: Str) -> Setting {
+    Setting { name, kind, treatment: Treatment::Rejected { off, why } }
+}
+
+const fn discovery(name: Str) -> Setting {
+    Setting { name, kind: Text, treatment: Treatment::Discovery }
+}
+
+pub const NO_DISCOVERY: Str = "discovery is not supported; list the members in --initial-cluster";
+const NO_BOLT: Str = "the store is not bbolt";
+const NO_FILES: Str = "the store reclaims its own space";
+const CHECKSUMS: Str =
+    "the store always verifies checksums; `etcdctl endpoint hashkv` compares members";
+const CHECKPOINTS: Str = "leases always keep their remaining time across elections";
+const PACED: Str = "compaction always runs in small background steps";
+const KEEPALIVE: Str = "TCP keepalive finds dead clients, and clients may ping at any rate";
+const ELECTION: Str = "timeouts between members follow --election-timeout";
+const NO_TRACING: Str = "no traces are exported";
+const NO_PROXY: Str = "it applies only to the v2 proxy";
+const DISCOVERING: Str = "it applies only to discovery";
+const NO_DOWNGRADE: Str = "etcd's version negotiation does not apply";
+const OBSOLETE: Str = "etcd ignores it too";
+
+/// The gates of etcd 3.6 and 3.7. None changes anything here.
+pub const FEATURE_GATES: [Str; 11] = [
+    "AllAlpha",
+    "AllBeta",
+    "CompactHashCheck",
+    "FastLeaseKeepAlive",
+    "InitialCorruptCheck",
+    "LeaseCheckpoint",
+    "LeaseCheckpointPersist",
+    "PriorityRequest",
+    "SetMemberLocalAddr",
+    "StopGRPCServiceOnDefrag",
+    "TxnModeWriteWithSharedBuffer",
+];
+
+#[rustfmt::skip]
+pub const SETTINGS: &[Setting] = &[
+    // The member
+    honoured("config-file", Text, "", "YAML file that replaces all other flags and variables"),
+    honoured("name", Text, "default", "Name of this member"),
+    honoured("data-dir", Text, "", "Data directory (default: NAME.etcd)"),
+    honoured("wal-dir", Text, "", "Where etcd kept its WAL; only the conversion reads it"),
+    honoured("heartbeat-interval", Count, "100", "Milliseconds between heartbeats"),
+    honoured("election-timeout", Count, "1000", "Milliseconds without a leader before an election"),
+    honoured("snapshot-count", Count, "100000", "Raft log entries between snapshots"),
+    honoured("snapshot-catchup-entries", Count, "5000", "Entries kept for slow followers"),
+    honoured("force-new-cluster", Bool, "false", "Make this the only member of a new cluster"),
+    // Addresses
+    honoured("listen-client-urls", Text, "http://localhost:2379", "Where to serve clients"),
+    honoured("listen-client-http-urls", Text, "", "Serve HTTP/1 here, and only gRPC at --listen-client-urls"),
+    honoured("listen-peer-urls", Text, "http://localhost:2380", "Where to serve other members"),
+    honoured("listen-metrics-urls", Text, "", "Where to serve only /metrics and the probes"),
+    honoured("advertise-client-urls", Text, "http://localhost:2379", "Client URLs in the member list"),
+    honoured("host-whitelist", Text, "*", "Values of Host that HTTP/1 clients may send without TLS"),
+    // The first start
+    honoured("initial-advertise-peer-urls", Text, "http://localhost:2380", "Where other members reach this one"),
+    honoured("initial-cluster", Text, "", "NAME=URL of each member (default: this member alone)"),
+    honoured("initial-cluster-state", Text, "new", "new, or existing after `etcdctl member add`"),
+    honoured("initial-cluster-token", Text, "etcd-cluster", "Must be the same on all initial members"),
+    // The API
+    honoured("enable-v2", Bool, "false", "Also serve the v2 API"),
+    honoured("enable-grpc-gateway", Bool, "true", "Serve the JSON gateway"),
+    honoured("auto-compaction-mode", Text, "periodic", "periodic or revision"),
+    honoured("auto-compaction-retention", Text, "0", "History to keep; 0 keeps all of it"),
+    honoured("quota-backend-bytes", Signed, "0", "Raise NOSPACE above this size; 0 means no quota"),
+    honoured("max-request-bytes", Count, "1572864", "Largest request; cannot be raised"),
+    honoured("max-txn-ops", Count, "128", "Most operations in a transaction; cannot be raised"),
+    honoured("watch-progress-notify-interval", Time, "0", "Time between progress notifications; 0 means 5s"),
+    honoured("auth-token", Text, "simple", "simple or jwt,OPTIONS; only the option ttl has an effect"),
+    honoured("auth-token-ttl", Count, "300", "Seconds for which a token is valid"),
+    honoured("bcrypt-cost", Count, "10", "Cost of password hashes, 4 to 16"),
+    // TLS
+    honoured("cert-file", Text, "", "Certificate of the client listeners"),
+    honoured("key-file", Text, "", "Its private key"),
+    honoured("trusted-ca-file", Text, "", "Require client certificates from these CAs"),
+    honoured("client-cert-auth", Bool, "false", "Require client certificates; their CN names the user"),
+    honoured("client-crl-file", Text, "", "Revoked client certificates"),
+    honoured("client-cert-allowed-cn", Text, "", "Admit only clients with one of these CNs"),
+    honoured("client-cert-allowed-hostname", Text, "", "Admit only clients certified for one of these hosts"),
+    honoured("auto-tls", Bool, "false", "Generate the certificate of the client listeners"),
+    honoured("peer-cert-file", Text, "", "Certificate of the peer listeners"),
+    honoured("peer-key-file", Text, "", "Its private key"),
+    honoured("peer-client-cert-file", Text, "", "Certificate for calling peers (default: --peer-cert-file)"),
+    honoured("peer-client-key-file", Text, "", "Its private key"),
+    honoured("peer-trusted-ca-file", Text, "", "Require peer certificates from these CAs"),
+    honoured("peer-client-cert-auth", Bool, "false", "Require peer certificates"),
+    honoured("peer-crl-file", Text, "", "Revoked peer certificates"),
+    honoured("peer-cert-allowed-cn", Text, "", "Admit only peers with one of these CNs"),
+    honoured("peer-cert-allowed-hostname", Text, "", "Admit only peers certified for one of these hosts"),
+    honoured("peer-skip-client-san-verification", Bool, "false", "Let peers connect from hosts that their certificates lack"),
+    honoured("peer-auto-tls", Bool, "false", "Generate the peer certificate, and verify no peer"),
+    honoured("self-signed-cert-validity", Count, "1", "Years for which generated certificates are valid"),
+    honoured("tls-min-version", Text, "TLS1.2", "TLS1.2 or TLS1.3"),
+    honoured("tls-max-version", Text, "TLS1.3", "TLS1.2 or TLS1.3"),
+    honoured("cipher-suites", Text, "", "Permitted cipher suites of TLS 1.2"),
+    // Logs and metrics
+    honoured("log-level", Text, "info", "debug, info, warn, error, panic or fatal"),
+    honoured("debug", Bool, "false", "Same as --log-level=debug"),
+    honoured("log-format", Text, "json", "json or console"),
+    honoured("log-outputs", Text, "default", "List of stderr, stdout and files"),
+    honoured("warning-unary-request-duration", Time, "0", "Log slower requests; 0 means 300ms"),
+    honoured("metrics", Text, "basic", "basic, or extensive to time each gRPC method"),
+
+    needless("backend-batch-interval", Time, NO_BOLT),
+    needless("backend-batch-limit", Signed, NO_BOLT),
+    needless("backend-bbolt-freelist-type", Text, NO_BOLT),
+    needless("memory-mlock", Bool, NO_BOLT),
+    needless("txn-mode-write-with-shared-buffer", Bool, NO_BOLT),
+    needless("bootstrap-defrag-threshold-megabytes", Count, NO_FILES),
+    needless("stop-grpc-service-on-defrag", Bool, NO_FILES),
+    needless("max-snapshots", Count, NO_FILES),
+    needless("max-wals", Count, NO_FILES),
+    needless("unsafe-no-fsync", Bool, "writes are always synced"),
+    needless("initial-corrupt-check", Bool, CHECKSUMS),
+    needless("corrupt-check-time", Time, CHECKSUMS),
+    needless("compact-hash-check-enabled", Bool, CHECKSUMS),
+    needless("compact-hash-check-time", Time, CHECKSUMS),
+    needless("feature-gates", Text, "these gates tune etcd's internals"),
+    needless("enable-lease-checkpoint", Bool, CHECKPOINTS),
+    needless("enable-lease-checkpoint-persist", Bool, CHECKPOINTS),
+    needless("compaction-batch-limit", Signed, PACED),
+    needless("compaction-sleep-interval", Time, PACED),
+    needless("pre-vote", Bool, "elections always use pre-vote"),
+    needless("initial-election-tick-advance", Bool, ELECTION),
+    needless("raft-read-timeout", Time, ELECTION),
+    needless("raft-write-timeout", Time, ELECTION),
+    needless("strict-reconfig-check", Bool, "changes that would lose the quorum are always refused"),
+    needless("max-learners", Signed, "a cluster may have several learners"),
+    needless("grpc-keepalive-min-time", Time, KEEPALIVE),
+    needless("grpc-keepalive-interval", Time, KEEPALIVE),
+    needless("grpc-keepalive-timeout", Time, KEEPALIVE),
+    needless("max-concurrent-streams", Count, "a connection may have 10,000 calls, within the memory budget"),
+    needless("socket-reuse-address", Bool, "SO_REUSEADDR is always set"),
+    needless("socket-reuse-port", Bool, "a port is free again as soon as its member has exited"),
+    needless("cors", Text, "requests from web pages are always rejected"),
+    needless("client-cert-file", Text, "the gateway does not connect to its own server"),
+    needless("client-key-file", Text, "the gateway does not connect to its own server"),
+    needless("enable-pprof", Bool, "there is no Go runtime to profile"),
+    needless("logger", Text, "there is one logger; see --log-format"),
+    needless("log-package-levels", Text, "RUST_LOG sets the levels of modules"),
+    needless("log-rotation-config-json", Text, "logs are not rotated"),
+    needless("warning-apply-duration", Time, "--warning-unary-request-duration finds slow requests"),
+    needless("enable-distributed-tracing", Bool, NO_TRACING),
+    needless("distributed-tracing-address", Text, NO_TRACING),
+    needless("distributed-tracing-instance-id", Text, NO_TRACING),
+    needless("distributed-tracing-sampling-rate", Signed, NO_TRACING),
+    needless("distributed-tracing-service-name", Text, NO_TRACING),
+    needless("downgrade-check-time", Time, NO_DOWNGRADE),
+    needless("next-cluster-version-compatible", Bool, NO_DOWNGRADE),
+    needless("v2-deprecation", Text, "only --enable-v2 decides whether v2 is served"),
+    needless("proxy-dial-timeout", Count, NO_PROXY),
+    needless("proxy-failure-wait", Count, NO_PROXY),
+    needless("proxy-read-timeout", Count, NO_PROXY),
+    needless("proxy-refresh-interval", Count, NO_PROXY),
+    needless("proxy-write-timeout", Count, NO_PROXY),
+    needless("discovery-cacert", Text, DISCOVERING),
+    needless("discovery-cert", Text, DISCOVERING),
+    needless("discovery-dial-timeout", Time, DISCOVERING),
+    needless("discovery-fallback", Text, DISCOVERING),
+    needless("discovery-insecure-skip-tls-verify", Bool, DISCOVERING),
+    needless("discovery-insecure-transport", Bool, DISCOVERING),
+    needless("discovery-keepalive-time", Time, DISCOVERING),
+    needless("discovery-keepalive-timeout", Time, DISCOVERING),
+    needless("discovery-key", Text, DISCOVERING),
+    needless("discovery-password", Text, DISCOVERING),
+    needless("discovery-proxy", Text, DISCOVERING),
+    needless("discovery-request-timeout", Time, DISCOVERING),
+    needless("discovery-srv-name", Text, DISCOVERING),
+    needless("discovery-token", Text, DISCOVERING),
+    needless("discovery-user", Text, DISCOVERING),
+    needless("cluster-active-size", Text, OBSOLETE),
+    needless("cluster-remove-delay", Text, OBSOLETE),
+    needless("cluster-sync-interval", Text, OBSOLETE),
+    needless("config", Text, OBSOLETE),
+    needless("force", Bool, OBSOLETE),
+    needless("max-result-buffer", Text, OBSOLETE),
+    needless("max-retry-attempts", Text, OBSOLETE),
+    needless("peer-election-timeout", Text, OBSOLETE),
+    needless("peer-heartbeat-interval", Text, OBSOLETE),
+    needless("retry-interval", Text, OBSOLETE),
+    needless("snapshot", Bool, OBSOLETE),
+    needless("v", Bool, OBSOLETE),
+    needless("vv", Bool, OBSOLETE),
+
+    discovery("discovery"),
+    discovery("discovery-endpoints"),
+    discovery("discovery-srv"),
+    rejected("proxy", Text, "off", "there is no v2 proxy; point clients at the members"),
+    rejected("enable-v2v3", Text, "", "v2 and v3 keys are separate; use --enable-v2"),
+    rejected("enable-log-rotation", Bool, "false", "logs are not rotated; log to stderr, or use logrotate with copytruncate"),
+];

@@ -1,0 +1,240 @@
+//! Settings in, a plan or an error out.
+
+use std::ffi::OsString;
+use std::time::Duration;
+
+use gryadka::config::AutoCompaction;
+use gryadka::node::Serves;
+use gryadka::tls::{ClientCertificates, Versions};
+
+use crate::bootstrap::Bootstrap;
+use crate::certificates::Authorities;
+use crate::given::Given;
+use crate::plan::Plan;
+use crate::settings::{SETTINGS, Treatment};
+use crate::sources::{self, Request};
+
+const HTTPS: &str = "--listen-client-urls https://[::]:1 --advertise-client-urls https://h:1";
+const PEER_HTTPS: &str =
+    "--listen-peer-urls https://10.0.0.1:2 --initial-advertise-peer-urls https://10.0.0.1:2";
+
+/// A shell's line: variables, then flags. Any configuration file holds `file`.
+fn given(line: &str, file: &str) -> Result<Given, String> {
+    let (variables, flags): (Vec<_>, Vec<_>) =
+        line.split_whitespace().partition(|word| word.starts_with("ETCD_"));
+    let variables = variables.iter().flat_map(|it| it.split_once('='));
+    let variables = variables.map(|(name, value)| (name.into(), value.into()));
+    match sources::read(flags.iter().map(OsString::from), variables, |_| Ok(file.into()))? {
+        Request::Serve(given) => Ok(given),
+        Request::Help => Err("help".into()),
+        Request::Version => Err("version".into()),
+    }
+}
+
+fn plan(line: &str) -> Plan {
+    Plan::new(&given(line, "").unwrap()).unwrap()
+}
+
+fn error(line: &str, file: &str) -> String {
+    let plan = given(line, file).and_then(|given| Plan::new(&given));
+    plan.and_then(|plan| plan.bootstrap).expect_err(line)
+}
+
+fn notes(plan: &Plan) -> Vec<&str> {
+    plan.notes.iter().map(|(_, line)| line.as_str()).collect()
+}
+
+#[test]
+fn the_defaults_are_etcds() {
+    let plan = plan("");
+    let endpoints = plan.listeners.endpoints.iter().map(|it| (it.serves, it.address.to_string()));
+    let expected =
+        [(Serves::Peers, "127.0.0.1:2380".into()), (Serves::Clients, "127.0.0.1:2379".into())];
+    assert_eq!(endpoints.collect::<Vec<_>>(), expected);
+    assert_eq!(plan.member.directory().to_str(), Some("default.etcd/member/gryadka"));
+    assert_eq!((plan.member.raft.heartbeat_ms, plan.member.raft.election_ms.max), (100, 1000));
+    assert!(plan.api.is_etcd && !plan.api.serves_v2 && plan.api.quota_bytes.is_none());
+    assert!(plan.notes.is_empty() && plan.client_tls.is_none() && plan.peer_tls.is_none());
+    // The ID in etcd's own documentation.
+    assert!(matches!(plan.bootstrap, Ok(Bootstrap::New { id: 0x8e9e05c52164694d, .. })));
+}
+
+#[test]
+fn every_honoured_setting_is_read_and_every_needless_one_is_logged_once() {
+    let all = given(&format!("{HTTPS} --auto-tls"), "").unwrap();
+    Plan::new(&all).unwrap();
+    for setting in SETTINGS {
+        assert_eq!(SETTINGS.iter().filter(|it| it.name == setting.name).count(), 1);
+        match setting.treatment {
+            Treatment::Honoured { default, .. } => {
+                assert!(all.read.borrow().contains(setting.name), "{}", setting.name);
+                assert_eq!(setting.kind.normalize(default).as_deref(), Ok(default));
+            }
+            Treatment::Needless(why) => {
+                let value = if setting.name == "feature-gates" { "AllBeta=true" } else { "0" };
+                let plan = plan(&format!("--experimental-{}={value}", setting.name));
+                assert_eq!(notes(&plan), [format!("--{} has no effect: {why}", setting.name)]);
+            }
+            Treatment::Rejected { .. } | Treatment::Discovery => {
+                assert!(error(&format!("--{}=1", setting.name), "").contains(setting.name));
+            }
+        }
+    }
+}
+
+#[test]
+fn flags_variables_and_files_say_the_same() {
+    let file = "name: a/b\nenable-v2: yes\nquota-backend-bytes: 8.589934592e+09\nproxy: off\n\
+                experimental-watch-progress-notify-interval: 5000000000\ncors:\n\
+                auto-compaction-retention: 0.5h\nlog-outputs: [stdout, default]\n---\n";
+    let flags = "-name a/b --enable-v2 -quota-backend-bytes=0x200000000 --proxy off --cors= \
+                 --watch-progress-notify-interval 5s --auto-compaction-retention=30m \
+                 --log-outputs=stderr,stdout";
+    let variables = "ETCD_NAME=a/b ETCD_ENABLE_V2=True ETCD_QUOTA_BACKEND_BYTES=8589934592 \
+                     ETCD_EXPERIMENTAL_WATCH_PROGRESS_NOTIFY_INTERVAL=5000ms ETCD_DATA_DIR= \
+                     ETCD_AUTO_COMPACTION_RETENTION=1800s ETCD_LOG_OUTPUTS=stdout,stderr";
+    for line in ["--config-file f", "ETCD_CONFIG_FILE=f", flags, variables] {
+        let plan = Plan::new(&given(line, file).unwrap()).unwrap();
+        assert_eq!(plan.member.data_dir.to_str(), Some("a/b.etcd"), "{line}");
+        assert_eq!((plan.api.serves_v2, plan.api.quota_bytes), (true, Some(8 << 30)));
+        assert_eq!(plan.api.watch_progress_interval, Some(Duration::from_secs(5)));
+        assert_eq!(plan.node.auto_compaction, AutoCompaction::Periodic(Duration::from_secs(1800)));
+        assert_eq!(plan.logging.outputs, ["stderr", "stdout"]);
+        assert_eq!(notes(&plan), [""; 0]);
+    }
+}
+
+#[test]
+fn what_is_ignored_is_logged_without_its_value() {
+    let file = given("ETCD_NAME=x --config-file=f --client-cert-auth", "colour: red").unwrap();
+    let file = Plan::new(&file).unwrap();
+    assert_eq!((file.member.name.as_str(), file.api.client_cert_auth), ("default", false));
+    let expected = [
+        "ignoring the unknown key \"colour\"",
+        "the configuration file replaces --client-cert-auth, ETCD_NAME",
+    ];
+    assert_eq!(notes(&file), expected);
+    let unknown = plan("ETCD_ROOT_PASSWORD=secret");
+    assert_eq!(notes(&unknown), ["ignoring the unknown variable \"ETCD_ROOT_PASSWORD\""]);
+    assert!(notes(&plan("--client-cert-auth"))[0].contains("http://localhost:2379 is plain HTTP"));
+}
+
+#[test]
+fn bad_flags_name_the_setting_and_the_reason() {
+    let https = |rest| format!("{HTTPS} {rest}");
+    let peers = |rest| format!("{PEER_HTTPS} {rest}");
+    let lines = [
+        ("--name a -h", "help"),
+        ("-version", "version"),
+        ("--frob", "unknown flag \"--frob\""),
+        ("--name", "--name: needs a value"),
+        ("--client-cert-auth true", "write a boolean as --FLAG=true"),
+        ("grpc-proxy start", "keep using etcd's"),
+        ("ETCD_NAME=a --name=a", "ETCD_NAME conflicts with --name"),
+        ("ETCD_AUTO_TLS=yes", "ETCD_AUTO_TLS: invalid value \"yes\""),
+        ("--name \u{1b}[0m", "control characters"),
+        ("--election-timeout 499", "five heartbeat intervals"),
+        ("--heartbeat-interval 18446744073709551615", "five heartbeat intervals"),
+        ("--listen-client-urls http://127.0.0.1:1", "--advertise-client-urls: is required"),
+        ("--listen-peer-urls http://host:1", "must have an IP address"),
+        ("--listen-peer-urls unix://host:1", "Unix sockets"),
+        ("--initial-advertise-peer-urls ,", "lists no URL"),
+        ("--listen-metrics-urls http://127.0.0.1:2379", "give each its own port"),
+        ("--max-request-bytes 1572865", "cannot be raised above 1572864"),
+        ("--max-txn-ops 129", "cannot be raised above 128"),
+        ("--feature-gates Encrypt=true", "unknown gate \"Encrypt\""),
+        ("--auth-token jwt,pub-key=k", "another issuer"),
+        ("--bcrypt-cost 3", "4 to 16"),
+        ("--metrics all", "one of basic, extensive"),
+        ("--cert-file c", "--key-file: is required"),
+        ("--tls-min-version TLS1.3 --tls-max-version TLS1.2", "is below"),
+        ("--cipher-suites TLS_RSA_WITH_RC4_128_SHA", "no supported suite"),
+        ("--initial-cluster a=http://h:1", "lacks --name \"default\""),
+        ("--initial-cluster default=http://h:1", "--initial-advertise-peer-urls lacks"),
+        ("--initial-cluster a=http://h:1,b=http://h:1", "twice"),
+        ("--initial-cluster http://h:1", "is not NAME=URL"),
+        ("--initial-cluster default=http://localhost:2380,b=https://h:1", "or all https"),
+        ("--initial-cluster-state existing", "no other member"),
+    ];
+    let secure = [
+        (https(""), "--cert-file: is required for https"),
+        (https("--auto-tls --client-crl-file r"), "--trusted-ca-file: is required"),
+        (peers("--peer-auto-tls --peer-client-cert-auth"), "cannot verify generated"),
+    ];
+    for (line, expected) in lines.map(|it| (it.0.to_owned(), it.1)).into_iter().chain(secure) {
+        let found = error(&line, "");
+        assert!(found.contains(expected), "{line}: {found}");
+    }
+}
+
+#[test]
+fn bad_files_name_the_key_or_the_line() {
+    let (deep, aliases) = ("[".repeat(99), format!("a: &a x\nb: [{}]", "*a,".repeat(99)));
+    for (file, expected) in [
+        ("name: [", "invalid YAML"),
+        ("- a", "KEY: VALUE"),
+        ("name: {a: b}", "name: expected a value"),
+        ("name: a\n---\nname: b", "several YAML documents"),
+        ("election-timeout: 1.5", "election-timeout: invalid value"),
+        ("peer-transport-security: on", "indented lines"),
+        (
+            "peer-transport-security: {ca-file: c}",
+            "unknown key \"peer-transport-security.ca-file\"",
+        ),
+        ("a: &a {name: x}\n<<: *a", "merge keys"),
+        ("a: &a [*a]", "line 1"),
+        (&format!("{deep}{}", deep.replace('[', "]")), "nested too deeply"),
+        (&aliases, "too many aliases"),
+    ] {
+        let found = error("--config-file f", file);
+        assert!(found.starts_with("f: ") && found.contains(expected), "{file}: {found}");
+    }
+}
+
+#[test]
+fn each_side_has_etcds_tls_rules() {
+    use ClientCertificates::{Ignored, Required};
+    let file = || Authorities::File("ca".into());
+    for (rest, clients, authorities, peer_authorities) in [
+        ("", Ignored, Authorities::Unused, Authorities::System),
+        ("--@trusted-ca-file ca", Required, file(), file()),
+        ("--@client-cert-auth", Required, Authorities::System, Authorities::System),
+    ] {
+        let side = |prefix| format!("--@cert-file c --@key-file k {rest}").replace('@', prefix);
+        let plan = plan(&format!("{HTTPS} {PEER_HTTPS} {} {}", side(""), side("peer-")));
+        let (client, peer) = (plan.client_tls.unwrap(), plan.peer_tls.unwrap());
+        assert_eq!((client.policy.client_certificates, client.authorities), (clients, authorities));
+        assert_eq!(
+            (peer.policy.client_certificates, peer.authorities),
+            (clients, peer_authorities)
+        );
+        assert!(!peer.policy.trusts_any_server);
+    }
+    let generated = plan(&format!("{PEER_HTTPS} --peer-auto-tls --tls-min-version TLS1.3"));
+    let policy = generated.peer_tls.unwrap().policy;
+    assert!(policy.trusts_any_server && policy.versions == Versions::Only13);
+
+    let file = "listen-peer-urls: https://127.0.0.1:2\nclient-transport-security: &tls\n  \
+                cert-file: c\n  key-file: k\n  client-cert-auth: true\n  allowed-cn: [a, b]\n\
+                peer-transport-security: *tls";
+    let peer = Plan::new(&given("--config-file f", file).unwrap()).unwrap().peer_tls.unwrap();
+    assert_eq!(peer.policy.common_names, ["a", "b"]);
+    assert_eq!((peer.own, peer.policy.client_certificates), (("c".into(), "k".into()), Required));
+}
+
+#[test]
+fn members_agree_on_their_ids_exactly_when_their_tokens_do() {
+    let members = |rest: &str| match plan(rest).bootstrap.unwrap() {
+        Bootstrap::New { id, members } => (members[&id].to_string(), members),
+        other => panic!("{other:?}"),
+    };
+    let a = "--name a --initial-advertise-peer-urls http://a:1 --initial-cluster a=http://a:1,b=http://b:1";
+    let b = "--name b --initial-advertise-peer-urls http://10.0.0.2:1 --initial-cluster b=http://b:1,a=http://a:1";
+    assert_eq!((members(a).0.as_str(), members(b).0.as_str()), ("http://a:1", "http://b:1"));
+    assert_eq!(members(a).1, members(b).1);
+    assert_ne!(members(a).1, members(&format!("{b} --initial-cluster-token other")).1);
+
+    let joins = plan(&format!("{a} --name renamed --initial-cluster-state existing")).bootstrap;
+    let (own, others) = (vec!["http://a:1".parse().unwrap()], vec!["http://b:1".parse().unwrap()]);
+    assert_eq!(joins, Ok(Bootstrap::Existing { own, others }));
+}

@@ -1,0 +1,46 @@
+//! The routes of a node that stands in for etcd. It has no raw API and no dashboard.
+
+use actix_web::web;
+
+use super::{
+    HEALTH, LIVE, READY, Route, V2, V2_ADMIN, V2_BACKUP, V2_MEMBERS, V2_OTHERS, V2_RESTORE,
+    VERSION, add, open, route, with_v2_admin,
+};
+use crate::config::Role::Admin;
+use crate::http::ApiError;
+use crate::http::api::members;
+use crate::http::monitoring::figures;
+use crate::http::resources::readable;
+
+/// etcd's users do not apply to it.
+const METRICS: Route = open("/metrics", |config, path| add(config, readable(path, figures::all)));
+
+/// The part of `/v2` that `gryadkactl` needs. It holds no keys except in backups.
+const V2_TOOLS: Route = route("/v2/*", Admin, Admin, |config, _| {
+    let scope = web::scope("/v2").service(readable("/members", members::all));
+    add(config, with_v2_admin(scope).default_service(web::to(v2_is_off)));
+});
+
+const NOTHING: Route = open("/*", |config, _| {
+    config.default_service(web::to(not_found));
+});
+
+/// The routes of a client listener, beside the v3 gateway.
+pub const V3_ROUTES: &[Route] = &[V2_TOOLS, METRICS, HEALTH, READY, LIVE, VERSION, NOTHING];
+
+/// The routes of a client listener with `--enable-v2`.
+pub const V2_AND_V3_ROUTES: &[Route] = &[
+    V2, V2_BACKUP, V2_RESTORE, V2_ADMIN, V2_MEMBERS, V2_OTHERS, METRICS, HEALTH, READY, LIVE,
+    VERSION, NOTHING,
+];
+
+/// The routes of a metrics listener.
+pub const METRICS_ROUTES: &[Route] = &[METRICS, HEALTH, READY, LIVE, NOTHING];
+
+async fn v2_is_off() -> Result<(), ApiError> {
+    Err(ApiError::NotFound("the v2 API is off; start every member with --enable-v2".into()))
+}
+
+async fn not_found() -> Result<(), ApiError> {
+    Err(ApiError::NotFound("this listener has no such path".into()))
+}

@@ -1,0 +1,72 @@
+//! What a node that stands in for etcd needs beyond its deployment.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use crate::config::EtcdOptions;
+use crate::tls::Tls;
+
+/// Replaces the listeners, certificates and users of a deployment.
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct EtcdFront {
+    /// How the v3 API behaves.
+    pub options: Arc<EtcdOptions>,
+    /// Where the node listens.
+    pub listeners: Listeners,
+    /// For the client and metrics listeners that use TLS.
+    pub client_tls: Option<Tls>,
+    /// For the peer listeners that use TLS.
+    pub peer_tls: Option<Tls>,
+}
+
+/// The addresses of a node, and the rules for requests there.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Listeners {
+    /// Each address appears once.
+    pub endpoints: Vec<Endpoint>,
+    /// Whether client listeners serve the JSON gateway.
+    pub has_gateway: bool,
+    /// Unless empty, the only values of `Host` that clients may send without TLS.
+    pub hosts: Vec<String>,
+    /// Whether a peer must connect from a host that its certificate names.
+    pub checks_peer_hosts: bool,
+}
+
+/// One address that the node listens on.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Endpoint {
+    /// What it serves.
+    pub serves: Serves,
+    /// An unspecified address stands for all interfaces, with IPv4 and IPv6.
+    pub address: SocketAddr,
+    /// Whether it uses TLS.
+    pub is_tls: bool,
+}
+
+/// What an [`Endpoint`] serves.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Serves {
+    /// Other members.
+    Peers,
+    /// Clients, by gRPC and HTTP/1.
+    Clients,
+    /// Clients, by gRPC only.
+    Grpc,
+    /// Clients, by HTTP/1 only.
+    Http,
+    /// Metrics and probes.
+    Metrics,
+}
+
+impl Serves {
+    /// The listener's name in logs and errors.
+    pub(super) fn name(self) -> &'static str {
+        match self {
+            Serves::Peers => "peer",
+            Serves::Clients | Serves::Grpc | Serves::Http => "client",
+            Serves::Metrics => "metrics",
+        }
+    }
+}

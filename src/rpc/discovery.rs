@@ -1,0 +1,105 @@
+//! Asks a running cluster which of its members has this node's peer URL.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use actix_web::http::StatusCode;
+use bytes::Bytes;
+use futures::StreamExt;
+use futures::stream::FuturesUnordered;
+use serde_json::Value;
+use tokio::time::{Instant, sleep, timeout};
+
+use super::pool::{Pool, raised};
+use super::warning::RepeatedWarning;
+use crate::client::ErrorKind;
+use crate::config::HttpUrl;
+use crate::raft::ReplicaId;
+
+/// Where a peer listener lists the members: an object of peer URLs by ID.
+pub const MEMBERS_PATH: &str = "/peer/v1/members";
+
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
+const RETRY_AFTER: Duration = Duration::from_millis(250);
+const MAX_RESPONSE_BYTES: usize = 1 << 20;
+
+type Members = BTreeMap<ReplicaId, HttpUrl>;
+
+enum Failure {
+    /// Another member, or another attempt, may succeed.
+    Transient(String),
+    Permanent(String),
+}
+
+/// The ID of the member at one of the `own` peer URLs, and all members. Asks the `others` until
+/// `patience` has passed.
+pub async fn discover(
+    own: &[HttpUrl],
+    others: &[HttpUrl],
+    patience: Duration,
+) -> Result<(ReplicaId, Members), String> {
+    let (pool, deadline) = (Pool::new(), Instant::now() + patience);
+    let mut warning = RepeatedWarning::default();
+    loop {
+        let mut responses: FuturesUnordered<_> = others.iter().map(|it| ask(&pool, it)).collect();
+        let mut reasons = Vec::new();
+        while let Some(response) = responses.next().await {
+            match response {
+                Ok(members) => {
+                    if let Some((id, _)) = members.iter().find(|(_, url)| own.contains(url)) {
+                        return Ok((*id, members));
+                    }
+                    let own = own.first().map(HttpUrl::to_string).unwrap_or_default();
+                    reasons = vec![format!(
+                        "no member has the peer URL {own}; add it with `etcdctl member add`"
+                    )];
+                    break;
+                }
+                Err(Failure::Transient(why)) => reasons.push(why),
+                Err(Failure::Permanent(why)) => return Err(why),
+            }
+        }
+        reasons.sort();
+        let why = format!("cannot join the cluster: {}", reasons.join("; "));
+        if Instant::now() >= deadline {
+            return Err(why);
+        }
+        warning.say(&why);
+        sleep(RETRY_AFTER).await;
+    }
+}
+
+async fn ask(pool: &Pool, peer: &HttpUrl) -> Result<Members, Failure> {
+    let transient = |why: String| Failure::Transient(format!("{peer}: {why}"));
+    match get(pool, peer, MEMBERS_PATH).await.map_err(transient)? {
+        (StatusCode::OK, body) => serde_json::from_slice(&body)
+            .map_err(|error| transient(format!("invalid member list: {error}"))),
+        (StatusCode::NOT_FOUND, _) => {
+            let (_, version) = get(pool, peer, "/version").await.map_err(transient)?;
+            let version: Value = serde_json::from_slice(&version).unwrap_or_default();
+            if version["etcdserver"].is_string() && version["gryadka"].is_null() {
+                return Err(Failure::Permanent(format!(
+                    "{peer} runs etcd, whose clusters gryadka-etcd cannot join; stop all members \
+                     and start gryadka-etcd on their data directories (docs/replacing-etcd.md)"
+                )));
+            }
+            Err(transient("not a peer listener of gryadka-etcd".into()))
+        }
+        (status, body) => {
+            let start: String = String::from_utf8_lossy(&body).chars().take(200).collect();
+            Err(transient(format!("{status}: {:?}", start.trim_end())))
+        }
+    }
+}
+
+async fn get(pool: &Pool, peer: &HttpUrl, path: &str) -> Result<(StatusCode, Bytes), String> {
+    let exchange = async {
+        let sent = pool.get(&format!("{peer}{path}")).send().await;
+        let mut response = sent.map_err(|error| ErrorKind::from(error).to_string())?;
+        let body = response.body().limit(MAX_RESPONSE_BYTES).await;
+        Ok((response.status(), body.map_err(|error| error.to_string())?))
+    };
+    // Connecting and the handshake may each take the raised timeout.
+    let limit = REQUEST_TIMEOUT + 2 * raised(Duration::ZERO);
+    timeout(limit, exchange).await.unwrap_or_else(|_| Err(format!("no response within {limit:?}")))
+}
