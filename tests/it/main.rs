@@ -16,6 +16,7 @@ mod damage;
 mod demo;
 mod deploy;
 mod disks;
+mod etcd_command;
 mod etcd_v2;
 mod exactly_once;
 mod example;
