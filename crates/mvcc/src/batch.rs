@@ -1,5 +1,6 @@
 //! Applying commands. Each is checked completely before its first change, so none is rolled back.
 
+mod access;
 mod dispatch;
 mod import;
 mod keys;
@@ -10,6 +11,7 @@ use etcd_proto::{Error, Event};
 
 use crate::changes::Changes;
 use crate::command::Lease;
+use crate::controls::Controls;
 use crate::machine::Machine;
 use crate::query::{Query, over_budget};
 use crate::rows::{Meta, Position, RowWrite, Rows, write_lease};
@@ -24,6 +26,7 @@ pub struct Batch<'a, R> {
     machine: &'a mut Machine,
     rows: Pending<R>,
     before: Meta,
+    controls_before: Controls,
     /// The position of the current command's next change.
     next: Position,
     row_bytes: usize,
@@ -57,6 +60,7 @@ impl<'a, R: Rows> Batch<'a, R> {
     pub fn new(machine: &'a mut Machine, rows: R, has_previous: bool) -> Self {
         Batch {
             before: machine.meta,
+            controls_before: machine.controls.clone(),
             machine,
             rows: Pending { committed: rows, history: Vec::new() },
             next: Position::default(),
@@ -74,13 +78,16 @@ impl<'a, R: Rows> Batch<'a, R> {
     /// The rows to commit atomically, and what changed; `None` if nothing did.
     pub fn finish(self) -> Option<(Vec<RowWrite>, Changes)> {
         let meta @ Meta { revision, compacted, .. } = self.machine.meta;
-        if meta == self.before && self.changes.leases.is_empty() {
+        let controls = self.machine.controls.writes_since(&self.controls_before);
+        let has_changed_access = !controls.is_empty();
+        if meta == self.before && self.changes.leases.is_empty() && !has_changed_access {
             return None;
         }
         let mut writes = self.rows.history;
         writes.extend(self.changes.leases.iter().map(|(id, lease)| write_lease(*id, *lease)));
+        writes.extend(controls);
         writes.push(meta.write());
-        Some((writes, Changes { revision, compacted, ..self.changes }))
+        Some((writes, Changes { revision, compacted, has_changed_access, ..self.changes }))
     }
 
     fn query(&self, budget_bytes: usize) -> Query<'_> {

@@ -21,6 +21,8 @@ pub struct Changes {
     pub leases: Vec<(i64, Option<Lease>)>,
     /// The tag and revision of each [tagged](crate::Proposal::tagged) command that wrote keys.
     pub tags: Vec<(u64, i64)>,
+    /// Whether users, roles or alarms have changed.
+    pub has_changed_access: bool,
 }
 
 /// Receives the changes that a replica applies. It runs on the storage thread and must not wait.

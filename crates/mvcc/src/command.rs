@@ -3,12 +3,14 @@
 use bytes::Bytes;
 use etcd_proto::request_op::Request;
 use etcd_proto::{
-    Code, DeleteRangeRequest, Error, KeyValue, LeaseGrantRequest, PutRequest, TxnRequest,
+    AlarmRequest, Code, DeleteRangeRequest, Error, KeyValue, LeaseGrantRequest, PutRequest,
+    TxnRequest,
 };
 use prost::{Message, Oneof};
 use serde::{Deserialize, Serialize};
 use smallvec::SmallVec;
 
+use crate::auth::{AuthChange, AuthCommand, Principal};
 use crate::validation::{
     MAX_REQUEST_BYTES, any_operation, check_key, check_put, check_txn, require,
 };
@@ -24,6 +26,10 @@ pub const MAX_REVISION: i64 = 1 << 61;
 const RENEW_KEY: u8 = 7 << 3;
 /// The protobuf key of a proposal's tag: field 15, 64 bits. Decoders skip it as unknown.
 const TAG_KEY: u8 = 15 << 3 | 1;
+/// The protobuf key of a proposal's principal, which precedes its tag: field 14, a message.
+const PRINCIPAL_KEY: u8 = 14 << 3 | 2;
+/// The protobuf keys of [`Command::Auth`] and [`Command::Alarm`].
+const CONTROL_KEYS: [u8; 2] = [11 << 3 | 2, 12 << 3 | 2];
 
 /// A change to the keyspace. The Raft log stores it as protobuf.
 #[derive(Clone, PartialEq, Oneof)]
@@ -59,11 +65,17 @@ pub enum Command {
     /// Skips this many revisions, which a recovery may have lost, and compacts.
     #[prost(int64, tag = "10")]
     Skip(i64),
+    /// Changes users or roles.
+    #[prost(message, tag = "11")]
+    Auth(AuthCommand),
+    /// Raises or clears an alarm.
+    #[prost(message, tag = "12")]
+    Alarm(AlarmRequest),
 }
 
 #[derive(Message)]
 struct Envelope {
-    #[prost(oneof = "Command", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10")]
+    #[prost(oneof = "Command", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12")]
     command: Option<Command>,
 }
 
@@ -142,7 +154,26 @@ fn check_grant(id: i64, ttl: i64) -> Result<(), Error> {
     require(ttl <= MAX_TTL_SECONDS, Error::LeaseTtlTooLarge)
 }
 
+impl From<AuthChange> for Command {
+    fn from(change: AuthChange) -> Self {
+        Command::Auth(AuthCommand { change: Some(change) })
+    }
+}
+
 impl Command {
+    /// Whether a v3 request can cause it. Only members propose the others.
+    pub(crate) fn is_from_client(&self) -> bool {
+        !matches!(
+            self,
+            Command::CountDown(_)
+                | Command::Import(_)
+                | Command::Skip(_)
+                | Command::Auth(AuthCommand {
+                    change: Some(AuthChange::Stage(_) | AuthChange::OfferTokenKey(_))
+                })
+        )
+    }
+
     fn check(&self, size_bytes: usize) -> Result<(), Error> {
         let mut max_bytes = MAX_REQUEST_BYTES;
         match self {
@@ -158,7 +189,9 @@ impl Command {
             Command::Compact(_)
             | Command::Revoke(_)
             | Command::Renew(_)
-            | Command::CountDown(_) => {}
+            | Command::CountDown(_)
+            | Command::Auth(_)
+            | Command::Alarm(_) => {}
         }
         require(size_bytes <= max_bytes, Error::RequestTooLarge)
     }
@@ -185,6 +218,7 @@ impl Proposal {
                 any_operation(txn, |it| matches!(it, Request::RequestPut(_))),
                 any_operation(txn, |it| matches!(it, Request::RequestPut(it) if it.ignore_value)),
             ),
+            Command::Auth(command) => (command.may_grow(), false),
             other => (matches!(other, Command::Grant(_) | Command::Import(_)), false),
         };
         Ok(Proposal { may_grow, rewrites_value, encoded: encoded.into() })
@@ -198,13 +232,40 @@ impl Proposal {
         tagged.command().map(|_| tagged)
     }
 
+    /// Names who makes it. This is the last step; without it, a proposal is anonymous.
+    pub fn signed(&self, principal: &Principal) -> Self {
+        let principal = principal.encode_length_delimited_to_vec();
+        Proposal {
+            encoded: [&[PRINCIPAL_KEY][..], &principal, &self.encoded].concat().into(),
+            ..*self
+        }
+    }
+
+    /// The encoded principal, and the rest.
+    fn split(&self) -> (&[u8], &[u8]) {
+        let signed = self.encoded.strip_prefix(&[PRINCIPAL_KEY]).and_then(|mut rest| {
+            let length = prost::decode_length_delimiter(&mut rest).ok()?;
+            rest.split_at_checked(length)
+        });
+        signed.unwrap_or((&[], &self.encoded))
+    }
+
+    pub(crate) fn principal(&self) -> Result<Principal, Error> {
+        Principal::decode(self.split().0).map_err(|_| Error::InvalidAuthToken)
+    }
+
+    /// Whether it is signed, or changes users, roles or alarms. Older releases cannot apply it.
+    pub fn needs_access_control(&self) -> bool {
+        self.encoded.first().is_some_and(|key| *key == PRINCIPAL_KEY || CONTROL_KEYS.contains(key))
+    }
+
     pub(crate) fn tag(&self) -> Option<u64> {
-        self.encoded.strip_prefix(&[TAG_KEY])?.first_chunk().copied().map(u64::from_le_bytes)
+        self.split().1.strip_prefix(&[TAG_KEY])?.first_chunk().copied().map(u64::from_le_bytes)
     }
 
     /// Whether it is a [`Command::Renew`].
     pub fn is_renewal(&self) -> bool {
-        let Some(mut id) = self.encoded.strip_prefix(&[RENEW_KEY]) else { return false };
+        let Some(mut id) = self.split().1.strip_prefix(&[RENEW_KEY]) else { return false };
         prost::encoding::decode_varint(&mut id).is_ok() && id.is_empty()
     }
 
@@ -228,7 +289,7 @@ impl Proposal {
         let command = Envelope::decode(self.encoded.clone()).ok().and_then(|it| it.command);
         let command =
             command.ok_or_else(|| Error::new(Code::InvalidArgument, "invalid command"))?;
-        command.check(self.size_bytes())?;
+        command.check(self.split().1.len())?;
         Ok(command)
     }
 }
@@ -252,7 +313,7 @@ pub struct Output {
 }
 
 impl Output {
-    /// Whether the comparisons of the outermost transaction held.
+    /// Whether the comparisons of the outermost transaction held, or an alarm has changed.
     pub fn succeeded(&self) -> bool {
         self.branches.first() == Some(&true)
     }
@@ -271,6 +332,11 @@ mod tests {
             let tagged = revoke.tagged(id as u64).unwrap();
             assert_eq!(tagged.tag(), Some(id as u64));
             assert!(tagged.command() == Ok(Command::Revoke(id)));
+            let ann = Principal { name: "ann".into(), epoch: 3, is_member: false };
+            let signed = tagged.signed(&ann);
+            assert_eq!((signed.tag(), signed.principal()), (tagged.tag(), Ok(ann.clone())));
+            assert!(signed.needs_access_control() && !tagged.needs_access_control());
+            assert!(Proposal::new(&Command::Renew(id)).unwrap().signed(&ann).is_renewal());
         }
     }
 }

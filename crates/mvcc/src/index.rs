@@ -37,6 +37,8 @@ pub struct Index {
     /// The live keys that have a lease, by lease.
     attached: BTreeSet<(i64, Key)>,
     pub version_count: u64,
+    /// The sum of [`Version::size_bytes`].
+    pub size_bytes: u64,
     /// Reads before this revision may miss versions.
     pub floor: i64,
 }
@@ -55,6 +57,7 @@ impl Index {
         let new = Version { position, attributes: next(old.attributes) };
         versions.push(new);
         self.version_count += 1;
+        self.size_bytes += new.size_bytes(key);
         if !new.is_live() {
             self.deleted.extend(self.live.remove_entry(key));
             self.last_deletion = position;

@@ -14,10 +14,13 @@
 //! Compaction only raises a number. Each replica then removes obsolete rows in bounded steps
 //! ([`Machine::reclaim`]), once no moment from before the compaction is held.
 
+mod alarms;
+mod auth;
 mod batch;
 mod changes;
 mod command;
 mod compactor;
+mod controls;
 mod export;
 mod hash;
 mod history;
@@ -38,6 +41,8 @@ mod validation;
 pub mod watch;
 mod work;
 
+pub use alarms::Alarms;
+pub use auth::{Account, Auth, AuthChange, AuthCommand, AuthData, Principal, ROOT, Rights};
 pub use batch::Batch;
 pub use changes::{Changes, Observer};
 pub use command::{Command, CountDown, Import, Lease, Output, Proposal};

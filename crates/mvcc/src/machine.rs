@@ -6,6 +6,9 @@ use std::sync::Arc;
 
 use etcd_proto::Error;
 
+use crate::alarms::Alarms;
+use crate::auth::Auth;
+use crate::controls::Controls;
 use crate::index::SharedIndex;
 use crate::key_range::Span;
 use crate::planted::{Bug, is_planted};
@@ -26,6 +29,8 @@ pub struct Status {
     pub keys: u64,
     /// Versions of all keys, including tombstones.
     pub versions: u64,
+    /// Roughly what those versions take. A quota limits this.
+    pub size_bytes: u64,
     /// Leases.
     pub leases: u64,
     /// Applied puts, including those in transactions.
@@ -46,6 +51,7 @@ pub struct Moment(Arc<Published>);
 struct Published {
     index: SharedIndex,
     status: Status,
+    controls: Controls,
     _pin: Option<Arc<i64>>,
 }
 
@@ -53,6 +59,16 @@ impl Moment {
     /// Its revisions and counts.
     pub fn status(&self) -> Status {
         self.0.status
+    }
+
+    /// Its users and roles.
+    pub fn auth(&self) -> &Arc<Auth> {
+        &self.0.controls.auth
+    }
+
+    /// Its alarms.
+    pub fn alarms(&self) -> &Alarms {
+        &self.0.controls.alarms
     }
 
     pub(crate) fn index(&self) -> &SharedIndex {
@@ -76,6 +92,7 @@ impl fmt::Debug for Moment {
 pub struct Machine {
     pub(crate) index: SharedIndex,
     pub(crate) meta: Meta,
+    pub(crate) controls: Controls,
     /// Only the counts of operations are kept here.
     pub(crate) counters: Status,
     /// The compacted revisions of published moments, which share them, oldest first.
@@ -90,6 +107,7 @@ impl Default for Machine {
         Machine {
             index: SharedIndex::default(),
             meta: Meta::INITIAL,
+            controls: Controls::default(),
             counters: Status::default(),
             pins: VecDeque::new(),
             reclaimed: Meta::INITIAL.compacted,
@@ -121,7 +139,8 @@ impl Machine {
                 }
             }
         }
-        *self = Machine { index, meta, counters: self.counters, ..Machine::with_bug(self.bug) };
+        let (controls, counters) = (Controls::load(rows)?, self.counters);
+        *self = Machine { index, meta, controls, counters, ..Machine::with_bug(self.bug) };
         if is_planted(self.bug, Bug::RestartLowersRevision) && meta.revision == meta.compacted {
             let index = self.index.read();
             let live = index.live.values().filter_map(|versions| versions.last());
@@ -143,11 +162,12 @@ impl Machine {
             reclaimed: self.reclaimed,
             keys: index.live.len() as u64,
             versions: index.version_count,
+            size_bytes: index.size_bytes,
             leases: index.leases.len() as u64,
             ..self.counters
         };
-        let _pin = self.pins.back().cloned();
-        Moment(Arc::new(Published { index: self.index.clone(), status, _pin }))
+        let (controls, _pin) = (self.controls.clone(), self.pins.back().cloned());
+        Moment(Arc::new(Published { index: self.index.clone(), status, controls, _pin }))
     }
 
     /// Does one bounded step of physical compaction between batches, and returns the rows to

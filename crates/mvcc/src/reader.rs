@@ -1,7 +1,9 @@
 //! Reading one moment of the keyspace.
 
 use bytes::Bytes;
+use etcd_proto::Error;
 
+use crate::auth::{Auth, AuthData, Slot};
 use crate::command::Lease;
 use crate::machine::Moment;
 use crate::query::{MAX_BUDGET_BYTES, Query};
@@ -49,6 +51,16 @@ impl Reader {
     /// The keys of a lease in order, as recent as [`Reader::lease`].
     pub fn lease_keys(&self, id: i64) -> Vec<Bytes> {
         self.moment.index().attached(id).into_iter().map(|key| key.into_vec().into()).collect()
+    }
+
+    /// The users and roles of its moment.
+    pub fn auth(&self) -> &Auth {
+        self.moment.auth()
+    }
+
+    /// The users and roles that go with [`Reader::export`].
+    pub fn export_auth(&self) -> Result<AuthData, Error> {
+        Ok(Auth::load(&*self.rows, Slot::Active)?.data())
     }
 
     pub(crate) fn query(&self) -> Query<'_> {

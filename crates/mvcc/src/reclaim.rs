@@ -34,6 +34,8 @@ struct Step {
     writes: Vec<RowWrite>,
     examined: usize,
     bytes: usize,
+    /// Of versions that remain without their values.
+    dropped_value_bytes: u64,
     bug: Option<Bug>,
 }
 
@@ -78,12 +80,14 @@ impl Step {
         let keys = merge(index.live.range_mut(from.clone()..), index.deleted.range_mut(from..));
         for (key, versions) in keys {
             let count = self.prune(key, versions, std::mem::take(&mut done), revision);
+            index.size_bytes -= std::mem::take(&mut self.dropped_value_bytes);
             if self.is_full() {
                 // Dropping versions moves all later ones, so it waits until the key is done.
                 next = Some((key.clone(), count));
                 break;
             }
             index.version_count -= count as u64;
+            index.size_bytes -= versions[..count].iter().map(|it| it.size_bytes(key)).sum::<u64>();
             drop_oldest(versions, count);
             emptied.extend(versions.is_empty().then(|| key.clone()));
             self.examined += 1;
@@ -116,6 +120,7 @@ impl Step {
                 self.bytes += key.len();
                 self.writes.push((version.row(key), None));
                 if keeps_key {
+                    self.dropped_value_bytes += version.attributes.value_bytes as u64;
                     version.attributes.value_bytes = 0;
                     self.writes.push(version.write(key, Bytes::new()));
                     break;

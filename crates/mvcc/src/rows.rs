@@ -5,6 +5,8 @@
 //! | `0xf5` | [`Meta`] |
 //! | `0xf6`, lease ID | [`Lease`] |
 //! | `0xf7`, [`Position`], [`Change`] | the value of a put |
+//! | `0xf8`, ... | users and roles; see `auth/rows.rs` |
+//! | `0xf9` | the alarms |
 //!
 //! The store keeps row keys in memory, so loading the index and filtering history read nothing
 //! from disk. A change that is too long for a row key precedes the value instead.
@@ -22,11 +24,15 @@ use crate::command::Lease;
 const META: u8 = 0xf5;
 const LEASE: u8 = 0xf6;
 const HISTORY: u8 = 0xf7;
+pub const AUTH: u8 = 0xf8;
+pub const ALARMS: u8 = 0xf9;
 /// The rows that differ between replicas until each has reclaimed what is compacted.
 pub const HISTORY_ROWS: Range<&[u8]> = &[HISTORY]..&[HISTORY + 1];
 
 const PREFIX_BYTES: usize = 1 + 8 + 4;
 const MAX_ROW_KEY_BYTES: usize = 1024;
+/// What a version takes besides its key and value, roughly.
+const VERSION_BYTES: usize = 64;
 const PAGE_ROWS: usize = 256;
 
 /// An ordered map that holds the state.
@@ -46,15 +52,15 @@ pub fn storage_error(why: impl Display) -> Error {
     Error::new(Code::DataLoss, why.to_string())
 }
 
-fn corrupt(row: &[u8]) -> Error {
+pub fn corrupt(row: &[u8]) -> Error {
     storage_error(format_args!("row \"{}\" is missing or corrupt", row.escape_ascii()))
 }
 
-fn read(rows: &dyn Rows, row: &[u8]) -> Result<Bytes, Error> {
+pub fn read(rows: &dyn Rows, row: &[u8]) -> Result<Bytes, Error> {
     rows.get(row)?.ok_or_else(|| corrupt(row))
 }
 
-fn keys(rows: &dyn Rows, mut from: Vec<u8>, to: Vec<u8>) -> impl Iterator<Item = Vec<u8>> {
+pub fn keys(rows: &dyn Rows, mut from: Vec<u8>, to: Vec<u8>) -> impl Iterator<Item = Vec<u8>> {
     let next_page = move || {
         let page = rows.keys(&from, &to, PAGE_ROWS);
         from = [page.last()?.as_slice(), b"\0"].concat();
@@ -180,6 +186,11 @@ pub struct Version {
 impl Version {
     pub fn is_live(&self) -> bool {
         self.attributes.version > 0
+    }
+
+    /// Roughly what it takes in the store.
+    pub fn size_bytes(&self, key: &[u8]) -> u64 {
+        (VERSION_BYTES + key.len() + self.attributes.value_bytes) as u64
     }
 
     pub fn write(&self, key: &[u8], value: Bytes) -> RowWrite {

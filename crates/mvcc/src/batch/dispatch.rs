@@ -11,7 +11,11 @@ impl<R: Rows> Batch<'_, R> {
     /// Applies a command. The inner error is a rejection: it is the same on every replica and
     /// changes nothing. After the outer error, a storage failure, the machine is unusable.
     pub fn apply(&mut self, proposal: &Proposal) -> Result<Result<Output, Error>, Error> {
-        match proposal.command().and_then(|command| self.execute(&command)) {
+        let command = match self.admit(proposal) {
+            Ok(command) => command,
+            Err(rejection) => return Ok(Err(rejection)),
+        };
+        match self.execute(&command) {
             Err(error) if error.code() == Code::DataLoss => Err(error),
             Ok(output) if output.revision > output.base => {
                 self.changes.tags.extend(proposal.tag().map(|tag| (tag, output.revision)));
@@ -19,6 +23,13 @@ impl<R: Rows> Batch<'_, R> {
             }
             result => Ok(result),
         }
+    }
+
+    fn admit(&self, proposal: &Proposal) -> Result<Command, Error> {
+        let command = proposal.command()?;
+        self.authorize(&command, &proposal.principal()?)?;
+        self.check_alarms(&command, proposal.may_grow())?;
+        Ok(command)
     }
 
     fn execute(&mut self, command: &Command) -> Result<Output, Error> {
@@ -41,6 +52,8 @@ impl<R: Rows> Batch<'_, R> {
             Command::CountDown(countdown) => self.count_down(*countdown)?,
             Command::Import(import) => output.imported = self.import(import),
             Command::Skip(count) => self.skip(*count),
+            Command::Auth(command) => self.change_auth(command)?,
+            Command::Alarm(request) => output.branches.push(self.change_alarm(*request)?),
         }
         output.revision = self.machine.meta.revision;
         Ok(output)

@@ -1,5 +1,6 @@
 //! A machine on an in-memory map, and builders of requests.
 
+mod access;
 mod cases;
 mod costs;
 mod model;

@@ -81,6 +81,9 @@ impl<'a> Application<'a> {
                 if raise.restore_mark() > self.summary.restore {
                     self.summary.restore = raise.restore_mark();
                     self.rows.set_row(RESTORE_MARK.into(), Some(self.summary.restore));
+                    if self.summary.restore.admits(None) {
+                        self.v3.end_restore();
+                    }
                 }
                 Ok(Response::Nothing)
             }

@@ -27,6 +27,9 @@ use tree::Countdown;
 /// From this level on, replicas check each command against the restore mark when they apply it.
 pub(crate) const RESTORE_LEVEL: FeatureLevel = FeatureLevel::new(3);
 
+/// From this level on, the v3 keyspace may have users, roles and alarms.
+pub const AUTH_LEVEL: FeatureLevel = FeatureLevel::new(3);
+
 /// What each write of a [`Command::Load`] counts besides its name and value.
 const LOADED_BYTES: usize = 32;
 
@@ -83,6 +86,7 @@ impl Command {
         match self {
             Command::Submit(..) => FeatureLevel::BASE,
             Command::Restore(..) => RESTORE_LEVEL,
+            Command::V3(proposal) if proposal.needs_access_control() => AUTH_LEVEL,
             Command::Write(_) | Command::CountDown(_) | Command::V3(_) | Command::Load(_) => {
                 TREE_LEVEL
             }

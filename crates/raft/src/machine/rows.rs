@@ -2,7 +2,7 @@
 //!
 //! A record stands under its key as it is. No key, being UTF-8, begins with one
 //! of the bytes that stand in front of the other rows, and these are behind all
-//! records. The bytes `0xf5` to `0xf7` belong to [`mvcc`]; `0xf8` and `0xf9` are free.
+//! records. The bytes `0xf5` to `0xf9` belong to [`mvcc`].
 
 use bytes::Bytes;
 use serde::de::DeserializeOwned;

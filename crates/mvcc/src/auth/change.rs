@@ -1,0 +1,186 @@
+//! Changes of users and roles, with etcd's rules and its order of errors.
+
+use bytes::Bytes;
+use etcd_proto::{
+    AuthRoleGrantPermissionRequest, AuthRoleRevokePermissionRequest, AuthUserGrantRoleRequest,
+    AuthUserRevokeRoleRequest, Error, Permission, Role, User,
+};
+use prost::{Message, Oneof};
+
+use super::data::AuthData;
+use super::state::{Account, Auth, ROOT, size};
+use crate::validation::require;
+
+/// A change of users or roles. None carries a plain password.
+#[derive(Clone, PartialEq, Oneof)]
+#[non_exhaustive]
+pub enum AuthChange {
+    /// Enables or disables authentication.
+    #[prost(bool, tag = "1")]
+    SetEnabled(bool),
+    /// Sets the key that signs tokens, unless there is one.
+    #[prost(bytes = "bytes", tag = "2")]
+    OfferTokenKey(Bytes),
+    /// Adds a user, without roles.
+    #[prost(message, tag = "3")]
+    AddUser(User),
+    /// Deletes a user.
+    #[prost(string, tag = "4")]
+    DeleteUser(String),
+    /// Gives the user of this name this password hash.
+    #[prost(message, tag = "5")]
+    SetPassword(User),
+    /// Grants a role to a user.
+    #[prost(message, tag = "6")]
+    GrantRole(AuthUserGrantRoleRequest),
+    /// Takes a role from a user.
+    #[prost(message, tag = "7")]
+    RevokeRole(AuthUserRevokeRoleRequest),
+    /// Adds a role.
+    #[prost(string, tag = "8")]
+    AddRole(String),
+    /// Deletes a role, and takes it from all users.
+    #[prost(string, tag = "9")]
+    DeleteRole(String),
+    /// Adds a permission to a role, or changes the type of one for the same range.
+    #[prost(message, tag = "10")]
+    GrantPermission(AuthRoleGrantPermissionRequest),
+    /// Removes the permission for exactly this range.
+    #[prost(message, tag = "11")]
+    RevokePermission(AuthRoleRevokePermissionRequest),
+    /// Adds to what takes effect when a restore ends. The last part has a revision.
+    #[prost(message, tag = "12")]
+    Stage(AuthData),
+}
+
+/// An [`AuthChange`] as a message.
+#[derive(Clone, PartialEq, Message)]
+pub struct AuthCommand {
+    /// `None` is invalid.
+    #[prost(oneof = "AuthChange", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12")]
+    pub change: Option<AuthChange>,
+}
+
+impl AuthCommand {
+    /// Access can be withdrawn even if the disk is full.
+    pub(crate) fn may_grow(&self) -> bool {
+        use AuthChange::{AddRole, AddUser, GrantPermission, GrantRole, Stage};
+        matches!(
+            self.change,
+            Some(AddUser(_) | AddRole(_) | GrantRole(_) | GrantPermission(_) | Stage(_))
+        )
+    }
+}
+
+impl Auth {
+    /// After an error, nothing has changed.
+    pub(crate) fn apply(&mut self, change: &AuthChange) -> Result<(), Error> {
+        let epoch = self.revision() + 1;
+        match change {
+            AuthChange::Stage(data) => return self.add(data.clone()),
+            AuthChange::SetEnabled(true) => {
+                self.require_root_user()?;
+                self.header.is_enabled = true;
+                return Ok(());
+            }
+            AuthChange::SetEnabled(false) if !self.is_enabled() => return Ok(()),
+            AuthChange::SetEnabled(false) => {
+                (self.header.is_enabled, self.header.token_key) = (false, Bytes::new());
+            }
+            AuthChange::OfferTokenKey(key) => {
+                require(self.is_enabled(), Error::AuthNotEnabled)?;
+                self.header.token_key = Bytes::copy_from_slice(self.token_key().unwrap_or(key));
+                return Ok(());
+            }
+            AuthChange::AddUser(user) => {
+                require(self.account_of(user).is_err(), Error::UserExists)?;
+                let user = User { roles: Vec::new(), ..detached(user) };
+                self.set_account(Account { user, epoch })?;
+            }
+            AuthChange::DeleteUser(name) => {
+                self.protect_root(name == ROOT)?;
+                self.size_bytes -= size(&self.users.remove(name).ok_or(Error::UserNotFound)?.user);
+            }
+            AuthChange::SetPassword(given) => {
+                let mut account = Account { epoch, ..self.account_of(given)?.clone() };
+                if !account.has_no_password() {
+                    account.user.password = detached(given).password;
+                }
+                self.set_account(account)?;
+            }
+            AuthChange::GrantRole(AuthUserGrantRoleRequest { user, role }) => {
+                let mut account = self.account(user)?.clone();
+                require(role == ROOT || self.roles.contains_key(role), Error::RoleNotFound)?;
+                let Err(at) = account.user.roles.binary_search(role) else { return Ok(()) };
+                account.user.roles.insert(at, role.clone());
+                self.set_account(account)?;
+            }
+            AuthChange::RevokeRole(AuthUserRevokeRoleRequest { name, role }) => {
+                self.protect_root(name == ROOT && role == ROOT)?;
+                self.revoke_role(name, role)?;
+            }
+            AuthChange::AddRole(name) => {
+                require(self.role(name).is_err(), Error::RoleExists)?;
+                self.set_role(Role { name: name.clone().into(), key_permission: Vec::new() })?;
+            }
+            AuthChange::DeleteRole(name) => self.delete_role(name)?,
+            AuthChange::GrantPermission(grant) => self.grant_permission(grant)?,
+            AuthChange::RevokePermission(revoke) => self.revoke_permission(revoke)?,
+        }
+        self.header.revision = epoch;
+        Ok(())
+    }
+
+    fn account_of(&self, user: &User) -> Result<&Account, Error> {
+        self.account(str::from_utf8(&user.name).unwrap_or_default())
+    }
+
+    fn protect_root(&self, is_affected: bool) -> Result<(), Error> {
+        require(!(self.is_enabled() && is_affected), Error::InvalidAuthManagement)
+    }
+
+    fn revoke_role(&mut self, user: &str, role: &str) -> Result<(), Error> {
+        let mut account = self.account(user)?.clone();
+        require(account.has_role(role), Error::RoleNotGranted)?;
+        account.user.roles.retain(|name| name != role);
+        self.set_account(account)
+    }
+
+    fn delete_role(&mut self, role: &str) -> Result<(), Error> {
+        self.protect_root(role == ROOT)?;
+        self.size_bytes -= size(&self.roles.remove(role).ok_or(Error::RoleNotFound)?.role);
+        let holders = self.users.iter().filter(|(_, account)| account.has_role(role));
+        for user in Vec::from_iter(holders.map(|(name, _)| name.clone())) {
+            self.revoke_role(&user, role).expect("it has the role, and only shrinks");
+        }
+        Ok(())
+    }
+
+    fn grant_permission(&mut self, grant: &AuthRoleGrantPermissionRequest) -> Result<(), Error> {
+        let new = grant.perm.as_ref().ok_or(Error::PermissionNotGiven)?;
+        let is_range = new.key < new.range_end || matches!(&new.range_end[..], b"" | b"\0");
+        require(!new.key.is_empty() && is_range, Error::InvalidAuthManagement)?;
+        let mut role = self.role(&grant.name)?.clone();
+        let permissions = &mut role.key_permission;
+        permissions.retain(|it| !has_range(it, &new.key, &new.range_end));
+        permissions.insert(permissions.partition_point(|it| it.key <= new.key), detached(new));
+        self.set_role(role)
+    }
+
+    fn revoke_permission(&mut self, revoke: &AuthRoleRevokePermissionRequest) -> Result<(), Error> {
+        let mut role = self.role(&revoke.role)?.clone();
+        let count = role.key_permission.len();
+        role.key_permission.retain(|it| !has_range(it, &revoke.key, &revoke.range_end));
+        require(role.key_permission.len() < count, Error::PermissionNotGranted)?;
+        self.set_role(role)
+    }
+}
+
+fn has_range(permission: &Permission, key: &[u8], range_end: &[u8]) -> bool {
+    permission.key == key && permission.range_end == range_end
+}
+
+/// A copy that does not keep the buffer of its log entry alive.
+fn detached<M: Message + Default>(message: &M) -> M {
+    M::decode(&message.encode_to_vec()[..]).expect("it was just encoded")
+}

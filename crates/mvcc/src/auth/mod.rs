@@ -1,0 +1,20 @@
+//! etcd's users, roles and permissions.
+//!
+//! A proposal names its [`Principal`], and every replica checks it when it applies the command.
+//! A read is checked against the state that it reads. So no member acts on a revoked permission,
+//! however far it lags. Passwords arrive hashed, and tokens are verified elsewhere.
+//!
+//! The state is immutable between batches. A change copies the maps, but shares their entries.
+
+mod change;
+mod data;
+mod ranges;
+mod rights;
+mod rows;
+mod state;
+
+pub use change::{AuthChange, AuthCommand};
+pub use data::AuthData;
+pub use rights::{Principal, Rights};
+pub use rows::Slot;
+pub use state::{Account, Auth, ROOT};

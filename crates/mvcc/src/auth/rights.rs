@@ -1,0 +1,106 @@
+//! What a principal may do.
+
+use etcd_proto::request_op::Request;
+use etcd_proto::{DeleteRangeRequest, Error, PutRequest, TxnRequest};
+use prost::Message;
+
+use super::ranges::{Ranges, cover};
+use super::state::{Account, Auth, IndexedRole, ROOT};
+use crate::validation::{requests, require};
+
+/// On whose behalf a request is made. The default is an anonymous client.
+#[derive(Clone, PartialEq, Eq, Message)]
+pub struct Principal {
+    /// The name of its user.
+    #[prost(string, tag = "1")]
+    pub name: String,
+    /// The [`Account::epoch`] of the password that it has proved; 0 for a certificate.
+    #[prost(uint64, tag = "2")]
+    pub epoch: u64,
+    /// Whether it is a member itself, which may do everything.
+    #[prost(bool, tag = "3")]
+    pub is_member: bool,
+}
+
+/// The permissions of a principal.
+#[derive(Clone, Copy)]
+pub struct Rights<'a> {
+    auth: &'a Auth,
+    /// `None` also for a certificate that names no user.
+    account: Option<&'a Account>,
+    is_root: bool,
+}
+
+impl Auth {
+    /// Everybody's are root's while authentication is disabled. Otherwise it fails for an
+    /// anonymous principal, and for one whose password is no longer its user's.
+    pub fn rights(&self, principal: &Principal) -> Result<Rights<'_>, Error> {
+        if !self.is_enabled() || principal.is_member {
+            return Ok(Rights { auth: self, account: None, is_root: true });
+        }
+        require(!principal.name.is_empty(), Error::UserEmpty)?;
+        let account = self.account(&principal.name).ok();
+        let is_current = account.is_some_and(|it| it.epoch == principal.epoch);
+        require(is_current || principal.epoch == 0, Error::InvalidAuthToken)?;
+        Ok(Rights { auth: self, account, is_root: account.is_some_and(|it| it.has_role(ROOT)) })
+    }
+}
+
+impl<'a> Rights<'a> {
+    /// Whether nothing is denied.
+    pub fn is_root(self) -> bool {
+        self.is_root
+    }
+
+    /// The principal's user, if it has one and authentication is enabled.
+    pub fn account(self) -> Option<&'a Account> {
+        self.account
+    }
+
+    /// Requires the role root.
+    pub fn check_root(self) -> Result<(), Error> {
+        let error = self.account.map_or(Error::UserNotFound, |_| Error::PermissionDenied);
+        require(self.is_root, error)
+    }
+
+    /// Requires read access to every key that the range can hold.
+    pub fn check_read(self, key: &[u8], range_end: &[u8]) -> Result<(), Error> {
+        self.check(|role| &role.readable, key, range_end)
+    }
+
+    /// Requires write access to every key that the range can hold.
+    pub fn check_write(self, key: &[u8], range_end: &[u8]) -> Result<(), Error> {
+        self.check(|role| &role.writable, key, range_end)
+    }
+
+    /// Checks the comparisons and both branches, and collects the leases that they put keys on.
+    pub fn check_txn(self, txn: &TxnRequest, leases: &mut Vec<i64>) -> Result<(), Error> {
+        if self.is_root {
+            return Ok(());
+        }
+        txn.compare.iter().try_for_each(|it| self.check_read(&it.key, &it.range_end))?;
+        requests(&txn.success).chain(requests(&txn.failure)).try_for_each(|request| match request {
+            Request::RequestRange(range) => self.check_read(&range.key, &range.range_end),
+            Request::RequestPut(put) => self.check_put(put, leases),
+            Request::RequestDeleteRange(delete) => self.check_delete(delete),
+            Request::RequestTxn(nested) => self.check_txn(nested, leases),
+        })
+    }
+
+    pub(crate) fn check_put(self, put: &PutRequest, leases: &mut Vec<i64>) -> Result<(), Error> {
+        leases.extend((put.lease != 0).then_some(put.lease));
+        self.check_write(&put.key, &[])?;
+        if put.prev_kv { self.check_read(&put.key, &[]) } else { Ok(()) }
+    }
+
+    pub(crate) fn check_delete(self, delete: &DeleteRangeRequest) -> Result<(), Error> {
+        self.check_write(&delete.key, &delete.range_end)?;
+        if delete.prev_kv { self.check_read(&delete.key, &delete.range_end) } else { Ok(()) }
+    }
+
+    fn check(self, set: fn(&IndexedRole) -> &Ranges, key: &[u8], end: &[u8]) -> Result<(), Error> {
+        let names = self.account.iter().flat_map(|account| &account.user.roles);
+        let sets = names.filter_map(|name| self.auth.roles.get(name)).map(|role| set(role));
+        require(self.is_root || cover(sets, key, end), Error::PermissionDenied)
+    }
+}

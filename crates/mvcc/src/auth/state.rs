@@ -1,0 +1,174 @@
+//! Users and roles in memory, and their limits.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use etcd_proto::permission::Type;
+use etcd_proto::{Code, Error, Role, User};
+use prost::Message;
+
+use super::ranges::Ranges;
+
+/// The name of the user that must exist, and of the role that may do everything.
+pub const ROOT: &str = "root";
+
+/// A name is part of a row key.
+const MAX_NAME_BYTES: usize = 1000;
+/// A user or role fits into one command of a restore.
+const MAX_ENTRY_BYTES: usize = 1 << 20;
+/// All of them fit into one commit.
+const MAX_TOTAL_BYTES: usize = 8 << 20;
+/// What a user or role counts besides its encoding.
+const ENTRY_BYTES: usize = 32;
+
+/// The users and roles of a cluster.
+#[derive(Clone, Default)]
+pub struct Auth {
+    pub(super) header: Header,
+    pub(super) users: BTreeMap<String, Arc<Account>>,
+    pub(super) roles: BTreeMap<String, Arc<IndexedRole>>,
+    pub(super) size_bytes: usize,
+}
+
+#[derive(Clone, PartialEq, Message)]
+pub(super) struct Header {
+    #[prost(bool, tag = "1")]
+    pub(super) is_enabled: bool,
+    /// 0 until the first change.
+    #[prost(uint64, tag = "2")]
+    pub(super) revision: u64,
+    /// Signs tokens. Empty until the first login after authentication was enabled.
+    #[prost(bytes = "bytes", tag = "3")]
+    pub(super) token_key: Bytes,
+}
+
+/// A user, and the age of its password.
+#[derive(Clone, PartialEq, Message)]
+pub struct Account {
+    /// Its name, password hash and sorted roles.
+    #[prost(message, required, tag = "1")]
+    pub user: User,
+    /// The auth revision at which it got its password; never 0. A login lasts while this does.
+    #[prost(uint64, tag = "2")]
+    pub epoch: u64,
+}
+
+impl Account {
+    /// Whether it has been granted a role.
+    pub fn has_role(&self, name: &str) -> bool {
+        self.user.roles.binary_search_by(|role| role.as_str().cmp(name)).is_ok()
+    }
+
+    /// Whether it logs in only with a certificate.
+    pub fn has_no_password(&self) -> bool {
+        self.user.options.is_some_and(|options| options.no_password)
+    }
+}
+
+pub(super) struct IndexedRole {
+    pub(super) role: Role,
+    pub(super) readable: Ranges,
+    pub(super) writable: Ranges,
+}
+
+impl IndexedRole {
+    fn new(role: Role) -> Self {
+        let without = |other: Type| {
+            Ranges::union(role.key_permission.iter().filter(|it| it.perm_type() != other))
+        };
+        IndexedRole { readable: without(Type::Write), writable: without(Type::Read), role }
+    }
+}
+
+impl Auth {
+    /// Whether requests need a user.
+    pub fn is_enabled(&self) -> bool {
+        self.header.is_enabled
+    }
+
+    /// Counts the changes of users and roles from 1, as etcd's auth revision does.
+    pub fn revision(&self) -> u64 {
+        self.header.revision.max(1)
+    }
+
+    /// The key that signs tokens, once there is one.
+    pub fn token_key(&self) -> Option<&[u8]> {
+        Some(&self.header.token_key[..]).filter(|key| !key.is_empty())
+    }
+
+    /// Whether there are neither users nor roles.
+    pub fn is_empty(&self) -> bool {
+        self.users.is_empty() && self.roles.is_empty()
+    }
+
+    /// A user.
+    pub fn account(&self, name: &str) -> Result<&Account, Error> {
+        self.users.get(name).map(|account| &**account).ok_or(Error::UserNotFound)
+    }
+
+    /// A role.
+    pub fn role(&self, name: &str) -> Result<&Role, Error> {
+        self.roles.get(name).map(|indexed| &indexed.role).ok_or(Error::RoleNotFound)
+    }
+
+    /// The names of all users, in order.
+    pub fn user_names(&self) -> Vec<String> {
+        self.users.keys().cloned().collect()
+    }
+
+    /// The names of all roles, in order.
+    pub fn role_names(&self) -> Vec<String> {
+        self.roles.keys().cloned().collect()
+    }
+
+    pub(super) fn set_account(&mut self, account: Account) -> Result<(), Error> {
+        let name = checked_name(&account.user.name, Error::UserEmpty)?;
+        self.resize(self.users.get(&name).map_or(0, |it| size(&it.user)), size(&account.user))?;
+        self.users.insert(name, Arc::new(account));
+        Ok(())
+    }
+
+    pub(super) fn set_role(&mut self, role: Role) -> Result<(), Error> {
+        let name = checked_name(&role.name, Error::RoleEmpty)?;
+        // Responses could not name any other type.
+        let is_known = role.key_permission.iter().all(|it| Type::is_valid(it.perm_type));
+        is_known.then_some(()).ok_or(Error::InvalidAuthManagement)?;
+        self.resize(self.roles.get(&name).map_or(0, |it| size(&it.role)), size(&role))?;
+        self.roles.insert(name, Arc::new(IndexedRole::new(role)));
+        Ok(())
+    }
+
+    fn resize(&mut self, old_bytes: usize, new_bytes: usize) -> Result<(), Error> {
+        let total_bytes = self.size_bytes - old_bytes + new_bytes;
+        if new_bytes > MAX_ENTRY_BYTES || total_bytes > MAX_TOTAL_BYTES {
+            return Err(invalid(format!(
+                "a user or role may take {MAX_ENTRY_BYTES} bytes, and all together \
+                 {MAX_TOTAL_BYTES}"
+            )));
+        }
+        self.size_bytes = total_bytes;
+        Ok(())
+    }
+
+    pub(super) fn require_root_user(&self) -> Result<(), Error> {
+        let root = self.account(ROOT).map_err(|_| Error::RootUserMissing)?;
+        root.has_role(ROOT).then_some(()).ok_or(Error::RootRoleMissing)
+    }
+}
+
+pub(super) fn size(entry: &impl Message) -> usize {
+    ENTRY_BYTES + entry.encoded_len()
+}
+
+pub(super) fn checked_name(name: &[u8], if_empty: Error) -> Result<String, Error> {
+    match str::from_utf8(name) {
+        Ok("") => Err(if_empty),
+        Ok(name) if name.len() <= MAX_NAME_BYTES => Ok(name.into()),
+        _ => Err(invalid(format!("names must be UTF-8 of at most {MAX_NAME_BYTES} bytes"))),
+    }
+}
+
+pub(super) fn invalid(why: String) -> Error {
+    Error::new(Code::InvalidArgument, why)
+}
