@@ -160,9 +160,7 @@ impl LocalView for Replica {
                 id: *id,
                 name: profile.map(|profile| profile.name.clone()).unwrap_or_default(),
                 peer_url: member.peer_url.clone(),
-                client_url: profile
-                    .map(|profile| profile.client_url.clone())
-                    .filter(|url| !url.is_empty()),
+                client_url: profile.and_then(|it| it.client_urls().next()).map(str::to_owned),
                 is_voter: voters.contains(id),
                 is_leader: leader == Some(*id),
             }

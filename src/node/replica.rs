@@ -61,7 +61,7 @@ pub async fn start_replica(
 
     let links = ReplicaLinks::new(&deployment.cluster, &deployment.node, id, chaos.clone());
     let others = Arc::new(OtherReplicas(links.start()));
-    let (settings, own) = (settings(deployment, actor), cluster.clone());
+    let (settings, own) = (settings(deployment, actor, etcd), cluster.clone());
     let started = Replica::start(settings, own, (state, log), jobs, snapshots, others);
     let replica = started.await.map_err(|error| StartError::Replica { id, error })?;
     let view = actors::Replica(replica.clone());
@@ -98,10 +98,13 @@ pub async fn start_replica(
     Ok(RunningReplica { replica, clients, address: (id, address.recipient()) })
 }
 
-fn settings(deployment: &Deployment, actor: &RaftActor) -> Settings {
+fn settings(deployment: &Deployment, actor: &RaftActor, etcd: &EtcdOptions) -> Settings {
     let members = actor.members.iter().map(|(id, url)| (*id, url.to_string()));
     let given = &actor.settings;
-    let client_url = deployment.client_url().map(|url| url.to_string()).unwrap_or_default();
+    let client_url = match &etcd.client_urls[..] {
+        [] => deployment.client_url().map(|url| url.to_string()).unwrap_or_default(),
+        advertised => advertised.join(","),
+    };
     let milliseconds = Duration::from_millis;
     Settings {
         id: actor.id,

@@ -24,6 +24,11 @@ use crate::client::{ErrorKind, peer_url};
 use crate::identity::FeatureLevel;
 use crate::raft::RpcError;
 
+/// How etcd's peer listener responds to a batch.
+const ETCD_NOT_FOUND: &str = "404 page not found";
+const IS_ETCD: &str = "it responds like a member of etcd, and gryadka cannot share a cluster with \
+                       etcd; replace all members together, as docs/replacing-etcd.md describes";
+
 /// The way to the peer listener of another node. Clones share its connections,
 /// which are enough for one link.
 ///
@@ -225,7 +230,10 @@ impl PeerClient {
         let body = body.map_err(|error| Failure::MaybeServed(error.to_string()))?;
         if !response.status().is_success() {
             let start: String = String::from_utf8_lossy(&body).chars().take(300).collect();
-            let why = format!("{}: {}", response.status(), start.trim_end());
+            let why = match start.trim_end() {
+                ETCD_NOT_FOUND if response.status() == StatusCode::NOT_FOUND => IS_ETCD.into(),
+                start => format!("{}: {start}", response.status()),
+            };
             return Err(match response.status() {
                 StatusCode::BAD_REQUEST => Failure::Unread(why),
                 StatusCode::NOT_FOUND => Failure::NotFound(why),

@@ -243,6 +243,44 @@ fn three_members_one_stopped_one_added_one_removed() {
 }
 
 #[test]
+fn a_learner_serves_reads_and_votes_only_once_it_is_promoted() {
+    let mut terminals = Terminals::new();
+    let command = |id: u64, more: &str| {
+        let peers: Vec<_> = (1..=id).map(|id| format!("http://127.0.0.1:{id}2379")).collect();
+        format!("bin/raftexample --id {id} --cluster {} --port {id}2380{more}", peers.join(","))
+    };
+    let call = |terminals: &Terminals, method: &str, body: Value| {
+        let url = format!("{}/v3/cluster/member/{method}", terminals.url(1));
+        let body = body.to_string();
+        request("POST", &url, Some(("application/json", body.as_bytes()))).unwrap().json()
+    };
+    terminals.start(1, &command(1, ""));
+    for (id, is_learner) in [(2, true), (3, false)] {
+        let url = terminals.here(&format!("http://127.0.0.1:{id}2379"));
+        let added = call(&terminals, "add", json!({ "peerURLs": [url], "isLearner": is_learner }));
+        assert_eq!(added["member"]["ID"], id.to_string(), "{added}");
+    }
+    terminals.start(2, &command(2, " --join"));
+    assert_eq!(terminals.put(2, "k", "v"), 204);
+    assert_eq!(terminals.add(1, 2).1, 409);
+
+    // A new term begins. Its leader promotes member 3, and would have promoted member 2 before.
+    terminals.members.get_mut(&1).unwrap().kill();
+    terminals.start(1, &command(1, ""));
+    assert_eq!(terminals.get(2, "k"), "v");
+    terminals.start(3, &command(3, " --join"));
+    terminals.wait_until_it_votes(1, 3);
+    let members = call(&terminals, "list", json!({ "linearizable": true }));
+    assert_eq!(members["members"][1]["isLearner"], true, "{members}");
+    assert_eq!(members["members"][1]["clientURLs"], json!([terminals.url(2)]));
+
+    wait_until("the learner is promoted", || {
+        call(&terminals, "promote", json!({ "ID": 2 }))["code"] != json!(9)
+    });
+    terminals.wait_until_it_votes(1, 2);
+}
+
+#[test]
 fn a_member_that_was_down_when_it_was_removed_learns_it() {
     let mut terminals = Terminals::of_procfile();
     terminals.members.get_mut(&3).unwrap().kill();

@@ -10,6 +10,7 @@
 //! |---|---|
 //! | `runtime`, `watch` | tokio, made to repeat itself for the simulator |
 //! | `clock` | how fast TTLs count down |
+//! | `admission` | when a new member gets its vote |
 //! | `command` | the interface to state machines: commands, outputs, events |
 //! | [`types`](Types) | what an entry, a member and an answer are |
 //! | `generations` | which copy of a member's data is an older one |
@@ -76,7 +77,7 @@
 //!
 //! # What is left out
 //!
-//! Reads of a leader's lease, learners that stay learners, and witnesses.
+//! Reads of a leader's lease, and witnesses.
 
 mod machine;
 mod membership;
@@ -97,6 +98,7 @@ pub use machine::command::{
 pub use machine::rows::TREE_LEVEL;
 pub use machine::state::{Applied, Members, State, StateHash};
 pub use machine::state_machine::{SnapshotBuilder, StateMachine};
+pub use membership::admission::{Admission, LEARNER_LEVEL, MAX_LEARNERS, MemberRequest};
 pub use membership::generations::{KnownGenerations, ReplicaGenerations};
 pub use message::{
     Announcement, Call, ChangeError, Changed, Identity, Lane, MemberChange, Message, Reply,

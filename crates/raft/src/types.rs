@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use super::support::runtime::Runtime;
 use crate::machine::command::{Command, Output};
 use crate::machine::rows::TREE_LEVEL;
+use crate::membership::admission::{Admission, LEARNER_LEVEL};
 use identity::{FeatureLevel, Nonce, Raise, ReplicaId};
 use kv::{Key, Outcome, Submission};
 
@@ -38,11 +39,26 @@ pub type SnapshotMeta = openraft::type_config::alias::SnapshotMetaOf<Types>;
 pub struct Member {
     /// The base URL of its peer listener, such as `http://10.0.0.1:12379`.
     pub peer_url: String,
-    /// The nonce of a founder.
+    /// The nonce of a founder, or a reserved value: see [`Member::admission`].
     pub nonce: Option<Nonce>,
 }
 
 impl Member {
+    /// A member that is added to a running cluster.
+    pub fn new(peer_url: String, admission: Admission) -> Member {
+        Member { peer_url, nonce: admission.to_nonce() }
+    }
+
+    /// How it was added. This has no effect once it votes.
+    pub fn admission(&self) -> Admission {
+        Admission::from_nonce(self.nonce)
+    }
+
+    /// Its nonce, if it is an initial member.
+    pub fn founder_nonce(&self) -> Option<Nonce> {
+        self.nonce.filter(|_| self.admission() == Admission::Automatic)
+    }
+
     /// Whether a URL leads to its listener. How it is spoken to does not count: nodes that
     /// have certificates use them, whatever was said when one was added.
     pub fn is_at(&self, url: &str) -> bool {
@@ -84,7 +100,8 @@ impl Request {
             | Command::CountDown(_)
             | Command::V3(_)
             | Command::Load(_)
-            | Command::Restore(..) => None,
+            | Command::Restore(..)
+            | Command::Members(_) => None,
         });
         Request::Submit(submissions.collect())
     }
@@ -92,7 +109,15 @@ impl Request {
 
 /// The feature level that a release needs to store and apply an entry.
 pub fn level_of(entry: &Entry) -> FeatureLevel {
-    let openraft::EntryPayload::Normal(request) = &entry.payload else { return FeatureLevel::BASE };
+    let request = match &entry.payload {
+        openraft::EntryPayload::Normal(request) => request,
+        openraft::EntryPayload::Membership(members)
+            if members.nodes().any(|(_, it)| it.admission() != Admission::Automatic) =>
+        {
+            return LEARNER_LEVEL;
+        }
+        _ => return FeatureLevel::BASE,
+    };
     match request {
         Request::Submit(_) | Request::Publish(_) => FeatureLevel::BASE,
         Request::Raise(raise) => raise.level(),
@@ -144,8 +169,16 @@ pub struct Publication {
 pub struct Profile {
     /// The node's name.
     pub name: String,
-    /// The base URL of its client listener; empty when it has none.
+    /// The base URL of its client listener; empty when it has none. Several are separated by
+    /// commas.
     pub client_url: String,
+}
+
+impl Profile {
+    /// The URLs at which clients reach it.
+    pub fn client_urls(&self) -> impl Iterator<Item = &str> {
+        self.client_url.split(',').filter(|url| !url.is_empty())
+    }
 }
 
 /// What became of a [`Publication`].
@@ -183,5 +216,23 @@ mod tests {
         let hex: String = bytes.iter().map(|byte| format!("{byte:02x}")).collect();
         assert_eq!(hex, "0303ac02010002016b01017600016b050103633a31");
         assert_eq!(decode(&bytes), Ok(entry));
+    }
+
+    #[test]
+    fn an_admission_is_stored_with_its_member_and_needs_its_feature_level() {
+        for (admission, hex, level) in [
+            (Admission::Automatic, "03017500", FeatureLevel::BASE),
+            (Admission::Voter, "03017501f2cad1fbe60e", LEARNER_LEVEL),
+            (Admission::Learner, "03017501f2cab99397ac9936", LEARNER_LEVEL),
+        ] {
+            let bytes = encode(&Member::new("u".into(), admission));
+            assert_eq!(bytes.iter().map(|byte| format!("{byte:02x}")).collect::<String>(), hex);
+            let member: Member = decode(&bytes).unwrap();
+            assert_eq!((member.admission(), member.founder_nonce()), (admission, None));
+            let nodes = std::collections::BTreeMap::from([(1, Member::default()), (2, member)]);
+            let members = openraft::Membership::new(vec![[1].into()], nodes).unwrap();
+            let payload = EntryPayload::Membership(members);
+            assert_eq!(level_of(&Entry { log_id: LogId::new_term_index(1, 1), payload }), level);
+        }
     }
 }

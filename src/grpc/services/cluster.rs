@@ -1,28 +1,59 @@
-//! The Cluster service. Every new member starts as a learner and is promoted automatically.
+//! The Cluster service.
+//!
+//! The leader explains a refusal in its own words, but Go clients match etcd's errors by text. So
+//! each change has a check that returns etcd's error. It runs before the change, and again after a
+//! refusal, because another change may have come in between.
+
+use std::sync::Arc;
 
 use etcd_proto::{
-    Error, Member, MemberAddRequest, MemberAddResponse, MemberListRequest, MemberListResponse,
-    MemberPromoteRequest, MemberPromoteResponse, MemberRemoveRequest, MemberRemoveResponse,
-    MemberUpdateRequest, MemberUpdateResponse,
+    Code, Error, Member, MemberAddRequest, MemberAddResponse, MemberListRequest,
+    MemberListResponse, MemberPromoteRequest, MemberPromoteResponse, MemberRemoveRequest,
+    MemberRemoveResponse, MemberUpdateRequest, MemberUpdateResponse,
 };
+use tokio::time::Instant;
 
-use crate::actors::MemberView;
+use crate::actors::Service;
 use crate::client;
 use crate::grpc::call::Call;
 use crate::grpc::error::api_error;
-use crate::http::api::member_changes::add_member;
 use crate::http::api::members::{MAX_URL_BYTES, peer_url};
-use crate::raft::MemberChange;
+use crate::identity::FeatureLevel;
+use crate::raft::{
+    Admission, ChangeError, LEARNER_LEVEL, MAX_LEARNERS, MemberChange, MemberRequest, Members,
+    ReplicaId, TREE_LEVEL,
+};
 
 pub async fn list(call: Call, request: MemberListRequest) -> Result<MemberListResponse, Error> {
     let members = if request.linearizable { current(&call).await? } else { known(&call) };
-    Ok(MemberListResponse { header: Some(call.header()), members })
+    Ok(MemberListResponse { header: Some(call.header()), members: listed(&members) })
 }
 
 pub async fn add(call: Call, request: MemberAddRequest) -> Result<MemberAddResponse, Error> {
-    let mut members = current(&call).await?;
-    let peer_url = unused_url(&request.peer_ur_ls, members.iter())?;
-    let member = to_member(add_member(call.state(), peer_url).await.map_err(api_error)?);
+    let peer_url = only_url(&request.peer_ur_ls)?;
+    let admission = if request.is_learner { Admission::Learner } else { Admission::Voter };
+    let check = |members: &Members| {
+        check_unused(members, &peer_url, None)?;
+        let is_full = request.is_learner && members.learner_count() >= MAX_LEARNERS;
+        if is_full { Err(Error::TooManyLearners) } else { Ok(()) }
+    };
+    let (id, before) = loop {
+        let members = checked(&call, check).await?;
+        let (id, peer_url) = (unused_id(&members), peer_url.clone());
+        let result = match require_level(&call, LEARNER_LEVEL) {
+            Ok(()) => submit(&call, MemberRequest::Add { id, peer_url, admission }).await,
+            Err(too_low) if request.is_learner => return Err(too_low),
+            Err(_) => change(&call, MemberChange::Add { id, peer_url }).await,
+        };
+        match conclude(&call, result, check, Error::Unhealthy).await {
+            // A concurrent call has taken the id.
+            Err(Error::Unhealthy) if unused_id(&known(&call)) != id => {}
+            result => break result.map(|()| (id, members))?,
+        }
+    };
+    let is_learner = request.is_learner;
+    let member = Member { id, peer_ur_ls: vec![peer_url], is_learner, ..Member::default() };
+    let mut members = listed(&before);
     members.push(member.clone());
     Ok(MemberAddResponse { header: Some(call.header()), member: Some(member), members })
 }
@@ -31,76 +62,148 @@ pub async fn remove(
     call: Call,
     MemberRemoveRequest { id }: MemberRemoveRequest,
 ) -> Result<MemberRemoveResponse, Error> {
-    let mut members = current(&call).await?;
-    members.remove(position(&members, id)?);
-    change(&call, MemberChange::Remove { id }).await?;
-    Ok(MemberRemoveResponse { header: Some(call.header()), members })
+    let check = |members: &Members| {
+        check_exists(members, id)?;
+        let is_last = members.membership.voter_ids().all(|voter| voter == id);
+        if is_last { Err(Error::NotEnoughStartedMembers) } else { Ok(()) }
+    };
+    let mut members = listed(&*checked(&call, check).await?);
+    let (result, header) = (change(&call, MemberChange::Remove { id }).await, call.header());
+    // A member that has been removed cannot catch up.
+    if result.is_err() || id != header.member_id {
+        conclude(&call, result, check, Error::Unhealthy).await?;
+    }
+    members.retain(|member| member.id != id);
+    Ok(MemberRemoveResponse { header: Some(header), members })
 }
 
 pub async fn update(
     call: Call,
     request: MemberUpdateRequest,
 ) -> Result<MemberUpdateResponse, Error> {
-    let (id, mut members) = (request.id, current(&call).await?);
-    let index = position(&members, id)?;
-    let peer_url = unused_url(&request.peer_ur_ls, members.iter().filter(|it| it.id != id))?;
-    members[index].peer_ur_ls = vec![peer_url.clone()];
-    change(&call, MemberChange::Update { id, peer_url }).await?;
+    let (id, url) = (request.id, only_url(&request.peer_ur_ls)?);
+    let check = |members: &Members| {
+        check_exists(members, id)?;
+        check_unused(members, &url, Some(id))
+    };
+    let mut members = listed(&*checked(&call, check).await?);
+    require_level(&call, TREE_LEVEL)?;
+    let result = change(&call, MemberChange::Update { id, peer_url: url.clone() }).await;
+    // A member that has moved gets no entries until it restarts at its new address.
+    if result.is_err() || id != call.header().member_id {
+        conclude(&call, result, check, Error::Unhealthy).await?;
+    }
+    members.iter_mut().filter(|it| it.id == id).for_each(|it| it.peer_ur_ls = vec![url.clone()]);
     Ok(MemberUpdateResponse { header: Some(call.header()), members })
 }
 
-/// Succeeds once the member votes, so that tools which add a learner and then retry this work.
 pub async fn promote(
     call: Call,
-    request: MemberPromoteRequest,
+    MemberPromoteRequest { id }: MemberPromoteRequest,
 ) -> Result<MemberPromoteResponse, Error> {
-    let members = current(&call).await?;
-    if members[position(&members, request.id)?].is_learner {
-        return Err(Error::LearnerNotReady);
-    }
+    let check = |members: &Members| {
+        check_exists(members, id)?;
+        if members.is_learner(id) { Ok(()) } else { Err(Error::MemberNotLearner) }
+    };
+    let mut members = listed(&*checked(&call, check).await?);
+    // Below this level, every learner is promoted as soon as it is ready.
+    require_level(&call, LEARNER_LEVEL).map_err(|_| Error::LearnerNotReady)?;
+    let result = submit(&call, MemberRequest::Promote { id }).await;
+    conclude(&call, result, check, Error::LearnerNotReady).await?;
+    members.iter_mut().for_each(|member| member.is_learner &= member.id != id);
     Ok(MemberPromoteResponse { header: Some(call.header()), members })
 }
 
-async fn change(call: &Call, change: MemberChange) -> Result<(), Error> {
-    let changed = call.state().service.change_members(change).await;
-    changed.expect("v3 runs on Raft").map(drop).map_err(api_error)
+async fn change(call: &Call, change: MemberChange) -> Result<(), ChangeError> {
+    call.state().service.change_members(change).await.expect("v3 runs on Raft").map(drop)
 }
 
-async fn current(call: &Call) -> Result<Vec<Member>, Error> {
+/// Runs in a task, so that a client that leaves cannot interrupt the change between its steps.
+async fn submit(call: &Call, request: MemberRequest) -> Result<(), ChangeError> {
+    let (replica, deadline) = (call.v3().replica().clone(), Instant::now() + Service::TIMEOUT);
+    let task = actix::spawn(async move { replica.request_change(request, deadline).await });
+    task.await.unwrap_or_else(|_| Err(crate::kv::Refusal::Stopping.into()))
+}
+
+/// Translates the leader's result. `otherwise` stands for a refusal that `check` does not explain.
+async fn conclude(
+    call: &Call,
+    result: Result<(), ChangeError>,
+    check: impl Fn(&Members) -> Result<(), Error>,
+    otherwise: Error,
+) -> Result<(), Error> {
+    match result {
+        Ok(()) => {
+            // Only so that this member's next list shows the change, which is done either way.
+            let _ = call.v3().catch_up().await;
+            Ok(())
+        }
+        Err(ChangeError::NotFound(_)) => Err(Error::MemberNotFound),
+        Err(ChangeError::Conflict(why)) => {
+            log::warn!("rejected a membership change: {why}");
+            checked(call, check).await.and(Err(otherwise))
+        }
+        Err(refused) => Err(api_error(refused)),
+    }
+}
+
+async fn checked(
+    call: &Call,
+    check: impl Fn(&Members) -> Result<(), Error>,
+) -> Result<Arc<Members>, Error> {
+    let members = current(call).await?;
+    check(&members).map(|()| members)
+}
+
+async fn current(call: &Call) -> Result<Arc<Members>, Error> {
     call.v3().catch_up().await?;
     Ok(known(call))
 }
 
-fn known(call: &Call) -> Vec<Member> {
-    call.state().service.members().into_iter().flatten().map(to_member).collect()
+fn known(call: &Call) -> Arc<Members> {
+    call.v3().replica().state().members()
 }
 
-fn position(members: &[Member], id: u64) -> Result<usize, Error> {
-    members.iter().position(|member| member.id == id).ok_or(Error::MemberNotFound)
+fn require_level(call: &Call, level: FeatureLevel) -> Result<(), Error> {
+    let required = call.v3().replica().state().feature_level().require(level);
+    required.map_err(|too_low| Error::new(Code::FailedPrecondition, too_low.to_string()))
+}
+
+fn check_exists(members: &Members, id: ReplicaId) -> Result<(), Error> {
+    members.url(id).map(drop).ok_or(Error::MemberNotFound)
+}
+
+fn check_unused(members: &Members, url: &str, owner: Option<ReplicaId>) -> Result<(), Error> {
+    let is_used = members.membership.nodes().any(|(id, it)| Some(*id) != owner && it.is_at(url));
+    if is_used { Err(Error::PeerUrlExists) } else { Ok(()) }
+}
+
+/// The lowest id that was never used.
+fn unused_id(members: &Members) -> ReplicaId {
+    let is_unused = |id: &ReplicaId| members.url(*id).is_none() && !members.retired.contains(id);
+    (1..=ReplicaId::MAX).find(is_unused).expect("not all ids are in memory")
 }
 
 /// A member has exactly one peer URL.
-fn unused_url<'a>(
-    urls: &[String],
-    mut others: impl Iterator<Item = &'a Member>,
-) -> Result<String, Error> {
+fn only_url(urls: &[String]) -> Result<String, Error> {
     let url = match urls {
         [url] if url.len() <= MAX_URL_BYTES => peer_url(url.as_bytes()).ok(),
         _ => None,
     };
-    let url = client::peer_url(&url.ok_or(Error::MemberBadUrls)?);
-    if others.any(|other| other.peer_ur_ls.contains(&url)) {
-        return Err(Error::PeerUrlExists);
-    }
-    Ok(url)
+    Ok(client::peer_url(&url.ok_or(Error::MemberBadUrls)?))
 }
 
-fn to_member(view: MemberView) -> Member {
-    Member {
-        id: view.id,
-        name: view.name,
-        peer_ur_ls: vec![view.peer_url],
-        client_ur_ls: view.client_url.into_iter().collect(),
-        is_learner: !view.is_voter,
-    }
+/// A member has no name or client URLs until it has started.
+fn listed(members: &Members) -> Vec<Member> {
+    let all = members.membership.nodes().map(|(id, member)| {
+        let profile = members.profiles.get(id).cloned().unwrap_or_default();
+        Member {
+            id: *id,
+            peer_ur_ls: vec![member.peer_url.clone()],
+            client_ur_ls: profile.client_urls().map(str::to_owned).collect(),
+            name: profile.name,
+            is_learner: members.is_learner(*id),
+        }
+    });
+    all.collect()
 }

@@ -31,7 +31,7 @@ pub async fn status(call: Call, _: StatusRequest) -> Result<StatusResponse, Erro
         raft_term: metrics.current_term,
         raft_applied_index: applied,
         errors: alarms.chain(leader.is_none().then(|| Error::NoLeader.to_string())).collect(),
-        is_learner: !is_voter(&call, metrics.id),
+        is_learner: replica.state().members().is_learner(metrics.id),
     })
 }
 

@@ -19,6 +19,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::rows::TREE_LEVEL;
+use crate::membership::admission::{LEARNER_LEVEL, MemberRequest};
 use identity::{FeatureLevel, RestoreMark};
 use kv::v2::{Error, Event, Failure, Write};
 use kv::{Key, Outcome, Submission};
@@ -49,6 +50,8 @@ pub enum Command {
     Load(Vec<Write>),
     /// A batch of a restore, which takes effect only while its run is the restore mark.
     Restore(RestoreMark, RestoreBatch),
+    /// A membership change on its way to the leader, which appends a membership entry instead.
+    Members(MemberRequest),
 }
 
 /// What a restore writes with one command.
@@ -87,6 +90,7 @@ impl Command {
             Command::Submit(..) => FeatureLevel::BASE,
             Command::Restore(..) => RESTORE_LEVEL,
             Command::V3(proposal) if proposal.needs_access_control() => AUTH_LEVEL,
+            Command::Members(_) => LEARNER_LEVEL,
             Command::Write(_) | Command::CountDown(_) | Command::V3(_) | Command::Load(_) => {
                 TREE_LEVEL
             }
@@ -109,6 +113,7 @@ impl Command {
             Command::Submit(key, submission) => key.as_str().len() + submission.size_bytes(),
             Command::Write(write) => write.name.len() + write.size_bytes(),
             Command::CountDown(countdown) => countdown.key.as_str().len(),
+            Command::Members(_) => 0,
             Command::V3(proposal) | Command::Restore(_, RestoreBatch::V3(proposal)) => {
                 proposal.size_bytes()
             }

@@ -16,6 +16,7 @@ use xxhash_rust::xxh3::Xxh3;
 
 use super::rows::{AFTER_RECORDS, decode_row, record};
 use super::v3_rows::{Viewed, broken};
+use crate::membership::admission::Admission;
 use crate::support::clock::Clock;
 use crate::support::watch;
 use crate::types::{
@@ -75,7 +76,8 @@ impl Members {
         let now = StoredMembership::new(Some(log_id), membership);
         let before = std::mem::replace(&mut self.membership, now);
         let founders = self.membership.nodes();
-        self.nonces.extend(founders.filter_map(|(id, member)| Some((*id, member.nonce?))));
+        self.nonces
+            .extend(founders.filter_map(|(id, member)| Some((*id, member.founder_nonce()?))));
         for (id, _) in before.nodes() {
             if self.url(*id).is_none() {
                 self.profiles.remove(id);
@@ -104,6 +106,18 @@ impl Members {
         }
         let is_other = self.nonces.get(id).is_some_and(|known| known != nonce);
         is_other.then_some(Published::OtherNonce)
+    }
+
+    /// Whether a member is listed as a learner: it has no vote, and was not added as a voter.
+    pub fn is_learner(&self, id: ReplicaId) -> bool {
+        let membership = self.membership.membership();
+        membership.get_node(&id).is_some_and(|member| member.admission() != Admission::Voter)
+            && !membership.voter_ids().any(|voter| voter == id)
+    }
+
+    /// How many members are listed as learners.
+    pub fn learner_count(&self) -> usize {
+        self.membership.nodes().filter(|(id, _)| self.is_learner(**id)).count()
     }
 
     /// The base URL of a member's peer listener.

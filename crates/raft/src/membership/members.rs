@@ -2,9 +2,9 @@
 //!
 //! A new member starts as a learner, which gets the log but does not vote
 //! (§4.2.1 of the dissertation); the leader makes it a voter once it has caught
-//! up, however often the leader changes meanwhile. Voters change through joint
-//! consensus (§6). A member that is removed hears no more of the leader; it
-//! asks, and a member that has applied its removal tells it.
+//! up, however often the leader changes meanwhile, unless its [`Admission`] leaves that to an
+//! operator. Voters change through joint consensus (§6). A member that is removed hears no more
+//! of the leader; it asks, and a member that has applied its removal tells it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -14,6 +14,7 @@ use openraft::metrics::RaftMetrics;
 use openraft::{ChangeMembers, Membership};
 use tokio::time::{Instant, sleep, timeout_at};
 
+use super::admission::{Admission, LEARNER_LEVEL, MAX_LEARNERS, MemberRequest};
 use crate::machine::rows::TREE_LEVEL;
 use crate::machine::state::Members;
 use crate::message::{Call, ChangeError, Changed, Lane, MemberChange, NotLeader};
@@ -41,6 +42,45 @@ impl Replica {
         change: &MemberChange,
         deadline: Instant,
     ) -> ChangeResult {
+        self.in_turn(deadline, async |members| match change {
+            MemberChange::Add { id, peer_url } => {
+                let member = Member::new(peer_url.clone(), Admission::Automatic);
+                self.add(*id, member, members, deadline).await
+            }
+            MemberChange::Remove { id } => self.remove(*id, members, deadline).await,
+            MemberChange::Update { id, peer_url } => {
+                self.update(*id, peer_url, members, deadline).await
+            }
+        })
+        .await
+    }
+
+    pub(crate) async fn serve_member_request(
+        &self,
+        request: &MemberRequest,
+        deadline: Instant,
+    ) -> ChangeResult {
+        self.in_turn(deadline, async |members| {
+            if let Err(too_low) = self.state.feature_level().require(LEARNER_LEVEL) {
+                return conflict(&too_low.to_string());
+            }
+            match request {
+                MemberRequest::Add { id, peer_url, admission } => {
+                    self.add(*id, Member::new(peer_url.clone(), *admission), members, deadline)
+                        .await
+                }
+                MemberRequest::Promote { id } => self.promote_learner(*id, members, deadline).await,
+            }
+        })
+        .await
+    }
+
+    /// Runs a change on the committed members, once no other change is in progress.
+    async fn in_turn(
+        &self,
+        deadline: Instant,
+        change: impl AsyncFnOnce(&Members) -> ChangeResult,
+    ) -> ChangeResult {
         let Ok(_turn) = timeout_at(deadline, self.changing.lock()).await else {
             return conflict("another membership change is in progress; try again later");
         };
@@ -63,22 +103,17 @@ impl Replica {
             // The earlier change removed this leader, which leads no more.
             return Err(NotLeader(None));
         }
-        match change {
-            MemberChange::Add { id, peer_url } => self.add(*id, peer_url, &members, deadline).await,
-            MemberChange::Remove { id } => self.remove(*id, &members, deadline).await,
-            MemberChange::Update { id, peer_url } => {
-                self.update(*id, peer_url, &members, deadline).await
-            }
-        }
+        change(&members).await
     }
 
     async fn add(
         &self,
         id: ReplicaId,
-        peer_url: &str,
+        new: Member,
         members: &Members,
         deadline: Instant,
     ) -> ChangeResult {
+        let (peer_url, admission) = (&new.peer_url, new.admission());
         let membership = members.membership.membership();
         if members.retired.contains(&id) {
             return conflict(&format!("member {id} was removed; use an id that was never used"));
@@ -89,22 +124,52 @@ impl Replica {
                 return conflict(&format!("{peer_url} is member {other} already"));
             }
             // The answer to who asked before may have been lost.
-            Some(_) if membership.voter_ids().any(|voter| voter == id) => {
+            Some(_)
+                if admission == Admission::Automatic
+                    && membership.voter_ids().any(|voter| voter == id) =>
+            {
                 return Ok(Ok(Changed::Done));
+            }
+            Some((_, old)) if old.admission() == Admission::Learner => {
+                return conflict(&format!("member {id} is a learner; promote it with etcdctl"));
+            }
+            Some(_) if admission != Admission::Automatic => {
+                return conflict(&format!("{peer_url} is member {id} already"));
             }
             Some(_) => {}
             None if membership.get_node(&id).is_some() => {
                 return conflict(&format!("member {id} already exists, with another address"));
             }
+            None if admission == Admission::Learner && members.learner_count() >= MAX_LEARNERS => {
+                return conflict(&format!("the cluster has {MAX_LEARNERS} learners already"));
+            }
             None => {
-                let member = Member { peer_url: peer_url.into(), nonce: None };
-                let change = ChangeMembers::AddNodes(BTreeMap::from([(id, member)]));
+                let change = ChangeMembers::AddNodes(BTreeMap::from([(id, new.clone())]));
                 if let Err(error) = self.commit_change(change, deadline).await? {
                     return Ok(Err(error));
                 }
             }
         }
-        Ok(Ok(self.promote_newcomer(id, peer_url, deadline).await))
+        Ok(Ok(match admission {
+            Admission::Automatic => self.promote_newcomer(id, peer_url, deadline).await,
+            Admission::Voter | Admission::Learner => Changed::Done,
+        }))
+    }
+
+    /// The learner must be running: the new quorum may need it to commit its own promotion.
+    async fn promote_learner(
+        &self,
+        id: ReplicaId,
+        members: &Members,
+        deadline: Instant,
+    ) -> ChangeResult {
+        if !members.is_learner(id) {
+            return conflict(&format!("member {id} is not a learner"));
+        }
+        if self.count_alive(&[id].into(), deadline).await == 0 {
+            return conflict(&format!("member {id} is not running or has not caught up"));
+        }
+        self.commit_change(ChangeMembers::AddVoterIds([id].into()), deadline).await
     }
 
     /// Waits a little for a learner to catch up, if it answers at all.
@@ -306,9 +371,12 @@ fn is_joint(membership: &Membership<ReplicaId, Member>) -> bool {
     membership.get_joint_config().len() > 1
 }
 
-/// The learners that have nearly all of the log.
+/// The learners that have nearly all of the log, and do not wait for an operator.
 fn caught_up(metrics: &RaftMetrics<Types>) -> Vec<ReplicaId> {
-    let learners = metrics.membership_config.membership().learner_ids();
+    let membership = metrics.membership_config.membership();
+    let is_kept =
+        |id| membership.get_node(&id).is_some_and(|it| it.admission() == Admission::Learner);
+    let learners = membership.learner_ids().filter(|id| !is_kept(*id));
     learners.filter(|id| has_log(metrics, *id, CAUGHT_UP_ENTRIES)).collect()
 }
 

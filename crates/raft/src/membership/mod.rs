@@ -1,5 +1,6 @@
 //! Founding a cluster, changing its members, and detecting stale copies of their data.
 
+pub mod admission;
 pub mod announcing;
 pub mod belonging;
 pub mod generations;

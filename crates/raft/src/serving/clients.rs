@@ -20,6 +20,7 @@ use tokio::time::{Instant, timeout_at};
 use super::gathering::gather;
 use super::serve::{to_answer, unexpected};
 use crate::machine::command::{Command, Output};
+use crate::membership::admission::MemberRequest;
 use crate::message::{Call, ChangeError, Changed, Lane, MemberChange, Reply};
 use crate::replica::{Replica, WaitingRead};
 use identity::Raise;
@@ -118,7 +119,8 @@ impl Replica {
             | Command::CountDown(_)
             | Command::V3(_)
             | Command::Load(_)
-            | Command::Restore(..)) => Call::Execute { command, timeout_ms },
+            | Command::Restore(..)
+            | Command::Members(_)) => Call::Execute { command, timeout_ms },
         };
         let output = match self.at_leader(deadline, Lane::Forward, call).await? {
             Reply::Executed(result) => *result?,
@@ -148,6 +150,23 @@ impl Replica {
             let call = |timeout_ms| Call::Change { change: change.clone(), timeout_ms };
             match self.at_leader(deadline, Lane::Members, call).await? {
                 Reply::Changed(result) => result,
+                other => Err(unexpected(&other).into()),
+            }
+        })
+    }
+
+    /// Like [`Replica::change`]. It fails below [`LEARNER_LEVEL`](crate::LEARNER_LEVEL).
+    pub fn request_change(
+        &self,
+        request: MemberRequest,
+        deadline: Instant,
+    ) -> LocalBoxFuture<'_, Result<(), ChangeError>> {
+        Box::pin(async move {
+            self.wait_until_confirmed(deadline).await?;
+            let command = Command::Members(request);
+            let call = |timeout_ms| Call::Execute { command: command.clone(), timeout_ms };
+            match self.at_leader(deadline, Lane::Members, call).await? {
+                Reply::Changed(result) => result.map(drop),
                 other => Err(unexpected(&other).into()),
             }
         })

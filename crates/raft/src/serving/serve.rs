@@ -80,6 +80,10 @@ impl Replica {
                 let written = self.write_for(from, command, deadline(timeout_ms)).await?;
                 Reply::Submitted(written.and_then(to_answer))
             }
+            Call::Execute { command: Command::Members(request), timeout_ms } => {
+                let changed = Box::pin(self.serve_member_request(&request, deadline(timeout_ms)));
+                Reply::Changed(changed.await?)
+            }
             Call::Execute { command, timeout_ms } => {
                 let written = self.write_for(from, command, deadline(timeout_ms)).await?;
                 Reply::Executed(written.map(Box::new))

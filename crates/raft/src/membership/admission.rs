@@ -1,0 +1,65 @@
+//! How a member was added, and the membership changes that only etcd's API makes.
+
+use serde::{Deserialize, Serialize};
+
+use identity::{FeatureLevel, Nonce, ReplicaId};
+
+/// The feature level of every admission but [`Admission::Automatic`], and of [`MemberRequest`].
+pub const LEARNER_LEVEL: FeatureLevel = FeatureLevel::new(3);
+/// The most members that may wait for a promotion. The leader sends its log to each.
+pub const MAX_LEARNERS: usize = 32;
+
+/// Only an initial member has a nonce in the membership entry. For the others, these reserved
+/// values store the admission there, so that a member and its admission are committed together.
+const VOTER: Nonce = Nonce(u64::from_be_bytes(*b"\0\0\0voter"));
+const LEARNER: Nonce = Nonce(u64::from_be_bytes(*b"\0learner"));
+
+/// When a member that does not vote yet gets its vote. Every new member first has to catch up.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum Admission {
+    /// Once it has caught up. Until then it is listed as a learner.
+    Automatic,
+    /// Once it has caught up. It is listed as a voter from the start, as etcd's tools expect.
+    Voter,
+    /// Once an operator promotes it.
+    Learner,
+}
+
+impl Admission {
+    pub(crate) fn to_nonce(self) -> Option<Nonce> {
+        match self {
+            Admission::Automatic => None,
+            Admission::Voter => Some(VOTER),
+            Admission::Learner => Some(LEARNER),
+        }
+    }
+
+    pub(crate) fn from_nonce(nonce: Option<Nonce>) -> Admission {
+        match nonce {
+            Some(VOTER) => Admission::Voter,
+            Some(LEARNER) => Admission::Learner,
+            _ => Admission::Automatic,
+        }
+    }
+}
+
+/// A membership change. Variants are sent by position: add new ones at the end.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum MemberRequest {
+    /// Adds a member, without waiting for it to start.
+    Add {
+        /// Its id, never used before.
+        id: ReplicaId,
+        /// The base URL of its peer listener.
+        peer_url: String,
+        /// When it gets its vote.
+        admission: Admission,
+    },
+    /// Makes a learner a voter, if it is running and has caught up.
+    Promote {
+        /// Its id.
+        id: ReplicaId,
+    },
+}
