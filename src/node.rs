@@ -39,7 +39,7 @@ use self::security::{Security, reload_when_replaced};
 use crate::actors::{Service, end_with_broken_disk, memory, start_load};
 use crate::chaos::Chaos;
 use crate::config::{ChaosAccess, Deployment, NodeOptions, Serving};
-use crate::http::PeerState;
+use crate::http::{BOTH_KINDS_OF_USERS, PeerState};
 use crate::raft::{self, Replica};
 
 /// How long requests that are under way may take once the node is told to stop.
@@ -176,6 +176,9 @@ impl Node {
         if let Some(actor) = &actors.raft {
             let running =
                 start_replica(deployment, actor, &etcd, &mut disk, &chaos, threads).await?;
+            if deployment.users.is_some() && running.replica.state().pin_v3().auth().is_enabled() {
+                return Err(StartError::Security(BOTH_KINDS_OF_USERS.into()));
+            }
             let members = running.replica.state().members();
             security.add_nodes(members.profiles.values().map(|profile| profile.name.clone()));
             peer_state.replica = Some(running.address);

@@ -1,13 +1,18 @@
 //! The etcd v3 keyspace of a Raft replica, as the services use it.
 
+mod auth;
 mod auto_compaction;
 mod contenders;
 mod feed;
 mod leases;
+mod login;
 mod pages;
+mod passwords;
+mod quota;
 mod reads;
 mod renewals;
 mod requests;
+mod tokens;
 mod watches;
 mod withdrawal;
 
@@ -22,10 +27,14 @@ use tokio::time::Instant;
 
 pub(crate) use self::feed::V3Feed;
 use self::leases::Leases;
+pub(crate) use self::login::{Login, Requirement};
+use self::passwords::Passwords;
+use self::tokens::Tokens;
 pub(crate) use self::watches::WatchStream;
 use self::watches::Watches;
 use super::failed_proposals::FAILED_PROPOSALS;
 use super::permit::Permit;
+use crate::config::EtcdOptions;
 use crate::identity::{ClusterId, OwnCluster};
 use crate::kv::Refusal;
 use crate::raft::{Replica, ReplicaId};
@@ -50,10 +59,10 @@ pub(super) trait Limits: Send + Sync + 'static {
     fn admit_large_read(&self) -> BoxFuture<'_, Permit>;
 }
 
-/// Validates, admits and runs v3 requests. Callers check permissions and the feature level, and
-/// poll its futures on the node's event loop.
+/// Validates, admits and runs v3 requests. Callers check the users file and the feature level, and
+/// poll its futures on the node's event loop. Unless it acts for a client, it may do everything.
 #[derive(Clone)]
-pub struct V3(Arc<Member>);
+pub struct V3(Arc<Member>, Option<Arc<Login>>);
 
 struct Member {
     replica: Replica,
@@ -61,6 +70,9 @@ struct Member {
     cluster: OwnCluster,
     feed: V3Feed,
     limits: Box<dyn Limits>,
+    etcd: Arc<EtcdOptions>,
+    tokens: Tokens,
+    passwords: Passwords,
 }
 
 impl V3 {
@@ -68,15 +80,20 @@ impl V3 {
         replica: Replica,
         cluster: OwnCluster,
         feed: V3Feed,
+        etcd: Arc<EtcdOptions>,
         limits: impl Limits,
     ) -> Self {
-        V3(Arc::new(Member {
+        let member = Member {
             id: replica.metrics().id,
             replica,
             cluster,
             feed,
             limits: Box::new(limits),
-        }))
+            tokens: Tokens::new(etcd.auth_token_ttl),
+            passwords: Passwords::new(etcd.bcrypt_cost),
+            etcd,
+        };
+        V3(Arc::new(member), None)
     }
 
     /// The replica that holds the keyspace.
@@ -114,6 +131,14 @@ impl V3 {
         self.prepare_read(false).await.map(drop)
     }
 
+    /// Catches up if that is likely to succeed, for requests that must also work without a quorum.
+    pub(crate) async fn try_catch_up(&self) -> Result<(), Error> {
+        if self.replica().hears_leader() && !self.replica().state().is_disk_full() {
+            let _ = self.as_member().catch_up().await;
+        }
+        self.readmit_login().await
+    }
+
     /// Reads leases linearizably, on the blocking pool because their lists may be long.
     pub(crate) async fn read_leases<T: Send + 'static>(
         &self,
@@ -131,6 +156,20 @@ impl V3 {
     }
 
     async fn propose(&self, proposal: Proposal) -> Result<(Output, Permit), Error> {
+        if self.exceeds_quota(&proposal) {
+            return Err(Box::pin(self.report_quota()).await);
+        }
+        match self.submit(self.signed(&proposal)).await {
+            // It had no effect, and this member may not have known that it needed a user.
+            Err(Error::UserEmpty) => {
+                Box::pin(self.catch_up()).await?;
+                Box::pin(self.submit(self.signed(&proposal))).await
+            }
+            result => result,
+        }
+    }
+
+    async fn submit(&self, proposal: Proposal) -> Result<(Output, Permit), Error> {
         // Large values in flight must not hold up lease renewals or deletions.
         let is_light = !proposal.may_grow() && proposal.size_bytes() < INLINE_BYTES;
         let bytes = if is_light { 0 } else { proposal.size_bytes() };
@@ -156,7 +195,8 @@ impl V3 {
             let result = replica.catch_up(Instant::now() + timeout).await;
             result.map(|()| permit).map_err(|refusal| explain(&replica, refusal))
         });
-        task.await.map_err(|_| Error::Stopped)?
+        let permit = task.await.map_err(|_| Error::Stopped)??;
+        self.readmit_login().await.map(|()| permit)
     }
 
     async fn read_blocking<T: Send + 'static>(

@@ -5,14 +5,14 @@ use std::collections::BTreeSet;
 use std::rc::Rc;
 
 use etcd_proto::request_op::Request;
-use etcd_proto::{Error, ResponseHeader, TxnRequest};
+use etcd_proto::{Code, Error, ResponseHeader, TxnRequest};
 use futures::stream::LocalBoxStream;
 
 use super::codec::{Format, offload};
 use super::identity::{Grant, is_within};
 use crate::actors::V3;
 use crate::config::{Role, Users};
-use crate::http::ClientState;
+use crate::http::{BOTH_KINDS_OF_USERS, ClientState};
 
 /// The requests or responses of a stream. An error ends it.
 pub type Messages<T> = LocalBoxStream<'static, Result<T, Error>>;
@@ -31,12 +31,14 @@ pub struct Call {
     pub(super) node: Rc<Node>,
     /// `None` if the node or the method needs no authentication.
     pub(super) grant: Option<Rc<Grant>>,
+    /// Acts for the caller, whose permissions in etcd's Auth service it enforces.
+    pub(super) v3: V3,
     pub(super) format: Format,
 }
 
 impl Call {
     pub fn v3(&self) -> &V3 {
-        &self.node.v3
+        &self.v3
     }
 
     pub fn state(&self) -> &ClientState {
@@ -52,10 +54,19 @@ impl Call {
         self.v3().header(self.v3().status().revision)
     }
 
-    /// Fails if a reload has removed the user, its token, or a right that the call relies on.
+    /// Fails if the user, its credentials, or a right that the call relies on are gone.
     pub fn check_user(&self) -> Result<(), Error> {
+        self.v3.check_login()?;
         let Some((grant, users)) = self.grant.as_ref().zip(self.users()) else { return Ok(()) };
         grant.check(&users).map(drop)
+    }
+
+    /// Admits the caller as a user of etcd's Auth service, if that is enabled.
+    pub(super) async fn admit_login(&self) -> Result<(), Error> {
+        if self.node.users.is_some() && self.v3.auth().is_enabled() {
+            return Err(Error::new(Code::FailedPrecondition, BOTH_KINDS_OF_USERS));
+        }
+        self.v3.admit_login().await
     }
 
     pub fn require_role(&self, role: Role) -> Result<(), Error> {

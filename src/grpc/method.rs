@@ -9,6 +9,7 @@ use futures::{StreamExt, TryStreamExt};
 
 use super::call::{Call, Messages};
 use super::codec::{Request, Response, decode, malformed};
+use crate::actors::Requirement;
 use crate::config::Role;
 
 /// How long a client may take to send a large request, or the only request of a call.
@@ -23,6 +24,16 @@ pub enum Access {
     Keys(Role),
     /// Admins.
     Operator,
+}
+
+impl Access {
+    fn requirement(self) -> Requirement {
+        match self {
+            Access::Anyone => Requirement::Anyone,
+            Access::AnyUser | Access::Keys(_) => Requirement::User,
+            Access::Operator => Requirement::Root,
+        }
+    }
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -48,6 +59,8 @@ pub struct Method {
     /// Paths below `/v3/`.
     pub gateway_paths: &'static [&'static str],
     pub access: Access,
+    /// Who may call it while etcd's Auth service is enabled.
+    pub requirement: Requirement,
     pub shape: Shape,
     pub handler: Box<Handler>,
 }
@@ -55,6 +68,11 @@ pub struct Method {
 impl Method {
     pub fn waiting(self) -> Method {
         Method { shape: Shape::Waiting, ..self }
+    }
+
+    /// Replaces the requirement that its access implies.
+    pub fn requiring(self, requirement: Requirement) -> Method {
+        Method { requirement, ..self }
     }
 }
 
@@ -70,7 +88,14 @@ pub fn unary<Q: Request, R: Response>(
             Ok(Responses::One(Box::new(handle(call, request).await?)))
         })
     });
-    Method { path, gateway_paths, access, shape: Shape::Unary, handler }
+    Method {
+        path,
+        gateway_paths,
+        access,
+        requirement: access.requirement(),
+        shape: Shape::Unary,
+        handler,
+    }
 }
 
 pub fn server_stream<Q: Request, R: Response>(
@@ -85,7 +110,14 @@ pub fn server_stream<Q: Request, R: Response>(
             handle(call, request).await.map(many)
         })
     });
-    Method { path, gateway_paths, access, shape: Shape::ServerStream, handler }
+    Method {
+        path,
+        gateway_paths,
+        access,
+        requirement: access.requirement(),
+        shape: Shape::ServerStream,
+        handler,
+    }
 }
 
 pub fn duplex<Q: Request, R: Response>(
@@ -99,7 +131,14 @@ pub fn duplex<Q: Request, R: Response>(
         let requests = requests.and_then(move |bytes| decode(format, bytes)).fuse().boxed_local();
         Box::pin(async move { handle(call, requests).await.map(many) })
     });
-    Method { path, gateway_paths, access, shape: Shape::Duplex, handler }
+    Method {
+        path,
+        gateway_paths,
+        access,
+        requirement: access.requirement(),
+        shape: Shape::Duplex,
+        handler,
+    }
 }
 
 fn many<R: Response>(responses: Messages<R>) -> Responses {

@@ -5,6 +5,7 @@ use etcd_proto::{Code, Error};
 use super::method::Access::{AnyUser, Anyone, Keys, Operator};
 use super::method::{Method, duplex, server_stream, unary};
 use super::services::{auth, cluster, election, kv, lease, lock, maintenance, snapshot, watch};
+use crate::actors::Requirement;
 use crate::actors::memory::{BACKLOG, Budget, RENEWALS, WATCH_REQUESTS};
 use crate::config::Role::{Read, Write};
 
@@ -18,7 +19,9 @@ pub fn all() -> Vec<Method> {
             Keys(Write), kv::delete_range_reserved),
         unary("/etcdserverpb.KV/Compact", &["kv/compaction"], Keys(Write), kv::compact),
 
-        duplex("/etcdserverpb.Watch/Watch", &["watch"], Keys(Read), watch::watch),
+        // As in etcd, each create request is checked instead.
+        duplex("/etcdserverpb.Watch/Watch", &["watch"], Keys(Read), watch::watch)
+            .requiring(Requirement::Anyone),
 
         unary("/etcdserverpb.Lease/LeaseGrant", &["lease/grant"], Keys(Write), lease::grant),
         unary("/etcdserverpb.Lease/LeaseRevoke", &["lease/revoke", "kv/lease/revoke"],
@@ -45,6 +48,25 @@ pub fn all() -> Vec<Method> {
         unary("/etcdserverpb.Auth/Authenticate", &["auth/authenticate"],
             Anyone, auth::authenticate),
         unary("/etcdserverpb.Auth/AuthStatus", &["auth/status"], AnyUser, auth::status),
+        unary("/etcdserverpb.Auth/AuthEnable", &["auth/enable"], Operator, auth::enable),
+        unary("/etcdserverpb.Auth/AuthDisable", &["auth/disable"], Operator, auth::disable),
+        unary("/etcdserverpb.Auth/UserAdd", &["auth/user/add"], Operator, auth::add_user),
+        unary("/etcdserverpb.Auth/UserGet", &["auth/user/get"], AnyUser, auth::get_user),
+        unary("/etcdserverpb.Auth/UserList", &["auth/user/list"], Operator, auth::list_users),
+        unary("/etcdserverpb.Auth/UserDelete", &["auth/user/delete"], Operator, auth::delete_user),
+        unary("/etcdserverpb.Auth/UserChangePassword", &["auth/user/changepw"],
+            Operator, auth::change_password),
+        unary("/etcdserverpb.Auth/UserGrantRole", &["auth/user/grant"], Operator, auth::grant_role),
+        unary("/etcdserverpb.Auth/UserRevokeRole", &["auth/user/revoke"],
+            Operator, auth::revoke_role),
+        unary("/etcdserverpb.Auth/RoleAdd", &["auth/role/add"], Operator, auth::add_role),
+        unary("/etcdserverpb.Auth/RoleGet", &["auth/role/get"], AnyUser, auth::get_role),
+        unary("/etcdserverpb.Auth/RoleList", &["auth/role/list"], Operator, auth::list_roles),
+        unary("/etcdserverpb.Auth/RoleDelete", &["auth/role/delete"], Operator, auth::delete_role),
+        unary("/etcdserverpb.Auth/RoleGrantPermission", &["auth/role/grant"],
+            Operator, auth::grant_permission),
+        unary("/etcdserverpb.Auth/RoleRevokePermission", &["auth/role/revoke"],
+            Operator, auth::revoke_permission),
 
         unary("/etcdserverpb.Cluster/MemberList", &["cluster/member/list"], AnyUser, cluster::list),
         unary("/etcdserverpb.Cluster/MemberAdd", &["cluster/member/add"], Operator, cluster::add),
@@ -82,12 +104,6 @@ pub fn backlog_budget(path: &str) -> &'static Budget {
 
 /// The error for a gRPC or gateway path that is not in the table.
 pub fn unimplemented(path: &str) -> Error {
-    let why = if path.starts_with("/etcdserverpb.Auth/") || path.starts_with("auth/") {
-        "users and roles are kept in the users file: change it with `gryadkactl user`, then send \
-         SIGHUP to each node"
-            .into()
-    } else {
-        format!("unknown method {path:.100}; docs/etcd-v3.md lists the supported methods")
-    };
+    let why = format!("unknown method {path:.100}; docs/etcd-v3.md lists the supported methods");
     Error::new(Code::Unimplemented, why)
 }

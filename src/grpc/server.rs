@@ -19,6 +19,7 @@ use super::method::{Access, Method, Responses, Shape};
 use super::methods;
 use super::metrics::{Measurement, MethodMetrics};
 use super::unsent::reserve;
+use crate::actors::Login;
 use crate::actors::memory::{READ_RESPONSES, Reservation};
 use crate::config::{Role, Users};
 use crate::http::ClientState;
@@ -147,7 +148,11 @@ impl Endpoint {
         let identity =
             users.map(|it| identities.authenticate(&it.borrow(), credentials, certificate));
         let grant = identity.transpose()?.map(|identity| Rc::new(Grant::new(identity)));
-        let call = Call { node: self.node.clone(), grant, format };
+        let common_name = self.node.state.certified_name(certificate);
+        let v3 =
+            self.node.v3.acting_for(Login::new(self.method.requirement, credentials, common_name));
+        let call = Call { node: self.node.clone(), grant, v3, format };
+        call.admit_login().await?;
         match self.method.access {
             Access::Anyone | Access::AnyUser => {}
             Access::Operator => call.require_role(Role::Admin)?,

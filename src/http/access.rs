@@ -20,7 +20,8 @@ use crate::config::{Role, User, Users};
 use crate::tls::Caller;
 
 /// Clients read these to fail over, so a restriction to keys does not apply.
-const DISCOVERY: [&str; 4] = ["/v2/machines", "/v2/members", "/v2/members/", "/v2/members/leader"];
+pub(super) const DISCOVERY: [&str; 4] =
+    ["/v2/machines", "/v2/members", "/v2/members/", "/v2/members/leader"];
 
 /// Who may use a listener. The users may change.
 #[derive(Clone)]

@@ -21,6 +21,7 @@ use crate::config::Role::{self, Admin, Read, Write};
 use crate::rpc::{BATCH_CONTENT_TYPE, BATCH_PATH, WIRE_HEADER, WIRE_VERSION};
 
 /// A resource, and which role each request for it needs.
+#[derive(Clone)]
 pub struct Route {
     /// Its path. `{name}` stands for any part, `*` for all that follows.
     pub path: &'static str,
@@ -198,6 +199,7 @@ impl Route {
 
 /// Adds the routes of a listener.
 pub fn add_all(routes: &[Route], config: &mut web::ServiceConfig) {
+    config.app_data(routes.to_vec());
     routes.iter().for_each(|route| (route.add)(config, route.path));
 }
 

@@ -11,6 +11,7 @@ use crate::config::{ChaosNode, EtcdOptions, HttpUrl};
 use crate::identity::{FeatureLevel, OwnCluster, RestoreMark};
 use crate::kv::{Consistency, Refusal};
 use crate::store::Disk;
+use crate::tls::Caller;
 
 /// What the client APIs know of their node.
 #[derive(Clone)]
@@ -45,6 +46,11 @@ impl ClientState {
     /// How this node serves etcd's API.
     pub(crate) fn etcd(&self) -> &EtcdOptions {
         self.service.etcd_options()
+    }
+
+    /// The name of the user of etcd's Auth service that a client's certificate stands for.
+    pub(crate) fn certified_name<'a>(&self, caller: Option<&'a Caller>) -> Option<&'a str> {
+        caller?.common_name().filter(|_| self.etcd().client_cert_auth || !self.etcd().is_etcd)
     }
 
     /// Rejects TTLs, explicit directories and watches until the upgrade is finished.

@@ -12,6 +12,7 @@ use std::time::Duration;
 use actix_http::HttpService;
 use actix_service::map_config;
 use actix_web::dev::{AppConfig, Service, ServiceFactory};
+use actix_web::middleware::from_fn;
 use actix_web::{App, web};
 use futures::FutureExt;
 use futures::future::Either;
@@ -205,6 +206,7 @@ fn serve(planned: Planned, routes: impl Fn(&mut web::ServiceConfig)) -> Listener
     let authorization = access.clone().map(Authorization::from);
     let drained = grpc.clone().or_else(|| v3.clone());
     let app = App::new()
+        .wrap(from_fn(http::require_root))
         .wrap_fn(move |mut request, service| {
             let activity = request.conn_data::<Rc<Activity>>().expect("each has one").clone();
             activity.begin(&mut request);
@@ -219,8 +221,10 @@ fn serve(planned: Planned, routes: impl Fn(&mut web::ServiceConfig)) -> Listener
                 .and_then(|()| access.as_ref().map_or(Ok(()), |access| access.check(&request)));
             let answer = match checked {
                 Ok(()) => Either::Left(match v3 {
-                    Some(v3) => gateway::respond(v3.clone(), request).map(Ok).boxed_local(),
-                    None => service.call(request),
+                    Some(v3) => {
+                        Either::Left(gateway::respond(v3.clone(), request).map(Ok).boxed_local())
+                    }
+                    None => Either::Right(service.call(request)),
                 }),
                 Err(error) => {
                     let answer = http::refuse(request.path(), error);

@@ -2,11 +2,14 @@
 
 use std::fmt;
 
-use etcd_proto::KeyValue;
+use etcd_proto::{KeyValue, Role, User};
+use mvcc::AuthData;
+use prost::Message;
 use xxhash_rust::xxh3::xxh3_128_with_seed;
 
+use super::auth::{SavedAuth, SavedRole, SavedUser};
 use super::item::{Item, Saved};
-use super::v3::{LeaseId, SavedKey, SavedLease, SavedRevision};
+use super::v3::{Count, LeaseId, SavedKey, SavedLease, SavedRevision};
 use kv::{Key, MAX_VALUE_BYTES};
 
 /// Any line but the header and the checksums.
@@ -22,6 +25,13 @@ pub enum Entry {
         ttl_seconds: i64,
     },
     KeyValue(KeyValue),
+    User(User),
+    Role(Role),
+    /// Follows the users and roles.
+    Auth {
+        enabled: bool,
+        revision: u64,
+    },
 }
 
 impl Entry {
@@ -29,6 +39,14 @@ impl Entry {
     pub const MAX_LINE_BYTES: usize = 6 * (MAX_VALUE_BYTES + Key::MAX_BYTES) + 1024;
     /// The largest v3 key with its value: etcd's default limit on a request.
     pub const MAX_V3_BYTES: usize = 3 << 19;
+
+    /// The lines of users and roles; none if there are none.
+    pub fn of_auth(data: AuthData) -> impl Iterator<Item = Entry> {
+        let last = Entry::Auth { enabled: data.enabled, revision: data.revision.max(1) };
+        let last = (!data.is_empty()).then_some(last);
+        let users = data.users.into_iter().map(Entry::User);
+        data.roles.into_iter().map(Entry::Role).chain(users).chain(last)
+    }
 
     pub fn parse(line: &[u8]) -> Result<Entry, String> {
         let line = str::from_utf8(line.trim_ascii_end()).map_err(|error| error.to_string())?;
@@ -51,6 +69,12 @@ impl Entry {
             Some("v3Key" | "v3KeyBase64") => {
                 serde_json::from_str::<SavedKey>(line)?.into_key_value().map(Entry::KeyValue)
             }
+            Some("v3User") => Ok(Entry::User(serde_json::from_str::<SavedUser>(line)?.into())),
+            Some("v3Role") => Ok(Entry::Role(serde_json::from_str::<SavedRole>(line)?.into())),
+            Some("v3AuthEnabled") => {
+                let SavedAuth { v3_auth_enabled: enabled, revision } = serde_json::from_str(line)?;
+                Ok(Entry::Auth { enabled, revision: revision.0.cast_unsigned() })
+            }
             _ => serde_json::from_str::<Saved>(line)?.into_item().map(Entry::Node),
         })
     }
@@ -66,6 +90,12 @@ impl Entry {
                 serde_json::to_writer(output, &SavedLease::new(id, ttl_seconds))
             }
             Entry::KeyValue(pair) => serde_json::to_writer(output, &SavedKey::new(&pair)),
+            Entry::User(user) => serde_json::to_writer(output, &SavedUser::from(user)),
+            Entry::Role(role) => serde_json::to_writer(output, &SavedRole::from(role)),
+            Entry::Auth { enabled, revision } => {
+                let revision = Count(revision.cast_signed());
+                serde_json::to_writer(output, &SavedAuth { v3_auth_enabled: enabled, revision })
+            }
         };
         written.expect("strings and numbers are JSON");
         lines.push(b'\n');
@@ -82,7 +112,9 @@ impl Entry {
                 item.key.as_str().len() + item.value.as_deref().map_or(0, <[u8]>::len)
             }
             Entry::KeyValue(pair) => pair.key.len() + pair.value.len(),
-            Entry::Revision(_) | Entry::Lease { .. } => 0,
+            Entry::User(user) => user.encoded_len(),
+            Entry::Role(role) => role.encoded_len(),
+            Entry::Revision(_) | Entry::Lease { .. } | Entry::Auth { .. } => 0,
         }
     }
 
@@ -93,6 +125,9 @@ impl Entry {
             Entry::Revision(_) => (&[][..], 2),
             Entry::Lease { id, .. } => (&id.to_be_bytes()[..], 3),
             Entry::KeyValue(pair) => (&pair.key[..], 4),
+            Entry::User(user) => (&user.name[..], 5),
+            Entry::Role(role) => (&role.name[..], 6),
+            Entry::Auth { .. } => (&[][..], 7),
         };
         xxh3_128_with_seed(name, kind)
     }
@@ -105,6 +140,9 @@ impl fmt::Display for Entry {
             Entry::Revision(_) => write!(f, "the v3 revision"),
             Entry::Lease { id, .. } => write!(f, "lease {id:x}"),
             Entry::KeyValue(pair) => write!(f, "v3 key \"{}\"", pair.key.escape_ascii()),
+            Entry::User(user) => write!(f, "user \"{}\"", user.name.escape_ascii()),
+            Entry::Role(role) => write!(f, "role \"{}\"", role.name.escape_ascii()),
+            Entry::Auth { .. } => write!(f, "the state of authentication"),
         }
     }
 }
@@ -117,6 +155,10 @@ mod tests {
     fn v3_lines_are_written_as_they_are_read() {
         for line in [
             r#"{"v3Revision":12}"#,
+            r#"{"v3Role":"app","permissions":[{"key":"YQ=="},{"permType":"WRITE","key":"Yg==","range_end":"AA=="}]}"#,
+            r#"{"v3User":"ann","bcrypt":"$2a$10$x","roles":["app"]}"#,
+            r#"{"v3User":"eve","noPassword":true,"roles":[]}"#,
+            r#"{"v3AuthEnabled":true,"revision":7}"#,
             r#"{"v3Lease":"ffffffffffffffff","ttl":60}"#,
             r#"{"v3Key":"/a","value":"","createRevision":4,"modRevision":9,"version":2}"#,
             r#"{"v3KeyBase64":"/w==","base64":"AA==","createRevision":4,"modRevision":4,"version":1,"lease":"7b"}"#,

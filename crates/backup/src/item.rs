@@ -20,6 +20,8 @@ pub enum Format {
     Plain = 1,
     /// Any [`Item`].
     Extended = 2,
+    /// Also etcd's users and roles.
+    WithAuth = 3,
 }
 
 /// A key or a directory.

@@ -23,7 +23,16 @@
 //! {"v3Lease":"694d7f2a1c0b3e05","ttl":60}
 //! {"v3Key":"/a","value":"1","createRevision":4,"modRevision":9,"version":2}
 //! ```
+//!
+//! Format 3 is used only if there are users or roles of etcd's Auth service, and adds their lines.
+//!
+//! ```text
+//! {"v3Role":"app","permissions":[{"permType":"READWRITE","key":"L2E="}]}
+//! {"v3User":"ann","bcrypt":"$2a$10$…","roles":["app"]}
+//! {"v3AuthEnabled":true,"revision":7}
+//! ```
 
+mod auth;
 mod batch;
 mod entry;
 mod item;
@@ -50,7 +59,7 @@ pub use self::trailer::Trailer;
 use kv::v2::Node;
 use kv::{Key, Record};
 
-const NEWEST_FORMAT: u32 = Format::Extended as u32;
+const NEWEST_FORMAT: u32 = Format::WithAuth as u32;
 
 /// The first line: of what a backup is one.
 #[derive(Serialize, Deserialize)]
@@ -289,6 +298,7 @@ impl<R: BufRead> Reader<R> {
             match entry {
                 Entry::Node(item) => return Ok(Some(item)),
                 Entry::Revision(_) | Entry::Lease { .. } => {}
+                Entry::User(_) | Entry::Role(_) | Entry::Auth { .. } => {}
                 Entry::KeyValue(_) => {
                     let why = format!("{entry} can only be read by `gryadkactl restore`");
                     return Err(BackupError::BadLine { line: self.line, why });

@@ -13,6 +13,7 @@ mod output;
 mod plan;
 mod restoring;
 mod run;
+mod users;
 mod writes;
 
 pub use self::download::back_up;

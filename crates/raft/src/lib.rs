@@ -93,7 +93,7 @@ mod transport;
 mod types;
 
 pub use machine::command::{
-    Command as MachineCommand, Observer, Output as MachineOutput, RestoreBatch,
+    AUTH_LEVEL, Command as MachineCommand, Observer, Output as MachineOutput, RestoreBatch,
 };
 pub use machine::rows::TREE_LEVEL;
 pub use machine::state::{Applied, Members, State, StateHash};

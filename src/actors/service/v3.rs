@@ -23,7 +23,8 @@ impl Service {
     }
 
     pub(crate) fn with_v3(self, replica: Replica, cluster: OwnCluster, feed: V3Feed) -> Self {
-        Service { v3: Some(V3::new(replica, cluster, feed, self.clone())), ..self }
+        let v3 = V3::new(replica, cluster, feed, self.etcd.clone(), self.clone());
+        Service { v3: Some(v3), ..self }
     }
 
     /// The etcd v3 keyspace; `None` unless the protocol is Raft.

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use mvcc::{Changes, Lease, Observer};
-use tokio::sync::Notify;
+use tokio::sync::{Notify, watch};
 
 use super::contenders::Contenders;
 use super::leases::Leases;
@@ -15,6 +15,7 @@ pub(crate) struct V3Feed {
     pub watches: Watches,
     pub leases: Leases,
     pub contenders: Arc<Contenders>,
+    pub auth_changes: watch::Sender<()>,
     activity: Arc<Notify>,
 }
 
@@ -23,8 +24,13 @@ impl V3Feed {
     /// changes while there are watchers.
     pub fn attach(store: &mut Store, activity: Arc<Notify>) -> Self {
         let watches = Watches::start(store.state().clone());
-        let feed =
-            V3Feed { watches, leases: Leases::start(), contenders: Arc::default(), activity };
+        let feed = V3Feed {
+            watches,
+            leases: Leases::start(),
+            contenders: Arc::default(),
+            auth_changes: watch::Sender::new(()),
+            activity,
+        };
         store.observe_v3(feed.clone());
         feed
     }
@@ -32,6 +38,9 @@ impl V3Feed {
 
 impl Observer for V3Feed {
     fn changed(&mut self, mut changes: Changes) {
+        if changes.has_changed_access {
+            self.auth_changes.send_replace(());
+        }
         if !changes.tags.is_empty() {
             self.contenders.applied(&changes.tags);
         }
@@ -48,6 +57,7 @@ impl Observer for V3Feed {
     }
 
     fn reset(&mut self, revision: i64, compacted: i64, leases: Vec<Lease>) {
+        self.auth_changes.send_replace(());
         self.leases.reset(leases);
         self.watches.skip_to(revision, compacted);
     }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use actix::{Actor, Addr, Context, Handler, Message, MessageResult};
-use etcd_proto::Error;
+use etcd_proto::{AlarmType, Error};
 use futures::future::{join, join_all};
 use mvcc::{Command, CountDown, Lease, Lessor};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
@@ -89,7 +89,9 @@ impl Leases {
             if std::mem::replace(&mut was_restoring, is_restoring) && !is_restoring {
                 self.actor.do_send(Update::Restart);
             }
-            let leads = !has_failed && !is_restoring && replica.leader() == Some(id);
+            // As in etcd, nothing is deleted from data that may be corrupt.
+            let is_corrupt = replica.state().pin_v3().alarms().has(AlarmType::Corrupt);
+            let leads = !has_failed && !is_restoring && !is_corrupt && replica.leader() == Some(id);
             let Ok(due) = self.actor.send(Round { leads }).await else { return };
             let pause = if due.is_empty() { IDLE_INTERVAL } else { Lessor::ROUND_INTERVAL };
             let deadline = Instant::now() + ROUND_TIMEOUT;

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use etcd_proto::{Code, Error};
 use futures::future::join_all;
-use mvcc::Command;
+use mvcc::{Command, Proposal};
 use tokio::sync::oneshot;
 use tokio::task::spawn_local;
 use tokio::time::{Instant, sleep};
@@ -86,12 +86,19 @@ impl V3 {
     }
 
     async fn renew_one(&self, id: i64, timeout: Duration) -> Result<i64, Error> {
+        let proposal = Proposal::new(&Command::Renew(id))?;
         let attempt = async |timeout| {
             let replica = self.replica();
-            let result = replica.execute_v3(&Command::Renew(id), Instant::now() + timeout).await;
+            let result = replica.propose_v3(self.signed(&proposal), Instant::now() + timeout).await;
             result.inspect_err(|_| FAILED_PROPOSALS.inc()).map_err(|it| explain(replica, it))?
         };
         let mut renewed = attempt(timeout).await;
+        if renewed == Err(Error::UserEmpty) {
+            // This member may not have known that it needed a user.
+            self.catch_up_to_renew().await?;
+            self.readmit_login().await?;
+            renewed = attempt(timeout).await;
+        }
         // Renewing twice is harmless, and lets a stream outlast a leader that died with the request.
         if renewed.as_ref().is_err_and(|error| error.code() == Code::Unavailable) {
             // If the cluster is merely slow, ending the stream would waste all that is in flight.

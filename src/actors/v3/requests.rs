@@ -48,7 +48,12 @@ impl V3 {
     ) -> Result<Reserved<RangeResponse>, Error> {
         mvcc::check_range(&range)?;
         let permit = self.prepare_read(range.serializable).await?;
-        let mut read = self.read(permit, &READ_RESPONSES, move |it| it.range(&range)).await?;
+        let v3 = self.clone();
+        let read = move |reader: &Reader| {
+            v3.rights(reader.auth())?.check_read(&range.key, &range.range_end)?;
+            reader.range(&range)
+        };
+        let mut read = self.read(permit, &READ_RESPONSES, read).await?;
         read.value.header = self.complete(read.value.header);
         Ok(read)
     }
@@ -84,7 +89,12 @@ impl V3 {
         let mut response = if mvcc::is_read_only(&txn) {
             mvcc::check_txn(&txn)?;
             let permit = self.prepare_read(mvcc::is_serializable(&txn)).await?;
-            self.read(permit, &READ_RESPONSES, move |reader| reader.txn(&txn)).await?
+            let v3 = self.clone();
+            let read = move |reader: &Reader| {
+                v3.rights(reader.auth())?.check_txn(&txn, &mut Vec::new())?;
+                reader.txn(&txn)
+            };
+            self.read(permit, &READ_RESPONSES, read).await?
         } else {
             self.write(txn, Command::Txn, Reader::txn_response).await?
         };
@@ -95,13 +105,20 @@ impl V3 {
     /// Discards the history before a revision.
     pub async fn compact(&self, request: CompactionRequest) -> Result<CompactionResponse, Error> {
         let revision = self.execute(Command::Compact(request.revision)).await?.revision;
+        if request.physical {
+            self.reclaimed(request.revision).await?;
+        }
+        Ok(CompactionResponse { header: Some(self.header(revision)) })
+    }
+
+    /// Waits until this replica has removed the history before a compacted revision.
+    pub(crate) async fn reclaimed(&self, revision: i64) -> Result<(), Error> {
         let reclaimed = async {
-            while request.physical && self.status().reclaimed < request.revision {
+            while self.status().reclaimed < revision {
                 sleep(RECLAIM_POLL).await;
             }
         };
-        timeout(RECLAIM_TIMEOUT, reclaimed).await.map_err(|_| Error::Timeout)?;
-        Ok(CompactionResponse { header: Some(self.header(revision)) })
+        timeout(RECLAIM_TIMEOUT, reclaimed).await.map_err(|_| Error::Timeout)
     }
 
     /// Creates a lease, with a random ID unless the request has one.

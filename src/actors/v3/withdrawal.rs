@@ -65,6 +65,8 @@ impl Contender {
     /// Removes the key from `queue`, however long the cluster is away. It ends with the lease at
     /// the latest, since that deletes the key.
     pub async fn withdraw(mut self, queue: RangeRequest) {
+        // The client may have lost its permission.
+        self.v3 = self.v3.as_member();
         let Some(revision) = self.revision().await else { return };
         self.registration.fail(revision);
         while let Err(error) = self.try_withdraw(&queue, revision).await {
@@ -123,7 +125,8 @@ impl Contender {
     async fn delete(&self, mod_revision: i64, version: i64) -> Result<bool, Error> {
         let (replica, key) = (self.v3.replica(), &self.registration.key);
         let deadline = Instant::now() + ATTEMPT_TIMEOUT;
-        let output = replica.execute_v3(&delete_if(key, mod_revision, version), deadline).await;
+        let proposal = self.v3.signed(&Proposal::new(&delete_if(key, mod_revision, version))?);
+        let output = replica.propose_v3(proposal, deadline).await;
         Ok(output.map_err(|refusal| explain(replica, refusal))??.succeeded())
     }
 }

@@ -1,25 +1,205 @@
-//! The part of the Auth service that clients need to log in.
+//! The Auth service. A node with a users file only lets its users log in.
 
-use etcd_proto::{
-    AuthStatusRequest, AuthStatusResponse, AuthenticateRequest, AuthenticateResponse, Error,
-};
+use std::sync::Arc;
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use bytes::Bytes;
+use etcd_proto::{self as pb, Code, Error, ResponseHeader, User};
+use mvcc::{Auth, AuthChange, ROOT};
 
 use crate::grpc::call::Call;
+use crate::grpc::codec::malformed;
+use crate::grpc::error::api_error;
 use crate::http::request::credentials;
+use crate::raft::AUTH_LEVEL;
 
-/// The token holds the name and password, which every node can verify, so there are no sessions
-/// to replicate or expire.
+/// With a users file the token holds the name and password, which every node can verify, so there
+/// are no sessions to replicate or expire.
 pub async fn authenticate(
     call: Call,
-    request: AuthenticateRequest,
-) -> Result<AuthenticateResponse, Error> {
-    let users = call.users().ok_or(Error::AuthNotEnabled)?;
-    users.by_name(&request.name, &request.password).ok_or(Error::AuthFailed)?;
-    let token = credentials::with_name(&request.name, &request.password);
-    Ok(AuthenticateResponse { header: Some(call.header()), token })
+    pb::AuthenticateRequest { name, password }: pb::AuthenticateRequest,
+) -> Result<pb::AuthenticateResponse, Error> {
+    let is_in_file = call.users().map(|users| users.by_name(&name, &password).is_some());
+    let token = match is_in_file {
+        Some(true) => credentials::with_name(&name, &password),
+        Some(false) => return Err(Error::AuthFailed),
+        None => call.v3().log_in(name, &password).await?,
+    };
+    Ok(pb::AuthenticateResponse { header: Some(call.header()), token })
 }
 
-pub async fn status(call: Call, _: AuthStatusRequest) -> Result<AuthStatusResponse, Error> {
-    let enabled = call.users().is_some();
-    Ok(AuthStatusResponse { header: Some(call.header()), enabled, ..Default::default() })
+pub async fn status(call: Call, _: pb::AuthStatusRequest) -> Result<pb::AuthStatusResponse, Error> {
+    let has_file = call.users().is_some();
+    let (enabled, auth_revision) = match has_file {
+        true => (true, 0),
+        false => current(&call).await.map(|auth| (auth.is_enabled(), auth.revision()))?,
+    };
+    Ok(pb::AuthStatusResponse { header: Some(call.header()), enabled, auth_revision })
+}
+
+pub async fn enable(call: Call, _: pb::AuthEnableRequest) -> Result<pb::AuthEnableResponse, Error> {
+    Ok(pb::AuthEnableResponse { header: change(&call, AuthChange::SetEnabled(true)).await? })
+}
+
+pub async fn disable(
+    call: Call,
+    _: pb::AuthDisableRequest,
+) -> Result<pb::AuthDisableResponse, Error> {
+    Ok(pb::AuthDisableResponse { header: change(&call, AuthChange::SetEnabled(false)).await? })
+}
+
+pub async fn add_user(
+    call: Call,
+    request: pb::AuthUserAddRequest,
+) -> Result<pb::AuthUserAddResponse, Error> {
+    let options = request.options.unwrap_or_default();
+    let password = match options.no_password {
+        true => Bytes::new(),
+        false => hash(&call, request.password, &request.hashed_password).await?,
+    };
+    let user =
+        User { name: request.name.into(), password, roles: Vec::new(), options: Some(options) };
+    Ok(pb::AuthUserAddResponse { header: change(&call, AuthChange::AddUser(user)).await? })
+}
+
+/// As in etcd, an empty password ends all logins with a password.
+pub async fn change_password(
+    call: Call,
+    request: pb::AuthUserChangePasswordRequest,
+) -> Result<pb::AuthUserChangePasswordResponse, Error> {
+    let password = match request.password.is_empty() && request.hashed_password.is_empty() {
+        true => Bytes::new(),
+        false => hash(&call, request.password, &request.hashed_password).await?,
+    };
+    let user = User { name: request.name.into(), password, ..User::default() };
+    let header = change(&call, AuthChange::SetPassword(user)).await?;
+    Ok(pb::AuthUserChangePasswordResponse { header })
+}
+
+pub async fn delete_user(
+    call: Call,
+    request: pb::AuthUserDeleteRequest,
+) -> Result<pb::AuthUserDeleteResponse, Error> {
+    let header = change(&call, AuthChange::DeleteUser(request.name)).await?;
+    Ok(pb::AuthUserDeleteResponse { header })
+}
+
+/// A user may see its own roles.
+pub async fn get_user(
+    call: Call,
+    request: pb::AuthUserGetRequest,
+) -> Result<pb::AuthUserGetResponse, Error> {
+    let auth = current(&call).await?;
+    if request.name != call.v3().principal().name {
+        call.v3().rights(&auth)?.check_root()?;
+    }
+    let roles = auth.account(&request.name)?.user.roles.clone();
+    Ok(pb::AuthUserGetResponse { header: Some(call.header()), roles })
+}
+
+pub async fn list_users(
+    call: Call,
+    _: pb::AuthUserListRequest,
+) -> Result<pb::AuthUserListResponse, Error> {
+    let users = current(&call).await?.user_names();
+    Ok(pb::AuthUserListResponse { header: Some(call.header()), users })
+}
+
+pub async fn grant_role(
+    call: Call,
+    request: pb::AuthUserGrantRoleRequest,
+) -> Result<pb::AuthUserGrantRoleResponse, Error> {
+    let header = change(&call, AuthChange::GrantRole(request)).await?;
+    Ok(pb::AuthUserGrantRoleResponse { header })
+}
+
+pub async fn revoke_role(
+    call: Call,
+    request: pb::AuthUserRevokeRoleRequest,
+) -> Result<pb::AuthUserRevokeRoleResponse, Error> {
+    let header = change(&call, AuthChange::RevokeRole(request)).await?;
+    Ok(pb::AuthUserRevokeRoleResponse { header })
+}
+
+pub async fn add_role(
+    call: Call,
+    request: pb::AuthRoleAddRequest,
+) -> Result<pb::AuthRoleAddResponse, Error> {
+    Ok(pb::AuthRoleAddResponse { header: change(&call, AuthChange::AddRole(request.name)).await? })
+}
+
+pub async fn delete_role(
+    call: Call,
+    request: pb::AuthRoleDeleteRequest,
+) -> Result<pb::AuthRoleDeleteResponse, Error> {
+    let header = change(&call, AuthChange::DeleteRole(request.role)).await?;
+    Ok(pb::AuthRoleDeleteResponse { header })
+}
+
+/// A user may see the permissions of its own roles.
+pub async fn get_role(
+    call: Call,
+    request: pb::AuthRoleGetRequest,
+) -> Result<pb::AuthRoleGetResponse, Error> {
+    let auth = current(&call).await?;
+    let rights = call.v3().rights(&auth)?;
+    if !rights.account().is_some_and(|account| account.has_role(&request.role)) {
+        rights.check_root()?;
+    }
+    let mut perm = auth.role(&request.role)?.key_permission.clone();
+    if request.role == ROOT {
+        let perm_type = pb::permission::Type::Readwrite.into();
+        perm = vec![pb::Permission { perm_type, key: Bytes::new(), range_end: "\0".into() }];
+    }
+    Ok(pb::AuthRoleGetResponse { header: Some(call.header()), perm })
+}
+
+pub async fn list_roles(
+    call: Call,
+    _: pb::AuthRoleListRequest,
+) -> Result<pb::AuthRoleListResponse, Error> {
+    let roles = current(&call).await?.role_names();
+    Ok(pb::AuthRoleListResponse { header: Some(call.header()), roles })
+}
+
+pub async fn grant_permission(
+    call: Call,
+    request: pb::AuthRoleGrantPermissionRequest,
+) -> Result<pb::AuthRoleGrantPermissionResponse, Error> {
+    let header = change(&call, AuthChange::GrantPermission(request)).await?;
+    Ok(pb::AuthRoleGrantPermissionResponse { header })
+}
+
+pub async fn revoke_permission(
+    call: Call,
+    request: pb::AuthRoleRevokePermissionRequest,
+) -> Result<pb::AuthRoleRevokePermissionResponse, Error> {
+    let header = change(&call, AuthChange::RevokePermission(request)).await?;
+    Ok(pb::AuthRoleRevokePermissionResponse { header })
+}
+
+async fn hash(call: &Call, password: String, hashed: &str) -> Result<Bytes, Error> {
+    require_no_users_file(call)?;
+    let hashed = STANDARD.decode(hashed).map_err(|_| malformed("hashedPassword is not base64"))?;
+    call.v3().password_hash(password, hashed).await
+}
+
+async fn current(call: &Call) -> Result<Arc<Auth>, Error> {
+    require_no_users_file(call)?;
+    call.v3().catch_up().await?;
+    Ok(call.v3().auth())
+}
+
+async fn change(call: &Call, change: AuthChange) -> Result<Option<ResponseHeader>, Error> {
+    require_no_users_file(call)?;
+    call.state().upgrader().require(AUTH_LEVEL).await.map_err(api_error)?;
+    call.state().check_not_restoring().await.map_err(api_error)?;
+    Ok(Some(call.v3().header(call.v3().execute(change.into()).await?.revision)))
+}
+
+fn require_no_users_file(call: &Call) -> Result<(), Error> {
+    let why = "users and roles are kept in the users file: change it with `gryadkactl user`, then \
+               send SIGHUP to each node. A cluster cannot also use etcd's users";
+    call.users().map_or(Ok(()), |_| Err(Error::new(Code::Unimplemented, why)))
 }

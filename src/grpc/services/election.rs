@@ -84,6 +84,8 @@ impl Observer {
     async fn next(&mut self) -> Result<LeaderResponse, Error> {
         loop {
             if let (Some(revision), Some(leader)) = (self.unreported.take(), &self.leader) {
+                let RangeRequest { key, range_end, .. } = queue::first(&self.name);
+                self.call.v3().check_read(&key, &range_end)?;
                 let header = Some(self.call.v3().header(revision));
                 return Ok(LeaderResponse { header, kv: Some(leader.clone()) });
             }

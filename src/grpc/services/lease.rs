@@ -1,12 +1,13 @@
 //! The Lease service.
 
+use bytes::Bytes;
 use etcd_proto::{
     Error, LeaseGrantRequest, LeaseGrantResponse, LeaseKeepAliveRequest, LeaseKeepAliveResponse,
     LeaseLeasesRequest, LeaseLeasesResponse, LeaseRevokeRequest, LeaseRevokeResponse, LeaseStatus,
     LeaseTimeToLiveRequest, LeaseTimeToLiveResponse,
 };
 use futures::{StreamExt, stream};
-use mvcc::Reader;
+use mvcc::{Reader, Rights};
 
 use crate::config::Role;
 use crate::grpc::call::{Call, Messages};
@@ -54,11 +55,12 @@ pub async fn time_to_live(
     call: Call,
     LeaseTimeToLiveRequest { id, keys: with_keys }: LeaseTimeToLiveRequest,
 ) -> Result<LeaseTimeToLiveResponse, Error> {
+    let v3 = call.v3().clone();
     let read = move |reader: &Reader| {
         let keys = if with_keys { reader.lease_keys(id) } else { Vec::new() };
-        (reader.lease(id), keys)
+        check_keys(v3.rights(reader.auth())?, &keys).map(|()| (reader.lease(id), keys))
     };
-    let (lease, keys) = call.v3().read_leases(read).await?;
+    let (lease, keys) = call.v3().read_leases(read).await??;
     keys.iter().try_for_each(|key| call.authorize(Role::Read, key, &[]))?;
     let (ttl, granted_ttl) = match lease {
         Some(lease) => (call.v3().leases().remaining(lease).await?.as_secs() as i64, lease.ttl),
@@ -68,7 +70,19 @@ pub async fn time_to_live(
 }
 
 pub async fn leases(call: Call, _: LeaseLeasesRequest) -> Result<LeaseLeasesResponse, Error> {
-    let leases = call.v3().read_leases(Reader::leases).await?;
+    let v3 = call.v3().clone();
+    let read = move |reader: &Reader| {
+        let (rights, leases) = (v3.rights(reader.auth())?, reader.leases());
+        if !rights.is_root() {
+            leases.iter().try_for_each(|it| check_keys(rights, &reader.lease_keys(it.id)))?;
+        }
+        Ok::<_, Error>(leases)
+    };
+    let leases = call.v3().read_leases(read).await??;
     let leases = leases.iter().map(|lease| LeaseStatus { id: lease.id }).collect();
     Ok(LeaseLeasesResponse { header: Some(call.header()), leases })
+}
+
+fn check_keys(rights: Rights, keys: &[Bytes]) -> Result<(), Error> {
+    keys.iter().try_for_each(|key| rights.check_read(key, &[]))
 }

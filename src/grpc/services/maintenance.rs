@@ -6,26 +6,33 @@ use etcd_proto::{
     DefragmentResponse, Error, HashKvRequest, HashKvResponse, HashRequest, HashResponse,
     MoveLeaderRequest, MoveLeaderResponse, StatusRequest, StatusResponse,
 };
+use mvcc::Command;
 use tokio::time::Instant;
 
 use crate::actors::Service;
 use crate::config::Role;
 use crate::grpc::call::Call;
 use crate::grpc::codec::malformed;
+use crate::grpc::error::api_error;
 use crate::kv::SILENT;
+use crate::raft::AUTH_LEVEL;
 
 pub async fn status(call: Call, _: StatusRequest) -> Result<StatusResponse, Error> {
     let replica = call.v3().replica();
     let (metrics, leader) =
         (replica.metrics(), replica.leader().filter(|_| replica.hears_leader()));
-    let alarms =
-        replica.full_members().into_iter().map(|id| format!("memberID:{id} alarm:NOSPACE"));
+    let describe =
+        |it: AlarmMember| format!("memberID:{} alarm:{}", it.member_id, it.alarm().as_str_name());
+    let alarms = active_alarms(&call).into_iter().map(describe);
+    // Operators compare the size with the quota, which does not count the Raft log.
+    let limited = call.v3().quota_bytes().map(|_| call.v3().status().size_bytes);
+    let live = || call.state().disk.as_ref().map_or(0, |disk| disk.usage().live_bytes);
     let applied = replica.state().summary().applied.index().unwrap_or_default();
     Ok(StatusResponse {
         header: Some(call.header()),
         version: etcd_proto::SERVER_VERSION.into(),
-        db_size: replica.state().disk_bytes() as i64,
-        db_size_in_use: call.state().disk.as_ref().map_or(0, |disk| disk.usage().live_bytes as i64),
+        db_size: limited.unwrap_or_else(|| replica.state().disk_bytes()) as i64,
+        db_size_in_use: limited.unwrap_or_else(live) as i64,
         leader: leader.unwrap_or_default(),
         raft_index: metrics.cluster_committed.map_or(0, |id| id.index).max(applied),
         raft_term: metrics.current_term,
@@ -35,32 +42,58 @@ pub async fn status(call: Call, _: StatusRequest) -> Result<StatusResponse, Erro
     })
 }
 
-/// Alarms are not stored: NOSPACE is reported for exactly as long as a member's disk is full.
+/// Besides the replicated alarms, NOSPACE is reported for exactly as long as a disk is full.
 pub async fn alarm(call: Call, request: AlarmRequest) -> Result<AlarmResponse, Error> {
     let action = AlarmAction::try_from(request.action).map_err(malformed)?;
-    let mut full = match AlarmType::try_from(request.alarm).map_err(malformed)? {
-        AlarmType::None | AlarmType::Nospace => call.v3().replica().full_members(),
-        AlarmType::Corrupt => Default::default(),
-    };
+    let kind = AlarmType::try_from(request.alarm).map_err(malformed)?;
+    let (v3, named) =
+        (call.v3(), AlarmMember { member_id: request.member_id, alarm: request.alarm });
+    v3.try_catch_up().await?;
+    if action != AlarmAction::Get {
+        call.require_role(Role::Admin)?;
+        v3.rights(&v3.auth())?.check_root()?;
+    }
+    let mut alarms = Vec::new();
     match action {
-        AlarmAction::Get => {}
+        AlarmAction::Get => {
+            alarms = active_alarms(&call);
+            alarms.retain(|it| [AlarmType::None, it.alarm()].contains(&kind));
+        }
+        AlarmAction::Activate if kind == AlarmType::None => {}
         AlarmAction::Activate => {
-            let why = "alarms cannot be raised by hand; to stop writes, give users the read role";
-            return Err(Error::new(Code::Unimplemented, why));
+            call.state().upgrader().require(AUTH_LEVEL).await.map_err(api_error)?;
+            v3.execute(Command::Alarm(request)).await?;
+            alarms.push(named);
         }
         AlarmAction::Deactivate => {
-            call.require_role(Role::Admin)?;
-            full.retain(|id| [0, *id].contains(&request.member_id));
-            if let Some(id) = full.first() {
+            let mut full = v3.replica().full_members().into_iter();
+            let full = full.find(|id| [0, *id].contains(&request.member_id));
+            if let Some(id) = full.filter(|_| kind != AlarmType::Corrupt) {
                 let why = format!(
                     "member {id} is still out of disk space; freeing some clears the alarm"
                 );
                 return Err(Error::new(Code::FailedPrecondition, why));
             }
+            // Below that level there is nothing to clear.
+            if call.state().upgrader().known_level() >= AUTH_LEVEL
+                && v3.execute(Command::Alarm(request)).await?.succeeded()
+            {
+                alarms.push(named);
+            }
         }
     }
-    let alarm = |member_id| AlarmMember { member_id, alarm: AlarmType::Nospace.into() };
-    Ok(AlarmResponse { header: Some(call.header()), alarms: full.into_iter().map(alarm).collect() })
+    Ok(AlarmResponse { header: Some(call.header()), alarms })
+}
+
+fn active_alarms(call: &Call) -> Vec<AlarmMember> {
+    let mut alarms = call.v3().alarms();
+    for member_id in call.v3().replica().full_members() {
+        let full = AlarmMember { member_id, alarm: AlarmType::Nospace.into() };
+        if !alarms.contains(&full) {
+            alarms.push(full);
+        }
+    }
+    alarms
 }
 
 pub async fn hash(call: Call, _: HashRequest) -> Result<HashResponse, Error> {
@@ -72,8 +105,13 @@ pub async fn hash_kv(call: Call, request: HashKvRequest) -> Result<HashKvRespons
     call.v3().hash_kv(request.revision).await
 }
 
-/// The store returns free space to the file system continuously, so there is nothing to do.
+/// The store returns free space to the file system continuously, so there is nothing to do. With a
+/// quota, it waits until compacted versions no longer count.
 pub async fn defragment(call: Call, _: DefragmentRequest) -> Result<DefragmentResponse, Error> {
+    if call.v3().quota_bytes().is_some() {
+        call.v3().try_catch_up().await?;
+        call.v3().reclaimed(call.v3().status().compacted).await?;
+    }
     Ok(DefragmentResponse { header: Some(call.header()) })
 }
 

@@ -10,3 +10,4 @@ pub mod maintenance;
 mod queue;
 pub mod snapshot;
 pub mod watch;
+mod watchers;

@@ -1,10 +1,12 @@
 //! The Watch service.
 
 use etcd_proto::watch_request::RequestUnion;
-use etcd_proto::{Code, Error, WatchRequest};
+use etcd_proto::{Code, Error, WatchCancelRequest, WatchRequest};
 use futures::StreamExt;
 use futures::stream::{Fuse, try_unfold};
+use tokio::sync::watch::Receiver;
 
+use super::watchers::{Watchers, reason};
 use crate::actors::WatchStream;
 use crate::config::Role;
 use crate::grpc::call::{Call, Messages};
@@ -21,7 +23,13 @@ pub async fn watch(
     if !call.v3().replica().has_caught_up() {
         call.v3().catch_up().await?;
     }
-    let session = Session { stream: call.v3().watches().open(), call, requests: requests.fuse() };
+    let session = Session {
+        stream: call.v3().watches().open(),
+        auth_changes: call.v3().auth_changes(),
+        watchers: Watchers::default(),
+        requests: requests.fuse(),
+        call,
+    };
     let next = async |mut session: Box<Session>| Ok(Some((session.next().await?, session)));
     Ok(try_unfold(Box::new(session), next).boxed_local())
 }
@@ -30,37 +38,64 @@ struct Session {
     call: Call,
     requests: Fuse<Messages<WatchRequest>>,
     stream: WatchStream,
+    watchers: Watchers,
+    auth_changes: Receiver<()>,
 }
 
 impl Session {
     /// Reads requests only while no response is waiting, which bounds the unsent responses.
+    ///
+    /// An event becomes visible together with all earlier changes of permissions. So checking them
+    /// before each response withholds every event that follows a revocation.
     async fn next(&mut self) -> Result<Encoded, Error> {
-        let mut response = loop {
-            tokio::select! {
+        loop {
+            let mut response = tokio::select! {
                 biased;
-                response = self.stream.next() => break response?,
-                Some(request) = self.requests.next() => self.submit(request?).await?,
+                response = self.stream.next() => Some(response?),
+                Ok(()) = self.auth_changes.changed() => None,
+                Some(request) = self.requests.next() => {
+                    self.submit(request?).await?;
+                    continue;
+                }
+            };
+            let v3 = self.call.v3();
+            self.watchers.check(v3.auth(), v3.principal())?;
+            if let Some(it) = &mut response
+                && !self.watchers.admit(&mut it.head, v3.principal())?
+            {
+                response = None;
             }
-        };
-        let header = &mut response.head.header;
-        *header = header.map(|header| self.call.v3().header(header.revision));
-        Ok(Encoded(response))
+            for watch_id in self.watchers.take_revoked() {
+                let cancel = RequestUnion::CancelRequest(WatchCancelRequest { watch_id });
+                self.stream.request(cancel).await?;
+            }
+            if let Some(mut response) = response {
+                let header = &mut response.head.header;
+                *header = header.map(|header| v3.header(header.revision));
+                return Ok(Encoded(response));
+            }
+        }
     }
 
-    async fn submit(&self, request: WatchRequest) -> Result<(), Error> {
+    async fn submit(&mut self, request: WatchRequest) -> Result<(), Error> {
         let Some(request) = request.request_union else {
             let message =
                 "a watch request needs create_request, cancel_request or progress_request";
             return Err(Error::new(Code::InvalidArgument, message));
         };
-        if let RequestUnion::CreateRequest(create) = &request
-            && let Err(error) = self.call.authorize(Role::Read, &create.key, &create.range_end)
-        {
-            // Clients compare the reason with Go's rendering of the status.
-            let reason = format!("rpc error: code = {:?} desc = {error}", error.code());
-            return self.stream.reject(reason).await;
+        if let RequestUnion::CreateRequest(create) = &request {
+            let authorized = self.authorize(&create.key, &create.range_end).await;
+            self.watchers.request(authorized.is_ok().then_some(create));
+            if let Err(error) = authorized {
+                return self.stream.reject(reason(&error)).await;
+            }
         }
         self.stream.request(request).await
+    }
+
+    async fn authorize(&self, key: &[u8], range_end: &[u8]) -> Result<(), Error> {
+        self.call.authorize(Role::Read, key, range_end)?;
+        Box::pin(self.call.v3().confirm(|v3| v3.check_read(key, range_end))).await
     }
 }
 

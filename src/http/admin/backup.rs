@@ -56,7 +56,11 @@ pub(crate) async fn stream(
     let index = state.upgrader().index().await?;
     state.check_not_restoring().await?;
     let is_raised = state.upgrader().known_level() > FeatureLevel::BASE;
-    let format = if is_raised { Format::Extended } else { Format::Plain };
+    let format = match state.service.v3() {
+        Some(v3) if !v3.auth().is_empty() => Format::WithAuth,
+        _ if is_raised => Format::Extended,
+        _ => Format::Plain,
+    };
     let (writer, heading) =
         Writer::begin_at(&state.cluster, cluster_id.to_string(), protocol, Some(index), format);
     let (mut lines, body) = mpsc::channel(MAX_PARTS);
@@ -118,7 +122,7 @@ struct Export {
 impl Export {
     /// Returns the log index. Without `stored` there is no v3 keyspace.
     fn run(mut self, view: &dyn LocalView, stored: Option<State>) -> Result<u64, Refusal> {
-        let is_extended = self.writer.format() == Format::Extended;
+        let is_extended = self.writer.format() >= Format::Extended;
         let mut sent = Ok(());
         let mut take = |nodes| {
             sent =
@@ -140,6 +144,15 @@ impl Export {
     fn v3(&mut self, reader: &V3Reader) -> Result<(), Refusal> {
         let export = reader.export().map_err(failed)?;
         self.entries([Entry::Revision(export.revision)])?;
+        let auth = reader.export_auth().map_err(failed)?;
+        if !auth.is_empty() {
+            if self.writer.format() < Format::WithAuth {
+                return Err(failed(
+                    "the first user or role was added during the backup; take it again",
+                ));
+            }
+            self.entries(Entry::of_auth(auth))?;
+        }
         for leases in export.leases.chunks(LEASES_PER_PART) {
             self.entries(leases.iter().map(|it| Entry::Lease { id: it.id, ttl_seconds: it.ttl }))?;
         }

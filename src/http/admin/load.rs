@@ -3,16 +3,20 @@
 use std::num::NonZeroU32;
 
 use actix_web::{HttpRequest, HttpResponse, web};
-use mvcc::{Import, Lease};
+use mvcc::{AuthChange, AuthData, Import, Lease, Proposal};
 use serde::Deserialize;
+use tokio::time::Instant;
 
+use crate::actors::Service;
 use crate::backup::{Batch, Entry, Item, Loaded};
 use crate::http::api::{v2, v2_answer};
+use crate::http::request::authorization::Authorization;
 use crate::http::request::body;
 use crate::http::{ApiError, ClientState, Protocol};
 use crate::identity::RestoreMark;
 use crate::kv::v2::{ErrorCode, Failure, MAX_TTL_SECONDS, Operation, Write};
 use crate::kv::{Consistency, Refusal};
+use crate::raft::{AUTH_LEVEL, MachineOutput, RestoreBatch};
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -31,6 +35,7 @@ struct Work {
     directories: Vec<Write>,
     keys: Vec<Write>,
     v3: Option<Import>,
+    auth: Option<AuthData>,
     skipped: Vec<String>,
 }
 
@@ -59,6 +64,14 @@ pub async fn batch(
     if options.run.map_or(mark.unfinished() != options.backup, |run| run != mark) {
         return Err(ApiError::Conflict("this restore has ended, or another has begun".into()));
     }
+    if let Some(auth) = work.auth.take() {
+        if request.conn_data::<Authorization>().is_some() {
+            return Err(ApiError::Conflict(
+                "a cluster with a users file cannot take etcd's".into(),
+            ));
+        }
+        stage_users(&state, mark, auth).await?;
+    }
     let loaded = work.write(&state, mark).await;
     Ok(HttpResponse::Ok().json(loaded.map_err(|error| Refusal::Unknown(error.to_string()))?))
 }
@@ -72,6 +85,12 @@ impl Work {
                 Ok(write) => self.keys.push(write),
                 Err(why) => self.skipped.push(format!("{:?}: {why}", item.key)),
             },
+            Entry::User(user) => self.auth.get_or_insert_default().users.push(user),
+            Entry::Role(role) => self.auth.get_or_insert_default().roles.push(role),
+            Entry::Auth { enabled, revision } => {
+                let auth = self.auth.get_or_insert_default();
+                (auth.enabled, auth.revision) = (enabled, revision);
+            }
             Entry::Revision(floor) => self.v3.get_or_insert_with(new).revision_floor = floor,
             Entry::Lease { id, ttl_seconds: ttl } => {
                 let lease = Lease { id, ttl, stamp: 0, remaining_ms: 0 };
@@ -104,6 +123,24 @@ impl Work {
             loaded.written += state.service.import(run, import).await?;
         }
         Ok(loaded)
+    }
+}
+
+/// They take effect when the restore admits clients.
+async fn stage_users(
+    state: &ClientState,
+    run: RestoreMark,
+    auth: AuthData,
+) -> Result<(), ApiError> {
+    let Some(v3) = state.service.v3().filter(|_| !run.admits(None)) else {
+        return Err(ApiError::Conflict("users and roles need an empty Raft cluster".into()));
+    };
+    state.upgrader().require(AUTH_LEVEL).await?;
+    let invalid = |error| ApiError::Malformed(format!("invalid users or roles: {error}"));
+    let batch = RestoreBatch::V3(Proposal::new(&AuthChange::Stage(auth).into()).map_err(invalid)?);
+    match v3.replica().restore(run, batch, Instant::now() + Service::TIMEOUT).await?.value {
+        MachineOutput::V3(Err(error)) => Err(invalid(error)),
+        _ => Ok(()),
     }
 }
 

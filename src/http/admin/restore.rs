@@ -8,10 +8,12 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 
 use super::upgrade::read;
+use crate::http::request::authorization::Authorization;
 use crate::http::{ApiError, ClientState};
 use crate::identity::{Raise, RestoreMark, RestoreStep};
 use crate::kv::v2::{Page, PageRequest};
 use crate::kv::{Consistency, Refusal};
+use crate::raft::AUTH_LEVEL;
 
 /// Each step is safe to repeat. Those that name only a backup cannot tell its runs apart.
 #[derive(Deserialize)]
@@ -54,6 +56,13 @@ pub async fn status(
     status["unfinished"] = json!(backup_of(mark));
     status["awaited"] = json!(state.with_awaited(mark) == RestoreMark::AWAITED);
     status["mark"] = json!(mark);
+    if let Some(v3) = state.service.v3().filter(|_| state.upgrader().known_level() >= AUTH_LEVEL) {
+        status["authentication"] = json!(match request.conn_data::<Authorization>() {
+            Some(_) => "usersFile",
+            None if v3.auth().is_enabled() => "enabled",
+            None => "disabled",
+        });
+    }
     Ok(HttpResponse::Ok().json(status))
 }
 

@@ -57,6 +57,7 @@ async fn tokens_and_certificates_grant_their_users_permissions() {
         (format!("{certificate} compact 2"), "permission denied"),
         (format!("--user eve:{eve} get /shop/1"), "first"),
         (format!("--user eve:{eve} member remove 1"), "permission denied"),
+        (format!("--user ann:{ann} auth enable"), "kept in the users file"),
         (format!("--user ann:{eve} get k"), "authentication failed"),
     ] {
         let output = etcdctl(&cluster, 0, &format!("--cacert ca.pem {arguments}"));

@@ -82,7 +82,8 @@ fn the_gateway_maps_messages_and_errors(cluster: &Cluster) {
         ("/v3/kv/range", r#"{"key":"aw==","revision":9}"#, 400, "/code", Code::OutOfRange),
         ("/v3/kv/put", "{", 400, "/code", Code::InvalidArgument),
         ("/v3/lease/revoke", r#"{"ID":9}"#, 404, "/code", Code::NotFound),
-        ("/v3/auth/role/add", "{}", 501, "/code", Code::Unimplemented),
+        ("/v3/auth/role/add", "{}", 400, "/code", Code::InvalidArgument),
+        ("/v3/auth/role/rename", "{}", 501, "/code", Code::Unimplemented),
         ("/v3/watch", "{", 400, "/error/grpc_code", Code::InvalidArgument),
     ] {
         let response = post(cluster, path, &[], body);

@@ -30,6 +30,10 @@ impl<'a> Loader<'a> {
     }
 
     pub async fn write(mut self, input: &mut Input, plan: &Plan) -> Result<Progress, ControlError> {
+        for entry in plan.users.entries() {
+            self.push(entry).await?;
+        }
+        self.flush().await?;
         if plan.revision > 0 {
             self.push(Entry::Revision(plan.revision)).await?;
         }
@@ -44,6 +48,7 @@ impl<'a> Loader<'a> {
                     self.push(Entry::KeyValue(pair)).await?
                 }
                 Entry::Node(_) | Entry::KeyValue(_) | Entry::Revision(_) | Entry::Lease { .. } => {}
+                Entry::User(_) | Entry::Role(_) | Entry::Auth { .. } => {}
             }
         }
         if !plan.leases.is_empty() {

@@ -6,6 +6,7 @@ use serde::Deserialize;
 use serde_json::Value;
 
 use super::run::{ROUTE, Run};
+use super::users::Authentication;
 use super::writes::Target;
 use crate::output::say;
 use crate::upgrade::{ask, retry};
@@ -37,6 +38,8 @@ pub struct Status {
     /// Whether clients are held off until a restore begins.
     #[serde(default)]
     pub awaited: bool,
+    /// `None` if the cluster cannot take users.
+    pub authentication: Option<Authentication>,
     /// `None` if the server's release gives runs no identity.
     mark: Option<RestoreMark>,
     /// Whether no key was found before `next`.

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use super::input::Input;
+use super::users::Users;
 use crate::ControlError;
 use crate::output::warn;
 use crate::upgrade::{Server, identify};
@@ -29,6 +30,7 @@ pub struct Plan {
     pub revision: i64,
     /// The v3 leases with their TTLs in seconds.
     pub leases: BTreeMap<i64, i64>,
+    pub users: Users,
     v3_keys: u64,
     leased_keys: u64,
     expiring: u64,
@@ -74,6 +76,7 @@ impl Plan {
                     self.directories.insert(item.key.as_str().into(), self.ttl_of(item));
                 }
             }
+            Entry::User(_) | Entry::Role(_) | Entry::Auth { .. } => self.users.add(&entry)?,
             Entry::Revision(revision) => self.revision = self.revision.max(*revision),
             Entry::Lease { id, ttl_seconds } => drop(self.leases.insert(*id, *ttl_seconds)),
             Entry::KeyValue(pair) if pair.lease != 0 && !self.leases.contains_key(&pair.lease) => {

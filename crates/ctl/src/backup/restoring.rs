@@ -6,6 +6,7 @@ use super::batched::Loader;
 use super::hold::{self, Ids, Status};
 use super::input::Input;
 use super::plan::Plan;
+use super::users::Authentication;
 use super::writes::{Merge, START_TIMEOUT, Target};
 use super::{directories, one_by_one};
 use crate::output::warn;
@@ -63,6 +64,9 @@ pub async fn restore_input(
         Method::Online => plan.for_online_merge(),
         Method::Hold | Method::ResumeCheck | Method::Resume => {}
     }
+    let authentication = status.as_ref().and_then(|status| status.authentication);
+    let is_merge = merge.is_some() && matches!(method, Method::Online | Method::OneByOne);
+    plan.users.fit(authentication, is_merge)?;
     plan.fit(endpoints, &target.pin).await?;
     // A cluster that holds clients off serves no reads, and had no keys when it began to.
     if status.as_ref().is_none_or(|status| !status.awaited && status.unfinished.is_none()) {
@@ -88,6 +92,8 @@ pub async fn restore_input(
                 Method::Online | Method::OneByOne => run.start(None).await?,
             }
             let progress = Loader::new(&mut run, plan.keys, merge).write(&mut input, &plan).await?;
+            run.ends_own_access =
+                plan.users.is_enabled() && authentication == Some(Authentication::Disabled);
             run.finish().await?;
             progress
         }

@@ -30,13 +30,15 @@ pub struct Run {
     mark: Option<RestoreMark>,
     /// The ID under which it holds clients off.
     backup: Option<NonZeroU32>,
+    /// Whether its next step ends it and enables authentication, so that a repetition is rejected.
+    pub ends_own_access: bool,
 }
 
 impl Run {
     /// A run that has not started, on a cluster that has reported this mark and this hold.
     pub fn new(target: &Target, mark: Option<RestoreMark>, backup: Option<NonZeroU32>) -> Run {
         let nodes = target.endpoints.iter().map(|it| Operator::new(it.url()).with_pin(&target.pin));
-        Run { nodes: nodes.collect(), is_identified: false, mark, backup }
+        Run { nodes: nodes.collect(), is_identified: false, mark, backup, ends_own_access: false }
     }
 
     /// Ends every earlier run. With a `backup`, clients are held off.
@@ -149,6 +151,11 @@ impl Run {
                 Ok(node) => node.post(ROUTE, &step, REQUEST_TIMEOUT).await,
                 Err(error) => Err(error),
             };
+            if self.ends_own_access
+                && matches!(result, Err(OperatorError::Refused { status: 401 | 403, .. }))
+            {
+                return Ok(json!({ "mark": RestoreMark::default() }));
+            }
             if !self.moves_on(&result, began).await {
                 return result.map_err(|error| match error {
                     OperatorError::Refused { status: 409, message, .. } => {

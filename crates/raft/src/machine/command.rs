@@ -84,6 +84,11 @@ impl Command {
             || matches!(self, Command::V3(it) if matches!(it.command(), Ok(mvcc::Command::Import(_))))
     }
 
+    /// Whether it is a client's write that names no user, so that only its member can check it.
+    pub(crate) fn is_unsigned_write(&self) -> bool {
+        matches!(self, Command::Submit(..) | Command::Write(_))
+    }
+
     /// The feature level that a release needs to store and apply it.
     pub(crate) fn feature_level(&self) -> FeatureLevel {
         match self {

@@ -426,6 +426,11 @@ impl State {
         self.read().summary.v3.clone()
     }
 
+    /// Whether etcd's Auth service is enabled.
+    pub(crate) fn is_auth_enabled(&self) -> bool {
+        self.read().summary.v3.auth().is_enabled()
+    }
+
     /// The revisions and counts of the v3 keyspace.
     pub fn v3_status(&self) -> mvcc::Status {
         self.read().summary.v3.status()

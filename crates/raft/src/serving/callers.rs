@@ -98,6 +98,7 @@ impl Replica {
             Call::ReadIndex
             | Call::Submit { .. }
             | Call::Execute { .. }
+            | Call::ExecuteAuthenticated { .. }
             | Call::Change { .. }
             | Call::Raise { .. }
             | Call::Publish(_) => {

@@ -97,6 +97,7 @@ impl Replica {
         command: Command,
         deadline: Instant,
     ) -> Result<Indexed<Output>, Refusal> {
+        let is_authenticated = command.is_unsigned_write() && self.state.is_auth_enabled();
         self.wait_until_confirmed(deadline).await?;
         // Most commands come to the leader, which has nobody to look for.
         if self.leader() == Some(self.settings.id)
@@ -104,16 +105,18 @@ impl Replica {
         {
             return result;
         }
-        Box::pin(self.forward(command, deadline)).await
+        Box::pin(self.forward(command, is_authenticated, deadline)).await
     }
 
     /// Sends a command to the leader, then waits until local reads show its effect.
     async fn forward(
         &self,
         command: Command,
+        is_authenticated: bool,
         deadline: Instant,
     ) -> Result<Indexed<Output>, Refusal> {
         let call = |timeout_ms| match command.clone() {
+            command if is_authenticated => Call::ExecuteAuthenticated { command, timeout_ms },
             Command::Submit(key, submission) => Call::Submit { key, submission, timeout_ms },
             command @ (Command::Write(_)
             | Command::CountDown(_)

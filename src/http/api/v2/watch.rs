@@ -5,10 +5,10 @@ use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 
 use actix_web::body::{BodySize, MessageBody};
-use actix_web::{HttpRequest, HttpResponse};
+use actix_web::{HttpMessage, HttpRequest, HttpResponse};
 use bytes::Bytes;
 
-use crate::actors::{Notification, Subscription};
+use crate::actors::{Login, Notification, Requirement, Subscription, V3};
 use crate::http::api::v2_answer::{Answerer, EtcdError};
 use crate::http::api::v2_json;
 use crate::http::connection::activity::Streaming;
@@ -27,7 +27,11 @@ pub async fn start(
     watch.connection = Connections::id(request);
     let started = state.service.watch(watch).await?;
     let mut response = answerer.success(&started);
+    let anonymous =
+        || Some(state.service.v3()?.acting_for(Login::new(Requirement::Root, None, None)));
+    let admitted = request.extensions().get::<V3>().cloned();
     Ok(response.body(Events {
+        client: admitted.or_else(anonymous),
         subscription: started.value,
         authorization: request.conn_data().cloned().map(|check| (check, request.clone())),
         _streaming: streaming,
@@ -38,12 +42,15 @@ struct Events {
     subscription: Subscription,
     /// Repeated for each event, because a watch can outlive its user.
     authorization: Option<(Authorization, HttpRequest)>,
+    /// The same for etcd's users.
+    client: Option<V3>,
     _streaming: Option<Streaming>,
 }
 
 impl Events {
     fn is_authorized(&self) -> bool {
         self.authorization.as_ref().is_none_or(|(check, request)| check.permits(request))
+            && self.client.as_ref().is_none_or(|client| client.check_login().is_ok())
     }
 }
 

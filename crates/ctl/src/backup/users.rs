@@ -1,0 +1,87 @@
+//! etcd's users and roles in a restore.
+//!
+//! They are sent first, and the cluster activates them when it admits clients. So they neither
+//! lock the restore out, nor leave the keys of an aborted one unprotected.
+
+use serde::Deserialize;
+
+use crate::ControlError;
+use crate::output::warn;
+use ::backup::Entry;
+
+/// What a cluster can store.
+const MAX_BYTES: usize = 8 << 20;
+
+/// How a cluster that can take users authenticates now.
+#[derive(Clone, Copy, PartialEq, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum Authentication {
+    Disabled,
+    Enabled,
+    UsersFile,
+}
+
+#[derive(Default)]
+pub struct Users {
+    entries: Vec<Entry>,
+    bytes: usize,
+    /// Whether authentication was enabled, and the auth revision.
+    state: Option<(bool, u64)>,
+}
+
+impl Users {
+    pub fn add(&mut self, entry: &Entry) -> Result<(), ControlError> {
+        self.bytes += entry.size_bytes();
+        if self.bytes > MAX_BYTES {
+            return Err(ControlError::Arguments(format!(
+                "users and roles exceed {MAX_BYTES} bytes"
+            )));
+        }
+        match *entry {
+            Entry::Auth { enabled, revision } => self.state = Some((enabled, revision)),
+            _ => self.entries.push(entry.clone()),
+        }
+        Ok(())
+    }
+
+    pub fn is_enabled(&self) -> bool {
+        self.state.is_some_and(|(enabled, _)| enabled)
+    }
+
+    /// Leaves them out, with a warning, unless the target takes them. Fails if the keys would lose
+    /// their protection in a cluster that was empty.
+    pub fn fit(
+        &mut self,
+        target: Option<Authentication>,
+        is_merge: bool,
+    ) -> Result<(), ControlError> {
+        let why = match target {
+            _ if self.entries.is_empty() && self.state.is_none() => return Ok(()),
+            _ if is_merge => "a merge keeps the cluster's own",
+            None if self.is_enabled() => {
+                return Err(ControlError::Refused(
+                    "the backup has authentication enabled, which needs a gryadka Raft cluster at \
+                     feature level 3 and the admin role. No key was written. To restore the keys \
+                     unprotected, select them with --lines"
+                        .into(),
+                ));
+            }
+            None => "they need a gryadka Raft cluster at feature level 3",
+            Some(Authentication::UsersFile) => "the cluster has a users file",
+            Some(Authentication::Enabled) if !self.is_enabled() => {
+                "the cluster has authentication enabled, and the backup does not"
+            }
+            Some(Authentication::Enabled | Authentication::Disabled) => return Ok(()),
+        };
+        warn(format!("warning: the backup's users and roles are left out: {why}"));
+        *self = Users::default();
+        Ok(())
+    }
+
+    /// In the order in which they are sent.
+    pub fn entries(&self) -> impl Iterator<Item = Entry> {
+        let state = self.state.or((!self.entries.is_empty()).then_some((false, 1)));
+        let last = state.map(|(enabled, revision)| Entry::Auth { enabled, revision });
+        self.entries.iter().cloned().chain(last)
+    }
+}

@@ -1,0 +1,140 @@
+//! Acting for a client while the Auth service is enabled.
+//!
+//! The state machine checks writes, and reads are checked against the state that they read. This
+//! member's own state only turns strangers away early, after it has tried to catch up.
+
+use std::sync::Arc;
+use std::time::SystemTime;
+
+use bytes::Bytes;
+use etcd_proto::{Code, Error};
+use mvcc::{Auth, AuthChange, Principal, Proposal, Rights};
+use tokio::sync::watch;
+
+use super::V3;
+use super::login::Login;
+use super::passwords::check_hash;
+use super::tokens::Tokens;
+
+/// etcd's text, for which it has no gRPC code.
+const NO_PASSWORD: &str = "auth: authentication failed, password was given for no password user";
+
+static MEMBER: Principal = Principal { name: String::new(), epoch: 0, is_member: true };
+
+impl V3 {
+    /// A handle whose requests have the permissions of a client.
+    pub(crate) fn acting_for(&self, login: Login) -> V3 {
+        V3(self.0.clone(), Some(Arc::new(login)))
+    }
+
+    /// A handle that may do everything.
+    pub(super) fn as_member(&self) -> V3 {
+        V3(self.0.clone(), None)
+    }
+
+    /// The users and roles that this replica has applied.
+    pub(crate) fn auth(&self) -> Arc<Auth> {
+        self.replica().state().pin_v3().auth().clone()
+    }
+
+    /// Signals when users or roles may have changed.
+    pub(crate) fn auth_changes(&self) -> watch::Receiver<()> {
+        self.0.feed.auth_changes.subscribe()
+    }
+
+    pub(crate) fn principal(&self) -> &Principal {
+        self.1.as_deref().map_or(&MEMBER, Login::principal)
+    }
+
+    pub(crate) fn rights<'a>(&self, auth: &'a Auth) -> Result<Rights<'a>, Error> {
+        auth.rights(self.principal())
+    }
+
+    /// Whether the client still meets the requirement of its call, as far as this member knows.
+    pub(crate) fn check_login(&self) -> Result<(), Error> {
+        self.1.as_ref().map_or(Ok(()), |login| login.check(&self.auth()))
+    }
+
+    /// Whether the client may read a range, as far as this member knows.
+    pub(crate) fn check_read(&self, key: &[u8], range_end: &[u8]) -> Result<(), Error> {
+        self.rights(&self.auth())?.check_read(key, range_end)
+    }
+
+    /// Verifies the client's credentials, and requires a check to pass.
+    pub(crate) async fn confirm(
+        &self,
+        check: impl Fn(&V3) -> Result<(), Error>,
+    ) -> Result<(), Error> {
+        let attempt = async || self.prove().await.and_then(|()| check(self));
+        if attempt().await.is_ok() {
+            return Ok(());
+        }
+        // The user or its permission may be newer than this member's state.
+        let _ = Box::pin(self.as_member().catch_up()).await;
+        attempt().await
+    }
+
+    /// Admits a call, unless its client does not meet the requirement.
+    pub(crate) async fn admit_login(&self) -> Result<(), Error> {
+        match self.1.as_deref().is_none_or(Login::is_optional) || !self.auth().is_enabled() {
+            true => Ok(()),
+            false => Box::pin(self.confirm(V3::check_login)).await,
+        }
+    }
+
+    /// Repeats the admission after this member has caught up.
+    pub(crate) async fn readmit_login(&self) -> Result<(), Error> {
+        if self.1.as_deref().is_none_or(Login::is_optional) || !self.auth().is_enabled() {
+            return Ok(());
+        }
+        Box::pin(self.prove()).await?;
+        self.check_login()
+    }
+
+    async fn prove(&self) -> Result<(), Error> {
+        let auth = self.auth();
+        let Some(login) = self.1.as_ref().filter(|_| auth.is_enabled()) else { return Ok(()) };
+        login.prove(&auth, &self.0.tokens, &self.0.passwords).await
+    }
+
+    /// Names the principal only while that matters, so other clusters send and store nothing new.
+    pub(super) fn signed(&self, proposal: &Proposal) -> Proposal {
+        match self.auth().is_enabled() {
+            true => proposal.signed(self.principal()),
+            false => proposal.clone(),
+        }
+    }
+
+    /// Checks a password against the current state, and returns a token.
+    pub(crate) async fn log_in(&self, name: String, password: &str) -> Result<String, Error> {
+        self.catch_up().await?;
+        let auth = self.auth();
+        if !auth.is_enabled() {
+            return Err(Error::AuthNotEnabled);
+        }
+        let account = auth.account(&name).map_err(|_| Error::AuthFailed)?;
+        if account.has_no_password() {
+            return Err(Error::new(Code::Unknown, NO_PASSWORD));
+        }
+        self.0.passwords.verify(password, &account.user.password).await?;
+        if self.auth().token_key().is_none() {
+            let key = Bytes::copy_from_slice(&rand::random::<[u8; 32]>());
+            self.as_member().execute(AuthChange::OfferTokenKey(key).into()).await?;
+            self.catch_up().await?;
+        }
+        let (user, auth) =
+            (Principal { name, epoch: account.epoch, is_member: false }, self.auth());
+        Ok(Tokens::issue(auth.token_key().ok_or(Error::AuthNotEnabled)?, &user, SystemTime::now()))
+    }
+
+    /// What is stored for a password that a client gave in plain text or, without that, hashed.
+    pub(crate) async fn password_hash(&self, plain: String, hash: Vec<u8>) -> Result<Bytes, Error> {
+        match (plain.is_empty(), hash.is_empty()) {
+            (_, true) => self.0.passwords.hash(plain).await,
+            (true, false) => check_hash(&hash).map(|it| Bytes::from(it.to_owned())),
+            (false, false) => {
+                Err(Error::new(Code::InvalidArgument, "give either password or hashedPassword"))
+            }
+        }
+    }
+}

@@ -1,0 +1,48 @@
+//! Alarms, and the quota that raises one.
+
+use etcd_proto::alarm_request::AlarmAction;
+use etcd_proto::{AlarmMember, AlarmRequest, AlarmType, Error};
+use mvcc::{Command, Proposal};
+
+use super::V3;
+
+impl V3 {
+    /// The replicated alarms that this replica has applied. A full disk is not among them.
+    pub(crate) fn alarms(&self) -> Vec<AlarmMember> {
+        self.replica().state().pin_v3().alarms().active.clone()
+    }
+
+    /// The limit on [`mvcc::Status::size_bytes`], if there is one.
+    pub(crate) fn quota_bytes(&self) -> Option<u64> {
+        self.0.etcd.quota_bytes
+    }
+
+    pub(super) fn exceeds_quota(&self, proposal: &Proposal) -> bool {
+        self.quota_bytes().is_some_and(|quota_bytes| {
+            proposal.may_grow()
+                && !proposal.needs_access_control()
+                && self.status().size_bytes + proposal.size_bytes() as u64 > quota_bytes
+        })
+    }
+
+    /// Raises this member's NOSPACE alarm, and returns the error for the write that did not fit.
+    pub(super) async fn report_quota(&self) -> Error {
+        let (member_id, alarm) = (self.0.id, AlarmType::Nospace.into());
+        if !self.alarms().contains(&AlarmMember { member_id, alarm }) {
+            let request = AlarmRequest { action: AlarmAction::Activate.into(), member_id, alarm };
+            let raise = async {
+                self.submit(self.as_member().signed(&Proposal::new(&Command::Alarm(request))?))
+                    .await
+            };
+            match raise.await {
+                Ok((output, _)) if output.succeeded() => log::warn!(
+                    "the v3 data has reached its quota; compact, defragment and disarm the NOSPACE \
+                     alarm to allow writes again"
+                ),
+                Ok(_) => {}
+                Err(error) => log::debug!("the NOSPACE alarm was not raised: {error}"),
+            }
+        }
+        Error::NoSpace
+    }
+}

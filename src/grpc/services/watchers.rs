@@ -1,0 +1,97 @@
+//! The ranges of a stream's watchers, so that one whose permission is revoked can be canceled.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
+
+use bytes::Bytes;
+use etcd_proto::{Error, WatchCreateRequest, WatchResponse};
+use mvcc::{Auth, KeyRange, Principal};
+
+/// The watch ID of a progress notification for the whole stream.
+const WHOLE_STREAM: i64 = -1;
+
+#[derive(Default)]
+pub struct Watchers {
+    /// One for each create request that has no response yet; `None` if it was rejected.
+    requested: VecDeque<Option<KeyRange>>,
+    /// `None` once its permission is revoked.
+    active: BTreeMap<i64, Option<KeyRange>>,
+    /// Those that the caller has yet to cancel.
+    revoked: Vec<i64>,
+    /// How many of the active ones are revoked.
+    revoked_count: usize,
+    /// What all others were checked against.
+    checked: Arc<Auth>,
+}
+
+impl Watchers {
+    /// Records a create request that is permitted or, with `None`, one that is rejected.
+    pub fn request(&mut self, create: Option<&WatchCreateRequest>) {
+        // Copied, so that they keep no buffer of the connection alive.
+        let copy = |bytes: &Bytes| Bytes::copy_from_slice(bytes);
+        self.requested
+            .push_back(create.map(|it| KeyRange::new(copy(&it.key), copy(&it.range_end))));
+    }
+
+    /// Applies the current permissions. It fails if there are watchers and the login has ended.
+    pub fn check(&mut self, auth: Arc<Auth>, principal: &Principal) -> Result<(), Error> {
+        if Arc::ptr_eq(&auth, &self.checked) {
+            return Ok(());
+        }
+        self.checked = auth;
+        for id in Vec::from_iter(self.active.keys().copied()) {
+            self.check_watcher(id, principal)?;
+        }
+        Ok(())
+    }
+
+    fn check_watcher(&mut self, id: i64, principal: &Principal) -> Result<(), Error> {
+        if let Some(Some(range)) = self.active.get(&id)
+            && self.checked.rights(principal)?.check_read(&range.key, &range.end).is_err()
+        {
+            self.active.insert(id, None);
+            self.revoked.push(id);
+            self.revoked_count += 1;
+        }
+        Ok(())
+    }
+
+    /// The watchers that must be canceled now.
+    pub fn take_revoked(&mut self) -> Vec<i64> {
+        std::mem::take(&mut self.revoked)
+    }
+
+    /// Follows a response of the hub, and returns whether the client may have it.
+    pub fn admit(
+        &mut self,
+        head: &mut WatchResponse,
+        principal: &Principal,
+    ) -> Result<bool, Error> {
+        let id = head.watch_id;
+        if head.created {
+            if let Some(range) = self.requested.pop_front().flatten().filter(|_| !head.canceled) {
+                self.active.insert(id, Some(range));
+                self.check_watcher(id, principal)?;
+            }
+            return Ok(true);
+        }
+        if head.canceled {
+            if self.active.remove(&id) == Some(None) {
+                self.revoked_count -= 1;
+                self.revoked.retain(|revoked| *revoked != id);
+                (head.cancel_reason, head.compact_revision) = (reason(&Error::PermissionDenied), 0);
+            }
+            return Ok(true);
+        }
+        // Progress would tell a revoked watcher that it has missed nothing.
+        Ok(match id {
+            WHOLE_STREAM => self.revoked_count == 0,
+            _ => !matches!(self.active.get(&id), Some(None)),
+        })
+    }
+}
+
+/// Clients compare a `cancel_reason` with Go's rendering of the status.
+pub fn reason(error: &Error) -> String {
+    format!("rpc error: code = {:?} desc = {error}", error.code())
+}

@@ -1,0 +1,113 @@
+//! While etcd's Auth service is enabled, the other HTTP APIs are for root. Its permissions name
+//! v3 keys, and say nothing about v2 keys, backups or members.
+
+use actix_web::body::BoxBody;
+use actix_web::dev::{ServiceRequest, ServiceResponse};
+use actix_web::http::Method;
+use actix_web::http::header::{AUTHORIZATION, HeaderValue};
+use actix_web::middleware::Next;
+use actix_web::{HttpMessage, HttpRequest, web};
+use etcd_proto::{Code, Error};
+use tokio::time::Instant;
+
+use super::access::DISCOVERY;
+use super::api::v2_answer::refuse;
+use super::routes::Route;
+use super::{ApiError, ClientState};
+use crate::actors::{Login, Requirement, Service, V3};
+use crate::kv::Refusal;
+use crate::tls::Caller;
+
+/// Why a node with a users file serves nobody while the Auth service is enabled.
+pub(crate) const BOTH_KINDS_OF_USERS: &str = "this node has a users file, but the cluster has enabled etcd's authentication; a cluster uses \
+     only one of them. Start the node without the file; to use the file, then run `etcdctl auth \
+     disable`";
+
+const UNAUTHORIZED: &str = "etcd's authentication is enabled, and this needs a user with the role \
+                            root. TOKEN is NAME:PASSWORD, or the result of a v3 login.";
+/// The middleware of all listeners. Only those for clients have a [`ClientState`].
+pub(crate) async fn require_root(
+    request: ServiceRequest,
+    next: Next<BoxBody>,
+) -> Result<ServiceResponse, actix_web::Error> {
+    let state = request.app_data::<web::Data<ClientState>>().cloned();
+    let Some((v3, state)) = state.and_then(|state| Some((state.service.v3()?, state))) else {
+        return next.call(request).await;
+    };
+    let is_read = matches!(*request.method(), Method::GET | Method::HEAD);
+    let is_confirmed = !is_read && needs_quorum(request.request(), &v3);
+    let mut client = None;
+    if is_confirmed || v3.auth().is_enabled() {
+        let Some(acting) = acting_for(request.request(), &v3, &state) else {
+            return next.call(request).await;
+        };
+        if let Err(error) = Box::pin(admit(&acting, is_confirmed)).await {
+            let response = refuse(request.path(), error);
+            return Ok(request.into_response(response));
+        }
+        request.extensions_mut().insert(acting.clone());
+        client = Some(acting);
+    }
+    let response = next.call(request).await?;
+    if is_confirmed || !v3.auth().is_enabled() {
+        return Ok(response);
+    }
+    // The request may have brought a lagging member up to date.
+    let client = client.or_else(|| acting_for(response.request(), &v3, &state));
+    let Some(client) = client else { return Ok(response) };
+    let Err(error) = Box::pin(client.readmit_login()).await else { return Ok(response) };
+    let why = "permissions changed during the request; it may have taken effect";
+    let error = if is_read { rejection(error) } else { Refusal::Unknown(why.into()).into() };
+    let refusal = refuse(response.request().path(), error);
+    Ok(response.into_response(refusal))
+}
+
+/// Whether a write is admitted only on current permissions. It does not name its user in the Raft
+/// log. The end of a restore changes the users, so it cannot be checked afterwards.
+fn needs_quorum(request: &HttpRequest, v3: &V3) -> bool {
+    // An injected fault must be removable without a quorum.
+    let injects_faults = || route(request).is_some_and(|route| route.path.starts_with("/chaos"));
+    request.match_info().as_str() == "/v2/admin/restore"
+        || !v3.auth().is_empty() && !injects_faults()
+}
+
+async fn admit(client: &V3, needs_quorum: bool) -> Result<(), ApiError> {
+    if !needs_quorum {
+        return client.admit_login().await.map_err(rejection);
+    }
+    client.replica().catch_up(Instant::now() + Service::TIMEOUT).await?;
+    client.readmit_login().await.map_err(rejection)
+}
+
+/// `None` if the route is open to everybody.
+fn acting_for(request: &HttpRequest, v3: &V3, state: &ClientState) -> Option<V3> {
+    let requirement = requirement(request)?;
+    let credentials = request.headers().get(AUTHORIZATION).map(HeaderValue::as_bytes);
+    let common_name = state.certified_name(request.conn_data::<Caller>());
+    Some(v3.acting_for(Login::new(requirement, credentials, common_name)))
+}
+
+fn requirement(request: &HttpRequest) -> Option<Requirement> {
+    let (path, method) = (request.match_info().as_str(), request.method());
+    let is_read = matches!(*method, Method::GET | Method::HEAD);
+    match route(request) {
+        Some(route) if route.role(method).is_none() || is_read && route.path == "/metrics" => None,
+        _ if is_read && DISCOVERY.contains(&path) => Some(Requirement::User),
+        _ => Some(Requirement::Root),
+    }
+}
+
+fn route(request: &HttpRequest) -> Option<&Route> {
+    Route::find(request.app_data::<Vec<Route>>()?, request.match_info().as_str())
+}
+
+fn rejection(error: Error) -> ApiError {
+    match error {
+        Error::PermissionDenied | Error::UserNotFound => {
+            ApiError::Forbidden("this needs a user with the role root".into())
+        }
+        Error::TooManyRequests => Refusal::Overloaded.into(),
+        error if error.code() == Code::FailedPrecondition => ApiError::Forbidden(error.to_string()),
+        _ => ApiError::Unauthorized(UNAUTHORIZED),
+    }
+}
