@@ -93,7 +93,6 @@ OPERATIONS = [
     Step("member remove {new}", r"Member +\w+ removed.*"),
     Step("member remove abcdef", "Error: etcdserver: member not found"),
 ]
-# gryadka keeps its users in a file, and must say so.
 USERS = [
     Step("user add root:secret", "User root created"),
     Step("role add root", "Role root created"),
@@ -102,8 +101,23 @@ USERS = [
     Step("user list", "root"),
     Step("role list", "root"),
     Step("auth enable", "Authentication Enabled"),
+    Step("user add ann:first", "Error: etcdserver: user name is empty"),
+    Step("--user root:wrong get a", "Error: etcdserver: authentication failed.*"),
+    Step("--user root:secret user add ann:first", "User ann created"),
+    Step("--user root:secret user add ann:first", "Error: etcdserver: user name already exists"),
+    Step("--user root:secret user delete root", "Error: etcdserver: invalid auth management"),
+    Step("--user root:secret role add shop", "Role shop created"),
+    Step("--user root:secret role grant-permission shop readwrite s t", "Role shop updated"),
+    Step("--user root:secret role grant-permission shop read t u", "Role shop updated"),
+    Step("--user root:secret user grant-role ann shop", "Role shop is granted to user ann"),
+    Step("--user ann:first user get ann", "User: ann\nRoles: shop"),
+    Step("--user ann:first user list", "Error: etcdserver: permission denied"),
+    Step("--user ann:first put shop 1", "OK"),
+    Step("--user ann:first put toy 1", "Error: etcdserver: permission denied"),
+    Step("--user ann:first get sh u", "shop\n1"),
+    Step("--user ann:first get sh v", "Error: etcdserver: permission denied"),
+    Step("--user root:secret auth disable", "Authentication Disabled"),
 ]
-UNIMPLEMENTED = "Error: .*Unimplemented.*gryadkactl user.*"
 
 
 class Etcdctl:
@@ -167,10 +181,7 @@ class Etcdctl:
 
 def count_failures(store: Store) -> int:
     groups = {"keys and watches": KEYS, "leases and locks": LEASES, "operations": OPERATIONS}
-    if store.kind == "etcd":
-        groups["user management"] = USERS
-    else:
-        groups["user management is rejected"] = [Step(it.command, UNIMPLEMENTED) for it in USERS]
+    groups["user management"] = USERS
     etcdctl, total = Etcdctl(store), 0
     for name, steps in groups.items():
         failed = sum(not etcdctl.passes(step) for step in steps)
