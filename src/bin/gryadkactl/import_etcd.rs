@@ -20,10 +20,11 @@ use structopt::StructOpt;
         saves a file for `gryadkactl restore` instead
 
 EXIT CODES:
-    0  all keys were copied
-    1  incomplete: run the command again
+    0  all keys were copied, and no write was missed
+    1  incomplete, or etcd is still being written: run the command again
     2  invalid arguments or certificates
-    3  the cluster is not empty (see --merge) or cannot store the keys")]
+    3  the cluster is not empty (see --merge), cannot store the keys, or lacks
+       writes that etcd received during the import")]
 pub struct Arguments {
     /// The cluster file of the target
     #[structopt(long, env = "GRYADKA_CLUSTER", value_name = "CLUSTER.json", parse(from_os_str))]

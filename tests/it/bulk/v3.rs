@@ -6,6 +6,7 @@ use std::process::Command;
 use serde_json::Value;
 
 use super::{JSON, exits, pipe, run};
+use crate::support::fake::Fake;
 use crate::support::{Cluster, Protocol, request};
 
 fn etcdctl(cluster: &Cluster, line: &str, input: &[u8]) -> String {
@@ -72,6 +73,23 @@ fn keys_leases_and_revisions_survive_import_backup_and_snapshot() {
     let caspaxos = Cluster::start(Protocol::Caspaxos, 1);
     assert!(restore(&caspaxos, &snapshot, 3).contains("42 v3 keys"));
     assert_eq!(run(&caspaxos, "ls"), "");
+}
+
+#[test]
+fn an_import_that_misses_a_write_fails() {
+    let (etcd, target) = (Cluster::etcd(1), Cluster::start(Protocol::Raft, 1));
+    etcdctl(&etcd, "put early 1", b"");
+    // The target is first contacted once the source has been read.
+    let (url, mut has_written) = (format!("{}/v3/kv/put", etcd.url(0)), false);
+    let proxy = Fake::before(target.host(0), move |_| {
+        if !std::mem::replace(&mut has_written, true) {
+            request("POST", &url, Some((JSON, br#"{"key":"bGF0ZQ=="}"#))).unwrap();
+        }
+        true
+    });
+    let import = format!("import-etcd {} --into {}", etcd.host(0), proxy.url());
+    let error = exits(&target, &import, "", 3);
+    assert!(error.contains("as of revision 2") && error.contains("written since"), "{error}");
 }
 
 #[test]

@@ -1,14 +1,23 @@
-//! Copies the v3 keyspace of a running etcd, as of one revision.
+//! Copies the v3 keyspace of a running etcd.
+//!
+//! The keys are read at one revision, and then brought up to date by watching until the writers
+//! have stopped. A copy succeeds only if no client has written by the time that it is complete.
+
+mod changes;
+mod pager;
+mod spool;
 
 use std::collections::HashMap;
 use std::io::Write;
 use std::path::Path;
+use std::time::{Duration, Instant};
 
-use etcd_proto::{
-    KeyValue, LeaseLeasesRequest, LeaseTimeToLiveRequest, RangeRequest, ResponseHeader,
-};
+use etcd_proto::{KeyValue, LeaseLeasesRequest, LeaseTimeToLiveRequest, ResponseHeader};
 use futures::{StreamExt, stream};
 
+use self::changes::{Changes, header};
+use self::pager::Pager;
+use self::spool::Spool;
 use super::input::Input;
 use super::output::{COMPRESSION, Unfinished, unwritten};
 use super::restoring::restore_input;
@@ -16,17 +25,33 @@ use super::writes::Merge;
 use crate::ControlError;
 use crate::output::warn;
 use ::backup::{Entry, Format, Writer};
-use client::v3::{Client, Status, Unary, prefix_range};
+use client::v3::{Client, Status, Unary};
 use client::{Endpoint, Security};
 
-/// etcd limits a range by count only, so each page's count follows from the size of the last.
-const PAGE_BYTES: usize = 4 << 20;
-/// Even this many of the largest values fit into one gRPC message.
-const MAX_PAGE_KEYS: usize = 1000;
+/// The keys between two checksums of the backup.
+const PART_KEYS: usize = 1000;
+const PART_BYTES: usize = 4 << 20;
 const CONCURRENT_LEASE_READS: usize = 32;
+/// Writers count as stopped after this long without a write.
+const QUIET_TIME: Duration = Duration::from_secs(1);
+/// How long an import waits for them to stop.
+const WRITERS_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The IDs of the leases seen so far, and whether each still existed.
 type Leases = HashMap<i64, bool>;
+
+/// The keys of one revision, and what has changed since.
+struct Keys {
+    cluster_id: u64,
+    spool: Spool,
+    changes: Changes,
+}
+
+/// What a copy contains.
+struct Copied {
+    revision: i64,
+    leases: Leases,
+}
 
 /// A server with the etcd v3 API. It is only read.
 pub struct EtcdSource {
@@ -50,11 +75,21 @@ impl EtcdSource {
         Ok(EtcdSource { name: name.into(), client })
     }
 
-    /// Saves its keys and leases as a backup. Returns the number of keys.
+    /// Saves its keys and leases as a backup. Returns the number of keys. If clients keep writing,
+    /// the file is saved as of one revision, and the result is an error.
     pub async fn back_up(&self, path: &Path) -> Result<u64, ControlError> {
         let mut backup = Unfinished::new(path)?;
-        self.export(&mut |lines| backup.write(lines)).await?;
-        backup.finish()
+        let mut keys = self.read().await?;
+        self.catch_up(&mut keys.changes).await?;
+        let copied = self.export(keys, &mut |lines| backup.write(lines)).await?;
+        let (revision, count) = (copied.revision, backup.finish()?);
+        self.check_unchanged(copied).await.map(|()| count).map_err(|why| {
+            ControlError::NotNow(format!(
+                "{} was saved as of revision {revision}, but {why}; stop all writers and run the \
+                 command again",
+                path.display()
+            ))
+        })
     }
 
     /// Reads all of it into a temporary file, and restores that. Returns the number of written keys.
@@ -64,49 +99,111 @@ impl EtcdSource {
         merge: Option<Merge>,
         bump: u64,
     ) -> Result<u64, ControlError> {
+        let mut keys = self.read().await?;
+        if !self.catch_up(&mut keys.changes).await? {
+            return Err(ControlError::NotNow(format!(
+                "{} is still being written; stop all writers and run the command again. Nothing \
+                 was written",
+                self.name
+            )));
+        }
         let directory = std::env::temp_dir();
         let unwritten = unwritten(&directory);
         let file = tempfile::tempfile().and_then(|file| zstd::Encoder::new(file, COMPRESSION));
         let mut file = file.map_err(&unwritten)?;
-        self.export(&mut |lines| file.write_all(lines).map_err(&unwritten)).await?;
+        let copied =
+            self.export(keys, &mut |lines| file.write_all(lines).map_err(&unwritten)).await?;
         let (name, file) = (self.name.as_str().into(), file.finish().map_err(&unwritten)?);
-        restore_input(Input { name, file, are_lines: false }, endpoints, merge, bump).await
+        let input = Input { name, file, are_lines: false };
+        let (revision, count) =
+            (copied.revision, restore_input(input, endpoints, merge, bump).await?);
+        self.check_unchanged(copied).await.map(|()| count).map_err(|why| {
+            ControlError::Refused(format!(
+                "the keys were imported as of revision {revision}, but {why}; do not switch \
+                 clients. Stop all writers, and import into an empty cluster"
+            ))
+        })
     }
 
-    /// An unchanged source yields the same bytes, so that an interrupted import can resume.
+    /// Reads all keys at the current revision.
+    async fn read(&self) -> Result<Keys, ControlError> {
+        let ResponseHeader { revision, cluster_id, .. } =
+            header(&self.client).await.map_err(failed(&self.name))?;
+        let (directory, mut pager) = (std::env::temp_dir(), Pager::new());
+        let mut spool = Spool::new(COMPRESSION).map_err(unwritten(&directory))?;
+        while let Some(request) = pager.request(revision) {
+            let page = self.call(request).await?;
+            pager.advance(&page);
+            spool.push(&page).map_err(unwritten(&directory))?;
+        }
+        Ok(Keys { cluster_id, spool, changes: Changes::after(revision) })
+    }
+
+    /// Follows the source until its writers have stopped. False if they have not in time.
+    async fn catch_up(&self, changes: &mut Changes) -> Result<bool, ControlError> {
+        let mut deadline = None;
+        while changes.catch_up(&self.client).await.map_err(failed(&self.name))? {
+            let deadline = *deadline.get_or_insert_with(|| {
+                let seconds = WRITERS_TIMEOUT.as_secs();
+                warn(format!("the source has changed; following it for up to {seconds} s"));
+                Instant::now() + WRITERS_TIMEOUT
+            });
+            if Instant::now() >= deadline {
+                return Ok(false);
+            }
+            tokio::time::sleep(QUIET_TIME).await;
+        }
+        Ok(true)
+    }
+
+    /// The same keys yield the same bytes, so that an interrupted import can resume.
     async fn export(
         &self,
+        Keys { cluster_id, spool, changes }: Keys,
         write: &mut dyn FnMut(&[u8]) -> Result<(), ControlError>,
-    ) -> Result<(), ControlError> {
-        let ResponseHeader { revision, cluster_id, .. } = self.header().await?;
+    ) -> Result<Copied, ControlError> {
         let (mut writer, heading) =
             Writer::begin_at("etcd", format!("{cluster_id:x}"), "etcd", None, Format::Extended);
-        write(&[heading, writer.entries([Entry::Revision(revision)])].concat())?;
-        let (key, range_end) = prefix_range("");
-        let mut range = RangeRequest { key, range_end, revision, limit: 16, ..Default::default() };
-        let (mut leases, mut has_more) = (Leases::new(), true);
-        while has_more {
-            let page = self.call(range.clone()).await?;
-            let Some(last) = page.kvs.last() else { break };
-            (range.key, has_more) = ([&last.key[..], b"\0"].concat().into(), page.more);
-            let bytes: usize = page.kvs.iter().map(|it| it.key.len() + it.value.len()).sum();
-            let count = page.kvs.len() * PAGE_BYTES / bytes.max(PAGE_BYTES / 2);
-            range.limit = count.clamp(1, MAX_PAGE_KEYS) as i64;
-            write(&writer.entries(self.with_leases(page.kvs, &mut leases).await?))?;
+        write(&[heading, writer.entries([Entry::Revision(changes.revision)])].concat())?;
+        let (directory, mut leases) = (std::env::temp_dir(), Leases::new());
+        let mut keys =
+            changes.overlay(spool.into_keys().map_err(unwritten(&directory))?).peekable();
+        let (mut part, mut bytes) = (Vec::new(), 0);
+        while let Some(pair) = keys.next() {
+            let pair = pair.map_err(unwritten(&directory))?;
+            bytes += pair.key.len() + pair.value.len();
+            part.push(pair);
+            if part.len() >= PART_KEYS || bytes >= PART_BYTES || keys.peek().is_none() {
+                bytes = 0;
+                write(
+                    &writer
+                        .entries(self.with_leases(std::mem::take(&mut part), &mut leases).await?),
+                )?;
+            }
         }
         let all = self.call(LeaseLeasesRequest {}).await?.leases;
         write(
             &writer
                 .entries(self.new_leases(all.iter().map(|it| it.id).collect(), &mut leases).await?),
         )?;
-        let latest = self.header().await?.revision;
-        if latest > revision {
-            warn(format!(
-                "warning: the source is still being written; the copy is of revision {revision}, \
-                 not {latest}"
-            ));
+        write(&writer.end(None))?;
+        Ok(Copied { revision: changes.revision, leases })
+    }
+
+    /// Fails, with the reason, unless the copy has every write that the source has acknowledged.
+    async fn check_unchanged(&self, Copied { revision, leases }: Copied) -> Result<(), String> {
+        let check = async {
+            let all = self.client.call(LeaseLeasesRequest {}).await?.leases;
+            let has_new_lease = all.iter().any(|it| !leases.contains_key(&it.id));
+            Ok::<_, Status>(has_new_lease || Changes::after(revision).catch_up(&self.client).await?)
+        };
+        match check.await {
+            Ok(false) => Ok(()),
+            Ok(true) => Err(format!("{} has been written since", self.name)),
+            Err(status) => {
+                Err(format!("{} may have been written since ({})", self.name, status.message()))
+            }
         }
-        write(&writer.end(None))
     }
 
     /// Keys, preceded by their new leases. A key whose lease has ended meanwhile is left out.
@@ -145,11 +242,6 @@ impl EtcdSource {
             entries.extend((ttl_seconds > 0).then_some(Entry::Lease { id, ttl_seconds }));
         }
         Ok(entries)
-    }
-
-    async fn header(&self) -> Result<ResponseHeader, ControlError> {
-        let any = RangeRequest { key: "\0".into(), count_only: true, ..Default::default() };
-        Ok(self.call(any).await?.header.unwrap_or_default())
     }
 
     async fn call<Q: Unary>(&self, request: Q) -> Result<Q::Response, ControlError> {

@@ -1,0 +1,127 @@
+//! Chooses the requests that read all of etcd's keys.
+//!
+//! etcd counts every key in a range, whatever the limit, so pages that all end at the last key take
+//! quadratic time. Instead, each range ends with a block: the keys that share their first bits with
+//! its start. A block shrinks when it holds many pages, and grows when it holds few keys.
+
+use bytes::Bytes;
+use etcd_proto::{RangeRequest, RangeResponse};
+
+/// etcd limits a range by count only, so each page's count follows from the size of the last.
+const PAGE_BYTES: usize = 4 << 20;
+/// Even this many of the largest values fit into one gRPC message.
+const MAX_PAGE_KEYS: i64 = 1000;
+const FIRST_PAGE_KEYS: i64 = 16;
+/// Blocks should hold between this many keys. Counting a key costs far less than reading it.
+const FEW_KEYS: i64 = 2 * MAX_PAGE_KEYS;
+const MANY_KEYS: i64 = 16 * MAX_PAGE_KEYS;
+/// A block grows by this many bits, and faster across a long gap.
+const GROWTH_BITS: usize = 4;
+/// As a start, the lowest key; as an end, no upper bound.
+const OPEN: &[u8] = b"\0";
+
+pub struct Pager {
+    /// `None` after the last page.
+    start: Option<Bytes>,
+    limit: i64,
+    /// How many leading bits the keys of the block share.
+    bits: usize,
+    /// How many keys of the block have been read.
+    block_keys: i64,
+    /// How many blocks in a row were empty.
+    gaps: usize,
+}
+
+impl Pager {
+    pub fn new() -> Pager {
+        Pager { start: Some(OPEN.into()), limit: FIRST_PAGE_KEYS, bits: 0, block_keys: 0, gaps: 0 }
+    }
+
+    /// The request for the next page, if there is one.
+    pub fn request(&self, revision: i64) -> Option<RangeRequest> {
+        let key = self.start.clone()?;
+        let range_end = end_of_block(&key, self.bits).unwrap_or(OPEN.into());
+        Some(RangeRequest { key, range_end, revision, limit: self.limit, ..Default::default() })
+    }
+
+    /// Takes the response to [`Pager::request`].
+    pub fn advance(&mut self, page: &RangeResponse) {
+        let count = page.kvs.len();
+        self.block_keys += count as i64;
+        if let (true, [first, ..], [.., last]) = (page.more, &page.kvs[..], &page.kvs[..]) {
+            let bytes: usize = page.kvs.iter().map(|it| it.key.len() + it.value.len()).sum();
+            self.limit =
+                ((count * PAGE_BYTES / bytes.max(PAGE_BYTES / 2)) as i64).clamp(1, MAX_PAGE_KEYS);
+            if page.count > MANY_KEYS {
+                (self.bits, self.block_keys) = (common_bits(&first.key, &last.key), 0);
+            }
+            self.start = Some([&last.key[..], b"\0"].concat().into());
+            return;
+        }
+        self.start = self.start.take().and_then(|start| end_of_block(&start, self.bits));
+        self.gaps = if self.block_keys == 0 { self.gaps + 1 } else { 0 };
+        if std::mem::take(&mut self.block_keys) < FEW_KEYS {
+            self.bits = self.bits.saturating_sub(GROWTH_BITS << (self.gaps / 8).min(24));
+        }
+    }
+}
+
+/// The first key after all that share their first bits with `key`, which is padded with zeros.
+fn end_of_block(key: &[u8], bits: usize) -> Option<Bytes> {
+    let mut end = key.to_vec();
+    end.resize(bits.div_ceil(8), 0);
+    *end.last_mut()? |= (1 << ((8 - bits % 8) % 8)) - 1;
+    end.truncate(end.iter().rposition(|byte| *byte < u8::MAX)? + 1);
+    *end.last_mut()? += 1;
+    Some(end.into())
+}
+
+fn common_bits(one: &[u8], other: &[u8]) -> usize {
+    let bytes = one.iter().zip(other).take_while(|(one, other)| one == other).count();
+    let difference = one.get(bytes).zip(other.get(bytes)).map(|(one, other)| one ^ other);
+    8 * bytes + difference.map_or(0, |it| it.leading_zeros() as usize)
+}
+
+#[cfg(test)]
+mod tests {
+    use etcd_proto::KeyValue;
+
+    use super::*;
+
+    /// Reads all keys as etcd would serve them. Returns the requests, and the keys that it counted.
+    fn read(mut keys: Vec<Bytes>) -> (usize, usize) {
+        keys.sort();
+        let (mut pager, mut read, mut requests, mut counted) = (Pager::new(), 0, 0, 0);
+        while let Some(RangeRequest { key, range_end, limit, .. }) = pager.request(1) {
+            let from = keys.partition_point(|it| *it < key);
+            let to = keys.partition_point(|it| range_end == OPEN || *it < range_end);
+            assert_eq!(from, read, "no key is skipped or repeated");
+            read = to.min(from + limit as usize);
+            let kv = |key: &Bytes| KeyValue { key: key.clone(), ..Default::default() };
+            let (kvs, count) = (keys[from..read].iter().map(kv).collect(), (to - from) as i64);
+            pager.advance(&RangeResponse { header: None, kvs, more: read < to, count });
+            (requests, counted) = (requests + 1, counted + to - from);
+        }
+        assert_eq!(read, keys.len());
+        (requests, counted)
+    }
+
+    #[test]
+    fn the_work_per_key_is_bounded_however_keys_are_named() {
+        const COUNT: usize = 200_000;
+        let shapes: [fn(usize) -> Vec<u8>; 4] = [
+            |at| format!("/registry/{at:07}").into(),
+            |at| format!("/registry/{}/team-{}/deployment-{at:x}", at % 3, at % 70).into(),
+            |at| (at as u64).wrapping_mul(0x9e37_79b9_7f4a_7c15).to_be_bytes().into(),
+            |at| [&[[0, 0xff][at % 2]; 60][..], &at.to_be_bytes()].concat(),
+        ];
+        for (number, shape) in shapes.into_iter().enumerate() {
+            let (requests, counted) = read((0..COUNT).map(|at| shape(at).into()).collect());
+            // Pages without an upper bound count 100 times as many keys as there are.
+            let is_bounded = requests < COUNT / 100 && counted < 20 * COUNT;
+            assert!(is_bounded, "shape {number}: {requests} requests counted {counted} keys");
+        }
+        assert_eq!(read(Vec::new()), (1, 0));
+        assert_eq!(read(vec![OPEN.into(), Bytes::from_static(b"\xff")]), (1, 2));
+    }
+}
