@@ -9,6 +9,7 @@ mod login;
 mod pages;
 mod passwords;
 mod quota;
+mod range_parts;
 mod reads;
 mod renewals;
 mod requests;

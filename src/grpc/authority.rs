@@ -1,20 +1,23 @@
-//! Accepts the invalid `:authority` that some of etcd's Go clients send.
+//! Accepts an `:authority` that is not a valid host and port.
 //!
-//! 3.4 sends `http://HOST:PORT` on maintenance calls and 3.5.0 sends `#initially=[...]`. etcd
-//! ignores the field, as we do, but the h2 crate resets such streams and has no option not to.
-//! So the value is overwritten in place before h2 reads it.
+//! Clients send a URL (etcd 3.4), `#initially=[...]` (etcd 3.5.0) or a list of addresses (gRPC's C
+//! core). etcd ignores the field, as we do, but the h2 crate resets such streams and has no option
+//! not to. So the value is overwritten in place before h2 reads it.
 //!
-//! This keeps HPACK (RFC 7541) in step. Go uses Huffman coding only to shorten a string, so the
-//! replacement is never longer than the decoded value, and our table evicts nothing that the
-//! client's still holds.
+//! This keeps HPACK (RFC 7541) in step. Huffman coding does not lengthen an address, so the
+//! replacement is no longer than the decoded value, and our table evicts nothing that the client's
+//! still holds.
 
 const PREFACE_BYTES: usize = 24;
 const HEADERS: u8 = 1;
-const PADDED_OR_PRIORITY: u8 = 0x28;
-/// Go sends `:method`, `:scheme`, `:path` and `:authority`, in this order.
-const AUTHORITY_POSITION: u8 = 4;
-/// A literal field with the name `:authority`.
-const AUTHORITY: u8 = 0x41;
+const CONTINUATION: u8 = 9;
+const PADDED: u8 = 0x08;
+const PRIORITY: u8 = 0x20;
+const PRIORITY_BYTES: usize = 5;
+/// The position of `:authority` in the static table.
+const NAME_INDEX: u8 = 1;
+const NAME: &[u8] = b":authority";
+const HUFFMAN_NAME: &[u8] = b"\xb8\x3b\x53\x39\xec\x32\x7d\x7f";
 
 /// The position in a sequence of frames, which reads may split anywhere.
 #[derive(Default)]
@@ -22,20 +25,41 @@ pub struct Frames {
     header: Vec<u8>,
     /// Bytes until the next frame header.
     remaining: usize,
-    /// How many fields of this frame have begun.
-    fields: u8,
-    /// `None` if the rest of the frame is left alone.
-    next: Option<Part>,
+    has_fields: bool,
+    awaits_pad_length: bool,
+    /// The bytes before and after the fields of this frame.
+    priority: usize,
+    padding: usize,
+    next: Part,
 }
 
 /// What the next byte of a header block belongs to.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, Default)]
 enum Part {
+    #[default]
     Field,
-    LongIndex,
-    Length,
-    LongLength { length: usize, shift: u32 },
-    Value { length: usize },
+    LongIndex {
+        has_value: bool,
+    },
+    Length(Text),
+    LongLength {
+        text: Text,
+        length: usize,
+        shift: u32,
+    },
+    /// A name that matches `:authority` so far, with the bytes that must follow.
+    Name(&'static [u8]),
+    /// A string with this many bytes left.
+    Text(Text, usize),
+    /// The rest of the block is left alone.
+    Done,
+}
+
+#[derive(Clone, Copy, PartialEq)]
+enum Text {
+    Name,
+    Value,
+    Authority,
 }
 
 impl Frames {
@@ -44,63 +68,125 @@ impl Frames {
     }
 
     /// Overwrites the authorities in the connection's next bytes.
-    pub fn mask(&mut self, bytes: &mut [u8]) {
-        let mut at = 0;
-        while at < bytes.len() {
-            if self.remaining == 0 {
-                self.push_header(bytes[at]);
-                at += 1;
-                continue;
-            }
-            let step = if self.next.is_some() { 1 } else { self.remaining.min(bytes.len() - at) };
-            self.next = self.next.and_then(|part| self.advance(part, &mut bytes[at]));
-            (at, self.remaining) = (at + step, self.remaining - step);
+    pub fn mask(&mut self, mut bytes: &mut [u8]) {
+        while let Some(&first) = bytes.first() {
+            let step = if self.remaining == 0 {
+                self.push_header(first);
+                1
+            } else {
+                let available = self.remaining.min(bytes.len());
+                let step = self.take_payload(&mut bytes[..available]);
+                self.remaining -= step;
+                step
+            };
+            bytes = &mut bytes[step..];
         }
     }
 
     fn push_header(&mut self, byte: u8) {
         self.header.push(byte);
-        if let [a, b, c, kind, flags, _, _, _, _] = self.header[..] {
-            self.remaining = u32::from_be_bytes([0, a, b, c]) as usize;
-            self.next = (kind == HEADERS && flags & PADDED_OR_PRIORITY == 0).then_some(Part::Field);
-            self.fields = 0;
-            self.header.clear();
+        let [a, b, c, kind, flags, _, _, _, _] = self.header[..] else { return };
+        self.header.clear();
+        self.remaining = u32::from_be_bytes([0, a, b, c]) as usize;
+        self.has_fields = kind == HEADERS || kind == CONTINUATION;
+        let flags = if kind == HEADERS { flags } else { 0 };
+        self.awaits_pad_length = flags & PADDED != 0;
+        self.priority = if flags & PRIORITY != 0 { PRIORITY_BYTES } else { 0 };
+        self.padding = 0;
+        if kind == HEADERS {
+            self.next = Part::Field;
         }
     }
 
-    /// Follows only the encodings that Go uses, and gives up on others.
-    fn advance(&mut self, part: Part, byte: &mut u8) -> Option<Part> {
-        self.fields += u8::from(matches!(part, Part::Field));
-        let is_authority = self.fields == AUTHORITY_POSITION;
-        let (low, continues) = (usize::from(*byte & 0x7f), *byte >= 0x80);
-        let value = |length| match length {
-            0 => (!is_authority).then_some(Part::Field),
-            _ => Some(Part::Value { length }),
-        };
-        match part {
-            // Clears the Huffman flag.
-            Part::Length if is_authority => *byte &= 0x7f,
-            Part::Value { .. } if is_authority => *byte = b'x',
-            _ => {}
+    /// Returns how many of the bytes it has handled, which is at least one.
+    fn take_payload(&mut self, bytes: &mut [u8]) -> usize {
+        if std::mem::take(&mut self.awaits_pad_length) {
+            self.padding = bytes[0].into();
+            return 1;
         }
-        match part {
-            Part::Field if is_authority => (*byte == AUTHORITY).then_some(Part::Length),
-            Part::Field => match *byte {
-                0xff => Some(Part::LongIndex),
-                // A field from the table.
-                0x80.. => Some(Part::Field),
-                // A name from the table and a literal value.
-                0x41..=0x7e => Some(Part::Length),
-                _ => None,
-            },
-            Part::LongIndex => (!continues).then_some(Part::Field),
-            Part::Length if low == 0x7f => Some(Part::LongLength { length: low, shift: 0 }),
-            Part::Length => value(low),
-            Part::LongLength { length, shift } if !continues => value(length + (low << shift)),
-            Part::LongLength { length, shift } => {
-                (shift == 0).then_some(Part::LongLength { length: length + low, shift: 7 })
+        if self.priority > 0 {
+            self.priority -= 1;
+            return 1;
+        }
+        let fields = self.remaining.saturating_sub(self.padding).min(bytes.len());
+        match self.next {
+            _ if !self.has_fields || fields == 0 => bytes.len(),
+            Part::Done => bytes.len(),
+            Part::Text(text, length) => {
+                let step = length.min(fields);
+                if text == Text::Authority {
+                    bytes[..step].fill(b'x');
+                }
+                self.next = text.with(length - step);
+                step
             }
-            Part::Value { length } => value(length - 1),
+            part => {
+                self.next = part.advance(&mut bytes[0]);
+                1
+            }
+        }
+    }
+}
+
+impl Text {
+    /// What comes next while this many of its bytes are left.
+    fn with(self, length: usize) -> Part {
+        match self {
+            _ if length > 0 => Part::Text(self, length),
+            Text::Name => Part::Length(Text::Value),
+            Text::Value => Part::Field,
+            Text::Authority => Part::Done,
+        }
+    }
+}
+
+impl Part {
+    fn advance(self, byte: &mut u8) -> Part {
+        let (low, is_high) = (usize::from(*byte & 0x7f), *byte >= 0x80);
+        match self {
+            Part::Field => Part::begin_field(*byte),
+            Part::LongIndex { .. } if is_high => self,
+            Part::LongIndex { has_value: true } => Part::Length(Text::Value),
+            Part::LongIndex { has_value: false } => Part::Field,
+            Part::Length(text) => {
+                let name = if is_high { HUFFMAN_NAME } else { NAME };
+                if text == Text::Authority {
+                    // Clears the Huffman flag.
+                    *byte &= 0x7f;
+                }
+                match low {
+                    0x7f => Part::LongLength { text, length: low, shift: 0 },
+                    _ if text == Text::Name && low == name.len() => Part::Name(name),
+                    _ => text.with(low),
+                }
+            }
+            // h2 rejects a string this long.
+            Part::LongLength { shift: 21.., .. } => Part::Done,
+            Part::LongLength { text, length, shift } => match length + (low << shift) {
+                length if is_high => Part::LongLength { text, length, shift: shift + 7 },
+                length => text.with(length),
+            },
+            Part::Name(rest) if rest[0] != *byte => Text::Name.with(rest.len() - 1),
+            Part::Name([_]) => Part::Length(Text::Authority),
+            Part::Name(rest) => Part::Name(&rest[1..]),
+            Part::Text(..) | Part::Done => self,
+        }
+    }
+
+    /// The representations of RFC 7541 §6. Each begins with an index or a size in its low bits.
+    fn begin_field(byte: u8) -> Part {
+        let (mask, has_value) = match byte {
+            0x80.. => (0x7f, false),
+            0x40.. => (0x3f, true),
+            0x20.. => (0x1f, false),
+            _ => (0x0f, true),
+        };
+        match byte & mask {
+            index if index == mask => Part::LongIndex { has_value },
+            _ if !has_value => Part::Field,
+            0 => Part::Length(Text::Name),
+            NAME_INDEX => Part::Length(Text::Authority),
+            _ => Part::Length(Text::Value),
         }
     }
 }
@@ -109,27 +195,39 @@ impl Frames {
 mod tests {
     use super::*;
 
-    fn frame(kind: u8, payload: &[u8]) -> Vec<u8> {
-        [&(payload.len() as u32).to_be_bytes()[1..], &[kind, 4, 0, 0, 0, 1], payload].concat()
+    fn frame(kind: u8, flags: u8, payload: &[u8]) -> Vec<u8> {
+        [&(payload.len() as u32).to_be_bytes()[1..], &[kind, flags, 0, 0, 0, 1], payload].concat()
     }
 
     /// A connection whose authorities have this Huffman flag and consist of this byte.
     fn connection(flag: u8, byte: u8) -> Vec<u8> {
-        let short = [b"\x83\x86\x45\x02/A\x41", &[flag | 2, byte, byte][..], b"\x41\x01/"].concat();
-        let long = [&b"\x83\x87\xff\x03\x41"[..], &[flag | 0x7f, 0x81, 1], &[byte; 256]].concat();
-        let data = frame(0, &frame(HEADERS, b"\x83\x86\x84\x41\x01/"));
-        let indexed = frame(HEADERS, b"\x83\x86\xc0\xbf\x41\x01/");
-        let truncated = frame(HEADERS, b"\x83\x86\x84\x41\x70");
-        [frame(4, b""), frame(HEADERS, &short), truncated, data, indexed, frame(HEADERS, &long)]
-            .concat()
+        let short = [flag | 2, byte, byte];
+        let long = [&[flag | 0x7f, 0x81, 1][..], &[byte; 256]].concat();
+        // A size update, indexed fields, and literals that resemble an authority.
+        let others =
+            b"\x3f\xe1\x1f\x83\xff\x03\x45\x02\x41\x01\x0f\x01\x01\x41\x00\x0a:authorize\x01/";
+        let huffman = [b"\x40\x88", HUFFMAN_NAME].concat();
+        let mut frames = vec![frame(4, 0, b""), frame(0, 0, &frame(HEADERS, 4, b"\x41\x01/"))];
+        frames.push(frame(HEADERS, 4, b"\x83\x41\x70"));
+        for name in [&b"\x41"[..], b"\x01", b"\x11", b"\x00\x0a:authority", &huffman] {
+            frames.push(frame(HEADERS, 4, &[name, &long, b"\x86"].concat()));
+            let block = [others, name, &short].concat();
+            for at in 0..=block.len() {
+                let first = [b"\x03\x41\x01///", &block[..at], b"\x41\x01/"].concat();
+                frames.push(frame(HEADERS, PADDED | PRIORITY, &first));
+                frames.push(frame(CONTINUATION, 4, &block[at..]));
+            }
+        }
+        frames.concat()
     }
 
     #[test]
-    fn only_the_authority_changes_however_reads_are_split() {
-        for size in 1..400 {
+    fn only_the_authority_changes_however_it_is_encoded_and_split() {
+        let expected = connection(0, b'x');
+        for size in (1..20).chain([300, usize::MAX]) {
             let (mut frames, mut bytes) = (Frames::default(), connection(0x80, b'/'));
             bytes.chunks_mut(size).for_each(|read| frames.mask(read));
-            assert_eq!(bytes, connection(0, b'x'), "{size}");
+            assert!(bytes == expected, "{size}");
         }
     }
 }

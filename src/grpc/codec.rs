@@ -12,6 +12,7 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 use tokio::sync::Semaphore;
 
+use super::json;
 use crate::actors::memory::{Reservation, Reserved};
 
 /// Messages up to this size are converted on the event loop.
@@ -179,20 +180,8 @@ pub fn malformed(error: impl ToString) -> Error {
 fn parse_json(bytes: &[u8]) -> Result<Value, Error> {
     let bytes = if bytes.trim_ascii().is_empty() { b"{}" } else { bytes };
     let mut value = serde_json::from_slice(bytes).map_err(malformed)?;
-    remove_nulls(&mut value);
+    json::normalize(&mut value);
     Ok(value)
-}
-
-/// In protobuf's JSON mapping `null` stands for a field's default, which pbjson does not accept.
-fn remove_nulls(value: &mut Value) {
-    match value {
-        Value::Object(fields) => fields.retain(|_, field| {
-            remove_nulls(field);
-            !field.is_null()
-        }),
-        Value::Array(items) => items.iter_mut().for_each(remove_nulls),
-        _ => {}
-    }
 }
 
 /// Runs `work` on the blocking pool.
@@ -228,11 +217,16 @@ mod tests {
         for text in [
             r#"{"range_end":"YQ==","limit":"2","sort_order":"DESCEND"}"#,
             r#"{"rangeEnd":"YQ","limit":2,"sortOrder":2,"key":null,"newer":1}"#,
+            r#"{"range_end":"YQ==","limit":2.0,"sort_order":2.0,"revision":"0.0"}"#,
+            r#"{"range_end":"YQ==","limit":"0.2e1","sort_order":2,"revision":-0e3}"#,
         ] {
             assert_eq!(parse(text).await, Ok(expected.clone()));
         }
         assert_eq!(parse(" ").await, Ok(RangeRequest::default()));
-        for text in ["{", "{}{}", "[]", r#"{"key":"*"}"#, r#"{"sort_order":"UP"}"#] {
+        assert_eq!(parse(r#"{"key":"1e10"}"#).await.unwrap().key, b"\xd5\xed\x74"[..]);
+        let numbers = [r#"{"limit":2.5}"#, r#"{"limit":"inf"}"#, r#"{"limit":9007199254740993.0}"#];
+        let others = ["{", "{}{}", "[]", r#"{"key":"*"}"#, r#"{"sort_order":"UP"}"#];
+        for text in numbers.into_iter().chain(others) {
             assert_eq!(parse(text).await.unwrap_err().code(), Code::InvalidArgument, "{text}");
         }
     }

@@ -16,9 +16,11 @@ use serde_json::{Deserializer, json};
 
 use super::call::Messages;
 use super::codec::{Format, malformed};
+use super::deadline::Deadline;
 use super::error::api_error;
 use super::identity::IdentityCache;
 use super::method::Shape;
+use super::metrics::RECEIVED_BYTES;
 use super::requests::{MAX_MESSAGE_BYTES, too_large};
 use super::server::{Endpoint, Metadata, Reply, Server};
 use super::unsent::{self, Unsent};
@@ -82,7 +84,9 @@ async fn call(
         certificate: request.conn_data(),
         identities: &IdentityCache::default(),
         requires_leader: header("grpc-metadata-hasleader") == Some(b"true"),
+        deadline: Deadline::from_header(header("grpc-timeout"))?,
     };
+    RECEIVED_BYTES.inc_by(body.len() as u64);
     let mut streaming = None;
     if endpoint.method.shape != Shape::Unary {
         streaming = Connections::begin_watch(request.request()).map_err(api_error)?;

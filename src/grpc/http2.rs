@@ -21,6 +21,7 @@ use tonic::metadata::GRPC_CONTENT_TYPE;
 
 use super::call::Messages;
 use super::codec::Format;
+use super::deadline::Deadline;
 use super::error::api_error;
 use super::identity::IdentityCache;
 use super::method::Shape;
@@ -124,9 +125,11 @@ impl Client {
         }
         let endpoint = self.server.find(head.uri.path())?;
         let header = |name| head.headers.get(name).map(HeaderValue::as_bytes);
-        if header("grpc-encoding").is_some_and(|encoding| encoding != b"identity") {
-            return Err(Error::new(Code::Unimplemented, "compressed requests are not supported"));
-        }
+        let is_gzip = match header("grpc-encoding") {
+            None | Some(b"identity") => false,
+            Some(b"gzip") => true,
+            Some(_) => return Err(Error::new(Code::Unimplemented, "grpc-encoding must be gzip")),
+        };
         if endpoint.method.shape != Shape::Unary {
             self.connection.join_watchers().map_err(api_error)?;
         }
@@ -136,9 +139,10 @@ impl Client {
             certificate: self.certificate.as_ref(),
             identities: &self.identities,
             requires_leader: header("hasleader") == Some(b"true"),
+            deadline: Deadline::from_header(header("grpc-timeout"))?,
         };
         let is_unary = endpoint.method.shape == Shape::Unary;
-        let reply = endpoint.call(metadata, inbox.messages(is_unary)).await?;
+        let reply = endpoint.call(metadata, inbox.messages(is_unary, is_gzip)).await?;
         if is_unary {
             inbox.release_message();
         }
@@ -207,7 +211,11 @@ async fn respond(
             head.headers_mut().insert(CONTENT_TYPE, GRPC_CONTENT_TYPE);
             send_body(response.send_response(head, false)?, chunks).await
         }
-        Err(error) => response.send_response(status(&error).into_http(), true).map(drop),
+        Err(error) => {
+            let mut head = status(&error).into_http();
+            head.headers_mut().insert("grpc-accept-encoding", HeaderValue::from_static("gzip"));
+            response.send_response(head, true).map(drop)
+        }
     }
 }
 

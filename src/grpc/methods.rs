@@ -4,7 +4,9 @@ use etcd_proto::{Code, Error};
 
 use super::method::Access::{AnyUser, Anyone, Keys, Operator};
 use super::method::{Method, duplex, server_stream, unary};
-use super::services::{auth, cluster, election, kv, lease, lock, maintenance, snapshot, watch};
+use super::services::{
+    auth, cluster, election, health, kv, lease, lock, maintenance, range_stream, snapshot, watch,
+};
 use crate::actors::Requirement;
 use crate::actors::memory::{BACKLOG, Budget, RENEWALS, WATCH_REQUESTS};
 use crate::config::Role::{Read, Write};
@@ -13,6 +15,7 @@ use crate::config::Role::{Read, Write};
 pub fn all() -> Vec<Method> {
     vec![
         unary("/etcdserverpb.KV/Range", &["kv/range"], Keys(Read), kv::range_reserved),
+        server_stream("/etcdserverpb.KV/RangeStream", &[], Keys(Read), range_stream::range_stream),
         unary("/etcdserverpb.KV/Put", &["kv/put"], Keys(Write), kv::put_reserved),
         unary("/etcdserverpb.KV/Txn", &["kv/txn"], Keys(Read), kv::txn_reserved),
         unary("/etcdserverpb.KV/DeleteRange", &["kv/deleterange"],
@@ -90,6 +93,9 @@ pub fn all() -> Vec<Method> {
             Operator, snapshot::snapshot),
         unary("/etcdserverpb.Maintenance/MoveLeader", &["maintenance/transfer-leadership"],
             Operator, maintenance::move_leader),
+
+        unary("/grpc.health.v1.Health/Check", &[], Anyone, health::check),
+        server_stream("/grpc.health.v1.Health/Watch", &[], Anyone, health::watch),
     ]
 }
 

@@ -6,10 +6,14 @@ use std::sync::LazyLock;
 use std::time::Instant;
 
 use etcd_proto::{Code, Error};
-use prometheus::{Histogram, IntCounter, IntCounterVec, register_int_counter_vec};
+use prometheus::{
+    Histogram, HistogramVec, IntCounter, IntCounterVec, register_histogram_vec,
+    register_int_counter, register_int_counter_vec,
+};
 
+use super::deadline;
 use super::method::{Access, Method, Shape};
-use crate::http::Metrics;
+use crate::http::{ClientState, Metrics};
 
 const LABELS: [&str; 4] = ["grpc_type", "grpc_service", "grpc_method", "grpc_code"];
 
@@ -23,19 +27,39 @@ static HANDLED: LazyLock<IntCounterVec> = LazyLock::new(|| {
         .expect("it is registered once")
 });
 
+static HANDLING: LazyLock<HistogramVec> = LazyLock::new(|| {
+    register_histogram_vec!("grpc_server_handling_seconds", "Duration of v3 calls.", &LABELS[..3])
+        .expect("it is registered once")
+});
+
+pub static RECEIVED_BYTES: LazyLock<IntCounter> = LazyLock::new(|| {
+    register_int_counter!("etcd_network_client_grpc_received_bytes_total", "Bytes of v3 requests.")
+        .expect("it is registered once")
+});
+
+pub static SENT_BYTES: LazyLock<IntCounter> = LazyLock::new(|| {
+    register_int_counter!("etcd_network_client_grpc_sent_bytes_total", "Bytes of v3 responses.")
+        .expect("it is registered once")
+});
+
 /// The metrics of one method. A successful call looks up no labels.
 pub struct MethodMetrics {
     node: Metrics,
     labels: [&'static str; 3],
     /// The histogram's `api` label; `None` if the client decides how long a call lasts.
     api: Option<&'static str>,
-    started: OnceCell<IntCounter>,
-    succeeded: OnceCell<IntCounter>,
+    /// Both exist from the start: etcd's dashboard subtracts them to count open streams.
+    started: IntCounter,
+    succeeded: IntCounter,
+    /// Only with extensive metrics.
+    handling: Option<Histogram>,
     latency: OnceCell<Histogram>,
 }
 
 impl MethodMetrics {
-    pub fn new(method: &Method, node: Metrics) -> Rc<Self> {
+    pub fn new(method: &Method, state: &ClientState) -> Rc<Self> {
+        LazyLock::force(&RECEIVED_BYTES);
+        LazyLock::force(&SENT_BYTES);
         let (service, name) = method.path[1..].split_once('/').expect("a gRPC path");
         let kind = match method.shape {
             Shape::Unary | Shape::Waiting => "unary",
@@ -44,12 +68,19 @@ impl MethodMetrics {
         };
         let api = if matches!(method.access, Access::Keys(_)) { "v3" } else { "admin" };
         let (labels, api) = ([kind, service, name], (method.shape == Shape::Unary).then_some(api));
-        let (started, succeeded, latency) = Default::default();
-        Rc::new(MethodMetrics { node, labels, api, started, succeeded, latency })
+        Rc::new(MethodMetrics {
+            node: state.metrics.clone(),
+            labels,
+            api,
+            started: STARTED.with_label_values(&labels),
+            succeeded: HANDLED.with_label_values(&[kind, service, name, "OK"]),
+            handling: state.etcd().extensive_metrics.then(|| HANDLING.with_label_values(&labels)),
+            latency: OnceCell::new(),
+        })
     }
 
     pub fn begin(self: &Rc<Self>) -> Measurement {
-        self.started.get_or_init(|| STARTED.with_label_values(&self.labels)).inc();
+        self.started.inc();
         Measurement { method: self.clone(), began: Instant::now(), has_ended: false }
     }
 
@@ -71,7 +102,7 @@ impl Measurement {
         self.has_ended = true;
         let method = &self.method;
         match error {
-            None => method.succeeded.get_or_init(|| method.handled("OK")).inc(),
+            None => method.succeeded.inc(),
             Some(error) => method.handled(&format!("{:?}", error.code())).inc(),
         }
         let (Some(api), [.., name]) = (method.api, method.labels) else { return };
@@ -91,6 +122,9 @@ impl Drop for Measurement {
         if !self.has_ended {
             self.method.handled("Canceled").inc();
         }
+        if let Some(handling) = &self.method.handling {
+            handling.observe(self.began.elapsed().as_secs_f64());
+        }
     }
 }
 
@@ -98,6 +132,7 @@ impl Drop for Measurement {
 fn outcome(error: &Error) -> &'static str {
     match (error, error.code()) {
         (Error::Timeout | Error::Stopped, _) => "unknown",
+        (_, Code::DeadlineExceeded) if *error == deadline::exceeded() => "unknown",
         (Error::NoSpace, _) | (_, Code::Unavailable | Code::Internal | Code::DataLoss) => "failed",
         (_, Code::NotFound | Code::FailedPrecondition | Code::OutOfRange) => "precondition",
         _ => "refused",

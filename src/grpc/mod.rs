@@ -15,6 +15,8 @@
 //! | `services` | the handlers, which know nothing of transports |
 //! | `call`, `identity` | a handler's context: the node, the caller and its permissions |
 //! | `interrupts` | ends streams on shutdown, leader loss or revoked access |
+//! | `deadline` | ends a call at its `grpc-timeout` |
+//! | `gzip`, `json` | compressed requests, and the spellings of JSON values |
 //! | `codec`, `unsent` | encoding, and the memory of responses until they are sent |
 //! | `metrics` | counts calls by method and outcome |
 //! | `error` | maps errors shared with the HTTP APIs to gRPC codes |
@@ -22,11 +24,14 @@
 mod authority;
 mod call;
 mod codec;
+mod deadline;
 mod error;
 pub(crate) mod gateway;
+mod gzip;
 pub(crate) mod http2;
 mod identity;
 mod interrupts;
+mod json;
 mod method;
 mod methods;
 mod metrics;

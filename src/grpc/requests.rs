@@ -17,8 +17,10 @@ use h2::RecvStream;
 use tokio::time::{Instant, timeout};
 
 use super::call::Messages;
-use super::codec::PREFIX_BYTES;
+use super::codec::{PREFIX_BYTES, offload};
+use super::gzip::inflate;
 use super::method::{REQUEST_TIMEOUT, too_slow};
+use super::metrics::RECEIVED_BYTES;
 use crate::actors::memory::{Budget, REQUESTS, Reservation, SMALL_BYTES};
 use crate::actors::v3_error;
 use crate::http::request::body::MEMORY_TIMEOUT;
@@ -79,13 +81,13 @@ impl Inbox {
 
     /// The messages, undecoded so that large ones can be decoded off the event loop. The last
     /// large one stays reserved until the next is asked for or, if `is_unary`, until
-    /// [`Inbox::release_message`].
-    pub fn messages(&self, is_unary: bool) -> Messages<Bytes> {
+    /// [`Inbox::release_message`]. With `is_gzip`, each message may be compressed.
+    pub fn messages(&self, is_unary: bool, is_gzip: bool) -> Messages<Bytes> {
         Box::pin(try_unfold(self.clone(), move |inbox| async move {
             if !is_unary {
                 inbox.release_message();
             }
-            Ok(inbox.next().await?.map(|message| (message, inbox)))
+            Ok(inbox.next(is_gzip).await?.map(|message| (message, inbox)))
         }))
     }
 
@@ -93,26 +95,50 @@ impl Inbox {
         self.0.borrow_mut().message = None;
     }
 
-    async fn next(&self) -> Result<Option<Bytes>, Error> {
+    async fn next(&self, is_gzip: bool) -> Result<Option<Bytes>, Error> {
         if !self.wait_for(PREFIX_BYTES).await? {
             return Ok(None);
         }
-        let bytes = PREFIX_BYTES + self.0.borrow().message_bytes()?;
+        let (length, is_compressed) = self.0.borrow().prefix(is_gzip)?;
+        let bytes = PREFIX_BYTES + length;
         if bytes > SMALL_BYTES {
-            let receiving = Box::pin(timeout(REQUEST_TIMEOUT, self.receive_large(bytes)));
-            receiving.await.map_err(|_| too_slow())??;
+            let inflated_bytes = if is_compressed { MAX_MESSAGE_BYTES } else { 0 };
+            let receiving = self.receive_large(bytes, bytes + inflated_bytes);
+            Box::pin(timeout(REQUEST_TIMEOUT, receiving)).await.map_err(|_| too_slow())??;
         } else {
             self.wait_for(bytes).await?;
         }
-        Ok(Some(self.0.borrow_mut().take(bytes)))
+        RECEIVED_BYTES.inc_by(bytes as u64);
+        let message = self.0.borrow_mut().take(bytes);
+        match is_compressed {
+            true => Box::pin(self.decompress(message, bytes > SMALL_BYTES)).await.map(Some),
+            false => Ok(Some(message)),
+        }
     }
 
-    async fn receive_large(&self, bytes: usize) -> Result<(), Error> {
+    /// Unless the result is small, the largest possible one is reserved first.
+    async fn decompress(&self, compressed: Bytes, is_reserved: bool) -> Result<Bytes, Error> {
+        if !is_reserved {
+            if let Some(small) = inflate(&compressed, SMALL_BYTES)? {
+                return Ok(small);
+            }
+            self.release_message();
+            let reserved = REQUESTS.reserve(MAX_MESSAGE_BYTES, Instant::now() + MEMORY_TIMEOUT);
+            let reserved = reserved.await.map_err(v3_error)?;
+            self.0.borrow_mut().message = Some(reserved);
+        }
+        let inflated = offload(move || inflate(&compressed, MAX_MESSAGE_BYTES)).await?;
+        let message = inflated.ok_or_else(too_large)?;
+        self.0.borrow_mut().message.iter_mut().for_each(|it| it.shrink_to(message.len()));
+        Ok(message)
+    }
+
+    async fn receive_large(&self, bytes: usize, reserved_bytes: usize) -> Result<(), Error> {
         self.release_message();
         // A failed call must end at once, because h2 buffers its frames outside the budgets.
         let reserved = tokio::select! {
             biased;
-            reserved = REQUESTS.reserve(bytes, Instant::now() + MEMORY_TIMEOUT) => reserved,
+            reserved = REQUESTS.reserve(reserved_bytes, Instant::now() + MEMORY_TIMEOUT) => reserved,
             Err(error) = self.wait_for(bytes) => return Err(error),
         };
         self.0.borrow_mut().cover(bytes, reserved.map_err(v3_error)?);
@@ -175,13 +201,15 @@ impl State {
         Ok(())
     }
 
-    /// The length that the next message's prefix announces.
-    fn message_bytes(&self) -> Result<usize, Error> {
+    /// The length that the next message's prefix announces, and whether it is compressed.
+    fn prefix(&self, is_gzip: bool) -> Result<(usize, bool), Error> {
         let [flag, length @ ..] = *self.unread().first_chunk::<PREFIX_BYTES>().expect("a prefix");
         match u32::from_be_bytes(length) as usize {
-            _ if flag != 0 => Err(Error::new(Code::Internal, "a message is marked as compressed")),
+            _ if flag > u8::from(is_gzip) => {
+                Err(Error::new(Code::Internal, "a message's flag does not match grpc-encoding"))
+            }
             length if length > MAX_MESSAGE_BYTES => Err(too_large()),
-            length => Ok(length),
+            length => Ok((length, flag == 1)),
         }
     }
 

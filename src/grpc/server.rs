@@ -12,12 +12,13 @@ use tokio_util::sync::CancellationToken;
 
 use super::call::{Call, Messages, Node};
 use super::codec::{Format, Output, Response};
+use super::deadline::Deadline;
 use super::error::api_error;
 use super::identity::{Grant, IdentityCache};
 use super::interrupts::Interrupts;
 use super::method::{Access, Method, Responses, Shape};
 use super::methods;
-use super::metrics::{Measurement, MethodMetrics};
+use super::metrics::{Measurement, MethodMetrics, SENT_BYTES};
 use super::unsent::reserve;
 use crate::actors::Login;
 use crate::actors::memory::{READ_RESPONSES, Reservation};
@@ -39,7 +40,7 @@ impl Server {
             let node = Rc::new(Node { state, v3, users });
             let interrupts = Rc::new(Interrupts::start(node.clone(), stopping.clone()));
             endpoints.extend(methods::all().into_iter().map(|method| Endpoint {
-                metrics: MethodMetrics::new(&method, node.state.metrics.clone()),
+                metrics: MethodMetrics::new(&method, &node.state),
                 method,
                 node: node.clone(),
                 interrupts: interrupts.clone(),
@@ -73,6 +74,7 @@ pub(super) struct Metadata<'a> {
     pub certificate: Option<&'a Caller>,
     pub identities: &'a IdentityCache,
     pub requires_leader: bool,
+    pub deadline: Deadline,
 }
 
 /// The encoded result of a call.
@@ -97,7 +99,7 @@ impl Endpoint {
         requests: Messages<Bytes>,
     ) -> Result<Reply, Error> {
         let measurement = self.metrics.begin();
-        match self.run(metadata, requests).await {
+        match metadata.deadline.limit(self.run(metadata, requests)).await {
             Ok(Reply::Stream(chunks)) => Ok(Reply::Stream(measured(chunks, measurement))),
             result => {
                 measurement.end(result.as_ref().err());
@@ -128,9 +130,11 @@ impl Endpoint {
                 output.push(call.format, response).await?;
                 let message = output.pop().unwrap_or_default();
                 let memory = reserve(memory, message.len()).await?;
+                SENT_BYTES.inc_by(message.len() as u64);
                 Reply::Message(message, memory)
             }
             Responses::Many(responses) => {
+                let interrupt = metadata.deadline.or(interrupt);
                 let encoder = Box::new(Encoder { call, responses, interrupt, output, end: None });
                 Reply::Stream(Box::pin(stream::try_unfold(encoder, |mut encoder| async {
                     Ok(encoder.next_chunk().await?.map(|chunk| (chunk, encoder)))
@@ -140,7 +144,8 @@ impl Endpoint {
     }
 
     async fn admit(&self, metadata: &Metadata<'_>) -> Result<Call, Error> {
-        let Metadata { format, credentials, certificate, identities, requires_leader } = *metadata;
+        let Metadata { format, credentials, certificate, identities, requires_leader, .. } =
+            *metadata;
         if requires_leader && !self.node.v3.replica().hears_leader() {
             return Err(Error::NoLeader);
         }
@@ -180,6 +185,7 @@ impl Encoder {
     async fn next_chunk(&mut self) -> Result<Option<Bytes>, Error> {
         loop {
             if let Some(chunk) = self.output.pop() {
+                SENT_BYTES.inc_by(chunk.len() as u64);
                 return Ok(Some(chunk));
             }
             if let Some(end) = self.end.take() {

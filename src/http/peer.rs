@@ -23,7 +23,7 @@ use crate::chaos::Chaos;
 use crate::identity::FeatureLevel;
 use crate::raft::ReplicaId;
 use crate::rpc::{
-    Batch, BatchCalls, BatchReplies, Held, MAX_REQUEST_BYTES, ServeAcceptor, ServeReplica,
+    Batch, BatchCalls, BatchReplies, Held, MAX_REQUEST_BYTES, ServeAcceptor, ServeReplica, TRAFFIC,
     WIRE_VERSION, WireError, decode_batch, encode_replies,
 };
 use crate::store::Disk;
@@ -69,6 +69,7 @@ pub async fn batch(
         Ok((body, memory)) => (body, memory.into_permit()),
         Err(error) => return error.error_response(),
     };
+    TRAFFIC.received_bytes.inc_by(body.len() as u64);
     // What can be read has one.
     let version = body.first().copied().unwrap_or_default();
     let from = request.peer_addr().map_or(Ipv4Addr::UNSPECIFIED.into(), |address| address.ip());
@@ -104,7 +105,11 @@ async fn process(
         check_release(&request, version).and(answer)
     };
     match tokio::time::timeout(timeout, answer).await {
-        Ok(Ok(Some(replies))) => (StatusCode::OK, encode_replies(version, replies).into()),
+        Ok(Ok(Some(replies))) => {
+            let body = encode_replies(version, replies);
+            TRAFFIC.sent_bytes.inc_by(body.len() as u64);
+            (StatusCode::OK, body.into())
+        }
         Ok(Err(why)) => (StatusCode::CONFLICT, format!("{why}\n").into()),
         Ok(Ok(None)) | Err(_) => once::UNANSWERED,
     }

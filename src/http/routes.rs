@@ -13,7 +13,7 @@ use actix_web::{FromRequest, Handler, Resource, Responder, web};
 
 use super::admin::{acceptors, backup, chaos, configuration, copies, load, page, restore, upgrade};
 use super::api::{gryadka, member_changes, members, raw, stats, v2};
-use super::monitoring::{debug, figures, health};
+use super::monitoring::{debug, figures, health, probes};
 use super::peer;
 use super::request::guard;
 use super::resources::{JSON, json, otherwise, readable, writable};
@@ -47,9 +47,14 @@ const V2_MEMBERS: Route = route("/v2/members/*", Read, Admin, |_, _| {});
 const V2_OTHERS: Route = keys("/v2/*", Write, |_, _| {});
 const METRICS: Route =
     route("/metrics", Read, Admin, |config, path| add(config, readable(path, figures::all)));
-const HEALTH: Route = open("/health", |config, path| add(config, readable(path, health::health)));
-const READY: Route = open("/readyz", |config, path| add(config, readable(path, health::health)));
-const LIVE: Route = open("/livez", |config, path| add(config, readable(path, health::live)));
+const HEALTH: Route = open("/health", |config, path| add(config, readable(path, probes::health)));
+const READY: Route = open("/readyz", |config, path| add(config, readable(path, probes::ready)));
+const LIVE: Route = open("/livez", |config, path| add(config, readable(path, probes::live)));
+// Not where raw keys are served, which have had these paths.
+const READY_CHECK: Route =
+    open("/readyz/{check}", |config, path| add(config, readable(path, probes::one)));
+const LIVE_CHECK: Route =
+    open("/livez/{check}", |config, path| add(config, readable(path, probes::one)));
 const VERSION: Route =
     open("/version", |config, path| add(config, readable(path, health::version)));
 
@@ -137,6 +142,8 @@ pub const ADMIN_ROUTES: &[Route] = &[
     HEALTH,
     READY,
     LIVE,
+    READY_CHECK,
+    LIVE_CHECK,
     VERSION,
     route("/", Read, Admin, |config, _| page::routes(config)),
     route("/{file}", Read, Admin, |_, _| {}),

@@ -52,7 +52,7 @@ pub async fn start_replica(
     let snapshots = snapshots.map_err(StartError::Snapshots)?;
     let (state, log) = (store.state().clone(), store.log().clone());
     let feed = Feed::attach(&mut store);
-    let v3_feed = V3Feed::attach(&mut store, feed.activity.clone());
+    let v3_feed = V3Feed::attach(&mut store, feed.activity.clone(), etcd);
     let (jobs, queue) = Jobs::queue();
     let thread = start_replica_storage(store, queue);
     let of = || format!("replica {id}");
@@ -93,7 +93,8 @@ pub async fn start_replica(
         chaos: chaos.clone(),
         chaos_nodes: deployment.chaos_nodes.clone(),
         disk: disk.opened(),
-        metrics: Metrics::new(disk.opened().as_ref(), deployment.slow()),
+        metrics: Metrics::new(disk.opened().as_ref(), deployment.slow())
+            .with_directory(disk.directory()),
     };
     Ok(RunningReplica { replica, clients, address: (id, address.recipient()) })
 }

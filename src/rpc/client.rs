@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 use actix_web::body::{BodySize, MessageBody};
 use actix_web::http::StatusCode;
 use bytes::Bytes;
+use prometheus::IntCounter;
 use tokio::sync::oneshot;
 
 use super::batch::{
@@ -19,6 +20,7 @@ use super::batch::{
 use super::pool::Pool;
 use super::resending::{MAX_RESENT_BYTES, Resend, Resender};
 use super::session::{SESSION_HEADER, Ticket};
+use super::traffic::TRAFFIC;
 use super::window::MAX_BATCHES;
 use crate::client::{ErrorKind, peer_url};
 use crate::identity::FeatureLevel;
@@ -42,6 +44,7 @@ pub struct PeerClient {
     /// The newest wire version that both nodes read, as its last answer told.
     version: Rc<Cell<u8>>,
     copies: Option<Rc<Copies>>,
+    failures: IntCounter,
 }
 
 /// What a client needs to resend batches.
@@ -79,7 +82,9 @@ impl PeerClient {
             Rc::new(Copies { needs_ticket, resender, pool: Pool::new(), tickets })
         });
         let version = Rc::new(Cell::new(WIRE_VERSION));
-        PeerClient { url: peer_url(url), pool: Rc::new(Pool::new()), version, copies }
+        let url = peer_url(url);
+        let failures = TRAFFIC.failures.with_label_values(&[&url]);
+        PeerClient { url, pool: Rc::new(Pool::new()), version, copies, failures }
     }
 
     /// Where it leads.
@@ -105,6 +110,7 @@ impl PeerClient {
             result = self.exchange_in(told, batch).await;
         }
         result.map_err(|failure| {
+            self.failures.inc();
             let named = |why| format!("{}: {why}", self.url);
             match failure {
                 Failure::NotSent(why) | Failure::Unread(why) => RpcError::NotSent(named(why)),
@@ -228,6 +234,7 @@ impl PeerClient {
         }
         let body = response.body().limit(MAX_REPLY_BYTES + 1024).await;
         let body = body.map_err(|error| Failure::MaybeServed(error.to_string()))?;
+        TRAFFIC.received_bytes.inc_by(body.len() as u64);
         if !response.status().is_success() {
             let start: String = String::from_utf8_lossy(&body).chars().take(300).collect();
             let why = match start.trim_end() {
@@ -274,6 +281,7 @@ impl MessageBody for BatchBody {
     ) -> Poll<Option<Result<Bytes, Infallible>>> {
         let Some(leaves) = self.leaves.take() else { return Poll::Ready(None) };
         self.sent.iter().for_each(|sent| sent.set(sent.get() + 1));
+        TRAFFIC.sent_bytes.inc_by(self.bytes.len() as u64);
         // Who no longer listens has given the batch up.
         let _ = leaves.send(());
         Poll::Ready(Some(Ok(std::mem::take(&mut self.bytes))))

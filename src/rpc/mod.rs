@@ -29,6 +29,7 @@ mod pool;
 mod replica;
 mod resending;
 mod session;
+mod traffic;
 mod warning;
 mod window;
 
@@ -49,6 +50,7 @@ pub use link::{Link, LinkLoad};
 pub use pool::wait_at_least;
 pub use replica::{OtherReplicas, ReplicaLinks, ServeReplica};
 pub(crate) use session::{Arrival, SESSION_HEADER, Sessions, Ticket};
+pub(crate) use traffic::TRAFFIC;
 pub use warning::RepeatedWarning;
 
 // Replicas define it, since they know nothing of this module.

@@ -8,6 +8,7 @@ use tokio::sync::{Notify, watch};
 use super::contenders::Contenders;
 use super::leases::Leases;
 use super::watches::Watches;
+use crate::config::EtcdOptions;
 use crate::raft::Store;
 
 #[derive(Clone)]
@@ -22,8 +23,8 @@ pub(crate) struct V3Feed {
 impl V3Feed {
     /// Starts both actors for a store that is not yet applying entries. `activity` is notified of
     /// changes while there are watchers.
-    pub fn attach(store: &mut Store, activity: Arc<Notify>) -> Self {
-        let watches = Watches::start(store.state().clone());
+    pub fn attach(store: &mut Store, activity: Arc<Notify>, options: &EtcdOptions) -> Self {
+        let watches = Watches::start(store.state().clone(), options.watch_progress_interval);
         let feed = V3Feed {
             watches,
             leases: Leases::start(),

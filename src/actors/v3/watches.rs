@@ -21,7 +21,7 @@ use tokio::sync::mpsc;
 use super::pages::Pages;
 use crate::raft::State;
 
-/// How often idle watchers are told the revision, if they ask. kubeadm configures etcd likewise.
+/// The default interval of progress notifications. kubeadm configures etcd likewise.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
 const METRICS_INTERVAL: Duration = Duration::from_secs(1);
 /// How much is handed to streams before other tasks run.
@@ -49,13 +49,14 @@ struct Shared {
 }
 
 impl Watches {
-    pub(super) fn start(state: State) -> Self {
+    pub(super) fn start(state: State, progress_interval: Option<Duration>) -> Self {
         let shared = Arc::<Shared>::default();
         let actor = WatchActor {
             hub: Hub::new(Limits::default(), None),
             pages: Pages::new(state),
             shared: shared.clone(),
             streams: HashMap::default(),
+            progress_interval: progress_interval.unwrap_or(PROGRESS_INTERVAL),
             turn_bytes: 0,
             events_reported: 0,
         };
@@ -158,6 +159,7 @@ struct WatchActor {
     pages: Pages,
     shared: Arc<Shared>,
     streams: HashMap<StreamId, mpsc::UnboundedSender<Batch>>,
+    progress_interval: Duration,
     /// Spent since the actor last yielded.
     turn_bytes: usize,
     events_reported: u64,
@@ -169,7 +171,9 @@ impl Actor for WatchActor {
     fn started(&mut self, context: &mut Context<Self>) {
         self.report();
         context.run_interval(METRICS_INTERVAL, |actor, _| actor.report());
-        context.run_interval(PROGRESS_INTERVAL, |_, context| context.notify(Input::NotifyProgress));
+        context.run_interval(self.progress_interval, |_, context| {
+            context.notify(Input::NotifyProgress)
+        });
     }
 }
 

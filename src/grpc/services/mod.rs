@@ -3,11 +3,14 @@
 pub mod auth;
 pub mod cluster;
 pub mod election;
+pub mod health;
 pub mod kv;
 pub mod lease;
+mod limits;
 pub mod lock;
 pub mod maintenance;
 mod queue;
+pub mod range_stream;
 pub mod snapshot;
 pub mod watch;
 mod watchers;

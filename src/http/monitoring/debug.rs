@@ -7,7 +7,7 @@ use actix_web::{HttpResponse, web};
 use serde_json::{Map, Value, json};
 
 use super::redundancy::Redundancy;
-use crate::actors::MemberView;
+use crate::actors::{MemberView, V3};
 use crate::http::admin::configuration;
 use crate::http::field_aliases;
 use crate::http::{ApiError, ClientState, Configurations};
@@ -117,7 +117,7 @@ pub(crate) async fn variables(state: &ClientState) -> Map<String, Value> {
         }));
     }
     if let Some(v3) = state.service.v3() {
-        all.insert("v3".into(), describe_v3(&v3.status(), state));
+        all.insert("v3".into(), describe_v3(&v3, state));
     }
     if let Ok(Some((matrix, _))) = state.chaos.matrix() {
         all.insert("conn_mat".into(), json!(matrix.drop));
@@ -145,8 +145,20 @@ pub(crate) async fn variables(state: &ClientState) -> Map<String, Value> {
     all
 }
 
-fn describe_v3(status: &mvcc::Status, state: &ClientState) -> Value {
+fn describe_v3(v3: &V3, state: &ClientState) -> Value {
+    let status = v3.status();
+    let (size_bytes, quota_bytes) = match v3.quota_bytes() {
+        Some(quota_bytes) => (status.size_bytes, Some(quota_bytes)),
+        // Without a quota, the disk is the limit.
+        None => {
+            let size_bytes = v3.replica().state().disk_bytes();
+            (size_bytes, state.metrics.free_bytes().map(|free| free.saturating_add(size_bytes)))
+        }
+    };
     json!({
+        "sizeBytes": size_bytes,
+        "quotaBytes": quota_bytes,
+        "isLearner": v3.replica().state().members().is_learner(v3.header(0).member_id),
         "revision": status.revision,
         "compactedRevision": status.compacted.max(0),
         "keys": status.keys,

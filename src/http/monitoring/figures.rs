@@ -211,6 +211,10 @@ const FIGURES: &[Figure] = &[
     // etcd v3.
     figure(Kind::Gauge, "etcd_debugging_mvcc_current_revision", "v3/revision", &[], "Current v3 revision."),
     figure(Kind::Gauge, "etcd_debugging_mvcc_compact_revision", "v3/compactedRevision", &[], "Revision of the last v3 compaction; 0 if there was none."),
+    figure(Kind::Gauge, "etcd_mvcc_db_total_size_in_bytes", "v3/sizeBytes", &[], "Size of the data, as Status reports it."),
+    figure(Kind::Gauge, "etcd_mvcc_db_total_size_in_use_in_bytes", "v3/sizeBytes", &[], "The same size: there is never anything to defragment."),
+    figure(Kind::Gauge, "etcd_server_quota_backend_bytes", "v3/quotaBytes", &[], "The quota; without one, the size of the data plus the free disk space."),
+    figure(Kind::Gauge, "etcd_server_is_learner", "v3/isLearner", &[], "1 if this member is a learner."),
     figure(Kind::Gauge, "gryadka_v3_keys", "v3/keys", &[], "Live v3 keys."),
     figure(Kind::Gauge, "gryadka_v3_versions", "v3/versions", &[], "Stored versions of v3 keys, including history and tombstones."),
     figure(Kind::Gauge, "gryadka_v3_leases", "v3/leases", &[], "Active v3 leases."),

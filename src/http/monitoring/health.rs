@@ -17,11 +17,7 @@ const TIMEOUT: Duration = Duration::from_secs(1);
 /// that ask for the members first find this node among them. With `?verbose` it says what
 /// was looked at, a line each.
 pub async fn health(request: HttpRequest, state: web::Data<ClientState>) -> HttpResponse {
-    let key = Key::try_from("health").expect("a constant");
-    let read = state.service.submit_within(key, Command::Get, TIMEOUT).await;
-    let read = read.and_then(|_| state.check_no_restore_began(true));
-    let unlisted = || Refusal::Failed("the members do not show this node's client URL yet".into());
-    let checked = read.and_then(|_| state.service.is_shown().then_some(()).ok_or_else(unlisted));
+    let checked = check_quorum(&state, TIMEOUT).await;
     if form_urlencoded::parse(request.query_string().as_bytes()).any(|(name, _)| name == "verbose")
     {
         return checks(checked, &state).await;
@@ -37,6 +33,15 @@ pub async fn health(request: HttpRequest, state: web::Data<ClientState>) -> Http
             HttpResponse::ServiceUnavailable().json(with_troubles(shown, &state))
         }
     }
+}
+
+/// Whether this node serves linearizable reads, and is listed among the members.
+pub(super) async fn check_quorum(state: &ClientState, timeout: Duration) -> Result<(), Refusal> {
+    let key = Key::try_from("health").expect("a constant");
+    state.service.submit_within(key, Command::Get, timeout).await?;
+    state.check_no_restore_began(true)?;
+    let unlisted = || Refusal::Failed("the members do not show this node's client URL yet".into());
+    state.service.is_shown().then_some(()).ok_or_else(unlisted)
 }
 
 /// Each check in a line, in the form of etcd 3.5.

@@ -1,7 +1,8 @@
 //! What a node measures while it serves: requests, connections, the syncs of its disk,
 //! and its process.
 
-use std::sync::{Arc, Mutex};
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, LazyLock, Mutex};
 use std::time::{Duration, Instant};
 
 use actix_web::HttpResponse;
@@ -15,7 +16,7 @@ use prometheus::{Histogram, HistogramOpts, HistogramVec, IntGauge, Registry, exp
 use super::operations::Operations;
 use crate::http::outcome::Outcome;
 use crate::http::request::idempotency;
-use crate::rpc::RepeatedWarning;
+use crate::rpc::{RepeatedWarning, TRAFFIC};
 use crate::store::{Disk, Work};
 
 /// What a node measures while it serves. Clones share it.
@@ -29,6 +30,8 @@ pub struct Metrics {
     slow: Duration,
     slow_ones: Arc<Mutex<RepeatedWarning>>,
     operations: Arc<Operations>,
+    /// The store's directory.
+    directory: Option<PathBuf>,
 }
 
 /// A request that is being answered.
@@ -46,6 +49,7 @@ impl Metrics {
     /// Nothing yet, but how long a disk works from now on. The log names requests that take
     /// longer than `slow`.
     pub fn new(disk: Option<&Disk>, slow: Duration) -> Self {
+        LazyLock::force(&TRAFFIC);
         let (registry, sound) = (Registry::new(), "the names are sound, and none comes twice");
         let requests = HistogramVec::new(
             histogram("gryadka_request_duration_seconds", "Client request latency."),
@@ -61,13 +65,20 @@ impl Metrics {
             let syncs =
                 Histogram::with_opts(histogram("etcd_disk_wal_fsync_duration_seconds", help));
             let syncs = syncs.expect(sound);
+            // One store holds the Raft log and the state, so the same syncs make both durable.
+            let help = "Latency of making applied changes durable; the same writes as the WAL's.";
+            let commits =
+                Histogram::with_opts(histogram("etcd_disk_backend_commit_duration_seconds", help));
+            let commits = commits.expect(sound);
             let help = "Duration of background maintenance steps: preallocation and compaction.";
             let upkeep =
                 Histogram::with_opts(histogram("gryadka_log_upkeep_duration_seconds", help));
             let upkeep = upkeep.expect(sound);
-            collectors.extend([&syncs, &upkeep].map(|each| Box::new(each.clone()) as _));
+            collectors.extend([&syncs, &commits, &upkeep].map(|each| Box::new(each.clone()) as _));
             disk.observe(move |work, took| match work {
-                Work::Sync => syncs.observe(took.as_secs_f64()),
+                Work::Sync => {
+                    [&syncs, &commits].iter().for_each(|it| it.observe(took.as_secs_f64()))
+                }
                 Work::Upkeep => upkeep.observe(took.as_secs_f64()),
             });
         }
@@ -83,7 +94,18 @@ impl Metrics {
             slow,
             slow_ones,
             operations: Arc::default(),
+            directory: None,
         }
+    }
+
+    pub(crate) fn with_directory(self, directory: &Path) -> Self {
+        Metrics { directory: Some(directory.into()), ..self }
+    }
+
+    /// The free space of the store's file system.
+    pub(super) fn free_bytes(&self) -> Option<u64> {
+        let disk = rustix::fs::statvfs(self.directory.as_ref()?).ok()?;
+        (disk.f_blocks > 0).then(|| disk.f_bavail.saturating_mul(disk.f_frsize))
     }
 
     pub(crate) fn operations(&self) -> &Operations {

@@ -5,4 +5,5 @@ pub mod figures;
 pub mod health;
 pub mod metrics;
 pub mod operations;
+pub mod probes;
 mod redundancy;

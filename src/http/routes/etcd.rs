@@ -3,8 +3,8 @@
 use actix_web::web;
 
 use super::{
-    HEALTH, LIVE, READY, Route, V2, V2_ADMIN, V2_BACKUP, V2_MEMBERS, V2_OTHERS, V2_RESTORE,
-    VERSION, add, open, route, with_v2_admin,
+    HEALTH, LIVE, LIVE_CHECK, READY, READY_CHECK, Route, V2, V2_ADMIN, V2_BACKUP, V2_MEMBERS,
+    V2_OTHERS, V2_RESTORE, VERSION, add, open, route, with_v2_admin,
 };
 use crate::config::Role::Admin;
 use crate::http::ApiError;
@@ -26,16 +26,30 @@ const NOTHING: Route = open("/*", |config, _| {
 });
 
 /// The routes of a client listener, beside the v3 gateway.
-pub const V3_ROUTES: &[Route] = &[V2_TOOLS, METRICS, HEALTH, READY, LIVE, VERSION, NOTHING];
+pub const V3_ROUTES: &[Route] =
+    &[V2_TOOLS, METRICS, HEALTH, READY, READY_CHECK, LIVE, LIVE_CHECK, VERSION, NOTHING];
 
 /// The routes of a client listener with `--enable-v2`.
 pub const V2_AND_V3_ROUTES: &[Route] = &[
-    V2, V2_BACKUP, V2_RESTORE, V2_ADMIN, V2_MEMBERS, V2_OTHERS, METRICS, HEALTH, READY, LIVE,
-    VERSION, NOTHING,
+    V2,
+    V2_BACKUP,
+    V2_RESTORE,
+    V2_ADMIN,
+    V2_MEMBERS,
+    V2_OTHERS,
+    METRICS,
+    HEALTH,
+    READY,
+    READY_CHECK,
+    LIVE,
+    LIVE_CHECK,
+    VERSION,
+    NOTHING,
 ];
 
 /// The routes of a metrics listener.
-pub const METRICS_ROUTES: &[Route] = &[METRICS, HEALTH, READY, LIVE, NOTHING];
+pub const METRICS_ROUTES: &[Route] =
+    &[METRICS, HEALTH, READY, READY_CHECK, LIVE, LIVE_CHECK, NOTHING];
 
 async fn v2_is_off() -> Result<(), ApiError> {
     Err(ApiError::NotFound("the v2 API is off; start every member with --enable-v2".into()))

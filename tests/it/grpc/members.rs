@@ -4,7 +4,7 @@ use ::client::v3::Client;
 use etcd_proto::{Error, MoveLeaderRequest, RangeRequest, StatusRequest};
 
 use super::{ending, error, etcdctl, watch};
-use crate::support::{Cluster, Protocol, wait_until};
+use crate::support::{Cluster, Protocol, get, wait_until};
 
 #[test]
 fn etcdctl_administers_members() {
@@ -58,6 +58,12 @@ async fn a_follower_that_loses_its_leader_ends_the_streams_that_require_one() {
     let (patient, impatient) =
         (watch(&client, "k").await.unwrap(), watch(&strict, "k").await.unwrap());
     cluster.kill(2);
+    let failures =
+        format!("etcd_network_peer_sent_failures_total{{To=\"http://{}:", cluster.address);
+    wait_until("calls to the dead member are counted", || {
+        let metrics = get(&format!("{}/metrics", cluster.url(0)));
+        metrics.text().lines().any(|line| line.starts_with(&failures) && !line.ends_with(" 0"))
+    });
     cluster.kill(1);
 
     assert_eq!(ending(impatient).await, Error::NoLeader);
@@ -67,6 +73,10 @@ async fn a_follower_that_loses_its_leader_ends_the_streams_that_require_one() {
     assert_eq!(error(client.call(MoveLeaderRequest { target_id: 2 }).await), Error::NotLeader);
     let status = client.call(StatusRequest {}).await.unwrap();
     assert_eq!((status.leader, status.errors), (0, vec![Error::NoLeader.to_string()]));
+    let probe = |path| get(&format!("{}/{path}", cluster.url(0))).status;
+    assert_eq!(probe("health?exclude=NOSPACE&serializable=true"), 200);
+    assert_eq!(probe("health?exclude=NOSPACE"), 503);
+    assert_eq!(probe("readyz?exclude=linearizable_read"), 200);
     cluster.stop(0);
     assert_eq!(ending(patient).await, Error::Stopped);
 }

@@ -6,7 +6,10 @@ use std::process::Command;
 use std::time::Duration;
 
 use ::client::v3::{Client, prefix_range};
-use etcd_proto::{Code, Error, RangeRequest};
+use etcd_proto::{Code, Error, PutRequest, RangeRequest, RangeStreamResponse};
+use flate2::Compression;
+use flate2::bufread::GzEncoder;
+use prost::Message;
 use serde_json::{Value, json};
 
 use super::{ending, error, etcdctl, watch};
@@ -46,7 +49,9 @@ async fn one_listener_serves_grpc_the_gateway_and_raw_keys() {
     assert_eq!(etcdctl(&cluster, 0, "put k v"), "OK\n");
     the_gateway_maps_messages_and_errors(&cluster);
     gateway_calls_end_when_their_client_leaves(&cluster);
+    a_lock_that_times_out_leaves_the_queue(&cluster);
     pings_are_acknowledged(&cluster);
+    probes_and_metrics_are_etcds(&cluster);
     let raw = format!("{}/v3/kv/range", cluster.url(0));
     assert_eq!(put(&raw, b"raw").status, 204);
     assert_eq!(get(&raw).text(), "raw");
@@ -54,13 +59,17 @@ async fn one_listener_serves_grpc_the_gateway_and_raw_keys() {
     assert!(etcdctl(&cluster, 0, "user list").contains("gryadkactl user"));
 
     let client = Client::connect(&cluster.url(0)).await.unwrap();
-    let unknown = client.call_at::<(), ()>("/etcdserverpb.KV/RangeStream", ()).await;
+    let unknown = client.call_at::<(), ()>("/etcdserverpb.KV/Unknown", ()).await;
     assert_eq!(error(unknown).code(), Code::Unimplemented);
     let mistyped = client.call_at::<u64, ()>("/etcdserverpb.KV/Put", 1).await;
     assert_eq!(error(mistyped).code(), Code::InvalidArgument);
     assert_eq!(error(client.clone().authenticate("a", "b").await), Error::AuthNotEnabled);
     sizes_are_limited_as_in_etcd(&client).await;
     assert!(has_metric(&cluster, &["_count", r#"api="v3",method="Put",outcome="done"} 4"#]));
+
+    ranges_are_streamed(&client).await;
+    health_is_reported(&client).await;
+    requests_may_be_compressed_and_have_any_authority(&cluster).await;
 
     let open = watch(&client, "k").await.unwrap();
     cluster.stop(0);
@@ -112,6 +121,114 @@ fn gateway_calls_end_when_their_client_leaves(cluster: &Cluster) {
     read_until(&mut watcher, b"DELETE");
     drop(watcher);
     wait_until("the watch is canceled", || has_metric(cluster, &["Canceled", "Watch"]));
+}
+
+/// Lease 1 holds the lock.
+fn a_lock_that_times_out_leaves_the_queue(cluster: &Cluster) {
+    assert_eq!(
+        post(cluster, "/v3/lease/grant", &[], r#"{"ID":2,"TTL":9e3}"#).json()["TTL"],
+        "9000"
+    );
+    let lock = |lease, timeout| {
+        let body = format!(r#"{{"name":"bA==","lease":{lease}}}"#);
+        post(cluster, "/v3/lock/lock", &[("grpc-timeout", timeout)], &body).status
+    };
+    assert_eq!([lock(2, "soon"), lock(2, "200m")], [400, 504]);
+    assert_eq!(post(cluster, "/v3/lease/revoke", &[], r#"{"ID":1}"#).status, 200);
+    assert_eq!(lock(0, "100S"), 200);
+    let watch = post(cluster, "/v3/watch", &[("grpc-timeout", "200m")], r#"{"create_request":{}}"#);
+    assert!(watch.text().contains("context deadline exceeded"), "{}", watch.text());
+}
+
+fn probes_and_metrics_are_etcds(cluster: &Cluster) {
+    let (client, admin) = (cluster.url(0), cluster.admin_url(0));
+    let ready = "[+]data_corruption ok\n[+]serializable_read ok\n[+]non_learner ok\nok\n";
+    for (url, expected) in [
+        (format!("{client}/health?serializable=true"), r#"{"health":"true","reason":""}"#),
+        (format!("{client}/readyz?verbose&exclude=linearizable_read&exclude=other"), ready),
+        (format!("{client}/livez?verbose"), "[+]serializable_read ok\nok\n"),
+        (format!("{admin}/readyz/linearizable_read"), "ok\n"),
+    ] {
+        assert_eq!(get(&url).text(), expected, "{url}");
+    }
+    assert_eq!(get(&format!("{admin}/livez/linearizable_read")).status, 404);
+    let metrics = get(&format!("{client}/metrics"));
+    let value = |name: &str| {
+        let value = metrics.text().lines().find_map(|it| it.strip_prefix(&format!("etcd_{name} ")));
+        value.expect(name).parse::<f64>().unwrap()
+    };
+    assert!(value("server_quota_backend_bytes") > value("mvcc_db_total_size_in_bytes"));
+    for name in [
+        "mvcc_db_total_size_in_use_in_bytes",
+        "disk_backend_commit_duration_seconds_count",
+        "network_client_grpc_sent_bytes_total",
+        "network_client_grpc_received_bytes_total",
+    ] {
+        assert!(value(name) > 0.0, "{name}");
+    }
+    assert_eq!(value("network_peer_sent_bytes_total"), 0.0);
+}
+
+/// There are three large values.
+async fn ranges_are_streamed(client: &Client) {
+    let (key, range_end) = prefix_range("big");
+    let range = RangeRequest { key, range_end, limit: 2, ..Default::default() };
+    let expected = client.call(range.clone()).await.unwrap();
+    let mut parts = client.stream_at("/etcdserverpb.KV/RangeStream", range).await.unwrap();
+    let (mut merged, mut count) = (RangeStreamResponse::default(), 0);
+    while let Some::<RangeStreamResponse>(part) = parts.message().await.unwrap() {
+        merged.merge(&part.encode_to_vec()[..]).unwrap();
+        count += 1;
+    }
+    assert!(count == 2 && merged.range_response == Some(expected), "{count} parts");
+}
+
+async fn health_is_reported(client: &Client) {
+    let check = async |name: &str| {
+        client.call_at::<String, i32>("/grpc.health.v1.Health/Check", name.into()).await
+    };
+    assert_eq!(check("").await.unwrap(), 1);
+    assert_eq!(error(check("other").await).code(), Code::NotFound);
+    let mut statuses =
+        client.stream_at::<(), i32>("/grpc.health.v1.Health/Watch", ()).await.unwrap();
+    assert_eq!(statuses.message().await.unwrap(), Some(1));
+}
+
+async fn requests_may_be_compressed_and_have_any_authority(cluster: &Cluster) {
+    let stream = tokio::net::TcpStream::connect(cluster.host(0)).await.unwrap();
+    let (sender, connection) = h2::client::handshake(stream).await.unwrap();
+    tokio::spawn(connection);
+    let noise: Vec<u8> = (0..200_000_u32).map(|it| (it.wrapping_mul(it) >> 9) as u8).collect();
+    for (value, status) in
+        [(vec![1], None), (vec![2; 500_000], None), (noise, None), (vec![0; 3 << 20], Some("8"))]
+    {
+        let put = PutRequest { key: "zip".into(), value: value.into(), ..Default::default() };
+        let mut zipped = Vec::new();
+        let encoded = put.encode_to_vec();
+        GzEncoder::new(&encoded[..], Compression::fast()).read_to_end(&mut zipped).unwrap();
+        let request = http::Request::post(format!("{}/etcdserverpb.KV/Put", cluster.url(0)))
+            .header("content-type", "application/grpc")
+            .header("grpc-encoding", "gzip");
+        let mut sender = sender.clone().ready().await.unwrap();
+        let (response, mut body) = sender.send_request(request.body(()).unwrap(), false).unwrap();
+        let message = [&[1][..], &(zipped.len() as u32).to_be_bytes(), &zipped].concat();
+        body.send_data(message.into(), true).unwrap();
+        let response = response.await.unwrap();
+        assert_eq!(response.headers().get("grpc-status").map(|it| it.to_str().unwrap()), status);
+        let stored = Client::connect(&cluster.url(0)).await.unwrap().get("zip").await.unwrap();
+        assert_eq!(stored.unwrap().value == put.value, status.is_none());
+    }
+
+    // Health/Check with the fields in the order of gRPC's C core. The response is SERVING.
+    let fields = b"\x04\x1c/grpc.health.v1.Health/Check\x40\x0a:authority\x07a:1,b:2\x83\x86\
+        \x5f\x10application/grpc";
+    let mut stream = connect(cluster);
+    stream.write_all(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0").unwrap();
+    stream
+        .write_all(&[&[0, 0, fields.len() as u8, 1, 4, 0, 0, 0, 1][..], fields].concat())
+        .unwrap();
+    stream.write_all(b"\0\0\x05\0\x01\0\0\0\x01\0\0\0\0\0").unwrap();
+    read_until(&mut stream, b"\0\0\0\0\x02\x08\x01");
 }
 
 fn pings_are_acknowledged(cluster: &Cluster) {

@@ -4,6 +4,7 @@ mod access;
 mod cases;
 mod costs;
 mod model;
+mod parts;
 mod random;
 mod watches;
 

@@ -1,0 +1,27 @@
+//! Reads a range in parts, each within the memory budget.
+
+use etcd_proto::{Error, RangeResponse};
+use mvcc::{RangeCursor, Reader};
+
+use super::V3;
+use crate::actors::memory::{READ_RESPONSES, Reserved};
+
+impl V3 {
+    /// The next part of a range, and the rest unless it is the last.
+    pub(crate) async fn range_part(
+        &self,
+        cursor: RangeCursor,
+    ) -> Result<Reserved<(RangeResponse, Option<RangeCursor>)>, Error> {
+        let permit = self.prepare_read(cursor.request().serializable).await?;
+        let v3 = self.clone();
+        let read = move |reader: &Reader| {
+            let rest = cursor.request();
+            v3.rights(reader.auth())?.check_read(&rest.key, &rest.range_end)?;
+            reader.range_part(&cursor)
+        };
+        let mut read = self.read(permit, &READ_RESPONSES, read).await?;
+        let (part, _) = &mut read.value;
+        part.header = part.header.map(|header| self.header(header.revision));
+        Ok(read)
+    }
+}

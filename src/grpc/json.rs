@@ -1,0 +1,40 @@
+//! The spellings of protobuf's JSON mapping that pbjson does not accept by itself.
+
+use serde_json::Value;
+
+/// From here on, a floating-point number may differ from the integer that was written.
+const INEXACT: f64 = (1_u64 << f64::MANTISSA_DIGITS) as f64;
+
+/// Removes `null`, which stands for a field's default, and makes integers of `30.0` and `3e1`.
+pub fn normalize(value: &mut Value) {
+    match value {
+        Value::Object(fields) => fields.retain(|name, field| {
+            // In other fields, "1e10" is base64.
+            let quoted =
+                field.as_str().filter(|text| is_integer(name) && text.contains(['.', 'e', 'E']));
+            match quoted.and_then(|text| whole(text.parse().ok()?)) {
+                Some(integer) => *field = integer.into(),
+                None => normalize(field),
+            }
+            !field.is_null()
+        }),
+        Value::Array(items) => items.iter_mut().for_each(normalize),
+        Value::Number(number) if number.is_f64() => {
+            if let Some(integer) = number.as_f64().and_then(whole) {
+                *number = integer.into();
+            }
+        }
+        _ => {}
+    }
+}
+
+fn whole(number: f64) -> Option<i64> {
+    (number.fract() == 0.0 && number.abs() < INEXACT).then_some(number as i64)
+}
+
+/// Whether requests have an integer under this name.
+fn is_integer(name: &str) -> bool {
+    matches!(name, "TTL" | "lease" | "limit" | "rev" | "version" | "watch_id" | "watchId")
+        || name.ends_with("ID")
+        || name.ends_with("evision")
+}

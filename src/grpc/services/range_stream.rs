@@ -1,0 +1,25 @@
+//! RangeStream: a range of any size, one part at a time.
+
+use etcd_proto::{Error, RangeRequest, RangeStreamResponse};
+use futures::{StreamExt, stream};
+use mvcc::RangeCursor;
+
+use crate::actors::memory::Reserved;
+use crate::config::Role;
+use crate::grpc::call::{Call, Messages};
+
+pub async fn range_stream(
+    call: Call,
+    request: RangeRequest,
+) -> Result<Messages<RangeStreamResponse>, Error> {
+    call.authorize(Role::Read, &request.key, &request.range_end)?;
+    let first = Some(RangeCursor::new(request)?);
+    let parts = stream::try_unfold((call, first, None), |(call, cursor, previous)| async move {
+        // A part stays reserved until the transport asks for the next.
+        drop(previous);
+        let Some(cursor) = cursor else { return Ok(None) };
+        let Reserved { value: (part, rest), memory } = call.v3().range_part(cursor).await?;
+        Ok(Some((RangeStreamResponse { range_response: Some(part) }, (call, rest, Some(memory)))))
+    });
+    Ok(parts.boxed_local())
+}

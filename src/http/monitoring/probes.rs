@@ -1,0 +1,176 @@
+//! etcd's probes, with their parameters and named checks.
+//!
+//! `gryadka-etcd` always responds as etcd does. The other servers do so when a request has one of
+//! etcd's parameters, and otherwise keep the responses of `health`.
+
+use std::fmt::Write;
+
+use actix_web::{HttpRequest, HttpResponse, web};
+use etcd_proto::AlarmType;
+use serde_json::json;
+
+use super::health;
+use crate::actors::Service;
+use crate::http::{ApiError, ClientState};
+use crate::kv::Key;
+use crate::store::Disk;
+
+const LIVENESS: &[Check] = &[Check::SerializableRead];
+const READINESS: &[Check] =
+    &[Check::DataCorruption, Check::SerializableRead, Check::LinearizableRead, Check::NonLearner];
+
+#[derive(Clone, Copy)]
+enum Check {
+    DataCorruption,
+    SerializableRead,
+    LinearizableRead,
+    NonLearner,
+}
+
+impl Check {
+    fn name(self) -> &'static str {
+        match self {
+            Check::DataCorruption => "data_corruption",
+            Check::SerializableRead => "serializable_read",
+            Check::LinearizableRead => "linearizable_read",
+            Check::NonLearner => "non_learner",
+        }
+    }
+
+    async fn run(self, state: &ClientState) -> Result<(), String> {
+        let v3 = state.service.v3();
+        match (self, &v3) {
+            (Check::DataCorruption, _) if alarms(state).contains(&AlarmType::Corrupt) => {
+                Err("alarm activated: CORRUPT".into())
+            }
+            // It passes even before the member has caught up, since a restart would not help.
+            (Check::SerializableRead, Some(v3)) => {
+                let key = Key::try_from("health").expect("a constant");
+                v3.replica().state().get(&key).map(drop).map_err(|error| error.to_string())
+            }
+            (Check::LinearizableRead, _) => {
+                health::check_quorum(state, Service::TIMEOUT).await.map_err(|it| it.to_string())
+            }
+            (Check::NonLearner, Some(v3))
+                if v3.replica().state().members().is_learner(v3.header(0).member_id) =>
+            {
+                Err("not supported for learner".into())
+            }
+            _ => Ok(()),
+        }
+    }
+}
+
+#[derive(Default)]
+struct Parameters {
+    is_verbose: bool,
+    serializable: Option<bool>,
+    excluded: Vec<String>,
+}
+
+impl Parameters {
+    fn of(request: &HttpRequest) -> Parameters {
+        let mut parameters = Parameters::default();
+        for (name, value) in form_urlencoded::parse(request.query_string().as_bytes()) {
+            match &*name {
+                "verbose" => parameters.is_verbose = true,
+                "serializable" => parameters.serializable = Some(value == "true"),
+                "exclude" => parameters.excluded.push(value.into()),
+                _ => {}
+            }
+        }
+        parameters
+    }
+
+    fn includes(&self, name: &str) -> bool {
+        !self.excluded.iter().any(|excluded| excluded == name)
+    }
+}
+
+/// `GET /health`.
+pub async fn health(request: HttpRequest, state: web::Data<ClientState>) -> HttpResponse {
+    let parameters = Parameters::of(&request);
+    if !state.etcd().is_etcd && parameters.serializable.is_none() && parameters.excluded.is_empty()
+    {
+        return health::health(request, state).await;
+    }
+    let (mut response, health, reason) = match check_health(&parameters, &state).await {
+        Ok(()) => (HttpResponse::Ok(), "true", String::new()),
+        Err(reason) => (HttpResponse::ServiceUnavailable(), "false", reason),
+    };
+    response.json(json!({ "health": health, "reason": reason }))
+}
+
+async fn check_health(parameters: &Parameters, state: &ClientState) -> Result<(), String> {
+    let mut names = alarms(state).into_iter().map(|alarm| alarm.as_str_name());
+    if let Some(name) = names.find(|name| parameters.includes(name)) {
+        return Err(format!("ALARM {name}"));
+    }
+    let check = match parameters.serializable {
+        Some(true) => Check::SerializableRead,
+        _ if state.service.v3().is_some_and(|v3| !v3.replica().hears_leader()) => {
+            return Err("RAFT NO LEADER".into());
+        }
+        _ => Check::LinearizableRead,
+    };
+    check.run(state).await.map_err(|why| format!("RANGE ERROR:{why}"))
+}
+
+/// `GET /readyz`.
+pub async fn ready(request: HttpRequest, state: web::Data<ClientState>) -> HttpResponse {
+    let parameters = Parameters::of(&request);
+    if !state.etcd().is_etcd && parameters.excluded.is_empty() {
+        return health::health(request, state).await;
+    }
+    report(READINESS, &parameters, &state).await
+}
+
+/// `GET /livez`.
+pub async fn live(request: HttpRequest, state: web::Data<ClientState>) -> HttpResponse {
+    let parameters = Parameters::of(&request);
+    if !state.etcd().is_etcd && !parameters.is_verbose {
+        return health::live().await;
+    }
+    report(LIVENESS, &parameters, &state).await
+}
+
+/// `GET /readyz/{check}` and `GET /livez/{check}`.
+pub async fn one(
+    request: HttpRequest,
+    name: web::Path<String>,
+    state: web::Data<ClientState>,
+) -> Result<HttpResponse, ApiError> {
+    let checks = if request.path().starts_with("/livez/") { LIVENESS } else { READINESS };
+    let Some(check) = checks.iter().find(|check| check.name() == *name) else {
+        let names: Vec<&str> = checks.iter().map(|check| check.name()).collect();
+        return Err(ApiError::NotFound(format!("the checks are {}", names.join(", "))));
+    };
+    let parameters = Parameters { excluded: Vec::new(), ..Parameters::of(&request) };
+    Ok(report(&[*check], &parameters, &state).await)
+}
+
+async fn report(checks: &[Check], parameters: &Parameters, state: &ClientState) -> HttpResponse {
+    let (mut lines, mut has_failed) = (String::new(), false);
+    for check in checks.iter().filter(|check| parameters.includes(check.name())) {
+        let result = check.run(state).await;
+        has_failed |= result.is_err();
+        let _ = match result {
+            Ok(()) => writeln!(lines, "[+]{} ok", check.name()),
+            Err(why) => writeln!(lines, "[-]{} failed: {why}", check.name()),
+        };
+    }
+    let (mut response, body) = match has_failed {
+        true => (HttpResponse::ServiceUnavailable(), lines),
+        false if parameters.is_verbose => (HttpResponse::Ok(), lines + "ok\n"),
+        false => (HttpResponse::Ok(), "ok\n".into()),
+    };
+    response.content_type("text/plain; charset=utf-8").body(body)
+}
+
+/// The replicated alarms, and NOSPACE if this node's own disk is full. Another member's disk does
+/// not count, since a quorum may still take writes.
+fn alarms(state: &ClientState) -> Vec<AlarmType> {
+    let replicated = state.service.v3().map(|v3| v3.alarms()).unwrap_or_default();
+    let full = state.disk.as_ref().is_some_and(Disk::is_full).then_some(AlarmType::Nospace);
+    replicated.iter().map(|it| it.alarm()).chain(full).collect()
+}
