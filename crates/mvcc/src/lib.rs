@@ -43,7 +43,7 @@ pub mod watch;
 mod work;
 
 pub use alarms::Alarms;
-pub use auth::{Account, Auth, AuthChange, AuthCommand, AuthData, Principal, ROOT, Rights};
+pub use auth::{Account, Auth, AuthChange, AuthCommand, AuthData, Principal, Rights};
 pub use batch::Batch;
 pub use changes::{Changes, Observer};
 pub use command::{Command, CountDown, Import, Lease, Output, Proposal};

@@ -6,7 +6,7 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use etcd_proto::{self as pb, Code, Error, ResponseHeader, User};
-use mvcc::{Auth, AuthChange, ROOT};
+use mvcc::{Auth, AuthChange};
 
 use crate::grpc::call::Call;
 use crate::grpc::codec::malformed;
@@ -147,11 +147,7 @@ pub async fn get_role(
     if !rights.account().is_some_and(|account| account.has_role(&request.role)) {
         rights.check_root()?;
     }
-    let mut perm = auth.role(&request.role)?.key_permission.clone();
-    if request.role == ROOT {
-        let perm_type = pb::permission::Type::Readwrite.into();
-        perm = vec![pb::Permission { perm_type, key: Bytes::new(), range_end: "\0".into() }];
-    }
+    let perm = auth.role(&request.role)?.key_permission.clone();
     Ok(pb::AuthRoleGetResponse { header: Some(call.header()), perm })
 }
 
