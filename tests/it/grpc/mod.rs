@@ -1,6 +1,7 @@
 //! The v3 API's transports, access control and administration, on real nodes.
 
 mod access;
+mod auth;
 mod bursts;
 mod coordination;
 mod identity;
