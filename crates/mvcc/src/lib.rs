@@ -35,8 +35,10 @@ mod reader;
 mod reclaim;
 mod response;
 mod rows;
+mod seed;
 #[cfg(test)]
 mod tests;
+mod timeline;
 mod txn;
 mod validation;
 pub mod watch;
@@ -59,4 +61,8 @@ pub use planted::Bug;
 pub use query::over_budget;
 pub use reader::Reader;
 pub use rows::{HISTORY_ROWS, RowWrite, Rows, storage_error};
+#[doc(hidden)]
+pub use seed::{Seed, reflects};
+#[doc(hidden)]
+pub use timeline::{Record, Timeline};
 pub use validation::{MAX_REQUEST_BYTES, check_range, check_txn, is_read_only, is_serializable};

@@ -6,6 +6,7 @@ mod costs;
 mod model;
 mod parts;
 mod random;
+mod transfer;
 mod watches;
 
 use std::collections::BTreeMap;

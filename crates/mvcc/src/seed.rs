@@ -1,0 +1,144 @@
+//! Turns etcd's history into the rows of a new keyspace.
+
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+
+use bytes::Bytes;
+use etcd_proto::{Code, Error, KeyValue, LeaseGrantRequest};
+use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed, xxh3_128};
+
+use crate::batch::Batch;
+use crate::command::{Command, Lease, MAX_REVISION, Proposal};
+use crate::machine::Machine;
+use crate::rows::{Attributes, Change, Meta, Position, RowWrite, Rows, load_leases, write_lease};
+use crate::timeline::Record;
+
+/// The largest key with its value that replicas can send to each other in a snapshot.
+const MAX_RECORD_BYTES: usize = 7 << 18;
+
+/// Takes records in order, including those that an unfinished compaction has left.
+pub struct Seed {
+    meta: Meta,
+    /// The version of each live key and the digest of its row, by the hash of the key.
+    live: HashMap<u128, (i64, u64)>,
+    digest: u64,
+    placeholders: u32,
+}
+
+impl Seed {
+    /// `compacted` is -1 if there has been no compaction.
+    pub fn new(compacted: i64) -> Self {
+        let meta = Meta { revision: compacted.max(1), compacted, ..Meta::INITIAL };
+        Seed { meta, live: HashMap::new(), digest: 0, placeholders: 0 }
+    }
+
+    /// The latest revision so far.
+    pub fn revision(&self) -> i64 {
+        self.meta.revision
+    }
+
+    /// Adds the rows of a record to `rows`. Fails if it does not continue its key's history.
+    pub fn add(&mut self, record: Record, rows: &mut Vec<RowWrite>) -> Result<(), Error> {
+        let Record { revision, sub, kv } = record;
+        let KeyValue { key, create_revision, mod_revision, version, value, lease } = kv;
+        let (position, compacted, name) =
+            (Position { revision, sub }, self.meta.compacted, xxh3_128(&key));
+        let previous = self.live.remove(&name);
+        let (previous_version, previous_digest) = previous.unwrap_or_default();
+        let continues =
+            if version == 0 { previous.is_some() } else { version == previous_version + 1 };
+        let invalid = |what: &str| {
+            let key = key[..key.len().min(200)].escape_ascii();
+            Error::new(
+                Code::InvalidArgument,
+                format!("key \"{key}\" at revision {revision} {what}"),
+            )
+        };
+        if revision.max(version) > MAX_REVISION || (revision > compacted && !continues) {
+            return Err(invalid("does not continue its history"));
+        }
+        if key.len() + value.len() > MAX_RECORD_BYTES {
+            let limit = format!("exceeds {MAX_RECORD_BYTES} bytes; delete it in etcd and compact");
+            return Err(Error::new(Code::OutOfRange, invalid(&limit).to_string()));
+        }
+        self.meta.revision = self.meta.revision.max(revision);
+        let value_bytes = value.len();
+        let attributes = Attributes { create_revision, mod_revision, version, lease, value_bytes };
+        let row = match version {
+            0 => Change::Delete { key: &key, end: &[], lease: None }.write(position, Bytes::new()),
+            _ => Change::Put { key: &key, attributes }.write(position, value),
+        };
+        // Of the compacted history, only the versions that stay count.
+        let digest = if version > 0 || revision > compacted { digest_of(&row) } else { 0 };
+        let obsolete = if revision <= compacted { previous_digest } else { 0 };
+        self.digest = self.digest.wrapping_add(digest).wrapping_sub(obsolete);
+        if version > 0 {
+            self.live.insert(name, (version, digest));
+        } else if previous.is_none() && revision < compacted {
+            return Ok(());
+        } else if previous.is_none() {
+            rows.push(self.placeholder(&key));
+        }
+        rows.push(row);
+        Ok(())
+    }
+
+    /// A deletion at the compacted revision stays watchable, but needs a key to delete. This one
+    /// is in revision 0, which has no changes and is not readable.
+    fn placeholder(&mut self, key: &[u8]) -> RowWrite {
+        self.placeholders += 1;
+        let attributes = Attributes { version: 1, ..Attributes::default() };
+        let position = Position { revision: 0, sub: self.placeholders };
+        Change::Put { key, attributes }.write(position, Bytes::new())
+    }
+
+    /// Adds leases, by ID with their TTLs in seconds, and the counters to `rows`. Returns a digest
+    /// of all that clients can read, including the rows that were there already.
+    pub fn finish(
+        mut self,
+        leases: &BTreeMap<i64, i64>,
+        rows: &mut Vec<RowWrite>,
+    ) -> Result<u64, Error> {
+        if self.meta.revision > MAX_REVISION {
+            return Err(Error::new(Code::InvalidArgument, "the compacted revision is too high"));
+        }
+        for (&id, &ttl) in leases {
+            self.meta.stamp += 1;
+            let remaining_ms = ttl.unsigned_abs().saturating_mul(1000);
+            Proposal::new(&Command::Grant(LeaseGrantRequest { id, ttl }))?;
+            rows.push(write_lease(
+                id,
+                Some(Lease { id, ttl, stamp: self.meta.stamp, remaining_ms }),
+            ));
+        }
+        rows.push(self.meta.write());
+        Ok(rows.iter().map(digest_of).fold(self.digest, u64::wrapping_add))
+    }
+}
+
+fn digest_of((row, value): &RowWrite) -> u64 {
+    xxh3_64_with_seed(value.as_deref().unwrap_or_default(), xxh3_64(row))
+}
+
+/// Whether applying `commands` would leave the keys, the compacted revision and the set of leases
+/// as they are. Nothing is written.
+pub fn reflects(rows: impl Rows, commands: &[Command]) -> Result<bool, Error> {
+    if commands.is_empty() {
+        return Ok(true);
+    }
+    let (mut machine, before, leases) =
+        (Machine::default(), Meta::load(&rows)?, load_leases(&rows)?);
+    let existed = BTreeSet::from_iter(leases.iter().map(|lease| lease.id));
+    machine.load(&rows)?;
+    let mut batch = Batch::new(&mut machine, rows, false);
+    for command in commands {
+        // etcd's limits may have been higher.
+        let Ok(proposal) = Proposal::new(command) else { return Ok(false) };
+        if batch.apply(&proposal)?.is_ok_and(|output| output.revision > before.revision) {
+            return Ok(false);
+        }
+    }
+    let Some((_, changes)) = batch.finish() else { return Ok(true) };
+    let exists = BTreeMap::from_iter(changes.leases.iter().map(|(id, it)| (*id, it.is_some())));
+    let has_same_leases = exists.iter().all(|(id, exists)| existed.contains(id) == *exists);
+    Ok(has_same_leases && changes.compacted == before.compacted)
+}

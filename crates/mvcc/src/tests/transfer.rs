@@ -1,0 +1,154 @@
+//! History that leaves as a timeline and arrives as a seed.
+
+use std::collections::BTreeMap;
+
+use etcd_proto::KeyValue;
+use rand::rngs::SmallRng;
+use rand::{Rng, SeedableRng};
+
+use super::*;
+use crate::{Import, KeyRange, Record, Seed, reflects};
+
+fn records(store: &mut Store, with_values: bool) -> Vec<Record> {
+    store.reader().timeline().unwrap().records(with_values).map(Result::unwrap).collect()
+}
+
+fn seeded(compacted: i64, records: Vec<Record>) -> Result<(Store, u64), Error> {
+    let (mut seed, mut rows, mut store) = (Seed::new(compacted), Vec::new(), Store::default());
+    records.into_iter().try_for_each(|record| seed.add(record, &mut rows))?;
+    store.commit(std::mem::take(&mut rows));
+    let digest = seed.finish(&BTreeMap::from([(7, 60)]), &mut rows)?;
+    store.commit(rows);
+    store.restart();
+    Ok((store, digest))
+}
+
+fn random_command(dice: &mut SmallRng, revision: i64, imports: bool) -> Command {
+    let mut key =
+        || format!("{}", dice.random_range(0..12)).repeat(if revision % 9 == 0 { 1100 } else { 1 });
+    let (key, end) = (key(), key());
+    match dice.random_range(0..20) {
+        0 | 1 => Command::DeleteRange(delete(key, end)),
+        2 | 3 => Command::DeleteRange(delete(key, "")),
+        4 | 5 => Command::Compact(revision - dice.random_range(0..3)),
+        6 if imports => {
+            let kv = |key: String| {
+                let mod_revision = dice.random_range(1..revision + 5);
+                KeyValue {
+                    key: key.into(),
+                    create_revision: 1,
+                    mod_revision,
+                    version: 3,
+                    ..KeyValue::default()
+                }
+            };
+            Command::Import(Import {
+                kvs: [key, end].map(kv).into(),
+                replace: true,
+                ..Import::default()
+            })
+        }
+        7 if imports => Command::Skip(100),
+        8 | 9 => Command::Txn(txn([
+            Request::RequestPut(put(key, "a")),
+            Request::RequestPut(put(end, "")),
+        ])),
+        _ => Command::Put(put(key, revision.to_string())),
+    }
+}
+
+#[test]
+fn a_seeded_copy_answers_every_read_and_watch_alike() {
+    for seed in 0..60 {
+        let (mut dice, mut store) = (SmallRng::seed_from_u64(seed), Store::default());
+        for _ in 0..dice.random_range(0..60) {
+            let command = random_command(&mut dice, store.reader().revision(), true);
+            let _ = store.run(command);
+            store.reclaim(dice.random_range(0..3));
+        }
+        let exported = records(&mut store, true);
+        assert!(exported.is_sorted_by(|a, b| (a.revision, a.sub) < (b.revision, b.sub)), "{seed}");
+        assert!(exported.iter().all(|it| it.kv.version == 0 || it.kv.mod_revision == it.revision));
+        let sizes = |records: &[Record]| Vec::from_iter(records.iter().map(|it| it.kv.value.len()));
+        assert_eq!(sizes(&records(&mut store, false)), sizes(&exported));
+        store.reclaim(usize::MAX);
+        assert_eq!(records(&mut store, true), exported, "{seed}");
+
+        let original = store.reader();
+        let (mut copy, _) = seeded(original.compacted(), exported.clone()).unwrap();
+        copy.reclaim(dice.random_range(0..9));
+        copy.restart();
+        assert_eq!(records(&mut copy, true), exported, "{seed}");
+        let (copy, everything) = (copy.reader(), KeyRange::all());
+        assert_eq!(
+            (copy.revision(), copy.compacted()),
+            (original.revision(), original.compacted())
+        );
+        for revision in original.compacted().max(1)..=original.revision() {
+            assert_eq!(copy.range(&all(revision)), original.range(&all(revision)), "{seed}");
+            // An imported key becomes a change in the revision that it names.
+            let from = revision + i64::from(revision == original.compacted());
+            let events = |reader: &Reader| reader.history(&everything, from, true, usize::MAX);
+            assert_eq!(events(&copy), events(&original), "{seed}");
+        }
+    }
+}
+
+#[test]
+fn the_digest_ignores_how_far_a_compaction_has_come() {
+    for seed in 0..30 {
+        let (mut dice, mut store) = (SmallRng::seed_from_u64(seed), Store::default());
+        while store.reader().revision() < 30 {
+            match random_command(&mut dice, store.reader().revision(), false) {
+                Command::Compact(_) => {}
+                command => drop(store.run(command)),
+            }
+        }
+        let (whole, compacted) = (records(&mut store, true), dice.random_range(2..30));
+        store.run(Command::Compact(compacted)).unwrap();
+        let mut finished = records(&mut store, true);
+        // A timeline renumbers what a compaction leaves of a revision, and etcd does not.
+        for record in &mut finished {
+            *record = whole
+                .iter()
+                .find(|it| (it.revision, &it.kv) == (record.revision, &record.kv))
+                .unwrap()
+                .clone();
+        }
+        let (mut one, digest) = seeded(compacted, whole).unwrap();
+        let (mut other, same) = seeded(compacted, finished.clone()).unwrap();
+        assert_eq!((digest, one.reader().hash_kv(0)), (same, other.reader().hash_kv(0)), "{seed}");
+        finished.pop();
+        assert_ne!(seeded(compacted, finished).unwrap().1, digest);
+    }
+}
+
+#[test]
+fn a_gap_in_the_history_of_a_key_is_rejected() {
+    let mut store = Store::default();
+    store.batch(&[
+        Command::Put(put("a", "1")),
+        Command::Put(put("a", "2")),
+        Command::DeleteRange(delete("a", "")),
+    ]);
+    for missing in 1..3 {
+        let error = seeded(-1, records(&mut store, true).split_off(missing)).err().unwrap();
+        assert!(error.to_string().ends_with("does not continue its history"), "{error}");
+    }
+}
+
+#[test]
+fn only_commands_without_an_effect_are_reflected() {
+    let mut store = Store::default();
+    store.batch(&[Command::Put(put("a", "1")), grant(1), Command::Compact(1)]);
+    for (commands, expected) in [
+        (vec![grant(1), Command::Compact(1), Command::DeleteRange(delete("b", ""))], true),
+        (vec![grant(2), Command::Revoke(2)], true),
+        (vec![grant(2)], false),
+        (vec![Command::Revoke(1)], false),
+        (vec![Command::Compact(2)], false),
+        (vec![Command::Put(put("a", "1"))], false),
+    ] {
+        assert_eq!(reflects(store.rows.clone(), &commands), Ok(expected), "{commands:?}");
+    }
+}
