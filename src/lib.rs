@@ -35,7 +35,8 @@
 //!
 //! `tests/contract/layers.rs` checks imports against this table. Three more crates lie below
 //! all of it: `crates/log` (the storage engine), `crates/address` (server addresses) and
-//! `crates/etcd-proto` (etcd v3's messages). `crates/migrate` is a separate tool.
+//! `crates/etcd-proto` (etcd v3's messages). `crates/etcd-files` (etcd's data directories and
+//! snapshots) needs only `mvcc`. `crates/migrate` is a separate tool.
 //!
 //! Deprecated names of earlier releases are all defined in `src/aliases.rs`.
 

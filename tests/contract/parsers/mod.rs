@@ -91,6 +91,11 @@ fn backups() {
 }
 
 #[test]
+fn etcd() {
+    check("etcd");
+}
+
+#[test]
 fn forms() {
     check("forms");
 }

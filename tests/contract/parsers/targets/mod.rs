@@ -3,6 +3,7 @@
 
 mod backups;
 mod batches;
+mod etcd;
 mod forms;
 mod portions;
 mod recovery;
@@ -21,6 +22,7 @@ pub fn by_name(name: &str) -> Option<Target> {
     Some(match name {
         "backups" => backups::target(),
         "batches" => batches::target(),
+        "etcd" => etcd::target(),
         "forms" => forms::target(),
         "portions" => portions::target(),
         "recovery" => recovery::target(),

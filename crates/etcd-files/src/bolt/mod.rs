@@ -1,0 +1,12 @@
+//! bbolt: named B+trees, called buckets, in a file of equal pages.
+//!
+//! Pages 0 and 1 each hold a meta record; the one with the later transaction names the root of the
+//! tree of buckets. Only these two have a checksum. A large node continues on the following pages.
+
+mod format;
+mod read;
+mod write;
+
+pub use format::has_magic;
+pub use read::Bolt;
+pub use write::{Builder, Layout};

@@ -1,0 +1,197 @@
+//! Files that this crate writes, or that are built here. `tests/it/etcd_data` has etcd's own.
+
+use std::fs;
+use std::io::{self, ErrorKind};
+use std::path::Path;
+
+use bytes::Bytes;
+use proptest::collection::vec;
+use proptest::prelude::*;
+use proptest::sample::Index;
+use proptest::test_runner::{Config, RngSeed};
+use prost::Message;
+
+use crate::bolt::{Bolt, Builder, Layout};
+use crate::entry::{Entry, V2Request};
+use crate::wal::{Metadata, Record};
+use crate::{DataDirectory, RaftState};
+
+type Pairs = Vec<(Vec<u8>, Vec<u8>)>;
+
+fn database(buckets: &[(&'static str, Pairs)]) -> Vec<u8> {
+    let build = |out: &mut Vec<u8>, layout| {
+        let mut builder = Builder::new(out, layout).unwrap();
+        for (name, pairs) in buckets {
+            pairs.iter().for_each(|(key, value)| builder.put(key.clone(), value.clone()).unwrap());
+            builder.end_bucket(name).unwrap();
+        }
+        builder.finish().unwrap()
+    };
+    let (layout, mut file) = (build(&mut Vec::new(), Layout::default()), Vec::new());
+    assert_eq!(build(&mut file, layout).size_bytes(), file.len() as u64);
+    file
+}
+
+fn read(file: Vec<u8>) -> io::Result<Pairs> {
+    let (file, mut pairs) = (Bytes::from(file), Vec::new());
+    Bolt::open(&file)?.for_each("b", &mut |key, value| {
+        pairs.push((key.into(), value.into()));
+        Ok(())
+    })?;
+    Ok(pairs)
+}
+
+/// Long keys make a deep tree.
+fn pairs(count: usize, key_bytes: usize) -> Pairs {
+    let pair = |n: usize| (format!("{n:0key_bytes$}").into(), vec![n as u8; n * n % 5000]);
+    (0..count).map(pair).collect()
+}
+
+#[test]
+fn trees_of_every_shape_are_read_back_and_no_branch_has_one_child() {
+    for (count, key_bytes) in
+        (0..70).flat_map(|count| [(count, 1000), (count, 5000), (count * 9, 17)])
+    {
+        let file =
+            database(&[("c", pairs(3, 8)), ("b", pairs(count, key_bytes)), ("a", Vec::new())]);
+        let is_page = |(id, page): &(u64, &[u8])| page[..8] == id.to_le_bytes();
+        let mut pages = (0..).zip(file.chunks(4096)).filter(is_page);
+        assert!(pages.all(|(_, page)| page[8..12] != [1, 0, 1, 0]), "{count} of {key_bytes}");
+        assert!(read(file).unwrap() == pairs(count, key_bytes), "{count} of {key_bytes}");
+    }
+}
+
+#[test]
+fn a_truncated_database_or_a_cycle_is_rejected() {
+    let whole = database(&[("b", pairs(40, 17))]);
+    for length in (0..whole.len()).step_by(1000) {
+        assert_eq!(read(whole[..length].into()).unwrap_err().kind(), ErrorKind::InvalidData);
+    }
+    // The bucket's root precedes the last page. Its first child becomes itself.
+    let (root, mut file) = (whole.len() / 4096 - 2, whole);
+    file[root * 4096 + 24..][..8].copy_from_slice(&(root as u64).to_le_bytes());
+    assert_eq!(read(file).unwrap_err().kind(), ErrorKind::InvalidData);
+}
+
+proptest! {
+    #![proptest_config(Config { failure_persistence: None, rng_seed: RngSeed::Fixed(1), ..Config::default() })]
+
+    /// No checksum covers keys and values, but a changed page header or element never hides one.
+    #[test]
+    fn a_mutated_tree_is_rejected_or_complete(edits in vec((any::<Index>(), 0..48_usize, any::<u8>()), 1..3)) {
+        let mut file = database(&[("b", pairs(30, 1000))]);
+        // The last page has the names of the buckets.
+        let pages = file.len() / 4096 - 1;
+        for (page, offset, byte) in edits {
+            file[page.index(pages) * 4096 + offset] = byte;
+        }
+        if let Ok(found) = read(file) {
+            prop_assert_eq!(found.len(), 30);
+        }
+    }
+}
+
+fn wal(records: &[(i64, Vec<u8>)]) -> Vec<u8> {
+    let start = [(4, Vec::new()), (1, Metadata { member: 1, cluster: 9 }.encode_to_vec())];
+    let (mut file, mut checksum) = (Vec::new(), 0);
+    for (kind, data) in start.iter().chain(records) {
+        checksum = crc32c::crc32c_append(checksum, data);
+        let record = Record { kind: *kind, checksum, data: data.clone().into() }.encode_to_vec();
+        file.extend((record.len() as u64).to_le_bytes());
+        file.extend(record);
+    }
+    file.resize(file.len() + 64, 0);
+    file
+}
+
+fn entry(term: u64, index: u64, data: &[u8]) -> (i64, Vec<u8>) {
+    (2, Entry { kind: 0, term, index, data: data.to_vec().into() }.encode_to_vec())
+}
+
+fn commit(index: u8) -> (i64, Vec<u8>) {
+    (3, vec![3 << 3, index])
+}
+
+const PUT: &[u8] = b"\x22\x03\x0a\x01k";
+const ADD_USER: &[u8] = b"\xe2\x44\x00";
+
+/// With a database that reflects entry 1.
+fn raft_state(log: &[u8]) -> io::Result<RaftState> {
+    let directory = tempfile::tempdir().unwrap();
+    let write = |path: &str, contents: &[u8]| {
+        fs::create_dir_all(directory.path().join(Path::new(path).parent().unwrap())).unwrap();
+        fs::write(directory.path().join(path), contents).unwrap();
+    };
+    let meta = vec![("consistent_index".into(), 1_u64.to_be_bytes().into())];
+    write(
+        "member/snap/db",
+        &database(&[("key", Vec::new()), ("lease", Vec::new()), ("meta", meta)]),
+    );
+    write("member/wal/0000000000000000-0000000000000000.wal", log);
+    DataDirectory::open(directory.path(), None)?.unwrap().raft_state()
+}
+
+#[test]
+fn entries_after_the_database_are_unrecorded_or_undecided() {
+    let first = || entry(1, 1, PUT);
+    let summary = |records: &[_]| {
+        let it = raft_state(&wal(records)).unwrap();
+        (
+            it.commit_index,
+            it.last_index,
+            it.unrecorded.len(),
+            it.lacks_changes,
+            Vec::from_iter(it.undecided),
+        )
+    };
+    assert_eq!(summary(&[first()]), (1, 1, 0, false, vec![]));
+    assert_eq!(
+        summary(&[first(), entry(2, 2, b""), commit(2), entry(2, 3, b"")]),
+        (2, 3, 0, false, vec![])
+    );
+    assert_eq!(summary(&[first(), entry(1, 2, PUT), commit(2)]), (2, 2, 1, false, vec![]));
+    assert_eq!(summary(&[first(), entry(1, 2, ADD_USER), commit(2)]), (2, 2, 0, true, vec![]));
+    let tail = [first(), entry(1, 2, PUT), entry(1, 3, ADD_USER), entry(1, 4, PUT)];
+    assert_eq!(summary(&tail), (1, 4, 0, false, vec![(1, 4)]));
+    let replaced = [&tail[..], &[entry(2, 3, PUT)]].concat();
+    assert_eq!(summary(&replaced), (1, 3, 0, false, vec![(1, 2), (2, 3)]));
+    // A snapshot from the leader that the database does not have yet.
+    assert_eq!(summary(&[first(), (5, vec![1 << 3, 9]), commit(9)]), (9, 9, 0, true, vec![]));
+    for incomplete in [vec![], vec![first(), commit(2)], vec![first(), entry(1, 3, PUT)]] {
+        assert_eq!(raft_state(&wal(&incomplete)).err().unwrap().kind(), ErrorKind::InvalidData);
+    }
+}
+
+#[test]
+fn no_changed_byte_hides_an_entry() {
+    let whole = wal(&[entry(1, 1, PUT), entry(1, 2, PUT)]);
+    for (at, byte) in (0..whole.len()).flat_map(|at| [(at, 0), (at, whole[at] ^ 1), (at, 0xff)]) {
+        let mut log = whole.clone();
+        log[at] = byte;
+        assert!(
+            raft_state(&log).ok().is_none_or(|it| it.undecided == [(1, 2)].into()),
+            "{byte} at {at}"
+        );
+    }
+}
+
+#[test]
+fn v2_keys_count_until_they_are_certainly_deleted() {
+    let mut records = Vec::new();
+    for (method, path, previous_index, expected) in [
+        ("PUT", "/0/version", 0, 0),
+        ("PUT", "/1/a/b", 0, 1),
+        ("POST", "/1/a", 0, 2),
+        ("PUT", "/1/ab", 0, 3),
+        ("QGET", "/1/c", 0, 3),
+        ("DELETE", "/1/ab", 7, 3),
+        ("DELETE", "/1/a", 0, 1),
+        ("DELETE", "/1/ab", 0, 0),
+    ] {
+        let (method, path, index) = (method.into(), path.into(), records.len() as u8 / 2 + 1);
+        let request =
+            V2Request { method, path, previous_index, is_recursive: true, ..V2Request::default() };
+        records.extend([entry(1, index.into(), &request.encode_to_vec()), commit(index)]);
+        assert_eq!(raft_state(&wal(&records)).unwrap().v2_keys, expected, "{request:?}");
+    }
+}
