@@ -238,7 +238,7 @@ fn with_v2_admin(scope: actix_web::Scope) -> actix_web::Scope {
                 .default_service(otherwise("GET, POST", JSON)),
         )
         .service(writable("/admin/index-floor", upgrade::raise_index_floor))
-        .service(readable("/admin/backup", backup::all))
+        .service(readable("/admin/backup", backup::in_any_format))
         .service(
             writable("/admin/restore", restore::step)
                 .route(web::get().to(restore::status))

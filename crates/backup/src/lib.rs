@@ -35,6 +35,7 @@
 mod auth;
 mod batch;
 mod entry;
+mod etcd_heading;
 mod item;
 mod trailer;
 mod v3;
@@ -50,6 +51,8 @@ use xxhash_rust::xxh3::Xxh3;
 pub use self::batch::{Batch, Loaded};
 #[doc(hidden)]
 pub use self::entry::Entry;
+#[doc(hidden)]
+pub use self::etcd_heading::EtcdHeading;
 #[doc(hidden)]
 pub use self::item::Format;
 pub use self::item::Item;

@@ -3,7 +3,9 @@
 mod batched;
 mod directories;
 mod download;
+mod etcd_snapshot;
 mod etcd_v3;
+mod export;
 mod hold;
 mod input;
 mod listed;
@@ -18,6 +20,7 @@ mod writes;
 
 pub use self::download::back_up;
 pub use self::etcd_v3::EtcdSource;
+pub use self::export::export_etcd;
 pub use self::hold::abort_restore;
 pub use self::input::verify;
 pub use self::listed::back_up_listed;

@@ -45,6 +45,8 @@ mod upgrade;
 mod v3_keys;
 mod watch;
 
+#[doc(hidden)]
+pub use backup::export_etcd;
 pub use backup::{
     EtcdSource, Merge, abort_restore, back_up, back_up_listed, how_to_go_on, restore,
     restore_with_bump, verify as verify_backup,

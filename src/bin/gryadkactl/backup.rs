@@ -1,12 +1,12 @@
-//! `gryadkactl backup` and `restore`.
+//! `gryadkactl backup`, `export-etcd` and `restore`.
 
 use std::path::PathBuf;
 
 use gryadka::client::Endpoint;
 use gryadka::config::{Cluster, EXIT_BAD_CONFIG};
 use gryadka::ctl::{
-    ControlError, Merge, abort_restore, back_up, back_up_listed, how_to_go_on, restore_with_bump,
-    say, verify_backup,
+    ControlError, Merge, abort_restore, back_up, back_up_listed, export_etcd, how_to_go_on,
+    restore_with_bump, say, verify_backup,
 };
 use gryadka::kv::DEFAULT_INDEX_BUMP;
 use gryadka::process::fail;
@@ -43,7 +43,33 @@ pub struct Backup {
     file: PathBuf,
 }
 
-/// Restore a backup into a running cluster
+/// Save the v3 data of a running Raft cluster as an etcd snapshot
+///
+/// `etcdutl snapshot restore` turns the file into a data directory for etcd. It has the v3 keys
+/// with their history and revisions, the leases, and the Auth service's users and roles. Stop
+/// the writers first: later writes are not in it.
+#[derive(StructOpt)]
+#[structopt(after_help = "EXAMPLES:
+    gryadkactl export-etcd --endpoints 127.0.0.1:2379 snapshot.db
+
+EXIT CODES:
+    0  the snapshot is complete; warnings say what it leaves out
+    1  no node could provide it, or the file could not be written
+    2  invalid arguments
+    3  the nodes run an older release, or belong to different clusters")]
+pub struct ExportEtcd {
+    /// The cluster file
+    #[structopt(long, env = "GRYADKA_CLUSTER", value_name = "CLUSTER.json", parse(from_os_str))]
+    cluster: Option<PathBuf>,
+    /// Comma-separated client addresses (HOST:PORT); overrides --cluster
+    #[structopt(long, env = "GRYADKA_ENDPOINTS", require_delimiter = true, value_name = "NODES")]
+    endpoints: Vec<Endpoint>,
+    /// The snapshot file
+    #[structopt(name = "FILE", parse(from_os_str))]
+    file: PathBuf,
+}
+
+/// Restore a backup or an etcd snapshot into a running cluster
 ///
 /// The target cluster may have different nodes and use either protocol. TTLs restart with the
 /// time they had left (from a restarted CASPaxos node: up to the full TTL).
@@ -127,6 +153,19 @@ pub fn run(Backup { cluster, etcd, verify, file }: Backup) -> ! {
             }
         };
         say(&format!("{keys} keys"));
+        Ok(())
+    };
+    super::run(done, ControlError::exit_status, "interrupted; nothing was saved")
+}
+
+/// Saves an etcd snapshot, and exits.
+pub fn run_export(ExportEtcd { cluster, endpoints, file }: ExportEtcd) -> ! {
+    let endpoints = match endpoints.is_empty() {
+        true => target(cluster, None),
+        false => super::keys::chosen(&endpoints),
+    };
+    let done = async {
+        say(&format!("saved revision {}", export_etcd(&endpoints, &file).await?));
         Ok(())
     };
     super::run(done, ControlError::exit_status, "interrupted; nothing was saved")

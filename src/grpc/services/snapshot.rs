@@ -1,4 +1,7 @@
-//! `Maintenance.Snapshot`: a [backup](crate::backup) in the shape that `etcdctl` accepts.
+//! `Maintenance.Snapshot`: the member's own state, so it needs no quorum.
+//!
+//! `gryadka-etcd` responds in etcd's format. The other servers send a [backup](crate::backup), which
+//! also has their v2 keys, in the shape that `etcdctl` accepts.
 //!
 //! etcd's clients expect whole sectors followed by their SHA-256. The padding and the hash go
 //! into a skippable frame (RFC 8878, 3.1.2), so the file remains valid Zstandard.
@@ -11,7 +14,7 @@ use futures::{StreamExt, TryStreamExt, stream};
 use sha2::{Digest, Sha256};
 
 use crate::grpc::call::{Call, Messages};
-use crate::http::admin::backup::stream as stream_backup;
+use crate::http::admin::backup::{Local, stream as stream_backup, stream_etcd};
 
 const SECTOR_BYTES: usize = 512;
 const SKIPPABLE_FRAME: u32 = 0x184d_2a50;
@@ -20,7 +23,27 @@ const FRAME_HEADER_BYTES: usize = 8;
 const COMPRESSION: i32 = 1;
 
 pub async fn snapshot(call: Call, _: SnapshotRequest) -> Result<Messages<SnapshotResponse>, Error> {
-    let lines = stream_backup(call.state().clone()).await.map_err(unavailable)?;
+    let local = Local::of(call.state(), true).await.map_err(unavailable)?;
+    if call.state().etcd().is_etcd {
+        of_etcd(call, local).await
+    } else {
+        of_backup(call, local).await
+    }
+}
+
+async fn of_etcd(call: Call, local: Local) -> Result<Messages<SnapshotResponse>, Error> {
+    let (heading, parts) = stream_etcd(local).await.map_err(unavailable)?;
+    let (mut header, mut remaining_bytes) = (call.header(), heading.size_bytes);
+    header.revision = heading.revision;
+    let responses = parts.map_ok(move |blob| {
+        remaining_bytes = remaining_bytes.saturating_sub(blob.len() as u64);
+        SnapshotResponse { header: Some(header), remaining_bytes, blob }
+    });
+    Ok(responses.map_err(unavailable).boxed_local())
+}
+
+async fn of_backup(call: Call, local: Local) -> Result<Messages<SnapshotResponse>, Error> {
+    let lines = stream_backup(call.state().clone(), Some(local)).await.map_err(unavailable)?;
     let start = Some((lines, Packer::new().map_err(unavailable)?));
     let header = Some(call.header());
     let responses = stream::try_unfold(start, move |state| async move {

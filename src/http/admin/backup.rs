@@ -2,48 +2,145 @@
 //!
 //! On Raft they are of one moment. On CASPaxos each is read by itself, and shows what was
 //! acknowledged before the backup began.
+//!
+//! With `?format=etcd`, the response is an [`EtcdHeading`] and a snapshot in etcd's format.
+//! `etcd-stale` also works without a quorum.
 
-use std::io;
+use std::io::{self, BufWriter, Write};
 use std::time::Duration;
 
-use actix_web::{HttpResponse, web};
+use actix_web::{HttpRequest, HttpResponse, web};
 use bytes::Bytes;
-use futures::SinkExt;
+use etcd_files::Snapshot;
 use futures::channel::mpsc;
 use futures::executor::block_on;
-use tokio::sync::Semaphore;
+use futures::{SinkExt, StreamExt, stream};
+use tokio::sync::{Semaphore, SemaphorePermit, oneshot};
+use tokio::task::spawn_blocking;
 
-use crate::actors::{AcceptorAdmin, LocalView};
-use crate::backup::{Entry, Format, Writer};
+use crate::actors::{self, AcceptorAdmin, LocalView};
+use crate::backup::{Entry, EtcdHeading, Format, Writer};
 use crate::http::{ApiError, ClientState, Configurations, Protocol};
 use crate::identity::FeatureLevel;
 use crate::kv::Refusal;
-use crate::raft::{State, V3Reader};
+use crate::raft::{Replica, State, V3Reader};
 
 /// How many parts wait at most for a client that reads slowly.
 const MAX_PARTS: usize = 2;
 const LEASES_PER_PART: usize = 2048;
+const ETCD_PART_BYTES: usize = 128 << 10;
 const STALL_TIMEOUT: Duration = Duration::from_secs(60);
 
 type Lines = mpsc::Sender<io::Result<Bytes>>;
+type Parts = mpsc::Receiver<io::Result<Bytes>>;
 
 /// How many are made at once: each reads all that there is.
 static BACKUPS: Semaphore = Semaphore::const_new(2);
 
 /// Responds once a quorum has. When not all can be read, the answer breaks off.
 pub async fn all(state: web::Data<ClientState>) -> Result<HttpResponse, ApiError> {
-    let lines = stream(ClientState::clone(&state)).await?;
+    let lines = stream(ClientState::clone(&state), None).await?;
     Ok(HttpResponse::Ok().content_type("application/x-ndjson").streaming(lines))
 }
 
-/// Starts a backup, which stops when the result is dropped.
-pub(crate) async fn stream(
-    state: ClientState,
-) -> Result<mpsc::Receiver<io::Result<Bytes>>, ApiError> {
-    let Ok(turn) = BACKUPS.try_acquire() else {
-        let why = "this node is already streaming two backups; wait, or use another node";
-        return Err(ApiError::Conflict(why.into()));
+/// As [`all`], unless the request asks for etcd's format.
+pub(crate) async fn in_any_format(
+    state: web::Data<ClientState>,
+    request: HttpRequest,
+) -> Result<HttpResponse, ApiError> {
+    let mut query = form_urlencoded::parse(request.query_string().as_bytes());
+    let accepts_stale = match query.find(|(name, _)| name == "format").map(|it| it.1).as_deref() {
+        None => return all(state).await,
+        Some("etcd") => false,
+        Some("etcd-stale") => true,
+        Some(_) => return Err(ApiError::Malformed("format must be etcd or etcd-stale".into())),
     };
+    let (heading, parts) = stream_etcd(Local::of(&state, accepts_stale).await?).await?;
+    let mut line = serde_json::to_vec(&heading).expect("numbers and flags");
+    line.push(b'\n');
+    let body = stream::iter([Ok(line.into())]).chain(parts);
+    Ok(HttpResponse::Ok().content_type("application/octet-stream").streaming(body))
+}
+
+/// A replica whose applied state is worth saving.
+pub(crate) struct Local {
+    replica: Replica,
+    /// Whether it has all writes that were acknowledged before the request.
+    is_current: bool,
+}
+
+impl Local {
+    /// Catches up with the leader. With `accepts_stale`, it goes on if that fails: the survivor of a
+    /// lost quorum may have the only copy.
+    pub(crate) async fn of(state: &ClientState, accepts_stale: bool) -> Result<Local, ApiError> {
+        let Some(v3) = state.service.v3() else {
+            return Err(ApiError::NotFound("only a Raft cluster has v3 data".into()));
+        };
+        let (replica, caught_up) = (v3.replica().clone(), v3.catch_up().await);
+        let has_data = state.cluster_id.get().is_some()
+            && replica.state().members().url(replica.metrics().id).is_some();
+        match &caught_up {
+            _ if state.is_restoring() => return Err(failed("a restore is unfinished").into()),
+            _ if !has_data => return Err(failed("this member has no data of a cluster yet").into()),
+            Err(error) if !accepts_stale => return Err(failed(error).into()),
+            Err(error) => log::warn!("saving a snapshot that may lack the latest writes: {error}"),
+            Ok(()) => {}
+        }
+        Ok(Local { replica, is_current: caught_up.is_ok() })
+    }
+}
+
+fn take_turn() -> Result<SemaphorePermit<'static>, ApiError> {
+    let why = "this node is already streaming two backups; wait, or use another node";
+    BACKUPS.try_acquire().map_err(|_| ApiError::Conflict(why.into()))
+}
+
+/// Starts a snapshot in etcd's format, which stops when the parts are dropped.
+pub(crate) async fn stream_etcd(local: Local) -> Result<(EtcdHeading, Parts), ApiError> {
+    let (turn, state, is_current) = (take_turn()?, local.replica.state().clone(), local.is_current);
+    let ((mut lines, parts), (announce, heading)) = (mpsc::channel(MAX_PARTS), oneshot::channel());
+    let mut out = BufWriter::with_capacity(ETCD_PART_BYTES, Sending(lines.clone()));
+    let write = move || {
+        let (_turn, mut has_v2_keys) = (turn, false);
+        let look = &mut |nodes: Vec<_>| {
+            has_v2_keys |= !nodes.is_empty();
+            false
+        };
+        let (_, reader) = state.export_with_v3(look).map_err(io::Error::other)?;
+        let snapshot = Snapshot::new(&reader)?;
+        let (size_bytes, revision) = (snapshot.size_bytes(), snapshot.revision());
+        let _ = announce.send(EtcdHeading { size_bytes, revision, is_current, has_v2_keys });
+        let written = snapshot.write(&mut out).and_then(|()| out.flush());
+        // Dropping it would try to send again.
+        drop(out.into_parts());
+        written
+    };
+    actix_web::rt::spawn(async move {
+        if let Err(why) = spawn_blocking(write).await.unwrap_or_else(|error| Err(error.into())) {
+            log::warn!("snapshot aborted: {why}");
+            let _ = lines.send(Err(why)).await;
+        }
+    });
+    let heading = heading.await.map_err(|_| failed("this member cannot read its data"))?;
+    Ok((heading, parts))
+}
+
+struct Sending(Lines);
+
+impl Write for Sending {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        let part = &bytes[..bytes.len().min(ETCD_PART_BYTES)];
+        send(&mut self.0, part.into()).map(|()| part.len()).map_err(io::Error::other)
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+/// Starts a backup, which stops when the result is dropped. Unless it is `local`, it needs a quorum.
+pub(crate) async fn stream(state: ClientState, local: Option<Local>) -> Result<Parts, ApiError> {
+    let turn = take_turn()?;
     let Some(cluster_id) = state.cluster_id.get() else {
         return Err(ApiError::NotFound(
             "this node has not bootstrapped or joined a cluster yet".into(),
@@ -53,8 +150,13 @@ pub(crate) async fn stream(
         Protocol::Caspaxos => "caspaxos",
         Protocol::Raft => "raft",
     };
-    let index = state.upgrader().index().await?;
-    state.check_not_restoring().await?;
+    let index = match &local {
+        Some(local) => local.replica.state().summary().applied.changes,
+        None => {
+            let index = state.upgrader().index().await?;
+            state.check_not_restoring().await.map(|()| index)?
+        }
+    };
     let is_raised = state.upgrader().known_level() > FeatureLevel::BASE;
     let format = match state.service.v3() {
         Some(v3) if !v3.auth().is_empty() => Format::WithAuth,
@@ -65,9 +167,10 @@ pub(crate) async fn stream(
         Writer::begin_at(&state.cluster, cluster_id.to_string(), protocol, Some(index), format);
     let (mut lines, body) = mpsc::channel(MAX_PARTS);
     actix_web::rt::spawn(async move {
-        let written = match lines.send(Ok(heading.into())).await {
-            Ok(()) => write(&state, writer, lines.clone()).await,
-            Err(_) => Ok(()),
+        let written = match (lines.send(Ok(heading.into())).await, local) {
+            (Ok(()), None) => write(&state, writer, lines.clone()).await,
+            (Ok(()), Some(local)) => of_local(local.replica, writer, lines.clone()).await,
+            (Err(_), _) => Ok(()),
         };
         drop(turn);
         if let Err(why) = written {
@@ -110,6 +213,13 @@ async fn of_replica(state: &ClientState, writer: Writer, lines: Lines) -> Result
     let stored = state.service.v3().map(|v3| v3.replica().state().clone());
     let export = move |view: &dyn LocalView| Export { writer, lines }.run(view, stored);
     let exported = state.service.export_with(export).await.expect("it has a replica");
+    exported.map(drop).map_err(|why| why.to_string())
+}
+
+async fn of_local(replica: Replica, writer: Writer, lines: Lines) -> Result<(), String> {
+    let stored = Some(replica.state().clone());
+    let export = move || Export { writer, lines }.run(&actors::Replica(replica), stored);
+    let exported = spawn_blocking(export).await.map_err(|why| why.to_string())?;
     exported.map(drop).map_err(|why| why.to_string())
 }
 

@@ -1,16 +1,19 @@
 //! Reads backups from files and pipes.
 
 use std::fs::File;
-use std::io::{self, BufRead, BufReader, Seek};
+use std::io::{self, BufRead, BufReader, Read, Seek};
 use std::path::{Path, PathBuf};
 
+use etcd_files::is_snapshot;
+
+use super::etcd_snapshot::to_backup;
 use crate::ControlError;
 use ::backup::{BackupError, Entry, Origin, Reader};
 
 const ZSTD_MAGIC: &[u8] = &[0x28, 0xb5, 0x2f, 0xfd];
 const BUFFER_BYTES: usize = 128 << 10;
 
-/// A backup or plain lines, compressed or not, that can be read repeatedly.
+/// A backup, an etcd snapshot or plain lines, compressed or not, that can be read repeatedly.
 pub struct Input {
     pub name: PathBuf,
     pub file: File,
@@ -28,7 +31,11 @@ impl Input {
             let file = File::open(path)?;
             if file.metadata()?.is_file() { Ok(file) } else { spool(file) }
         };
-        let file = open().map_err(|error| bad(path, error.into()))?;
+        let convert = |mut file: File| {
+            file.rewind()?;
+            if !are_lines && is_snapshot(&start_of(&file)?) { to_backup(&file) } else { Ok(file) }
+        };
+        let file = open().and_then(convert).map_err(|error| bad(path, error.into()))?;
         Ok(Input { name: path.into(), file, are_lines })
     }
 
@@ -73,13 +80,20 @@ pub fn verify(path: &Path) -> Result<u64, ControlError> {
     Input::open(path, false)?.entries()?.map(|entry| Ok(u64::from(entry?.is_key()))).sum()
 }
 
-fn spool(pipe: impl io::Read) -> io::Result<File> {
-    let mut pipe = BufReader::new(pipe);
+/// Enough to tell the format.
+fn start_of(input: impl Read) -> io::Result<Vec<u8>> {
+    let mut start = Vec::new();
+    input.take(20).read_to_end(&mut start).map(|_| start)
+}
+
+fn spool(mut pipe: impl Read) -> io::Result<File> {
+    let start = start_of(&mut pipe)?;
     // Endless garbage, such as /dev/zero, must not fill the disk.
     let is_start = |byte: &u8| byte.is_ascii_whitespace() || [b'{', ZSTD_MAGIC[0]].contains(byte);
-    if !pipe.fill_buf()?.first().is_none_or(is_start) {
-        return Err(io::Error::other("it is neither JSON nor Zstandard"));
+    if !start.first().is_none_or(is_start) && !is_snapshot(&start) {
+        return Err(io::Error::other("it is neither JSON nor Zstandard, nor an etcd snapshot"));
     }
+    let mut pipe = start.chain(pipe);
     let copy = |mut file| io::copy(&mut pipe, &mut file).map(|_| file);
     let copied = tempfile::tempfile().and_then(copy);
     copied.map_err(|error| io::Error::other(format!("copying it to $TMPDIR failed: {error}")))

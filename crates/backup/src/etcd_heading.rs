@@ -1,0 +1,17 @@
+//! What a node says about the etcd snapshot that it sends.
+
+use serde::{Deserialize, Serialize};
+
+/// The line of JSON before the snapshot in a response to `GET /v2/admin/backup?format=etcd`.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct EtcdHeading {
+    /// The length of the snapshot.
+    pub size_bytes: u64,
+    /// Its revision.
+    pub revision: i64,
+    /// Whether a quorum confirmed that it has all acknowledged writes.
+    pub is_current: bool,
+    /// Whether the cluster has raw or v2 keys, which the snapshot lacks.
+    pub has_v2_keys: bool,
+}
