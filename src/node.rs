@@ -6,6 +6,7 @@ mod certificate;
 mod directories;
 mod disk;
 mod error;
+mod etcd_data;
 mod front;
 mod listeners;
 mod replica;
@@ -24,6 +25,8 @@ use tokio::time::Instant;
 
 pub use directories::{check_directories, is_volume, snapshot_dir};
 pub use error::StartError;
+#[doc(hidden)]
+pub use etcd_data::{Converted, convert_etcd_data};
 #[doc(hidden)]
 pub use front::{Endpoint, EtcdFront, Listeners, Serves};
 pub use listeners::try_addresses;

@@ -17,6 +17,7 @@ mod demo;
 mod deploy;
 mod disks;
 mod etcd_command;
+mod etcd_data;
 mod etcd_v2;
 mod exactly_once;
 mod example;

@@ -1,5 +1,5 @@
-//! Compatibility with release 900dea8: detects its data directories, which a node must
-//! neither misread nor ignore, and keeps its configuration API.
+//! Detects the data directories of release 900dea8 and of etcd, which a node must neither misread
+//! nor ignore, and keeps the configuration API of that release.
 
 use std::fs;
 use std::net::SocketAddr;
@@ -12,7 +12,7 @@ use super::cluster::Cluster;
 use super::deployment::Deployment;
 use super::error::{ConfigError, Problem};
 
-/// Data of release 900dea8 that prevents a node from starting.
+/// Data of release 900dea8 or of etcd that prevents a node from starting.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum OldData {
@@ -40,10 +40,16 @@ pub enum OldData {
         /// The directory that the node uses.
         new: PathBuf,
     },
+    /// The data directory belongs to etcd or `gryadka-etcd`, and the node would start empty.
+    #[error(
+        "{0} holds the data of etcd or gryadka-etcd in member/; start gryadka-etcd on it \
+         (docs/replacing-etcd.md), or choose another data directory"
+    )]
+    Etcd(PathBuf),
 }
 
 impl Deployment {
-    /// Looks for data of release 900dea8 that belongs to this node. Changes nothing.
+    /// Looks for data of release 900dea8 or etcd that belongs to this node. Changes nothing.
     pub fn old_data(&self) -> Option<OldData> {
         let directory = &self.data_dir;
         let has_store = self.actors.acceptor.is_some() || self.actors.raft.is_some();
@@ -54,6 +60,14 @@ impl Deployment {
         if has_store && has_old_store(directory) || has_proposer && has_old_configuration(directory)
         {
             return Some(OldData::Unmigrated(directory.clone()));
+        }
+        // An earlier release may have created a store beside etcd's files.
+        if !directory.join("store").exists()
+            && !directory.join("configuration.json").exists()
+            && (has_store || has_proposer)
+            && has_etcd_member(directory)
+        {
+            return Some(OldData::Etcd(directory.clone()));
         }
         let old = self.old_default_directory()?;
         // Nodes of other clusters use data/NODE too, so the kind of data has to match.
@@ -79,6 +93,10 @@ impl Deployment {
             && self.data_dir == root.join(&self.cluster).join(&self.node);
         is_implied.then(|| root.join(&self.node))
     }
+}
+
+fn has_etcd_member(directory: &Path) -> bool {
+    ["snap", "wal", "gryadka"].iter().any(|name| directory.join("member").join(name).exists())
 }
 
 fn has_old_store(directory: &Path) -> bool {

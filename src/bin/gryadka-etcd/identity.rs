@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use gryadka::config::HttpUrl;
 use gryadka::identity::ReplicaId;
+use gryadka::node::Converted;
 use gryadka::{rpc, store};
 use serde::{Deserialize, Serialize};
 
@@ -27,6 +28,18 @@ pub struct Identity {
 }
 
 impl Identity {
+    /// A converted member is what it was in etcd, and bootstraps a cluster with the others.
+    pub fn of_converted(Converted { id, members, .. }: Converted) -> Result<Identity, String> {
+        let parse = |(id, url): (ReplicaId, String)| match url.parse() {
+            Ok(url) => Ok((id, url)),
+            Err(_) => Err(format!(
+                "member {id:x} has the peer URL {url:?}; change it to http(s)://HOST:PORT in etcd"
+            )),
+        };
+        let members = members.into_iter().map(parse).collect::<Result<_, _>>()?;
+        Ok(Identity { id, members, join: false })
+    }
+
     /// Reads it from the node's directory, or decides and records it.
     pub fn establish(
         directory: &Path,

@@ -91,8 +91,11 @@ fn serve(plan: Plan) -> Result<(), Box<dyn Error>> {
     client::secure(client::Security { tls, token: None });
     rpc::wait_at_least(member.election_timeout());
 
-    // The conversion of etcd's data belongs here.
-    let identity = Identity::establish(&member.directory(), plan.bootstrap)?;
+    let wal_dir = plan.wal_dir.as_deref();
+    let identity = match node::convert_etcd_data(&member.data_dir, wal_dir, plan::CLUSTER)? {
+        Some(converted) => Identity::of_converted(converted)?,
+        None => Identity::establish(&member.directory(), plan.bootstrap)?,
+    };
     let mut deployment = member.deployment(identity);
     if plan.forces_new_cluster {
         force_new_cluster(&mut deployment, &member.peer_url)?;

@@ -93,7 +93,7 @@ impl Replica {
     pub(crate) async fn initialize(&self) -> bool {
         let founders = {
             let log = lock(&self.log);
-            let is_new = log.vote.is_none() && log.last.is_none();
+            let is_new = log.vote.is_none() && log.last.is_none() && log.origin.is_none();
             let belonging = log.belonging.as_ref().filter(|_| is_new && !self.settings.joins);
             belonging.map(|belonging| belonging.founders.clone()).unwrap_or_default()
         };
@@ -118,24 +118,24 @@ impl Replica {
 
     /// What this replica tells of its cluster.
     pub(crate) fn identity(&self) -> Identity {
+        let (cluster, started_with) =
+            (self.peers.cluster().get(), self.founding(FeatureLevel::NEWEST));
         let log = lock(&self.log);
         let founders = log.belonging.as_ref().map(|belonging| belonging.founders.clone());
         let founders = founders.unwrap_or_default();
         let mut nonces = self.state.members().nonces.clone();
         nonces.extend(founders.clone());
-        Identity {
-            cluster: self.peers.cluster().get(),
-            nonce: log.nonce,
-            started_with: self.founding(FeatureLevel::NEWEST),
-            founders,
-            nonces,
+        if let Some(origin) = log.origin.as_ref().filter(|_| cluster.is_none()) {
+            nonces = origin.to_words();
         }
+        Identity { cluster, nonce: log.nonce, started_with, founders, nonces }
     }
 
     /// The digest of the members that it founds a cluster with; `None` when it
-    /// joins one.
+    /// joins one. It covers the etcd cluster, if any, so that an empty member is no founder there.
     fn founding(&self, level: FeatureLevel) -> Option<u64> {
-        (!self.settings.joins).then(|| xxh3_64(&encode_at(level, &self.settings.members)))
+        let origin = lock(&self.log).origin.as_ref().map_or(0, |origin| origin.cluster);
+        (!self.settings.joins).then(|| xxh3_64(&encode_at(level, &self.settings.members)) ^ origin)
     }
 
     fn forgets_nonces(&self) -> bool {
@@ -162,7 +162,10 @@ impl Replica {
         let answers = self.ask_around().await;
         match self.founded_before(&answers)? {
             Some(belonging) => Ok(belonging),
-            None => self.found_with(&answers),
+            None => {
+                self.compare_origins(&answers).await.map_err(NoCluster::NotYet)?;
+                self.found_with(&answers)
+            }
         }
     }
 

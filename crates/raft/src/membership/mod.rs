@@ -3,5 +3,7 @@
 pub mod admission;
 pub mod announcing;
 pub mod belonging;
+mod comparing;
 pub mod generations;
 pub mod members;
+pub mod origin;

@@ -18,6 +18,7 @@
 
 mod applying;
 mod recovery;
+mod seeding;
 mod v3;
 
 use std::ops::Range;
@@ -29,6 +30,7 @@ use serde::de::DeserializeOwned;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
+pub use self::seeding::Seeding;
 use super::job::Job;
 use super::log::{CHUNK_BYTES, LogIndex, SharedLog};
 use super::log_sizes::LogSizes;
@@ -69,6 +71,8 @@ mod fact {
     pub const KNOWN: &str = "known generations";
     /// Present while cleared ranges are being removed.
     pub const SWEEP: &str = "sweep";
+    /// Present in a store that was converted from etcd.
+    pub const ORIGIN: &str = "origin";
 }
 
 /// The writer of a replica's disk.
@@ -123,6 +127,7 @@ impl Store {
         let log = LogIndex {
             nonce,
             belonging: read_fact(&view, fact::CLUSTER)?,
+            origin: read_fact(&view, fact::ORIGIN)?,
             generations: ReplicaGenerations {
                 own: opened.own,
                 known: read_fact(&view, fact::KNOWN)?.unwrap_or_default(),

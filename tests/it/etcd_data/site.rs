@@ -1,0 +1,239 @@
+//! Members that run either server with the same flags and directories.
+
+use std::fs;
+use std::io::{BufRead, BufReader, Write};
+use std::path::PathBuf;
+use std::process::{Command, Stdio};
+
+use gryadka::perseus::cluster::ends_with_stdin;
+use serde_json::Value;
+use tempfile::TempDir;
+
+use crate::support::{Process, own_address, program, request, start, wait_for_end, wait_until};
+
+pub const ETCD: &str = "etcd";
+pub const GRYADKA: &str = "gryadka-etcd";
+
+/// Everything that must survive a change of servers.
+#[derive(Debug, PartialEq)]
+pub struct Contents {
+    pub keys: Value,
+    /// At each readable revision.
+    history: Vec<Value>,
+    events: Vec<Value>,
+    /// With their TTLs and keys.
+    leases: Vec<String>,
+    auth: [String; 2],
+}
+
+pub struct Site {
+    dir: TempDir,
+    host: String,
+    size: u8,
+}
+
+fn etcd_program(name: &str) -> PathBuf {
+    PathBuf::from(std::env::var_os("ETCD_BIN").unwrap_or_default()).join(name)
+}
+
+impl Site {
+    pub fn new(size: u8) -> Site {
+        Site { dir: tempfile::tempdir().unwrap(), host: own_address(), size }
+    }
+
+    pub fn path(&self, name: &str) -> PathBuf {
+        self.dir.path().join(name)
+    }
+
+    pub fn url(&self, number: u8) -> String {
+        format!("http://{}:1{number}379", self.host)
+    }
+
+    pub fn peer(&self, number: u8) -> String {
+        format!("http://{}:1{number}380", self.host)
+    }
+
+    fn member_flags(&self, number: u8) -> String {
+        let cluster = Vec::from_iter((1..=self.size).map(|n| format!("m{n}={}", self.peer(n))));
+        let (cluster, peer) = (cluster.join(","), self.peer(number));
+        format!(
+            "--name=m{number} --data-dir={number} --initial-cluster={cluster} --initial-advertise-peer-urls={peer}"
+        )
+    }
+
+    pub fn start(&self, server: &str, number: u8, more: &str) -> Process {
+        let (client, peer) = (self.url(number), self.peer(number));
+        let flags = format!(
+            "{} --listen-client-urls={client} --advertise-client-urls={client} --listen-peer-urls={peer} {more}",
+            self.member_flags(number)
+        );
+        let path = if server == ETCD { etcd_program(ETCD) } else { program(server) };
+        let mut command = ends_with_stdin(path);
+        command.args(flags.split_whitespace()).current_dir(self.dir.path()).env_remove("ETCD_BIN");
+        let log = self.path(&format!("{server}-{number}.log"));
+        let _ = fs::remove_file(&log);
+        start(command, &log)
+    }
+
+    /// Starts the only member, and waits for it.
+    pub fn serve(&self, server: &str, number: u8, more: &str) -> Process {
+        let process = self.start(server, number, more);
+        self.wait_for(number);
+        process
+    }
+
+    /// Waits until a member has applied all earlier writes.
+    pub fn wait_for(&self, number: u8) {
+        wait_until("a linearizable read", || {
+            let read =
+                self.try_ctl(number, "get probe --command-timeout=2s --dial-timeout=1s", b"");
+            read.err().is_none_or(|why| why.contains("user name is empty"))
+        });
+    }
+
+    pub fn stop(&self, process: &mut Process) {
+        process.signal("TERM");
+        wait_for_end(process);
+    }
+
+    /// The log of a server that fails to start.
+    pub fn refusal(&self, server: &str, number: u8) -> String {
+        let mut process = self.start(server, number, "");
+        assert!(!wait_for_end(&mut process).success(), "{}", process.log());
+        eprintln!("{}", process.log());
+        process.log()
+    }
+
+    /// The output of one of our programs, which must exit with `code`.
+    pub fn tool(&self, line: &str, code: i32) -> String {
+        let (name, rest) = line.split_once(' ').unwrap();
+        let output = Command::new(program(name))
+            .args(rest.split(' '))
+            .current_dir(self.dir.path())
+            .output()
+            .unwrap();
+        assert_eq!(output.status.code(), Some(code), "{line}: {output:?}");
+        String::from_utf8([output.stdout, output.stderr].concat()).unwrap()
+    }
+
+    fn command(&self, name: &str, line: &str) -> Command {
+        let mut command = Command::new(etcd_program(name));
+        command.args(line.split(' ')).current_dir(self.dir.path());
+        command.env("ETCDCTL_API", "3").env("NO_PROXY", "*").env("no_proxy", "*");
+        command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
+        command
+    }
+
+    fn etcdctl(&self, number: u8, line: &str) -> Command {
+        let patience = "--command-timeout=100s --dial-timeout=100s";
+        self.command("etcdctl", &format!("--endpoints={} {patience} {line}", self.url(number)))
+    }
+
+    pub fn try_ctl(&self, number: u8, line: &str, input: &[u8]) -> Result<String, String> {
+        let mut child = self.etcdctl(number, line).spawn().unwrap();
+        child.stdin.take().unwrap().write_all(input).unwrap();
+        let output = child.wait_with_output().unwrap();
+        let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
+        if output.status.success() { Ok(text(&output.stdout)) } else { Err(text(&output.stderr)) }
+    }
+
+    pub fn pipe(&self, number: u8, line: &str, input: &[u8]) -> String {
+        self.try_ctl(number, line, input).unwrap_or_else(|why| panic!("{line}: {why}"))
+    }
+
+    pub fn ctl(&self, number: u8, line: &str) -> String {
+        self.pipe(number, line, b"")
+    }
+
+    pub fn etcd_has_v2(&self) -> bool {
+        let help = self.command(ETCD, "--help").output().unwrap();
+        String::from_utf8([help.stdout, help.stderr].concat()).unwrap().contains("--enable-v2 ")
+    }
+
+    /// Replaces a member's directory, and returns the revision that `snapshot status` reports.
+    pub fn restore(&self, number: u8, file: &str) -> u64 {
+        // etcd 3.4 has no etcdutl.
+        let tool = if etcd_program("etcdutl").exists() { "etcdutl" } else { "etcdctl" };
+        let run = |line: String| {
+            let output = self.command(tool, &line).output().unwrap();
+            assert!(output.status.success(), "{line}: {output:?}");
+            output.stdout
+        };
+        fs::remove_dir_all(self.path(&number.to_string())).unwrap();
+        run(format!("snapshot restore {file} {}", self.member_flags(number)));
+        let status: Value =
+            serde_json::from_slice(&run(format!("snapshot status {file} -w json"))).unwrap();
+        status["revision"].as_u64().unwrap()
+    }
+
+    /// The names and hashes of etcd's files.
+    pub fn etcd_files(&self, number: u8) -> Vec<(PathBuf, u64)> {
+        let list = |name| fs::read_dir(self.path(&format!("{number}/member/{name}"))).unwrap();
+        let paths = list("snap").chain(list("wal")).map(|entry| entry.unwrap().path());
+        let mut files = Vec::from_iter(
+            paths.map(|it| (it.clone(), xxhash_rust::xxh3::xxh3_64(&fs::read(it).unwrap()))),
+        );
+        files.sort();
+        files
+    }
+
+    fn call(&self, number: u8, path: &str, body: &str) -> Value {
+        request(
+            "POST",
+            &format!("{}/v3/{path}", self.url(number)),
+            Some(("application/json", body.as_bytes())),
+        )
+        .unwrap()
+        .json()
+    }
+
+    /// The current revision, and all keys at `revision`.
+    pub fn range(&self, number: u8, revision: u64) -> (u64, Value) {
+        let all = format!(r#"{{"key":"AA==","range_end":"AA==","revision":{revision}}}"#);
+        let mut range = self.call(number, "kv/range", &all);
+        let current = range["header"]["revision"].as_str().unwrap_or_else(|| panic!("{range}"));
+        (current.parse().unwrap(), range["kvs"].take())
+    }
+
+    pub fn contents(&self, number: u8, compacted: u64) -> Contents {
+        let (current, keys) = self.range(number, 0);
+        if compacted > 1 {
+            let read = self.try_ctl(number, &format!("get a --rev {}", compacted - 1), b"");
+            assert!(read.unwrap_err().contains("compacted"));
+        }
+        let listed = self.call(number, "lease/leases", "{}");
+        let describe = |lease: &Value| {
+            let it = self.call(
+                number,
+                "lease/timetolive",
+                &format!(r#"{{"ID":{},"keys":true}}"#, lease["ID"]),
+            );
+            format!("{} {} {}", it["ID"], it["grantedTTL"], it["keys"])
+        };
+        let mut leases =
+            Vec::from_iter(listed["leases"].as_array().into_iter().flatten().map(describe));
+        leases.sort();
+        Contents {
+            keys,
+            history: (compacted..=current).map(|revision| self.range(number, revision).1).collect(),
+            // Older releases of etcd forget a deletion at the compacted revision.
+            events: self.events(number, compacted + 1, current),
+            leases,
+            auth: ["user list", "role list"].map(|line| self.ctl(number, line)),
+        }
+    }
+
+    fn events(&self, number: u8, from: u64, to: u64) -> Vec<Value> {
+        let mut command =
+            self.etcdctl(number, &format!("watch --prefix  --prev-kv -w json --rev {from}"));
+        let (mut watch, mut events) = (command.spawn().unwrap(), Vec::<Value>::new());
+        let mut lines = BufReader::new(watch.stdout.take().unwrap()).lines();
+        while events.last().is_none_or(|event| event["kv"]["mod_revision"] != to) {
+            let response: Value = lines.next().unwrap().unwrap().parse().unwrap();
+            events.extend(response["Events"].as_array().unwrap().iter().cloned());
+        }
+        watch.kill().unwrap();
+        watch.wait().unwrap();
+        events
+    }
+}
