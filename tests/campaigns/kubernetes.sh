@@ -11,13 +11,5 @@ source "$(dirname "${BASH_SOURCE[0]}")/lib/run.sh"
 
 help_if_asked "$@"
 fetch_etcd_35
-install_packages openssl:openssl
-prefix=$(absolute "${KUBE_PREFIX:-$HOME/.cache/kube}")
-if [[ ! -x $prefix/bin/kube-apiserver || ! -x $prefix/bin/kubectl ]]; then
-  command -v micromamba >/dev/null || refuse "install micromamba, or set KUBE_PREFIX"
-  verb=create
-  [[ ! -d $prefix/conda-meta ]] || verb=install
-  micromamba "$verb" -q -y -p "$prefix" --override-channels -c conda-forge \
-    kubernetes-server=1.34.3 kubernetes-client=1.34.3 >&2
-fi
-run_isolated kube.py "$prefix/bin" "$@"
+install_kubernetes
+run_isolated kube.py "$kube_bin" "$@"

@@ -23,6 +23,22 @@ install_python() {
   "$python" -m pip install --quiet --disable-pip-version-check "$@"
 }
 
+# install_kubernetes: sets kube_bin to the directory of its programs, under KUBE_PREFIX.
+install_kubernetes() {
+  local prefix verb
+  install_packages openssl:openssl
+  prefix=$(absolute "${KUBE_PREFIX:-$HOME/.cache/kube}")
+  if [[ ! -x $prefix/bin/kube-apiserver || ! -x $prefix/bin/kubectl ]]; then
+    command -v micromamba >/dev/null || refuse "install micromamba, or set KUBE_PREFIX"
+    verb=create
+    [[ ! -d $prefix/conda-meta ]] || verb=install
+    micromamba "$verb" -q -y -p "$prefix" --override-channels -c conda-forge \
+      kubernetes-server=1.34.3 kubernetes-client=1.34.3 >&2
+  fi
+  # shellcheck disable=SC2034 # The campaigns read it.
+  kube_bin=$prefix/bin
+}
+
 # run_isolated SCRIPT [ARGS]: runs as root in new namespaces, so that ports and firewall rules
 # are private and no server outlives the script. The shell stays as process 1 to reap orphans.
 run_isolated() {
