@@ -23,6 +23,8 @@ use crate::raft::State;
 
 /// The default interval of progress notifications. kubeadm configures etcd likewise.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
+/// As in etcd. Each round visits every watcher.
+const MIN_PROGRESS_INTERVAL: Duration = Duration::from_millis(100);
 const METRICS_INTERVAL: Duration = Duration::from_secs(1);
 /// How much is handed to streams before other tasks run.
 const TURN_BYTES: usize = 512 << 10;
@@ -56,7 +58,9 @@ impl Watches {
             pages: Pages::new(state),
             shared: shared.clone(),
             streams: HashMap::default(),
-            progress_interval: progress_interval.unwrap_or(PROGRESS_INTERVAL),
+            progress_interval: progress_interval
+                .unwrap_or(PROGRESS_INTERVAL)
+                .max(MIN_PROGRESS_INTERVAL),
             turn_bytes: 0,
             events_reported: 0,
         };

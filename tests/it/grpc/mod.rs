@@ -7,6 +7,7 @@ mod coordination;
 mod identity;
 mod leases;
 mod members;
+mod settings;
 mod transports;
 
 use std::fmt::Debug;
