@@ -18,7 +18,7 @@ pub fn rejection(error: &io::Error) -> Option<String> {
     };
     Some(match error {
         Error::NoCertificatesPresented => "it presented no certificate".into(),
-        Error::InvalidCertificate(CertificateError::UnknownIssuer) => {
+        Error::InvalidCertificate(CertificateError::UnknownIssuer | CertificateError::BadSignature) => {
             "its certificate is not signed by a trusted CA".into()
         }
         Error::InvalidCertificate(CertificateError::Other(other)) if is_old_version(other) => {
