@@ -18,9 +18,9 @@ pub fn rejection(error: &io::Error) -> Option<String> {
     };
     Some(match error {
         Error::NoCertificatesPresented => "it presented no certificate".into(),
-        Error::InvalidCertificate(CertificateError::UnknownIssuer | CertificateError::BadSignature) => {
-            "its certificate is not signed by a trusted CA".into()
-        }
+        Error::InvalidCertificate(
+            CertificateError::UnknownIssuer | CertificateError::BadSignature,
+        ) => "its certificate is not signed by a trusted CA".into(),
         Error::InvalidCertificate(CertificateError::Other(other)) if is_old_version(other) => {
             "its certificate is X.509 version 1; reissue it with extendedKeyUsage=clientAuth".into()
         }

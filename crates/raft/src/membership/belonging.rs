@@ -37,7 +37,7 @@ use disk::encode_at;
 use identity::{ClusterId, FeatureLevel, Founding, Nonce, Raise, ReplicaId};
 use kv::Refusal;
 
-/// How long another replica may take to tell its cluster.
+/// How long another replica may take to tell its cluster, unless the election timeout is longer.
 const TIMEOUT: Duration = Duration::from_millis(300);
 /// How long the leader may take to note a member.
 const JOIN_TIMEOUT: Duration = Duration::from_secs(2);
@@ -149,8 +149,9 @@ impl Replica {
     /// Asks all other members that this replica was started with.
     async fn ask_around(&self) -> Vec<(ReplicaId, Option<Identity>)> {
         let others = self.settings.members.iter().filter(|(id, _)| **id != self.settings.id);
+        let timeout = TIMEOUT.max(self.settings.election.1);
         let asked = others.map(async |(id, url)| {
-            let reply = self.peers.call(*id, url, Lane::Control, Call::Identify, TIMEOUT).await;
+            let reply = self.peers.call(*id, url, Lane::Control, Call::Identify, timeout).await;
             let Ok(Reply::Identity(identity)) = reply else { return (*id, None) };
             (*id, Some(identity))
         });

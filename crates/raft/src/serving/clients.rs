@@ -246,7 +246,7 @@ impl Replica {
             gather(|| false).await;
             let mut waiting = vec![first];
             waiting.extend(std::iter::from_fn(|| reads.try_recv().ok()));
-            let deadline = Instant::now() + ROUND_TIMEOUT;
+            let deadline = Instant::now() + ROUND_TIMEOUT.max(self.settings.election.1);
             let position = match self.at_leader(deadline, Lane::Read, |_| Call::ReadIndex).await {
                 Ok(Reply::ReadIndex(position)) => Ok(position),
                 Ok(other) => Err(unexpected(&other)),
