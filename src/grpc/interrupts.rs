@@ -37,6 +37,8 @@ struct Conditions {
     is_leaderless: bool,
     is_behind: bool,
     users: Option<Users>,
+    /// Whether etcd's Auth service is enabled, and its revision.
+    auth: (bool, u64),
 }
 
 /// Broadcasts the conditions to long calls; `None` once the node is stopping.
@@ -113,7 +115,9 @@ async fn monitor(node: &Node, sender: &watch::Sender<Option<Conditions>>, is_beh
         let (is_leaderless, is_behind) = (led_at.elapsed() > grace, is_behind.get());
         node.v3.watches().set_stale(is_leaderless || is_behind);
         let users = node.users.as_ref().map(|users| users.borrow().clone());
-        let conditions = Some(Conditions { is_leaderless, is_behind, users });
+        let auth = node.v3.auth();
+        let auth = (auth.is_enabled(), auth.revision());
+        let conditions = Some(Conditions { is_leaderless, is_behind, users, auth });
         if is_leaderless || *sender.borrow() != conditions {
             sender.send_replace(conditions);
         }
