@@ -42,7 +42,8 @@ use self::security::{Security, reload_when_replaced};
 use crate::actors::{Service, end_with_broken_disk, memory, start_load};
 use crate::chaos::Chaos;
 use crate::config::{ChaosAccess, Deployment, NodeOptions, Serving};
-use crate::http::{BOTH_KINDS_OF_USERS, PeerState};
+use crate::http::PeerState;
+use crate::http::root_access::BOTH_KINDS_OF_USERS;
 use crate::raft::{self, Replica};
 
 /// How long requests that are under way may take once the node is told to stop.

@@ -12,7 +12,8 @@ use super::codec::{Format, offload};
 use super::identity::{Grant, is_within};
 use crate::actors::V3;
 use crate::config::{Role, Users};
-use crate::http::{BOTH_KINDS_OF_USERS, ClientState};
+use crate::http::ClientState;
+use crate::http::root_access::BOTH_KINDS_OF_USERS;
 
 /// The requests or responses of a stream. An error ends it.
 pub type Messages<T> = LocalBoxStream<'static, Result<T, Error>>;

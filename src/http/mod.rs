@@ -14,7 +14,7 @@ mod outcome;
 mod peer;
 pub(crate) mod request;
 mod resources;
-mod root_access;
+pub(crate) mod root_access;
 mod routes;
 mod state;
 
@@ -32,7 +32,6 @@ pub use monitoring::metrics::Metrics;
 pub use peer::PeerState;
 pub(crate) use request::authorization::Authorization;
 pub use request::guard::Guard;
-pub(crate) use root_access::{BOTH_KINDS_OF_USERS, require_root};
 pub(crate) use routes::etcd::{METRICS_ROUTES, V2_AND_V3_ROUTES, V3_ROUTES};
 pub use routes::{ADMIN_ROUTES, CLIENT_ROUTES, Route, add_all as add_routes, peer_routes};
 pub use state::{ClientState, Configurations, Protocol};

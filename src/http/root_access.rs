@@ -19,9 +19,9 @@ use crate::kv::Refusal;
 use crate::tls::Caller;
 
 /// Why a node with a users file serves nobody while the Auth service is enabled.
-pub(crate) const BOTH_KINDS_OF_USERS: &str = "this node has a users file, but the cluster has enabled etcd's authentication; a cluster uses \
-     only one of them. Start the node without the file; to use the file, then run `etcdctl auth \
-     disable`";
+pub(crate) const BOTH_KINDS_OF_USERS: &str = "this node has a users file, but the cluster has \
+    enabled etcd's authentication; a cluster uses only one of them. Start the node without the \
+    file; to use the file, then run `etcdctl auth disable`";
 
 const UNAUTHORIZED: &str = "etcd's authentication is enabled, and this needs a user with the role \
                             root. TOKEN is NAME:PASSWORD, or the result of a v3 login.";

@@ -206,7 +206,7 @@ fn serve(planned: Planned, routes: impl Fn(&mut web::ServiceConfig)) -> Listener
     let authorization = access.clone().map(Authorization::from);
     let drained = grpc.clone().or_else(|| v3.clone());
     let app = App::new()
-        .wrap(from_fn(http::require_root))
+        .wrap(from_fn(http::root_access::require_root))
         .wrap_fn(move |mut request, service| {
             let activity = request.conn_data::<Rc<Activity>>().expect("each has one").clone();
             activity.begin(&mut request);
