@@ -62,7 +62,9 @@ impl Replica {
         let (began, mut noted) = (Instant::now(), Noted::new());
         *lock(&self.why_it_waits) = "announcing this replica's restart to the other members".into();
         loop {
-            self.announce(&mut noted).await?;
+            // Short at first, so that one silent member hardly delays the start.
+            let timeout = began.elapsed().clamp(SILENCE, self.longest_silence());
+            self.announce(&mut noted, timeout).await?;
             let members = self.newest_members().await?;
             let own = self.generation();
             let others = members.nodes().map(|(id, _)| *id).filter(|id| *id != self.settings.id);
@@ -102,16 +104,21 @@ impl Replica {
             let own = self.generation();
             if own != announced || is_due {
                 announced = own;
-                if self.announce(&mut noted).await.is_none() {
+                if self.announce(&mut noted, self.longest_silence()).await.is_none() {
                     return;
                 }
             }
         }
     }
 
+    /// A long election timeout means that members may be distant.
+    fn longest_silence(&self) -> Duration {
+        SILENCE.max(self.settings.election.1)
+    }
+
     /// Tells the newest generation to all who have not noted it; `None` when that
     /// has ended the replica.
-    async fn announce(&self, noted: &mut Noted) -> Option<()> {
+    async fn announce(&self, noted: &mut Noted, timeout: Duration) -> Option<()> {
         let members = self.newest_members().await?;
         let own = self.generation();
         let left = members
@@ -119,7 +126,7 @@ impl Replica {
             .filter(|(id, _)| **id != self.settings.id && noted.get(*id) != Some(&own));
         let calls = left.map(async |(id, member)| {
             let call = Call::Announce(Announcement { generation: own, members: members.clone() });
-            let reply = self.peers.call(*id, &member.peer_url, Lane::Members, call, SILENCE);
+            let reply = self.peers.call(*id, &member.peer_url, Lane::Members, call, timeout);
             (*id, reply.await)
         });
         let (me, mut learned) = (self.settings.id, Vec::new());
