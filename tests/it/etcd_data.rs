@@ -155,6 +155,8 @@ fn members_that_stopped_one_after_another_continue_with_every_write() {
     let mut etcds = [1, 2, 3].map(|number| site.start(ETCD, number, ""));
     site.wait_for(1);
     site.ctl(1, "put early 1");
+    // etcd 3.4 stores a different hash on each member.
+    site.ctl(1, "user add app:secret");
     site.stop(&mut etcds[0]);
     site.wait_for(2);
     site.ctl(2, "put late 1");

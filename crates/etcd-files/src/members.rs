@@ -102,8 +102,7 @@ mod tests {
 
     #[test]
     fn changes_that_etcd_rejected_have_no_effect() {
-        let (voter, learner) =
-            (r#"{"peerURLs":["URL"]}"#, r#"{"peerURLs":["URL"],"isLearner":true}"#);
+        let (voter, learner) = (r#"{"peerURLs":["@"]}"#, r#"{"peerURLs":["@"],"isLearner":true}"#);
         let promotion = r#"{"peerURLs":null,"isPromote":true}"#;
         let mut members = Members::default();
         for (kind, id, context, url, expected) in [
@@ -122,7 +121,7 @@ mod tests {
             (REMOVE, 3, "", "", "2c"),
             (ADD, 3, voter, "a", "2c 3a"),
         ] {
-            let change = ConfChange { kind, id, context: context.replace("URL", url).into() };
+            let change = ConfChange { kind, id, context: context.replace('@', url).into() };
             members.apply(&change, &Members::default()).unwrap();
             let shown = members.current.iter().map(|(id, it)| {
                 format!("{id}{}{}", it.peer_urls[0], if it.is_learner { "?" } else { "" })

@@ -92,7 +92,7 @@ impl Seed {
     }
 
     /// Adds leases, by ID with their TTLs in seconds, and the counters to `rows`. Returns a digest
-    /// of all that clients can read, including the rows that were there already.
+    /// of all that clients can read.
     pub fn finish(
         mut self,
         leases: &BTreeMap<i64, i64>,
@@ -101,6 +101,7 @@ impl Seed {
         if self.meta.revision > MAX_REVISION {
             return Err(Error::new(Code::InvalidArgument, "the compacted revision is too high"));
         }
+        let first = rows.len();
         for (&id, &ttl) in leases {
             self.meta.stamp += 1;
             let remaining_ms = ttl.unsigned_abs().saturating_mul(1000);
@@ -111,7 +112,7 @@ impl Seed {
             ));
         }
         rows.push(self.meta.write());
-        Ok(rows.iter().map(digest_of).fold(self.digest, u64::wrapping_add))
+        Ok(rows[first..].iter().map(digest_of).fold(self.digest, u64::wrapping_add))
     }
 }
 

@@ -8,7 +8,8 @@ use disk::{Disk, ReplicaIdentity, StoreError, claim, encode};
 use etcd_files::{DataDirectory, Database, RaftState};
 use etcd_proto::{Code, Error};
 use mvcc::Seed;
-use xxhash_rust::xxh3::xxh3_64;
+use prost::Message;
+use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
 use crate::raft::{Admission, Member, Origin, Seeding};
 
@@ -99,13 +100,16 @@ fn copy(database: &Database, seeding: &mut Seeding) -> io::Result<(u64, i64)> {
         write(&mut rows)
     })?;
     let revision = seed.revision();
-    rows.extend(database.auth()?.rows().map_err(rejected)?);
+    let mut auth = database.auth()?;
+    rows.extend(auth.clone().rows().map_err(rejected)?);
     let digest = seed.finish(&database.leases()?, &mut rows).map_err(rejected)?;
     write(&mut rows)?;
     if let count @ 1.. = database.alarm_count()? {
         log::warn!("etcd has {count} active alarms, which are not carried over");
     }
-    Ok((digest, revision))
+    // In etcd 3.4, each member salts passwords itself. A new password shows in the auth revision.
+    auth.users.iter_mut().for_each(|user| user.password.clear());
+    Ok((xxh3_64_with_seed(&auth.encode_to_vec(), digest), revision))
 }
 
 fn rejected(error: Error) -> io::Error {
@@ -116,8 +120,8 @@ fn rejected(error: Error) -> io::Error {
 
 fn lacks_entries() -> String {
     "etcd's WAL holds committed entries that its database lacks, as after a crash. Start etcd \
-     again, wait until it is healthy, write any key, stop it with SIGTERM, and start this server \
-     again"
+     again on all members, wait until it is healthy, write any key, stop it with SIGTERM, and \
+     start this server again"
         .into()
 }
 
