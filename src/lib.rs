@@ -9,6 +9,7 @@
 //! | [`kv`] | commands, records, `apply` | how a record is replicated |
 //! | [`tree`] | etcd v2's directories, TTLs and expiry | how nodes are stored, clocks |
 //! | [`mvcc`] | etcd v3's revisions, transactions, leases and watches | how rows are stored, clocks |
+//! | [`etcd_files`] | etcd's data directories and snapshots | our own store |
 //! | [`identity`] | which cluster this is, which store is an old copy | how the others are asked |
 //! | [`caspaxos`] | ballots, the acceptor step, the proposer | clocks, sockets, disks |
 //! | [`files`] | how an operator's file is locked and replaced | its contents |
@@ -35,8 +36,7 @@
 //!
 //! `tests/contract/layers.rs` checks imports against this table. Three more crates lie below
 //! all of it: `crates/log` (the storage engine), `crates/address` (server addresses) and
-//! `crates/etcd-proto` (etcd v3's messages). `crates/etcd-files` (etcd's data directories and
-//! snapshots) needs only `mvcc`. `crates/migrate` is a separate tool.
+//! `crates/etcd-proto` (etcd v3's messages). `crates/migrate` is a separate tool.
 //!
 //! Deprecated names of earlier releases are all defined in `src/aliases.rs`.
 

@@ -150,7 +150,7 @@ fn modules_import_from_below_and_never_in_a_circle() {
     let mut modules = Modules::new();
     read(&root.join("src"), &vec!["gryadka".into()], &mut modules);
     for entry in fs::read_dir(root.join("crates")).expect("crates").flatten() {
-        let name = entry.file_name().into_string().expect("UTF-8");
+        let name = entry.file_name().into_string().expect("UTF-8").replace('-', "_");
         read(&entry.path().join("src"), &vec![name], &mut modules);
     }
     let text = fs::read_to_string(root.join("src/lib.rs")).expect("the table");

@@ -117,16 +117,28 @@ const ADD_USER: &[u8] = b"\xe2\x44\x00";
 
 /// With a database that reflects entry 1.
 fn raft_state(log: &[u8]) -> io::Result<RaftState> {
+    raft_state_of(None, log)
+}
+
+/// The database lists member `a`, and `b` as removed.
+fn raft_state_of(storage_version: Option<&str>, log: &[u8]) -> io::Result<RaftState> {
     let directory = tempfile::tempdir().unwrap();
     let write = |path: &str, contents: &[u8]| {
         fs::create_dir_all(directory.path().join(Path::new(path).parent().unwrap())).unwrap();
         fs::write(directory.path().join(path), contents).unwrap();
     };
-    let meta = vec![("consistent_index".into(), 1_u64.to_be_bytes().into())];
-    write(
-        "member/snap/db",
-        &database(&[("key", Vec::new()), ("lease", Vec::new()), ("meta", meta)]),
-    );
+    let mut meta = vec![("consistent_index".into(), 1_u64.to_be_bytes().into())];
+    meta.extend(storage_version.map(|version| ("storageVersion".into(), version.into())));
+    let members = vec![("a".into(), r#"{"id":10,"peerURLs":["http://a:1"],"name":"a"}"#.into())];
+    let removed = vec![("b".into(), "removed".into())];
+    let buckets = [
+        ("key", Vec::new()),
+        ("lease", Vec::new()),
+        ("meta", meta),
+        ("members", members),
+        ("members_removed", removed),
+    ];
+    write("member/snap/db", &database(&buckets));
     write("member/wal/0000000000000000-0000000000000000.wal", log);
     DataDirectory::open(directory.path(), None)?.unwrap().raft_state()
 }
@@ -194,4 +206,14 @@ fn v2_keys_count_until_they_are_certainly_deleted() {
         records.extend([entry(1, index.into(), &request.encode_to_vec()), commit(index)]);
         assert_eq!(raft_state(&wal(&records)).unwrap().v2_keys, expected, "{request:?}");
     }
+}
+
+#[test]
+fn the_members_in_the_database_count_from_release_3_6_on() {
+    let log = wal(&[entry(1, 1, PUT)]);
+    for (version, expected) in [(None, 0), (Some("3.6.0"), 1), (Some("3.7.0"), 1)] {
+        let members = raft_state_of(version, &log).unwrap().members;
+        assert_eq!((members.current.len(), members.removed.len()), (expected, expected));
+    }
+    assert_eq!(raft_state_of(Some("3.8.0"), &log).err().unwrap().kind(), ErrorKind::Unsupported);
 }
