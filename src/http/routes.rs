@@ -3,7 +3,7 @@
 //! A resource cannot be added without saying who may use it. [`Access`](super::Access)
 //! heeds that on a node that knows its users.
 
-pub(super) mod etcd;
+pub(crate) mod etcd;
 
 use actix_web::dev::HttpServiceFactory;
 use actix_web::guard::{Post, fn_guard};

@@ -15,8 +15,9 @@ use rustls::{
 };
 
 use super::error::TlsError;
+use super::fields::{common_name, has_name, parse};
+use super::pem_file::revocation_lists;
 use super::provider::provider;
-use super::{fields, pem_file};
 
 /// What a [`Tls`](crate::Tls) accepts. The default is that of [`Tls::load`](crate::Tls::load).
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -91,14 +92,14 @@ impl Policy {
     /// Checks the names of the other end, whose chain has been verified.
     pub(crate) fn check_names(&self, leaf: &CertificateDer<'_>) -> Result<(), Error> {
         if !self.common_names.is_empty() {
-            let name = fields::common_name(leaf).unwrap_or_default();
+            let name = common_name(leaf).unwrap_or_default();
             if !self.common_names.contains(&name) {
                 return Err(Error::General(format!(
                     "the certificate's CN {name:?} is not allowed"
                 )));
             }
         }
-        match self.hosts.is_empty() || self.hosts.iter().any(|host| fields::has_name(leaf, host)) {
+        match self.hosts.is_empty() || self.hosts.iter().any(|host| has_name(leaf, host)) {
             true => Ok(()),
             false => Err(Error::General("the certificate names none of the allowed hosts".into())),
         }
@@ -109,7 +110,7 @@ impl Policy {
     pub(crate) fn revoked(&self) -> Result<BTreeSet<Vec<u8>>, TlsError> {
         let mut serials = BTreeSet::new();
         let Some(path) = &self.revocations else { return Ok(serials) };
-        for der in pem_file::revocation_lists(path)? {
+        for der in revocation_lists(path)? {
             let (_, list) = x509_parser::parse_x509_crl(&der)
                 .map_err(|_| TlsError::new(path, "is not a certificate revocation list"))?;
             serials.extend(list.iter_revoked_certificates().map(|it| it.serial().to_bytes_be()));
@@ -150,7 +151,7 @@ impl ClientCertVerifier for Restricted {
     ) -> Result<ClientCertVerified, Error> {
         let verified = self.chains.verify_client_cert(leaf, intermediates, now)?;
         let is_revoked = |der: &[u8]| {
-            fields::parse(der).is_none_or(|it| self.revoked.contains(&it.serial.to_bytes_be()))
+            parse(der).is_none_or(|it| self.revoked.contains(&it.serial.to_bytes_be()))
         };
         if !self.revoked.is_empty()
             && (is_revoked(leaf) || intermediates.iter().any(|der| is_revoked(der)))

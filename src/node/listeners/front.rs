@@ -9,7 +9,8 @@ use tokio::net::{TcpListener, TcpSocket};
 use super::accept::Rules;
 use super::{Listener, Planned, bind, bind_socket, connections, serve, watch_cap};
 use crate::grpc;
-use crate::http::{self, ClientState, Guard, PeerState};
+use crate::http::routes::etcd::{METRICS_ROUTES, V2_AND_V3_ROUTES, V3_ROUTES};
+use crate::http::{self, ClientState, Guard, PeerState, member_list};
 use crate::node::error::StartError;
 use crate::node::front::{Endpoint, EtcdFront, Serves};
 use crate::raft::Replica;
@@ -26,8 +27,7 @@ pub fn listen_as_etcd(
     let clients = connections(watch_cap(false), Some(&state.metrics));
     let (peers, scrapers) = (connections(0, None), connections(0, None));
     let (peer_state, state) = (web::Data::new(peer_state), web::Data::new(state));
-    let client_routes =
-        if front.options.serves_v2 { http::V2_AND_V3_ROUTES } else { http::V3_ROUTES };
+    let client_routes = if front.options.serves_v2 { V2_AND_V3_ROUTES } else { V3_ROUTES };
     let serve_routes = |planned, routes| {
         serve(planned, |config| {
             config.app_data(state.clone());
@@ -51,14 +51,13 @@ pub fn listen_as_etcd(
                 planned.rules.checks_hosts = front.listeners.checks_peer_hosts;
                 serve(planned, |config| {
                     config.app_data(peer_state.clone()).app_data(disk.clone());
-                    http::add_member_list(config, replica.clone());
+                    member_list::add(config, replica.clone());
                     http::peer_routes(config);
                 })
             }
-            Serves::Metrics => serve_routes(
-                Planned { connections: scrapers.clone(), ..planned },
-                http::METRICS_ROUTES,
-            ),
+            Serves::Metrics => {
+                serve_routes(Planned { connections: scrapers.clone(), ..planned }, METRICS_ROUTES)
+            }
             Serves::Clients | Serves::Grpc | Serves::Http => {
                 let planned = Planned {
                     connections: clients.clone(),
