@@ -8,6 +8,7 @@ import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, suppress
+from itertools import pairwise
 from pathlib import Path
 from typing import Any
 
@@ -79,7 +80,7 @@ class Members(Store):
                 body = json.dumps({"key": b64(b"probe")}).encode()
                 return client.send("POST", "/v3/kv/range", body)[0] == 200
 
-        wait_for("every member to serve", lambda: all([reads(node) for node in self.nodes]))
+        wait_for("every member to serve", lambda: sum(map(reads, self.nodes)) == len(self.nodes))
 
 
 class Writer(threading.Thread):
@@ -105,7 +106,7 @@ class Writer(threading.Thread):
         count = len(self.done) + 20
         wait_for("writes through the API server", lambda: len(self.done) >= count)
         times = [at for at, _, _ in self.done[max(since - 1, 0) :]]
-        return max(later - earlier for earlier, later in zip(times, times[1:]))
+        return max(later - earlier for earlier, later in pairwise(times))
 
 
 def add_keys(members: Members, count: int) -> None:
