@@ -62,7 +62,8 @@ pub async fn start_replica(
     let links = ReplicaLinks::new(&deployment.cluster, &deployment.node, id, chaos.clone());
     let others = Arc::new(OtherReplicas(links.start()));
     let (settings, own) = (settings(deployment, actor, etcd), cluster.clone());
-    let started = Replica::start(settings, own, (state, log), jobs, snapshots, others);
+    let started =
+        Replica::start_with(settings, own, (state, log), jobs, snapshots, others, !etcd.is_etcd);
     let replica = started.await.map_err(|error| StartError::Replica { id, error })?;
     let view = actors::Replica(replica.clone());
     let address = view.clone().start();

@@ -134,7 +134,7 @@ impl Site<'_> {
 }
 
 #[test]
-fn a_member_with_etcds_tls_rules_is_joined_renewed_and_forced_to_go_on_alone() {
+fn a_member_with_etcds_tls_rules_is_joined_reset_moved_renewed_and_forced_to_go_on_alone() {
     let dir = tempfile::tempdir().unwrap();
     let site = Site { dir: dir.path(), host: own_address() };
     let host = &site.host;
@@ -168,6 +168,37 @@ fn a_member_with_etcds_tls_rules_is_joined_renewed_and_forced_to_go_on_alone() {
     let read = "get color --print-value-only --consistency s";
     wait_until("the new member has the key", || site.etcdctl(12379, read) == "green\n");
     assert!(site.etcdctl(11379, "member list").contains(", m/2, "));
+
+    // After a reset it is rejected. Once it is added again, no second reset is needed.
+    let id_of_second = || {
+        let list = site.etcdctl(11379, "member list");
+        let line = list.lines().find(|line| line.contains(", m/2, ")).unwrap();
+        line.split_once(',').unwrap().0.to_owned()
+    };
+    second.kill();
+    fs::remove_dir_all(site.dir.join("2/member")).unwrap();
+    let mut second = site.start(2, &joining);
+    assert_eq!(wait_for_end(&mut second).code(), Some(1), "{}", second.log());
+    let remove = format!("member remove {}", id_of_second());
+    assert!(second.log().contains(&format!(
+        "its data is gone; restore its data directory, or replace it: `etcdctl {remove}`"
+    )));
+    site.etcdctl(11379, &remove);
+    site.etcdctl(11379, &format!("member add m/2 --learner --peer-urls https://{host}:12380"));
+    let mut second = site.start(2, &joining);
+    wait_until("it has joined again", || site.etcdctl(11379, "member list").contains(", m/2, "));
+    site.etcdctl(12379, "put color blue");
+
+    // It moves while it is down, and starts without `initial-*` settings for its new address.
+    second.kill();
+    let moved = format!("https://{host}:12382");
+    site.etcdctl(11379, &format!("member update {} --peer-urls {moved}", id_of_second()));
+    for color in ["red", "green"] {
+        site.etcdctl(11379, &format!("put color {color}"));
+        second.kill();
+        second = site.start(2, &format!("{joining} --listen-peer-urls={moved}"));
+        wait_until("it has caught up", || site.etcdctl(12379, read).trim() == color);
+    }
 
     // The new CA's clients are admitted, and trust the server, without a signal.
     ["ca.pem", "ca.key"].iter().for_each(|file| fs::remove_file(site.dir.join(file)).unwrap());

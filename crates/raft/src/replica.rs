@@ -52,6 +52,8 @@ pub type WaitingRead = oneshot::Sender<Result<LogPosition, Refusal>>;
 /// What the handles of a replica share.
 pub struct Inner {
     pub(super) settings: Settings,
+    /// Whether members start only at the address in their own log.
+    pub(super) checks_address: bool,
     pub(super) started: Instant,
     pub(super) raft: Raft<Types, StateMachine>,
     pub(super) state: State,

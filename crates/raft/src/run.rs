@@ -80,6 +80,21 @@ impl Replica {
         snapshots: Snapshots,
         peers: Arc<dyn Peers>,
     ) -> LocalBoxFuture<'static, Result<Self, StartError>> {
+        Self::start_with(settings, cluster, (state, log), jobs, snapshots, peers, true)
+    }
+
+    /// As [`Replica::start`]. Without `checks_address`, as in etcd, only the membership says where
+    /// a member is, so that one can move while it is down. All members must agree on that.
+    #[doc(hidden)]
+    pub fn start_with(
+        settings: Settings,
+        cluster: OwnCluster,
+        (state, log): (State, SharedLog),
+        jobs: Jobs,
+        snapshots: Snapshots,
+        peers: Arc<dyn Peers>,
+        checks_address: bool,
+    ) -> LocalBoxFuture<'static, Result<Self, StartError>> {
         Box::pin(async move {
             let config = config(&settings).map_err(StartError::Settings)?;
             let peers = OwnPeers::new(peers, cluster);
@@ -108,6 +123,7 @@ impl Replica {
             let (renewals, renewing) = mpsc::unbounded_channel();
             let replica = Replica(Arc::new(Inner {
                 settings,
+                checks_address,
                 started: Instant::now(),
                 raft,
                 state,
@@ -133,7 +149,9 @@ impl Replica {
                 told_of_snapshot: Told::default(),
                 told_of_full: Told::default(),
             }));
-            replica.check_address().await?;
+            if checks_address {
+                replica.check_address().await?;
+            }
             tokio::task::spawn_local(replica.clone().tend());
             tokio::task::spawn_local(replica.clone().keep_time());
             tokio::task::spawn_local(replica.clone().check_quorum());

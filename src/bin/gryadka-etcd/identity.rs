@@ -10,12 +10,16 @@ use std::time::Duration;
 use gryadka::config::HttpUrl;
 use gryadka::identity::ReplicaId;
 use gryadka::node::Converted;
+use gryadka::raft::Seeding;
 use gryadka::{rpc, store};
 use serde::{Deserialize, Serialize};
 
 use crate::bootstrap::Bootstrap;
 
 const FILE: &str = "member.json";
+const STORE: &str = "store";
+/// An optional empty file, which saves opening the store twice.
+const JOINED: &str = "joined";
 /// How long a new member looks for itself in the member list before it exits.
 const JOIN_PATIENCE: Duration = Duration::from_secs(60);
 
@@ -45,33 +49,61 @@ impl Identity {
         directory: &Path,
         bootstrap: Result<Bootstrap, String>,
     ) -> Result<Identity, String> {
-        let path = directory.join(FILE);
-        let failed = |why: String| format!("{}: {why}", path.display());
-        const REMEDY: &str =
-            "remove this member from the cluster, delete member/, and add it again";
-        match fs::read(&path) {
-            Ok(bytes) => return parse(&bytes).ok_or_else(|| failed(format!("corrupt; {REMEDY}"))),
-            Err(error) if error.kind() != io::ErrorKind::NotFound => {
-                return Err(failed(error.to_string()));
+        let identity = match (read(directory)?, bootstrap) {
+            (None, Err(why)) => return Err(why),
+            (None, Ok(Bootstrap::New { id, members })) => Identity { id, members, join: false },
+            (None, Ok(Bootstrap::Existing { own, others })) => discover(&own, &others)?,
+            // It may have been started, and rejected, between its reset and `member add`.
+            (Some(old), Ok(Bootstrap::Existing { own, others })) if !has_joined(directory)? => {
+                match discover(&own, &others) {
+                    Ok(new) if new.id != old.id => discard_store(directory).map(|()| new)?,
+                    Ok(_) | Err(_) => return Ok(old),
+                }
             }
-            Err(_) if directory.join("store").exists() => {
-                return Err(failed(format!("missing; {REMEDY}")));
-            }
-            Err(_) => {}
-        }
-        let identity = match bootstrap? {
-            Bootstrap::New { id, members } => Identity { id, members, join: false },
-            Bootstrap::Existing { own, others } => {
-                let found = rpc::discover(&own, &others, JOIN_PATIENCE);
-                let (id, members) = actix::System::new().block_on(found)?;
-                Identity { id, members, join: true }
-            }
+            (Some(old), _) => return Ok(old),
         };
+        let path = directory.join(FILE);
         let text = serde_json::to_vec(&identity).expect("numbers and text");
         let written = create_private(directory).and_then(|()| files::replace(&path, &text, 0o600));
-        written.map_err(|error| failed(format!("cannot be written: {error}")))?;
+        written.map_err(|error| format!("{}: cannot be written: {error}", path.display()))?;
         Ok(identity)
     }
+}
+
+fn read(directory: &Path) -> Result<Option<Identity>, String> {
+    let path = directory.join(FILE);
+    let failed = |why: String| format!("{}: {why}", path.display());
+    const REMEDY: &str = "remove this member from the cluster, delete member/, and add it again";
+    match fs::read(&path) {
+        Ok(bytes) => parse(&bytes).map(Some).ok_or_else(|| failed(format!("corrupt; {REMEDY}"))),
+        Err(error) if error.kind() != io::ErrorKind::NotFound => Err(failed(error.to_string())),
+        Err(_) if directory.join(STORE).exists() => Err(failed(format!("missing; {REMEDY}"))),
+        Err(_) => Ok(None),
+    }
+}
+
+fn discover(own: &[HttpUrl], others: &[HttpUrl]) -> Result<Identity, String> {
+    let (id, members) = actix::System::new().block_on(rpc::discover(own, others, JOIN_PATIENCE))?;
+    Ok(Identity { id, members, join: true })
+}
+
+/// Whether the store has been part of a cluster. Until then it holds no vote and no entry.
+fn has_joined(directory: &Path) -> Result<bool, String> {
+    if directory.join(JOINED).exists() {
+        return Ok(true);
+    }
+    let disk = store::Disk::open(&directory.join(STORE)).map_err(|error| error.to_string())?;
+    let has_joined = Seeding::has_served(&disk).map_err(|error| error.to_string())?;
+    if has_joined {
+        let _ = fs::write(directory.join(JOINED), "");
+    }
+    Ok(has_joined)
+}
+
+fn discard_store(directory: &Path) -> Result<(), String> {
+    let path = directory.join(STORE);
+    let removed = fs::remove_dir_all(&path).and_then(|()| store::sync_directory(directory));
+    removed.map_err(|error| format!("{}: cannot be deleted: {error}", path.display()))
 }
 
 fn parse(bytes: &[u8]) -> Option<Identity> {

@@ -31,7 +31,8 @@ use std::path::Path;
 use std::sync::Arc;
 
 use gryadka::config::{Deployment, EXIT_BAD_CONFIG, HttpUrl};
-use gryadka::node::{self, EtcdFront};
+use gryadka::identity::ReplicaId;
+use gryadka::node::{self, EtcdFront, StartError};
 use gryadka::{client, ctl, kv, process, rpc};
 
 use self::certificates::Certificates;
@@ -87,7 +88,7 @@ fn serve(plan: Plan) -> Result<(), Box<dyn Error>> {
     front.listeners = plan.listeners;
     front.client_tls = plan.client_tls.map(Certificates::load).transpose()?;
     front.peer_tls = plan.peer_tls.map(Certificates::load).transpose()?;
-    let tls = front.peer_tls.clone().filter(|_| member.peer_url.is_tls());
+    let tls = front.peer_tls.clone().filter(|_| plan.calls_peers_with_tls);
     client::secure(client::Security { tls, token: None });
     rpc::wait_at_least(member.election_timeout());
 
@@ -96,11 +97,28 @@ fn serve(plan: Plan) -> Result<(), Box<dyn Error>> {
         Some(converted) => Identity::of_converted(converted)?,
         None => Identity::establish(&member.directory(), plan.bootstrap)?,
     };
+    let id = identity.id;
     let mut deployment = member.deployment(identity);
     if plan.forces_new_cluster {
         force_new_cluster(&mut deployment, &member.peer_url)?;
     }
-    Ok(process::run_as_etcd(deployment, plan.node, front)?)
+    process::run_as_etcd(deployment, plan.node, front).map_err(|error| with_etcds_remedy(error, id))
+}
+
+/// A replica explains how to replace it with raftkvd's routes, which this server lacks.
+fn with_etcds_remedy(error: StartError, id: ReplicaId) -> Box<dyn Error> {
+    match &error {
+        StartError::Stranger(why) if why.contains("an id that was never used") => {
+            let cause = why.split("; re").next().and_then(|it| it.split(": to add it").next());
+            let remedy = format!(
+                "restore its data directory, or replace it: `etcdctl member remove {id:x}` if it \
+                 is listed, delete member/, `etcdctl member add`, and start it with the settings \
+                 that this prints"
+            );
+            format!("member {id:x} cannot take part: {}; {remedy}", cause.unwrap_or(why)).into()
+        }
+        _ => error.into(),
+    }
 }
 
 /// As in etcd, it has no effect on a member without data, and the member then serves.

@@ -38,6 +38,7 @@ pub struct Plan {
     pub listeners: Listeners,
     pub client_tls: Option<Certificates>,
     pub peer_tls: Option<Certificates>,
+    pub calls_peers_with_tls: bool,
     pub node: NodeOptions,
     pub api: EtcdOptions,
     pub logging: Logging,
@@ -89,12 +90,15 @@ impl Plan {
         if let Some((hosts, _)) = client_tls.as_mut().and_then(|tls| tls.generated.as_mut()) {
             hosts.extend(urls(given, "advertise-client-urls")?.iter().map(|it| it.host().into()));
         }
+        // After the first start, the advertised URL may be missing or out of date.
+        let listens_with_tls = urls(given, "listen-peer-urls")?.iter().all(HttpUrl::is_tls);
         let mut node = NodeOptions::default();
         node.auto_compaction = auto_compaction(given)?;
         Ok(Plan {
             wal_dir,
             bootstrap: bootstrap::plan(given, &member.name, &peer_urls),
             forces_new_cluster: given.is_on("force-new-cluster"),
+            calls_peers_with_tls: member.peer_url.is_tls() || listens_with_tls,
             member,
             listeners,
             client_tls,

@@ -237,8 +237,8 @@ impl Replica {
         self.commit_change(ChangeMembers::RemoveVoters(BTreeSet::from([id])), deadline).await
     }
 
-    /// Changes an address. A member starts only at the address in its own log, so it must be
-    /// running to receive the entry; and the others must be a quorum until it has moved.
+    /// Changes an address. A member that starts only at the address in its own log must be
+    /// running to receive the entry. The others must be a quorum until it has moved.
     async fn update(
         &self,
         id: ReplicaId,
@@ -260,8 +260,8 @@ impl Replica {
             Some(_) if member.peer_url == peer_url => return Ok(Ok(Changed::Done)),
             Some(_) | None => {}
         }
-        let has_log_of_its_own = members.nonces.contains_key(&id);
-        if has_log_of_its_own && self.count_alive(&[id].into(), deadline).await == 0 {
+        let must_learn_it = self.checks_address && members.nonces.contains_key(&id);
+        if must_learn_it && self.count_alive(&[id].into(), deadline).await == 0 {
             return conflict(&format!(
                 "member {id} must be running to learn its new address; start it at {member}, or \
                  remove it and add a new member"
@@ -281,7 +281,7 @@ impl Replica {
         let moved = Member { peer_url: peer_url.into(), nonce: member.nonce };
         let changed =
             self.commit_change(ChangeMembers::SetNodes([(id, moved)].into()), deadline).await?;
-        if changed.is_ok() && has_log_of_its_own && !self.receives_applied(id, deadline).await {
+        if changed.is_ok() && must_learn_it && !self.receives_applied(id, deadline).await {
             let why = format!(
                 "the address was changed, but member {id} may not have learned it; if it does not \
                  start at {peer_url}, remove it and add a new member"
