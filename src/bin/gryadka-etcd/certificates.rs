@@ -68,7 +68,9 @@ pub fn plan(
     let is_generated = given.is_on(&side.setting("auto-tls")) && own.is_none();
     let mut policy = policy(given, side, is_required)?;
     let hosts: Vec<_> = urls.iter().filter(|it| it.is_tls()).map(|it| it.host().into()).collect();
-    if own.is_some() || is_required || is_generated {
+    let is_restricted =
+        policy.revocations.is_some() || !policy.common_names.is_empty() || !policy.hosts.is_empty();
+    if own.is_some() || is_required || is_generated || is_restricted {
         for url in urls.iter().filter(|url| !url.is_tls()) {
             let line = format!("{url} is plain HTTP, so the {name} TLS settings do not protect it");
             notes.push((Level::Warn, line));
@@ -77,8 +79,6 @@ pub fn plan(
     if hosts.is_empty() {
         return Ok(None);
     }
-    let is_restricted =
-        policy.revocations.is_some() || !policy.common_names.is_empty() || !policy.hosts.is_empty();
     if is_restricted && !is_required {
         let why = format!("is required to restrict or revoke {name} certificates");
         return Err(invalid(&side.setting("trusted-ca-file"), why));

@@ -116,7 +116,17 @@ fn what_is_ignored_is_logged_without_its_value() {
     assert_eq!(notes(&file), expected);
     let unknown = plan("ETCD_ROOT_PASSWORD=secret");
     assert_eq!(notes(&unknown), ["ignoring the unknown variable \"ETCD_ROOT_PASSWORD\""]);
-    assert!(notes(&plan("--client-cert-auth"))[0].contains("http://localhost:2379 is plain HTTP"));
+    for flag in ["--client-cert-auth", "--client-crl-file=r", "--client-cert-allowed-hostname=h"] {
+        assert!(notes(&plan(flag))[0].contains("http://localhost:2379 is plain HTTP"), "{flag}");
+    }
+}
+
+#[test]
+fn a_file_that_relies_on_discovery_does_not_start_a_cluster_of_one() {
+    for section in ["{discovery-endpoints: [h]}", "{token: t, client: {endpoints: [h]}}"] {
+        let found = error("--config-file f", &format!("discovery-config: {section}"));
+        assert!(found.contains("discovery is not supported"), "{section}: {found}");
+    }
 }
 
 #[test]
@@ -210,6 +220,8 @@ fn each_side_has_etcds_tls_rules() {
         );
         assert!(!peer.policy.trusts_any_server);
     }
+    let restarted = plan("--listen-peer-urls https://10.0.0.1:2 --peer-auto-tls");
+    assert!(restarted.calls_peers_with_tls && !plan("--peer-auto-tls").calls_peers_with_tls);
     let generated = plan(&format!("{PEER_HTTPS} --peer-auto-tls --tls-min-version TLS1.3"));
     let policy = generated.peer_tls.unwrap().policy;
     assert!(policy.trusts_any_server && policy.versions == Versions::Only13);

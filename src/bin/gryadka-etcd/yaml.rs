@@ -39,12 +39,12 @@ pub fn read(text: &str) -> Result<Given, String> {
                     read_security(&mut given, &key, &inner.to_ascii_lowercase(), node)?;
                 }
             }
-            ("socket-options" | "discovery-config", Node::Map(section)) => {
-                let prefix = if key == "socket-options" { "socket-" } else { "" };
+            ("socket-options", Node::Map(section)) => {
                 for (inner, node) in section.iter() {
-                    set(&mut given, &format!("{prefix}{inner}"), &format!("{key}.{inner}"), node)?;
+                    set(&mut given, &format!("socket-{inner}"), &format!("{key}.{inner}"), node)?;
                 }
             }
+            ("discovery-config", Node::Map(section)) => read_discovery(&mut given, section)?,
             ("client-transport-security" | "peer-transport-security", Node::Null) => {}
             ("client-transport-security" | "peer-transport-security", _) => {
                 return Err(format!("{key}: expected indented lines of KEY: VALUE"));
@@ -53,6 +53,17 @@ pub fn read(text: &str) -> Result<Given, String> {
         }
     }
     Ok(given)
+}
+
+/// etcd 3.6 nests the endpoints below `client`. Without them, each member would start alone.
+fn read_discovery(given: &mut Given, section: &[(Rc<str>, Node)]) -> Result<(), String> {
+    section.iter().try_for_each(|(key, node)| match (&**key, node) {
+        ("client", Node::Map(client)) => read_discovery(given, client),
+        _ => {
+            let name = format!("discovery-{}", key.trim_start_matches("discovery-"));
+            set(given, &name, &format!("discovery-config.{key}"), node)
+        }
+    })
 }
 
 /// An unknown key is an error here: it may be a misspelled restriction.
