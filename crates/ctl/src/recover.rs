@@ -11,7 +11,6 @@ use caspaxos::{AcceptorAddress, Configuration};
 use config::{AcceptorActor, Deployment};
 use identity::{ClusterId, Nonce, Raise};
 use kv::DEFAULT_INDEX_BUMP;
-use raft;
 use store::{
     AcceptorIdentity, Disk, EmbeddedStore, OpenError, ReplicaIdentity, Space, StoppedStore,
     StoredConfiguration, claim, decode, sync_directory, write_configuration,
