@@ -62,7 +62,7 @@ pub use query::over_budget;
 pub use reader::Reader;
 pub use rows::{HISTORY_ROWS, RowWrite, Rows, storage_error};
 #[doc(hidden)]
-pub use seed::{Seed, reflects};
+pub use seed::{Digests, Seed, reflects};
 #[doc(hidden)]
 pub use timeline::{Record, Timeline};
 pub use validation::{MAX_REQUEST_BYTES, check_range, check_txn, is_read_only, is_serializable};

@@ -14,13 +14,26 @@ use crate::timeline::Record;
 
 /// The largest key with its value that replicas can send to each other in a snapshot.
 const MAX_RECORD_BYTES: usize = 7 << 18;
+/// The last two members of a cluster stop within fewer revisions of each other.
+const RECENT_REVISIONS: usize = 1000;
+
+/// What members compare before they serve their seeds.
+#[derive(Debug, PartialEq, Eq)]
+pub struct Digests {
+    /// Of all that clients can read.
+    pub all: u64,
+    /// Of the live keys at each of the latest readable revisions.
+    pub recent: BTreeMap<u64, u64>,
+}
 
 /// Takes records in order, including those that an unfinished compaction has left.
 pub struct Seed {
     meta: Meta,
     /// The version of each live key and the digest of its row, by the hash of the key.
     live: HashMap<u128, (i64, u64)>,
+    live_digest: u64,
     digest: u64,
+    recent: BTreeMap<u64, u64>,
     placeholders: u32,
 }
 
@@ -28,7 +41,8 @@ impl Seed {
     /// `compacted` is -1 if there has been no compaction.
     pub fn new(compacted: i64) -> Self {
         let meta = Meta { revision: compacted.max(1), compacted, ..Meta::INITIAL };
-        Seed { meta, live: HashMap::new(), digest: 0, placeholders: 0 }
+        let (live, recent) = Default::default();
+        Seed { meta, live, live_digest: 0, digest: 0, recent, placeholders: 0 }
     }
 
     /// The latest revision so far.
@@ -60,7 +74,10 @@ impl Seed {
             let limit = format!("exceeds {MAX_RECORD_BYTES} bytes; delete it in etcd and compact");
             return Err(Error::new(Code::OutOfRange, invalid(&limit).to_string()));
         }
-        self.meta.revision = self.meta.revision.max(revision);
+        if revision > self.meta.revision {
+            self.end_revision();
+            self.meta.revision = revision;
+        }
         let value_bytes = value.len();
         let attributes = Attributes { create_revision, mod_revision, version, lease, value_bytes };
         let row = match version {
@@ -71,7 +88,9 @@ impl Seed {
         let digest = if version > 0 || revision > compacted { digest_of(&row) } else { 0 };
         let obsolete = if revision <= compacted { previous_digest } else { 0 };
         self.digest = self.digest.wrapping_add(digest).wrapping_sub(obsolete);
+        self.live_digest = self.live_digest.wrapping_sub(previous_digest);
         if version > 0 {
+            self.live_digest = self.live_digest.wrapping_add(digest);
             self.live.insert(name, (version, digest));
         } else if previous.is_none() && revision < compacted {
             return Ok(());
@@ -80,6 +99,13 @@ impl Seed {
         }
         rows.push(row);
         Ok(())
+    }
+
+    fn end_revision(&mut self) {
+        self.recent.insert(self.meta.revision.unsigned_abs(), self.live_digest);
+        if self.recent.len() > RECENT_REVISIONS {
+            self.recent.pop_first();
+        }
     }
 
     /// A deletion at the compacted revision stays watchable, but needs a key to delete. This one
@@ -91,16 +117,16 @@ impl Seed {
         Change::Put { key, attributes }.write(position, Bytes::new())
     }
 
-    /// Adds leases, by ID with their TTLs in seconds, and the counters to `rows`. Returns a digest
-    /// of all that clients can read.
+    /// Adds leases, by ID with their TTLs in seconds, and the counters to `rows`.
     pub fn finish(
         mut self,
         leases: &BTreeMap<i64, i64>,
         rows: &mut Vec<RowWrite>,
-    ) -> Result<u64, Error> {
+    ) -> Result<Digests, Error> {
         if self.meta.revision > MAX_REVISION {
             return Err(Error::new(Code::InvalidArgument, "the compacted revision is too high"));
         }
+        self.end_revision();
         let first = rows.len();
         for (&id, &ttl) in leases {
             self.meta.stamp += 1;
@@ -112,7 +138,8 @@ impl Seed {
             ));
         }
         rows.push(self.meta.write());
-        Ok(rows[first..].iter().map(digest_of).fold(self.digest, u64::wrapping_add))
+        let all = rows[first..].iter().map(digest_of).fold(self.digest, u64::wrapping_add);
+        Ok(Digests { all, recent: self.recent })
     }
 }
 

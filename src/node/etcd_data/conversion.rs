@@ -7,7 +7,7 @@ use std::path::Path;
 use disk::{Disk, ReplicaIdentity, StoreError, claim, encode};
 use etcd_files::{DataDirectory, Database, RaftState};
 use etcd_proto::{Code, Error};
-use mvcc::Seed;
+use mvcc::{Digests, Seed};
 use prost::Message;
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
@@ -28,7 +28,7 @@ pub fn convert(
     let owner = ReplicaIdentity { cluster: cluster.into(), id: state.id };
     claim(&disk, store, owner.into()).map_err(|error| error.to_string())?;
     let mut seeding = Seeding::new(disk).map_err(unwritable)?;
-    let (data, revision) =
+    let (Digests { all: data, recent }, revision) =
         source.read(|database| copy(database, &mut seeding)).map_err(unreadable)?;
     if !seeding.reflects(&state.unrecorded).map_err(unwritable)? {
         return Err(lacks_entries());
@@ -51,6 +51,7 @@ pub fn convert(
         is_voter: voters.contains(&id),
         is_discarded: false,
         undecided: state.undecided,
+        recent,
     };
     seeding.finish(&origin, members, voters, etcd.removed).map_err(unwritable)?;
     log::info!("etcd's member {id:x} is one of {}, and at revision {revision}", urls.len());
@@ -91,8 +92,8 @@ fn check(state: &RaftState) -> Result<(), String> {
     Ok(())
 }
 
-/// Returns the digest and the revision of the data.
-fn copy(database: &Database, seeding: &mut Seeding) -> io::Result<(u64, i64)> {
+/// Returns the digests and the revision of the data.
+fn copy(database: &Database, seeding: &mut Seeding) -> io::Result<(Digests, i64)> {
     let (mut seed, mut rows) = (Seed::new(database.compacted()?), Vec::new());
     let mut write = |rows: &mut _| seeding.add(rows).map_err(|it| io::Error::other(unwritable(it)));
     database.records(|record| {
@@ -102,14 +103,15 @@ fn copy(database: &Database, seeding: &mut Seeding) -> io::Result<(u64, i64)> {
     let revision = seed.revision();
     let mut auth = database.auth()?;
     rows.extend(auth.clone().rows().map_err(rejected)?);
-    let digest = seed.finish(&database.leases()?, &mut rows).map_err(rejected)?;
+    let mut digests = seed.finish(&database.leases()?, &mut rows).map_err(rejected)?;
     write(&mut rows)?;
     if let count @ 1.. = database.alarm_count()? {
         log::warn!("etcd has {count} active alarms, which are not carried over");
     }
     // In etcd 3.4, each member salts passwords itself. A new password shows in the auth revision.
     auth.users.iter_mut().for_each(|user| user.password.clear());
-    Ok((xxh3_64_with_seed(&auth.encode_to_vec(), digest), revision))
+    digests.all = xxh3_64_with_seed(&auth.encode_to_vec(), digests.all);
+    Ok((digests, revision))
 }
 
 fn rejected(error: Error) -> io::Error {

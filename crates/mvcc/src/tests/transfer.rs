@@ -7,13 +7,13 @@ use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
 
 use super::*;
-use crate::{Import, KeyRange, Record, Seed, reflects};
+use crate::{Digests, Import, KeyRange, Record, Seed, reflects};
 
 fn records(store: &mut Store, with_values: bool) -> Vec<Record> {
     store.reader().timeline().unwrap().records(with_values).map(Result::unwrap).collect()
 }
 
-fn seeded(compacted: i64, records: Vec<Record>) -> Result<(Store, u64), Error> {
+fn seeded(compacted: i64, records: Vec<Record>) -> Result<(Store, Digests), Error> {
     let (mut seed, mut rows, mut store) = (Seed::new(compacted), Vec::new(), Store::default());
     records.into_iter().try_for_each(|record| seed.add(record, &mut rows))?;
     store.commit(std::mem::take(&mut rows));
@@ -115,11 +115,20 @@ fn the_digest_ignores_how_far_a_compaction_has_come() {
                 .unwrap()
                 .clone();
         }
+        let mut earlier = whole.clone();
         let (mut one, digest) = seeded(compacted, whole).unwrap();
         let (mut other, same) = seeded(compacted, finished.clone()).unwrap();
-        assert_eq!((digest, one.reader().hash_kv(0)), (same, other.reader().hash_kv(0)), "{seed}");
+        assert_eq!(digest, same, "{seed}");
+        assert_eq!(one.reader().hash_kv(0), other.reader().hash_kv(0), "{seed}");
+        assert!(digest.recent.keys().copied().eq(compacted as u64..=30), "{seed}");
         finished.pop();
-        assert_ne!(seeded(compacted, finished).unwrap().1, digest);
+        assert_ne!(seeded(compacted, finished).unwrap().1.all, digest.all);
+
+        // A member that has seen neither the compaction nor the last revision.
+        earlier.retain(|it| it.revision < 30);
+        let lagging = seeded(-1, earlier).unwrap().1;
+        assert_eq!(lagging.recent[&29], digest.recent[&29], "{seed}");
+        assert_ne!(lagging.recent[&29], digest.recent[&30], "{seed}");
     }
 }
 

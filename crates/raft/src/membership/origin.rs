@@ -30,6 +30,8 @@ pub struct Origin {
     pub is_discarded: bool,
     /// By term, the index of the last change in etcd's log after `applied`.
     pub undecided: BTreeMap<u64, u64>,
+    /// A digest of the live keys at each of the latest revisions.
+    pub recent: BTreeMap<u64, u64>,
 }
 
 /// What a member does once it knows all origins.
@@ -52,17 +54,29 @@ impl Origin {
     pub(crate) fn to_words(&self) -> BTreeMap<u64, Nonce> {
         let Origin { cluster, data, revision, applied, last, is_voter, is_discarded, .. } = *self;
         let fixed = [cluster, data, revision, applied, last, is_voter.into(), is_discarded.into()];
-        let undecided = self.undecided.iter().flat_map(|(term, index)| [*term, *index]);
-        (0..).zip(fixed.into_iter().chain(undecided).map(Nonce)).collect()
+        let pairs = self.undecided.iter().chain(&self.recent).flat_map(|(key, it)| [*key, *it]);
+        let words = fixed.into_iter().chain([self.undecided.len() as u64]).chain(pairs);
+        (0..).zip(words.map(Nonce)).collect()
     }
 
     pub(crate) fn from_words(words: &BTreeMap<u64, Nonce>) -> Option<Origin> {
         let words = Vec::from_iter(words.values().map(|word| word.0));
-        let (&[cluster, data, revision, applied, last, voter, discarded], rest) =
+        let (&[cluster, data, revision, applied, last, voter, discarded, terms], rest) =
             words.split_first_chunk()?;
-        let undecided = rest.chunks_exact(2).map(|pair| (pair[0], pair[1])).collect();
+        let mut pairs = rest.chunks_exact(2).map(|pair| (pair[0], pair[1]));
+        let (undecided, recent) = (pairs.by_ref().take(terms as usize).collect(), pairs.collect());
         let (is_voter, is_discarded) = (voter != 0, discarded != 0);
-        Some(Origin { cluster, data, revision, applied, last, is_voter, is_discarded, undecided })
+        Some(Origin {
+            cluster,
+            data,
+            revision,
+            applied,
+            last,
+            is_voter,
+            is_discarded,
+            undecided,
+            recent,
+        })
     }
 }
 
@@ -77,8 +91,15 @@ pub fn judge(me: ReplicaId, all: &BTreeMap<ReplicaId, Origin>) -> Verdict {
     // What etcd applied is in a majority of the logs, unless some were restored from a snapshot.
     let is_committed = most(&|it| it.last >= newest.applied);
     let differing = || all.iter().filter(|(_, it)| it.data != newest.data);
-    let lags =
-        |it: &Origin| is_committed && it.applied < newest.applied && it.revision <= newest.revision;
+    // etcd's pages have no checksums, so the newest copy may be the corrupt one.
+    let contradicts = |it: &Origin| {
+        let differs = |(at, digest)| newest.recent.get(at).is_some_and(|other| other != digest);
+        it.recent.iter().any(differs)
+    };
+    let lags = |it: &Origin| {
+        let is_earlier = it.applied < newest.applied && it.revision <= newest.revision;
+        is_committed && is_earlier && !contradicts(it)
+    };
     if let Some((&other, _)) = differing().find(|(_, it)| !lags(it)) {
         return Verdict::Diverged(other, leading);
     }
@@ -116,6 +137,7 @@ mod tests {
             last,
             is_voter: true,
             undecided,
+            recent: (data - 1..=data).map(|revision| (revision, revision)).collect(),
             ..Origin::default()
         }
     }
@@ -124,6 +146,7 @@ mod tests {
     fn members_bootstrap_only_with_every_acknowledged_write() {
         let discarded = |origin| Origin { is_discarded: true, ..origin };
         let learner = |origin| Origin { is_voter: false, ..origin };
+        let corrupt = Origin { data: 9, recent: [(4, 8), (5, 9)].into(), ..at(5, 11, 11) };
         let of_term_3 = Origin { undecided: [(3, 11)].into(), ..at(5, 10, 11) };
         for (origins, verdict) in [
             (vec![at(5, 10, 10)], Bootstrap),
@@ -144,6 +167,9 @@ mod tests {
             (vec![at(4, 3, 3), at(5, 3, 3), at(5, 3, 3)], Diverged(1, 3)),
             (vec![at(4, 3, 3), at(4, 3, 3), at(5, 10, 10)], Diverged(1, 3)),
             (vec![at(6, 8, 8), at(5, 10, 10), at(5, 10, 10)], Diverged(1, 3)),
+            // The last member to stop has other keys at a revision that the others have too.
+            (vec![at(5, 10, 10), at(5, 10, 11), corrupt.clone()], Diverged(1, 3)),
+            (vec![at(2, 5, 5), at(4, 10, 11), corrupt], Diverged(2, 3)),
         ] {
             for origin in &origins {
                 assert_eq!(Origin::from_words(&origin.to_words()).as_ref(), Some(origin));
@@ -156,6 +182,9 @@ mod tests {
     #[test]
     fn an_origin_is_stored_as_it_was() {
         let origin = Origin { cluster: 300, ..at(5, 10, 12) };
-        assert_eq!(disk::encode(&origin), [3, 0xac, 2, 5, 5, 10, 12, 1, 0, 1, 2, 12]);
+        assert_eq!(
+            disk::encode(&origin),
+            [3, 0xac, 2, 5, 5, 10, 12, 1, 0, 1, 2, 12, 2, 4, 4, 5, 5]
+        );
     }
 }
