@@ -94,6 +94,8 @@ mod support;
 mod transport;
 mod types;
 
+#[doc(hidden)]
+pub use machine::command::UnsignedWrite;
 pub use machine::command::{
     AUTH_LEVEL, Command as MachineCommand, Observer, Output as MachineOutput, RestoreBatch,
 };

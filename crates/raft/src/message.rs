@@ -14,7 +14,7 @@ use super::membership::generations::KnownGenerations;
 use super::types::{
     Entry, Publication, Published, SnapshotMeta, StoredMembership, Types, Vote, level_of,
 };
-use crate::machine::command::{AUTH_LEVEL, Command, Output};
+use crate::machine::command::{Command, Output};
 use crate::machine::rows::TREE_LEVEL;
 use identity::generation::Generation;
 use identity::{ClusterId, FeatureLevel, Nonce, Raise, ReplicaId};
@@ -85,13 +85,6 @@ pub enum Call {
     },
     /// Run this command of a state machine. For the leader.
     Execute {
-        /// The command.
-        command: Command,
-        /// How long the client still waits, in milliseconds.
-        timeout_ms: u32,
-    },
-    /// As [`Call::Execute`], from a member that has checked the client against etcd's users.
-    ExecuteAuthenticated {
         /// The command.
         command: Command,
         /// How long the client still waits, in milliseconds.
@@ -344,7 +337,6 @@ impl Call {
             Call::Append(rpc) => rpc.entries.iter().map(level_of).max().unwrap_or_default(),
             Call::Raise { raise, .. } => raise.level(),
             Call::Execute { command, .. } => command.feature_level().max(TREE_LEVEL),
-            Call::ExecuteAuthenticated { command, .. } => command.feature_level().max(AUTH_LEVEL),
             Call::Change { change: MemberChange::Update { .. }, .. } => TREE_LEVEL,
             Call::Vote(_)
             | Call::PreVote(_)

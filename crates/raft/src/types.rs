@@ -101,7 +101,8 @@ impl Request {
             | Command::V3(_)
             | Command::Load(_)
             | Command::Restore(..)
-            | Command::Members(_) => None,
+            | Command::Members(_)
+            | Command::Authenticated(_) => None,
         });
         Request::Submit(submissions.collect())
     }

@@ -98,10 +98,7 @@ fn calls(from: u64, to: u64, term: u64, index: u64) -> Vec<Call> {
                 write.recursive = true;
                 Call::Execute { command: raft::MachineCommand::Write(write), timeout_ms: u32::MAX }
             }
-            Call::Execute { command, timeout_ms } => {
-                Call::ExecuteAuthenticated { command: command.clone(), timeout_ms: *timeout_ms }
-            }
-            Call::ExecuteAuthenticated { .. } => Call::Publish(publication.clone()),
+            Call::Execute { .. } => Call::Publish(publication.clone()),
             Call::Publish(_) => Call::Identify,
             Call::Identify => Call::Join(publication.clone()),
             Call::Join(_) => Call::Hello,
@@ -141,7 +138,6 @@ fn is_turned_away(call: &Call, sender: Sender, reply: &Reply) -> bool {
         | Call::Change { .. }
         | Call::Raise { .. }
         | Call::Execute { .. }
-        | Call::ExecuteAuthenticated { .. }
         | Call::Publish(_)
         | Call::Hello
         | Call::Probe
@@ -169,7 +165,6 @@ fn absurd_calls(from: u64, to: u64, known: &Known) -> Vec<Call> {
         | Call::Change { .. }
         | Call::Raise { .. }
         | Call::Execute { .. }
-        | Call::ExecuteAuthenticated { .. }
         | Call::Publish(_)
         | Call::Identify
         | Call::Join(_)

@@ -224,7 +224,6 @@ fn name(call: &Call) -> String {
         Call::Join(_) => "join".into(),
         Call::Raise { raise, .. } => format!("raise {raise}"),
         Call::Execute { command, .. } => format!("execute {command:?}"),
-        Call::ExecuteAuthenticated { command, .. } => format!("execute {command:?} as root"),
         Call::Hello => "hello".into(),
         Call::Probe => "probe".into(),
         Call::Announce(announcement) => format!("announce {:?}", announcement.generation),

@@ -150,8 +150,10 @@ impl<'a> Application<'a> {
             Command::Load(writes) | Command::Restore(_, RestoreBatch::Nodes(writes)) => {
                 self.load(writes).map(Output::Loaded)
             }
-            // No leader appends it.
-            Command::Members(_) => Ok(Output::V3(Err(mvcc::Error::NotLeader))),
+            // No leader appends them.
+            Command::Members(_) | Command::Authenticated(_) => {
+                Ok(Output::V3(Err(mvcc::Error::NotLeader)))
+            }
         }
     }
 
@@ -184,7 +186,7 @@ impl<'a> Application<'a> {
             }
             Command::CountDown(due) if due.remaining_ms == 0 => self.rows.prefetch(&due.key),
             Command::CountDown(_) | Command::V3(_) | Command::Load(_) | Command::Restore(..) => {}
-            Command::Members(_) => {}
+            Command::Members(_) | Command::Authenticated(_) => {}
         }
     }
 

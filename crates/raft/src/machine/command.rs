@@ -52,6 +52,28 @@ pub enum Command {
     Restore(RestoreMark, RestoreBatch),
     /// A membership change on its way to the leader, which appends a membership entry instead.
     Members(MemberRequest),
+    /// A write on its way to the leader, from a member that has checked the client against etcd's
+    /// users. The leader appends the write itself.
+    Authenticated(Box<UnsignedWrite>),
+}
+
+/// A client's write that names no user. It cannot hold a [`Command`], whose decoding would recurse.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum UnsignedWrite {
+    /// As [`Command::Submit`].
+    Submit(Key, Submission),
+    /// As [`Command::Write`].
+    Write(Write),
+}
+
+impl From<UnsignedWrite> for Command {
+    fn from(write: UnsignedWrite) -> Self {
+        match write {
+            UnsignedWrite::Submit(key, submission) => Command::Submit(key, submission),
+            UnsignedWrite::Write(write) => Command::Write(write),
+        }
+    }
 }
 
 /// What a restore writes with one command.
@@ -89,12 +111,22 @@ impl Command {
         matches!(self, Command::Submit(..) | Command::Write(_))
     }
 
+    /// Marks an unsigned write as checked by this member. Other commands need no mark.
+    pub(crate) fn authenticated(self) -> Command {
+        Command::Authenticated(Box::new(match self {
+            Command::Submit(key, submission) => UnsignedWrite::Submit(key, submission),
+            Command::Write(write) => UnsignedWrite::Write(write),
+            other => return other,
+        }))
+    }
+
     /// The feature level that a release needs to store and apply it.
     pub(crate) fn feature_level(&self) -> FeatureLevel {
         match self {
             Command::Submit(..) => FeatureLevel::BASE,
             Command::Restore(..) => RESTORE_LEVEL,
             Command::V3(proposal) if proposal.needs_access_control() => AUTH_LEVEL,
+            Command::Authenticated(_) => AUTH_LEVEL,
             Command::Members(_) => LEARNER_LEVEL,
             Command::Write(_) | Command::CountDown(_) | Command::V3(_) | Command::Load(_) => {
                 TREE_LEVEL
@@ -118,7 +150,8 @@ impl Command {
             Command::Submit(key, submission) => key.as_str().len() + submission.size_bytes(),
             Command::Write(write) => write.name.len() + write.size_bytes(),
             Command::CountDown(countdown) => countdown.key.as_str().len(),
-            Command::Members(_) => 0,
+            // Neither enters the Raft log.
+            Command::Members(_) | Command::Authenticated(_) => 0,
             Command::V3(proposal) | Command::Restore(_, RestoreBatch::V3(proposal)) => {
                 proposal.size_bytes()
             }
@@ -143,7 +176,13 @@ impl Command {
 
     /// Whether it renews a lease or a TTL. Renewals do not wait behind other commands.
     pub fn is_renewal(&self) -> bool {
-        self.is_keep_alive() || matches!(self, Command::Write(write) if write.is_renewal())
+        match self {
+            Command::Write(write) => write.is_renewal(),
+            Command::Authenticated(write) => {
+                matches!(&**write, UnsignedWrite::Write(write) if write.is_renewal())
+            }
+            _ => self.is_keep_alive(),
+        }
     }
 }
 
@@ -175,4 +214,23 @@ pub trait Observer: Send + Sync {
 
     /// Whether the next events need their previous node even if that costs a disk read.
     fn needs_previous(&mut self) -> bool;
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use kv::v2::Operation;
+
+    #[test]
+    fn an_authenticated_renewal_is_still_a_renewal_and_needs_its_feature_level() {
+        let mut refresh = Write::new("k", Operation::Update, "".into());
+        (refresh.refresh, refresh.ttl_seconds) = (true, Some(5));
+        let plain = Command::Write(refresh);
+        let marked = plain.clone().authenticated();
+        assert!(plain.is_renewal() && marked.is_renewal());
+        assert_eq!(marked.feature_level(), AUTH_LEVEL);
+        assert!(
+            matches!(marked, Command::Authenticated(write) if Command::from(*write.clone()) == plain)
+        );
+    }
 }

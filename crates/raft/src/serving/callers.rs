@@ -98,7 +98,6 @@ impl Replica {
             Call::ReadIndex
             | Call::Submit { .. }
             | Call::Execute { .. }
-            | Call::ExecuteAuthenticated { .. }
             | Call::Change { .. }
             | Call::Raise { .. }
             | Call::Publish(_) => {

@@ -105,25 +105,25 @@ impl Replica {
         {
             return result;
         }
-        Box::pin(self.forward(command, is_authenticated, deadline)).await
+        let command = if is_authenticated { command.authenticated() } else { command };
+        Box::pin(self.forward(command, deadline)).await
     }
 
     /// Sends a command to the leader, then waits until local reads show its effect.
     async fn forward(
         &self,
         command: Command,
-        is_authenticated: bool,
         deadline: Instant,
     ) -> Result<Indexed<Output>, Refusal> {
         let call = |timeout_ms| match command.clone() {
-            command if is_authenticated => Call::ExecuteAuthenticated { command, timeout_ms },
             Command::Submit(key, submission) => Call::Submit { key, submission, timeout_ms },
             command @ (Command::Write(_)
             | Command::CountDown(_)
             | Command::V3(_)
             | Command::Load(_)
             | Command::Restore(..)
-            | Command::Members(_)) => Call::Execute { command, timeout_ms },
+            | Command::Members(_)
+            | Command::Authenticated(_)) => Call::Execute { command, timeout_ms },
         };
         let output = match self.at_leader(deadline, Lane::Forward, call).await? {
             Reply::Executed(result) => *result?,

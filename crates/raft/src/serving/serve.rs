@@ -88,10 +88,6 @@ impl Replica {
                 let written = self.write_for(from, command, deadline(timeout_ms)).await?;
                 Reply::Executed(written.map(Box::new))
             }
-            Call::ExecuteAuthenticated { command, timeout_ms } => {
-                self.thrifty.note_reader(Instant::now(), from);
-                Reply::Executed(self.write(command, deadline(timeout_ms)).await?.map(Box::new))
-            }
             Call::Change { change, timeout_ms } => {
                 Reply::Changed(self.change_members(&change, deadline(timeout_ms)).await?)
             }
@@ -118,11 +114,15 @@ impl Replica {
     /// Runs a forwarded command. Its sender waits to apply it, so its entries are not delayed.
     async fn write_for(&self, from: ReplicaId, command: Command, deadline: Instant) -> Written {
         self.thrifty.note_reader(Instant::now(), from);
-        // Its sender lags, and has admitted the client without a login.
-        if command.is_unsigned_write() && self.state.is_auth_enabled() {
-            let why = "authentication has been enabled; send the request again, with a login";
-            return Ok(Err(Refusal::Failed(why.into())));
-        }
+        let command = match command {
+            Command::Authenticated(write) => Command::from(*write),
+            // Its sender lags, and has admitted the client without a login.
+            _ if command.is_unsigned_write() && self.state.is_auth_enabled() => {
+                let why = "authentication has been enabled; send the request again, with a login";
+                return Ok(Err(Refusal::Failed(why.into())));
+            }
+            _ => command,
+        };
         self.write(command, deadline).await
     }
 
