@@ -25,6 +25,7 @@ use super::requests::{MAX_MESSAGE_BYTES, too_large};
 use super::server::{Endpoint, Metadata, Reply, Server};
 use super::unsent::{self, Unsent};
 use crate::actors::memory::{READ_RESPONSES, REQUESTS, Reservation};
+use crate::http::connection::activity::UNBUFFERED;
 use crate::http::request::{body, guard};
 use crate::http::{ApiError, Connections};
 
@@ -116,6 +117,7 @@ async fn call(
             let mut lines = counted(lines);
             // An error before the first message sets the HTTP status.
             let Some(first) = lines.try_next().await? else { return Ok(response.finish()) };
+            response.insert_header(UNBUFFERED);
             response.streaming(stream::iter([Ok(first)]).chain(lines).map(move |line| {
                 let _held = &streaming;
                 Ok::<_, Infallible>(line.unwrap_or_else(|error| error_body(format, &error)))

@@ -19,6 +19,9 @@ use tokio::time::Instant;
 /// than an idle connection is kept.
 pub(super) const TIMEOUT: Duration = Duration::from_secs(80);
 
+/// A response header that tells nginx and similar proxies to pass each line on at once.
+pub(crate) const UNBUFFERED: (&str, &str) = ("x-accel-buffering", "no");
+
 /// What a connection is about, as those who answer its requests say.
 pub struct Activity {
     pub(super) stage: Cell<Stage>,

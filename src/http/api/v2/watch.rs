@@ -11,7 +11,7 @@ use bytes::Bytes;
 use crate::actors::{Login, Notification, Requirement, Subscription, V3};
 use crate::http::api::v2_answer::{Answerer, EtcdError};
 use crate::http::api::v2_json;
-use crate::http::connection::activity::Streaming;
+use crate::http::connection::activity::{Streaming, UNBUFFERED};
 use crate::http::request::authorization::Authorization;
 use crate::http::{ClientState, Connections};
 use crate::kv::v2::Watch;
@@ -27,6 +27,7 @@ pub async fn start(
     watch.connection = Connections::id(request);
     let started = state.service.watch(watch).await?;
     let mut response = answerer.success(&started);
+    response.insert_header(UNBUFFERED);
     let anonymous =
         || Some(state.service.v3()?.acting_for(Login::new(Requirement::Root, None, None)));
     let admitted = request.extensions().get::<V3>().cloned();
