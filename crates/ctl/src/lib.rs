@@ -58,7 +58,7 @@ pub use import::Import;
 pub use keys::{KeyCommand, KeyError, Keys};
 pub use layout::{Layout, ProposerAt};
 pub use listing::KeyFormat;
-pub use lock::{hold_lock, run_if_lock_guard};
+pub use lock::{hold_lock, pass_on_ctrl_c, run_if_lock_guard};
 pub use one_cluster::require_one_cluster;
 pub use operate::{AcceptorControl, At, Pace};
 #[doc(hidden)]

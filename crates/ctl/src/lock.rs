@@ -1,15 +1,25 @@
 //! `gryadkactl lock` and `elect`: holds a lock while a command runs, or until a signal.
 
 mod guard;
+mod launcher;
 mod processes;
+mod signals;
+mod witness;
 
-use std::io;
+use std::ffi::OsString;
+use std::pin::pin;
 use std::time::Duration;
+use std::{io, process};
 
-pub use guard::run_if_lock_guard;
+use futures::future::LocalBoxFuture;
+use futures::{StreamExt, stream};
 use guard::{EXIT_LOST, Guard};
-use processes::{Signals, code_of_signal, is_from_terminal};
-use tokio::time::timeout;
+use nix::sys::signal::Signal;
+use processes::{Exit, is_in_foreground};
+pub use signals::pass_on_ctrl_c;
+use signals::{Signals, die_of};
+use tokio::time::{sleep, timeout};
+use witness::Witness;
 
 use super::KeyError;
 use super::output::{say, warn};
@@ -17,45 +27,105 @@ use super::watch::tolerate_outage;
 use client::{Lease, Lock, LockLost};
 
 const RELEASE_TIMEOUT: Duration = Duration::from_secs(10);
+/// How long a sender such as systemd may take to signal the processes one by one.
+const SIGNAL_SPREAD: Duration = Duration::from_millis(25);
+const EXIT_CANNOT_RUN: i32 = 126;
+const EXIT_NOT_FOUND: i32 = 127;
+
+/// If this process was started as a helper of [`hold_lock`] or [`pass_on_ctrl_c`], does that job
+/// and exits. A binary that uses them must call this first.
+#[doc(hidden)]
+pub fn run_if_lock_guard() {
+    let words: Vec<OsString> = std::env::args_os().collect();
+    let Some((name, arguments)) = words.split_first() else { return };
+    let code = match (name.to_str(), arguments) {
+        (Some(guard::NAME), [pipe, plan @ ..]) => guard::run(pipe, plan),
+        (Some(launcher::NAME), [pipe, plan @ ..]) => Err(launcher::run(pipe, plan).unwrap_err()),
+        (Some(witness::NAME), []) => witness::run().map(|()| 0),
+        (Some(signals::INTERRUPTED), []) => die_of(Signal::SIGINT),
+        _ => return,
+    };
+    process::exit(code.unwrap_or_else(|error| {
+        warn(&error);
+        if error.kind() == io::ErrorKind::NotFound { EXIT_NOT_FOUND } else { EXIT_CANNOT_RUN }
+    }))
+}
 
 /// Acquires the lock at `key`, waiting at most `wait` for another holder, and runs `command`.
 /// Without a command it prints the fencing token and waits for a signal. Returns the exit code.
 ///
-/// It takes over the signals and children of the process, so it is for `gryadkactl` only.
+/// If a signal for this process ends the wait or kills the command, the process dies of it after
+/// the release, as flock(1) would. Only then does a shell stop its script after Ctrl-C.
+///
+/// It takes over the signals and children of the process, which must have no other thread, so it
+/// is for `gryadkactl` only.
 #[doc(hidden)]
-pub async fn hold_lock(
-    mut lock: Lock,
+pub fn hold_lock(
+    lock: LocalBoxFuture<'_, Result<Lock, KeyError>>,
     key: &str,
     wait: Option<Duration>,
-    command: &[String],
+    command: &[OsString],
 ) -> Result<i32, KeyError> {
-    let failed = |error: io::Error| KeyError::Silent(format!("lock {key:?}: {error}"));
-    let mut signals = Signals::catch().map_err(failed)?;
-    let acquired = tokio::select! {
-        lease = acquire(&mut lock, key, wait) => lease.map_err(Err),
-        signal = signals.next() => Err(Ok(code_of_signal(signal.as_raw()))),
-    };
-    let result = match acquired {
-        Ok(lease) if command.is_empty() => {
-            say(&lease.token.to_string());
-            tokio::select! {
-                _ = lock.lost() => Ok(EXIT_LOST),
-                _ = signals.next() => Ok(0),
+    let mut signals = Signals::block().map_err(|error| failure(key, error))?;
+    // Dropping it would wait for a name that is still being resolved.
+    let system = std::mem::ManuallyDrop::new(actix::System::new());
+    let exit = system.block_on(async {
+        let mut lock = tokio::select! {
+            lock = lock => lock?,
+            signal = signals.next() => return signal.map(Exit::Signal).map_err(|it| failure(key, it)),
+        };
+        let result = hold(&mut lock, key, wait, command, &mut signals).await;
+        // Only a new signal interrupts the release.
+        while signals.take_any().is_some() {}
+        match release(lock, &mut signals).await {
+            Ok(Some(Signal::SIGINT)) if is_in_foreground() => Ok(Exit::Signal(Signal::SIGINT)),
+            Ok(_) | Err(LockLost::NotAcquired) => result,
+            Err(lost) => {
+                warn(format!("{key:?}: {lost}"));
+                Ok(EXIT_LOST)
             }
         }
-        Ok(lease) => match Guard::spawn(command, key, lease) {
-            Ok(guard) => supervise(&mut lock, guard, &mut signals).await.map_err(failed),
-            Err(error) => Err(failed(error)),
-        },
-        Err(result) => result,
-    };
-    match release(lock, &mut signals).await {
-        Ok(()) | Err(LockLost::NotAcquired) => result,
-        Err(lost) => {
-            warn(format!("{key:?}: {lost}"));
-            Ok(EXIT_LOST)
-        }
+    })?;
+    match exit {
+        Exit::Signal(signal) if signals.was_received(signal) => die_of(signal),
+        exit => Ok(exit.code()),
     }
+}
+
+fn failure(key: &str, error: io::Error) -> KeyError {
+    KeyError::Silent(format!("lock {key:?}: {error}"))
+}
+
+async fn hold(
+    lock: &mut Lock,
+    key: &str,
+    wait: Option<Duration>,
+    command: &[OsString],
+    signals: &mut Signals,
+) -> Result<Exit, KeyError> {
+    let failed = |error| failure(key, error);
+    let lease = tokio::select! {
+        biased;
+        signal = signals.next() => return signal.map(Exit::Signal).map_err(failed),
+        lease = acquire(lock, key, wait) => lease?,
+    };
+    if command.is_empty() {
+        say(&lease.token.to_string());
+        return tokio::select! {
+            _ = lock.lost() => Ok(EXIT_LOST),
+            signal = signals.next() => Ok(match signal.map_err(failed)? {
+                Signal::SIGINT if is_in_foreground() => Exit::Signal(Signal::SIGINT),
+                _ => Exit::Code(0),
+            }),
+        };
+    }
+    let plan = launcher::plan(&signals.blocked_here, command);
+    let guard = Guard::spawn(&plan, key, lease).map_err(failed)?;
+    // In this order, whatever the witness sees has also reached the guard or the command.
+    let mut witness = Witness::spawn();
+    let exit = supervise(lock, guard, signals, &mut witness).await;
+    witness.stop().await;
+    exit.map_err(failed)
 }
 
 async fn acquire(lock: &mut Lock, key: &str, wait: Option<Duration>) -> Result<Lease, KeyError> {
@@ -74,13 +144,30 @@ async fn acquire(lock: &mut Lock, key: &str, wait: Option<Duration>) -> Result<L
     timeout(wait.unwrap_or(Duration::MAX), waiting).await.map_err(held)?
 }
 
-async fn supervise(lock: &mut Lock, mut guard: Guard, signals: &mut Signals) -> io::Result<i32> {
+async fn supervise(
+    lock: &mut Lock,
+    mut guard: Guard,
+    signals: &mut Signals,
+    witness: &mut Witness,
+) -> io::Result<Exit> {
+    // As a stream, the inquiry neither delays a renewal nor is canceled by one.
+    let mut arrivals = pin!(
+        stream::unfold((signals, witness), |(signals, witness)| async move {
+            let signal = signals.next().await.ok()?;
+            sleep(SIGNAL_SPREAD).await;
+            // The witness cannot count, so a repetition within that time is merged here too.
+            signals.take(signal);
+            let has_reached_group = witness.has_seen(signal).await;
+            Some(((signal, has_reached_group), (signals, witness)))
+        })
+        .fuse()
+    );
     loop {
         tokio::select! {
-            code = guard.wait() => return code,
-            signal = signals.next() => if !is_from_terminal(signal) {
-                guard.forward(signal);
-            },
+            exit = guard.wait() => return exit,
+            Some((signal, has_reached_group)) = arrivals.next() => {
+                guard.forward(signal as i32, has_reached_group);
+            }
             renewed = lock.renewed() => match renewed {
                 Ok(lease) => guard.extend(lease),
                 // The guard has reached the same deadline.
@@ -94,15 +181,19 @@ async fn supervise(lock: &mut Lock, mut guard: Guard, signals: &mut Signals) -> 
     }
 }
 
-/// Fails if the lock was not held to the end.
-async fn release(lock: Lock, signals: &mut Signals) -> Result<(), LockLost> {
+/// Fails if the lock was not held to the end. Returns the signal that interrupted the release.
+async fn release(lock: Lock, signals: &mut Signals) -> Result<Option<Signal>, LockLost> {
     let lease = lock.lease();
-    if let Err(lost @ (LockLost::NotRenewed | LockLost::Revoked)) = lease {
-        return Err(lost);
+    if let Err(lost) = &lease
+        && *lost != LockLost::NotAcquired
+    {
+        return Err(lost.clone());
     }
-    let released = tokio::select! {
-        released = timeout(RELEASE_TIMEOUT, lock.release()) => released.ok().and_then(Result::ok),
-        _ = signals.next() => None,
+    let (released, signal) = tokio::select! {
+        released = timeout(RELEASE_TIMEOUT, lock.release()) => {
+            (released.ok().and_then(Result::ok), None)
+        }
+        Ok(signal) = signals.next() => (None, Some(signal)),
     };
     // A key that expired during a slow release was still held while the command ran.
     let is_valid = !lease?.time_valid().is_zero();
@@ -111,5 +202,5 @@ async fn release(lock: Lock, signals: &mut Signals) -> Result<(), LockLost> {
         Some(_) => {}
         None => warn("warning: the release was not confirmed; the lock expires with its TTL"),
     }
-    Ok(())
+    Ok(signal)
 }

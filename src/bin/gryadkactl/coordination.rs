@@ -1,7 +1,9 @@
 //! `gryadkactl watch`, `lock` and `elect`.
 
+use std::ffi::OsString;
 use std::time::Duration;
 
+use futures::FutureExt;
 use gryadka::client::Watcher;
 use gryadka::ctl::{KeyError, KeyFormat, hold_lock, show_changes, show_leaders};
 use gryadka::kv::v2::MAX_TTL_SECONDS;
@@ -46,7 +48,7 @@ pub struct Watch {
 /// The command gets GRYADKA_LOCK_KEY and GRYADKA_FENCING_TOKEN, a number that grows with each
 /// holder. If the lock cannot be renewed or gryadkactl dies, the command and its descendants get
 /// SIGTERM, then SIGKILL before the lock can expire. Processes that outlive the command are
-/// stopped too. Signals are forwarded to the command.
+/// stopped too. The command keeps the terminal, and gets each signal once.
 #[derive(StructOpt)]
 #[structopt(after_help = "EXAMPLES:
     gryadkactl lock locks/report -- make report
@@ -55,7 +57,7 @@ pub struct Watch {
 
 EXIT CODES:
     The command's exit code (128 + N for signal N), or:
-    1    no node responded, or the command could not be supervised
+    1    no node responded, the cluster was replaced, or the command could not be supervised
     2    invalid arguments, or the cluster rejected the request
     4    --wait elapsed
     5    unknown outcome: nothing ran, but the lock may be taken for one TTL
@@ -66,7 +68,7 @@ pub struct Lock {
     contender: Contender,
     /// The command (default: print the token and hold the lock until interrupted)
     #[structopt(name = "COMMAND", last = true)]
-    command: Vec<String>,
+    _command: Vec<String>,
 }
 
 /// Campaign in a leader election, or observe it
@@ -88,7 +90,7 @@ pub struct Elect {
     observe: bool,
     /// The command to run while leading (default: print the token and lead until interrupted)
     #[structopt(name = "COMMAND", last = true)]
-    command: Vec<String>,
+    _command: Vec<String>,
 }
 
 #[derive(StructOpt)]
@@ -104,6 +106,22 @@ struct Contender {
     /// Wait at most this long for another holder (default: forever)
     #[structopt(long, value_name = "TIME", parse(try_from_str = parse_wait))]
     wait: Option<Duration>,
+}
+
+/// Makes the COMMAND of `lock` and `elect` acceptable to clap, which needs UTF-8. [`command`] has
+/// the original.
+pub fn with_lossy_command(mut words: Vec<OsString>) -> Vec<OsString> {
+    if words.get(1).is_some_and(|name| name == "lock" || name == "elect") {
+        for word in words.iter_mut().skip_while(|word| *word != "--") {
+            *word = word.to_string_lossy().into_owned().into();
+        }
+    }
+    words
+}
+
+/// The words after the first `--`, byte for byte.
+fn command() -> Vec<OsString> {
+    std::env::args_os().skip_while(|word| word != "--").skip(1).collect()
 }
 
 /// Unlike other times, this may be zero.
@@ -144,27 +162,23 @@ async fn watch_key(target: &Target, key: &str) -> Result<Watcher, KeyError> {
 }
 
 /// Holds a lock, then exits.
-pub fn lock(Lock { contender, command }: Lock) -> ! {
+pub fn lock(Lock { contender, .. }: Lock) -> ! {
     let host = std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
-    contend(contender, &format!("pid {} on {}", std::process::id(), host.trim()), &command)
+    contend(contender, &format!("pid {} on {}", std::process::id(), host.trim()))
 }
 
 /// Campaigns or observes, then exits.
-pub fn elect(Elect { contender, value, observe, command }: Elect) -> ! {
+pub fn elect(Elect { contender, value, observe, .. }: Elect) -> ! {
     if !observe {
-        contend(contender, &value.expect("required without --observe"), &command);
+        contend(contender, &value.expect("required without --observe"));
     }
     let shown = async { show_leaders(watch_key(&contender.target, &contender.key).await?).await };
     super::run(shown, KeyError::exit_status, "interrupted")
 }
 
-fn contend(Contender { target, key, ttl, wait }: Contender, value: &str, command: &[String]) -> ! {
-    let system = actix::System::new();
-    let held = system.block_on(async {
-        let lock = target.connect().await?.lock(&key, value, ttl.unwrap_or(DEFAULT_TTL));
-        hold_lock(lock, &key, wait, command).await
-    });
-    match held {
+fn contend(Contender { target, key, ttl, wait }: Contender, value: &str) -> ! {
+    let lock = async { Ok(target.connect().await?.lock(&key, value, ttl.unwrap_or(DEFAULT_TTL))) };
+    match hold_lock(lock.boxed_local(), &key, wait, &command()) {
         Ok(0) => super::end(),
         Ok(code) => std::process::exit(code),
         Err(error) => fail(error.exit_status(), error),

@@ -272,6 +272,7 @@ const INTERRUPTED: i32 = 130;
 fn main() {
     gryadka::ctl::run_if_lock_guard();
     let words = legacy::translate(std::env::args_os().collect());
+    let words = coordination::with_lossy_command(words);
     let command = process::arguments_from(words, v3::binary_key);
     // Certificates are made before somebody can use them.
     if !matches!(command, Command::Certs(_) | Command::User(_) | Command::Deploy { .. }) {
@@ -360,14 +361,22 @@ fn run_boxed(command: LocalBoxFuture<'_, Result<(), (i32, String)>>, interrupted
     let system = actix::System::new();
     let result = system.block_on(async {
         tokio::select! {
-            result = command => Some(result),
-            _ = process::told_to_stop(false) => None,
+            biased;
+            Ok(()) = tokio::signal::ctrl_c() => Err(true),
+            _ = process::told_to_stop(false) => Err(false),
+            result = command => Ok(result),
         }
     });
     match result {
-        Some(Ok(())) => end(),
-        Some(Err((status, error))) => fail(status, error),
-        None => fail(INTERRUPTED, interrupted),
+        Ok(Ok(())) => end(),
+        Ok(Err((status, error))) => fail(status, error),
+        Err(is_sigint) => {
+            gryadka::ctl::warn(interrupted);
+            if is_sigint {
+                gryadka::ctl::pass_on_ctrl_c();
+            }
+            std::process::exit(INTERRUPTED)
+        }
     }
 }
 

@@ -2,12 +2,13 @@
 
 use std::fs;
 use std::path::Path;
+use std::process::Command;
 
 use rustix::process::{Pid, Signal, kill_process};
 
 use super::{command, output, run, spawn, wait_for_output};
 use crate::support::fake::Fake;
-use crate::support::{Cluster, Process, Protocol, get, wait_for_end, wait_until};
+use crate::support::{Cluster, Process, Protocol, get, start, wait_for_end, wait_until};
 
 on_all_servers! {
     holders_take_turns_with_growing_tokens
@@ -95,6 +96,7 @@ fn a_standby_succeeds_the_leader(cluster: Cluster) {
     wait_for_output(&observer, "none\n");
     let mut leader = spawn(&cluster, "elect e a --ttl 300");
     wait_for_output(&observer, "\ta\n");
+    wait_for_output(&leader, "\n");
     let standby = spawn(&cluster, "elect e b --ttl 300");
     leader.signal("TERM");
     assert!(wait_for_end(&mut leader).success(), "{}", leader.log());
@@ -141,6 +143,19 @@ fn the_command_stops_whichever_process_fails() {
     cluster.kill(0);
     assert_eq!(isolated.exit_code(), LOST);
     assert!(isolated.gryadkactl.log().contains("could not be renewed"));
+}
+
+#[test]
+fn arguments_signals_and_the_terminal_pass_through() {
+    let cluster = Cluster::start(Protocol::Caspaxos, 1);
+    let lock = command(&cluster, "lock l --ttl 300 --");
+    let mut python = Command::new("python3");
+    python.arg(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/it/applications/transparency.py"));
+    python.arg(lock.get_program()).args(lock.get_args()).current_dir(cluster.dir.path());
+    python.envs(lock.get_envs().filter_map(|(name, value)| Some((name, value?))));
+    let mut python = start(python, &cluster.dir.path().join("transparency.log"));
+    assert!(wait_for_end(&mut python).success(), "{}", python.log());
+    assert_eq!(run(&cluster, "ls"), "");
 }
 
 #[test]

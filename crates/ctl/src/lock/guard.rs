@@ -5,27 +5,26 @@
 //! caller's process group, where it can use the terminal. The guard leaves that group, so
 //! signals for the whole job miss it.
 
-use std::ffi::OsString;
+use std::ffi::{OsStr, OsString};
 use std::io::{self, PipeReader, PipeWriter, Write};
-use std::os::fd::AsRawFd;
-use std::process;
+use std::os::unix::process::ExitStatusExt;
 use std::time::Duration;
 
-use rustix::process::{Pid, Signal, kill_process, setpgid};
+use rustix::process::{Pid, Signal, getpgid, getpgrp, kill_process, setpgid};
 use rustix::time::{ClockId, clock_gettime};
 use serde::{Deserialize, Serialize};
 use tokio::io::{AsyncBufReadExt, BufReader, Lines};
 use tokio::net::unix::pipe;
 use tokio::process::{Child, Command};
-use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::sleep;
 
-use super::processes::{Signals, adopt_orphans, reap, signal_descendants};
-use crate::output::warn;
+use super::launcher::Launcher;
+use super::processes::{Exit, adopt_orphans, path_of, reap, signal_descendants, this_program};
+use super::signals::{Signals, catch_exits, die_of, is_forwarded};
 use client::Lease;
 
 /// The `argv[0]` that makes the binary run as a guard.
-const NAME: &str = "gryadka-lock-guard";
+pub const NAME: &str = "gryadka-lock-guard";
 /// The time from SIGTERM to SIGKILL when processes are stopped ahead of the deadlines.
 const GRACE: Duration = Duration::from_secs(2);
 /// Timers stand still while the machine is suspended, so the clock is read this often.
@@ -33,14 +32,12 @@ const MAX_SLEEP: Duration = Duration::from_millis(100);
 /// A process can fork while it is being killed, so SIGKILL is repeated.
 const KILL_INTERVAL: Duration = Duration::from_millis(10);
 /// The exit code after losing a lock: `EX_TEMPFAIL` of sysexits.h.
-pub const EXIT_LOST: i32 = 75;
-const EXIT_CANNOT_RUN: i32 = 126;
-const EXIT_NOT_FOUND: i32 = 127;
+pub const EXIT_LOST: Exit = Exit::Code(75);
 
 #[derive(Serialize, Deserialize)]
 enum Message {
     Extend(Deadlines),
-    Forward(i32),
+    Forward { signal: i32, has_reached_group: bool },
 }
 
 /// When to send SIGTERM and SIGKILL, as times since boot.
@@ -68,21 +65,22 @@ fn since_boot() -> Duration {
 pub struct Guard {
     child: Child,
     pipe: Option<PipeWriter>,
-    /// The guard opens it through `/proc`, which leaves the standard streams to the command.
     _reader: PipeReader,
 }
 
 impl Guard {
-    pub fn spawn(command: &[String], key: &str, lease: Lease) -> io::Result<Guard> {
+    /// `plan` is for the launcher.
+    pub fn spawn(plan: &[OsString], key: &str, lease: Lease) -> io::Result<Guard> {
         adopt_orphans()?;
         let (reader, writer) = io::pipe()?;
-        let child = Command::new("/proc/self/exe")
-            .arg0(NAME)
-            .arg(format!("/proc/{}/fd/{}", process::id(), reader.as_raw_fd()))
-            .args(command)
+        let child = Command::from(this_program(NAME))
+            .arg(path_of(&reader))
+            .args(plan)
             .env("GRYADKA_LOCK_KEY", key)
             .env("GRYADKA_FENCING_TOKEN", lease.token.to_string())
             .spawn()?;
+        // The guard has inherited the caller's setting, and waits for its first message.
+        drop(catch_exits()?);
         let mut guard = Guard { child, pipe: Some(writer), _reader: reader };
         guard.extend(lease);
         Ok(guard)
@@ -95,8 +93,9 @@ impl Guard {
         self.send(&Message::Extend(Deadlines { terminate, kill }));
     }
 
-    pub fn forward(&mut self, signal: Signal) {
-        self.send(&Message::Forward(signal.as_raw()));
+    /// Sends a signal to the command, unless the command got it as a member of the process group.
+    pub fn forward(&mut self, signal: i32, has_reached_group: bool) {
+        self.send(&Message::Forward { signal, has_reached_group });
     }
 
     /// Stops the command and its descendants.
@@ -109,11 +108,17 @@ impl Guard {
         self.pipe.take_if(|pipe| pipe.write_all(line.as_bytes()).is_err());
     }
 
-    /// Waits until no process of the command is left, and returns the exit code.
-    pub async fn wait(&mut self) -> io::Result<i32> {
+    /// Waits until no process of the command is left, and returns how the command ended.
+    pub async fn wait(&mut self) -> io::Result<Exit> {
         let status = self.child.wait().await?;
         if let Some(code) = status.code() {
-            return Ok(code);
+            return Ok(Exit::Code(code));
+        }
+        // The guard blocks these signals, and dies of one only to report that the command did.
+        if let Some(exit @ Exit::Signal(signal)) = status.signal().map(Exit::of_signal)
+            && is_forwarded(signal)
+        {
+            return Ok(exit);
         }
         while reap(|_, _| {}) {
             signal_descendants(Signal::KILL);
@@ -123,37 +128,37 @@ impl Guard {
     }
 }
 
-/// If this process was started as the guard of a lock, runs the guard and exits. A binary that
-/// uses [`hold_lock`](super::hold_lock) must call this first.
-#[doc(hidden)]
-pub fn run_if_lock_guard() {
-    let words: Vec<OsString> = std::env::args_os().collect();
-    let [name, pipe, program, arguments @ ..] = &words[..] else { return };
-    if name != NAME {
-        return;
+/// Runs the guard, and returns its exit code.
+pub fn run(pipe: &OsStr, plan: &[OsString]) -> io::Result<i32> {
+    let mut signals = Signals::block()?;
+    match actix::System::new().block_on(guard(pipe, plan, &mut signals))? {
+        Exit::Signal(signal) if is_forwarded(signal) => die_of(signal),
+        exit => Ok(exit.code()),
     }
-    let mut command = process::Command::new(program);
-    command.args(arguments);
-    let code = actix::System::new().block_on(run(pipe, command)).unwrap_or_else(|error| {
-        warn(format!("cannot run {program:?}: {error}"));
-        if error.kind() == io::ErrorKind::NotFound { EXIT_NOT_FOUND } else { EXIT_CANNOT_RUN }
-    });
-    process::exit(code)
 }
 
-async fn run(pipe: &OsString, mut command: process::Command) -> io::Result<i32> {
+async fn guard(pipe: &OsStr, plan: &[OsString], signals: &mut Signals) -> io::Result<Exit> {
     adopt_orphans()?;
-    let _survived = Signals::catch()?;
-    let mut exits = signal(SignalKind::child())?;
     let mut messages = BufReader::new(pipe::OpenOptions::new().open_receiver(pipe)?).lines();
-    let deadlines = match receive(&mut messages).await {
-        Some(Message::Extend(deadlines)) if since_boot() < deadlines.terminate => deadlines,
-        Some(Message::Extend(_) | Message::Forward(_)) | None => return Ok(EXIT_LOST),
+    let Some(Message::Extend(deadlines)) = receive(&mut messages).await else {
+        return Ok(EXIT_LOST);
     };
-    let command = Some(Pid::from_child(&command.spawn()?));
+    let mut launcher = Launcher::spawn(plan)?;
+    let mut exits = catch_exits()?;
+    let mut job = Job { command: Some(launcher.pid), group: getpgrp(), deadlines, code: None };
     // Only a session leader cannot do this, and the guard is never one.
     let _ = setpgid(None, None);
-    let (mut job, mut is_connected) = (Job { command, deadlines, code: None }, true);
+    // These may have reached the group before the launcher existed. It still blocks them, so
+    // they cannot arrive twice.
+    while let Some(signal) = signals.take_any() {
+        job.handle(Message::Forward { signal: signal as i32, has_reached_group: false });
+    }
+    if since_boot() < deadlines.terminate {
+        launcher.start_command()?;
+    } else {
+        job.stop(EXIT_LOST, Duration::ZERO);
+    }
+    let mut is_connected = true;
     while let Some(pause) = job.enforce() {
         tokio::select! {
             message = receive(&mut messages), if is_connected => match message {
@@ -178,9 +183,11 @@ async fn receive(messages: &mut Lines<BufReader<pipe::Receiver>>) -> Option<Mess
 struct Job {
     /// `None` once it is reaped and its PID may be reused.
     command: Option<Pid>,
+    /// The caller's process group, which the command may leave.
+    group: Pid,
     deadlines: Deadlines,
-    /// The exit code, which is decided when stopping begins.
-    code: Option<i32>,
+    /// The exit status, which is decided when stopping begins.
+    code: Option<Exit>,
 }
 
 impl Job {
@@ -188,8 +195,10 @@ impl Job {
         match message {
             Message::Extend(deadlines) if self.code.is_none() => self.deadlines = deadlines,
             Message::Extend(_) => {}
-            Message::Forward(number) => {
-                if let Some((pid, signal)) = self.command.zip(Signal::from_named_raw(number)) {
+            Message::Forward { signal, has_reached_group } => {
+                if let Some((pid, signal)) = self.command.zip(Signal::from_named_raw(signal))
+                    && !(has_reached_group && getpgid(Some(pid)) == Ok(self.group))
+                {
                     // It fails only for a command that runs as another user.
                     let _ = kill_process(pid, signal);
                 }
@@ -220,7 +229,7 @@ impl Job {
         Some(next.saturating_sub(since_boot()).min(MAX_SLEEP))
     }
 
-    fn stop(&mut self, code: i32, kill: Duration) {
+    fn stop(&mut self, code: Exit, kill: Duration) {
         if self.code.is_none() {
             self.code = Some(code);
             self.deadlines.kill = self.deadlines.kill.min(kill);

@@ -1,57 +1,55 @@
-//! The signals and descendants of this process.
+//! This process and its descendants.
 
 use std::collections::HashMap;
-use std::future::poll_fn;
-use std::io::{self, IsTerminal};
-use std::task::Poll;
+use std::io::{self, PipeReader};
+use std::os::fd::AsRawFd;
+use std::os::unix::process::CommandExt;
 use std::{fs, process};
 
+use nix::sys::signal::Signal as NamedSignal;
 use rustix::process::{Pid, Signal, WaitOptions, getpid, kill_process, set_child_subreaper, wait};
-use tokio::signal::unix::{self, SignalKind};
-
-const FORWARDED: [Signal; 6] =
-    [Signal::HUP, Signal::INT, Signal::QUIT, Signal::TERM, Signal::USR1, Signal::USR2];
 
 /// Fields of `/proc/PID/stat`, counted from the one after the name.
 const PARENT: usize = 1;
 const GROUP: usize = 2;
 const FOREGROUND_GROUP: usize = 5;
 
-/// Handlers for the signals that are passed on to a command.
-pub struct Signals(Vec<(Signal, unix::Signal)>);
+/// How a process ends.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Exit {
+    Code(i32),
+    Signal(NamedSignal),
+}
 
-impl Signals {
-    /// Ignored signals stay ignored, so that the command inherits the effect of `nohup`.
-    pub fn catch() -> io::Result<Signals> {
-        let status = fs::read_to_string("/proc/self/status")?;
-        let mask = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));
-        let ignored = mask.and_then(|mask| u64::from_str_radix(mask.trim(), 16).ok()).unwrap_or(0);
-        let caught = FORWARDED.into_iter().filter(|it| ignored & (1 << (it.as_raw() - 1)) == 0);
-        let handlers = caught.map(|it| Ok((it, unix::signal(SignalKind::from_raw(it.as_raw()))?)));
-        handlers.collect::<io::Result<_>>().map(Signals)
+impl Exit {
+    pub fn of_signal(number: i32) -> Exit {
+        NamedSignal::try_from(number).map_or(Exit::Code(128 + number), Exit::Signal)
     }
 
-    pub async fn next(&mut self) -> Signal {
-        poll_fn(|context| {
-            let mut handlers = self.0.iter_mut();
-            let ready =
-                handlers.find_map(|(it, queue)| queue.poll_recv(context).is_ready().then_some(*it));
-            ready.map_or(Poll::Pending, Poll::Ready)
-        })
-        .await
+    /// The exit code that a shell reports.
+    pub fn code(self) -> i32 {
+        match self {
+            Exit::Code(code) => code,
+            Exit::Signal(signal) => 128 + signal as i32,
+        }
     }
 }
 
-/// Whether the signal presumably came from the keyboard, and so reached the command too.
-pub fn is_from_terminal(signal: Signal) -> bool {
-    [Signal::INT, Signal::QUIT].contains(&signal)
-        && io::stdin().is_terminal()
-        && stat("self", GROUP) == stat("self", FOREGROUND_GROUP)
+/// This binary, in the role that `name` selects.
+pub fn this_program(name: &str) -> process::Command {
+    let mut command = process::Command::new("/proc/self/exe");
+    command.arg0(name);
+    command
 }
 
-/// The exit code by which shells report a signal.
-pub fn code_of_signal(number: i32) -> i32 {
-    128 + number
+/// Where a child can open this pipe, which leaves the standard streams to the command.
+pub fn path_of(pipe: &PipeReader) -> String {
+    format!("/proc/{}/fd/{}", process::id(), pipe.as_raw_fd())
+}
+
+/// Whether Ctrl-C on a terminal reaches this process.
+pub fn is_in_foreground() -> bool {
+    stat("self", GROUP).is_some_and(|group| stat("self", FOREGROUND_GROUP) == Some(group))
 }
 
 /// Makes this process the parent of orphaned descendants, so that none escapes by daemonizing.
@@ -83,13 +81,13 @@ pub fn signal_descendants(signal: Signal) {
     }
 }
 
-/// Reports the exit code of each child that has exited. Returns whether any child is left.
-pub fn reap(mut exited: impl FnMut(Pid, i32)) -> bool {
+/// Reports each child that has exited. Returns whether any child is left.
+pub fn reap(mut exited: impl FnMut(Pid, Exit)) -> bool {
     loop {
         match wait(WaitOptions::NOHANG) {
             Ok(Some((pid, status))) => {
-                let signalled = status.terminating_signal().map(code_of_signal);
-                exited(pid, status.exit_status().or(signalled).unwrap_or(1));
+                let signalled = status.terminating_signal().map(Exit::of_signal);
+                exited(pid, signalled.unwrap_or(Exit::Code(status.exit_status().unwrap_or(1))));
             }
             Ok(None) => return true,
             Err(_) => return false,

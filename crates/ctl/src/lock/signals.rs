@@ -1,0 +1,130 @@
+//! Receives signals without changing their dispositions, which the command inherits.
+//!
+//! The signals are blocked and read from a descriptor. The helper processes inherit the blocked
+//! signals, so none of them can die of one by accident, not even while it starts.
+
+use std::os::fd::AsFd;
+use std::os::unix::process::CommandExt;
+use std::{fs, io, process};
+
+use nix::sys::signal::{SigSet, Signal, raise};
+use nix::sys::signalfd::{SfdFlags, SignalFd};
+use rustix::process::{DumpableBehavior, set_dumpable_behavior};
+use tokio::net::unix::pipe;
+use tokio::signal::unix::{self, SignalKind};
+
+use super::processes::{Exit, is_in_foreground, this_program};
+
+/// The `argv[0]` that makes the binary die of SIGINT.
+pub const INTERRUPTED: &str = "gryadka-interrupted";
+
+const FORWARDED: [Signal; 7] = [
+    Signal::SIGHUP,
+    Signal::SIGINT,
+    Signal::SIGQUIT,
+    Signal::SIGTERM,
+    Signal::SIGUSR1,
+    Signal::SIGUSR2,
+    Signal::SIGALRM,
+];
+
+/// Ignored signals stay ignored, so that the command inherits the effect of `nohup`.
+pub fn is_forwarded(signal: Signal) -> bool {
+    let status = fs::read_to_string("/proc/self/status").unwrap_or_default();
+    let mask = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));
+    let ignored = mask.and_then(|mask| u64::from_str_radix(mask.trim(), 16).ok()).unwrap_or(0);
+    FORWARDED.contains(&signal) && ignored & (1 << (signal as i32 - 1)) == 0
+}
+
+/// The signals that are passed on to a command.
+pub struct Signals {
+    queue: SignalFd,
+    /// Those that the caller had not blocked already.
+    pub blocked_here: Vec<Signal>,
+    /// Read from the queue, but not yet taken.
+    pending: SigSet,
+    received: SigSet,
+}
+
+impl Signals {
+    /// Must be called before any thread is started.
+    pub fn block() -> io::Result<Signals> {
+        let caught: SigSet = FORWARDED.into_iter().filter(|signal| is_forwarded(*signal)).collect();
+        let inherited = SigSet::thread_get_mask()?;
+        caught.thread_block()?;
+        Ok(Signals {
+            queue: SignalFd::with_flags(&caught, SfdFlags::SFD_NONBLOCK | SfdFlags::SFD_CLOEXEC)?,
+            blocked_here: caught.iter().filter(|signal| !inherited.contains(*signal)).collect(),
+            pending: SigSet::empty(),
+            received: SigSet::empty(),
+        })
+    }
+
+    /// Waits for a signal. It is safe to cancel.
+    pub async fn next(&mut self) -> io::Result<Signal> {
+        loop {
+            if let Some(signal) = self.take_any() {
+                return Ok(signal);
+            }
+            // It is no pipe, but this is tokio's safe way to wait for any descriptor.
+            let queue = self.queue.as_fd().try_clone_to_owned()?;
+            pipe::Receiver::from_owned_fd_unchecked(queue)?.readable().await?;
+        }
+    }
+
+    /// Removes a signal that has arrived.
+    pub fn take_any(&mut self) -> Option<Signal> {
+        self.read_queue();
+        let signal = self.pending.iter().next()?;
+        self.pending.remove(signal);
+        Some(signal)
+    }
+
+    /// Removes `signal`, and returns whether it had arrived.
+    pub fn take(&mut self, signal: Signal) -> bool {
+        self.read_queue();
+        let has_arrived = self.pending.contains(signal);
+        self.pending.remove(signal);
+        has_arrived
+    }
+
+    fn read_queue(&mut self) {
+        while let Ok(Some(info)) = self.queue.read_signal() {
+            if let Ok(signal) = Signal::try_from(info.ssi_signo as i32) {
+                self.pending.add(signal);
+                self.received.add(signal);
+            }
+        }
+    }
+
+    pub fn was_received(&self, signal: Signal) -> bool {
+        self.received.contains(signal)
+    }
+}
+
+/// Makes the exits of children observable. If SIGCHLD is ignored, the kernel discards them.
+/// Children that are started later no longer inherit the caller's setting.
+pub fn catch_exits() -> io::Result<unix::Signal> {
+    let exits = unix::signal(SignalKind::child())?;
+    SigSet::from(Signal::SIGCHLD).thread_unblock()?;
+    Ok(exits)
+}
+
+/// Ends the process by a signal that has no handler.
+pub fn die_of(signal: Signal) -> ! {
+    // A core dump of this process could replace the command's.
+    let _ = set_dumpable_behavior(DumpableBehavior::NotDumpable);
+    let _ = SigSet::from(signal).thread_unblock().and_then(|()| raise(signal));
+    // The first process of a container survives its own signals.
+    process::exit(Exit::Signal(signal).code())
+}
+
+/// After a SIGINT that a handler has caught: dies of it if it may have come from the keyboard.
+/// A shell continues its script after Ctrl-C unless the command dies of the signal.
+#[doc(hidden)]
+pub fn pass_on_ctrl_c() {
+    if is_in_foreground() {
+        // Safe code can remove a handler only by replacing the process image.
+        let _ = this_program(INTERRUPTED).exec();
+    }
+}
