@@ -7,7 +7,7 @@ use std::time::Duration;
 use awc::http::header::{AUTHORIZATION, HeaderMap};
 use serde_json::Value;
 
-use super::ErrorKind;
+use super::error::{CLUSTER_MISMATCH, ErrorKind};
 
 const CLUSTER_HEADER: &str = "X-Etcd-Cluster-Id";
 const MAX_PROBE_BYTES: usize = 1 << 20;
@@ -32,8 +32,9 @@ impl ClusterPin {
             return Ok(());
         }
         Err(format!(
-            "cluster ID mismatch: {} reported cluster {}, but {url} reports cluster {cluster}; \
-             stop the nodes of the obsolete cluster or remove them from the endpoints",
+            "{CLUSTER_MISMATCH}: {} reported cluster {}, but {url} reports cluster {cluster}; \
+             stop the nodes of the obsolete cluster or remove them from the endpoints, then \
+             restart this client",
             first.url, first.cluster
         ))
     }

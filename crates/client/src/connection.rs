@@ -7,6 +7,7 @@ mod lock;
 mod outage;
 mod pages;
 mod position;
+mod renewal;
 mod request;
 mod ttl;
 mod watch;
@@ -55,6 +56,8 @@ pub struct Connection {
     pin: Option<ClusterPin>,
     /// Whether the current node has passed the pin since the last error.
     is_verified: bool,
+    /// Consecutive errors at nodes that had not passed the pin.
+    unverified_errors: usize,
 }
 
 /// The header that names a request.
@@ -113,6 +116,7 @@ impl Connection {
             heeds_names: None,
             pin: None,
             is_verified: false,
+            unverified_errors: 0,
         }
     }
 
@@ -121,7 +125,8 @@ impl Connection {
     ///
     /// The connection stays on the first cluster that it identifies. Before writing to a
     /// node it asks for the cluster ID, in a separate request with its own timeout. A node
-    /// of another cluster counts as unreachable ([`ErrorKind::Connect`]).
+    /// of another cluster counts as unreachable ([`ErrorKind::Connect`]), until all nodes have
+    /// failed in a row: then the [mismatch](ClientError::is_cluster_mismatch) is permanent.
     pub fn with_other(mut self, url: &str) -> Connection {
         self.urls.push(url.to_owned());
         self.pin.get_or_insert_default();
@@ -180,14 +185,15 @@ impl Connection {
         self
     }
 
-    /// A separate connection to the same nodes, with linearizable reads and no deadline.
+    /// A separate connection to the same nodes, with linearizable reads and no deadline. It is
+    /// always pinned, because watch positions and leases mean nothing in another cluster.
     fn fork(&self) -> Connection {
         Connection {
             urls: self.urls.clone(),
             current: self.current,
             retries: self.retries,
             heeds_names: self.heeds_names,
-            pin: self.pin.clone(),
+            pin: Some(self.pin.clone().unwrap_or_default()),
             ..Connection::new(&self.urls[0], self.request_timeout)
         }
         .with_credentials(self.credentials.clone())
@@ -197,6 +203,9 @@ impl Connection {
     fn follow(&mut self, fork: &Connection) {
         if self.current != fork.current {
             (self.current, self.is_verified) = (fork.current, false);
+        }
+        if fork.is_verified {
+            (self.is_verified, self.unverified_errors) = (true, 0);
         }
     }
 
@@ -347,7 +356,10 @@ impl Connection {
                 self.is_verified = true;
                 return Ok(());
             };
-            slot.get_or_insert(self.error(method, ErrorKind::Connect(why)));
+            let error = self.error(method, ErrorKind::Connect(why));
+            if slot.is_none() || !error.may_pass() {
+                *slot = Some(error);
+            }
         }
         Err(mismatch.or(unreachable).expect("there is at least one node"))
     }
@@ -433,11 +445,15 @@ impl Connection {
     /// An error, after which the connection is a new one.
     fn error(&mut self, method: &Method, kind: ErrorKind) -> ClientError {
         self.reconnect(self.request_timeout);
-        self.is_verified = false;
+        let was_verified = std::mem::take(&mut self.is_verified);
+        self.unverified_errors = if was_verified { 0 } else { self.unverified_errors + 1 };
         let endpoint = self.urls[self.current].clone();
-        let error = ClientError { endpoint, kind, mutation: *method != Method::GET };
+        let mut error = ClientError { endpoint, kind, mutation: *method != Method::GET };
         if error.may_pass() {
             self.current = (self.current + 1) % self.urls.len();
+        }
+        if self.unverified_errors >= self.urls.len() {
+            error.make_mismatch_permanent();
         }
         error
     }

@@ -7,6 +7,9 @@ use awc::error::{ConnectError, SendRequestError};
 
 use super::security::AUTHORITIES_VARIABLE;
 
+/// How the message of a failed [`ClusterPin::check`](crate::ClusterPin::check) begins.
+pub(super) const CLUSTER_MISMATCH: &str = "cluster ID mismatch";
+
 /// A request that got no answer it could use.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{endpoint}: {kind}")]
@@ -116,8 +119,30 @@ impl ClientError {
     pub fn may_pass(&self) -> bool {
         match &self.kind {
             ErrorKind::Connect(_) | ErrorKind::Timeout(_) | ErrorKind::Closed(_) => true,
-            ErrorKind::Status { status, .. } => *status >= 500 || *status == 429,
+            ErrorKind::Status { status, .. } => matches!(status, 408 | 429 | 500..),
             ErrorKind::IsDirectory | ErrorKind::BadBody(_) => false,
+        }
+    }
+
+    /// True when the node belongs to another cluster than the one that this client began with,
+    /// as after a restore or a recovery. Unless the error [may pass](Self::may_pass), no node of
+    /// the original cluster responds, and only a new connection can use the new cluster.
+    pub fn is_cluster_mismatch(&self) -> bool {
+        match &self.kind {
+            ErrorKind::Connect(message)
+            | ErrorKind::BadBody(message)
+            | ErrorKind::Status { message, .. } => message.starts_with(CLUSTER_MISMATCH),
+            ErrorKind::Timeout(_) | ErrorKind::Closed(_) | ErrorKind::IsDirectory => false,
+        }
+    }
+
+    /// Turns a mismatch at one node into a rejection, with the status that an operator gets.
+    pub(super) fn make_mismatch_permanent(&mut self) {
+        if let ErrorKind::Connect(message) = &self.kind
+            && self.is_cluster_mismatch()
+        {
+            let (outcome, message) = (Some(StatedOutcome::Failed), message.clone());
+            self.kind = ErrorKind::Status { status: 409, outcome, error_code: None, message };
         }
     }
 
@@ -128,6 +153,9 @@ impl ClientError {
 }
 
 fn describe_status(status: u16, error_code: Option<u16>, message: &str) -> String {
+    if message.starts_with(CLUSTER_MISMATCH) {
+        return message.to_owned();
+    }
     let code = error_code.map(|code| format!(", error {code}")).unwrap_or_default();
     if status == 404 && error_code.is_none() {
         return "status 404: no v2 keys API here (the client port? etcd needs --enable-v2)".into();

@@ -32,6 +32,16 @@ impl ControlError {
     }
 }
 
+/// Whether the credentials are missing or insufficient, which no retry changes.
+pub(super) fn is_denied(error: &OperatorError) -> bool {
+    matches!(error, OperatorError::Refused { status: 401 | 403, .. })
+}
+
+/// Converts the error of a request that is retried after [`ControlError::NotNow`].
+pub(super) fn final_if_denied(error: OperatorError) -> ControlError {
+    if is_denied(&error) { ControlError::Refused(error.to_string()) } else { error.into() }
+}
+
 impl From<PlanError> for ControlError {
     fn from(refusal: PlanError) -> Self {
         ControlError::Refused(refusal.to_string())

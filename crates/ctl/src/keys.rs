@@ -301,6 +301,9 @@ impl From<ClientError> for Trial {
         match (error.is_unknown(), error.may_pass()) {
             (true, _) => Trial::Over(KeyError::Unknown(error.to_string())),
             (false, true) => Trial::Again(error.to_string()),
+            (false, false) if error.is_cluster_mismatch() => {
+                Trial::Over(KeyError::Silent(error.to_string()))
+            }
             (false, false) => Trial::Over(KeyError::Arguments(error.to_string())),
         }
     }

@@ -4,6 +4,7 @@ use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 
+use super::error::final_if_denied;
 use super::output::say;
 use super::plan::{self, Lists, Next, NextLists, Operation, listed};
 use super::single::{SingleStep, describe};
@@ -200,7 +201,7 @@ impl AcceptorControl {
         let survey = Survey::agreed(self.proposers()).await?;
         let (index, _) = survey.up().next().expect("one answered");
         let admin = &self.proposers()[index].admin;
-        admin.post("/acceptors/wipe", &place, Self::WIPE_TIMEOUT).await?;
+        admin.post("/acceptors/wipe", &place, Self::WIPE_TIMEOUT).await.map_err(final_if_denied)?;
         say(&format!("acceptor {acceptor} is empty; it can be added"));
         Ok(())
     }
@@ -261,7 +262,8 @@ impl AcceptorControl {
             "accept": quorum(&step.accept),
             "rescanned": is_rescanned,
         });
-        let answer = proposer.admin.post("/configuration", &body, Self::STEP_TIMEOUT).await?;
+        let answer = proposer.admin.post("/configuration", &body, Self::STEP_TIMEOUT).await;
+        let answer = answer.map_err(final_if_denied)?;
         let took = started.elapsed();
         let version = parse(&answer).map_or(lists.epoch.next(), |now| now.epoch);
         say(&format!("version {}: {words} ({:.0} ms)", version.0, took.as_secs_f64() * 1000.0));

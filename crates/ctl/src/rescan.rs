@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 use indicatif::{ProgressBar, ProgressStyle};
 use serde::Deserialize;
 
+use super::error::final_if_denied;
 use super::output::say;
 use super::plan::{Lists, NextLists};
 use super::survey::Survey;
@@ -121,7 +122,10 @@ impl AcceptorControl {
                 Err(error) if is_changed(&error) || started.elapsed() > Self::PAGE_RETRIES => {
                     return Err(ControlError::NotNow(error.to_string()));
                 }
-                Err(_) => tokio::time::sleep(Self::RETRY_AFTER).await,
+                Err(error) => match final_if_denied(error) {
+                    ControlError::NotNow(_) => tokio::time::sleep(Self::RETRY_AFTER).await,
+                    permanent => return Err(permanent),
+                },
             }
         }
         unreachable!("one proposer at least is up")

@@ -6,6 +6,7 @@ use futures::future::join_all;
 use serde::Deserialize;
 use serde_json::Value;
 
+use super::error::is_denied;
 use super::plan::Lists;
 use super::{ControlError, ProposerAt};
 use caspaxos::{AcceptorId, Epoch, Quorum};
@@ -132,6 +133,9 @@ impl Survey {
     fn nobody(&self, proposers: &[ProposerAt]) -> ControlError {
         let each = self.down(proposers).map(|(proposer, why)| format!("{}: {why}", proposer.name));
         let each: Vec<String> = each.collect();
+        if self.down(proposers).any(|(_, why)| is_denied(why)) {
+            return ControlError::Refused(each.join("; "));
+        }
         ControlError::NotNow(format!(
             "no proposer answers: {}; start one of their nodes",
             each.join("; ")

@@ -27,6 +27,7 @@ mod backups;
 #[path = "../../../examples/coordination.rs"]
 mod example;
 mod locks;
+mod proxies;
 mod recipes;
 mod watches;
 

@@ -11,6 +11,7 @@ use serde::Deserialize;
 use serde_json::Value;
 use tokio::time::timeout;
 
+use super::position::Position;
 use super::{Connection, body_error};
 use crate::answer::HttpAnswer;
 use crate::{ErrorKind, MAX_ANSWER_BYTES};
@@ -33,6 +34,11 @@ pub(super) struct Events {
     /// The length of the buffer's prefix that is known to have no newline.
     searched: usize,
     has_delivered: bool,
+    /// How far the node was when the watch began.
+    pub began_at: Option<Position>,
+    is_proxied: bool,
+    /// Whether a proxy has sent nothing for long, and so may be holding events back.
+    pub may_be_buffered: bool,
 }
 
 impl Events {
@@ -52,8 +58,18 @@ impl Events {
                 let body = body.map_err(|error| body_error(error, MAX_ANSWER_BYTES))?;
                 return Err(HttpAnswer { status, body: &body }.rejection());
             }
-            let chunks = response.boxed_local();
-            Ok(Events { chunks, buffer: BytesMut::new(), searched: 0, has_delivered: false })
+            let headers = response.headers();
+            Ok(Events {
+                began_at: Position::from_headers(headers),
+                // Nodes send neither header.
+                is_proxied: headers.contains_key(header::VIA)
+                    || headers.contains_key(header::SERVER),
+                may_be_buffered: false,
+                chunks: response.boxed_local(),
+                buffer: BytesMut::new(),
+                searched: 0,
+                has_delivered: false,
+            })
         };
         timeout(limit, opened).await.unwrap_or(Err(ErrorKind::Timeout(limit)))
     }
@@ -80,7 +96,11 @@ impl Events {
                 Ok(None) if !self.has_delivered => {
                     return Err(ErrorKind::Closed("the node ended the watch".into()));
                 }
-                Ok(None) | Err(_) => return Ok(None),
+                Ok(None) => return Ok(None),
+                Err(_) => {
+                    self.may_be_buffered = self.is_proxied;
+                    return Ok(None);
+                }
             }
         }
     }

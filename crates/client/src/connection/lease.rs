@@ -1,4 +1,4 @@
-//! How long a lock is certainly held, and the task that extends that time.
+//! How long a lock is certainly held.
 //!
 //! A lease counts from the moment its request was sent, which precedes the start of the
 //! server's timer. A renewal of unknown outcome extends nothing.
@@ -9,15 +9,10 @@
 use std::time::Duration;
 
 use rustix::time::{ClockId, clock_gettime};
-use tokio::sync::watch;
-use tokio::time::{Instant, sleep, sleep_until};
-
-use super::{Connection, Expected};
-use crate::Written;
+use tokio::time::{Instant, sleep};
 
 /// Bounds the time until the holder notices that its key was deleted or overwritten.
 const MAX_RENEWAL_INTERVAL: Duration = Duration::from_secs(2);
-const RETRY_AFTER: Duration = Duration::from_millis(25);
 
 #[cfg(target_os = "linux")]
 const RAW_CLOCK: ClockId = ClockId::MonotonicRaw;
@@ -55,8 +50,8 @@ pub struct Lease {
     pub stop_at: Instant,
     /// When work must have ended: at 90% of the TTL. The rest allows for clock drift.
     pub valid_until: Instant,
-    renew_at: Instant,
-    sent: Moment,
+    pub(super) renew_at: Instant,
+    pub(super) sent: Moment,
 }
 
 impl Lease {
@@ -115,54 +110,9 @@ pub enum LockLost {
     /// Its key is gone or has another value. Another contender may already hold it.
     #[error("the lock was lost: its key was deleted or overwritten")]
     Revoked,
-}
-
-pub(super) struct Renewer {
-    pub connection: Connection,
-    pub key: String,
-    pub claim: String,
-    pub ttl: Duration,
-}
-
-impl Renewer {
-    /// Renews until the lock is lost or the receiver is dropped.
-    pub(super) fn spawn(mut self, mut lease: Lease) -> watch::Receiver<Result<Lease, LockLost>> {
-        // Half of the TTL is available, so two unresponsive nodes leave time for a third.
-        self.connection.request_timeout = self.connection.request_timeout.min(self.ttl / 6);
-        self.connection.reconnect(self.connection.request_timeout);
-        let (state, receiver) = watch::channel(Ok(lease));
-        tokio::task::spawn_local(async move {
-            loop {
-                let renewed = tokio::select! {
-                    biased;
-                    () = state.closed() => return,
-                    renewed = lease.before_stop(self.renew(lease)) => renewed,
-                };
-                // A lock that may have been reported lost stays lost.
-                let in_time = renewed.filter(|_| !lease.time_to_stop().is_zero());
-                let renewed = in_time.unwrap_or(Err(LockLost::NotRenewed));
-                match (state.send(renewed.clone()), renewed) {
-                    (Ok(()), Ok(next)) => lease = next,
-                    (Err(_), _) | (_, Err(_)) => return,
-                }
-            }
-        });
-        receiver
-    }
-
-    async fn renew(&mut self, lease: Lease) -> Result<Lease, LockLost> {
-        sleep_until(lease.renew_at).await;
-        loop {
-            let (sent, mine) = (Moment::now(), Expected::Value(self.claim.as_bytes()));
-            match self.connection.refresh(&self.key, Some(mine), self.ttl).await {
-                Ok(Written::Done { after, .. }) if after.created_index == lease.token => {
-                    return Ok(Lease::new(lease.token, sent, self.ttl));
-                }
-                Ok(_) => return Err(LockLost::Revoked),
-                Err(_) => sleep(RETRY_AFTER).await,
-            }
-        }
-    }
+    /// Every node rejected the renewal, as after a restore or when a permission is withdrawn.
+    #[error("the lock was lost: its renewal was rejected: {0}")]
+    Rejected(String),
 }
 
 #[cfg(test)]

@@ -9,10 +9,12 @@ use std::time::Duration;
 use awc::http::Method;
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
+use tokio::time::timeout;
 
 use super::directory::normalized;
-use super::lease::{Lease, LockLost, Moment, Renewer};
+use super::lease::{Lease, LockLost, Moment};
 use super::outage::Outage;
+use super::renewal::Renewer;
 use super::{Connection, Expected, ttl};
 use crate::{ClientError, Entry, ErrorKind, Written};
 
@@ -65,9 +67,10 @@ impl Connection {
     /// see `value` as [`Leader::value`]. `ttl` is rounded up to whole seconds.
     pub fn lock(&self, key: &str, value: &str, ttl: Duration) -> Lock {
         let claim = Claim { holder: value.into(), id: format!("{:032x}", rand::random::<u128>()) };
+        let reader = self.fork();
         Lock {
-            reader: self.fork(),
-            writer: self.fork().with_retries(None),
+            writer: reader.fork().with_retries(None),
+            reader,
             key: normalized(key),
             claim: serde_json::to_string(&claim).expect("two strings"),
             ttl: Duration::from_secs(ttl::seconds(ttl).min(u32::MAX.into())),
@@ -122,13 +125,11 @@ impl Lock {
             let error = match written {
                 Ok(Written::Done { after, .. }) => {
                     let lease = Lease::new(after.created_index, sent, self.ttl);
-                    let limit = self.ttl / 2;
-                    if sent.elapsed() < limit {
-                        self.start_renewal(lease);
+                    if let Some(lease) = self.start_renewal(lease).await {
                         return Ok(Some(lease));
                     }
                     // Too little of the lease is left to start work.
-                    self.writer.error(&Method::PUT, ErrorKind::Timeout(limit))
+                    self.writer.error(&Method::PUT, ErrorKind::Timeout(self.ttl / 2))
                 }
                 Ok(Written::Conflict(_) | Written::NotFound { .. }) => continue,
                 Err(error) => error,
@@ -138,10 +139,20 @@ impl Lock {
         }
     }
 
-    fn start_renewal(&mut self, lease: Lease) {
-        let (key, claim) = (self.key.clone(), self.claim.clone());
-        let renewer = Renewer { connection: self.writer.fork(), key, claim, ttl: self.ttl };
+    /// Returns a lease of which more than half is left, or `None` if the nodes are too slow.
+    async fn start_renewal(&mut self, mut lease: Lease) -> Option<Lease> {
+        let limit = self.ttl / 2;
+        let mut renewer = Renewer::new(&self.writer, &self.key, &self.claim, self.ttl, lease);
+        // After a slow grant, an equally slow renewal would come too late. Work then starts
+        // with the first renewal, when the next ones are already under way.
+        if lease.sent.elapsed() >= self.ttl / 4 {
+            lease = timeout(limit, renewer.renew()).await.ok()?.ok()?;
+        }
+        if lease.sent.elapsed() >= limit {
+            return None;
+        }
         self.state = Some(renewer.spawn(lease));
+        Some(lease)
     }
 
     /// The current lease, unless work under the lock must stop.

@@ -18,6 +18,11 @@ impl Position {
         }
     }
 
+    /// Cursors have no order.
+    pub(super) fn precedes(&self, other: &Position) -> bool {
+        matches!((self, other), (Position::Index(own), Position::Index(other)) if own < other)
+    }
+
     pub(super) fn query(&self) -> String {
         match self {
             Position::Index(index) => format!("waitIndex={}", index.saturating_add(1)),

@@ -10,7 +10,7 @@ use super::directory::normalized;
 use super::events::{Event, Events};
 use super::outage::Outage;
 use super::position::Position;
-use super::request::path;
+use super::request::{Request, path};
 use crate::{ClientError, Entry, ErrorKind, Retries};
 
 const HISTORY_CLEARED: u16 = 401;
@@ -53,6 +53,8 @@ pub struct Change {
 /// events, it reads again and reports the differences. Then, and on CASPaxos at any time,
 /// intermediate values may be skipped; the latest never is. Removing a directory is reported
 /// as one change per key.
+///
+/// Behind a proxy that buffers responses, it asks for one event at a time.
 pub struct Watcher {
     pub(super) connection: Connection,
     name: String,
@@ -63,6 +65,10 @@ pub struct Watcher {
     /// `None` if the keys must be read again.
     position: Option<Position>,
     events: Option<Events>,
+    /// Whether each response ends after one event, which makes a buffering proxy pass it on.
+    is_polling: bool,
+    /// Whether the watch has broken since it was last established.
+    is_resuming: bool,
 }
 
 impl fmt::Debug for Watcher {
@@ -98,6 +104,8 @@ impl Watcher {
             pending: VecDeque::new(),
             position: None,
             events: None,
+            is_polling: false,
+            is_resuming: false,
         };
         watcher.keys = watcher.read().await?;
         Ok(watcher)
@@ -108,9 +116,9 @@ impl Watcher {
         self.keys.values()
     }
 
-    /// Waits for the next change. Fails if the watch is rejected, or if no node serves it for
-    /// [`Retries::within`]. Nothing is lost by calling it again after an
-    /// error or a cancellation.
+    /// Waits for the next change. Fails if the watch is rejected, if the nodes now belong to
+    /// another cluster, or if no node serves it for [`Retries::within`]. Nothing is lost by
+    /// calling it again after a cancellation or an error that [may pass](ClientError::may_pass).
     pub async fn next(&mut self) -> Result<Change, ClientError> {
         let mut outage = Outage::default();
         loop {
@@ -129,13 +137,15 @@ impl Watcher {
             };
             match self.receive(&position).await {
                 Ok(()) => outage = Outage::default(),
-                Err(ErrorKind::Status { error_code: Some(HISTORY_CLEARED), .. }) => {
+                Err(ClientError {
+                    kind: ErrorKind::Status { error_code: Some(HISTORY_CLEARED), .. },
+                    ..
+                }) => {
                     self.position = None;
                     tokio::time::sleep(Retries::pause(1)).await;
                 }
-                Err(kind) => {
-                    self.events = None;
-                    let error = self.connection.error(&Method::GET, kind);
+                Err(error) => {
+                    (self.events, self.is_polling, self.is_resuming) = (None, false, true);
                     outage.back_off(&self.connection, error).await?;
                 }
             }
@@ -157,22 +167,63 @@ impl Watcher {
             && if self.is_recursive { entry.is_inside(&self.name) } else { entry.key == self.name }
     }
 
-    async fn receive(&mut self, position: &str) -> Result<(), ErrorKind> {
-        let events = match &mut self.events {
-            Some(events) => events,
-            closed @ None => {
-                // An etcd stream that starts in the past stalls after its first event.
-                let is_gryadka = self.connection.heeds_names().await == Some(true);
-                let (key, recursive) = (path(&self.name), self.is_recursive);
-                let path =
-                    format!("{key}?wait=true&recursive={recursive}&stream={is_gryadka}&{position}");
-                closed.insert(Events::open(&mut self.connection, &path).await?)
-            }
-        };
-        match events.next().await? {
-            Some(event) => self.queue(event),
-            None => self.events = None,
+    async fn receive(&mut self, position: &str) -> Result<(), ClientError> {
+        if self.events.is_none() {
+            self.events = self.open(position).await?;
         }
+        let Some(events) = &mut self.events else { return Ok(()) };
+        match events.next().await.map_err(|kind| self.connection.error(&Method::GET, kind))? {
+            Some(event) => self.queue(event),
+            None => {
+                self.is_polling |= events.may_be_buffered;
+                self.events = None;
+            }
+        }
+        Ok(())
+    }
+
+    /// `None` if the node works, but the watch must be opened again.
+    async fn open(&mut self, position: &str) -> Result<Option<Events>, ClientError> {
+        // An etcd stream that starts in the past stalls after its first event.
+        let stream = !self.is_polling && self.connection.heeds_names().await == Some(true);
+        let (key, recursive) = (path(&self.name), self.is_recursive);
+        let path = format!("{key}?wait=true&recursive={recursive}&stream={stream}&{position}");
+        let events = match Events::open(&mut self.connection, &path).await {
+            Ok(events) => Some(events),
+            // A proxy may hold back the headers too.
+            Err(ErrorKind::Timeout(_)) => None,
+            Err(kind) => return Err(self.connection.error(&Method::GET, kind)),
+        };
+        let is_behind = |at: &Position| self.position.as_ref().is_some_and(|own| at.precedes(own));
+        let is_doubtful = events.as_ref().is_none_or(|events| {
+            self.is_resuming && events.began_at.as_ref().is_some_and(is_behind)
+        });
+        let events = if is_doubtful {
+            self.is_polling |= events.is_none();
+            // The read needs the connection.
+            drop(events);
+            self.check_position().await?;
+            None
+        } else {
+            events
+        };
+        self.is_resuming = false;
+        Ok(events)
+    }
+
+    /// Fails unless the node serves linearizable reads. If the cluster is behind the watcher, it
+    /// was restored under the same ID and would stay silent, so the keys must be read again.
+    async fn check_position(&mut self) -> Result<(), ClientError> {
+        // A listing could be large, and an absent key shows the index as well.
+        let key =
+            normalized(&format!("{}/{}", self.name, if self.is_recursive { "_" } else { "" }));
+        let request = Request::of(Method::GET, format!("{}?quorum=true", path(&key)));
+        let response = self.connection.exchange(&request).await?;
+        if matches!(response.status, 408 | 429 | 500..) {
+            return Err(self.connection.error(&Method::GET, response.answer().rejection()));
+        }
+        let current = response.position.filter(|_| matches!(response.status, 200 | 404));
+        self.position.take_if(|own| current.is_some_and(|at| at.precedes(own)));
         Ok(())
     }
 

@@ -1,0 +1,176 @@
+//! Extends a lease.
+//!
+//! An attempt that is slow may still succeed, and one at a frozen node never ends. So a slow
+//! attempt stays open while the next begins at another node, and whichever is confirmed counts
+//! from the moment it was sent. Responses may thus take up to half of the TTL.
+
+use std::collections::VecDeque;
+use std::future::poll_fn;
+use std::task::Poll;
+use std::time::Duration;
+
+use futures::FutureExt;
+use futures::future::LocalBoxFuture;
+use tokio::sync::watch;
+use tokio::time::{Instant, sleep_until};
+
+use super::lease::{Lease, LockLost, Moment};
+use super::{Connection, Expected};
+use crate::{ClientError, Written};
+
+const RETRY_AFTER: Duration = Duration::from_millis(25);
+
+type Response = (Connection, Result<Written, ClientError>);
+
+struct Attempt {
+    node: usize,
+    sent: Moment,
+    response: LocalBoxFuture<'static, Response>,
+}
+
+pub(super) struct Renewer {
+    /// Only forked. Its current node gets the next attempt.
+    nodes: Connection,
+    key: String,
+    claim: String,
+    ttl: Duration,
+    token: u64,
+    next_attempt: Instant,
+    /// Oldest first.
+    open: VecDeque<Attempt>,
+    idle: Vec<Connection>,
+    /// By node: whether its last response since the last renewal was a permanent error.
+    has_rejected: Vec<bool>,
+}
+
+impl Renewer {
+    pub(super) fn new(
+        connection: &Connection,
+        key: &str,
+        claim: &str,
+        ttl: Duration,
+        lease: Lease,
+    ) -> Renewer {
+        Renewer {
+            nodes: connection.fork(),
+            key: key.to_owned(),
+            claim: claim.to_owned(),
+            ttl,
+            token: lease.token,
+            next_attempt: lease.renew_at,
+            open: VecDeque::new(),
+            idle: Vec::new(),
+            has_rejected: vec![false; connection.urls.len()],
+        }
+    }
+
+    /// Renews until the lock is lost or the receiver is dropped.
+    pub(super) fn spawn(mut self, mut lease: Lease) -> watch::Receiver<Result<Lease, LockLost>> {
+        let (state, receiver) = watch::channel(Ok(lease));
+        tokio::task::spawn_local(async move {
+            loop {
+                let renewed = tokio::select! {
+                    biased;
+                    () = state.closed() => return,
+                    renewed = lease.before_stop(self.renew()) => renewed,
+                };
+                // A lock that may have been reported lost stays lost.
+                let in_time = renewed.filter(|_| !lease.time_to_stop().is_zero());
+                let renewed = in_time.unwrap_or(Err(LockLost::NotRenewed));
+                match (state.send(renewed.clone()), renewed) {
+                    (Ok(()), Ok(next)) => lease = next,
+                    (Err(_), _) | (_, Err(_)) => return,
+                }
+            }
+        });
+        receiver
+    }
+
+    /// Waits for the next confirmed renewal, without a time limit.
+    pub(super) async fn renew(&mut self) -> Result<Lease, LockLost> {
+        loop {
+            tokio::select! {
+                biased;
+                (place, response) = first_response(&mut self.open) => {
+                    if let Some(lease) = self.settle(place, response)? {
+                        return Ok(lease);
+                    }
+                }
+                () = sleep_until(self.next_attempt) => self.begin_attempt(),
+            }
+        }
+    }
+
+    fn begin_attempt(&mut self) {
+        let node = self.nodes.current;
+        self.nodes.current = (node + 1) % self.nodes.urls.len();
+        // Half of the TTL is available, so two unresponsive nodes leave time for a third.
+        // Doubling bounds the number of open attempts if the TTL is long.
+        let patience = self.nodes.request_timeout.saturating_mul(1 << self.open.len().min(31));
+        self.next_attempt = Instant::now() + patience.min(self.ttl / 6);
+        let mut connection = self.connection_to(node);
+        let (key, claim, ttl) = (self.key.clone(), self.claim.clone(), self.ttl);
+        let response = async move {
+            let written = connection.refresh(&key, Some(Expected::Value(claim.as_bytes())), ttl);
+            let written = written.await;
+            (connection, written)
+        };
+        let response = response.boxed_local();
+        self.open.push_back(Attempt { node, sent: Moment::now(), response });
+    }
+
+    fn connection_to(&mut self, node: usize) -> Connection {
+        if let Some(place) = self.idle.iter().position(|idle| idle.current == node) {
+            return self.idle.swap_remove(place);
+        }
+        let mut connection = self.nodes.fork();
+        // Asking for the cluster ID first would double the latency. The request can only affect
+        // this holder's own key, and the ID in its response is checked.
+        (connection.current, connection.is_verified) = (node, true);
+        connection.request_timeout = self.ttl;
+        connection.reconnect(self.ttl);
+        connection
+    }
+
+    fn settle(&mut self, place: usize, response: Response) -> Result<Option<Lease>, LockLost> {
+        let Attempt { node, sent, .. } = self.open.remove(place).expect("it has responded");
+        let is_latest = place == self.open.len();
+        match response {
+            (connection, Ok(Written::Done { after, .. })) if after.created_index == self.token => {
+                let lease = Lease::new(self.token, sent, self.ttl);
+                // Earlier attempts can no longer extend the lease.
+                self.open.drain(..place);
+                self.idle.push(connection);
+                self.has_rejected.fill(false);
+                if is_latest {
+                    (self.nodes.current, self.next_attempt) = (node, lease.renew_at);
+                }
+                Ok(Some(lease))
+            }
+            (_, Ok(_)) => Err(LockLost::Revoked),
+            (_, Err(error)) => {
+                self.has_rejected[node] = !error.may_pass();
+                if !self.has_rejected.contains(&false) {
+                    return Err(LockLost::Rejected(error.to_string()));
+                }
+                if is_latest {
+                    self.next_attempt = self.next_attempt.min(Instant::now() + RETRY_AFTER);
+                }
+                Ok(None)
+            }
+        }
+    }
+}
+
+/// The place and the response of an attempt that has ended, which the caller must remove.
+async fn first_response(open: &mut VecDeque<Attempt>) -> (usize, Response) {
+    poll_fn(|context| {
+        for (place, attempt) in open.iter_mut().enumerate().rev() {
+            if let Poll::Ready(response) = attempt.response.poll_unpin(context) {
+                return Poll::Ready((place, response));
+            }
+        }
+        Poll::Pending
+    })
+    .await
+}
