@@ -72,7 +72,9 @@ pub fn hold_lock(
     let exit = system.block_on(async {
         let mut lock = tokio::select! {
             lock = lock => lock?,
-            signal = signals.next() => return signal.map(Exit::Signal).map_err(|it| failure(key, it)),
+            signal = signals.next() => {
+                return signal.map(Exit::Signal).map_err(|error| failure(key, error));
+            }
         };
         let result = hold(&mut lock, key, wait, command, &mut signals).await;
         // Only a new signal interrupts the release.

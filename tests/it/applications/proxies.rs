@@ -22,10 +22,10 @@ on_both_protocols! {
 
 /// Starts a proxy that passes only complete responses on, and returns its URL. `relay` gets each
 /// request and a function that forwards it, and returns the response.
-fn proxy(
-    host: String,
-    relay: impl Fn(&str, &dyn Fn() -> io::Result<String>) -> io::Result<String> + Send + Sync + 'static,
-) -> String {
+fn proxy<R>(host: String, relay: R) -> String
+where
+    R: Fn(&str, &dyn Fn() -> io::Result<String>) -> io::Result<String> + Send + Sync + 'static,
+{
     let listener = TcpListener::bind((own_address(), 0)).unwrap();
     let url = format!("http://{}", listener.local_addr().unwrap());
     let serve = Arc::new(move |mut client: TcpStream| {
