@@ -27,7 +27,7 @@ case ${!given[*]} in
   *) refuse "--dry-run and --stop are mutually exclusive; give one of them" ;;
 esac
 config=$(absolute "${words[0]:-$root/configs/ten-nodes.json}")
-matrix=${words[1]:+$(absolute "${words[1]}")}
+matrix=${words[1]:+$(input "${words[1]}")}
 control=$(binary gryadkactl)
 node=$(binary gryadka)
 remote=${REMOTE_DIR:-gryadka}
@@ -97,10 +97,22 @@ for file in "${files[@]}"; do
       ;;
   esac
 done
+
+own_pids() {
+  for file in "${files[@]}"; do
+    [[ $file == *.json ]] || continue
+    name=$(basename "$file" .json)
+    if ! ssh -n "${options[@]}" "$(host_of "$file")" "cd '$remote/$name' && $runs && cat node.pid"; then
+      echo "$name has exited" >&2
+      return 1
+    fi
+  done
+}
+
 case $mode in
   dry-run) echo "then wait until all are ready${matrix:+, and upload $matrix}" ;;
   start)
-    if ! wait_and_upload "$config" "$matrix"; then
+    if ! wait_and_upload "$config" "$matrix" own_pids; then
       echo "not all nodes came up; see node.log in $remote/NODE on their hosts" >&2
       exit 1
     fi

@@ -32,6 +32,11 @@ absolute() {
   esac
 }
 
+# input PATH: like absolute, but "-" stays, for standard input.
+input() {
+  if [[ $1 == - ]]; then echo -; else absolute "$1"; fi
+}
+
 # run_directory CONFIG: where the process ids and logs of its nodes are.
 run_directory() {
   printf 'data/%s/run\n' "$(basename "$1" .json)"
@@ -41,6 +46,34 @@ run_directory() {
 runs() {
   # Errors are silenced before the file is opened: the process may be gone.
   [[ -r $1 ]] && tr '\0' ' ' 2>/dev/null <"/proc/$(<"$1")/cmdline" | grep -qF -- "$2 "
+}
+
+# refuse_namesake CONFIG: exits if the run directory of CONFIG has running nodes that
+# were started from another cluster file with the same name.
+refuse_namesake() {
+  local run other pid
+  run=$(run_directory "$1")
+  other=$(cat "$run/config" 2>/dev/null) || return 0
+  [[ -e $1 && -e $other && ! $1 -ef $other ]] || return 0
+  for pid in "$run"/*.pid; do
+    if runs "$pid" "$(basename "$pid" .pid).json"; then
+      echo "$run has the nodes of another cluster; run bin/stop_server.sh $other, or rename $1" >&2
+      exit 1
+    fi
+  done
+}
+
+# are_own CONFIG PIDS_COMMAND: whether the nodes that answer at the addresses of CONFIG
+# are the processes that the command lists. It fails if one of them has exited.
+are_own() {
+  local statuses own pid
+  statuses=$("$(binary gryadkactl)" status --cluster "$1" -w json 2>/dev/null) || true
+  own=$("$2") || return 1
+  while read -r pid; do
+    grep -qx "$pid" <<<"$own" && continue
+    echo "process $pid answers at an address of $1, but was not started for it" >&2
+    return 1
+  done < <(sed -n 's/^    "pid": \([0-9][0-9]*\).*/\1/p' <<<"$statuses")
 }
 
 # usage: prints the comment that the script begins with.
@@ -103,7 +136,8 @@ read_arguments() {
   ((${#words[@]} <= most)) || refuse "unexpected argument \"${words[most]}\""
 }
 
-# wait_and_upload CONFIG MATRIX: waits until all nodes are ready, then puts the
+# wait_and_upload CONFIG MATRIX [PIDS_COMMAND]: waits until all nodes are ready. With
+# PIDS_COMMAND, they must be the caller's own (see are_own). It then puts the
 # matrix in force where chaos is allowed: the given one, or else the file `matrix` of
 # this repository if it has as many rows as the cluster has nodes. Without either
 # everything gets through.
@@ -111,6 +145,10 @@ wait_and_upload() {
   local control matrix=$2
   control=$(binary gryadkactl)
   "$control" status --cluster "$1" --wait "${START_TIMEOUT:-${START_PATIENCE:-60s}}" || return 1
+  if [[ -n ${3:-} ]] && ! are_own "$1" "$3"; then
+    echo "the status above is not that of $1; is another cluster using its ports?" >&2
+    return 1
+  fi
   if [[ -z $matrix ]]; then
     grep -Eq '"chaos": *(true|"anywhere")' "$1" || return 0
     # A line of a matrix per node.

@@ -7,6 +7,7 @@
 # CONFIG is the cluster file (default: configs/ten-nodes.json). MATRIX requires
 # chaos to be enabled. Ten-node clusters default to the repository's `matrix`
 # file; others start without faults. START_TIMEOUT limits the wait (default: 60s).
+# It fails if another cluster has the same ports. MATRIX may be - for standard input.
 # Running nodes are not restarted. Stop the cluster with bin/stop_server.sh.
 #
 # Examples:
@@ -18,7 +19,7 @@ source "$(dirname "${BASH_SOURCE[0]}")/lib.sh"
 
 read_arguments 0 2 -- "$@"
 config=$(absolute "${words[0]:-$root/configs/ten-nodes.json}")
-matrix=${words[1]:+$(absolute "${words[1]}")}
+matrix=${words[1]:+$(input "${words[1]}")}
 control=$(binary gryadkactl)
 node=$(binary gryadka)
 
@@ -26,9 +27,11 @@ cd "$root"
 name=$(basename "$config" .json)
 deployment=deployment/$name
 run=$(run_directory "$config")
+refuse_namesake "$config"
 files=$("$control" deploy "$config" --out "$deployment")
 mapfile -t files <<<"$files"
 mkdir -p "$run"
+echo "$config" >"$run/config"
 for file in "${files[@]}"; do
   [[ $file == *.json ]] || continue
   one=$(basename "$file" .json)
@@ -38,7 +41,20 @@ for file in "${files[@]}"; do
   setsid nohup "$node" "$file" >>"$run/$one.log" 2>&1 </dev/null &
   echo $! >"$run/$one.pid"
 done
-if ! wait_and_upload "$config" "$matrix"; then
+
+own_pids() {
+  for file in "${files[@]}"; do
+    [[ $file == *.json ]] || continue
+    one=$(basename "$file" .json)
+    if ! runs "$run/$one.pid" "$file"; then
+      echo "$one has exited: $(tail -n 1 "$run/$one.log")" >&2
+      return 1
+    fi
+    cat "$run/$one.pid"
+  done
+}
+
+if ! wait_and_upload "$config" "$matrix" own_pids; then
   echo "not all nodes came up; see their logs in $run, and bin/stop_server.sh $config" >&2
   exit 1
 fi

@@ -19,6 +19,7 @@ cd "$root"
 deployment=deployment/$(basename "$config" .json)
 run=$(run_directory "$config")
 [[ -e $config || -d $run ]] || refuse "$config: there is no such file"
+refuse_namesake "$config"
 shopt -s nullglob
 stopping=()
 for pid in "$run"/*.pid; do
