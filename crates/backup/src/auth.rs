@@ -3,7 +3,9 @@
 use std::ops::Not;
 
 use etcd_proto::{Permission, Role, User, UserAddOptions};
-use serde::{Deserialize, Serialize};
+use serde::de::Error;
+use serde::{Deserialize, Deserializer, Serialize};
+use serde_json::{Map, Value};
 
 use super::v3::Count;
 
@@ -41,7 +43,20 @@ impl From<SavedUser> for User {
 pub struct SavedRole {
     v3_role: String,
     /// As etcd's gateway writes them.
+    #[serde(deserialize_with = "strict_permissions")]
     permissions: Vec<Permission>,
+}
+
+/// The gateway's JSON ignores unknown fields, so a misspelled one would change what is granted.
+fn strict_permissions<'de, D: Deserializer<'de>>(input: D) -> Result<Vec<Permission>, D::Error> {
+    const FIELDS: &[&str] = &["permType", "key", "range_end", "rangeEnd"];
+    let check = |fields: Map<String, Value>| {
+        if let Some(unknown) = fields.keys().find(|name| !FIELDS.contains(&name.as_str())) {
+            return Err(D::Error::unknown_field(unknown, FIELDS));
+        }
+        serde_json::from_value(fields.into()).map_err(D::Error::custom)
+    };
+    Vec::deserialize(input)?.into_iter().map(check).collect()
 }
 
 impl From<Role> for SavedRole {

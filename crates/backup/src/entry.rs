@@ -1,10 +1,12 @@
 //! A line of data in a backup, from either keyspace.
 
+use std::collections::BTreeMap;
 use std::fmt;
 
 use etcd_proto::{KeyValue, Role, User};
 use mvcc::AuthData;
 use prost::Message;
+use serde::de::IgnoredAny;
 use xxhash_rust::xxh3::xxh3_128_with_seed;
 
 use super::auth::{SavedAuth, SavedRole, SavedUser};
@@ -50,15 +52,17 @@ impl Entry {
 
     pub fn parse(line: &[u8]) -> Result<Entry, String> {
         let line = str::from_utf8(line.trim_ascii_end()).map_err(|error| error.to_string())?;
-        // The caller knows which line of the file it is.
-        let parsed =
-            Entry::from_json(line).map_err(|it| it.to_string().replace("at line 1 ", "at "));
+        let parsed = Entry::from_json(line).map_err(|error| {
+            let is_malformed = error.is_syntax() || line.starts_with('[');
+            let rule = "; each line must be one JSON object and end with LF or CRLF";
+            // The caller knows which line of the file it is.
+            error.to_string().replace("at line 1 ", "at ") + if is_malformed { rule } else { "" }
+        });
         Ok(parsed??)
     }
 
-    /// The first field says what a line is.
     fn from_json(line: &str) -> serde_json::Result<Result<Entry, &'static str>> {
-        Ok(match line.split('"').nth(1) {
+        Ok(match kind_of(line)? {
             Some("v3Revision") => {
                 Ok(Entry::Revision(serde_json::from_str::<SavedRevision>(line)?.v3_revision.0))
             }
@@ -133,6 +137,26 @@ impl Entry {
     }
 }
 
+/// The field that says what a line is. It comes first unless somebody has reordered the fields.
+fn kind_of(line: &str) -> serde_json::Result<Option<&'static str>> {
+    const KINDS: [&str; 8] = [
+        "v3Key",
+        "v3KeyBase64",
+        "v3Revision",
+        "v3Lease",
+        "v3User",
+        "v3Role",
+        "v3AuthEnabled",
+        "key",
+    ];
+    let first = line.strip_prefix("{\"").and_then(|rest| rest.split('"').next());
+    if let Some(kind) = KINDS.into_iter().find(|kind| Some(*kind) == first) {
+        return Ok(Some(kind));
+    }
+    let fields: BTreeMap<String, IgnoredAny> = serde_json::from_str(line)?;
+    Ok(KINDS.into_iter().find(|kind| fields.contains_key(*kind)))
+}
+
 impl fmt::Display for Entry {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
@@ -166,6 +190,33 @@ mod tests {
             let mut written = Vec::new();
             Entry::parse(line.as_bytes()).unwrap().write_line(&mut written);
             assert_eq!(str::from_utf8(&written).unwrap().trim_end(), line);
+        }
+    }
+
+    #[test]
+    fn the_order_of_fields_does_not_matter() {
+        for (usual, reordered) in [
+            (r#"{"key":"a","value":"v3Key","ttl":5}"#, r#"{"ttl":5,"value":"v3Key","key":"a"}"#),
+            (r#"{"v3Lease":"7b","ttl":60}"#, r#"{ "ttl": 60, "v3Lease": "7b" }"#),
+            (r#"{"v3User":"ann","roles":["key"]}"#, r#"{"roles":["key"],"v3User":"ann"}"#),
+            (
+                r#"{"v3Key":"a","value":"","createRevision":4,"modRevision":9,"version":2}"#,
+                r#"{"createRevision":4,"modRevision":9,"v3Key":"a","value":"","version":2}"#,
+            ),
+        ] {
+            let parse = |line: &str| Entry::parse(line.as_bytes()).unwrap();
+            assert_eq!(parse(usual), parse(reordered));
+        }
+    }
+
+    #[test]
+    fn unknown_fields_are_named() {
+        for (line, field) in [
+            (r#"{"key":"a","value":"1","TTL":600}"#, "`TTL`"),
+            (r#"{"v3Role":"app","permissions":[{"key":"YQ==","type":"WRITE"}]}"#, "`type`"),
+        ] {
+            let why = Entry::parse(line.as_bytes()).unwrap_err();
+            assert!(why.contains("unknown field") && why.contains(field), "{why}");
         }
     }
 

@@ -68,7 +68,7 @@ impl Item {
 
 /// The line of an [`Item`].
 #[derive(Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub(super) struct Saved {
     key: Key,
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -63,6 +63,7 @@ use kv::v2::Node;
 use kv::{Key, Record};
 
 const NEWEST_FORMAT: u32 = Format::WithAuth as u32;
+const BYTE_ORDER_MARK: &[u8] = "\u{feff}".as_bytes();
 
 /// The first line: of what a backup is one.
 #[derive(Serialize, Deserialize)]
@@ -363,7 +364,11 @@ impl<R: BufRead> Reader<R> {
     /// The next line that is not blank; empty at the end of the input.
     fn line(&mut self) -> Result<Vec<u8>, BackupError> {
         loop {
-            let line = self.any_line()?;
+            let mut line = self.any_line()?;
+            // Editors start a file with it, and `cat` moves it to any line.
+            if self.seen.is_some() && line.starts_with(BYTE_ORDER_MARK) {
+                line.drain(..BYTE_ORDER_MARK.len());
+            }
             if line.is_empty() || !line.trim_ascii().is_empty() {
                 return Ok(line);
             }

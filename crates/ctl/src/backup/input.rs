@@ -1,7 +1,7 @@
 //! Reads backups from files and pipes.
 
 use std::fs::File;
-use std::io::{self, BufRead, BufReader, Read, Seek};
+use std::io::{self, BufRead, BufReader, BufWriter, Read, Seek, Write};
 use std::path::{Path, PathBuf};
 
 use etcd_files::is_snapshot;
@@ -11,6 +11,7 @@ use crate::ControlError;
 use ::backup::{BackupError, Entry, Origin, Reader};
 
 const ZSTD_MAGIC: &[u8] = &[0x28, 0xb5, 0x2f, 0xfd];
+const UTF8_MARK: &[u8] = "\u{feff}".as_bytes();
 const BUFFER_BYTES: usize = 128 << 10;
 
 /// A backup, an etcd snapshot or plain lines, compressed or not, that can be read repeatedly.
@@ -33,7 +34,12 @@ impl Input {
         };
         let convert = |mut file: File| {
             file.rewind()?;
-            if !are_lines && is_snapshot(&start_of(&file)?) { to_backup(&file) } else { Ok(file) }
+            let start = start_of(&file)?;
+            match utf16_order(&start) {
+                Some(order) if are_lines => from_utf16(file, order),
+                _ if !are_lines && is_snapshot(&start) => to_backup(&file),
+                _ => Ok(file),
+            }
         };
         let file = open().and_then(convert).map_err(|error| bad(path, error.into()))?;
         Ok(Input { name: path.into(), file, are_lines })
@@ -86,11 +92,43 @@ fn start_of(input: impl Read) -> io::Result<Vec<u8>> {
     input.take(20).read_to_end(&mut start).map(|_| start)
 }
 
+/// How to read the code units of a text that starts with a byte order mark of UTF-16.
+fn utf16_order(start: &[u8]) -> Option<fn([u8; 2]) -> u16> {
+    match start {
+        [0xff, 0xfe, ..] => Some(u16::from_le_bytes),
+        [0xfe, 0xff, ..] => Some(u16::from_be_bytes),
+        _ => None,
+    }
+}
+
+/// Converts what Windows PowerShell's `>` writes into a temporary file of UTF-8.
+fn from_utf16(mut file: File, order: fn([u8; 2]) -> u16) -> io::Result<File> {
+    file.rewind()?;
+    let (mut left_bytes, mut failure) = (file.metadata()?.len(), None);
+    let (mut input, mut output) = (BufReader::new(file), BufWriter::new(tempfile::tempfile()?));
+    let units = std::iter::from_fn(|| {
+        left_bytes = left_bytes.checked_sub(2)?;
+        let mut unit = [0; 2];
+        failure = input.read_exact(&mut unit).err();
+        failure.is_none().then(|| order(unit))
+    });
+    let invalid = || io::Error::other("it is not valid UTF-16; save it as UTF-8");
+    for character in char::decode_utf16(units) {
+        write!(output, "{}", character.map_err(|_| invalid())?)?;
+    }
+    match failure {
+        Some(error) => Err(error),
+        None if left_bytes > 0 => Err(invalid()),
+        None => Ok(output.into_inner()?),
+    }
+}
+
 fn spool(mut pipe: impl Read) -> io::Result<File> {
     let start = start_of(&mut pipe)?;
     // Endless garbage, such as /dev/zero, must not fill the disk.
     let is_start = |byte: &u8| byte.is_ascii_whitespace() || [b'{', ZSTD_MAGIC[0]].contains(byte);
-    if !start.first().is_none_or(is_start) && !is_snapshot(&start) {
+    let has_mark = start.starts_with(UTF8_MARK) || utf16_order(&start).is_some();
+    if !start.first().is_none_or(is_start) && !has_mark && !is_snapshot(&start) {
         return Err(io::Error::other("it is neither JSON nor Zstandard, nor an etcd snapshot"));
     }
     let mut pipe = start.chain(pipe);

@@ -75,9 +75,11 @@ pub async fn restore_input(
     let origin = &plan.origin;
     // The same cluster needs it too: its data directories may have been put back.
     if bump > 0 && (origin.cluster_id.is_some() || origin.highest_index > 0) {
-        let (floor, is_same) =
-            (origin.highest_index.saturating_add(bump), is_same_cluster(origin, endpoints));
-        raise_index_floor(endpoints, &target.pin, floor, is_same.await).await?;
+        let floor = origin.highest_index.saturating_add(bump);
+        // Lines do not name their cluster. Merging them is how part of a backup is put back.
+        let is_same =
+            (input.are_lines && merge.is_some()) || is_same_cluster(origin, endpoints).await;
+        raise_index_floor(endpoints, &target.pin, floor, is_same).await?;
     }
     if plan.revision > 0 {
         plan.revision = plan.revision.saturating_add_unsigned(bump);
