@@ -128,6 +128,29 @@ pub fn version() -> String {
     format!("{release} (commit {commit}, wire version {WIRE_VERSION}, store format {STORE_FORMAT})")
 }
 
+/// The path from which to read a file argument; `-` is standard input.
+#[doc(hidden)]
+pub fn input_path(argument: &std::ffi::OsStr) -> std::path::PathBuf {
+    if argument == "-" { "/dev/stdin".into() } else { argument.into() }
+}
+
+/// Parses a path for which a stream cannot stand, such as a directory.
+#[doc(hidden)]
+pub fn named_path(argument: &str) -> Result<std::path::PathBuf, String> {
+    match argument {
+        "-" => Err("this cannot be a standard stream; write ./- for that name".into()),
+        path => Ok(path.into()),
+    }
+}
+
+/// The nodes in `GRYADKA_ENDPOINTS`; none if it is unset or empty.
+#[doc(hidden)]
+pub fn endpoints_from_environment() -> Result<Vec<client::Endpoint>, String> {
+    let list = env::var_os("GRYADKA_ENDPOINTS").unwrap_or_default();
+    let parse = |text: &str| text.parse().map_err(|error| format!("GRYADKA_ENDPOINTS: {error}"));
+    list.to_string_lossy().split_terminator(',').map(parse).collect()
+}
+
 /// Reads a time as people write it on the command line: 10s, 2m, 500ms.
 /// The error says what was wrong and how to write it.
 pub fn parse_duration(text: &str) -> Result<Duration, String> {

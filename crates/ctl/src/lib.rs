@@ -22,6 +22,7 @@
 
 mod backup;
 mod chaos;
+mod destination;
 mod dump;
 mod error;
 mod import;
@@ -29,8 +30,10 @@ mod keys;
 mod layout;
 mod listing;
 mod lock;
+mod metrics;
 mod one_cluster;
 mod operate;
+mod other_keyspace;
 mod output;
 pub mod plan;
 mod rebuild;
@@ -52,6 +55,8 @@ pub use backup::{
     restore_with_bump, verify as verify_backup,
 };
 pub use chaos::ChaosControl;
+#[doc(hidden)]
+pub use destination::{FileKind, is_stream};
 pub use dump::{Format, UnknownFormat};
 pub use error::ControlError;
 pub use import::Import;
@@ -62,13 +67,19 @@ pub use lock::{hold_lock, pass_on_ctrl_c, run_if_lock_guard};
 pub use one_cluster::require_one_cluster;
 pub use operate::{AcceptorControl, At, Pace};
 #[doc(hidden)]
+pub use other_keyspace::{hint_at_v2, hint_at_v3};
+#[doc(hidden)]
 pub use output::warn;
 pub use output::{output_failure, say};
 pub use rebuild::{RebuildError, RebuildPlan, replace_member, write_members};
 pub use recover::{WHAT_MAY_BE_LOST, found_anew, lock_own_store, parse_index_bump, recover};
 pub use status::show_status;
+#[doc(hidden)]
+pub use status::{StatusOptions, show_status_at, show_status_of};
 pub use stored::show_store;
 pub use top::show_top;
+#[doc(hidden)]
+pub use top::{show_top_at, show_top_of};
 pub use upgrade::{finish_upgrade, show_upgrade};
 pub use v3_keys::V3Keys;
 pub use watch::{show_changes, show_leaders};

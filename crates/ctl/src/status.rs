@@ -1,5 +1,6 @@
 //! How the nodes of a cluster are.
 
+mod endpoint;
 mod summary;
 
 use std::collections::BTreeMap;
@@ -12,7 +13,7 @@ use serde_json::{Value, json};
 use super::ControlError;
 use super::dump::{Format, aligned, row};
 use super::output::{say, say_anew};
-use client::{Operator, OperatorError};
+use client::{Endpoint, Operator, OperatorError};
 use config::{Cluster, Deployment};
 use kv::SILENT;
 
@@ -33,13 +34,53 @@ pub async fn show_status(
     watch: Option<Duration>,
     format: Format,
 ) -> Result<(), ControlError> {
-    let cluster = Cluster::load(file)?;
+    show_status_of(
+        &Cluster::load(file)?,
+        StatusOptions { within, watch, format, has_summary: true },
+    )
+    .await
+}
+
+/// The arguments of [`show_status`].
+#[derive(Clone, Copy)]
+pub struct StatusOptions {
+    /// How long to wait until all nodes are ready.
+    pub within: Duration,
+    /// The interval at which to repeat.
+    pub watch: Option<Duration>,
+    /// The output format.
+    pub format: Format,
+    /// Whether lines about the whole cluster follow the table.
+    pub has_summary: bool,
+}
+
+/// Like [`show_status`], for a loaded cluster file.
+pub async fn show_status_of(cluster: &Cluster, options: StatusOptions) -> Result<(), ControlError> {
     let nodes: Vec<&Deployment> = cluster.in_order().collect();
-    let (began, mut settling_polls) = (Instant::now(), 0);
-    loop {
+    let survey = async || {
         let mut statuses = join_all(nodes.iter().map(|node| status(node))).await;
         note_acceptors(&nodes, &mut statuses).await;
         summary::note_copies(&nodes, &mut statuses);
+        statuses
+    };
+    show(survey, options).await
+}
+
+/// Like [`show_status`], for client addresses.
+pub async fn show_status_at(
+    endpoints: &[Endpoint],
+    options: StatusOptions,
+) -> Result<(), ControlError> {
+    show(async || join_all(endpoints.iter().map(status_at)).await, options).await
+}
+
+async fn show(
+    survey: impl AsyncFn() -> Vec<Value>,
+    StatusOptions { within, watch, format, has_summary }: StatusOptions,
+) -> Result<(), ControlError> {
+    let (began, mut settling_polls) = (Instant::now(), 0);
+    loop {
+        let statuses = survey().await;
         let is_away = |status: &&Value| status["ready"] == false;
         let waits_for: Vec<&str> =
             statuses.iter().filter(is_away).filter_map(|status| status["node"].as_str()).collect();
@@ -53,8 +94,8 @@ pub async fn show_status(
         let mut lines = match format {
             Format::Json => vec![serde_json::to_string_pretty(&statuses).expect("plain values")],
             Format::Table => {
-                [aligned(&table(&statuses)), troubles(&statuses), summary::lines(&statuses)]
-                    .concat()
+                let summary = if has_summary { summary::lines(&statuses) } else { Vec::new() };
+                [aligned(&table(&statuses)), troubles(&statuses), summary].concat()
             }
         };
         if let Some(pause) = watch {
@@ -134,7 +175,7 @@ async fn note_acceptors(nodes: &[&Deployment], statuses: &mut [Value]) {
 async fn status(node: &Deployment) -> Value {
     let client = node.client_url().map(|url| url.to_string());
     let admin = node.admin_url().map(|url| url.to_string());
-    let mut shown = json!({
+    let shown = json!({
         "node": node.node,
         "client": client,
         "admin": admin,
@@ -142,11 +183,31 @@ async fn status(node: &Deployment) -> Value {
         "data": node.data_dir,
     });
     let Some(url) = client else { return shown };
-    let client = Operator::new(&url);
     let told = async {
         let admin = Operator::new(&admin?);
         Some(admin.get("/debug", TIMEOUT).await)
     };
+    complete(shown, &Operator::new(&url), told).await
+}
+
+/// A node that was given no name is shown under its own.
+async fn status_at(node: &Endpoint) -> Value {
+    let name = Some(node.name()).filter(|name| !node.url().ends_with(&format!("//{name}")));
+    let client = Operator::new(node.url());
+    let told = async { Some(endpoint::describe(&client).await) };
+    let mut shown = complete(json!({ "node": name, "client": node.url() }), &client, told).await;
+    if !shown["node"].is_string() {
+        shown["node"] = node.name().into();
+    }
+    shown
+}
+
+/// Adds what the client listener says, and what `told` has in the form of `/debug`.
+async fn complete(
+    mut shown: Value,
+    client: &Operator,
+    told: impl Future<Output = Option<Result<Value, OperatorError>>>,
+) -> Value {
     let (version, health, told) =
         futures::join!(client.get("/version", TIMEOUT), client.get("/readyz", TIMEOUT), told);
     let (told, refused) = match told {
@@ -158,6 +219,9 @@ async fn status(node: &Deployment) -> Value {
     let health = health.and_then(|health| version.clone().map(|_| health));
     let version = version.unwrap_or_default();
     (shown["protocol"], shown["pid"]) = (version["protocol"].clone(), version["pid"].clone());
+    if shown["node"].is_null() {
+        shown["node"] = version["node"].clone();
+    }
     shown["clusterId"] = version["clusterId"].clone();
     shown["release"] = version["gryadka"].clone();
     shown["ready"] = health.is_ok().into();

@@ -5,10 +5,12 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
+use futures::future::join_all;
+
 use super::dump::{aligned, row};
 use super::output::say_anew;
-use super::{ControlError, require_one_cluster};
-use client::Operator;
+use super::{ControlError, metrics, require_one_cluster};
+use client::{Endpoint, Operator};
 use config::Cluster;
 
 /// How long a node may take to tell what it knows of all.
@@ -37,15 +39,42 @@ pub async fn show_top(
     every: Duration,
     count: Option<u64>,
 ) -> Result<(), ControlError> {
-    let cluster = Cluster::load(file)?;
+    show_top_of(&Cluster::load(file)?, every, count).await
+}
+
+/// Like [`show_top`], for a loaded cluster file.
+pub async fn show_top_of(
+    cluster: &Cluster,
+    every: Duration,
+    count: Option<u64>,
+) -> Result<(), ControlError> {
     let urls = cluster.in_order().filter_map(|node| node.admin_url());
     let nodes: Vec<Operator> = urls.map(|url| Operator::new(&url.to_string())).collect();
     require_one_cluster(nodes.iter().map(Operator::url)).await?;
-    let (mut before, mut since) = (ask(&nodes).await?, Instant::now());
+    show(async || ask(&nodes).await, every, count).await
+}
+
+/// Like [`show_top`], for client addresses.
+pub async fn show_top_at(
+    endpoints: &[Endpoint],
+    every: Duration,
+    count: Option<u64>,
+) -> Result<(), ControlError> {
+    require_one_cluster(endpoints.iter().map(Endpoint::url)).await?;
+    let nodes: Vec<_> = endpoints.iter().map(|it| (it.name(), Operator::new(it.url()))).collect();
+    show(async || ask_each(&nodes).await, every, count).await
+}
+
+async fn show(
+    sample: impl AsyncFn() -> Result<Told, ControlError>,
+    every: Duration,
+    count: Option<u64>,
+) -> Result<(), ControlError> {
+    let (mut before, mut since) = (sample().await?, Instant::now());
     let mut left = count.unwrap_or(u64::MAX);
     while left > 0 {
         tokio::time::sleep(every).await;
-        let (now, at) = (ask(&nodes).await?, Instant::now());
+        let (now, at) = (sample().await?, Instant::now());
         let mut table = vec![row([
             "node", "done/s", "undone/s", "p50 ms", "p99 ms", "clients", "cpu", "memory",
         ])];
@@ -69,6 +98,17 @@ pub async fn show_top(
 }
 
 type Told = BTreeMap<String, Result<Figures, String>>;
+
+/// Fails if no node responds.
+async fn ask_each(nodes: &[(&str, Operator)]) -> Result<Told, ControlError> {
+    let each = nodes.iter().map(async |(name, node)| {
+        let text = metrics::read(node, TIMEOUT).await.map_err(|error| error.to_string());
+        (name.to_string(), text.map(|text| Figures::read(&text)))
+    });
+    let told: Told = join_all(each).await.into_iter().collect();
+    let errors: Option<Vec<_>> = told.values().map(|it| it.as_ref().err().cloned()).collect();
+    errors.map_or(Ok(told), |errors| Err(ControlError::NotNow(errors.join("; "))))
+}
 
 /// What the first node that answers knows of all.
 async fn ask(nodes: &[Operator]) -> Result<Told, ControlError> {

@@ -1,17 +1,18 @@
 //! Measures the server beside a real etcd.
 
 use std::future::Future;
-use std::io::{Write, stdout};
+use std::io::{Write, stderr, stdout};
 use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};
 use std::str::FromStr;
 use std::time::Duration;
 
+use gryadka::ctl::{FileKind, is_stream};
 use gryadka::perseus::bench::{
     Accumulation, BenchError, Dimension, GrowthOptions, Options, Place, Scale, SoakOptions,
     Subject, Table, Workload, measure, measure_growth, soak,
 };
-use gryadka::process::{self, LogFormat, fail, parse_duration, start_log};
+use gryadka::process::{self, LogFormat, fail, named_path, parse_duration, start_log};
 use serde::Serialize;
 use structopt::StructOpt;
 use structopt::clap::AppSettings;
@@ -87,9 +88,9 @@ struct Compared {
 #[derive(StructOpt)]
 struct Files {
     /// Working directory for cluster data
-    #[structopt(long, default_value = "data/bench", parse(from_os_str), value_name = "DIR")]
+    #[structopt(long, default_value = "data/bench", parse(try_from_str = named_path), value_name = "DIR")]
     directory: PathBuf,
-    /// Write all results to FILE as JSON
+    /// Write all results to FILE as JSON; - is standard output
     #[structopt(long, parse(from_os_str), value_name = "FILE")]
     json: Option<PathBuf>,
 }
@@ -120,7 +121,7 @@ enum Instead {
             value_name = "SUBJECTS"
         )]
         subjects: Vec<Subject>,
-        /// Write an SVG plot to FILE
+        /// Write an SVG plot to FILE; - is standard output
         #[structopt(long, parse(from_os_str), value_name = "FILE")]
         svg: Option<PathBuf>,
         #[structopt(flatten)]
@@ -208,7 +209,7 @@ impl Rows {
             }
         }
         files.write_json(&table)?;
-        print(&table.markdown()).and(outcome)
+        files.print(&table.markdown()).and(outcome)
     }
 }
 
@@ -261,13 +262,25 @@ fn parse_filled(text: &str) -> Result<Subject, String> {
 }
 
 impl Files {
-    /// Makes the directory, and tells of it by its absolute path.
+    /// Makes the directory, and tells of it by its absolute path. Exits if the results could not
+    /// be saved later.
     fn place(&self, Compared { before }: Compared) -> Result<Place, BenchError> {
+        if let Some(path) = &self.json {
+            FileKind::Results.check(path).unwrap_or_else(|error| fail(2, error));
+        }
         let directory = &self.directory;
         std::fs::create_dir_all(directory).map_err(BenchError::of_file(directory))?;
         let absolute = |path| std::path::absolute(path).map_err(BenchError::of_file(path));
         let before = before.as_ref().map(absolute).transpose()?;
         Ok(Place { directory: absolute(directory)?, before })
+    }
+
+    fn is_streamed(&self) -> bool {
+        self.json.as_deref().is_some_and(is_stream)
+    }
+
+    fn print(&self, markdown: &str) -> Result<(), BenchError> {
+        print(markdown, self.is_streamed())
     }
 
     fn write_json(&self, figures: &impl Serialize) -> Result<(), BenchError> {
@@ -277,12 +290,15 @@ impl Files {
 }
 
 fn write(path: &Path, text: &str) -> Result<(), BenchError> {
+    if is_stream(path) {
+        return print(text, false);
+    }
     std::fs::write(path, text).map_err(BenchError::of_file(path))
 }
 
 /// Last of all, so that files are there when nobody reads it any more.
-fn print(text: &str) -> Result<(), BenchError> {
-    let mut output = stdout();
+fn print(text: &str, uses_stderr: bool) -> Result<(), BenchError> {
+    let output: &mut dyn Write = if uses_stderr { &mut stderr() } else { &mut stdout() };
     let written = output.write_all(text.as_bytes()).and_then(|()| output.flush());
     written.map_err(BenchError::of_file("standard output"))
 }
@@ -297,7 +313,7 @@ fn main() {
             let options = Options { rounds, duration, subjects, many_keys: keys, place };
             let table = measure(&options).await?;
             files.write_json(&table)?;
-            print(&table.markdown())
+            files.print(&table.markdown())
         }),
         Some(Instead::Rows(rows)) => run(rows.measure()),
         Some(Instead::Growth { rounds, duration, dimensions, subjects, svg, compared, files }) => {
@@ -305,6 +321,13 @@ fn main() {
                 let (dimensions, accumulations) = Varied::split(dimensions, &subjects);
                 if svg.is_some() && dimensions.is_empty() {
                     fail(2, "error: --svg plots PUT/s, which none of these dimensions measures");
+                }
+                if let Some(path) = &svg {
+                    FileKind::Plot.check(path).unwrap_or_else(|error| fail(2, error));
+                }
+                let is_plot_streamed = svg.as_deref().is_some_and(is_stream);
+                if is_plot_streamed && files.is_streamed() {
+                    fail(2, "error: only one of --svg and --json can use standard output");
                 }
                 let place = files.place(compared)?;
                 let options = GrowthOptions { rounds, duration, dimensions, subjects, place };
@@ -316,7 +339,7 @@ fn main() {
                     write(&path, &growth.svg()?)?;
                 }
                 files.write_json(&growth)?;
-                print(&growth.markdown())?;
+                print(&growth.markdown(), is_plot_streamed || files.is_streamed())?;
                 growth.check()
             })
         }
@@ -324,7 +347,7 @@ fn main() {
             let place = files.place(Compared { before: None })?;
             let soak = soak(&SoakOptions { subject, windows, window, keys, place }).await?;
             files.write_json(&soak)?;
-            print(&soak.markdown())
+            files.print(&soak.markdown())
         }),
     }
 }

@@ -1,16 +1,16 @@
 //! `gryadkactl backup`, `export-etcd` and `restore`.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use gryadka::client::Endpoint;
-use gryadka::config::{Cluster, EXIT_BAD_CONFIG};
 use gryadka::ctl::{
-    ControlError, Merge, abort_restore, back_up, back_up_listed, export_etcd, how_to_go_on,
-    restore_with_bump, say, verify_backup,
+    ControlError, FileKind, Merge, abort_restore, back_up, back_up_listed, export_etcd,
+    how_to_go_on, is_stream, restore_with_bump, say, verify_backup, warn,
 };
 use gryadka::kv::DEFAULT_INDEX_BUMP;
-use gryadka::process::fail;
 use structopt::StructOpt;
+
+use super::nodes::{Chosen, Nodes, Prefer};
 
 /// Back up all keys of a running cluster to a file
 ///
@@ -19,6 +19,7 @@ use structopt::StructOpt;
 #[derive(StructOpt)]
 #[structopt(after_help = "EXAMPLES:
     gryadkactl backup --cluster cluster.json monday.backup
+    gryadkactl backup --endpoints 127.0.0.1:2379 - | ssh vault 'cat >monday'
     gryadkactl backup --verify monday.backup
         checks the file for corruption
     gryadkactl backup --etcd 127.0.0.1:2379 old.backup
@@ -26,19 +27,18 @@ use structopt::StructOpt;
 EXIT CODES:
     0  the backup is complete and intact
     1  no node could list its keys, or the file could not be written
-    2  invalid arguments, or a corrupt file
+    2  invalid arguments, a corrupt file, or FILE exists and is not a backup
     3  the nodes belong to different clusters")]
 pub struct Backup {
-    /// The cluster file
-    #[structopt(long, env = "GRYADKA_CLUSTER", value_name = "CLUSTER.json", parse(from_os_str))]
-    cluster: Option<PathBuf>,
+    #[structopt(flatten)]
+    nodes: Nodes,
     /// Back up this gryadka or raftkvd node, or the v2 keys of this etcd server, instead
-    #[structopt(long, value_name = "HOST:PORT", conflicts_with = "verify")]
+    #[structopt(long, value_name = "HOST:PORT", conflicts_with_all = &["verify", "endpoints"])]
     etcd: Option<Endpoint>,
     /// Verify an existing backup instead of creating one
     #[structopt(long)]
     verify: bool,
-    /// The backup file
+    /// The backup file; - is standard output, or standard input with --verify
     #[structopt(name = "FILE", parse(from_os_str))]
     file: PathBuf,
 }
@@ -58,13 +58,9 @@ EXIT CODES:
     2  invalid arguments
     3  the nodes run an older release, or belong to different clusters")]
 pub struct ExportEtcd {
-    /// The cluster file
-    #[structopt(long, env = "GRYADKA_CLUSTER", value_name = "CLUSTER.json", parse(from_os_str))]
-    cluster: Option<PathBuf>,
-    /// Comma-separated client addresses (HOST:PORT); overrides --cluster
-    #[structopt(long, env = "GRYADKA_ENDPOINTS", require_delimiter = true, value_name = "NODES")]
-    endpoints: Vec<Endpoint>,
-    /// The snapshot file
+    #[structopt(flatten)]
+    nodes: Nodes,
+    /// The snapshot file; - is standard output
     #[structopt(name = "FILE", parse(from_os_str))]
     file: PathBuf,
 }
@@ -92,11 +88,10 @@ EXIT CODES:
        (see --bump-index), it cannot store TTLs or v3 keys, another restore is
        unfinished, or the nodes belong to different clusters")]
 pub struct Restore {
-    /// The cluster file
-    #[structopt(long, env = "GRYADKA_CLUSTER", value_name = "CLUSTER.json", parse(from_os_str))]
-    cluster: Option<PathBuf>,
+    #[structopt(flatten)]
+    nodes: Nodes,
     /// Restore to this etcd server or gryadka node instead
-    #[structopt(long, value_name = "HOST:PORT")]
+    #[structopt(long, value_name = "HOST:PORT", conflicts_with = "endpoints")]
     etcd: Option<Endpoint>,
     /// Allow a non-empty cluster, and keep or replace the keys that already exist
     #[structopt(long, value_name = "keep|replace")]
@@ -128,52 +123,61 @@ EXIT CODES:
     2  invalid arguments
     3  the cluster is at feature level 1, or the nodes belong to different clusters")]
 pub struct AbortRestore {
-    /// The cluster file
-    #[structopt(long, env = "GRYADKA_CLUSTER", value_name = "CLUSTER.json", parse(from_os_str))]
-    cluster: Option<PathBuf>,
+    #[structopt(flatten)]
+    nodes: Nodes,
     /// Use this node instead
-    #[structopt(long, value_name = "HOST:PORT")]
+    #[structopt(long, value_name = "HOST:PORT", conflicts_with = "endpoints")]
     etcd: Option<Endpoint>,
 }
 
 /// Saves all keys, or checks a file, and ends the process.
-pub fn run(Backup { cluster, etcd, verify, file }: Backup) -> ! {
+pub fn run(Backup { nodes, etcd, verify, file }: Backup) -> ! {
+    let save = async |path: &Path| match etcd {
+        Some(etcd) => back_up_listed(&etcd, path).await,
+        None => back_up(&sources(&nodes), path).await,
+    };
     let done = async {
-        let keys = match (etcd, cluster) {
-            _ if verify => verify_backup(&file)?,
-            (Some(etcd), _) => back_up_listed(&etcd, &file).await?,
-            (None, Some(cluster)) => {
-                let cluster = Cluster::load(&cluster)?;
-                let admins = cluster.in_order().filter_map(|node| node.admin_url());
-                let urls = admins.chain(cluster.in_order().filter_map(|node| node.client_url()));
-                back_up(&urls.map(|url| url.to_string()).collect::<Vec<_>>(), &file).await?
-            }
-            (None, None) => {
-                fail(EXIT_BAD_CONFIG, "no cluster specified; use --cluster CLUSTER.json")
-            }
-        };
-        say(&format!("{keys} keys"));
+        match verify {
+            true => say(&format!("{} keys", verify_backup(&file)?)),
+            false => report(&file, &format!("{} keys", FileKind::Backup.save(&file, save).await?)),
+        }
         Ok(())
     };
     super::run(done, ControlError::exit_status, "interrupted; nothing was saved")
 }
 
+/// The listeners that may provide a backup, admin listeners first.
+fn sources(nodes: &Nodes) -> Vec<String> {
+    match nodes.choose(Prefer::ClusterFile) {
+        Chosen::Endpoints(endpoints) => endpoints.iter().map(|it| it.url().to_owned()).collect(),
+        Chosen::Cluster(cluster) => {
+            let admins = cluster.in_order().filter_map(|node| node.admin_url());
+            let urls = admins.chain(cluster.in_order().filter_map(|node| node.client_url()));
+            urls.map(|url| url.to_string()).collect()
+        }
+    }
+}
+
+/// Prints a line about a saved file, on standard error if the file went to standard output.
+pub fn report(file: &Path, line: &str) {
+    if is_stream(file) { warn(line) } else { say(line) }
+}
+
 /// Saves an etcd snapshot, and exits.
-pub fn run_export(ExportEtcd { cluster, endpoints, file }: ExportEtcd) -> ! {
-    let endpoints = match endpoints.is_empty() {
-        true => target(cluster, None),
-        false => super::keys::chosen(&endpoints),
-    };
+pub fn run_export(ExportEtcd { nodes, file }: ExportEtcd) -> ! {
+    let endpoints = nodes.endpoints(Prefer::Endpoints);
     let done = async {
-        say(&format!("saved revision {}", export_etcd(&endpoints, &file).await?));
+        let save = async |path: &Path| export_etcd(&endpoints, path).await;
+        let revision = FileKind::EtcdSnapshot.save(&file, save).await?;
+        report(&file, &format!("saved revision {revision}"));
         Ok(())
     };
     super::run(done, ControlError::exit_status, "interrupted; nothing was saved")
 }
 
 /// Writes all keys back, and ends the process.
-pub fn run_restore(Restore { cluster, etcd, merge, lines, bump_index, file }: Restore) -> ! {
-    let endpoints = target(cluster, etcd);
+pub fn run_restore(Restore { nodes, etcd, merge, lines, bump_index, file }: Restore) -> ! {
+    let endpoints = nodes.or_only(etcd);
     let done = async {
         let written = restore_with_bump(
             &file,
@@ -191,12 +195,7 @@ pub fn run_restore(Restore { cluster, etcd, merge, lines, bump_index, file }: Re
 }
 
 /// Ends an unfinished restore, and exits.
-pub fn run_abort(AbortRestore { cluster, etcd }: AbortRestore) -> ! {
-    let endpoints = target(cluster, etcd);
+pub fn run_abort(AbortRestore { nodes, etcd }: AbortRestore) -> ! {
+    let endpoints = nodes.or_only(etcd);
     super::run(abort_restore(&endpoints), ControlError::exit_status, "interrupted; run it again")
-}
-
-/// The given node, or else those of the cluster file.
-pub fn target(cluster: Option<PathBuf>, node: Option<Endpoint>) -> Vec<Endpoint> {
-    node.map_or_else(|| super::keys::endpoints_of(cluster.as_ref()), |node| vec![node])
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use gryadka::config::{Cluster, Deployment, EXIT_BAD_CONFIG, HttpUrl, Role, TlsFiles, User, Users};
 use gryadka::ctl::say;
-use gryadka::process::fail;
+use gryadka::process::{fail, input_path};
 use gryadka::tls::{Authority, Holder, TlsError};
 use structopt::StructOpt;
 
@@ -29,7 +29,7 @@ EXIT CODES:
     2  invalid arguments or files")]
 pub struct Certificates {
     /// The cluster file
-    #[structopt(name = "CLUSTER.json", parse(from_os_str))]
+    #[structopt(name = "CLUSTER.json", parse(from_os_str = input_path))]
     cluster: PathBuf,
     /// Nodes to issue new certificates for (default: nodes without one)
     #[structopt(name = "NODE")]

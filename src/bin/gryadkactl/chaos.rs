@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 
 use gryadka::config::wrong_beginning;
 use gryadka::ctl::{ChaosControl, ControlError, say};
+use gryadka::process::input_path;
 use structopt::StructOpt;
 
 use super::ClusterFile;
@@ -39,8 +40,8 @@ pub enum Chaos {
     Upload {
         #[structopt(flatten)]
         cluster: ClusterFile,
-        /// n lines of n numbers, or a JSON list of lists
-        #[structopt(name = "FILE", parse(from_os_str))]
+        /// n lines of n numbers, or a JSON list of lists; - is standard input
+        #[structopt(name = "FILE", parse(from_os_str = input_path))]
         file: PathBuf,
         /// The file holds delays in milliseconds: 20, or 20~5 with jitter
         #[structopt(long)]

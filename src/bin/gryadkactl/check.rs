@@ -9,7 +9,7 @@ use gryadka::config::{
 };
 use gryadka::ctl::say;
 use gryadka::node::{StartError, check_security};
-use gryadka::process::fail;
+use gryadka::process::{fail, input_path};
 use gryadka::store::RedisStore;
 use structopt::StructOpt;
 
@@ -28,7 +28,7 @@ EXIT CODES:
     2  a file is invalid, or data needs migration")]
 pub struct Arguments {
     /// Cluster files and deployment files
-    #[structopt(name = "FILE", required = true, parse(from_os_str))]
+    #[structopt(name = "FILE", required = true, parse(from_os_str = input_path))]
     files: Vec<PathBuf>,
 }
 

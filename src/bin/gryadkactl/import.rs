@@ -7,7 +7,7 @@ use gryadka::ctl::{ControlError, Import};
 use gryadka::process::parse_duration;
 use structopt::StructOpt;
 
-use super::ClusterFile;
+use super::nodes::{Nodes, Prefer};
 
 /// Import keys from the JavaScript Gryadka into a running cluster
 ///
@@ -29,7 +29,7 @@ EXIT CODES:
        to different clusters; the output says why")]
 pub struct Arguments {
     #[structopt(flatten)]
-    cluster: ClusterFile,
+    nodes: Nodes,
     /// The Redis address (HOST:PORT) of every source acceptor
     #[structopt(name = "ACCEPTOR", required = true)]
     acceptors: Vec<RedisAddress>,
@@ -49,8 +49,8 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Imports, and ends the process.
 pub fn run(arguments: Arguments) -> ! {
-    let Arguments { cluster, acceptors, quorum, dry_run, timeout } = arguments;
-    let endpoints = super::keys::endpoints_of(Some(&cluster.path));
+    let Arguments { nodes, acceptors, quorum, dry_run, timeout } = arguments;
+    let endpoints = nodes.endpoints(Prefer::ClusterFile);
     let import = Import { acceptors, quorum, is_dry: dry_run };
     let interrupted = "interrupted; imported keys are kept; run the same command again to resume";
     let perform = import.perform(&endpoints, timeout.unwrap_or(TIMEOUT));

@@ -1,12 +1,14 @@
 //! `gryadkactl import-etcd`.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use gryadka::client::{Endpoint, Security};
-use gryadka::ctl::{ControlError, EtcdSource, Merge, say};
+use gryadka::ctl::{ControlError, EtcdSource, FileKind, Merge, say};
 use gryadka::kv::DEFAULT_INDEX_BUMP;
 use gryadka::tls::{Files, Tls};
 use structopt::StructOpt;
+
+use super::nodes::Nodes;
 
 /// Import the v3 keys and leases of a running etcd into a Raft cluster
 ///
@@ -26,15 +28,14 @@ EXIT CODES:
     3  the cluster is not empty (see --merge), cannot store the keys, or lacks
        writes that etcd received during the import")]
 pub struct Arguments {
-    /// The cluster file of the target
-    #[structopt(long, env = "GRYADKA_CLUSTER", value_name = "CLUSTER.json", parse(from_os_str))]
-    cluster: Option<PathBuf>,
+    #[structopt(flatten)]
+    nodes: Nodes,
     /// Import into this gryadka or raftkvd node instead
-    #[structopt(long, value_name = "HOST:PORT")]
+    #[structopt(long, value_name = "HOST:PORT", conflicts_with = "endpoints")]
     into: Option<Endpoint>,
-    /// Save a backup file instead of importing
+    /// Save a backup file instead of importing; - is standard output
     #[structopt(long, value_name = "FILE", parse(from_os_str))]
-    #[structopt(conflicts_with_all = &["into", "merge", "bump-index"])]
+    #[structopt(conflicts_with_all = &["into", "endpoints", "merge", "bump-index"])]
     output: Option<PathBuf>,
     /// Allow a non-empty cluster, and keep or replace the keys that already exist
     #[structopt(long, value_name = "keep|replace")]
@@ -86,14 +87,15 @@ impl Source {
 }
 
 /// Imports, and exits.
-pub fn run(Arguments { cluster, into, output, merge, bump_index, source }: Arguments) -> ! {
+pub fn run(Arguments { nodes, into, output, merge, bump_index, source }: Arguments) -> ! {
     let done = async {
         if let Some(path) = output {
-            say(&format!("{} keys", source.connect().await?.back_up(&path).await?));
+            let save = async |path: &Path| source.connect().await?.back_up(path).await;
+            let keys = FileKind::Backup.save(&path, save).await?;
+            super::backup::report(&path, &format!("{keys} keys"));
             return Ok(());
         }
-        let (target, bump) =
-            (super::backup::target(cluster, into), bump_index.unwrap_or(DEFAULT_INDEX_BUMP));
+        let (target, bump) = (nodes.or_only(into), bump_index.unwrap_or(DEFAULT_INDEX_BUMP));
         let written = source.connect().await?.import(&target, merge, bump).await?;
         say(&format!("{written} keys written"));
         Ok(())

@@ -10,23 +10,26 @@ use std::time::Duration;
 use bytes::Bytes;
 use gryadka::client::{Connection, Endpoint, Operator, OperatorError};
 use gryadka::config::{Cluster, EXIT_BAD_CONFIG};
-use gryadka::ctl::{KeyCommand, KeyError, KeyFormat, Keys, V3Keys, require_one_cluster, say};
+use gryadka::ctl::{KeyCommand, KeyError, KeyFormat, Keys, hint_at_v3, require_one_cluster, say};
 use gryadka::kv::MAX_VALUE_BYTES;
-use gryadka::process::{fail, parse_duration};
+use gryadka::process::{fail, input_path, parse_duration};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::Value;
 use structopt::StructOpt;
 
+use super::nodes::{Nodes, Prefer};
+
 #[derive(StructOpt)]
 pub struct Target {
-    /// The cluster file
-    #[structopt(long, env = "GRYADKA_CLUSTER", value_name = "CLUSTER.json", parse(from_os_str))]
-    cluster: Option<PathBuf>,
-    /// Comma-separated client addresses (HOST:PORT); overrides --cluster
-    #[structopt(long, env = "GRYADKA_ENDPOINTS", require_delimiter = true, value_name = "NODES")]
-    endpoints: Vec<Endpoint>,
-    /// Total timeout, including retries on other nodes (default: 10s)
-    #[structopt(long, env = "GRYADKA_TIMEOUT", value_name = "TIME", parse(try_from_str = parse_duration))]
+    #[structopt(flatten)]
+    nodes: Nodes,
+    #[structopt(
+        long,
+        help = "Total timeout, including retries on other nodes (default: 10s) \
+                [env: GRYADKA_TIMEOUT=]",
+        value_name = "TIME",
+        parse(try_from_str = parse_duration)
+    )]
     timeout: Option<Duration>,
 }
 
@@ -43,7 +46,7 @@ pub struct KeyOptions {
 #[derive(StructOpt)]
 pub struct DebugOptions {
     /// The cluster file
-    #[structopt(long, env = "GRYADKA_CLUSTER", value_name = "CLUSTER.json", parse(from_os_str))]
+    #[structopt(long, env = "GRYADKA_CLUSTER", value_name = "CLUSTER.json", parse(from_os_str = input_path))]
     cluster: Option<PathBuf>,
     /// For `debug key`, the key. Then, optionally, the admin address as IP PORT (default: the
     /// nodes in the cluster file)
@@ -51,52 +54,30 @@ pub struct DebugOptions {
     address: Vec<String>,
 }
 
+impl KeyOptions {
+    /// The same, printing exact bytes.
+    pub fn raw(self) -> KeyOptions {
+        KeyOptions { write: Some(KeyFormat::Raw), ..self }
+    }
+}
+
 impl Target {
     /// A connection that fails over between the nodes.
     pub async fn connect(&self) -> Result<Connection, KeyError> {
-        self.keys(KeyFormat::Simple).into_connection().await
+        Keys::new(&self.endpoints(), self.timeout(), KeyFormat::Simple).into_connection().await
     }
 
-    /// The v3 keyspace of the nodes.
-    pub async fn v3_keys(&self, format: KeyFormat) -> Result<V3Keys, KeyError> {
-        V3Keys::new(&self.endpoints(), self.timeout.unwrap_or(TIMEOUT), format).await
+    pub fn endpoints(&self) -> Vec<Endpoint> {
+        self.nodes.endpoints(Prefer::Endpoints)
     }
 
-    fn keys(&self, format: KeyFormat) -> Keys {
-        Keys::new(&self.endpoints(), self.timeout.unwrap_or(TIMEOUT), format)
-    }
-
-    fn endpoints(&self) -> Vec<Endpoint> {
-        if !self.endpoints.is_empty() {
-            return chosen(&self.endpoints);
-        }
-        endpoints(&cluster(self.cluster.as_ref()))
-    }
-}
-
-/// The values of `--endpoints`, or else of `GRYADKA_ENDPOINTS`. clap appends the variable's to
-/// the option's, which would let a write fail over to a cluster that was not asked for.
-pub fn chosen(parsed: &[Endpoint]) -> Vec<Endpoint> {
-    let appended = std::env::var("GRYADKA_ENDPOINTS").map_or(0, |list| list.split(',').count());
-    match parsed.len().saturating_sub(appended) {
-        0 => parsed.to_vec(),
-        given => parsed[..given].to_vec(),
-    }
-}
-
-/// The nodes of a cluster file that serve clients, one at least.
-pub fn endpoints_of(file: Option<&PathBuf>) -> Vec<Endpoint> {
-    endpoints(&cluster(file))
-}
-
-fn endpoints(cluster: &Cluster) -> Vec<Endpoint> {
-    let endpoints = cluster.endpoints().into_iter();
-    let endpoints: Result<Vec<_>, _> =
-        endpoints.map(|(name, url)| Endpoint::new(&name, &url)).collect();
-    match endpoints {
-        Ok(endpoints) if !endpoints.is_empty() => endpoints,
-        Ok(_) => fail(EXIT_BAD_CONFIG, "the cluster file has no node that serves clients"),
-        Err(error) => fail(EXIT_BAD_CONFIG, error),
+    pub fn timeout(&self) -> Duration {
+        let from_environment = || {
+            let text = std::env::var("GRYADKA_TIMEOUT").ok().filter(|text| !text.is_empty())?;
+            let invalid = |why| fail(EXIT_BAD_CONFIG, format!("GRYADKA_TIMEOUT: {why}"));
+            Some(parse_duration(&text).unwrap_or_else(invalid))
+        };
+        self.timeout.or_else(from_environment).unwrap_or(TIMEOUT)
     }
 }
 
@@ -145,8 +126,28 @@ pub fn perform(options: &KeyOptions, command: KeyCommand) -> ! {
 /// Like [`perform`], for a put whose value may expire.
 pub fn perform_with_ttl(options: &KeyOptions, command: KeyCommand, ttl: Option<Duration>) -> ! {
     let format = options.write.unwrap_or(KeyFormat::Simple);
-    let perform = async { options.target.keys(format).with_ttl(ttl).perform(command).await };
-    super::run(perform, KeyError::exit_status, "interrupted; the outcome is unknown")
+    let (endpoints, timeout) = (options.target.endpoints(), options.target.timeout());
+    let done =
+        async { Keys::new(&endpoints, timeout, format).with_ttl(ttl).perform(command).await };
+    let hint = async |key: &str| hint_at_v3(&endpoints, key).await;
+    run_with_hint(done, hint, "interrupted; the outcome is unknown")
+}
+
+/// Runs a key command and exits. If its key is missing, `hint` may say where else it is.
+pub fn run_with_hint(
+    command: impl Future<Output = Result<(), KeyError>>,
+    hint: impl AsyncFnOnce(&str) -> Option<String>,
+    interrupted: &str,
+) -> ! {
+    let explained = async {
+        let Err(error) = command.await else { return Ok(()) };
+        let hint = match &error {
+            KeyError::Absent(key) => hint(key).await.map(|hint| format!(", but {hint}")),
+            _ => None,
+        };
+        Err((error.exit_status(), format!("{error}{}", hint.unwrap_or_default())))
+    };
+    super::run_boxed(Box::pin(explained), interrupted)
 }
 
 /// Prints what a node knows, and ends the process.

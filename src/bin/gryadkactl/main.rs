@@ -8,9 +8,11 @@ mod check;
 mod coordination;
 mod import;
 mod import_etcd;
+mod inspect;
 mod keys;
 mod legacy;
 mod log;
+mod nodes;
 mod recover;
 mod upgrade;
 mod user;
@@ -23,8 +25,8 @@ use std::time::Duration;
 use futures::future::LocalBoxFuture;
 use futures::{FutureExt, TryFutureExt};
 use gryadka::config::{Cluster, DeployError, Deployment, EXIT_BAD_CONFIG, write_deployment};
-use gryadka::ctl::{ControlError, Format, KeyCommand, output_failure, say, show_status, show_top};
-use gryadka::process::{self, fail, parse_duration};
+use gryadka::ctl::{FileKind, KeyCommand, is_stream, output_failure, say};
+use gryadka::process::{self, fail, input_path, named_path};
 use structopt::StructOpt;
 use structopt::clap::{AppSettings, Shell};
 
@@ -65,58 +67,20 @@ enum Command {
         writes all files into /etc/gryadka")]
     Deploy {
         /// The cluster file
-        #[structopt(name = "CLUSTER.json", parse(from_os_str))]
+        #[structopt(name = "CLUSTER.json", parse(from_os_str = input_path))]
         cluster: PathBuf,
         /// Nodes and acceptors to generate files for (default: all)
         #[structopt(name = "NAME")]
         names: Vec<String>,
         /// Output directory (default: deployment)
-        #[structopt(long, name = "DIR", parse(from_os_str))]
+        #[structopt(long, name = "DIR", parse(try_from_str = named_path))]
         out: Option<PathBuf>,
     },
     Check(check::Arguments),
     Certs(certificates::Certificates),
     User(user::Arguments),
-    /// Show node status and health
-    #[structopt(after_help = "EXAMPLES:
-    gryadkactl status --cluster configs/gryadka-cluster.json
-    gryadkactl status --cluster configs/ten-nodes.json --wait 30s
-        waits until all nodes are ready
-    gryadkactl status --cluster configs/ten-nodes.json --watch 1s
-        refreshes every second until Ctrl-C
-
-EXIT CODES:
-    0  all nodes are ready
-    1  a node is not ready, or the nodes belong to different clusters
-    2  invalid arguments or files")]
-    Status {
-        #[structopt(flatten)]
-        cluster: ClusterFile,
-        /// Wait up to this long for all nodes to be ready
-        #[structopt(long, value_name = "TIME", parse(try_from_str = parse_duration))]
-        wait: Option<Duration>,
-        /// Refresh at this interval
-        #[structopt(long, value_name = "TIME", parse(try_from_str = parse_duration))]
-        watch: Option<Duration>,
-        /// Output format: table or json (default: table)
-        #[structopt(short = "w", long, value_name = "FORMAT")]
-        write: Option<Format>,
-    },
-    /// Show live request rate and latency
-    #[structopt(after_help = "EXAMPLES:
-    gryadkactl top --cluster configs/gryadka-cluster.json
-    gryadkactl top --cluster configs/gryadka-cluster.json --every 10s --count 6
-        prints six samples per node over one minute")]
-    Top {
-        #[structopt(flatten)]
-        cluster: ClusterFile,
-        /// Sampling interval (default: 1s)
-        #[structopt(long, value_name = "TIME", parse(try_from_str = parse_duration))]
-        every: Option<Duration>,
-        /// Exit after N samples
-        #[structopt(long, value_name = "N")]
-        count: Option<u64>,
-    },
+    Status(inspect::Status),
+    Top(inspect::Top),
     /// Get the value of a key
     Get {
         #[structopt(flatten)]
@@ -124,7 +88,7 @@ EXIT CODES:
         /// The key
         #[structopt(name = "KEY")]
         key: String,
-        /// Write the exact bytes of the value to FILE instead of printing it
+        /// Write the exact bytes of the value to FILE; - is standard output
         #[structopt(
             short,
             long,
@@ -261,7 +225,7 @@ struct ClusterFile {
         long = "cluster",
         env = "GRYADKA_CLUSTER",
         value_name = "CLUSTER.json",
-        parse(from_os_str)
+        parse(from_os_str = input_path)
     )]
     path: PathBuf,
 }
@@ -285,14 +249,10 @@ fn main() {
         Command::Check(arguments) => check::run(arguments),
         Command::Certs(arguments) => certificates::run(arguments),
         Command::User(arguments) => user::run(arguments),
-        Command::Status { cluster, wait, watch, write } => {
-            let format = write.unwrap_or(Format::Table);
-            let shown = show_status(&cluster.path, wait.unwrap_or_default(), watch, format);
-            run(shown, ControlError::exit_status, "interrupted");
-        }
-        Command::Top { cluster, every, count } => {
-            let shown = show_top(&cluster.path, every.unwrap_or(Duration::from_secs(1)), count);
-            run(shown, ControlError::exit_status, "interrupted");
+        Command::Status(arguments) => inspect::status(arguments),
+        Command::Top(arguments) => inspect::top(arguments),
+        Command::Get { options, key, output: Some(path) } if is_stream(&path) => {
+            keys::perform(&options.raw(), KeyCommand::Get(key));
         }
         Command::Get { options, key, output: Some(path) } => {
             keys::perform(&options, KeyCommand::Save(key, path));
@@ -403,6 +363,14 @@ fn files_of_others(cluster: &Cluster, out: &Path) -> Vec<(PathBuf, String)> {
 
 fn deploy(file: PathBuf, names: &[String], out: PathBuf) -> ! {
     let cluster = Cluster::load(&file).unwrap_or_else(|error| fail(EXIT_BAD_CONFIG, error));
+    for node in cluster.in_order() {
+        let acceptor = node.actors.acceptor.as_ref().map(|acceptor| acceptor.id.to_string());
+        let is_named = |name: &String| *name == node.node || Some(name) == acceptor.as_ref();
+        if names.is_empty() || names.iter().any(is_named) {
+            let checked = FileKind::Deployment.check(&out.join(format!("{}.json", node.node)));
+            checked.unwrap_or_else(|error| fail(EXIT_BAD_CONFIG, error));
+        }
+    }
     let replaced = files_of_others(&cluster, &out);
     match write_deployment(&cluster, names, &out) {
         Ok(written) => {

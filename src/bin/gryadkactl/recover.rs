@@ -6,7 +6,7 @@ use gryadka::config::{Deployment, EXIT_BAD_CONFIG};
 use gryadka::ctl::{WHAT_MAY_BE_LOST, recover, say};
 use gryadka::kv::DEFAULT_INDEX_BUMP;
 use gryadka::node::preflight;
-use gryadka::process::fail;
+use gryadka::process::{fail, input_path};
 use structopt::StructOpt;
 
 /// Force a new cluster from one node after permanent quorum loss
@@ -26,7 +26,7 @@ EXIT CODES:
     2  invalid arguments or files, or --yes-i-lose is missing")]
 pub struct Arguments {
     /// The surviving node's deployment file
-    #[structopt(name = "DEPLOYMENT.json", parse(from_os_str))]
+    #[structopt(name = "DEPLOYMENT.json", parse(from_os_str = input_path))]
     deployment: PathBuf,
     /// Confirm that writes stored only on other nodes may be lost
     #[structopt(long)]

@@ -1,12 +1,13 @@
 //! `gryadkactl upgrade`.
 
-use std::path::PathBuf;
-
-use gryadka::client::Endpoint;
 use gryadka::ctl::{ControlError, finish_upgrade, show_upgrade};
 use structopt::StructOpt;
 
+use super::nodes::{Nodes, Prefer};
+
 /// Show or raise the cluster's feature level after a rolling upgrade
+///
+/// --endpoints must list all nodes.
 #[derive(StructOpt)]
 #[structopt(after_help = "EXAMPLES:
     gryadkactl upgrade status --cluster cluster.json
@@ -24,23 +25,10 @@ pub enum Command {
     Finish(Nodes),
 }
 
-#[derive(StructOpt)]
-pub struct Nodes {
-    /// The cluster file
-    #[structopt(long, env = "GRYADKA_CLUSTER", value_name = "CLUSTER.json", parse(from_os_str))]
-    cluster: Option<PathBuf>,
-    /// Comma-separated client addresses (HOST:PORT) of all nodes; overrides --cluster
-    #[structopt(long, env = "GRYADKA_ENDPOINTS", require_delimiter = true, value_name = "NODES")]
-    endpoints: Vec<Endpoint>,
-}
-
 /// Runs the command and exits.
 pub fn run(command: Command) -> ! {
     let (Command::Status(nodes) | Command::Finish(nodes)) = &command;
-    let endpoints = match nodes.endpoints.is_empty() {
-        true => super::keys::endpoints_of(nodes.cluster.as_ref()),
-        false => super::keys::chosen(&nodes.endpoints),
-    };
+    let endpoints = nodes.endpoints(Prefer::Endpoints);
     let done = async {
         match command {
             Command::Status(_) => show_upgrade(&endpoints).await,

@@ -6,7 +6,7 @@ use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use gryadka::config::{EXIT_BAD_CONFIG, Role, Token, User, Users};
 use gryadka::ctl::say;
-use gryadka::process::fail;
+use gryadka::process::{fail, named_path};
 use structopt::StructOpt;
 
 /// Add, update or remove a user
@@ -30,7 +30,7 @@ pub struct Arguments {
     #[structopt(name = "NAME")]
     name: String,
     /// The users file; created if missing
-    #[structopt(name = "USERS.json", parse(from_os_str))]
+    #[structopt(name = "USERS.json", parse(try_from_str = named_path))]
     file: PathBuf,
     /// read (read-only), write (read and write keys) or admin (full access)
     #[structopt(long, value_name = "ROLE")]

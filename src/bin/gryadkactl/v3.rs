@@ -5,14 +5,14 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use gryadka::config::EXIT_BAD_CONFIG;
-use gryadka::ctl::{KeyError, KeyFormat, V3Keys};
+use gryadka::ctl::{KeyError, KeyFormat, V3Keys, hint_at_v2};
 use gryadka::process::fail;
 use mvcc::MAX_REQUEST_BYTES;
 use structopt::StructOpt;
 use structopt::clap::{AppSettings, ArgMatches};
 
 use super::coordination::parse_ttl;
-use super::keys::{Target, value_up_to};
+use super::keys::{Target, run_with_hint, value_up_to};
 
 /// Read, write and watch etcd v3 keys (Raft only)
 ///
@@ -179,7 +179,10 @@ impl Options {
         interrupted: &str,
         command: impl AsyncFnOnce(V3Keys) -> Result<(), KeyError>,
     ) -> ! {
-        let keys = self.target.v3_keys(self.write.unwrap_or(KeyFormat::Simple));
-        super::run(async { command(keys.await?).await }, KeyError::exit_status, interrupted)
+        let (endpoints, format) =
+            (self.target.endpoints(), self.write.unwrap_or(KeyFormat::Simple));
+        let keys = V3Keys::new(&endpoints, self.target.timeout(), format);
+        let hint = async |key: &str| hint_at_v2(&endpoints, key).await;
+        run_with_hint(async { command(keys.await?).await }, hint, interrupted)
     }
 }

@@ -7,8 +7,9 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode, ExitStatus};
 use std::time::Duration;
 
+use gryadka::ctl::FileKind;
 use gryadka::perseus::lab::{Experiment, Fault, LabError, Plan, Results, Target, Victim, isolated};
-use gryadka::process::{parse_duration, told_to_stop};
+use gryadka::process::{named_path, parse_duration, told_to_stop};
 use structopt::StructOpt;
 use structopt::clap::AppSettings;
 
@@ -70,7 +71,7 @@ pub struct Arguments {
     #[structopt(long, parse(try_from_str = count::<100_000>), value_name = "N")]
     rate: Option<usize>,
     /// Results directory (default: data/lab)
-    #[structopt(long = "out", parse(from_os_str), value_name = "DIR")]
+    #[structopt(long = "out", parse(try_from_str = named_path), value_name = "DIR")]
     directory: Option<PathBuf>,
     /// Resume an experiment, skipping completed runs
     #[structopt(long = "continue")]
@@ -119,10 +120,13 @@ pub fn run(arguments: Arguments) -> ExitCode {
         println!("{} targets, {} faults, {runs} runs: {minutes} min", targets.len(), faults.len());
         return ExitCode::SUCCESS;
     }
+    let directory = arguments.directory.unwrap_or_else(|| PathBuf::from("data/lab"));
+    if let Err(error) = FileKind::Results.check(&directory.join("results.json")) {
+        return super::bad_arguments(&format!("error: {error}"));
+    }
     if let Some(code) = go_inside() {
         return code;
     }
-    let directory = arguments.directory.unwrap_or_else(|| PathBuf::from("data/lab"));
     let (faults, plan) = (&experiment.faults, experiment.plan);
     let begun = match arguments.goes_on {
         true => Results::continued(&directory, faults, plan),

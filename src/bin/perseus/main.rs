@@ -6,18 +6,18 @@ mod playground;
 mod regions;
 mod suite;
 
-use std::fs::File;
 use std::io::{self, Write};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::Duration;
 
 use gryadka::client::Endpoint;
 use gryadka::config::{Cluster, LoadFormat};
+use gryadka::ctl::{FileKind, is_stream};
 use gryadka::perseus::driver::Api;
 use gryadka::perseus::load::{LoadGenerator, LoadPlan, LoadReport};
 use gryadka::process;
-use gryadka::process::parse_duration;
+use gryadka::process::{input_path, parse_duration};
 use structopt::StructOpt;
 use structopt::clap::AppSettings;
 
@@ -77,8 +77,8 @@ enum Arguments {
     ///
     /// Exit codes: 0 linearizable, 1 not linearizable, 2 invalid history, 3 undecided.
     Check {
-        /// A Jepsen history, as EDN or JSON lines (docs/laboratory.md)
-        #[structopt(parse(from_os_str))]
+        /// A Jepsen history, as EDN or JSON lines (docs/laboratory.md); - is standard input
+        #[structopt(parse(from_os_str = input_path))]
         file: PathBuf,
     },
     /// Start a temporary three-node cluster and open a shell
@@ -110,11 +110,11 @@ enum Arguments {
 #[structopt(after_help = EXAMPLES, setting = AppSettings::AllowNegativeNumbers)]
 struct Run {
     /// Comma-separated endpoints, each NAME=ADDRESS or ADDRESS. An address is http://HOST:PORT
-    /// or HOST:PORT
+    /// or HOST:PORT (default: GRYADKA_ENDPOINTS)
     #[structopt(long, conflicts_with = "cluster", use_delimiter = true, value_name = "NODES")]
     endpoints: Vec<Endpoint>,
     /// Read the endpoints from a cluster file
-    #[structopt(long, parse(from_os_str), value_name = "CLUSTER.json")]
+    #[structopt(long, parse(from_os_str = input_path), value_name = "CLUSTER.json")]
     cluster: Option<PathBuf>,
     /// Client API (default: etcd-v2)
     #[structopt(long, value_name = "etcd-v2|etcd-v3|zookeeper")]
@@ -142,7 +142,7 @@ struct Run {
     /// Print only the final summary
     #[structopt(long)]
     quiet: bool,
-    /// Write an SVG plot of increments per second
+    /// Write an SVG plot of increments per second; - is standard output
     #[structopt(long, parse(from_os_str), value_name = "FILE.svg")]
     plot: Option<PathBuf>,
 }
@@ -162,7 +162,10 @@ fn endpoints(run: &Run) -> Result<Vec<Endpoint>, String> {
         let endpoints = endpoints.map(|(name, url)| Endpoint::new(&name, &url));
         return endpoints.collect::<Result<_, _>>().map_err(|error| error.to_string());
     }
-    let endpoints = run.endpoints.clone();
+    let endpoints = match run.endpoints.is_empty() {
+        true => process::endpoints_from_environment()?,
+        false => run.endpoints.clone(),
+    };
     if endpoints.is_empty() {
         return Err("no nodes; give --cluster CLUSTER.json, or --endpoints n1=HOST:PORT,...".into());
     }
@@ -179,7 +182,7 @@ fn endpoints(run: &Run) -> Result<Vec<Endpoint>, String> {
 }
 
 fn plan(run: Run) -> Result<LoadPlan, String> {
-    let mut plan = LoadPlan::new(endpoints(&run)?, Box::new(io::stdout()));
+    let mut plan = LoadPlan::new(endpoints(&run)?, report_output(run.plot.as_deref()));
     // The defaults stand here, and below in the suite's, because clap takes an option
     // that lacks its value for its default.
     plan.api = run.api.unwrap_or(Api::EtcdV2);
@@ -214,15 +217,29 @@ fn main() -> ExitCode {
         Arguments::Heal => return playground::say("heal"),
         Arguments::Down => return playground::say("down"),
     };
-    // It is made before the run, so that that is not in vain.
-    let plot = match run.plot.as_ref().map(File::create).transpose() {
-        Ok(plot) => plot,
-        Err(error) => return bad_arguments(&format!("error: --plot: {error}")),
-    };
-    match plan(run) {
-        Ok(plan) => actix::System::new().block_on(run_plan(plan, plot)),
+    let path = run.plot.clone();
+    match plan(run).and_then(|plan| Ok((plan, open_plot(path.as_deref())?))) {
+        Ok((plan, plot)) => actix::System::new().block_on(run_plan(plan, plot)),
         Err(message) => bad_arguments(&format!("error: {message}")),
     }
+}
+
+/// Where a plot is written.
+type Plot = Box<dyn Write>;
+
+/// Opens the plot before the run, so that the run is not in vain.
+fn open_plot(path: Option<&Path>) -> Result<Option<Plot>, String> {
+    let plot = path.map(|path| FileKind::Plot.create(path));
+    plot.transpose().map_err(|error| format!("--plot {error}"))
+}
+
+fn draw(plot: &mut Plot, svg: &str) -> io::Result<()> {
+    plot.write_all(svg.as_bytes()).and_then(|()| plot.flush())
+}
+
+/// Standard output, unless the plot goes there.
+fn report_output(plot: Option<&Path>) -> Box<dyn Write + Send> {
+    if plot.is_some_and(is_stream) { Box::new(io::stderr()) } else { Box::new(io::stdout()) }
 }
 
 fn failed(why: &str) -> ExitCode {
@@ -236,7 +253,7 @@ fn bad_arguments(message: &str) -> ExitCode {
 }
 
 /// Runs until the plan is done, the output is closed or a signal comes.
-async fn run_plan(plan: LoadPlan, plot: Option<File>) -> ExitCode {
+async fn run_plan(plan: LoadPlan, plot: Option<Plot>) -> ExitCode {
     let mut load = LoadGenerator::start_on(&actix::Arbiter::current(), plan);
     let report = tokio::select! {
         report = load.report() => report,
@@ -246,7 +263,7 @@ async fn run_plan(plan: LoadPlan, plot: Option<File>) -> ExitCode {
         }
     };
     let report = report.expect("the load runs on this arbiter, which has not ended");
-    if let Some(Err(error)) = plot.map(|mut file| file.write_all(report.picture().as_bytes())) {
+    if let Some(Err(error)) = plot.map(|mut file| draw(&mut file, &report.picture())) {
         return failed(&format!("--plot: {error}"));
     }
     exit_code(&report)

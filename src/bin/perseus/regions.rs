@@ -5,7 +5,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use gryadka::perseus::lab::{LabError, Regions, Target};
-use gryadka::process::{parse_duration, told_to_stop};
+use gryadka::process::{named_path, parse_duration, told_to_stop};
 use structopt::StructOpt;
 
 use super::experiment::{go_inside, shown};
@@ -30,7 +30,7 @@ pub struct Arguments {
     #[structopt(default_value = "10s")]
     duration: Duration,
     /// Directory for regions.md and regions.svg
-    #[structopt(long = "out", parse(from_os_str), value_name = "DIR", default_value = "data/lab")]
+    #[structopt(long = "out", parse(try_from_str = named_path), value_name = "DIR", default_value = "data/lab")]
     directory: PathBuf,
 }
 

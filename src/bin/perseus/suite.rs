@@ -1,8 +1,7 @@
 //! `perseus suite`: so many requests, and whether their answers were right.
 
-use std::fs::File;
 use std::io::{self, Write};
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::ExitCode;
 use std::str::FromStr;
 use std::time::Duration;
@@ -11,12 +10,12 @@ use gryadka::perseus::suite::{
     Condition, Layout, MAX_CLIENTS, MAX_REQUESTS, Ratio, Suite, SuiteError, SuitePlan, SuiteReport,
     Workload, plot,
 };
-use gryadka::process::parse_duration;
+use gryadka::process::{input_path, parse_duration};
 use structopt::StructOpt;
 use structopt::clap::AppSettings;
 use tokio::signal::unix::{SignalKind, signal};
 
-use super::{count, failed};
+use super::{Plot, count, draw, failed, open_plot, report_output};
 
 /// The most keys.
 const MAX_KEYS: usize = 1024;
@@ -44,7 +43,7 @@ pub struct Arguments {
     #[structopt(value_name = "static|dynamic")]
     condition: Condition,
     /// The cluster file of a running cluster
-    #[structopt(parse(from_os_str), value_name = "CLUSTER.json")]
+    #[structopt(parse(from_os_str = input_path), value_name = "CLUSTER.json")]
     cluster: PathBuf,
     /// Number of concurrent clients (default: 1)
     #[structopt(long, parse(try_from_str = count::<MAX_CLIENTS>), value_name = "N")]
@@ -73,7 +72,7 @@ pub struct Arguments {
     /// Output format (default: table)
     #[structopt(short = "w", long = "write-out", value_name = "table|json")]
     form: Option<Form>,
-    /// Write an SVG plot of request latency
+    /// Write an SVG plot of request latency; - is standard output
     #[structopt(long, parse(from_os_str), value_name = "FILE.svg")]
     plot: Option<PathBuf>,
 }
@@ -135,28 +134,32 @@ pub fn run(arguments: Arguments) -> ExitCode {
     match prepare(&arguments) {
         Ok((plan, layout, plot)) => {
             let form = arguments.form.unwrap_or(Form::Table);
-            actix::System::new().block_on(perform(plan, layout, form, plot))
+            let output = report_output(arguments.plot.as_deref());
+            actix::System::new().block_on(perform(plan, layout, form, plot, output))
         }
         Err(message) => super::bad_arguments(&format!("error: {message}")),
     }
 }
 
 /// The file of the plot is made before the suite, so that nothing is in vain.
-fn prepare(arguments: &Arguments) -> Result<(SuitePlan, Layout, Option<File>), String> {
+fn prepare(arguments: &Arguments) -> Result<(SuitePlan, Layout, Option<Plot>), String> {
     let plan = plan(arguments)?;
     let layout = match plan.condition {
         Condition::Static => Layout::load(&arguments.cluster),
         Condition::Dynamic { .. } => Layout::load_dynamic(&arguments.cluster),
     };
     let layout = layout.map_err(|error| error.to_string())?;
-    let create = |path: &PathBuf| {
-        File::create(path).map_err(|error| format!("--plot {}: {error}", Path::display(path)))
-    };
-    Ok((plan, layout, arguments.plot.as_ref().map(create).transpose()?))
+    Ok((plan, layout, open_plot(arguments.plot.as_deref())?))
 }
 
 /// Runs the suite until it is done or a signal comes; then all is as before.
-async fn perform(plan: SuitePlan, layout: Layout, form: Form, file: Option<File>) -> ExitCode {
+async fn perform(
+    plan: SuitePlan,
+    layout: Layout,
+    form: Form,
+    file: Option<Plot>,
+    mut output: Box<dyn Write>,
+) -> ExitCode {
     let signals = (signal(SignalKind::interrupt()), signal(SignalKind::terminate()));
     let (Ok(mut interrupt), Ok(mut terminate)) = signals else {
         eprintln!("error: the handlers for SIGINT and SIGTERM could not be installed");
@@ -164,13 +167,13 @@ async fn perform(plan: SuitePlan, layout: Layout, form: Form, file: Option<File>
     };
     let title = plan.to_string();
     // JSON is one object: the rounds are in it.
-    let mut lines: Box<dyn Write> = match form {
-        Form::Table => Box::new(io::stdout()),
-        Form::Json => Box::new(io::sink()),
+    let lines: &mut dyn Write = match form {
+        Form::Table => &mut output,
+        Form::Json => &mut io::sink(),
     };
     let mut suite = Suite::new(plan, layout);
     let ran = tokio::select! {
-        ran = suite.run(&mut *lines) => Ok(ran),
+        ran = suite.run(lines) => Ok(ran),
         _ = interrupt.recv() => Err(130),
         _ = terminate.recv() => Err(143),
     };
@@ -179,7 +182,7 @@ async fn perform(plan: SuitePlan, layout: Layout, form: Form, file: Option<File>
         eprintln!("error: {error}");
     }
     let finished = match ran {
-        Ok(ran) => ran.and_then(|()| finish(&suite, &title, form, file)),
+        Ok(ran) => ran.and_then(|()| finish(&suite, &title, form, file, &mut output)),
         Err(signal) => {
             eprintln!("stopped before the end; nothing was checked");
             return ExitCode::from(signal);
@@ -198,18 +201,19 @@ fn finish(
     suite: &Suite,
     title: &str,
     form: Form,
-    file: Option<File>,
+    file: Option<Plot>,
+    output: &mut dyn Write,
 ) -> Result<Option<String>, SuiteError> {
     let report: SuiteReport = suite.report();
     let text = match form {
         Form::Table => report.lines(),
         Form::Json => format!("{}\n", report.json()),
     };
-    io::stdout().write_all(text.as_bytes())?;
+    output.write_all(text.as_bytes())?;
     if let Some(mut file) = file {
         let recorder = suite.recorder();
         let svg = plot(title, recorder.samples(), recorder.marks())?;
-        file.write_all(svg.as_bytes())?;
+        draw(&mut file, &svg)?;
     }
     Ok(report.failure())
 }

@@ -1,6 +1,9 @@
 //! What the programs say to wrong input: the status of the process, and a message
 //! that names what is wrong.
 
+mod streams;
+mod targets;
+
 use std::collections::BTreeMap;
 use std::ffi::{OsStr, OsString};
 use std::fs;
@@ -66,7 +69,7 @@ const GRYADKACTL: &[Wrong] = &[
     ("gryadkactl", 2, &["SUBCOMMANDS:", "EXAMPLES:"]),
     ("gryadkactl frob", 2, &["'frob' which wasn't expected"]),
     ("gryadkactl stats", 2, &["'stats' wasn't recognized", "Did you mean 'status'?"]),
-    ("gryadkactl status", 2, &["--cluster <CLUSTER.json>"]),
+    ("gryadkactl status", 2, &["--cluster CLUSTER.json", "--endpoints"]),
     ("gryadkactl status --cluster none.json", 2, &["none.json: cannot be read"]),
     ("gryadkactl status --cluster mark.json", 2, &["mark.json: begins with a byte order mark"]),
     ("gryadkactl status --cluster c.json -w", 2, &["'--write <FORMAT>' requires a value"]),
@@ -76,6 +79,13 @@ const GRYADKACTL: &[Wrong] = &[
     ("gryadkactl deploy c.json p9", 2, &["c.json: there is no node or acceptor \"p9\""]),
     ("gryadkactl deploy c.json --out", 2, &["'--out <DIR>' requires a value"]),
     ("gryadkactl deploy c.json --out file", 1, &["file/p1.json: cannot be written"]),
+    ("gryadkactl deploy c.json --out -", 2, &["cannot be a standard stream"]),
+    ("gryadkactl user ann - --role read", 2, &["cannot be a standard stream"]),
+    ("gryadkactl backup --endpoints DEAD c.json", 2, &["c.json exists and is not a backup"]),
+    ("gryadkactl backup --etcd DEAD c.json", 2, &["c.json exists and is not a backup"]),
+    ("gryadkactl import-etcd DEAD --output c.json", 2, &["c.json exists and is not a backup"]),
+    ("gryadkactl export-etcd --endpoints DEAD c.json", 2, &["is not an etcd snapshot"]),
+    ("gryadkactl restore --endpoints DEAD --etcd DEAD file", 2, &["cannot be used with"]),
     ("gryadkactl get k", 2, &["--cluster CLUSTER.json", "GRYADKA_CLUSTER"]),
     ("gryadkactl get --endpoints h k", 2, &["--endpoints", "\"h\" is not the address of a node"]),
     ("gryadkactl get --endpoints h:0 k", 2, &["\"h:0\" is not the address of a node"]),
@@ -146,6 +156,12 @@ const PERSEUS: &[Wrong] = &[
     ("perseus suite static c.json --keys", 2, &["'--keys <N>' requires a value"]),
     ("perseus suite static c.json --type NOT-UTF8", 2, &["\"\\xFF\" is not UTF-8"]),
     ("perseus suite static c.json --timeout 1", 2, &["--timeout", "\"1\" is not a time"]),
+    ("perseus run --endpoints DEAD --plot c.json", 2, &["c.json exists and is not an SVG"]),
+    ("perseus suite static c.json --plot c.json", 2, &["c.json exists and is not an SVG"]),
+    ("perseus experiment --dry-run --out -", 2, &["cannot be a standard stream"]),
+    ("gryadka-bench --json c.json", 2, &["c.json exists and is not a file of results"]),
+    ("gryadka-bench growth --svg c.json", 2, &["c.json exists and is not an SVG"]),
+    ("gryadka-bench growth --svg - --json -", 2, &["only one of --svg and --json"]),
     ("gryadka-bench --subjects tea", 2, &["--subjects", "tea"]),
     ("gryadka-bench soak", 2, &["<subject>"]),
     ("gryadka-bench --frob", 2, &["'--frob' which wasn't expected"]),
@@ -190,6 +206,19 @@ fn command(program_path: &Path, dir: &Path) -> Command {
         command.env_remove(name);
     }
     command
+}
+
+/// Runs a line of shell with the programs on its path, and checks its exit code. Returns its
+/// standard output and standard error.
+#[track_caller]
+fn shell(dir: &Path, line: &str, code: i32) -> (String, String) {
+    let programs = program("gryadka").with_file_name("");
+    let mut shell = command(Path::new("bash"), dir);
+    shell.env("PATH", format!("{}:{}", programs.display(), std::env::var("PATH").unwrap()));
+    let output =
+        shell.env("GRYADKA_BIN", programs).args(["-eo", "pipefail", "-c", line]).output().unwrap();
+    assert_eq!(output.status.code(), Some(code), "{line}: {output:?}");
+    (String::from_utf8_lossy(&output.stdout).into(), said(&output))
 }
 
 fn said(output: &Output) -> String {

@@ -85,9 +85,8 @@ impl EtcdSource {
         let (revision, count) = (copied.revision, backup.finish()?);
         self.check_unchanged(copied).await.map(|()| count).map_err(|why| {
             ControlError::NotNow(format!(
-                "{} was saved as of revision {revision}, but {why}; stop all writers and run the \
-                 command again",
-                path.display()
+                "the backup was saved as of revision {revision}, but {why}; stop all writers and \
+                 run the command again"
             ))
         })
     }

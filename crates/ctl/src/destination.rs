@@ -1,0 +1,144 @@
+//! Where a tool writes its result: `-` is standard output, and a file is replaced only by one of
+//! the same kind.
+
+use std::fs::File;
+use std::io::{self, IsTerminal, Read, Write};
+use std::path::Path;
+
+use serde_json::Value;
+
+use crate::ControlError;
+
+/// Covers a configuration file, and the first block of a compressed one.
+const START_BYTES: u64 = 1 << 20;
+
+/// What a tool writes.
+#[derive(Clone, Copy, Debug)]
+pub enum FileKind {
+    /// Of `gryadkactl backup`.
+    Backup,
+    /// Of `gryadkactl export-etcd`.
+    EtcdSnapshot,
+    /// Of `gryadkactl deploy`.
+    Deployment,
+    /// An SVG image.
+    Plot,
+    /// The JSON of `gryadka-bench` or `perseus experiment`.
+    Results,
+}
+
+/// Whether a path stands for standard input or standard output.
+pub fn is_stream(path: &Path) -> bool {
+    path.as_os_str() == "-"
+}
+
+impl FileKind {
+    /// Fails if writing to `path` would destroy a file of another kind.
+    pub fn check(self, path: &Path) -> Result<(), ControlError> {
+        if is_stream(path) || !path.is_file() {
+            return Ok(());
+        }
+        let mut start = Vec::new();
+        let why = match File::open(path).and_then(|it| it.take(START_BYTES).read_to_end(&mut start))
+        {
+            Ok(_) if start.trim_ascii().is_empty() || self.matches(&start) => return Ok(()),
+            Ok(_) => format!("is not {}", self.name()),
+            Err(error) => format!("cannot be read ({error})"),
+        };
+        Err(ControlError::Arguments(format!(
+            "{} exists and {why}, so it is not overwritten; choose another name",
+            path.display()
+        )))
+    }
+
+    /// Opens the destination, after [`FileKind::check`].
+    pub fn create(self, path: &Path) -> Result<Box<dyn Write>, ControlError> {
+        self.check(path)?;
+        if is_stream(path) {
+            return Ok(Box::new(io::stdout()));
+        }
+        match File::create(path) {
+            Ok(file) => Ok(Box::new(file)),
+            Err(error) => Err(ControlError::Arguments(format!("{}: {error}", path.display()))),
+        }
+    }
+
+    /// Lets `save` write a binary file. For standard output that is a temporary one, so that
+    /// nothing is sent before it is complete and verified.
+    pub async fn save<T>(
+        self,
+        path: &Path,
+        save: impl AsyncFnOnce(&Path) -> Result<T, ControlError>,
+    ) -> Result<T, ControlError> {
+        self.check(path)?;
+        if !is_stream(path) {
+            return save(path).await;
+        }
+        if io::stdout().is_terminal() {
+            let why = format!(
+                "{} is not written to a terminal; name a file, or redirect it",
+                self.name()
+            );
+            return Err(ControlError::Arguments(why));
+        }
+        let failed =
+            |what: &str, error: io::Error| ControlError::NotNow(format!("{what}: {error}"));
+        let directory = tempfile::tempdir().map_err(|error| failed("$TMPDIR", error))?;
+        let staged = directory.path().join("output");
+        let saved = save(&staged).await;
+        // An import from a busy etcd fails although it leaves a usable file.
+        if saved.is_ok() || staged.exists() {
+            let mut file = File::open(&staged).map_err(|error| failed("$TMPDIR", error))?;
+            drop(directory);
+            // A pipe may block, which must not keep Ctrl-C from being noticed.
+            let copy =
+                move || io::copy(&mut file, &mut io::stdout()).and_then(|_| io::stdout().flush());
+            let copied = tokio::task::spawn_blocking(copy).await.expect("copying does not panic");
+            copied.map_err(|error| failed("the output cannot be written", error))?;
+        }
+        saved
+    }
+
+    fn name(self) -> &'static str {
+        match self {
+            FileKind::Backup => "a backup",
+            FileKind::EtcdSnapshot => "an etcd snapshot",
+            FileKind::Deployment => "a deployment file",
+            FileKind::Plot => "an SVG image",
+            FileKind::Results => "a file of results",
+        }
+    }
+
+    fn matches(self, start: &[u8]) -> bool {
+        match self {
+            FileKind::Backup => {
+                let mut unpacked = [0; 16];
+                let unpack =
+                    zstd::Decoder::new(start).and_then(|mut it| it.read_exact(&mut unpacked));
+                starts_with_any(if unpack.is_ok() { &unpacked } else { start }, &[r#"{"backup":"#])
+            }
+            FileKind::EtcdSnapshot => etcd_files::is_snapshot(start),
+            FileKind::Deployment => match serde_json::from_slice::<Value>(start) {
+                Ok(file) => file.get("actors").or(file.get("quorum")).is_some(),
+                // Deploying again repairs a bad edit.
+                Err(_) => String::from_utf8_lossy(start).contains(r#""actors""#),
+            },
+            FileKind::Plot => {
+                starts_with_any(start, &["<svg", "<?xml"])
+                    && String::from_utf8_lossy(start).contains("<svg")
+            }
+            FileKind::Results => starts_with_any(
+                start,
+                &["[]", r#"[{"metric":"#, r#"{"points":"#, r#"{"subject":"#, r#"{"began":"#],
+            ),
+        }
+    }
+}
+
+/// Ignores whitespace.
+fn starts_with_any(text: &[u8], prefixes: &[&str]) -> bool {
+    prefixes.iter().any(|prefix| {
+        let text = text.iter().copied().filter(|byte| !byte.is_ascii_whitespace());
+        text.take(prefix.len()).eq(prefix.bytes())
+    })
+}

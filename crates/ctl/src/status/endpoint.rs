@@ -1,0 +1,67 @@
+//! The status of a node that is known only by its client address.
+
+use serde_json::{Map, Value, json};
+
+use super::TIMEOUT;
+use crate::metrics;
+use client::{Operator, OperatorError};
+
+/// The parts of the admin listener's `/debug` that the client listener shows in other ways.
+pub async fn describe(node: &Operator) -> Result<Value, OperatorError> {
+    let (metrics, stats, members) = futures::join!(
+        metrics::read(node, TIMEOUT),
+        node.get("/v2/stats/self", TIMEOUT),
+        node.get("/v2/members", TIMEOUT)
+    );
+    let (mut told, stats, members) =
+        (from_metrics(&metrics?), stats.unwrap_or_default(), members.unwrap_or_default());
+    // Only Raft has these.
+    if let Some(role) = stats["state"].as_str().and_then(|state| state.strip_prefix("State")) {
+        let mut members = members["members"].as_array().into_iter().flatten();
+        let leader = members.find(|member| member["id"] == stats["leaderInfo"]["leader"]);
+        told["leaderName"] = leader.map_or(Value::Null, |leader| leader["name"].clone());
+        told["role"] =
+            if told["isLearner"] == true { "learner".into() } else { role.to_lowercase().into() };
+        told["redundancy"]["kind"] = "replica".into();
+    }
+    Ok(told)
+}
+
+fn from_metrics(text: &str) -> Value {
+    let samples = text.lines().filter_map(|line| {
+        let (name, value) = line.rsplit_once(' ')?;
+        Some((name, value.parse::<f64>().ok()? as i64))
+    });
+    let get = |name: &str| samples.clone().find(|sample| sample.0 == name).map(|sample| sample.1);
+    let members = samples.clone().filter_map(|(name, serves)| {
+        let id = name.strip_prefix("gryadka_member_serving{member=\"")?.strip_suffix("\"}")?;
+        Some((id.to_owned(), json!({ "problem": (serves == 0).then_some("does not serve") })))
+    });
+    let now = std::time::UNIX_EPOCH.elapsed().unwrap_or_default().as_secs() as i64;
+    let v3 = get("gryadka_v3_keys").map(|keys| {
+        json!({
+            "revision": get("etcd_debugging_mvcc_current_revision"),
+            "compactedRevision": get("etcd_debugging_mvcc_compact_revision"),
+            "keys": keys,
+            "leases": get("gryadka_v3_leases"),
+            "watchers": get("gryadka_v3_watchers"),
+        })
+    });
+    let term = get("gryadka_raft_term");
+    json!({
+        "term": term,
+        "isLearner": get("etcd_server_is_learner") == Some(1),
+        "uptimeSeconds": get("process_start_time_seconds").map(|start| (now - start).max(0)),
+        "log": { "appliedIndex": term.and(get("etcd_server_proposals_applied_total")) },
+        "disk": {
+            "writtenBytes": get("gryadka_log_written_bytes"),
+            "isFull": get("gryadka_disk_full") == Some(1),
+        },
+        "redundancy": {
+            "kind": "acceptor",
+            "members": members.collect::<Map<String, Value>>(),
+            "faultTolerance": get("gryadka_fault_tolerance"),
+        },
+        "v3": v3,
+    })
+}

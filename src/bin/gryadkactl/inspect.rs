@@ -1,0 +1,90 @@
+//! `gryadkactl status` and `top`.
+
+use std::time::Duration;
+
+use gryadka::ctl::{
+    ControlError, Format, StatusOptions, show_status_at, show_status_of, show_top_at, show_top_of,
+};
+use gryadka::process::parse_duration;
+use structopt::StructOpt;
+
+use super::nodes::{Chosen, Nodes, Prefer};
+
+/// Show node status and health
+#[derive(StructOpt)]
+#[structopt(after_help = "EXAMPLES:
+    gryadkactl status --endpoints 127.0.0.1:2379
+    gryadkactl status --cluster configs/gryadka-cluster.json
+    gryadkactl status --cluster configs/ten-nodes.json --wait 30s
+        waits until all nodes are ready
+    gryadkactl status --cluster configs/ten-nodes.json --watch 1s
+        refreshes every second until Ctrl-C
+
+EXIT CODES:
+    0  all nodes are ready
+    1  a node is not ready, or the nodes belong to different clusters
+    2  invalid arguments or files")]
+pub struct Status {
+    #[structopt(flatten)]
+    nodes: Nodes,
+    /// Wait up to this long for all nodes to be ready
+    #[structopt(long, value_name = "TIME", parse(try_from_str = parse_duration))]
+    wait: Option<Duration>,
+    /// Refresh at this interval
+    #[structopt(long, value_name = "TIME", parse(try_from_str = parse_duration))]
+    watch: Option<Duration>,
+    /// Output format: table or json (default: table)
+    #[structopt(short = "w", long, value_name = "FORMAT")]
+    write: Option<Format>,
+    /// Omit the lines about the whole cluster, as does GRYADKA_NO_SUMMARY=1
+    #[structopt(long)]
+    no_summary: bool,
+}
+
+/// Show live request rate and latency
+#[derive(StructOpt)]
+#[structopt(after_help = "EXAMPLES:
+    gryadkactl top --cluster configs/gryadka-cluster.json
+    gryadkactl top --cluster configs/gryadka-cluster.json --every 10s --count 6
+        prints six samples per node over one minute")]
+pub struct Top {
+    #[structopt(flatten)]
+    nodes: Nodes,
+    /// Sampling interval (default: 1s)
+    #[structopt(long, value_name = "TIME", parse(try_from_str = parse_duration))]
+    every: Option<Duration>,
+    /// Exit after N samples
+    #[structopt(long, value_name = "N")]
+    count: Option<u64>,
+}
+
+/// Shows the status, and exits.
+pub fn status(Status { nodes, wait, watch, write, no_summary }: Status) -> ! {
+    let is_omitted =
+        std::env::var_os("GRYADKA_NO_SUMMARY").is_some_and(|it| !it.is_empty() && it != "0");
+    let options = StatusOptions {
+        within: wait.unwrap_or_default(),
+        watch,
+        format: write.unwrap_or(Format::Table),
+        has_summary: !no_summary && !is_omitted,
+    };
+    let shown = async {
+        match nodes.choose(Prefer::ClusterFile) {
+            Chosen::Endpoints(endpoints) => show_status_at(&endpoints, options).await,
+            Chosen::Cluster(cluster) => show_status_of(&cluster, options).await,
+        }
+    };
+    super::run(shown, ControlError::exit_status, "interrupted")
+}
+
+/// Shows the samples, and exits.
+pub fn top(Top { nodes, every, count }: Top) -> ! {
+    let every = every.unwrap_or(Duration::from_secs(1));
+    let shown = async {
+        match nodes.choose(Prefer::ClusterFile) {
+            Chosen::Endpoints(endpoints) => show_top_at(&endpoints, every, count).await,
+            Chosen::Cluster(cluster) => show_top_of(&cluster, every, count).await,
+        }
+    };
+    super::run(shown, ControlError::exit_status, "interrupted")
+}
