@@ -99,7 +99,9 @@ impl ApiError {
                 response.insert_header((ALLOW, *allowed));
             }
             ApiError::Unauthorized(_) => {
-                response.insert_header((WWW_AUTHENTICATE, "Basic realm=\"gryadka\", Bearer"));
+                // Chrome reads one challenge per header, and otherwise offers no login.
+                response.insert_header((WWW_AUTHENTICATE, "Basic realm=\"gryadka\""));
+                response.append_header((WWW_AUTHENTICATE, "Bearer"));
             }
             // What is left of the body is not read: the connection must end.
             ApiError::TooLarge(_)
