@@ -15,7 +15,8 @@ use crate::config::Role::{Read, Write};
 pub fn all() -> Vec<Method> {
     vec![
         unary("/etcdserverpb.KV/Range", &["kv/range"], Keys(Read), kv::range_reserved),
-        server_stream("/etcdserverpb.KV/RangeStream", &[], Keys(Read), range_stream::range_stream),
+        server_stream("/etcdserverpb.KV/RangeStream", &["kv/rangestream"],
+            Keys(Read), range_stream::range_stream),
         unary("/etcdserverpb.KV/Put", &["kv/put"], Keys(Write), kv::put_reserved),
         unary("/etcdserverpb.KV/Txn", &["kv/txn"], Keys(Read), kv::txn_reserved),
         unary("/etcdserverpb.KV/DeleteRange", &["kv/deleterange"],

@@ -8,10 +8,12 @@
 use std::cell::RefCell;
 use std::rc::Rc;
 
+use actix_web::HttpMessage;
 use actix_web::dev::ServiceRequest;
 use actix_web::http::header::AUTHORIZATION;
 
 use super::ApiError;
+use super::admin::page::Viewer;
 use super::api::v2;
 use super::request::authorization::Authorization;
 use super::request::{body, credentials};
@@ -42,7 +44,7 @@ impl Access {
         let Some(needed) = needed else { return Ok(()) };
         let users = self.users.borrow();
         let caller = request.conn_data::<Caller>();
-        let Some(user) = user(request, &users)?.or_else(|| named(caller, &users)) else {
+        let Some((name, user)) = user(request, &users)?.or_else(|| named(caller, &users)) else {
             // The nodes show each other's figures.
             let is_of_figures = route.is_some_and(|route| route.path == "/metrics");
             return match is_of_figures && caller.is_some_and(Caller::is_any_node) {
@@ -53,6 +55,10 @@ impl Access {
         if user.role < needed {
             let why = format!("{} {path} needs the role {needed:?}", request.method());
             return Err(ApiError::Forbidden(why.to_lowercase()));
+        }
+        if needed == Role::Read && route.is_some_and(Route::is_page) {
+            request.extensions_mut().insert(Viewer { name: name.clone(), user: user.clone() });
+            return Ok(());
         }
         match user.keys.as_ref() {
             Some(_) if needed == Role::Read && DISCOVERY.contains(&path) => Ok(()),
@@ -73,16 +79,18 @@ impl From<Access> for Authorization {
     }
 }
 
+type Named<'a> = (&'a String, &'a User);
+
 /// Whom the header names; an error if that is nobody.
-fn user<'a>(request: &ServiceRequest, users: &'a Users) -> Result<Option<&'a User>, ApiError> {
+fn user<'a>(request: &ServiceRequest, users: &'a Users) -> Result<Option<Named<'a>>, ApiError> {
     let Some(given) = request.headers().get(AUTHORIZATION) else { return Ok(None) };
     let user = credentials::find_user(users, given.to_str().unwrap_or_default());
-    user.map(|(_, user)| Some(user)).ok_or(ApiError::Unauthorized("No user has this token."))
+    user.map(Some).ok_or(ApiError::Unauthorized("No user has this token."))
 }
 
 /// Whom the certificate names.
-fn named<'a>(caller: Option<&Caller>, users: &'a Users) -> Option<&'a User> {
-    caller?.user(&users.0).map(|(_, user)| user)
+fn named<'a>(caller: Option<&Caller>, users: &'a Users) -> Option<Named<'a>> {
+    caller?.user(&users.0)
 }
 
 /// The key or directory that a request is about, read as its handler reads it.
@@ -226,6 +234,19 @@ mod tests {
             ("/health", 200),
         ] {
             let found = status(Method::GET, path, Some("Bearer s".into()));
+            assert_eq!(found, expected, "{path}");
+        }
+        for (path, expected) in [
+            ("/", 200),
+            ("/keys.js", 200),
+            ("/viewer", 200),
+            ("/nodes", 403),
+            ("/n%6Fdes", 403),
+            ("/copies", 403),
+            ("/debug", 403),
+            ("/backup", 403),
+        ] {
+            let found = status_at(ADMIN_ROUTES, Method::GET, path, Some("Bearer s".into()));
             assert_eq!(found, expected, "{path}");
         }
     }

@@ -92,6 +92,7 @@ fn requirement(request: &HttpRequest) -> Option<Requirement> {
     let is_read = matches!(*method, Method::GET | Method::HEAD);
     match route(request) {
         Some(route) if route.role(method).is_none() || is_read && route.path == "/metrics" => None,
+        Some(route) if is_read && route.is_page() => Some(Requirement::User),
         _ if is_read && DISCOVERY.contains(&path) => Some(Requirement::User),
         _ => Some(Requirement::Root),
     }

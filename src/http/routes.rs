@@ -58,6 +58,14 @@ const LIVE_CHECK: Route =
 const VERSION: Route =
     open("/version", |config, path| add(config, readable(path, health::version)));
 
+// The dashboard.
+const NODES: Route =
+    route("/nodes", Read, Admin, |config, path| add(config, readable(path, page::nodes)));
+const VIEWER: Route =
+    route("/viewer", Read, Admin, |config, path| add(config, readable(path, page::viewer)));
+const PAGE: Route = route("/", Read, Admin, |config, _| page::routes(config));
+const PAGE_FILES: Route = route("/{file}", Read, Admin, |_, _| {});
+
 /// Of the client listener. Fixed routes win over raw keys, and so does everything below
 /// `/v2`, so that a request of another of etcd's APIs never becomes a key.
 pub const CLIENT_ROUTES: &[Route] = &[
@@ -111,7 +119,7 @@ pub const ADMIN_ROUTES: &[Route] = &[
         add(config, readable(path, acceptors::collector));
     }),
     METRICS,
-    route("/nodes", Read, Admin, |config, path| add(config, readable(path, page::nodes))),
+    NODES,
     // All values, and what requests were called.
     route("/backup", Admin, Admin, |config, path| add(config, readable(path, backup::all))),
     route("/copies", Read, Admin, |config, path| add(config, readable(path, copies::all))),
@@ -145,8 +153,9 @@ pub const ADMIN_ROUTES: &[Route] = &[
     READY_CHECK,
     LIVE_CHECK,
     VERSION,
-    route("/", Read, Admin, |config, _| page::routes(config)),
-    route("/{file}", Read, Admin, |_, _| {}),
+    VIEWER,
+    PAGE,
+    PAGE_FILES,
 ];
 
 const fn route(
@@ -192,6 +201,11 @@ impl Route {
                 _ => return false,
             }
         }
+    }
+
+    /// Whether it is the dashboard itself, which holds no data, so that any user may read it.
+    pub(super) fn is_page(&self) -> bool {
+        [VIEWER.path, PAGE.path, PAGE_FILES.path].contains(&self.path)
     }
 
     /// The role that a request needs; none if everybody may.

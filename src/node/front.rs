@@ -14,7 +14,7 @@ pub struct EtcdFront {
     pub options: Arc<EtcdOptions>,
     /// Where the node listens.
     pub listeners: Listeners,
-    /// For the client and metrics listeners that use TLS.
+    /// For the client, metrics and dashboard listeners that use TLS.
     pub client_tls: Option<Tls>,
     /// For the peer listeners that use TLS.
     pub peer_tls: Option<Tls>,
@@ -58,6 +58,8 @@ pub enum Serves {
     Http,
     /// Metrics and probes.
     Metrics,
+    /// The dashboard, under the TLS and login rules of clients.
+    Dashboard,
 }
 
 impl Serves {
@@ -67,6 +69,7 @@ impl Serves {
             Serves::Peers => "peer",
             Serves::Clients | Serves::Grpc | Serves::Http => "client",
             Serves::Metrics => "metrics",
+            Serves::Dashboard => "dashboard",
         }
     }
 }

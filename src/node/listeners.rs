@@ -26,6 +26,7 @@ use crate::actors::MAX_WATCHERS;
 use crate::chaos::Chaos;
 use crate::config::{Deployment, Listen};
 use crate::grpc::{self, gateway};
+use crate::http::admin::page::V3_READS;
 use crate::http::{
     self, Access, Activity, Authorization, ClientState, Connections, Guard, Metrics, PeerState,
     Portions,
@@ -63,6 +64,8 @@ struct Planned {
     /// The v3 API, on the client listener: by gRPC, and by the JSON gateway.
     grpc: Option<Rc<grpc::Server>>,
     gateway: Option<Rc<grpc::Server>>,
+    /// Whether the gateway has only the reads that the dashboard needs.
+    is_dashboard: bool,
     guard: Guard,
     /// Unless empty, the only values of `Host` that it serves.
     hosts: Vec<String>,
@@ -91,6 +94,7 @@ impl Planned {
             connections: connections(0, None),
             grpc: None,
             gateway: None,
+            is_dashboard: false,
             hosts: Vec::new(),
             names_callers: true,
             rules: Rules::default(),
@@ -135,22 +139,23 @@ pub fn listen_for_clients(
 ) -> Result<Vec<Listener>, StartError> {
     let state = web::Data::new(state);
     let Listen { client, admin, .. } = deployment.listen;
+    let users = security.access(http::CLIENT_ROUTES).map(|access| access.users);
+    let grpc = grpc::Server::start(state.get_ref().clone(), users);
     let listen = |name, address, routes| {
         let state = state.clone();
         let is_counted = name == "client";
-        let users = security.access(routes).map(|access| access.users);
         let tls = security.tls.clone().map(|tls| (tls, Callers::All));
         let planned = Planned::bind(name, address, tls)?;
         let metrics = is_counted.then(|| state.metrics.clone());
         let watch_cap = watch_cap(deployment.chaos != Default::default());
-        let grpc = is_counted.then(|| grpc::Server::start(state.get_ref().clone(), users));
         let planned = Planned {
             access: security.access(routes),
             chaos: if is_counted { state.chaos.clone() } else { Chaos::default() },
             connections: connections(watch_cap, metrics.as_ref()),
             metrics,
-            gateway: grpc.clone(),
-            grpc,
+            grpc: is_counted.then(|| grpc.clone()),
+            gateway: Some(grpc.clone()),
+            is_dashboard: !is_counted,
             ..planned
         };
         Ok::<_, StartError>(serve(planned, move |config| {
@@ -201,7 +206,8 @@ impl Drop for Listener {
 /// actix-web has threads of its own, always.
 fn serve(planned: Planned, routes: impl Fn(&mut web::ServiceConfig)) -> Listener {
     let Planned { name, socket, address, tls, access, chaos, metrics, connections, .. } = planned;
-    let Planned { grpc, gateway: v3, guard, hosts, names_callers, rules, .. } = planned;
+    let Planned { grpc, gateway: v3, is_dashboard, guard, hosts, names_callers, rules, .. } =
+        planned;
     let most = socket_limit(connections.clone());
     let authorization = access.clone().map(Authorization::from);
     let drained = grpc.clone().or_else(|| v3.clone());
@@ -211,12 +217,13 @@ fn serve(planned: Planned, routes: impl Fn(&mut web::ServiceConfig)) -> Listener
             let activity = request.conn_data::<Rc<Activity>>().expect("each has one").clone();
             activity.begin(&mut request);
             // The gateway checks access and records metrics per v3 method.
-            let v3 = v3.as_ref().filter(|_| gateway::path(request.head()).is_some());
+            let is_served = |path: &str| !is_dashboard || V3_READS.contains(&path);
+            let v3 = v3.as_ref().filter(|_| gateway::path(request.head()).is_some_and(is_served));
             let (access, metrics) = if v3.is_none() { (&access, &metrics) } else { (&None, &None) };
             let measured = metrics.as_ref().map(|metrics| metrics.begin(request.head()));
             let persistence = http::Persistence::of(request.head());
             let checked = Connections::check(request.request())
-                .and_then(|()| guard.check(request.head()))
+                .and_then(|()| guard.check_as(request.head(), is_dashboard && v3.is_some()))
                 .and_then(|()| hosts::check_host(&hosts, request.head()))
                 .and_then(|()| access.as_ref().map_or(Ok(()), |access| access.check(&request)));
             let answer = match checked {

@@ -1,6 +1,7 @@
 //! What operators watch: the figures as a real Prometheus reads them, and the page as a
 //! browser shows it.
 
+mod dashboard;
 mod editor;
 mod health;
 
@@ -128,6 +129,7 @@ fn the_page_shows_and_changes_a_cluster(protocol: Protocol) {
         shown.matches("● up").count() == 3 && shown.contains("<canvas")
     });
     shows("tolerates 1 more failure");
+    page.click("#to-keys");
     editor::values_survive_get_and_set(&page, &cluster.url(0));
     change_keys(&page, &cluster.url(0));
     show_ttls_and_watchers(&page, &cluster);
@@ -193,7 +195,9 @@ fn show_ttls_and_watchers(page: &Browser, cluster: &Cluster) {
     let _watch = start(watch, &cluster.dir.path().join("watch.log"));
     page.fill("#ttl", "172800");
     page.click("[value=set]");
-    wait_until("it lists the TTL", || page.content().contains("apple (TTL 2.0 d)"));
+    let list = || page.run("return document.querySelector('#list tbody')?.innerText").to_string();
+    wait_until("it lists the TTL", || list().contains(r"/fruit/apple\tyellow\t6 B\t2.0 d"));
+    page.click("#to-cluster");
     for column in ["watchers", "TTL keys"] {
         let cell = format!(
             "const [head, first] = document.querySelector('#nodes').rows;

@@ -7,6 +7,8 @@ use gryadka::node::{Endpoint, Listeners, Serves};
 
 use crate::given::{Given, invalid};
 
+const DASHBOARD: &str = "listen-dashboard-urls";
+
 /// One URL of the setting `name`.
 pub fn url(name: &str, text: &str) -> Result<HttpUrl, String> {
     match text.starts_with("unix") {
@@ -34,6 +36,7 @@ pub fn listeners(given: &Given) -> Result<Listeners, String> {
         ("listen-client-urls", clients),
         ("listen-client-http-urls", Serves::Http),
         ("listen-metrics-urls", Serves::Metrics),
+        (DASHBOARD, Serves::Dashboard),
     ] {
         for url in urls(given, name)? {
             let address = address(name, &url)?;
@@ -49,11 +52,34 @@ pub fn listeners(given: &Given) -> Result<Listeners, String> {
             }
         }
     }
+    check_dashboards(&listeners.endpoints)?;
     let hosts = given.list("host-whitelist");
     listeners.hosts = if hosts.iter().any(|host| host == "*") { Vec::new() } else { hosts };
     listeners.has_gateway = given.is_on("enable-grpc-gateway");
     listeners.checks_peer_hosts = !given.is_on("peer-skip-client-san-verification");
     Ok(listeners)
+}
+
+/// A dashboard shows keys, so it must admit nobody whom the client listeners keep out.
+fn check_dashboards(endpoints: &[Endpoint]) -> Result<(), String> {
+    for dashboard in endpoints.iter().filter(|it| it.serves == Serves::Dashboard) {
+        let ip = dashboard.address.ip();
+        let is_as_open = |client: &Endpoint| {
+            let own = client.address.ip();
+            matches!(client.serves, Serves::Clients | Serves::Grpc | Serves::Http)
+                && client.is_tls == dashboard.is_tls
+                && (ip.is_loopback() || own.is_unspecified() || own == ip)
+        };
+        if !endpoints.iter().any(is_as_open) {
+            let why = format!(
+                "{} must have the scheme of a client listener, and either its IP address or a \
+                 loopback address",
+                dashboard.address
+            );
+            return Err(invalid(DASHBOARD, why));
+        }
+    }
+    Ok(())
 }
 
 fn address(name: &str, url: &HttpUrl) -> Result<SocketAddr, String> {
@@ -63,4 +89,34 @@ fn address(name: &str, url: &HttpUrl) -> Result<SocketAddr, String> {
     };
     let why = |_| invalid(name, format!("{url} must have an IP address or localhost"));
     Ok(SocketAddr::new(ip.map_err(why)?, url.port()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_dashboard_is_never_more_open_than_a_client_listener() {
+        let endpoint = |serves, text: &str| {
+            let url = url(DASHBOARD, &format!("{text}:1")).unwrap();
+            Endpoint { serves, address: address(DASHBOARD, &url).unwrap(), is_tls: url.is_tls() }
+        };
+        for (clients, dashboard, expected) in [
+            ("http://localhost", "http://localhost", true),
+            ("http://10.0.0.1", "http://localhost", true),
+            ("https://0.0.0.0", "https://10.0.0.1", true),
+            ("https://10.0.0.1,http://localhost", "http://localhost", true),
+            ("https://10.0.0.1,http://localhost", "http://10.0.0.1", false),
+            ("https://localhost", "http://localhost", false),
+            ("http://localhost", "https://localhost", false),
+            ("http://localhost", "http://10.0.0.1", false),
+            ("https://10.0.0.1", "https://0.0.0.0", false),
+        ] {
+            let mut all: Vec<_> =
+                clients.split(',').map(|it| endpoint(Serves::Clients, it)).collect();
+            all.push(endpoint(Serves::Metrics, "http://0.0.0.0"));
+            all.push(endpoint(Serves::Dashboard, dashboard));
+            assert_eq!(check_dashboards(&all).is_ok(), expected, "{clients} {dashboard}");
+        }
+    }
 }

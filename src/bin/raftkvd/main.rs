@@ -3,13 +3,13 @@
 mod rebuild;
 
 use std::env;
-use std::net::{IpAddr, Ipv4Addr};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::num::NonZeroU16;
 use std::path::{Path, PathBuf};
 
 use gryadka::config::raftkv::{self, CommandLine};
 use gryadka::config::{
-    AutoCompaction, EXIT_BAD_CONFIG, HttpUrl, MemoryBudget, NodeOptions, TlsFiles,
+    AutoCompaction, EXIT_BAD_CONFIG, HttpUrl, Listen, MemoryBudget, NodeOptions, TlsFiles,
 };
 use gryadka::ctl;
 use gryadka::node::preflight;
@@ -68,6 +68,10 @@ struct Arguments {
     /// Client port (default: 9121)
     #[structopt(long, value_name = "PORT", parse(try_from_str = raftkv::parse_port))]
     port: Option<NonZeroU16>,
+    /// Also serve the dashboard and the admin API on this port of --host, with the same TLS and
+    /// users as clients (default: off)
+    #[structopt(long, value_name = "PORT", parse(try_from_str = raftkv::parse_port))]
+    dashboard_port: Option<NonZeroU16>,
     /// Join an existing cluster instead of bootstrapping one. Add the member to that cluster
     /// before or after starting it
     #[structopt(long)]
@@ -166,6 +170,17 @@ fn program() -> &'static str {
     }
 }
 
+/// The admin listener shares the client listener's IP address, so the rules for listening beyond
+/// loopback have been checked for it too.
+fn dashboard_address(listen: &Listen, port: NonZeroU16) -> Result<SocketAddr, String> {
+    let client = listen.client.expect("raftkvd serves clients");
+    let address = SocketAddr::new(client.ip(), port.get());
+    match address == client || listen.peer == Some(address) {
+        true => Err(format!("--dashboard-port: this member uses {address}; use another port")),
+        false => Ok(address),
+    }
+}
+
 fn main() {
     let arguments: Arguments = process::arguments();
     process::start_log(arguments.log_format.unwrap_or_default());
@@ -173,14 +188,18 @@ fn main() {
     let (program, cluster) = (program(), arguments.rebuild.clone());
     let is_forced = arguments.force_new_cluster && arguments.yes_i_lose;
     let bump = arguments.bump_index.unwrap_or(gryadka::kv::DEFAULT_INDEX_BUMP);
-    let name = arguments.name.clone();
+    let (name, dashboard_port) = (arguments.name.clone(), arguments.dashboard_port);
     let line = arguments.command_line(program);
     let mut deployment = raftkv::deployment(line.clone())
         .unwrap_or_else(|error| process::fail(EXIT_BAD_CONFIG, error));
     deployment.node = name.unwrap_or(deployment.node);
+    let admin = dashboard_port.map(|port| dashboard_address(&deployment.listen, port)).transpose();
+    let admin = admin.unwrap_or_else(|error| process::fail(EXIT_BAD_CONFIG, error));
+    deployment.listen.admin = admin;
     if let Some(cluster) = cluster {
         let rebuilt = actix::System::new().block_on(rebuild::run(line, &deployment, &cluster));
         deployment = rebuilt.unwrap_or_else(|error| process::fail(1, error));
+        deployment.listen.admin = admin;
     }
     if is_forced {
         let found = actix::System::new().block_on(async {
@@ -227,5 +246,9 @@ mod tests {
         assert_eq!(node.listen.client, Some("127.0.0.1:9121".parse().unwrap()));
         assert_eq!(node.listen.peer, Some("127.0.0.1:9021".parse().unwrap()));
         assert_eq!(node.data_dir, Path::new("raftkvd-1"));
+        assert_eq!(node.listen.admin, None);
+        let dashboard = |port| dashboard_address(&node.listen, NonZeroU16::new(port).unwrap());
+        assert_eq!(dashboard(8200), Ok("127.0.0.1:8200".parse().unwrap()));
+        assert!(dashboard(9121).is_err() && dashboard(9021).is_err());
     }
 }

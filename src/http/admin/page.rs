@@ -4,24 +4,46 @@
 use std::time::Duration;
 
 use actix_web::http::header::{CACHE_CONTROL, CONTENT_SECURITY_POLICY};
-use actix_web::{HttpResponse, web};
+use actix_web::{HttpMessage, HttpRequest, HttpResponse, body, web};
 use futures::future::join_all;
 use serde_json::{Value, json};
 
+use crate::actors::V3;
 use crate::client::{Bounds, ErrorKind, http_client};
+use crate::config::User;
 use crate::http::ClientState;
 use crate::http::api::members;
+use crate::http::monitoring::figures;
 use crate::http::resources::{JSON, otherwise};
 use charts::uplot;
 
+const SCRIPT: &str = "text/javascript; charset=utf-8";
+
 /// Path, content and type of each file.
-const FILES: [(&str, &str, &str); 6] = [
+const FILES: [(&str, &str, &str); 12] = [
     ("/", include_str!("page/index.html"), "text/html; charset=utf-8"),
     ("/page.css", include_str!("page/page.css"), "text/css; charset=utf-8"),
-    ("/page.js", include_str!("page/page.js"), "text/javascript; charset=utf-8"),
-    ("/keys.js", include_str!("page/keys.js"), "text/javascript; charset=utf-8"),
+    ("/views.js", include_str!("page/views.js"), SCRIPT),
+    ("/store.js", include_str!("page/store.js"), SCRIPT),
+    ("/page.js", include_str!("page/page.js"), SCRIPT),
+    ("/keys.js", include_str!("page/keys.js"), SCRIPT),
+    ("/editor.js", include_str!("page/editor.js"), SCRIPT),
+    ("/locks.js", include_str!("page/locks.js"), SCRIPT),
+    ("/usage.js", include_str!("page/usage.js"), SCRIPT),
+    ("/start.js", include_str!("page/start.js"), SCRIPT),
     ("/uplot.css", uplot::STYLE, "text/css; charset=utf-8"),
-    ("/uplot.js", uplot::SCRIPT, "text/javascript; charset=utf-8"),
+    ("/uplot.js", uplot::SCRIPT, SCRIPT),
+];
+
+/// The methods of the v3 gateway that the page calls. None of them changes anything.
+pub const V3_READS: [&str; 7] = [
+    "kv/range",
+    "kv/rangestream",
+    "watch",
+    "lease/leases",
+    "lease/timetolive",
+    "auth/user/get",
+    "auth/role/get",
 ];
 
 /// How long another node may take to tell its figures, which includes probing its acceptors.
@@ -48,6 +70,29 @@ pub fn routes(config: &mut web::ServiceConfig) {
     }
 }
 
+/// The entry of the users file that a request for the page was admitted as.
+pub struct Viewer {
+    pub name: String,
+    pub user: User,
+}
+
+/// `GET /viewer`: who the caller is and what this listener has, so that the page asks only for
+/// what it may have. Each request is still checked.
+pub async fn viewer(request: HttpRequest, state: web::Data<ClientState>) -> HttpResponse {
+    let extensions = request.extensions();
+    let (listed, login) = (extensions.get::<Viewer>(), extensions.get::<V3>());
+    let etcd = state.etcd();
+    HttpResponse::Ok().insert_header((CACHE_CONTROL, "no-store")).json(json!({
+        "user": listed.map(|it| &it.name),
+        "role": listed.map(|it| it.user.role),
+        "keys": listed.and_then(|it| it.user.keys.as_ref()),
+        "etcdUser": login.map(|it| it.principal().name.to_string()),
+        "replacesEtcd": etcd.is_etcd,
+        "v2": !etcd.is_etcd || etcd.serves_v2,
+        "v3": state.service.v3().is_some() && state.service.has_keyspace(),
+    }))
+}
+
 /// `GET /nodes`: what `GET /metrics` of each node says, or why it says nothing.
 pub async fn nodes(state: web::Data<ClientState>) -> HttpResponse {
     let urls = members::client_urls(&state);
@@ -59,12 +104,28 @@ pub async fn nodes(state: web::Data<ClientState>) -> HttpResponse {
         idle: TIMEOUT,
     };
     let client = http_client(bounds);
-    let each = urls.into_iter().map(async |(node, url)| match metrics(&client, &url).await {
-        Ok(metrics) => json!({ "node": node, "url": url, "metrics": metrics }),
-        Err(why) => json!({ "node": node, "url": url, "error": why }),
+    let each = urls.into_iter().map(async |(node, url)| {
+        let metrics = match node == state.node {
+            true => own_metrics(state.clone()).await,
+            false => metrics(&client, &url).await,
+        };
+        match metrics {
+            Ok(metrics) => json!({ "node": node, "url": url, "metrics": metrics }),
+            Err(why) => json!({ "node": node, "url": url, "error": why }),
+        }
     });
     let each: Vec<Value> = join_all(each).await;
     HttpResponse::Ok().json(each)
+}
+
+/// A node may lack the credentials that its own client listener requires.
+async fn own_metrics(state: web::Data<ClientState>) -> Result<String, String> {
+    let response = tokio::time::timeout(TIMEOUT, figures::all(state)).await;
+    let response = response.map_err(|_| "no answer in time")?;
+    let is_success = response.status().is_success();
+    let body = body::to_bytes(response.into_body()).await.map_err(|error| error.to_string())?;
+    let text = String::from_utf8_lossy(&body).into_owned();
+    if is_success { Ok(text) } else { Err(text) }
 }
 
 async fn metrics(client: &awc::Client, url: &str) -> Result<String, String> {

@@ -59,6 +59,11 @@ impl Guard {
 
     /// An error for a request that a browser must not send.
     pub fn check(&self, head: &RequestHead) -> Result<(), ApiError> {
+        self.check_as(head, false)
+    }
+
+    /// Like [`Guard::check`]. A POST that `only_reads` may use any name that a GET may.
+    pub(crate) fn check_as(&self, head: &RequestHead, only_reads: bool) -> Result<(), ApiError> {
         let host = host(head);
         // HTTP/1.0 knows no Host, and browsers no HTTP/1.0.
         if self.is_loopback && host.is_some_and(|host| !is_an_address(host)) {
@@ -70,7 +75,9 @@ impl Guard {
         }
         let headers = head.headers();
         for origin in texts(headers, ORIGIN) {
-            if !host.is_some_and(|host| self.is_of(origin, host)) {
+            if !host
+                .is_some_and(|host| self.is_of(origin, host) && (only_reads || is_an_address(host)))
+            {
                 let host = host.unwrap_or("none");
                 return Err(ApiError::Forbidden(format!(
                     "Origin {origin:?} is not this node under an IP address or localhost (Host is \
@@ -92,7 +99,6 @@ impl Guard {
     fn is_of(&self, origin: &str, host: &str) -> bool {
         let authority = origin.strip_prefix(if self.is_tls { "https://" } else { "http://" });
         authority.is_some_and(|authority| authority.eq_ignore_ascii_case(host))
-            && is_an_address(host)
     }
 }
 
@@ -268,6 +274,21 @@ mod tests {
                 ("sec-fetch-dest", destination),
             ];
             assert_eq!(status("127.0.0.1:8001", method, target, &headers), expected, "{target}");
+        }
+    }
+
+    #[test]
+    fn a_post_that_only_reads_may_use_a_name_but_no_other_origin() {
+        for (listener, origin, expected) in [
+            ("10.0.0.1:8001", "http://node.example:8001", true),
+            ("10.0.0.1:8001", "http://other.example:8001", false),
+            ("127.0.0.1:8001", "http://node.example:8001", false),
+        ] {
+            let request = TestRequest::post().insert_header((HOST, "node.example:8001"));
+            let request = request.insert_header((ORIGIN, origin)).to_http_request();
+            let guard = Guard::new(listener.parse().unwrap(), false);
+            assert_eq!(guard.check_as(request.head(), true).is_ok(), expected, "{origin}");
+            assert!(guard.check(request.head()).is_err());
         }
     }
 

@@ -1,10 +1,10 @@
-//! The routes of a node that stands in for etcd. It has no raw API and no dashboard.
+//! The routes of a node that stands in for etcd. It has no raw API.
 
 use actix_web::web;
 
 use super::{
-    HEALTH, LIVE, LIVE_CHECK, READY, READY_CHECK, Route, V2, V2_ADMIN, V2_BACKUP, V2_MEMBERS,
-    V2_OTHERS, V2_RESTORE, VERSION, add, open, route, with_v2_admin,
+    HEALTH, LIVE, LIVE_CHECK, NODES, PAGE, PAGE_FILES, READY, READY_CHECK, Route, V2, V2_ADMIN,
+    V2_BACKUP, V2_MEMBERS, V2_OTHERS, V2_RESTORE, VERSION, VIEWER, add, open, route, with_v2_admin,
 };
 use crate::config::Role::Admin;
 use crate::http::ApiError;
@@ -50,6 +50,15 @@ pub const V2_AND_V3_ROUTES: &[Route] = &[
 /// The routes of a metrics listener.
 pub const METRICS_ROUTES: &[Route] =
     &[METRICS, HEALTH, READY, READY_CHECK, LIVE, LIVE_CHECK, NOTHING];
+
+/// The routes of a dashboard listener, beside the gateway's reads.
+pub const DASHBOARD_ROUTES: &[Route] = &[NODES, VERSION, VIEWER, PAGE, PAGE_FILES, NOTHING];
+
+/// The routes of a dashboard listener with `--enable-v2`.
+pub const V2_DASHBOARD_ROUTES: &[Route] = &[
+    V2, V2_BACKUP, V2_RESTORE, V2_ADMIN, V2_MEMBERS, V2_OTHERS, NODES, VERSION, VIEWER, PAGE,
+    PAGE_FILES, NOTHING,
+];
 
 async fn v2_is_off() -> Result<(), ApiError> {
     Err(ApiError::NotFound("the v2 API is off; start every member with --enable-v2".into()))

@@ -9,7 +9,9 @@ use tokio::net::{TcpListener, TcpSocket};
 use super::accept::Rules;
 use super::{Listener, Planned, bind, bind_socket, connections, serve, watch_cap};
 use crate::grpc;
-use crate::http::routes::etcd::{METRICS_ROUTES, V2_AND_V3_ROUTES, V3_ROUTES};
+use crate::http::routes::etcd::{
+    DASHBOARD_ROUTES, METRICS_ROUTES, V2_AND_V3_ROUTES, V2_DASHBOARD_ROUTES, V3_ROUTES,
+};
 use crate::http::{self, ClientState, Guard, PeerState, member_list};
 use crate::node::error::StartError;
 use crate::node::front::{Endpoint, EtcdFront, Serves};
@@ -57,6 +59,18 @@ pub fn listen_as_etcd(
             }
             Serves::Metrics => {
                 serve_routes(Planned { connections: scrapers.clone(), ..planned }, METRICS_ROUTES)
+            }
+            Serves::Dashboard => {
+                let planned = Planned {
+                    connections: clients.clone(),
+                    gateway: Some(server.clone()),
+                    is_dashboard: true,
+                    guard: Guard::new(address, is_tls),
+                    hosts: if is_tls { Vec::new() } else { front.listeners.hosts.clone() },
+                    ..planned
+                };
+                let has_v2 = front.options.serves_v2;
+                serve_routes(planned, if has_v2 { V2_DASHBOARD_ROUTES } else { DASHBOARD_ROUTES })
             }
             Serves::Clients | Serves::Grpc | Serves::Http => {
                 let planned = Planned {

@@ -2,8 +2,11 @@
 //! WebDriver, which is JSON over HTTP: the crates for it would bring a second HTTP client
 //! with its runtime.
 
+use std::path::Path;
 use std::process::Command;
 
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
 use gryadka::perseus::cluster::Process;
 use serde_json::{Value, json};
 use tempfile::TempDir;
@@ -38,7 +41,13 @@ impl Browser {
         });
         let sessions = format!("http://127.0.0.1:{}/session", port.expect("it was told"));
         let directory = format!("--user-data-dir={}", profile.path().join("profile").display());
-        let arguments = ["--headless=new", "--no-sandbox", "--disable-gpu", &directory];
+        let arguments = [
+            "--headless=new",
+            "--no-sandbox",
+            "--disable-gpu",
+            "--window-size=1280,1000",
+            &directory,
+        ];
         let wanted = json!({ "capabilities": { "alwaysMatch": {
             "goog:chromeOptions": { "args": arguments },
             "goog:loggingPrefs": { "browser": "ALL" },
@@ -46,8 +55,21 @@ impl Browser {
         let id = ask("POST", &sessions, &wanted)["sessionId"].clone();
         let session = format!("{sessions}/{}", id.as_str().expect("an id"));
         let browser = Browser { session, _driver: driver, _profile: profile };
-        browser.command("url", &json!({ "url": url }));
+        browser.go(url);
         browser
+    }
+
+    /// Opens another page.
+    pub fn go(&self, url: &str) {
+        self.command("url", &json!({ "url": url }));
+    }
+
+    /// Saves `NAME.png` in the directory that `SCREENSHOTS` names, if that is set.
+    pub fn screenshot(&self, name: &str) {
+        let Some(directory) = std::env::var_os("SCREENSHOTS") else { return };
+        let image = request("GET", &format!("{}/screenshot", self.session), None).unwrap().json();
+        let image = STANDARD.decode(image["value"].as_str().expect("an image")).unwrap();
+        std::fs::write(Path::new(&directory).join(format!("{name}.png")), image).unwrap();
     }
 
     fn command(&self, path: &str, what: &Value) -> Value {

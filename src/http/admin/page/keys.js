@@ -1,155 +1,179 @@
 "use strict";
-// The key browser and editor. Values are bytes; a text area holds only Unicode with LF line
-// ends, so any other value is shown percent-encoded.
+// The Keys tab: a page of keys, and one key with its history.
 
-const escapeByte = byte => `%${byte.toString(16).toUpperCase().padStart(2, "0")}`;
-const percentEncode = (value, plain) => Array.from(value, byte =>
-  plain.test(String.fromCharCode(byte)) ? String.fromCharCode(byte) : escapeByte(byte)).join("");
+const PAGE_KEYS = 50;
+const HISTORY_ROWS = 10;
+// How far back a deleted key is looked for.
+const DELETION_REVISIONS = 10000;
+const SHOWN_VALUE_BYTES = 1 << 16;
 
-// The value as text, or null if a text area would alter it or hide part of it.
-function asText(value) {
-  try {
-    const text = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true }).decode(value);
-    return /[\0-\x08\x0b-\x1f\x7f]/.test(text) ? null : text;
-  } catch {
-    return null;
+// The fragment of a page -> the cursor of the page before it.
+const earlierPages = new Map();
+
+// The v2 keys come first. `from` is the keyspace that `after` belongs to.
+async function readPage({ space, prefix = "", from, after }, signal) {
+  const entries = [];
+  for (const each of spacesOf({ space }).filter(each => !from || each >= from)) {
+    const room = PAGE_KEYS - entries.length;
+    if (room <= 0) return { entries, next: { from: each } };
+    const page = await keyspaces[each].page(prefix, each === from ? after : "", room, signal);
+    entries.push(...page.entries);
+    if (page.next) return { entries, next: { from: each, after: page.next } };
   }
+  return { entries };
 }
 
-function showValue(value, encoded = false) {
-  const text = encoded ? null : asText(value);
-  $("encoded").checked = text === null;
-  $("value").value = text ?? percentEncode(value, /[\n -$&-~]/);
+function pager({ space, prefix, from, after }, next) {
+  const at = cursor => ({ space, prefix, ...cursor });
+  if (next) earlierPages.set(fragment("keys", at(next)), { from, after });
+  const earlier = earlierPages.get(fragment("keys", at({ from, after })));
+  return element("span", { class: "pager" }, from && link("first", "keys", at({})),
+    earlier && link("← previous", "keys", at(earlier)),
+    next && element("a", { href: fragment("keys", at(next)), rel: "next" }, "next →"));
 }
 
-// The bytes in the editor, or null after reporting an invalid escape.
-function editedValue(encoded) {
-  const [text, encoder] = [$("value").value, new TextEncoder()];
-  if (!encoded) return encoder.encode(text);
-  if (/%(?![0-9a-f]{2})/i.test(text)) {
-    $("said").textContent = "invalid value: % must be followed by two hex digits";
-    return null;
-  }
-  return Uint8Array.from(text.split(/%(..)/).flatMap((part, at) =>
-    at % 2 ? parseInt(part, 16) : [...encoder.encode(part)]));
+view("keys", "list", (parameters, signal) => async () => {
+  const { space, prefix = "" } = parameters;
+  const { entries, next } = await readPage(parameters, signal);
+  const times = await leaseTimes(entries, signal);
+  const total = spacesOf(parameters).includes("v3") ? await v3.count(prefix, signal) : null;
+  const rows = entries.map(entry => [
+    badge(entry.space),
+    entry.isDirectory ? link(brief(entry.key), "keys", { space, prefix: entry.key })
+      : element("a", {
+        href: fragment("keys", { ...parameters, in: entry.space, key: entry.key, revision: 0 }),
+        "aria-current": entry.space === parameters.in && entry.key === parameters.key && "true",
+      }, brief(entry.key)),
+    entry.isDirectory ? element("i", {}, "directory") : brief(entry.value, 80),
+    entry.isDirectory ? "" : bytes(entry.value.length), expiry(entry, times),
+  ]);
+  const columns = { "": "space", key: "name", value: "preview", size: "short", expires: "short" };
+  const totals = `${counted(entries.length, "row")} on this page`
+    + (total === null ? "" : `; ${counted(total, "v3 key")} in all`);
+  const content = [element("div", { class: "bar" }, parents("keys", parameters),
+    element("span", { class: "remark" }, totals), pager(parameters, next))];
+  if (rows.length > 0) content.push(table(columns, rows));
+  else content.push(remark(next || parameters.from ? "No keys on this page." : "No keys here."));
+  if (rows.length === 0 && space && !parameters.from) content.push(await otherMatches(space, prefix, signal));
+  return { content };
+}, ["in", "key", "revision"]);
+
+async function otherMatches(space, prefix, signal) {
+  const other = space === "v2" ? "v3" : "v2";
+  const found = viewer[other] && (await keyspaces[other].page(prefix, "", 1, signal)).entries.length > 0;
+  return found && warning(link(`Keys with this prefix exist in the ${other} keyspace.`, "keys", { space: other, prefix }));
 }
 
-$("encoded").onchange = () => {
-  const wanted = $("encoded").checked;
-  const value = editedValue(!wanted);
-  if (!value) return void ($("encoded").checked = true);
-  showValue(value, wanted);
-  $("said").textContent = $("encoded").checked === wanted ? "" : "this value is not plain text";
-};
+// ---- One key ----
 
-const address = key => `v2/keys/${key.split("/").filter(Boolean).map(encodeURIComponent).join("/")}`;
-let shown = null;            // The key that was read last: { key, modifiedIndex }.
+function valueOf({ value }) {
+  const shown = cut(value, SHOWN_VALUE_BYTES);
+  const text = toText(shown);
+  const isPlain = text !== null && !/(?![\t\n])\p{C}/u.test(text);
+  return [
+    value !== "" && element("pre", {}, isPlain ? text : escaped(shown)),
+    !isPlain && remark("Not plain text: \\xFF is one byte, and \\\\ is a backslash."),
+    shown.length < value.length && warning(`Only the first ${bytes(shown.length)} are shown.`),
+  ];
+}
 
-async function list(directory, after = "") {
-  const parts = directory.split("/").filter(Boolean);
-  const path = $("path");
-  path.replaceChildren();
-  make("button", "/", path).onclick = () => list("");
-  parts.forEach((part, at) => {
-    make("button", `${part}/`, path).onclick = () => list(parts.slice(0, at + 1).join("/"));
+function facts(entry, times) {
+  const counter = entry.space === "v3" ? "revision" : "index";
+  const lock = lockName(entry);
+  const all = {
+    size: bytes(entry.value.length), created: `${counter} ${entry.created}`,
+    modified: `${counter} ${entry.modified}`, version: entry.version,
+    lease: entry.lease && leaseLink(entry.lease), "expires in": expiry(entry, times),
+    lock: lock && link(brief(lock), "locks", { space: entry.space, prefix: lock }),
+  };
+  return element("dl", {}, Object.entries(all).filter(([, value]) => value)
+    .map(([name, value]) => [element("dt", {}, name), element("dd", {}, value)]));
+}
+
+// The revision of the last event of a key that is absent at `revision`, or 0.
+async function lastDeletion(key, revision, signal, start = Math.max(revision - DELETION_REVISIONS, 1)) {
+  let [found, compacted] = [0, 0];
+  // The progress notification follows all past events.
+  const requests = [{ create_request: { key: btoa(key), start_revision: start, filters: ["NOPUT"] } }, { progress_request: {} }];
+  await stream("watch", requests, signal, ({ created, canceled, compact_revision, events = [] }) => {
+    compacted = Number(compact_revision ?? 0);
+    const deletions = events.map(({ kv }) => Number(kv.mod_revision));
+    found = deletions.findLast(at => at <= revision) ?? found;
+    return !canceled && (created || deletions.at(-1) < revision);
   });
-  const answer = await fetch(`${address(directory)}?after=${encodeURIComponent(after)}&limit=1000&values=false`);
-  const entries = $("list");
-  const told = await answer.json();
-  entries.replaceChildren();
-  const nodes = told.node?.nodes ?? [];
-  if (nodes.length === 0 && !told.next) make("li", answer.ok || answer.status === 404 ? "no keys here" : told.message, entries);
-  for (const { key, dir, ttl } of nodes) {
-    const name = key.split("/").at(-1);
-    const button = make("button", dir ? `${name}/` : name, make("li", "", entries));
-    if (ttl != null) button.append(` (TTL ${seconds(ttl)})`);
-    button.onclick = () => dir ? list(key) : read(key.slice(1));
-  }
-  if (told.next) make("button", "next page →", make("li", "", entries)).onclick = () => list(directory, told.next);
+  return compacted > start ? lastDeletion(key, revision, signal, compacted) : found;
 }
 
-function show(node) {
-  shown = node && { key: node.key.slice(1), modifiedIndex: node.modifiedIndex };
-  $("about").textContent = node ? `modified index ${node.modifiedIndex}, created index ${node.createdIndex}` : "";
-  if (node?.ttl != null) $("about").textContent += `, expires in ${seconds(node.ttl)}`;
-  if (node) showCopies(shown.key);
-  document.querySelector("[value=swap]").disabled = !node;
-}
-
-// What each acceptor holds of the key; of a Raft cluster, what this node does.
-async function showCopies(key) {
-  const copies = Object.entries(await ask(`copies?key=${encodeURIComponent(key)}`));
-  if (shown?.key !== key) return;
-  $("about").textContent += "; " + copies.map(([name, copy]) =>
-    `${name} ${copy ? `has index ${copy.modifiedIndex}` : "is unreachable"}`).join(", ");
-}
-
-// The key that was read, until its name is edited: the input field drops line breaks.
-let selected = null;
-
-// JSON replaces invalid UTF-8 with U+FFFD, so such a value is read again as bytes.
-async function exactValue(key, text) {
-  if (!text.includes("\ufffd")) return new TextEncoder().encode(text);
-  const type = "application/octet-stream";
-  const answer = await fetch(address(key), { headers: { accept: type }, cache: "no-store" });
-  return answer.headers.get("content-type") === type ? new Uint8Array(await answer.arrayBuffer()) : null;
-}
-
-async function read(key) {
-  selected = key;
-  $("name").value = key;
-  const answer = await fetch(address(key));
-  const told = await answer.json();
-  const isKey = answer.ok && !told.node.dir;
-  const value = isKey && await exactValue(key, told.node.value);
-  if (selected !== key) return;
-  if (value === null) {
-    show(null);
-    $("said").textContent = "the value could not be read; try again";
-    return;
-  }
-  if (isKey) showValue(value);
-  // A write without a TTL would make the key permanent.
-  if (isKey) $("ttl").value = told.node.ttl == null ? "" : Math.max(told.node.ttl, 1);
-  show(isKey ? told.node : null);
-  $("said").textContent = isKey ? "" : told.message ?? "it is a directory";
-}
-
-$("key").onsubmit = async event => {
-  event.preventDefault();
-  const [key, what] = [selected ?? $("name").value.replace(/^\/+/, ""), event.submitter?.value ?? "get"];
-  if (what === "get") return read(key);
-  if (what === "delete" && !confirm(`Delete ${key}?`)) return;
-  const condition = what === "swap" ? `?prevIndex=${shown.modifiedIndex}` : "";
-  let request = { method: "DELETE" };
-  if (what !== "delete") {
-    const value = editedValue($("encoded").checked);
-    if (!value) return;
-    const ttl = $("ttl").value === "" ? "" : `&ttl=${$("ttl").valueAsNumber}`;
-    const headers = { "content-type": "application/x-www-form-urlencoded" };
-    request = { method: "PUT", headers, body: `value=${percentEncode(value, /\w/)}${ttl}` };
-  }
-  let answer, told;
+// Walks back from a revision. `older` is where to go on, and `end` why there is nothing older.
+async function versions(key, revision, signal) {
+  const rows = [];
   try {
-    answer = await fetch(address(key) + condition, request);
-    told = await answer.json();
+    while (rows.length < HISTORY_ROWS) {
+      const [entry] = (await range({ key: btoa(key), revision }, signal)).entries;
+      const modified = entry?.modified ?? await lastDeletion(key, revision, signal);
+      if (!modified) {
+        const searched = revision > DELETION_REVISIONS ? `the ${number(DELETION_REVISIONS)} revisions before` : "the retained history";
+        return { rows, end: `No earlier version in ${searched}.` };
+      }
+      rows.push(entry ?? { modified, isDeleted: true });
+      revision = modified - 1;
+    }
+    return { rows, older: revision };
   } catch (error) {
-    $("said").textContent = `outcome unknown: ${error.message}`;
-    return;
+    if (!error.message.includes("compacted")) throw error;
+    return { rows, end: "Earlier history has been compacted." };
   }
-  const failure = answer.status === 504 ? "outcome unknown" : "failed";
-  $("said").textContent = answer.ok ? `${what === "delete" ? "deleted" : "set"}` : `${failure}: ${told.message}`;
-  if ([209, 300].includes(told.errorCode)) $("said").textContent += `: ${told.cause}`;
-  if (answer.ok) show(what === "delete" ? null : told.node);
-  list(key.split("/").slice(0, -1).join("/"));
-};
-$("name").oninput = () => {
-  selected = null;
-  if (!shown || $("name").value === shown.key) return;
-  show(null);
-  $("ttl").value = "";
-};
+}
 
-// The node may have stopped since it sent the page.
-const listRoot = () => list("").catch(() => setTimeout(listRoot, 1000));
-listRoot();
+function historyOf({ rows, older, end }, parameters) {
+  const isV3 = parameters.in === "v3";
+  const cells = ({ modified, isDeleted, version, value }) => [
+    isV3 && !isDeleted ? link(String(modified), "keys", { ...parameters, revision: modified }) : String(modified ?? ""),
+    isDeleted ? element("i", {}, "deleted") : version === 1 ? "created" : "set", isDeleted ? "" : brief(value, 80),
+  ];
+  return [
+    element("h3", {}, "History"),
+    rows.length > 0 && table({ [isV3 ? "revision" : "index"]: "medium words", change: "short words", value: "preview" }, rows.map(cells)),
+    remark(older ? link("older →", "keys", { ...parameters, revision: older }) : end),
+  ];
+}
+
+view("keys", "detail", (parameters, signal) => {
+  const { in: space, key } = parameters;
+  if (!key || !["v2", "v3"].includes(space)) return null;
+  const revision = space === "v3" && Number(parameters.revision) || 0;
+  let history = { rows: [], end: "v2 keeps no versions; these are the states that this page has seen." };
+  let known = null;
+
+  async function readV3() {
+    const found = await range({ key: btoa(key), revision }, signal);
+    const state = found.entries[0]?.modified ?? 0;
+    // Compactions, and keys that came and went, show after some seconds.
+    if (known?.state !== state || Date.now() - known.time > 10000) {
+      history = await versions(key, revision || found.revision, signal);
+      known = { state, time: Date.now() };
+    }
+    return found.entries[0];
+  }
+
+  async function readV2() {
+    const [entry, last] = [await v2.get(key, signal), history.rows[0]];
+    // Renewing a TTL raises the index too.
+    const isChanged = entry ? entry.value !== last?.value || entry.created !== last.created : last && !last.isDeleted;
+    if (isChanged) history.rows = [entry ?? { isDeleted: true }, ...history.rows].slice(0, HISTORY_ROWS);
+    return entry;
+  }
+
+  return async () => {
+    const content = [element("h3", { class: "key" }, badge(space), " ", brief(key, 4096))];
+    if (revision) content.push(warning(`At revision ${revision}. `, link("Show the current value.", "keys", { ...parameters, revision: 0 })));
+    if (!viewer[space] || !keyspaces[space].mayRead(key)) {
+      const why = viewer.isLimited ? "This user may not read this key." : `There is no such ${space} key on this node.`;
+      return { content: [...content, warning(await elsewhere(space, key, signal) ?? why)] };
+    }
+    const entry = await (space === "v3" ? readV3() : readV2());
+    if (entry) content.push(valueOf(entry), facts(entry, await leaseTimes([entry], signal)));
+    else content.push(warning(await elsewhere(space, key, signal) ?? "This key does not exist."));
+    return { content: [...content, historyOf(history, parameters)] };
+  };
+});

@@ -1,17 +1,10 @@
 "use strict";
-// Each second the page asks its node for what all nodes tell, and shows that.
+// The Cluster tab: the metrics of all nodes, the acceptors, and fault injection.
 
 const KEPT = 120;
 const colours = ["#1f77b4", "#ff7f0e", "#2ca02c", "#9467bd", "#8c564b", "#17becf", "#7f7f7f"];
-const $ = id => document.getElementById(id);
-const ask = async path => (await fetch(path)).json();
-const make = (tag, words, into, style) => {
-  const made = document.createElement(tag);
-  made.textContent = words;
-  if (style) made.className = style;
-  into.append(made);
-  return made;
-};
+const [nodesSource, v3Source, acceptorsSource, matrixSource] =
+  ["nodes-part", "v3-part", "acceptors-part", "chaos-part"].map(id => new Source(id));
 
 // ---- Figures ----
 
@@ -109,17 +102,12 @@ function draw(kind) {
     charts[kind].setData(data);
   }
 }
-addEventListener("resize", () => Object.entries(charts).forEach(([kind, chart]) =>
-  chart.setSize({ width: $(kind).clientWidth, height: 210 })));
+
+const resizeCharts = () => Object.entries(charts).forEach(([kind, chart]) =>
+  chart.setSize({ width: $(kind).clientWidth, height: 210 }));
+addEventListener("resize", resizeCharts);
 
 // ---- Nodes ----
-
-const seconds = time => time < 60 ? `${time.toFixed(0)} s` : time < 3600
-  ? `${(time / 60).toFixed(0)} min` : time < 86400 ? `${(time / 3600).toFixed(1)} h`
-  : `${(time / 86400).toFixed(1)} d`;
-const bytes = count => count == null ? "-" : count < 1e6 ? `${(count / 1e3).toFixed(0)} kB`
-  : count < 1e9 ? `${(count / 1e6).toFixed(0)} MB` : `${(count / 1e9).toFixed(1)} GB`;
-const number = value => value == null ? "-" : value.toLocaleString("en");
 
 // The members that a node cannot use.
 function unavailable(figures, kind) {
@@ -136,7 +124,7 @@ function drawTolerance(nodes) {
   $("tolerance").textContent = views.length === 0 ? "" : spare === Infinity ? "no quorum"
     : spare === 0 ? "the next failure stops the cluster"
     : `tolerates ${spare} more failure${spare > 1 ? "s" : ""}`;
-  $("tolerance").className = spare > 0 && spare < Infinity ? "good" : "bad";
+  $("tolerance").className = spare > 0 && spare < Infinity ? "good" : spare === 0 && nodes.length === 1 ? "remark" : "bad";
 }
 
 function role(figures) {
@@ -159,7 +147,9 @@ function drawNodes(nodes) {
     const row = make("tr", "", body);
     make("td", name, row).title = url;
     if (!figures) {
-      make("td", "✕ unreachable", row, "words bad");
+      // The client listeners of gryadka-etcd may want a certificate that members do not have.
+      const mayBeUp = viewer.replacesEtcd && url.startsWith("https:");
+      make("td", mayBeUp ? "? no metrics" : "✕ unreachable", row, mayBeUp ? "words" : "words bad");
       make("td", error, row, "words").colSpan = columns.length - 2;
       continue;
     }
@@ -228,6 +218,10 @@ function takeIn(answers) {
     return { name, url, figures, point: points[name] };
   });
   nodes.sort((one, other) => one.name.localeCompare(other.name, "en", { numeric: true }));
+  const figures = nodes.find(({ name }) => name === own.name)?.figures;
+  if (figures) own.lacksQuorum = one(figures, "gryadka_fault_tolerance") < 0;
+  nodesSource.updated(`Each row is that node's own view, fetched by ${own.name}.`);
+  v3Source.updated("Each row is that node's own copy.");
   drawNodes(nodes);
   drawTolerance(nodes);
   drawV3(nodes);
@@ -243,11 +237,45 @@ function takeIn(answers) {
     + " To stop it, click \"Heal all\" or run gryadkactl chaos heal.";
 }
 
+let stall;
+
+async function showNodes() {
+  // A hung node would look alive until the request times out.
+  stall = setTimeout(showOwnFailure, STALE_MS, new Error(`${own.name} is not responding`));
+  if (viewer.isLimited) {
+    await ask("version");
+    $("summary").textContent = $("tolerance").textContent = "";
+  } else {
+    takeIn(await ask("nodes"));
+  }
+  clearTimeout(stall);
+  $("silent").hidden = true;
+}
+
+// All that the page knows comes through its own node.
+function showOwnFailure(error) {
+  clearTimeout(stall);
+  $("silent").hidden = false;
+  $("silent").textContent = (error.status ? `${own.name} rejects this page's requests: ${error.message}`
+    : `${own.name}, which serves this page, is not responding. Try another node's dashboard.`)
+    + " What is shown below is stale.";
+  $("summary").textContent = "cluster state unknown";
+  $("summary").className = "bad";
+  $("tolerance").textContent = "";
+  [nodesSource, v3Source].forEach(source => source.failed(error));
+  for (const { cells: [name, status] } of $("nodes").tBodies[0]?.rows ?? []) {
+    const isDown = name.textContent === own.name && !error.status;
+    status.textContent = isDown ? "✕ not responding" : "? unknown";
+    status.className = isDown ? "words bad" : "words";
+  }
+}
+
 // ---- Acceptors ----
 
 async function showAcceptors() {
   const [acceptors, configuration] = [await ask("acceptors"), await ask("configuration")];
   $("acceptors-part").hidden = false;
+  acceptorsSource.updated(`As ${own.name} sees them.`);
   const { accept, prepare } = configuration;
   const list = ({ nodes, quorum }) => `${quorum} of ${nodes.map(({ id }) => id).join(", ")}`;
   const state = configuration.settled ? "stable" : configuration.rescanNeeded
@@ -276,7 +304,7 @@ async function showAcceptors() {
 // ---- Chaos ----
 
 async function order(what) {
-  const answer = await fetch("chaos/cluster", {
+  const answer = await fetch(here("chaos/cluster"), {
     method: "POST", headers: { "content-type": "application/json" }, body: JSON.stringify(what),
   });
   $("ordered").textContent = (await answer.json()).message;
@@ -300,6 +328,7 @@ async function showMatrix() {
   const { nodes, drop, delay } = await ask("chaos/cluster");
   $("chaos-part").hidden = !nodes?.length;
   if (!nodes?.length) return;
+  matrixSource.updated(`The newest settings that ${own.name} can find.`);
   const said = JSON.stringify([nodes, drop, delay]);
   if ($("matrix").dataset.said === said) return;
   $("matrix").dataset.said = said;
@@ -374,29 +403,3 @@ function showGroups(nodes) {
   $("split").disabled = parts.length < 2;
   $("split").onclick = () => order({ partition: parts.map(part => part.join()).join(" / ") });
 }
-
-// ---- Each second ----
-
-// Each part by itself, so that none waits for an answer that another one misses.
-async function repeat(show) {
-  try {
-    if (!document.hidden) await show();
-  } catch (error) {
-    $("summary").textContent = `This node is not responding: ${error.message}`;
-    $("summary").className = "bad";
-    $("tolerance").textContent = "";
-  }
-  setTimeout(repeat, 1000, show);
-}
-
-async function start() {
-  const { cluster, protocol } = await ask("version");
-  $("cluster").textContent = `${cluster}, ${protocol === "raft" ? "Raft" : "CASPaxos"}`;
-  document.title = `${cluster} - gryadka`;
-  repeat(async () => takeIn(await ask("nodes")));
-  repeat(showMatrix);
-  if (protocol === "caspaxos") repeat(showAcceptors);
-}
-// The node may have ended since it sent the page.
-const begin = () => start().catch(() => setTimeout(begin, 1000));
-begin();

@@ -1,0 +1,177 @@
+"use strict";
+// The Locks and Leases tabs. The store has no list of locks, so they are recognized by their keys.
+
+const SHOWN_LOCKS = 20;
+const SHOWN_CONTENDERS = 10;
+const SEARCH_PAGE_KEYS = 5000;
+// The search for locks ends after this many keys of each keyspace.
+const SEARCHED_KEYS = 500000;
+const PAGE_LEASES = 25;
+const SHOWN_LEASE_KEYS = 200;
+
+// What the holder of a gryadkactl lock has published, or null if the entry is no such lock.
+function claimant({ ttl, value }) {
+  if (ttl == null || value[0] !== "{") return null;
+  try {
+    const { holder, id } = JSON.parse(toText(value));
+    return typeof holder === "string" && /^[0-9a-f]{32}$/.test(id) ? fromText(holder) : null;
+  } catch {
+    return null;
+  }
+}
+
+// The lock that an entry holds or waits for. In v3, each contender puts NAME/LEASE.
+function lockName(entry) {
+  const { space, key, lease } = entry;
+  if (space === "v2") return claimant(entry) === null ? null : key;
+  return lease && key.endsWith(`/${lease}`) ? key.slice(0, -lease.length) : null;
+}
+
+// Passes over a keyspace again and again, a page at a time, and counts each lock's contenders.
+class LockSearch {
+  names = new Map();
+  isFirstPass = true;
+  isPartial = false;
+  searched = 0;
+  after = "";
+  // A later pass over v3 asks only for keys that were created since the previous one began.
+  since = 0;
+  began = 0;
+
+  constructor(space, prefix) {
+    Object.assign(this, { space, prefix });
+  }
+
+  async step(signal) {
+    const { entries, next } = await (this.space === "v3" ? this.v3Page(signal)
+      : v2.page(this.prefix, this.after, SEARCH_PAGE_KEYS, signal));
+    for (const name of entries.map(lockName).filter(Boolean)) {
+      this.names.set(name, this.space === "v3" ? (this.names.get(name) ?? 0) + 1 : 1);
+    }
+    this.searched += entries.length;
+    this.after = next;
+    if (next && this.searched < SEARCHED_KEYS) return;
+    this.isPartial ||= Boolean(next);
+    Object.assign(this, { isFirstPass: false, searched: 0, after: "", since: this.began, began: 0 });
+  }
+
+  async v3Page(signal) {
+    const entries = [];
+    for (const [from, to] of readable(this.prefix, this.after)) {
+      const request = { ...span(from, to), keys_only: true, limit: SEARCH_PAGE_KEYS, min_create_revision: this.since + 1 };
+      const found = await range(request, signal);
+      this.began ||= found.revision;
+      entries.push(...found.entries);
+      if (found.more) return { entries, next: entries.at(-1).key };
+    }
+    return { entries, next: null };
+  }
+
+  // The contenders in order, of which the first is the holder, and their number.
+  async read(name, signal) {
+    const queue = await (this.space === "v3" ? v3Queue(name, signal) : v2Queue(name, signal));
+    if (queue.count > 0) this.names.set(name, queue.count);
+    else this.names.delete(name);
+    return { space: this.space, name, ...queue };
+  }
+}
+
+// A user who may read only part of a queue cannot tell who holds the lock.
+async function v3Queue(name, signal) {
+  const end = prefixEnd(name);
+  if (!viewer.ranges.some(([from, to]) => from <= name && end <= to)) return { count: 0 };
+  return range({ ...span(name, end), sort_target: "CREATE", sort_order: "ASCEND", limit: SHOWN_CONTENDERS }, signal);
+}
+
+async function v2Queue(name, signal) {
+  const entry = await v2.get(name, signal);
+  return entry && lockName(entry) ? { entries: [entry], count: 1 } : { count: 0 };
+}
+
+function drawLock({ space, name, entries, count }, times) {
+  const isElection = space === "v3" && entries.some(({ value }) => value !== "");
+  const kind = space === "v2" ? "gryadkactl lock or election; waiters are not recorded"
+    : `${isElection ? "election" : "lock"}, ${number(count - 1)} waiting`;
+  const rows = entries.map((entry, at) => [
+    at === 0 ? element("b", { class: "good" }, isElection ? "leader" : "holder") : `waiter ${at}`,
+    keyLink(space, entry.key, brief(space === "v2" ? claimant(entry) || entry.key : entry.value || entry.key)),
+    entry.lease ? leaseLink(entry.lease) : "", String(entry.created), expiry(entry, times),
+  ]);
+  const columns = { place: "medium words", "value or key": "name", lease: "lease", "fencing token": "wide", expires: "short" };
+  return element("article", {},
+    element("h3", { class: "key" }, badge(space), " ", link(brief(name), "locks", { space, prefix: name }), " ",
+      element("span", { class: "remark" }, kind)),
+    table(columns, rows), count > entries.length && remark(`${number(count - entries.length)} more are waiting.`));
+}
+
+view("locks", "locks", (parameters, signal) => {
+  const searches = spacesOf(parameters).map(space => new LockSearch(space, parameters.prefix ?? ""));
+  const known = () => searches.flatMap(search => [...search.names].map(([name, count]) => ({ search, name, count })));
+  const isSearching = () => searches.some(({ isFirstPass }) => isFirstPass);
+  return async () => {
+    const until = Date.now() + 1000;
+    for (const search of searches) {
+      do await search.step(signal); while (search.isFirstPass && Date.now() < until);
+    }
+    const longest = (one, other) => other.count - one.count || (one.name < other.name ? -1 : 1);
+    const chosen = known().sort(longest).slice(0, SHOWN_LOCKS);
+    const read = await mapFew(chosen, ({ search, name }) => search.read(name, signal));
+    const locks = read.filter(({ count }) => count > 0).sort(longest);
+    const times = await leaseTimes(locks.flatMap(({ entries }) => entries), signal);
+    const hidden = known().length - locks.length;
+    const searched = searches.reduce((total, search) => total + search.searched, 0);
+    const content = [
+      parents("locks", parameters),
+      isSearching() && warning(`Partial: still searching, ${number(searched)} keys so far.`),
+      searches.some(({ isPartial }) => isPartial)
+        && warning(`Partial: the search ended after ${number(SEARCHED_KEYS)} keys. Enter a longer prefix.`),
+      locks.map(lock => drawLock(lock, times)),
+      hidden > 0 && warning(`Up to ${number(hidden)} more locks are not shown. Enter a longer prefix.`),
+      locks.length + hidden === 0 && !isSearching() && remark("No locks or elections found."),
+    ];
+    // Released locks have taken the places of others.
+    return { content, isBusy: isSearching() || hidden > 0 && locks.length < chosen.length / 2 };
+  };
+});
+
+// ---- Leases ----
+
+async function oneLease(id, signal) {
+  const lease = /^-?[0-9a-f]{1,16}$/i.test(id) ? await readLease(id, true, signal) : null;
+  const title = element("p", { class: "parents" }, link("all", "leases"), ` › ${brief(id)}`);
+  if (!lease) return [title, warning("This lease does not exist. It may have expired or been revoked.")];
+  const { ttl, granted, keys } = lease;
+  return [
+    title, element("p", {}, `Expires in ${seconds(ttl)}, granted for ${seconds(granted)}, with ${counted(keys.length, "key")}.`),
+    keys.length > 0 && table({ key: "name" }, keys.slice(0, SHOWN_LEASE_KEYS).map(key => [keyLink("v3", key)])),
+    keys.length > SHOWN_LEASE_KEYS && warning(`Only the first ${SHOWN_LEASE_KEYS} keys are shown.`),
+  ];
+}
+
+async function leasePage(wanted, signal) {
+  const { leases = [] } = await gateway("lease/leases", {}, signal);
+  const all = leases.map(({ ID }) => BigInt(ID)).sort((one, other) => one < other ? -1 : 1);
+  const pages = Math.ceil(all.length / PAGE_LEASES);
+  const page = Math.max(Math.min(wanted, pages), 1);
+  const rows = await mapFew(all.slice((page - 1) * PAGE_LEASES, page * PAGE_LEASES), async decimal => {
+    const id = decimal.toString(16);
+    try {
+      const lease = await readLease(id, true, signal);
+      return lease && [leaseLink(id), seconds(lease.ttl), seconds(lease.granted), number(lease.keys.length),
+        lease.keys.slice(0, 3).flatMap(key => [keyLink("v3", key), "  "])];
+    } catch (error) {
+      if (!error.isDenied) throw error;
+      return [id, "", "", "", element("i", {}, "has keys that this user may not read")];
+    }
+  });
+  const columns = { lease: "lease", expires: "short", granted: "short", keys: "short", "first keys": "name" };
+  return [
+    element("div", { class: "bar" }, remark(counted(all.length, "lease"), pages > 1 && `, page ${page} of ${pages}`),
+      element("span", { class: "pager" }, page > 1 && link("← previous", "leases", { page: page - 1 }),
+        page < pages && link("next →", "leases", { page: page + 1 }))),
+    all.length > 0 && table(columns, rows.filter(Boolean)),
+  ];
+}
+
+view("leases", "leases", ({ id, page }, signal) => async () =>
+  ({ content: await (id ? oneLease(id, signal) : leasePage(parseInt(page) || 1, signal)) }));

@@ -1,0 +1,70 @@
+"use strict";
+// Shows the tab that the URL's fragment names, and keeps the cluster's state current.
+
+let leaving = new AbortController();
+
+function showTab() {
+  leaving.abort();
+  leaving = new AbortController();
+  const { tab: wanted, parameters } = place();
+  const { space, prefix = "" } = parameters;
+  const offered = { cluster: !viewer.isLimited, keys: true, locks: true, leases: viewer.v3, usage: true };
+  const tab = offered[wanted] === true ? wanted : viewer.isLimited ? "keys" : "cluster";
+  const hasSearch = name => ["keys", "locks", "usage"].includes(name);
+  for (const name in offered) {
+    const anchor = $(`to-${name}`);
+    anchor.hidden = !offered[name];
+    anchor.ariaCurrent = name === tab ? "page" : null;
+    // The prefix of a single key is of no use in another tab.
+    anchor.href = fragment(name, hasSearch(name) && prefix !== parameters.key ? { space, prefix } : {});
+    $(`${name}-tab`).hidden = name !== tab;
+  }
+  $("search").hidden = !hasSearch(tab);
+  $("prefix").value = escaped(prefix);
+  $("space").value = space ?? "";
+  $("space").hidden = !(viewer.v2 && viewer.v3) && !space;
+  $("search").onsubmit = $("space").onchange = event => {
+    if (event.type === "submit") event.preventDefault();
+    location.hash = fragment(tab, { space: $("space").value, prefix: unescaped($("prefix").value) });
+  };
+  if (tab === "cluster") resizeCharts();
+  if (tab === "keys") openEditor(parameters);
+  views[tab]?.forEach(each => follow(each, parameters, leaving.signal));
+}
+
+async function showViewer() {
+  const found = await readViewer();
+  if (JSON.stringify(found) === JSON.stringify(viewer)) return;
+  viewer = found;
+  const name = viewer.user ?? viewer.etcdUser;
+  const limit = viewer.keys ? `, only ${escaped(viewer.keys)}` : viewer.isLimited ? ", only the keys of its roles" : "";
+  $("viewer").textContent = `served by ${own.name}`
+    + (name ? ` to ${escaped(fromText(name))}${viewer.role ? ` (${viewer.role})` : ""}${limit}` : "");
+  showTab();
+}
+
+// Each part by itself, so that none waits for an answer that another one misses.
+async function repeat(show, failed = () => {}, interval = 1000) {
+  for (;; await pause(interval)) if (!document.hidden) await show().catch(failed);
+}
+
+async function start() {
+  const { cluster, protocol, node } = await ask("version");
+  Object.assign(own, { name: node, isRaft: protocol === "raft" });
+  $("cluster").textContent = `${cluster}, ${own.isRaft ? "Raft" : "CASPaxos"}`;
+  document.title = `${cluster} - gryadka`;
+  await showViewer();
+  addEventListener("hashchange", showTab);
+  repeat(showViewer, undefined, 5000);
+  repeat(showNodes, showOwnFailure);
+  const unlessLimited = show => async () => viewer.isLimited || show();
+  if (!viewer.replacesEtcd) repeat(unlessLimited(showMatrix), error => matrixSource.failed(error));
+  if (!own.isRaft) repeat(unlessLimited(showAcceptors), error => acceptorsSource.failed(error));
+}
+
+// The node may have ended since it sent the page.
+const begin = () => start().catch(error => {
+  showOwnFailure(error);
+  setTimeout(begin, 1000);
+});
+begin();

@@ -1,0 +1,114 @@
+"use strict";
+// The Usage tab. It reads the keys a page at a time and adds up their sizes here, so the node
+// does no more at once than for any other listing.
+
+const USAGE_PAGE_KEYS = 5000;
+// A scan pauses after this much of each keyspace, until the operator continues it.
+const USAGE_KEYS = 250000;
+const USAGE_BYTES = 128e6;
+const SHOWN_PREFIXES = 15;
+const SHOWN_SUBPREFIXES = 6;
+const SHOWN_LARGEST = 10;
+
+const newTally = () => ({ keys: 0, size: 0, common: null, below: new Map() });
+
+// Adds a key to a prefix, and to `depth` levels below it. A level ends at a slash or a colon.
+function tally(group, key, size, start, depth) {
+  group.keys += 1;
+  group.size += size;
+  group.common ??= key;
+  while (!key.startsWith(group.common)) group.common = group.common.slice(0, -1);
+  const [part] = key.slice(start).match(/^[/:]*[^/:]+[/:]/) ?? [];
+  if (!part || depth === 0) return;
+  const name = key.slice(0, start + part.length);
+  if (!group.below.has(name)) group.below.set(name, newTally());
+  tally(group.below.get(name), key, size, name.length, depth - 1);
+}
+
+class UsageScan {
+  total = newTally();
+  largest = [];
+  after = "";
+  rounds = 1;
+
+  constructor(space, prefix) {
+    Object.assign(this, { space, prefix: space === "v2" ? rooted(prefix) : prefix });
+  }
+
+  get isDone() {
+    return this.after === null;
+  }
+
+  get isRunning() {
+    return !this.isDone && this.total.keys < this.rounds * USAGE_KEYS && this.total.size < this.rounds * USAGE_BYTES;
+  }
+
+  async step(signal) {
+    const { entries, next } = await keyspaces[this.space].page(this.prefix, this.after, USAGE_PAGE_KEYS, signal);
+    const sized = entries.map(({ key, value }) => ({ key, size: key.length + value.length }));
+    sized.forEach(({ key, size }) => tally(this.total, key, size, this.prefix.length, 3));
+    this.largest = bySize([...this.largest, ...sized]).slice(0, SHOWN_LARGEST);
+    this.after = next;
+  }
+}
+
+const bySize = items => items.sort((one, other) => other.size - one.size);
+
+// The largest groups below one. A level that holds everything, such as /registry/, is skipped.
+function largestBelow(group, most) {
+  const [only] = group.below.values();
+  return only?.keys === group.keys && only.below.size > 0 ? largestBelow(only, most)
+    : bySize([...group.below.values()]).slice(0, most);
+}
+
+function drawUsage(scan) {
+  const { space, total } = scan;
+  const row = (name, { keys, size }) => [name, number(keys), bytes(size),
+    [element("meter", { value: String(size / total.size) }), ` ${(100 * size / total.size).toFixed(1)} %`]];
+  const named = (group, style) => {
+    const prefix = group.common.replace(/[^/:]*$/, "");
+    return row(element("span", { class: style }, link(brief(prefix), "usage", { space, prefix })), group);
+  };
+  const groups = largestBelow(total, SHOWN_PREFIXES);
+  const rows = groups.flatMap(group => [named(group), ...largestBelow(group, SHOWN_SUBPREFIXES)
+    .filter(({ keys }) => keys < group.keys).map(each => named(each, "nested"))]);
+  const rest = field => groups.reduce((left, group) => left - group[field], total[field]);
+  if (rows.length > 0 && rest("keys") > 0) rows.push(row(element("i", {}, "all others"), { keys: rest("keys"), size: rest("size") }));
+  const state = scan.isRunning ? "still reading." : "the scan has paused to limit the load. ";
+  return element("article", {},
+    element("h3", {}, badge(space), ` ${counted(total.keys, "key")}, ${bytes(total.size)} `,
+      total.keys > 0 && link("browse", "keys", { space, prefix: scan.prefix })),
+    !scan.isDone && warning(`Partial, up to ${brief(scan.after)}: ${state}`,
+      !scan.isRunning && element("button", { "data-scan": "continue" }, "Continue")),
+    element("div", { class: "columns" },
+      rows.length > 0 && table({ "largest prefixes": "name", keys: "medium", size: "short", share: "share" }, rows),
+      total.keys > 0 && table({ "largest keys": "name", size: "short" }, scan.largest.map(({ key, size }) =>
+        [key.endsWith("/") && space === "v2" ? brief(key) : keyLink(space, key), bytes(size)]))));
+}
+
+// The paused scans that "Continue" hands to the next view.
+let continued = null;
+
+view("usage", "usage", (parameters, signal) => {
+  const scans = continued ?? spacesOf(parameters).map(space => new UsageScan(space, parameters.prefix ?? ""));
+  continued = null;
+  $("usage").onclick = ({ target: { dataset } }) => {
+    if (!dataset.scan) return;
+    if (dataset.scan === "continue") continued = scans;
+    continued?.forEach(scan => scan.rounds += 1);
+    dispatchEvent(new Event("hashchange"));
+  };
+  return async () => {
+    const until = Date.now() + 1000;
+    for (const scan of scans) while (scan.isRunning && Date.now() < until) await scan.step(signal);
+    const isBusy = scans.some(({ isRunning }) => isRunning);
+    const content = [
+      element("div", { class: "bar" }, parents("usage", parameters),
+        !isBusy && element("button", { "data-scan": "again" }, "Scan again")),
+      scans.toSorted((one, other) => other.total.size - one.total.size).map(drawUsage),
+      remark("Sizes are names plus current values; an empty v2 directory counts as a key. "
+        + "Uncompacted v3 history and the store's own records take more space."),
+    ];
+    return { content, isBusy, isFinal: !isBusy };
+  };
+});

@@ -1,0 +1,218 @@
+"use strict";
+// What all tabs share: elements, bytes as text, links, and views that refresh themselves.
+// Keys and values are strings with one character per byte. They enter the page only as text nodes.
+
+const $ = id => document.getElementById(id);
+
+function element(tag, attributes, ...children) {
+  const made = document.createElement(tag);
+  for (const [name, value] of Object.entries(attributes)) if (value) made.setAttribute(name, value);
+  made.append(...children.flat(2).filter(child => child != null && child !== false));
+  return made;
+}
+
+function make(tag, words, into, style) {
+  const made = element(tag, { class: style }, words);
+  into.append(made);
+  return made;
+}
+
+const remark = (...children) => element("p", { class: "remark" }, ...children);
+const warning = (...children) => element("p", { class: "warning" }, ...children);
+
+// `columns` maps each heading to the class of its cells.
+function table(columns, rows) {
+  const styles = Object.values(columns);
+  const row = (tag, cells) =>
+    element("tr", {}, cells.map((cell, at) => element(tag, { class: styles[at] }, cell)));
+  return element("table", { class: "data" }, element("thead", {}, row("th", Object.keys(columns))),
+    element("tbody", {}, rows.map(cells => row("td", cells))));
+}
+
+// Changes only what differs, so that a refresh keeps the selection, the focus and a begun click.
+function patch(parent, wanted) {
+  while (parent.childNodes.length > wanted.length) parent.lastChild.remove();
+  const shell = node => node.cloneNode(false);
+  wanted.forEach((node, at) => {
+    const old = parent.childNodes[at];
+    if (!old) parent.append(node);
+    else if (shell(old).isEqualNode(shell(node))) patch(old, [...node.childNodes]);
+    else old.replaceWith(node);
+  });
+}
+
+// ---- Numbers and text ----
+
+const seconds = time => time < 60 ? `${time.toFixed(0)} s` : time < 3600
+  ? `${(time / 60).toFixed(0)} min` : time < 86400 ? `${(time / 3600).toFixed(1)} h`
+  : `${(time / 86400).toFixed(1)} d`;
+const bytes = count => count == null ? "-" : count < 1e3 ? `${count} B`
+  : count < 1e6 ? `${(count / 1e3).toFixed(count < 1e4 ? 1 : 0)} kB`
+  : count < 1e9 ? `${(count / 1e6).toFixed(count < 1e7 ? 1 : 0)} MB` : `${(count / 1e9).toFixed(1)} GB`;
+const number = value => value == null ? "-" : value.toLocaleString("en");
+const counted = (count, noun) => `${number(count)} ${noun}${count === 1 ? "" : "s"}`;
+const clock = time => new Date(time).toLocaleTimeString("en-GB");
+
+const fromArray = array => Array.from(array, byte => String.fromCharCode(byte)).join("");
+const toArray = data => Uint8Array.from(data, byte => byte.charCodeAt(0));
+const fromText = text => /[^\0-\x7f]/.test(text) ? fromArray(new TextEncoder().encode(text)) : text;
+const hex = byte => byte.charCodeAt(0).toString(16).toUpperCase().padStart(2, "0");
+const unhex = (_, digits) => String.fromCharCode(parseInt(digits, 16));
+
+// Null unless the bytes are UTF-8.
+function toText(data) {
+  try {
+    return new TextDecoder("utf-8", { fatal: true, ignoreBOM: true }).decode(toArray(data));
+  } catch {
+    return null;
+  }
+}
+
+// One line in which no character is hidden or reorders the others. `unescaped` reverses it.
+function escaped(data) {
+  const text = toText(data);
+  const escape = part => part === "\\" ? "\\\\" : [...part].map(byte => `\\x${hex(byte)}`).join("");
+  return text === null ? data.replace(/[^ -[\]-~]/g, escape)
+    : text.replace(/[\\\p{C}\p{Zl}\p{Zp}]/gu, part => escape(fromText(part)));
+}
+
+const unescaped = text => fromText(text)
+  .replace(/\\(?:\\|x([0-9a-f]{2}))/gi, (all, digits) => digits ? unhex(all, digits) : "\\");
+
+// At most `most` bytes, without the start of a cut UTF-8 sequence.
+const cut = (data, most) =>
+  data.length <= most ? data : data.slice(0, most).replace(/[\xc2-\xf4][\x80-\xbf]{0,2}$/, "");
+const brief = (data, most = 200) => escaped(cut(data, most)) + (data.length > most ? "…" : "");
+
+// ---- Links ----
+
+// Such as #keys?prefix=/a/&space=v3.
+function fragment(tab, parameters = {}) {
+  const query = Object.entries(parameters).filter(([, value]) => value).map(([name, value]) =>
+    `${name}=${String(value).replace(/[^\w/:.~-]/g, byte => `%${hex(byte)}`)}`);
+  return `#${tab}${query.length ? "?" : ""}${query.join("&")}`;
+}
+
+function place() {
+  const [tab, query = ""] = location.hash.slice(1).split(/\?(.*)/s);
+  const pairs = query.split("&").map(pair => pair.split(/=(.*)/s));
+  const decode = text => fromText(text).replace(/%([0-9a-f]{2})/gi, unhex);
+  return { tab, parameters: Object.fromEntries(pairs.map(([name, value = ""]) => [name, decode(value)])) };
+}
+
+const link = (words, tab, parameters) => element("a", { href: fragment(tab, parameters) }, words);
+const keyLink = (space, key, words = brief(key)) => link(words, "keys", { prefix: key, in: space, key });
+const leaseLink = id => link(id, "leases", { id });
+const badge = space => element("span", { class: `badge ${space}` }, space);
+
+// The prefix, with a link to each of its parents.
+function parents(tab, { space, prefix = "" }) {
+  const parts = prefix.match(/\/?[^/]+\/?|\/+/g) ?? [];
+  return element("p", { class: "parents" }, prefix !== "" && link("all", tab, { space }), parts.map((part, at) =>
+    [" › ", link(brief(part), tab, { space, prefix: parts.slice(0, at + 1).join("") })]));
+}
+
+// ---- Views ----
+
+const STALE_MS = 6000;
+const pause = ms => new Promise(resolve => setTimeout(resolve, ms));
+
+// What the page knows of the node that serves it.
+const own = { name: "this node", isRaft: false, lacksQuorum: false };
+
+// Says whose view a section shows, and marks it when that is out of date.
+class Source {
+  static all = [];
+
+  constructor(id) {
+    this.section = $(id);
+    this.line = this.section.querySelector(".source");
+    this.reset();
+    Source.all.push(this);
+  }
+
+  reset() {
+    Object.assign(this, { time: null, error: null, words: "", isLive: true });
+    this.draw();
+  }
+
+  updated(words, isLive = true) {
+    Object.assign(this, { time: Date.now(), error: null, words, isLive });
+    this.draw();
+  }
+
+  failed(error) {
+    this.error = error.message;
+    this.draw();
+  }
+
+  draw() {
+    const { time, error, words, isLive } = this;
+    const isStale = time !== null && (error !== null || isLive && Date.now() - time > STALE_MS);
+    const text = time === null ? error ?? "Loading…"
+      : isStale ? `Stale since ${clock(time)}: ${error ?? `waiting for ${own.name}`}.`
+      : `${words} ${isLive ? "Live." : `As of ${clock(time)}.`}`;
+    if (this.line.textContent !== text) this.line.textContent = text;
+    this.line.classList.toggle("bad", isStale || error !== null);
+    this.section.classList.toggle("stale", isStale);
+  }
+}
+setInterval(() => Source.all.forEach(source => source.draw()), 1000);
+
+// Tab -> its views. `open(parameters, signal)` returns a function that reads the view once and
+// returns { content, isBusy, isFinal }: a busy view is read again at once, a final one never.
+// The content stays on the screen, and so does the scroll position, if only `minor` parameters change.
+const views = {};
+function view(tab, id, open, minor = []) {
+  (views[tab] ??= []).push({ source: new Source(id), open, minor, subject: null });
+}
+
+async function follow(shown, parameters, signal) {
+  const { source, open, minor } = shown;
+  const body = source.section.querySelector(".content");
+  const read = open(parameters, signal);
+  source.section.hidden = !read;
+  const subject = JSON.stringify(Object.entries(parameters).filter(([name]) => name && !minor.includes(name)));
+  if (minor.length === 0 || subject !== shown.subject) {
+    source.reset();
+    body.replaceChildren();
+  }
+  shown.subject = subject;
+  while (read && !signal.aborted) {
+    const began = Date.now();
+    try {
+      if (!document.hidden) {
+        const whose = readsLocally() ? `${own.name} has no quorum, so this is its own copy, which may be behind.`
+          : `Quorum read through ${own.name}.`;
+        const { content, isBusy, isFinal } = await read();
+        if (signal.aborted) return;
+        patch(body, content.flat().filter(Boolean));
+        source.updated(whose, !isFinal);
+        source.line.classList.toggle("warning", readsLocally());
+        if (isFinal) return;
+        if (isBusy) continue;
+      }
+    } catch (error) {
+      if (signal.aborted) return;
+      if (error.isDenied) {
+        body.replaceChildren();
+        source.reset();
+      }
+      source.failed(error);
+    }
+    // A slow node is asked less often.
+    await pause(Math.min(1000 + Date.now() - began, 3000));
+  }
+}
+
+const readsLocally = () => own.isRaft && own.lacksQuorum;
+
+// Like `map`, but leaves some of the browser's six connections to the other views.
+async function mapFew(items, work) {
+  const results = [];
+  let next = 0;
+  await Promise.all([0, 1, 2].map(async () => {
+    for (let at; (at = next++) < items.length;) results[at] = await work(items[at]);
+  }));
+  return results;
+}

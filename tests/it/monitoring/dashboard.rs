@@ -1,0 +1,314 @@
+//! The dashboard's keys, locks, leases and usage, in a real browser. With `SCREENSHOTS=DIRECTORY`,
+//! each view is saved there.
+
+use std::path::Path;
+use std::process::Command;
+use std::time::Instant;
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use gryadka::config::Token;
+use serde_json::{Value, json};
+
+use crate::support::browser::Browser;
+use crate::support::campaign::{is_campaign, judge, rounds};
+use crate::support::{Process, own_address, program, request, request_with, start, wait_until};
+
+const MARKUP: &str = "<img src=x onerror=alert(1)>";
+
+/// A single member with clients on port 12379 and its dashboard on port 18200.
+struct Node {
+    host: String,
+    process: Process,
+}
+
+impl Node {
+    /// `HOST` in the flags stands for its address.
+    fn start(directory: &Path, name: &str, flags: &str) -> Node {
+        let host = own_address();
+        let mut command = Command::new(program(name));
+        command.current_dir(directory).args(flags.replace("HOST", &host).split(' '));
+        let process = start(command, &directory.join(format!("{name}.log")));
+        let ready = format!("http://{host}:12379/readyz");
+        wait_until("it serves", || request("GET", &ready, None).is_ok_and(|it| it.status == 200));
+        Node { host, process }
+    }
+
+    fn raftkvd(directory: &Path, more: &str) -> Node {
+        let flags = "--host HOST --port 12379 --cluster http://HOST:12380 --dashboard-port 18200";
+        Node::start(directory, "raftkvd", &format!("{flags}{more}"))
+    }
+
+    /// Returns the status and the body. `target` is a port and a path.
+    fn send(&self, user: &str, method: &str, target: &str, body: &str) -> (u16, Value) {
+        let login = format!("Basic {}", STANDARD.encode(user));
+        let headers = [("authorization", login.as_str())];
+        let headers = if user.is_empty() { &[][..] } else { &headers[..] };
+        let body = Some(("application/x-www-form-urlencoded", body.as_bytes()));
+        let url = format!("http://{}:{target}", self.host);
+        let response = request_with(method, &url, headers, body.filter(|_| method != "GET"));
+        let response = response.unwrap();
+        (response.status, serde_json::from_slice(&response.body).unwrap_or_default())
+    }
+
+    fn v3(&self, user: &str, method: &str, request: Value) -> Value {
+        let (status, body) =
+            self.send(user, "POST", &format!("12379/v3/{method}"), &request.to_string());
+        assert_eq!(status, 200, "{method}: {body}");
+        body
+    }
+
+    fn v2(&self, user: &str, key: &str, form: &str) {
+        let (status, body) = self.send(user, "PUT", &format!("12379/v2/keys/{key}"), form);
+        assert!([200, 201].contains(&status), "{key}: {body}");
+    }
+
+    fn client(&self, program: impl AsRef<Path>, line: &str, log: &Path) -> Process {
+        let (mut command, endpoint) =
+            (Command::new(program.as_ref()), format!("{}:12379", self.host));
+        command.env("ETCDCTL_API", "3").env("ETCDCTL_DIAL_TIMEOUT", "60s");
+        command.env("ETCDCTL_ENDPOINTS", &endpoint).env("GRYADKA_ENDPOINTS", &endpoint);
+        command.args(line.split(' '));
+        start(command, log)
+    }
+}
+
+fn pair(key: impl AsRef<[u8]>, value: impl AsRef<[u8]>) -> Value {
+    json!({ "key": STANDARD.encode(key), "value": STANDARD.encode(value) })
+}
+
+/// The visible text of an element, with single spaces.
+fn text(page: &Browser, selector: &str) -> String {
+    let found = page.run(&format!("return document.querySelector(`{selector}`)?.innerText"));
+    found.as_str().unwrap_or_default().split_whitespace().collect::<Vec<_>>().join(" ")
+}
+
+fn shows(page: &Browser, selector: &str, expected: &str) {
+    wait_until(&format!("{selector} shows {expected:?}"), || {
+        text(page, selector).contains(expected)
+    });
+}
+
+fn visit(page: &Browser, fragment: &str) {
+    page.run(&format!("location.hash = '{fragment}'"));
+}
+
+fn thousands(count: usize) -> String {
+    format!("{},{:03}", count / 1000, count % 1000)
+}
+
+#[test]
+fn an_operator_finds_who_holds_a_lock_and_what_fills_the_store() {
+    let directory = tempfile::tempdir().unwrap();
+    let node = Node::raftkvd(directory.path(), "");
+    let count = rounds(2_000, 100_000);
+    for first in (0..count).step_by(100) {
+        let put = |at: usize| match at % 4 {
+            0 => pair(format!("/registry/pods/team-{}/web-{at:06}", at % 3), "spec ".repeat(80)),
+            _ => pair(format!("/registry/events/e-{at:06}"), "Pulled"),
+        };
+        let puts: Vec<_> =
+            (first..first + 100).map(|at| json!({ "request_put": put(at) })).collect();
+        node.v3("", "kv/txn", json!({ "success": puts }));
+    }
+    let page = Browser::open(&format!("http://{}:18200/#keys", node.host));
+    browse(&page, &node, count);
+    follow_history(&page, &node);
+    find_other_keyspace_and_expiry(&page, &node);
+    find_lock_holders(&page, &node, directory.path());
+    find_largest_prefixes(&page, count);
+    let console = page.console();
+    assert!(console.iter().all(|line| line.contains("status of 40")), "{console:?}");
+
+    page.click("#to-cluster");
+    shows(&page, "#nodes", "raftkvd-1 ● up");
+    page.screenshot("cluster");
+    visit(&page, "keys?prefix=/registry/pods/");
+    shows(&page, "#list", "web-000000");
+    drop(node);
+    shows(&page, "#list.stale .source", "raftkvd-1 is not responding");
+    page.screenshot("stale-keys");
+    page.click("#to-cluster");
+    shows(&page, ".stale #nodes", "raftkvd-1 ✕ not responding");
+    shows(&page, "#summary", "cluster state unknown");
+    page.screenshot("dead-node");
+}
+
+fn browse(page: &Browser, node: &Node, count: usize) {
+    node.v2("", "config/color", "value=green");
+    node.v2("", "configure", "value=x");
+    node.v2("", "other", "value=x");
+    shows(
+        page,
+        "#list tbody",
+        "v2 /config/color green 5 B v2 /configure x 1 B v2 /other x 1 B v3 /reg",
+    );
+    shows(page, "#list", &format!("50 rows on this page; {} v3 keys", thousands(count)));
+    shows(page, "#list .source", "Quorum read through raftkvd-1");
+    page.screenshot("keys");
+    page.fill("#prefix", "/registry/events/");
+    page.click("#search button");
+    shows(page, "#list tbody tr:last-child", "e-000066");
+    page.click("#list [rel=next]");
+    shows(page, "#list tbody tr", "e-000067");
+    visit(page, "keys?prefix=confi");
+    shows(page, "#list", "2 rows on this page");
+
+    node.v3("", "kv/put", pair([b"odd/\xff\n", MARKUP.as_bytes()].concat(), b"\0\xfe<b>"));
+    page.fill("#prefix", r"odd/\xFF");
+    page.click("#search button");
+    shows(page, "#list tbody", &format!(r"odd/\xFF\x0A{MARKUP} \x00\xFE<b>"));
+    page.click("#list tbody a");
+    shows(page, "#detail pre", r"\x00\xFE<b>");
+    assert_eq!(page.run("return document.querySelectorAll('main img, pre b').length"), 0);
+    page.screenshot("binary");
+}
+
+fn follow_history(page: &Browser, node: &Node) {
+    let put = |value| node.v3("", "kv/put", pair("/settings/mode", value));
+    put("first");
+    let second = put("second")["header"]["revision"].take();
+    node.v3("", "kv/deleterange", json!({ "key": STANDARD.encode("/settings/mode") }));
+    visit(page, "keys?in=v3&key=/settings/mode");
+    shows(page, "#detail", "This key does not exist.");
+    put("third");
+    let at = |offset: i64| second.as_str().unwrap().parse::<i64>().unwrap() + offset;
+    let recent = format!("{} created third {} deleted {} set second", at(2), at(1), at(0));
+    shows(page, "#detail tbody", &format!("{recent} {} created first", at(-1)));
+    page.screenshot("history");
+    node.v3("", "kv/compaction", json!({ "revision": second }));
+    visit(page, "keys?in=v3&key=/settings/mode&prefix=/settings");
+    shows(page, "#detail", &format!("{recent} Earlier history has been compacted."));
+}
+
+fn find_other_keyspace_and_expiry(page: &Browser, node: &Node) {
+    visit(page, "keys?in=v3&key=config/color");
+    shows(page, "#detail", "exists in the v2 keyspace: /config/color");
+    visit(page, "keys?space=v2&prefix=/settings");
+    shows(page, "#list", "exist in the v3 keyspace");
+    page.fill("#name", "settings/mode");
+    page.click("[value=get]");
+    shows(page, "#said", "exists in the v3 keyspace: /settings/mode");
+
+    node.v2("", "session/a", "value=x&ttl=9000");
+    node.v3("", "kv/put", pair("session/b", "x"));
+    visit(page, "keys?prefix=session/");
+    shows(page, "#list tbody", "/session/a x 1 B 2.5 h v3 session/b");
+    node.v2("", "session/a", "value=x&ttl=1");
+    shows(page, "#list", "1 row on this page");
+}
+
+fn find_lock_holders(page: &Browser, node: &Node, directory: &Path) {
+    let etcdctl = |line: &str, log: &str| node.client("etcdctl", line, &directory.join(log));
+    let holder = etcdctl("lock --ttl=600 /locks/deploy", "holder.log");
+    let key = |process: &Process| {
+        wait_until("it has the lock", || process.log().contains("/locks/deploy/"));
+        process.log().split_whitespace().find(|it| it.starts_with("/locks/")).unwrap().to_owned()
+    };
+    let (first, began) = (key(&holder), Instant::now());
+    visit(page, "locks");
+    shows(page, "#locks", &format!("holder {first}"));
+    wait_until("the search is complete", || !text(page, "#locks").contains("Partial"));
+    if is_campaign() {
+        judge("seconds to search 100,000 keys for locks", began.elapsed().as_secs_f64(), 10.0);
+    }
+    let next = etcdctl("lock --ttl=600 /locks/deploy", "next.log");
+    shows(page, "#locks", "lock, 1 waiting");
+    let _last = etcdctl("lock --ttl=600 /locks/deploy", "last.log");
+    let _leader = etcdctl("elect scheduler host-a", "leader.log");
+    let _job = node.client(
+        program("gryadkactl"),
+        "elect --ttl 600s report host-b",
+        &directory.join("job.log"),
+    );
+    shows(page, "#locks article", "/locks/deploy/ lock, 2 waiting");
+    shows(page, "#locks", "leader host-a");
+    shows(page, "#locks", "holder host-b");
+    page.screenshot("locks");
+    holder.signal("INT");
+    shows(page, "#locks article", &format!("holder {}", key(&next)));
+
+    page.click("#locks td.lease a");
+    shows(page, "#leases", &format!("with 1 key. key {}", key(&next)));
+    page.click("#to-leases");
+    shows(page, "#leases", "first keys");
+    shows(page, "#leases tbody", "scheduler/");
+    page.screenshot("leases");
+}
+
+fn find_largest_prefixes(page: &Browser, count: usize) {
+    let began = Instant::now();
+    page.click("#to-usage");
+    shows(page, "#usage", "Scan again");
+    if is_campaign() {
+        judge("seconds to add up 100,000 keys", began.elapsed().as_secs_f64(), 10.0);
+    }
+    let usage = text(page, "#usage");
+    assert!(usage.contains(&format!("/registry/ {} ", thousands(count))), "{usage}");
+    assert!(usage.find("/registry/pods/") < usage.find("/registry/events/"), "{usage}");
+    assert!(!usage.contains("Partial"), "{usage}");
+    page.screenshot("usage");
+    visit(page, "usage?space=v3&prefix=/registry/events/");
+    // Each has a name of 25 bytes and a value of 6.
+    shows(page, "#usage h3", rounds("1,500 keys, 47 kB", "75,000 keys, 2.3 MB"));
+}
+
+#[test]
+fn users_see_only_their_own_keys() {
+    let directory = tempfile::tempdir().unwrap();
+    let users = json!({
+        "root": { "role": "admin", "token": Token::of("secret") },
+        "ann": { "role": "read", "keys": "shop", "token": Token::of("first") },
+    });
+    std::fs::write(directory.path().join("users.json"), users.to_string()).unwrap();
+    let listed = Node::raftkvd(directory.path(), " --users users.json");
+    let flags = "--listen-client-urls=http://HOST:12379 --advertise-client-urls=http://HOST:12379 \
+                 --listen-peer-urls=http://HOST:12380 --initial-advertise-peer-urls=http://HOST:12380 \
+                 --listen-dashboard-urls=http://HOST:18200 --bcrypt-cost=4 --enable-v2";
+    let etcd = Node::start(directory.path(), "gryadka-etcd", flags);
+    let (key, range_end) = (STANDARD.encode("shop/"), STANDARD.encode("shop0"));
+    let permission = json!({ "name": "shop", "perm": { "key": key, "range_end": range_end } });
+    for (method, request) in [
+        ("user/add", json!({ "name": "root", "password": "secret" })),
+        ("user/add", json!({ "name": "ann", "password": "first" })),
+        ("role/add", json!({ "name": "shop" })),
+        ("role/grant", permission),
+        ("user/grant", json!({ "user": "root", "role": "root" })),
+        ("user/grant", json!({ "user": "ann", "role": "shop" })),
+        ("enable", json!({})),
+    ] {
+        etcd.v3("", &format!("auth/{method}"), request);
+    }
+    let page = Browser::open("about:blank");
+    for (node, expected) in
+        [(&listed, "v2 /shop/a x 1 B v3 shop/b y 1 B"), (&etcd, "v3 shop/b y 1 B")]
+    {
+        for name in ["shop", "shopping"] {
+            node.v2("root:secret", &format!("{name}/a"), "value=x");
+            node.v3("root:secret", "kv/put", pair(format!("{name}/b"), "y"));
+        }
+        let foreign = json!({ "key": STANDARD.encode("shopping/b") }).to_string();
+        for (method, target, statuses) in [
+            ("GET", "18200/", [401, 200, 200]),
+            ("GET", "18200/nodes", [401, 403, 200]),
+            ("GET", "18200/v2/keys/shopping/a", [401, 403, 200]),
+            ("POST", "18200/v3/kv/range", [400, 403, 200]),
+            ("POST", "18200/v3/kv/rangestream", [400, 403, 200]),
+            ("POST", "18200/v3/kv/deleterange", [401, 403, 404]),
+        ] {
+            let send = |user| node.send(user, method, target, &foreign).0;
+            let found = ["", "ann:first", "root:secret"].map(send);
+            assert_eq!(found, statuses, "{target}\n{}", node.process.log());
+        }
+        page.go(&format!("http://ann:first@{}:18200/", node.host));
+        shows(&page, "#viewer", "to ann");
+        wait_until(expected, || text(&page, "#list tbody") == expected);
+        assert_eq!(page.run("return document.querySelector('#editor').hidden"), true);
+        visit(&page, "keys?in=v3&key=shopping/b");
+        shows(&page, "#detail", "This user may not read this key.");
+        page.screenshot("limited-user");
+        page.click("#to-usage");
+        shows(&page, "#usage", "v3 1 key, 7 B");
+    }
+    assert_eq!(page.console(), [""; 0]);
+}
