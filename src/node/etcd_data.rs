@@ -30,8 +30,8 @@ pub struct Converted {
     pub id: u64,
     /// The first peer URL of each member.
     pub members: BTreeMap<u64, String>,
-    /// The last transaction of etcd's database, which shows whether etcd has run since.
-    etcd_transaction: u64,
+    /// A hash of etcd's database, which shows whether etcd has run or been restored since.
+    etcd_digest: u64,
 }
 
 /// Converts what etcd left in `data_dir`, unless that has been done. Call it at every start, before
@@ -62,9 +62,9 @@ pub fn convert_etcd_data(
         }
         Err(error) => return Err(unreadable(error)),
     };
-    let transaction = source.read(|database| Ok(database.transaction()));
+    let digest = source.digest();
     if let Some(earlier) = &earlier
-        && transaction.as_ref().is_ok_and(|it| *it == earlier.etcd_transaction)
+        && digest.as_ref().is_ok_and(|it| *it == earlier.etcd_digest)
     {
         return Ok(Some(earlier.clone()));
     }
@@ -77,13 +77,13 @@ pub fn convert_etcd_data(
             member.display()
         ));
     }
-    let (etcd_transaction, began) = (transaction.map_err(unreadable)?, Instant::now());
+    let (etcd_digest, began) = (digest.map_err(unreadable)?, Instant::now());
     log::info!("converting etcd's data in {}", member.display());
     // Renamed first, because a partly deleted store must not look like a complete one.
     remove(&staged).and_then(|()| rename(&own, &staged)).map_err(failed(&member))?;
     remove(&staged).map_err(failed(&staged))?;
     let converted = convert(&source, &staged.join("store"), cluster).and_then(|(id, members)| {
-        let converted = Converted { id, members, etcd_transaction };
+        let converted = Converted { id, members, etcd_digest };
         let commit =
             replace_json(&staged.join(RECORD), &converted).and_then(|()| rename(&staged, &own));
         commit.map(|()| converted).map_err(failed(&member))
@@ -154,11 +154,11 @@ mod tests {
         let own = directory.path().join("member/gryadka");
         assert_eq!(convert_etcd_data(directory.path(), None, "etcd"), Ok(None));
         fs::create_dir_all(&own).unwrap();
-        let stored = r#"{"id":10276657743932975437,"members":{"10276657743932975437":"http://a:1"},"etcd_transaction":9}"#;
+        let stored = r#"{"id":10276657743932975437,"members":{"10276657743932975437":"http://a:1"},"etcd_digest":9}"#;
         fs::write(own.join(RECORD), stored).unwrap();
         let id = 0x8e9e_05c5_2164_694d;
         let expected =
-            Converted { id, members: [(id, "http://a:1".into())].into(), etcd_transaction: 9 };
+            Converted { id, members: [(id, "http://a:1".into())].into(), etcd_digest: 9 };
         assert_eq!(convert_etcd_data(directory.path(), None, "etcd"), Ok(Some(expected)));
     }
 }

@@ -92,11 +92,6 @@ impl<'a> Database<'a> {
         Ok(database)
     }
 
-    /// A number that rises whenever etcd opens or changes it.
-    pub fn transaction(&self) -> u64 {
-        self.bolt.transaction()
-    }
-
     /// The compacted revision; -1 before the first compaction. One that is only scheduled counts,
     /// because clients have been told of it.
     pub fn compacted(&self) -> io::Result<i64> {

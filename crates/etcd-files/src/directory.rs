@@ -6,6 +6,7 @@ use std::io::{self, BufReader, ErrorKind};
 use std::path::{Path, PathBuf};
 
 use mvcc::Command;
+use xxhash_rust::xxh3::Xxh3;
 
 use crate::database::Database;
 use crate::entry::Effect;
@@ -80,6 +81,19 @@ impl DataDirectory {
     pub fn read<T>(&self, read: impl FnOnce(&Database) -> io::Result<T>) -> io::Result<T> {
         let result = Database::open(&self.database).and_then(|database| read(&database));
         result.map_err(in_file(&self.database_path))
+    }
+
+    /// A hash of the whole database, which changes whenever etcd opens it. bbolt's transaction
+    /// number would not do, because it is the same after each restore.
+    pub fn digest(&self) -> io::Result<u64> {
+        self.read(|_| {
+            let (mut hash, size) = (Xxh3::new(), self.database.size_bytes()?);
+            for offset in (0..size).step_by(BUFFER_BYTES) {
+                let length = (size - offset).min(BUFFER_BYTES as u64) as usize;
+                hash.update(&Source::read(&self.database, offset, length)?);
+            }
+            Ok(hash.digest())
+        })
     }
 
     /// Reads the log from the last snapshot on.

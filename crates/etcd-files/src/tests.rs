@@ -62,6 +62,20 @@ fn trees_of_every_shape_are_read_back_and_no_branch_has_one_child() {
 }
 
 #[test]
+fn databases_that_differ_only_in_a_value_have_different_digests() {
+    let digest = |value: &str| {
+        let directory = tempfile::tempdir().unwrap();
+        let key = vec![(b"k".to_vec(), value.into())];
+        fs::create_dir_all(directory.path().join("member/snap")).unwrap();
+        let file = database(&[("key", key), ("lease", Vec::new()), ("meta", Vec::new())]);
+        fs::write(directory.path().join("member/snap/db"), file).unwrap();
+        DataDirectory::open(directory.path(), None).unwrap().unwrap().digest().unwrap()
+    };
+    assert_eq!(digest("a"), digest("a"));
+    assert_ne!(digest("a"), digest("b"));
+}
+
+#[test]
 fn a_truncated_database_or_a_cycle_is_rejected() {
     let whole = database(&[("b", pairs(40, 17))]);
     for length in (0..whole.len()).step_by(1000) {

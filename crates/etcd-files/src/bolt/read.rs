@@ -50,11 +50,6 @@ impl<'a> Bolt<'a> {
         Ok(Bolt { source, meta, buckets })
     }
 
-    /// The number of its latest transaction.
-    pub fn transaction(&self) -> u64 {
-        self.meta.transaction
-    }
-
     pub fn has_bucket(&self, name: &str) -> bool {
         self.buckets.contains_key(name.as_bytes())
     }
