@@ -42,7 +42,7 @@ pub async fn add(call: Call, request: MemberAddRequest) -> Result<MemberAddRespo
         let (id, peer_url) = (unused_id(&members), peer_url.clone());
         let result = match require_level(&call, LEARNER_LEVEL) {
             Ok(()) => submit(&call, MemberRequest::Add { id, peer_url, admission }).await,
-            Err(too_low) if request.is_learner => return Err(too_low),
+            // Below this level, every new member is promoted as soon as it has caught up.
             Err(_) => change(&call, MemberChange::Add { id, peer_url }).await,
         };
         match conclude(&call, result, check, Error::Unhealthy).await {
@@ -105,9 +105,19 @@ pub async fn promote(
         check_exists(members, id)?;
         if members.is_learner(id) { Ok(()) } else { Err(Error::MemberNotLearner) }
     };
-    let mut members = listed(&*checked(&call, check).await?);
-    // Below this level, every learner is promoted as soon as it is ready.
-    require_level(&call, LEARNER_LEVEL).map_err(|_| Error::LearnerNotReady)?;
+    let before = current(&call).await?;
+    let mut members = listed(&before);
+    // Below this level promotion is automatic, so a tool that retries succeeds once it is done.
+    if require_level(&call, LEARNER_LEVEL).is_err() {
+        return match check(&before) {
+            Ok(()) => Err(Error::LearnerNotReady),
+            Err(Error::MemberNotLearner) => {
+                Ok(MemberPromoteResponse { header: Some(call.header()), members })
+            }
+            Err(error) => Err(error),
+        };
+    }
+    check(&before)?;
     let result = submit(&call, MemberRequest::Promote { id }).await;
     conclude(&call, result, check, Error::LearnerNotReady).await?;
     members.iter_mut().for_each(|member| member.is_learner &= member.id != id);

@@ -5,7 +5,7 @@ use std::process::Command;
 
 use serde_json::{Value, json};
 
-use super::fixture::{Fixture, check_values, isolated, run};
+use super::fixture::{Fixture, check_values, isolated, releases, run};
 use super::releases_with;
 use crate::support::{Cluster, Protocol, program, request};
 
@@ -46,5 +46,19 @@ fn stores_open_and_backups_restore() {
                 assert_eq!(lease["keys"].as_array().unwrap().len(), 2);
             }
         }
+    });
+}
+
+#[test]
+fn learners_are_added_and_promoted_as_before_until_the_upgrade_is_finished() {
+    isolated(|| {
+        let mut fixture = Fixture::unpack(&releases().join("0.2.0"), "v3");
+        fixture.start_nodes();
+        let url = fixture.urls().remove(0);
+        let learner = json!({ "peerURLs": ["http://127.0.0.1:1"], "isLearner": true });
+        let added = call(&url, "cluster/member/add", &learner);
+        assert_eq!(added["member"]["isLearner"], true);
+        // A tool that retries the promotion of a learner succeeds once that member votes.
+        call(&url, "cluster/member/promote", &json!({ "ID": added["header"]["member_id"] }));
     });
 }
