@@ -136,6 +136,10 @@ const REJECTED_EVERYWHERE: &[&str] = &[
     "X-HTTP-Method-Override: PATCH",
 ];
 
+const MISSPELLED_CONDITIONS: &str = "prev previous prevExits prevexsit previdx previndx prevval \
+    prevalue prevvlaue pervIndex prvValue PREV_FOO prevFoo prevkv if ifmach if-match ifnotset \
+    ifabsent if_anything index indexes values match oldValue modifiedIndex ttls ttl_ms leaseId";
+
 const CHANGE: &str = r#"{"name":"write","key":"new","params":{"ver":0,"val":1}}"#;
 
 fn unsupported_options_are_rejected_and_change_nothing(protocol: Protocol) {
@@ -165,6 +169,9 @@ fn unsupported_options_are_rejected_and_change_nothing(protocol: Protocol) {
             assert_eq!(answer.status, 400, "{method} {url} {options}: {}", answer.text());
         }
     }
+    for name in MISSPELLED_CONDITIONS.split_whitespace() {
+        assert_eq!(send("PUT", &at("/k"), &format!("?{name}=1"), "new").status, 400, "{name}");
+    }
     for field in ["\"key\"", "\"val\""] {
         let body = CHANGE.replace(field, &format!("\"ttl\":1,{field}"));
         let answer = send("POST", &at("/change"), "", &body);
@@ -178,6 +185,8 @@ fn harmless_options_are_ignored(protocol: Protocol) {
     let url = format!("{}/k", cluster.url(0));
     for options in [
         "?_=123&trace=%zz&&preventCache=1",
+        "?preview=1&PREVIEW&previewMode=a&prevent=1&iframe=1&iface=eth0&ifname=eth0&é=1",
+        "?reindex=1&noindex&pageIndex=2&index_name=a&matchId=7&valueType=text",
         "?consistency=linearizable&quorum=true&dir=false&noValueOnSuccess=true",
         "Content-Encoding: identity\nAccept-Encoding: gzip\nX-Request-Id: 1",
         "If-Modified-Since: Thu, 01 Jan 1970 00:00:00 GMT\nCache-Control: no-cache",

@@ -37,20 +37,32 @@ const OPTIONS: &[&str] = &[
     "xx",
 ];
 
-/// Parts of such names, which also catch variants and misspellings such as `prevExists`.
-const PREFIXES: &[&str] = &["if", "lease", "prev", "ttl"];
-const FRAGMENTS: &[&str] = &[
-    "compare",
-    "condition",
-    "exist",
-    "expect",
-    "expir",
-    "idempot",
-    "index",
-    "match",
-    "overwrite",
-    "value",
+/// Beginnings and parts of such names, which also catch variants such as `prevExists`.
+const PREFIXES: &[&str] = &["lease", "ttl"];
+const FRAGMENTS: &[&str] =
+    &["compare", "condition", "exist", "expect", "expir", "idempot", "overwrite"];
+
+/// Prefixes of conditions, but also of ordinary words such as `preview` and `iframe`.
+const CONDITION_PREFIXES: &[&str] = &["if", "prev"];
+/// What follows them in a condition.
+const CONDITION_STEMS: &[&str] = &[
+    "abs", "chang", "creat", "empty", "eq", "etag", "ex", "gen", "hash", "id", "ind", "ious",
+    "key", "kv", "mat", "miss", "mod", "new", "no", "present", "rev", "seq", "set", "ttl", "un",
+    "val", "ver",
 ];
+
+/// What conditions compare. They also occur in ordinary names such as `pageIndex` and `reindex`.
+const SUBJECTS: &[&str] = &["index", "match", "value"];
+/// What makes them a condition or a value to store.
+const QUALIFIERS: &[&str] = &[
+    "after", "base", "before", "cas", "check", "creat", "cur", "etag", "exact", "from", "if",
+    "ignore", "known", "last", "mod", "must", "new", "none", "old", "only", "orig", "prev",
+    "prior", "requir", "rev", "set", "ver", "wait", "when",
+];
+
+/// Names within [`MAX_TYPOS`] edits of these are misspellings.
+const CONDITIONS: &[&str] = &["ifmatch", "ifnonematch", "prevexist", "previndex", "prevvalue"];
+const MAX_TYPOS: usize = 2;
 
 /// Options that have no effect when they are false.
 const SWITCHES: &[&str] = &[
@@ -66,9 +78,6 @@ const SWITCHES: &[&str] = &[
     "stream",
     "wait",
 ];
-
-/// Names that resemble an option but are harmless.
-const HARMLESS: &[&str] = &["novalueonsuccess", "preventcache"];
 
 /// Checks the headers of a write in one pass, and returns whether it has `If-Match` or
 /// `If-None-Match`, which the caller must honour or reject.
@@ -128,12 +137,45 @@ pub fn check_parameter(name: &str, value: &str) -> Result<(), ApiError> {
     let is_option = is_in(OPTIONS)
         || PREFIXES.iter().any(|prefix| letters.starts_with(prefix))
         || FRAGMENTS.iter().any(|fragment| letters.contains(fragment))
+        || is_condition(name, &letters)
         || is_in(SWITCHES) && parse_flag(value) != Some(false);
-    if is_option && !is_in(HARMLESS) {
+    if is_option {
         return Err(ApiError::Malformed(format!(
             "the parameter \"{name:.64}\" is not supported here; PUT /KEY and /v2/keys support \
              ttl, prevExist, prevIndex and prevValue"
         )));
     }
     Ok(())
+}
+
+/// Tells conditions from ordinary names that share some letters with them.
+fn is_condition(name: &str, letters: &str) -> bool {
+    let rest = CONDITION_PREFIXES.iter().find_map(|prefix| letters.strip_prefix(prefix));
+    let subject = SUBJECTS.iter().find(|subject| letters.contains(**subject));
+    let is_prefixed = rest.is_some_and(|rest| {
+        first_word(name).len() == letters.len() - rest.len()
+            || CONDITION_STEMS.iter().any(|stem| rest.starts_with(stem))
+    });
+    let is_qualified = subject.is_some_and(|subject| {
+        let others = letters.replacen(subject, " ", 1);
+        others.starts_with(' ') && others.len() <= " es".len()
+            || QUALIFIERS.iter().any(|qualifier| others.contains(qualifier))
+    });
+    let is_misspelling_of = |condition: &&str| {
+        condition.len().abs_diff(letters.len()) <= MAX_TYPOS
+            && strsim::damerau_levenshtein(condition, letters) <= MAX_TYPOS
+    };
+    is_prefixed
+        || is_qualified
+        || (rest.is_some() || subject.is_some()) && CONDITIONS.iter().any(is_misspelling_of)
+}
+
+/// The first word of a name in camel case or with punctuation.
+fn first_word(name: &str) -> &str {
+    let name = name.trim_start_matches(|letter: char| !letter.is_ascii_alphabetic());
+    let ends_word = |pair: &[u8]| {
+        !pair[1].is_ascii_alphabetic()
+            || pair[0].is_ascii_lowercase() && pair[1].is_ascii_uppercase()
+    };
+    name.as_bytes().windows(2).position(ends_word).map_or(name, |last| &name[..=last])
 }
