@@ -8,6 +8,7 @@ use serde_json::{Value, json};
 use super::redundancy::Redundancy;
 use crate::http::ClientState;
 use crate::kv::{Command, Key, Refusal};
+use crate::raft::TREE_LEVEL;
 use crate::store::Disk;
 
 /// How long a quorum may take to answer a health check.
@@ -95,11 +96,7 @@ pub async fn live() -> HttpResponse {
 
 /// `GET /version`.
 pub async fn version(state: web::Data<ClientState>) -> HttpResponse {
-    // etcd's clients choose an API by these. 2.3 was the last release with the v2 API alone.
-    let (server, cluster) = match state.service.v3() {
-        Some(_) => (etcd_proto::SERVER_VERSION, etcd_proto::CLUSTER_VERSION),
-        None => ("2.3.8", "2.3.0"),
-    };
+    let (server, cluster) = etcd_versions(&state);
     HttpResponse::Ok().json(json!({
         "etcdserver": server,
         "etcdcluster": cluster,
@@ -111,4 +108,21 @@ pub async fn version(state: web::Data<ClientState>) -> HttpResponse {
         "protocol": state.protocol,
         "pid": std::process::id(),
     }))
+}
+
+/// The server and cluster versions, by which etcd's clients choose an API.
+fn etcd_versions(state: &ClientState) -> (&'static str, &'static str) {
+    /// The last release with the v2 API alone.
+    const V2_ONLY: (&str, &str) = ("2.3.8", "2.3.0");
+    let Some(v3) = state.service.v3() else { return V2_ONLY };
+    let replica = v3.replica();
+    // In this order, because a level stops being due when it is applied.
+    if replica.level_due().unwrap_or_else(|| replica.state().feature_level()) >= TREE_LEVEL {
+        (etcd_proto::SERVER_VERSION, etcd_proto::CLUSTER_VERSION)
+    } else if replica.state().members().membership.nodes().next().is_none() {
+        // As in etcd. A client that starts with its cluster must not settle for v2.
+        (etcd_proto::SERVER_VERSION, "not_decided")
+    } else {
+        V2_ONLY
+    }
 }

@@ -61,6 +61,12 @@ fn put_v3(url: &str) -> Answer {
     request("POST", &format!("{url}/v3/kv/put"), Some(body)).unwrap()
 }
 
+/// Whether `/version` names etcd 3, for the server and for the cluster.
+fn offers_v3(url: &str) -> [bool; 2] {
+    let version = request("GET", &format!("{url}/version"), None).unwrap().json();
+    ["etcdserver", "etcdcluster"].map(|field| version[field].as_str().unwrap().starts_with("3."))
+}
+
 fn is_raised_only_by_finish(kind: &str) {
     for release in [OLDEST, "f643916"] {
         let mut fixture = Fixture::unpack(&releases().join(release), kind);
@@ -78,6 +84,7 @@ fn is_raised_only_by_finish(kind: &str) {
         assert!(fixture.run(RESTORE, 3).contains("gryadkactl upgrade finish"));
         assert!(as_old_peer(kind).is_none_or(|response| response.status == 200));
         assert!(kind != "raft" || put_v3(&url).text().contains("gryadkactl upgrade finish"));
+        assert_eq!(offers_v3(&url), [false; 2], "{release}");
         assert!(!is_stamped(&mut fixture, kind), "{release}");
 
         for _ in 0..2 {
@@ -89,6 +96,7 @@ fn is_raised_only_by_finish(kind: &str) {
         assert_eq!(index("GET", &url, "before", ""), before);
         assert!(index("PUT", &url, "after", "?value=1") > 1_000_000_007);
         assert!(kind != "raft" || put_v3(&url).status == 200);
+        assert_eq!(offers_v3(&url), [kind == "raft"; 2], "{release}");
     }
 }
 
