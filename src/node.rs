@@ -178,13 +178,17 @@ impl Node {
         }
         let mut replica = None;
         if let Some(actor) = &actors.raft {
-            let running =
-                start_replica(deployment, actor, &etcd, &mut disk, &chaos, threads).await?;
+            let mut running =
+                start_replica(deployment, actor, &etcd, &mut disk, &chaos, threads)
+                    .await?;
             if deployment.users.is_some() && running.replica.state().pin_v3().auth().is_enabled() {
                 return Err(StartError::Security(BOTH_KINDS_OF_USERS.into()));
             }
             let members = running.replica.state().members();
             security.add_nodes(members.profiles.values().map(|profile| profile.name.clone()));
+            security
+                .guard_members(deployment, &running.replica, &mut running.clients.service)
+                .await?;
             peer_state.replica = Some(running.address);
             services.push(running.clients.service.clone());
             if deployment.serving() == Some(Serving::Raft) {

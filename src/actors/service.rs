@@ -167,7 +167,11 @@ pub struct Service {
     queue: Arc<Queue>,
     is_closed: Arc<AtomicBool>,
     awaits_restore: bool,
+    before_adding: Option<Arc<Precondition>>,
 }
+
+/// Says what is missing, unless it holds.
+type Precondition = dyn Fn() -> Result<(), String> + Send + Sync;
 
 /// The replica of this node, whose cluster can change its members while it runs.
 #[derive(Clone)]
@@ -207,6 +211,7 @@ impl Service {
             queue: Arc::default(),
             is_closed: Arc::default(),
             awaits_restore: false,
+            before_adding: None,
         }
     }
 
@@ -356,12 +361,30 @@ impl Service {
         self.replica.as_ref().is_none_or(|replica| replica.view.show_this_node())
     }
 
+    /// Lets members be added through this node only while `check` passes.
+    pub(crate) fn check_before_adding_members(
+        &mut self,
+        check: impl Fn() -> Result<(), String> + Send + Sync + 'static,
+    ) {
+        self.before_adding = Some(Arc::new(check));
+    }
+
+    /// Whether this node could work with another member; the error says what it needs.
+    pub(crate) fn may_add_member(&self) -> Result<(), String> {
+        self.before_adding.as_ref().map_or(Ok(()), |check| check())
+    }
+
     /// Changes the members; `None` where they are fixed.
     pub async fn change_members(
         &self,
         change: MemberChange,
     ) -> Option<Result<Changed, ChangeError>> {
         let replica = self.replica.as_ref()?;
+        if matches!(change, MemberChange::Add { .. })
+            && let Err(why) = self.may_add_member()
+        {
+            return Some(Err(ChangeError::Conflict(why)));
+        }
         let (permit, timeout) = match self.admit_command(0, Self::TIMEOUT).await {
             Ok(admitted) => admitted,
             Err(refusal) => return Some(Err(refusal.into())),

@@ -115,7 +115,9 @@ impl Upgrader<'_> {
 
     fn peers(&self) -> Vec<Peer> {
         let Some(acceptors) = self.acceptors else {
-            let members = self.service.members().into_iter().flatten();
+            // A sole member is this node, whose certificate may not let it call itself.
+            let members = self.service.members().filter(|members| members.len() > 1);
+            let members = members.into_iter().flatten();
             let peers = members.map(|member| Peer {
                 name: format!("member {}", member.id),
                 url: member.peer_url,

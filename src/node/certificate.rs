@@ -5,9 +5,21 @@ use std::net::IpAddr;
 use crate::config::Deployment;
 use crate::tls::{Purpose, Tls, TlsError};
 
+/// Whether it runs only a Raft replica that is the sole initial member, and so calls no peer.
+pub fn starts_alone(deployment: &Deployment) -> bool {
+    let actors = &deployment.actors;
+    let is_sole_member =
+        actors.raft.as_ref().is_some_and(|raft| raft.members.len() == 1 && !raft.join);
+    is_sole_member && actors.acceptor.is_none() && actors.proposer.is_none()
+}
+
+/// What its certificate must be good for at startup.
 pub fn purpose(deployment: &Deployment) -> Purpose {
     let listen = &deployment.listen;
-    if listen.peer.is_some() || deployment.actors.proposer.is_some() && !deployment.peers.is_empty()
+    if starts_alone(deployment) {
+        Purpose::Server
+    } else if listen.peer.is_some()
+        || deployment.actors.proposer.is_some() && !deployment.peers.is_empty()
     {
         Purpose::Peer
     } else if listen.client.or(listen.admin).is_some() {
@@ -35,10 +47,42 @@ pub fn node_names(deployment: &Deployment) -> Vec<String> {
 /// Returns a warning for each other advertised host that it lacks, since clients may use a name
 /// that the deployment does not know. A reload must not lose the hosts that it has.
 pub fn require(tls: &Tls, deployment: &Deployment, name: &str) -> Result<Vec<String>, TlsError> {
+    if !starts_alone(deployment) {
+        return require_for(purpose(deployment), tls, deployment, name);
+    }
+    require_for(Purpose::Peer, tls, deployment, name).or_else(|_| {
+        let mut warnings = require_for(Purpose::Server, tls, deployment, name)?;
+        warnings.push(peer_requirement(deployment, name));
+        Ok(warnings)
+    })
+}
+
+/// Verifies that a replica that [started alone](starts_alone) can have other members, now and on
+/// every reload.
+pub fn require_for_members(tls: &Tls, deployment: &Deployment) -> Result<(), String> {
+    let name = &deployment.node;
+    let required = require_for(Purpose::Peer, tls, deployment, name).map(drop);
+    required.map_err(|error| format!("{} ({error})", peer_requirement(deployment, name)))
+}
+
+fn peer_requirement(deployment: &Deployment, name: &str) -> String {
+    let host = dialed_host(deployment).map(|host| format!(" and {host}")).unwrap_or_default();
+    format!(
+        "to have other members, this node needs a certificate from the trusted CA with \
+         extendedKeyUsage=serverAuth,clientAuth and with {name}{host} in subjectAltName; it \
+         reloads its certificate on SIGHUP"
+    )
+}
+
+fn require_for(
+    purpose: Purpose,
+    tls: &Tls,
+    deployment: &Deployment,
+    name: &str,
+) -> Result<Vec<String>, TlsError> {
     let urls = [deployment.peer_url(), deployment.client_url(), deployment.admin_url()];
     let hosts = urls.iter().flatten().map(|url| url.host().to_owned());
     let (mut names, mut missing): (Vec<_>, Vec<_>) = hosts.partition(|host| tls.has_name(host));
-    let purpose = purpose(deployment);
     if purpose == Purpose::Peer {
         names.push(name.to_owned());
         names.extend(dialed_host(deployment));

@@ -14,9 +14,11 @@ use tokio::signal::unix::Signal;
 use super::certificate;
 use super::error::StartError;
 use super::front::EtcdFront;
+use crate::actors::Service;
 use crate::client::{self, TOKEN_VARIABLE};
 use crate::config::{Deployment, TlsFiles, Users};
 use crate::http::{Access, Route};
+use crate::raft::Replica;
 use crate::tls::{Files, Purpose, Tls};
 
 /// When its certificate ends, in seconds since 1970. There is none without a certificate.
@@ -162,6 +164,26 @@ impl Security {
             );
         }
         Ok(security)
+    }
+
+    /// A replica that started alone may have a mere server certificate. This rejects one if the
+    /// replica has gained members since, and keeps it from gaining any until that is replaced.
+    pub async fn guard_members(
+        &self,
+        deployment: &Deployment,
+        replica: &Replica,
+        service: &mut Service,
+    ) -> Result<(), StartError> {
+        let Some(tls) = self.tls.clone().filter(|_| certificate::starts_alone(deployment)) else {
+            return Ok(());
+        };
+        let deployment = deployment.clone();
+        let check = move || certificate::require_for_members(&tls, &deployment);
+        if replica.has_other_members().await {
+            check().map_err(unusable)?;
+        }
+        service.check_before_adding_members(check);
+        Ok(())
     }
 
     /// Who may use a listener with these routes; none if everybody.

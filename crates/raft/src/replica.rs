@@ -106,6 +106,15 @@ impl Replica {
         self.raft.metrics().borrow_watched().clone()
     }
 
+    /// Whether its Raft log names other members. After a restart, the applied state may not yet.
+    #[doc(hidden)]
+    pub async fn has_other_members(&self) -> bool {
+        let count = self.raft.with_raft_state(|state| {
+            state.membership_state.effective().membership().nodes().count()
+        });
+        count.await.is_ok_and(|count| count > 1)
+    }
+
     /// How each of the other voters answers.
     pub fn contacts(&self) -> BTreeMap<ReplicaId, Contact> {
         let mut contacts = self.quorum.reachability.contacts(Instant::now());

@@ -31,6 +31,8 @@ pub async fn list(call: Call, request: MemberListRequest) -> Result<MemberListRe
 
 pub async fn add(call: Call, request: MemberAddRequest) -> Result<MemberAddResponse, Error> {
     let peer_url = only_url(&request.peer_ur_ls)?;
+    let may_add = call.state().service.may_add_member();
+    may_add.map_err(|why| Error::new(Code::FailedPrecondition, why))?;
     let admission = if request.is_learner { Admission::Learner } else { Admission::Voter };
     let check = |members: &Members| {
         check_unused(members, &peer_url, None)?;
