@@ -179,7 +179,7 @@ impl Node {
         let mut replica = None;
         if let Some(actor) = &actors.raft {
             let mut running =
-                start_replica(deployment, actor, &etcd, &mut disk, &chaos, threads)
+                start_replica(deployment, actor, options, &etcd, &mut disk, &chaos, threads)
                     .await?;
             if deployment.users.is_some() && running.replica.state().pin_v3().auth().is_enabled() {
                 return Err(StartError::Security(BOTH_KINDS_OF_USERS.into()));

@@ -12,7 +12,7 @@ use super::disk::NodeDisk;
 use super::error::StartError;
 use crate::actors::{self, Feed, ReplicaKeyspace, Service, V3Feed, start_replica_storage};
 use crate::chaos::Chaos;
-use crate::config::{Deployment, EtcdOptions, RaftActor, ReadDefault};
+use crate::config::{Deployment, EtcdOptions, NodeOptions, RaftActor, ReadDefault};
 use crate::http::{ClientState, Configurations, Metrics, Protocol};
 use crate::identity::{Nonce, OwnCluster};
 use crate::kv::Consistency;
@@ -34,6 +34,7 @@ pub struct RunningReplica {
 pub async fn start_replica(
     deployment: &Deployment,
     actor: &RaftActor,
+    options: NodeOptions,
     etcd: &Arc<EtcdOptions>,
     disk: &mut NodeDisk,
     chaos: &Chaos,
@@ -70,7 +71,12 @@ pub async fn start_replica(
     let submit = vec![address.clone().recipient()];
     actix::spawn(feed.clone().keep_prompt(replica.clone(), id));
     actix::spawn(v3_feed.leases.clone().expire(replica.clone(), id));
-    let keyspace = ReplicaKeyspace { replica: replica.clone(), actor: address.clone(), feed };
+    let keyspace = ReplicaKeyspace {
+        replica: replica.clone(),
+        actor: address.clone(),
+        feed,
+        implicit_directories: options.implicit_directories,
+    };
     let service = Service::new(submit, address.clone().recipient())
         .with_etcd_options(etcd.clone())
         .with_replica(Arc::new(view), address.clone().recipient())

@@ -4,7 +4,9 @@ use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 
-use crate::support::{Cluster, FORM, Protocol, get, request, request_with, wait_until, write};
+use crate::support::{
+    Cluster, FORM, Protocol, file_at, get, own_address, request, request_with, wait_until, write,
+};
 
 /// Retries a v2 request through elections, under one idempotency key.
 fn v2(method: &str, node_url: &str, path: &str) -> Value {
@@ -41,6 +43,45 @@ fn a_follower_reads_the_write_that_it_forwarded() {
         }
         checked == 24
     });
+}
+
+#[test]
+fn the_receiving_member_decides_whether_parents_are_stored() {
+    let address = own_address();
+    let mut file = file_at(&address, Protocol::Raft, 3);
+    file["raft"] = json!({ "implicit_directories": true });
+    file["replicas"]["p3"]["settings"] = json!({ "implicit_directories": false });
+    let cluster = Cluster::of_file(Protocol::Raft, &file, address);
+    // The member, the request, and the top-level directories afterwards.
+    for (member, method, path, expected) in [
+        (0, "POST", "queue", "/queue"),
+        (1, "DELETE", "queue?recursive=true", ""),
+        (0, "PUT", "a/b/k", "/a"),
+        (2, "DELETE", "a/b/k", ""),
+        (1, "PUT", "b/k", "/b"),
+        (2, "DELETE", "b/k", ""),
+        (2, "PUT", "c/d/1", "/c"),
+        (2, "PUT", "c/d/2", "/c"),
+        (0, "DELETE", "c/d/1", "/c"),
+        (1, "DELETE", "c/d/2", ""),
+        (0, "PUT", "e/f?dir=true", "/e"),
+        (0, "PUT", "e/f/k", "/e"),
+        (1, "DELETE", "e/f/k", "/e"),
+        (1, "DELETE", "e/f?dir=true", ""),
+        (2, "PUT", "g/k", "/g"),
+        (2, "DELETE", "g/k", "/g"),
+        (0, "PUT", "h/k?ttl=1", "/g"),
+    ] {
+        let response = v2(method, &cluster.url(member), path);
+        assert!(response["action"].is_string(), "{method} {path}: {response}");
+        wait_until("no TTL is left", || v2("GET", &cluster.url(0), "h")["errorCode"] == 100);
+        for url in cluster.urls() {
+            let root = v2("GET", &url, "");
+            let nodes = root["node"]["nodes"].as_array().into_iter().flatten();
+            let names = Vec::from_iter(nodes.map(|node| node["key"].as_str().unwrap()));
+            assert_eq!(names.join(" "), expected, "{url} after {method} {path}");
+        }
+    }
 }
 
 #[test]

@@ -15,6 +15,9 @@ pub struct NodeOptions {
     pub auto_compaction: AutoCompaction,
     /// Whether a new cluster rejects clients until it is restored. Only the command line sets it.
     pub await_restore: bool,
+    /// Whether v2 writes through this replica leave their parent directories implicit, so that
+    /// these vanish with their last key. It takes effect from feature level 3.
+    pub implicit_directories: bool,
     /// The memory for data in transit; `None` derives it from the machine's memory.
     pub memory_budget: Option<MemoryBudget>,
 }
@@ -23,7 +26,12 @@ impl NodeOptions {
     /// Overrides them with the Raft settings of a file that has been validated.
     pub(super) fn with(self, settings: &Value) -> Self {
         let given = AutoCompaction::deserialize(&settings["auto_compaction"]);
-        NodeOptions { auto_compaction: given.unwrap_or(self.auto_compaction), ..self }
+        let is_implicit = settings["implicit_directories"].as_bool();
+        NodeOptions {
+            auto_compaction: given.unwrap_or(self.auto_compaction),
+            implicit_directories: is_implicit.unwrap_or(self.implicit_directories),
+            ..self
+        }
     }
 
     /// Overrides them with the fields of a node, or of a whole file, that have been validated.
@@ -41,6 +49,9 @@ impl NodeOptions {
         if self.auto_compaction != AutoCompaction::default() {
             file["actors"]["raft"]["settings"]["auto_compaction"] =
                 serde_json::to_value(self.auto_compaction)?;
+        }
+        if self.implicit_directories {
+            file["actors"]["raft"]["settings"]["implicit_directories"] = true.into();
         }
         if let Some(budget) = self.memory_budget {
             file["memory_budget_mib"] = serde_json::to_value(budget)?;

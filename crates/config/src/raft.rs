@@ -137,6 +137,9 @@ pub(super) struct RaftSettingsFields {
     /// Only validated here; `NodeOptions` holds it.
     #[serde(rename = "auto_compaction")]
     _auto_compaction: Option<AutoCompaction>,
+    /// Likewise.
+    #[serde(rename = "implicit_directories")]
+    _implicit_directories: Option<bool>,
 }
 
 impl RaftSettingsFields {

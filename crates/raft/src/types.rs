@@ -97,6 +97,7 @@ impl Request {
         let submissions = commands.into_iter().filter_map(|command| match command {
             Command::Submit(key, submission) => Some((key, submission)),
             Command::Write(_)
+            | Command::ImplicitWrite(_)
             | Command::CountDown(_)
             | Command::V3(_)
             | Command::Load(_)

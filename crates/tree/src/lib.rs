@@ -13,7 +13,8 @@
 //! | automatic | a [`write()`] below it | yes | yes |
 //! | explicit | a [`write()`] that creates or updates it | yes | only by [`submit()`] |
 //!
-//! Automatic directories have a budget, beyond which parents stay implicit.
+//! Automatic directories have a budget, beyond which parents stay implicit. A
+//! write that asks for implicit parents creates none, and removes those that it empties.
 //!
 //! Unlike in etcd, `a` and `a/b` may therefore both be keys. A name that is both a key and a
 //! directory means the key, unless the request says `dir` or `recursive`.
@@ -34,6 +35,10 @@ mod write;
 
 pub use expiry::{Countdown, count_down};
 pub use nodes::{Directory, Kind, Lease, Nodes, NodesMut};
+#[doc(hidden)]
+pub use once::write_with;
 pub use once::{is_blind, submit, write};
 pub use read::{directory, get, not_found};
 pub use timers::Timers;
+#[doc(hidden)]
+pub use write::Parents;

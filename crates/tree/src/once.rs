@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::nodes::{Kind, NodesMut};
 use crate::read::key_node;
-use crate::write::{apply, record_of, target};
+use crate::write::{Parents, apply, record_of, target};
 use kv::v2::{Action, Error, ErrorCode, Event, Failure, Node, Ttl, Write};
 use kv::{
     Answer, Command, Key, Outcome, Record, Refusal, RequestTable, Submission, Verdict, apply_once,
@@ -80,9 +80,19 @@ pub fn write<N: NodesMut>(
     write: &Write,
     is_awaited: bool,
 ) -> Result<Result<Event, Failure>, N::Error> {
+    write_with(nodes, write, Parents::Stored, is_awaited)
+}
+
+/// As [`write()`], with a choice of what becomes of the node's parents.
+pub fn write_with<N: NodesMut>(
+    nodes: &mut N,
+    write: &Write,
+    parents: Parents,
+    is_awaited: bool,
+) -> Result<Result<Event, Failure>, N::Error> {
     let name = if write.name.is_empty() { ROOT } else { &write.name };
     let Some(key) = write.request_id.as_ref().and_then(|_| Key::try_from(name).ok()) else {
-        return Ok(apply(nodes, write, is_awaited)?.map_err(Failure::from));
+        return Ok(apply(nodes, write, parents, is_awaited)?.map_err(Failure::from));
     };
     let (mut requests, index) = (nodes.requests(&key)?, nodes.index());
     if let Some(result) = recall(&requests, &key, write, index) {
@@ -94,7 +104,7 @@ pub fn write<N: NodesMut>(
     if requests.is_empty() {
         nodes.set_requests(&key, RequestTable::default())?;
     }
-    let result = apply(nodes, write, true)?;
+    let result = apply(nodes, write, parents, true)?;
     let acts_like_command = write.is_plain()
         && match (&result, result_of(&key, write, outcome.clone(), index)) {
             (Ok(_), Ok(_)) => true,

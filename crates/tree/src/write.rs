@@ -1,7 +1,7 @@
 //! The writes of the v2 API. Every check comes before the first change.
 
 use crate::nodes::{Directory, Kind, Lease, NodesMut};
-use crate::read::{directory, first_missing_parent, get, key_node, not_found, parents};
+use crate::read::{self, directory, first_missing_parent, get, key_node, not_found};
 use kv::v2::{Action, Error, ErrorCode, Event, Node, Operation, Ttl, Write};
 use kv::{BadKey, Key, Record};
 
@@ -12,8 +12,23 @@ const MAX_AUTOMATIC_BYTES: usize = 4 << 20;
 /// An event or a rejection, unless storage fails.
 type Written<E> = Result<Result<Event, Error>, E>;
 
+/// What a write does to the parents of its node.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub enum Parents {
+    /// It stores them as automatic directories, as etcd does.
+    Stored,
+    /// It stores none, and a delete removes the automatic ones that it leaves empty.
+    Implicit,
+}
+
 /// Applies a write. Unless `needs_previous`, the event may lack the previous node.
-pub fn apply<N: NodesMut>(nodes: &mut N, write: &Write, needs_previous: bool) -> Written<N::Error> {
+pub fn apply<N: NodesMut>(
+    nodes: &mut N,
+    write: &Write,
+    parents: Parents,
+    needs_previous: bool,
+) -> Written<N::Error> {
     let key = match target(write, nodes.index() + 1) {
         Ok(key) => key,
         Err(why) => {
@@ -21,12 +36,12 @@ pub fn apply<N: NodesMut>(nodes: &mut N, write: &Write, needs_previous: bool) ->
         }
     };
     match write.operation {
-        Operation::Set if write.refresh => update(nodes, &key, write),
+        Operation::Set if write.refresh => update(nodes, &key, write, parents),
         Operation::Set | Operation::Create | Operation::CreateInOrder => {
-            create(nodes, &key, write, needs_previous)
+            create(nodes, &key, write, parents, needs_previous)
         }
-        Operation::Update | Operation::CompareAndSwap(_) => update(nodes, &key, write),
-        Operation::Delete | Operation::CompareAndDelete(_) => delete(nodes, &key, write),
+        Operation::Update | Operation::CompareAndSwap(_) => update(nodes, &key, write, parents),
+        Operation::Delete | Operation::CompareAndDelete(_) => delete(nodes, &key, write, parents),
     }
 }
 
@@ -47,6 +62,7 @@ fn create<N: NodesMut>(
     nodes: &mut N,
     key: &Key,
     write: &Write,
+    parents: Parents,
     needs_previous: bool,
 ) -> Written<N::Error> {
     if (write.dir || write.operation == Operation::CreateInOrder)
@@ -81,10 +97,15 @@ fn create<N: NodesMut>(
     }
     let mut node = Node::directory(key.clone(), index, index);
     (node.dir, node.value) = (write.dir, (!write.dir).then(|| write.value.clone()));
-    store(nodes, write, Event::new(write.operation.action(), node, previous)).map(Ok)
+    store(nodes, write, parents, Event::new(write.operation.action(), node, previous)).map(Ok)
 }
 
-fn update<N: NodesMut>(nodes: &mut N, key: &Key, write: &Write) -> Written<N::Error> {
+fn update<N: NodesMut>(
+    nodes: &mut N,
+    key: &Key,
+    write: &Write,
+    parents: Parents,
+) -> Written<N::Error> {
     let previous = match find(nodes, key, write)? {
         Ok(node) => node,
         Err(error) => return Ok(Err(error)),
@@ -102,10 +123,15 @@ fn update<N: NodesMut>(nodes: &mut N, key: &Key, write: &Write) -> Written<N::Er
     }
     let mut event = Event::new(write.operation.action(), node, Some(previous));
     event.refresh = write.refresh;
-    store(nodes, write, event).map(Ok)
+    store(nodes, write, parents, event).map(Ok)
 }
 
-fn delete<N: NodesMut>(nodes: &mut N, key: &Key, write: &Write) -> Written<N::Error> {
+fn delete<N: NodesMut>(
+    nodes: &mut N,
+    key: &Key,
+    write: &Write,
+    parents: Parents,
+) -> Written<N::Error> {
     let node = match find(nodes, key, write)? {
         Ok(node) => node,
         Err(error) => return Ok(Err(error)),
@@ -120,7 +146,24 @@ fn delete<N: NodesMut>(nodes: &mut N, key: &Key, write: &Write) -> Written<N::Er
     } else if node.dir && nodes.first_below(key.as_str())?.is_some() {
         return reject(nodes, ErrorCode::DirectoryNotEmpty, key);
     }
-    remove(nodes, write.operation.action(), node).map(Ok)
+    let event = remove(nodes, write.operation.action(), node)?;
+    if parents == Parents::Implicit {
+        remove_empty_parents(nodes, key)?;
+    }
+    Ok(Ok(event))
+}
+
+/// Removes empty automatic directories, innermost first. Like implicit ones, they go without an
+/// event.
+fn remove_empty_parents<N: NodesMut>(nodes: &mut N, key: &Key) -> Result<(), N::Error> {
+    for parent in Vec::from_iter(read::parents(key)).into_iter().rev() {
+        let Some(stored) = nodes.directory(parent)? else { continue };
+        if stored.is_explicit || nodes.first_below(parent)?.is_some() {
+            break;
+        }
+        nodes.set_directory(parent, None);
+    }
+    Ok(())
 }
 
 /// The existing node that a write means, if it passes the write's comparison.
@@ -142,11 +185,16 @@ fn find<N: NodesMut>(
 }
 
 /// Stores the node of an event with its parents and the write's TTL, and emits the event.
-fn store<N: NodesMut>(nodes: &mut N, write: &Write, mut event: Event) -> Result<Event, N::Error> {
+fn store<N: NodesMut>(
+    nodes: &mut N,
+    write: &Write,
+    parents: Parents,
+    mut event: Event,
+) -> Result<Event, N::Error> {
     event.node.ttl = write.ttl_seconds.map(Ttl::from_seconds);
     let node = &event.node;
     let (key, index) = (&node.key, node.created_index);
-    for parent in parents(key) {
+    for parent in read::parents(key).filter(|_| parents == Parents::Stored) {
         if nodes.directory_bytes() < MAX_AUTOMATIC_BYTES && nodes.directory(parent)?.is_none() {
             nodes.set_directory(parent, Some(Directory { index, is_explicit: false }));
         }

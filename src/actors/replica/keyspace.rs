@@ -95,6 +95,8 @@ pub(crate) struct ReplicaKeyspace {
     pub replica: raft::Replica,
     pub actor: Addr<Replica>,
     pub feed: Feed,
+    /// Whether its writes leave their parents implicit.
+    pub implicit_directories: bool,
 }
 
 impl ReplicaKeyspace {
@@ -158,7 +160,8 @@ impl Keyspace for ReplicaKeyspace {
             admission.timeout += TIME_PER_DELETED_ROW * rows;
         }
         let (response, result) = oneshot::channel();
-        self.actor.do_send(WriteNode { write, admission, response });
+        let has_implicit_parents = self.implicit_directories;
+        self.actor.do_send(WriteNode { write, has_implicit_parents, admission, response });
         Box::pin(async { result.await.map_err(|_| Refusal::Unknown(STOPPED.into()))? })
     }
 
@@ -240,6 +243,7 @@ impl Keyspace for ReplicaKeyspace {
 #[rtype(result = "()")]
 struct WriteNode {
     write: Write,
+    has_implicit_parents: bool,
     admission: Admission,
     response: oneshot::Sender<Result<Indexed<Event>, Failure>>,
 }
@@ -248,9 +252,14 @@ impl Handler<WriteNode> for Replica {
     type Result = ();
 
     fn handle(&mut self, message: WriteNode, _: &mut Context<Self>) {
-        let (replica, WriteNode { write, admission, response }) = (self.0.clone(), message);
+        let WriteNode { write, has_implicit_parents, admission, response } = message;
+        let replica = self.0.clone();
         actix::spawn(async move {
-            let result = match replica.write_node(write, deadline(admission.timeout)).await {
+            let written = match has_implicit_parents {
+                true => replica.write_node_implicitly(write, deadline(admission.timeout)),
+                false => replica.write_node(write, deadline(admission.timeout)),
+            };
+            let result = match written.await {
                 Err(Failure::Refused(refusal))
                     if !matches!(refusal, Refusal::IdReused | Refusal::Superseded) =>
                 {

@@ -102,6 +102,10 @@ struct Arguments {
     /// (default: 0, which keeps everything)
     #[structopt(long, value_name = "AMOUNT")]
     auto_compaction_retention: Option<String>,
+    /// Do not store the parent directories of v2 writes, so that a directory vanishes with its
+    /// last key. Give it to every member
+    #[structopt(long)]
+    implicit_directories: bool,
     /// Memory for requests, responses and events in transit, at least 64 (default: a quarter of
     /// the cgroup limit or physical memory, at most 1024)
     #[structopt(long, value_name = "MIB")]
@@ -136,6 +140,7 @@ impl Arguments {
         let setting = AutoCompaction::parse(self.auto_compaction_mode.as_deref(), retention);
         let mut options = NodeOptions::default();
         options.auto_compaction = setting.map_err(|why| format!("auto-compaction: {why}"))?;
+        options.implicit_directories = self.implicit_directories;
         options.memory_budget = self.memory_budget_mib;
         options.await_restore = self.await_restore;
         Ok(options)

@@ -141,6 +141,10 @@ impl<'a> Application<'a> {
                 tree::submit(rows, key, submission, is_awaited).map(Output::Submitted)
             }
             Command::Write(write) => tree::write(rows, write, is_awaited).map(Output::Written),
+            Command::ImplicitWrite(write) => {
+                tree::write_with(rows, write, tree::Parents::Implicit, is_awaited)
+                    .map(Output::Written)
+            }
             Command::CountDown(countdown) => {
                 tree::count_down(rows, countdown).map(|()| Output::CountedDown)
             }
@@ -176,7 +180,7 @@ impl<'a> Application<'a> {
             Command::Submit(key, submission) => {
                 self.prefetch_submission(key, submission, is_awaited)
             }
-            Command::Write(write) => {
+            Command::Write(write) | Command::ImplicitWrite(write) => {
                 let is_blind = write.operation == Operation::Set && write.request_id.is_none();
                 if (is_awaited || !is_blind)
                     && let Ok(key) = Key::try_from(write.name.as_str())

@@ -31,6 +31,9 @@ pub(crate) const RESTORE_LEVEL: FeatureLevel = FeatureLevel::new(3);
 /// From this level on, the v3 keyspace may have users, roles and alarms.
 pub const AUTH_LEVEL: FeatureLevel = FeatureLevel::new(3);
 
+/// From this level on, a write may leave its parents implicit.
+pub(crate) const IMPLICIT_LEVEL: FeatureLevel = FeatureLevel::new(3);
+
 /// What each write of a [`Command::Load`] counts besides its name and value.
 const LOADED_BYTES: usize = 32;
 
@@ -55,6 +58,8 @@ pub enum Command {
     /// A write on its way to the leader, from a member that has checked the client against etcd's
     /// users. The leader appends the write itself.
     Authenticated(Box<UnsignedWrite>),
+    /// A write of the v2 API that leaves its parents implicit.
+    ImplicitWrite(Write),
 }
 
 /// A client's write that names no user. It cannot hold a [`Command`], whose decoding would recurse.
@@ -65,6 +70,8 @@ pub enum UnsignedWrite {
     Submit(Key, Submission),
     /// As [`Command::Write`].
     Write(Write),
+    /// As [`Command::ImplicitWrite`].
+    ImplicitWrite(Write),
 }
 
 impl From<UnsignedWrite> for Command {
@@ -72,6 +79,7 @@ impl From<UnsignedWrite> for Command {
         match write {
             UnsignedWrite::Submit(key, submission) => Command::Submit(key, submission),
             UnsignedWrite::Write(write) => Command::Write(write),
+            UnsignedWrite::ImplicitWrite(write) => Command::ImplicitWrite(write),
         }
     }
 }
@@ -100,6 +108,14 @@ impl Command {
         }
     }
 
+    /// Its write, if it is one of the v2 API.
+    pub(crate) fn as_write(&self) -> Option<&Write> {
+        match self {
+            Command::Write(write) | Command::ImplicitWrite(write) => Some(write),
+            _ => None,
+        }
+    }
+
     /// Whether it is a batch of a restore in the form that names no run.
     pub(crate) fn is_unmarked_batch(&self) -> bool {
         matches!(self, Command::Load(_))
@@ -108,7 +124,7 @@ impl Command {
 
     /// Whether it is a client's write that names no user, so that only its member can check it.
     pub(crate) fn is_unsigned_write(&self) -> bool {
-        matches!(self, Command::Submit(..) | Command::Write(_))
+        matches!(self, Command::Submit(..) | Command::Write(_) | Command::ImplicitWrite(_))
     }
 
     /// Marks an unsigned write as checked by this member. Other commands need no mark.
@@ -116,6 +132,7 @@ impl Command {
         Command::Authenticated(Box::new(match self {
             Command::Submit(key, submission) => UnsignedWrite::Submit(key, submission),
             Command::Write(write) => UnsignedWrite::Write(write),
+            Command::ImplicitWrite(write) => UnsignedWrite::ImplicitWrite(write),
             other => return other,
         }))
     }
@@ -128,6 +145,7 @@ impl Command {
             Command::V3(proposal) if proposal.needs_access_control() => AUTH_LEVEL,
             Command::Authenticated(_) => AUTH_LEVEL,
             Command::Members(_) => LEARNER_LEVEL,
+            Command::ImplicitWrite(_) => IMPLICIT_LEVEL,
             Command::Write(_) | Command::CountDown(_) | Command::V3(_) | Command::Load(_) => {
                 TREE_LEVEL
             }
@@ -148,7 +166,9 @@ impl Command {
     pub(crate) fn size_bytes(&self) -> usize {
         match self {
             Command::Submit(key, submission) => key.as_str().len() + submission.size_bytes(),
-            Command::Write(write) => write.name.len() + write.size_bytes(),
+            Command::Write(write) | Command::ImplicitWrite(write) => {
+                write.name.len() + write.size_bytes()
+            }
             Command::CountDown(countdown) => countdown.key.as_str().len(),
             // Neither enters the Raft log.
             Command::Members(_) | Command::Authenticated(_) => 0,
@@ -165,7 +185,7 @@ impl Command {
     pub(crate) fn rewrites_value(&self) -> bool {
         let carries_it =
             |write: &Write| write.operation.compare().is_some_and(|it| it.value.is_some());
-        matches!(self, Command::Write(write) if write.refresh && !carries_it(write))
+        self.as_write().is_some_and(|write| write.refresh && !carries_it(write))
             || matches!(self, Command::V3(proposal) if proposal.rewrites_value())
     }
 
@@ -177,10 +197,11 @@ impl Command {
     /// Whether it renews a lease or a TTL. Renewals do not wait behind other commands.
     pub fn is_renewal(&self) -> bool {
         match self {
-            Command::Write(write) => write.is_renewal(),
-            Command::Authenticated(write) => {
-                matches!(&**write, UnsignedWrite::Write(write) if write.is_renewal())
-            }
+            Command::Write(write) | Command::ImplicitWrite(write) => write.is_renewal(),
+            Command::Authenticated(write) => match &**write {
+                UnsignedWrite::Write(it) | UnsignedWrite::ImplicitWrite(it) => it.is_renewal(),
+                UnsignedWrite::Submit(..) => false,
+            },
             _ => self.is_keep_alive(),
         }
     }
@@ -192,7 +213,7 @@ impl Command {
 pub enum Output {
     /// Of [`Command::Submit`].
     Submitted(Outcome),
-    /// Of [`Command::Write`].
+    /// Of [`Command::Write`] and [`Command::ImplicitWrite`].
     Written(Result<Event, Failure>),
     /// Of [`Command::CountDown`].
     CountedDown,

@@ -10,6 +10,7 @@
 //! and tried again until the client's deadline; what was appended and
 //! lost its leader, or was forwarded and lost its answer, is unknown.
 
+use std::sync::Once;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
@@ -19,7 +20,7 @@ use tokio::time::{Instant, timeout_at};
 
 use super::gathering::gather;
 use super::serve::{to_answer, unexpected};
-use crate::machine::command::{Command, Output};
+use crate::machine::command::{Command, IMPLICIT_LEVEL, Output};
 use crate::membership::admission::MemberRequest;
 use crate::message::{Call, ChangeError, Changed, Lane, MemberChange, Reply};
 use crate::replica::{Replica, WaitingRead};
@@ -56,9 +57,31 @@ impl Replica {
         write: Write,
         deadline: Instant,
     ) -> LocalBoxFuture<'_, Result<Indexed<Event>, Failure>> {
+        self.execute_write(Command::Write(write), deadline)
+    }
+
+    /// As [`Replica::write_node`], but leaves the parents implicit if the feature level permits it.
+    #[doc(hidden)]
+    pub fn write_node_implicitly(
+        &self,
+        write: Write,
+        deadline: Instant,
+    ) -> LocalBoxFuture<'_, Result<Indexed<Event>, Failure>> {
+        static WARNING: Once = Once::new();
+        if let Err(too_low) = self.state.feature_level().require(IMPLICIT_LEVEL) {
+            WARNING.call_once(|| log::warn!("implicit directories are not in effect: {too_low}"));
+            return self.write_node(write, deadline);
+        }
+        self.execute_write(Command::ImplicitWrite(write), deadline)
+    }
+
+    fn execute_write(
+        &self,
+        command: Command,
+        deadline: Instant,
+    ) -> LocalBoxFuture<'_, Result<Indexed<Event>, Failure>> {
         Box::pin(async move {
-            let Indexed { value, index, position, .. } =
-                self.execute(Command::Write(write), deadline).await?;
+            let Indexed { value, index, position, .. } = self.execute(command, deadline).await?;
             match value {
                 Output::Written(Ok(event)) => Ok(Indexed::new(event, index, position)),
                 Output::Written(Err(Failure::Rejected(mut error))) => {
@@ -118,6 +141,7 @@ impl Replica {
         let call = |timeout_ms| match command.clone() {
             Command::Submit(key, submission) => Call::Submit { key, submission, timeout_ms },
             command @ (Command::Write(_)
+            | Command::ImplicitWrite(_)
             | Command::CountDown(_)
             | Command::V3(_)
             | Command::Load(_)

@@ -37,7 +37,7 @@ impl Effect {
     fn of(command: &Command) -> Effect {
         match command {
             Command::Submit(_, submission) => Effect::of_submission(submission),
-            Command::Write(write) => match write.operation {
+            Command::Write(write) | Command::ImplicitWrite(write) => match write.operation {
                 Operation::Delete if write.recursive => Effect::DeletesMany,
                 Operation::Delete | Operation::CompareAndDelete(_) => Effect::Deletes,
                 _ if write.only_refreshes() => Effect::Refreshes,
@@ -87,7 +87,7 @@ impl Replica {
     ) -> Option<Share<'_>> {
         let (disk, mut permit) = (self.state.disk(), None);
         let more_bytes = match (Effect::of(command), command) {
-            (Effect::Refreshes, Command::Write(write)) => {
+            (Effect::Refreshes, Command::Write(write) | Command::ImplicitWrite(write)) => {
                 let bytes = self.refresh_bytes(write);
                 let turn = self.refresh_bytes.acquire_many(bytes.min(REFRESH_BYTES.into()) as u32);
                 permit = Some(timeout_at(deadline, turn).await.ok()?.ok()?);
@@ -112,7 +112,7 @@ impl Replica {
     /// so one of a large value would hold the others up.
     pub(super) fn is_small_renewal(&self, command: &Command) -> bool {
         let is_large = |write| self.refreshed_bytes(write) > Write::MAX_RENEWAL_BYTES as u64;
-        command.is_renewal() && !matches!(command, Command::Write(write) if is_large(write))
+        command.is_renewal() && !command.as_write().is_some_and(is_large)
     }
 
     /// The size of the node that a refresh rewrites. It is known only if the node has a TTL.
