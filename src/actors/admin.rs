@@ -2,6 +2,7 @@
 //! by one.
 
 use std::io::ErrorKind;
+use std::panic::{RefUnwindSafe, UnwindSafe};
 use std::path::PathBuf;
 use std::sync::mpsc::{Sender, channel};
 use std::sync::{Arc, RwLock};
@@ -86,6 +87,10 @@ pub struct ProposerView {
     addresses: RwLock<Vec<AcceptorAddress>>,
     pub(super) store_problems: Arc<StoreProblems>,
 }
+
+// Part of the API since f643916. The disk lacks them, but the view only reads its status.
+impl UnwindSafe for ProposerView {}
+impl RefUnwindSafe for ProposerView {}
 
 impl ProposerView {
     /// The view of a proposer that starts with this cluster, if it was one of it

@@ -22,6 +22,7 @@ mod signer;
 mod third_party_tests;
 mod validation;
 
+use std::panic::{RefUnwindSafe, UnwindSafe};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, RwLock};
 use std::time::SystemTime;
@@ -66,6 +67,10 @@ pub struct Files {
 /// The certificates of a process. Clones share them.
 #[derive(Clone, Debug)]
 pub struct Tls(Arc<Shared>);
+
+// Part of the API since f643916. The watch channel lacks them, but holds only a counter.
+impl UnwindSafe for Tls {}
+impl RefUnwindSafe for Tls {}
 
 #[derive(Debug)]
 struct Shared {

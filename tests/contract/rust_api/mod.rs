@@ -66,6 +66,14 @@ macro_rules! enums {
     )*};
 }
 
+/// Auto traits that a private field once took away. `bin/campaign rust-api` checks all types.
+const _: () = {
+    const fn is_unwind_safe<T: std::panic::UnwindSafe + std::panic::RefUnwindSafe>() {}
+    is_unwind_safe::<gryadka::actors::ProposerView>();
+    is_unwind_safe::<gryadka::client::Security>();
+    is_unwind_safe::<gryadka::tls::Tls>();
+};
+
 mod functions_f643916;
 mod paths_900dea8;
 mod paths_f643916;
