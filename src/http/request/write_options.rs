@@ -162,7 +162,9 @@ fn is_condition(name: &str, letters: &str) -> bool {
             || QUALIFIERS.iter().any(|qualifier| others.contains(qualifier))
     });
     let is_misspelling_of = |condition: &&str| {
-        condition.len().abs_diff(letters.len()) <= MAX_TYPOS
+        // The initial tells `reindex` and `rematch` apart.
+        letters.contains(&condition[..1])
+            && condition.len().abs_diff(letters.len()) <= MAX_TYPOS
             && strsim::damerau_levenshtein(condition, letters) <= MAX_TYPOS
     };
     is_prefixed
