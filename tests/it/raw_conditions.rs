@@ -186,7 +186,7 @@ fn harmless_options_are_ignored(protocol: Protocol) {
     for options in [
         "?_=123&trace=%zz&&preventCache=1",
         "?preview=1&PREVIEW&previewMode=a&prevent=1&iframe=1&iface=eth0&ifname=eth0&%C3%A9=1",
-        "?reindex=1&noindex&pageIndex=2&index_name=a&matchId=7&valueType=text",
+        "?reindex=1&noindex&pageIndex=2&index_name=a&matchday=7&valueType=text",
         "?consistency=linearizable&quorum=true&dir=false&noValueOnSuccess=true",
         "Content-Encoding: identity\nAccept-Encoding: gzip\nX-Request-Id: 1",
         "If-Modified-Since: Thu, 01 Jan 1970 00:00:00 GMT\nCache-Control: no-cache",
