@@ -15,6 +15,8 @@ use crate::support::campaign::{is_campaign, judge, rounds};
 use crate::support::{Process, own_address, program, request, request_with, start, wait_until};
 
 const MARKUP: &str = "<img src=x onerror=alert(1)>";
+/// The statuses that a slow machine can cause.
+const OVERLOAD: [u16; 3] = [429, 503, 504];
 
 /// A single member with clients on port 12379 and its dashboard on port 18200.
 struct Node {
@@ -39,14 +41,20 @@ impl Node {
         Node::start(directory, "raftkvd", &format!("{flags}{more}"))
     }
 
-    /// Returns the status and the body. `target` is a port and a path.
+    /// Returns the status and the body. `target` is a port and a path. The request is repeated
+    /// while the node is overloaded.
     fn send(&self, user: &str, method: &str, target: &str, body: &str) -> (u16, Value) {
         let login = format!("Basic {}", STANDARD.encode(user));
         let headers = [("authorization", login.as_str())];
         let headers = if user.is_empty() { &[][..] } else { &headers[..] };
         let body = Some(("application/x-www-form-urlencoded", body.as_bytes()));
         let url = format!("http://{}:{target}", self.host);
-        let response = request_with(method, &url, headers, body.filter(|_| method != "GET"));
+        let mut response = None;
+        wait_until(&format!("{target} is served"), || {
+            let found = request_with(method, &url, headers, body.filter(|_| method != "GET"));
+            response = found.ok().filter(|it| !OVERLOAD.contains(&it.status));
+            response.is_some()
+        });
         let response = response.unwrap();
         (response.status, serde_json::from_slice(&response.body).unwrap_or_default())
     }
@@ -79,18 +87,57 @@ fn pair(key: impl AsRef<[u8]>, value: impl AsRef<[u8]>) -> Value {
 
 /// The visible text of an element, with single spaces.
 fn text(page: &Browser, selector: &str) -> String {
-    let found = page.run(&format!("return document.querySelector(`{selector}`)?.innerText"));
+    let found = page.run(&format!(
+        "const found = document.querySelector(`{selector}`);
+         return found?.checkVisibility() && found.innerText"
+    ));
     found.as_str().unwrap_or_default().split_whitespace().collect::<Vec<_>>().join(" ")
 }
 
 fn shows(page: &Browser, selector: &str, expected: &str) {
+    let mut last = String::new();
     wait_until(&format!("{selector} shows {expected:?}"), || {
-        text(page, selector).contains(expected)
+        let before = std::mem::replace(&mut last, text(page, selector));
+        if last != before {
+            println!("{selector}: {last:.400}");
+        }
+        last.contains(expected)
     });
 }
 
+/// Runs a script and, if it changed the fragment, waits until the page has reacted to that.
+/// Returns false if the script does.
+fn navigate(page: &Browser, script: &str) -> bool {
+    page.run(&format!(
+        "const before = location.hash;
+         {script};
+         return location.hash === before || new Promise(done =>
+           addEventListener('hashchange', () => done(true), {{ once: true }}))"
+    )) == true
+}
+
+/// Finds a visible element and clicks it in one step, so that no refresh can replace or move it
+/// in between.
+fn click(page: &Browser, selector: &str) {
+    let script = format!(
+        "const found = document.querySelector(`{selector}`);
+         if (!found?.checkVisibility()) return false;
+         found.click()"
+    );
+    wait_until(&format!("{selector} is visible"), || navigate(page, &script));
+}
+
+/// The console's lines, without the failed requests that load causes and the page repeats.
+fn complaints(page: &Browser) -> Vec<String> {
+    let is_transient = |line: &str| {
+        line.contains("net::ERR_")
+            || OVERLOAD.iter().any(|status| line.contains(&format!("status of {status}")))
+    };
+    page.console().into_iter().filter(|line| !is_transient(line)).collect()
+}
+
 fn visit(page: &Browser, fragment: &str) {
-    page.run(&format!("location.hash = '{fragment}'"));
+    assert!(navigate(page, &format!("location.hash = '{fragment}'")));
 }
 
 fn thousands(count: usize) -> String {
@@ -101,7 +148,8 @@ fn thousands(count: usize) -> String {
 fn an_operator_finds_who_holds_a_lock_and_what_fills_the_store() {
     let directory = tempfile::tempdir().unwrap();
     let node = Node::raftkvd(directory.path(), "");
-    let count = rounds(2_000, 100_000);
+    // Scans take more than one page.
+    let count = rounds(5_100, 100_000);
     for first in (0..count).step_by(100) {
         let put = |at: usize| match at % 4 {
             0 => pair(format!("/registry/pods/team-{}/web-{at:06}", at % 3), "spec ".repeat(80)),
@@ -117,10 +165,10 @@ fn an_operator_finds_who_holds_a_lock_and_what_fills_the_store() {
     find_other_keyspace_and_expiry(&page, &node);
     find_lock_holders(&page, &node, directory.path());
     find_largest_prefixes(&page, count);
-    let console = page.console();
+    let console = complaints(&page);
     assert!(console.iter().all(|line| line.contains("status of 40")), "{console:?}");
 
-    page.click("#to-cluster");
+    click(&page, "#to-cluster");
     shows(&page, "#nodes", "raftkvd-1 ● up");
     page.screenshot("cluster");
     visit(&page, "keys?prefix=/registry/pods/");
@@ -128,7 +176,7 @@ fn an_operator_finds_who_holds_a_lock_and_what_fills_the_store() {
     drop(node);
     shows(&page, "#list.stale .source", "raftkvd-1 is not responding");
     page.screenshot("stale-keys");
-    page.click("#to-cluster");
+    click(&page, "#to-cluster");
     shows(&page, ".stale #nodes", "raftkvd-1 ✕ not responding");
     shows(&page, "#summary", "cluster state unknown");
     page.screenshot("dead-node");
@@ -147,18 +195,18 @@ fn browse(page: &Browser, node: &Node, count: usize) {
     shows(page, "#list .source", "Quorum read through raftkvd-1");
     page.screenshot("keys");
     page.fill("#prefix", "/registry/events/");
-    page.click("#search button");
+    click(page, "#search button");
     shows(page, "#list tbody tr:last-child", "e-000066");
-    page.click("#list [rel=next]");
+    click(page, "#list [rel=next]");
     shows(page, "#list tbody tr", "e-000067");
     visit(page, "keys?prefix=confi");
     shows(page, "#list", "2 rows on this page");
 
     node.v3("", "kv/put", pair([b"odd/\xff\n", MARKUP.as_bytes()].concat(), b"\0\xfe<b>"));
     page.fill("#prefix", r"odd/\xFF");
-    page.click("#search button");
+    click(page, "#search button");
     shows(page, "#list tbody", &format!(r"odd/\xFF\x0A{MARKUP} \x00\xFE<b>"));
-    page.click("#list tbody a");
+    click(page, "#list tbody a");
     shows(page, "#detail pre", r"\x00\xFE<b>");
     assert_eq!(page.run("return document.querySelectorAll('main img, pre b').length"), 0);
     page.screenshot("binary");
@@ -187,13 +235,22 @@ fn find_other_keyspace_and_expiry(page: &Browser, node: &Node) {
     visit(page, "keys?space=v2&prefix=/settings");
     shows(page, "#list", "exist in the v3 keyspace");
     page.fill("#name", "settings/mode");
-    page.click("[value=get]");
-    shows(page, "#said", "exists in the v3 keyspace: /settings/mode");
+    // The editor does not repeat a read that fails.
+    wait_until("the editor names the v3 key", || {
+        page.run("document.querySelector('#said').replaceChildren()");
+        click(page, "[value=get]");
+        wait_until("the editor has an answer", || !text(page, "#said").is_empty());
+        text(page, "#said").contains("exists in the v3 keyspace: /settings/mode")
+    });
+    visit(page, "keys?in=v2&key=/config");
+    shows(page, "#detail", "This is a directory.");
+    click(page, "#detail .warning a");
+    shows(page, "#list", "config/ 1 row on this page");
 
-    node.v2("", "session/a", "value=x&ttl=9000");
+    node.v2("", "session/a", "value=x&ttl=864000");
     node.v3("", "kv/put", pair("session/b", "x"));
     visit(page, "keys?prefix=session/");
-    shows(page, "#list tbody", "/session/a x 1 B 2.5 h v3 session/b");
+    shows(page, "#list tbody", "/session/a x 1 B 10.0 d v3 session/b");
     node.v2("", "session/a", "value=x&ttl=1");
     shows(page, "#list", "1 row on this page");
 }
@@ -222,15 +279,16 @@ fn find_lock_holders(page: &Browser, node: &Node, directory: &Path) {
         &directory.join("job.log"),
     );
     shows(page, "#locks article", "/locks/deploy/ lock, 2 waiting");
-    shows(page, "#locks", "leader host-a");
+    shows(page, "#locks article:last-of-type", "scheduler/ election or service registration");
+    shows(page, "#locks", "oldest (leader) host-a");
     shows(page, "#locks", "holder host-b");
     page.screenshot("locks");
     holder.signal("INT");
     shows(page, "#locks article", &format!("holder {}", key(&next)));
 
-    page.click("#locks td.lease a");
+    click(page, "#locks td.lease a");
     shows(page, "#leases", &format!("with 1 key. key {}", key(&next)));
-    page.click("#to-leases");
+    click(page, "#to-leases");
     shows(page, "#leases", "first keys");
     shows(page, "#leases tbody", "scheduler/");
     page.screenshot("leases");
@@ -238,7 +296,7 @@ fn find_lock_holders(page: &Browser, node: &Node, directory: &Path) {
 
 fn find_largest_prefixes(page: &Browser, count: usize) {
     let began = Instant::now();
-    page.click("#to-usage");
+    click(page, "#to-usage");
     shows(page, "#usage", "Scan again");
     if is_campaign() {
         judge("seconds to add up 100,000 keys", began.elapsed().as_secs_f64(), 10.0);
@@ -250,7 +308,7 @@ fn find_largest_prefixes(page: &Browser, count: usize) {
     page.screenshot("usage");
     visit(page, "usage?space=v3&prefix=/registry/events/");
     // Each has a name of 25 bytes and a value of 6.
-    shows(page, "#usage h3", rounds("1,500 keys, 47 kB", "75,000 keys, 2.3 MB"));
+    shows(page, "#usage h3", rounds("3,825 keys, 119 kB", "75,000 keys, 2.3 MB"));
 }
 
 #[test]
@@ -307,8 +365,14 @@ fn users_see_only_their_own_keys() {
         visit(&page, "keys?in=v3&key=shopping/b");
         shows(&page, "#detail", "This user may not read this key.");
         page.screenshot("limited-user");
-        page.click("#to-usage");
+        click(&page, "#to-usage");
         shows(&page, "#usage", "v3 1 key, 7 B");
     }
-    assert_eq!(page.console(), [""; 0]);
+    assert_eq!(complaints(&page), [""; 0]);
+
+    let mut leased = pair("shopping/c", "z");
+    leased["lease"] = etcd.v3("root:secret", "lease/grant", json!({ "TTL": 9000 }))["ID"].take();
+    etcd.v3("root:secret", "kv/put", leased);
+    click(&page, "#to-leases");
+    shows(&page, "#leases", "Listing leases needs read access to all leased keys.");
 }

@@ -46,7 +46,8 @@ let shown = null;            // The key that was read last: { key, modifiedIndex
 
 function show(node) {
   shown = node && { key: node.key.slice(1), modifiedIndex: node.modifiedIndex };
-  $("about").textContent = node ? `modified index ${node.modifiedIndex}, created index ${node.createdIndex}` : "";
+  $("about").textContent = node
+    ? `value as of ${clock(Date.now())}, modified index ${node.modifiedIndex}, created index ${node.createdIndex}` : "";
   if (node?.ttl != null) $("about").textContent += `, expires in ${seconds(node.ttl)}`;
   if (node && !viewer.isLimited && !viewer.replacesEtcd) showCopies(shown.key);
   document.querySelector("[value=swap]").disabled = !node;

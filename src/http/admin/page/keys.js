@@ -172,6 +172,10 @@ view("keys", "detail", (parameters, signal) => {
       return { content: [...content, warning(await elsewhere(space, key, signal) ?? why)] };
     }
     const entry = await (space === "v3" ? readV3() : readV2());
+    if (!entry && space === "v2" && await v2.isDirectory(key, signal)) {
+      const inside = link("Show its keys.", "keys", { space, prefix: `${rooted(key)}/` });
+      return { content: [...content, warning("This is a directory. ", inside)] };
+    }
     if (entry) content.push(valueOf(entry), facts(entry, await leaseTimes([entry], signal)));
     else content.push(warning(await elsewhere(space, key, signal) ?? "This key does not exist."));
     return { content: [...content, historyOf(history, parameters)] };

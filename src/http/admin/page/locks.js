@@ -30,6 +30,8 @@ function lockName(entry) {
 // Passes over a keyspace again and again, a page at a time, and counts each lock's contenders.
 class LockSearch {
   names = new Map();
+  // The names whose contenders were seen to have values: elections and service registrations.
+  valued = new Set();
   isFirstPass = true;
   isPartial = false;
   searched = 0;
@@ -37,12 +39,16 @@ class LockSearch {
   // A later pass over v3 asks only for keys that were created since the previous one began.
   since = 0;
   began = 0;
+  // When this pass began, and when the last complete one did.
+  passTime = null;
+  coveredTime = null;
 
   constructor(space, prefix) {
     Object.assign(this, { space, prefix });
   }
 
   async step(signal) {
+    if (!this.after) this.passTime = Date.now();
     const { entries, next } = await (this.space === "v3" ? this.v3Page(signal)
       : v2.page(this.prefix, this.after, SEARCH_PAGE_KEYS, signal));
     for (const name of entries.map(lockName).filter(Boolean)) {
@@ -52,6 +58,7 @@ class LockSearch {
     this.after = next;
     if (next && this.searched < SEARCHED_KEYS) return;
     this.isPartial ||= Boolean(next);
+    this.coveredTime = this.passTime;
     Object.assign(this, { isFirstPass: false, searched: 0, after: "", since: this.began, began: 0 });
   }
 
@@ -72,7 +79,10 @@ class LockSearch {
     const queue = await (this.space === "v3" ? v3Queue(name, signal) : v2Queue(name, signal));
     if (queue.count > 0) this.names.set(name, queue.count);
     else this.names.delete(name);
-    return { space: this.space, name, ...queue };
+    const hasValues = this.space === "v3" && queue.count > 0 && queue.entries.some(({ value }) => value !== "");
+    if (hasValues) this.valued.add(name);
+    else this.valued.delete(name);
+    return { space: this.space, name, hasValues, ...queue };
   }
 }
 
@@ -88,49 +98,56 @@ async function v2Queue(name, signal) {
   return entry && lockName(entry) ? { entries: [entry], count: 1 } : { count: 0 };
 }
 
-function drawLock({ space, name, entries, count }, times) {
-  const isElection = space === "v3" && entries.some(({ value }) => value !== "");
+function drawLock({ space, name, entries, count, hasValues }, times) {
   const kind = space === "v2" ? "gryadkactl lock or election; waiters are not recorded"
-    : `${isElection ? "election" : "lock"}, ${number(count - 1)} waiting`;
+    : hasValues ? `election or service registration, ${counted(count, "key")}` : `lock, ${number(count - 1)} waiting`;
   const rows = entries.map((entry, at) => [
-    at === 0 ? element("b", { class: "good" }, isElection ? "leader" : "holder") : `waiter ${at}`,
+    at === 0 ? element("b", { class: "good" }, hasValues ? "oldest (leader)" : "holder")
+      : `${hasValues ? "next" : "waiter"} ${at}`,
     keyLink(space, entry.key, brief(space === "v2" ? claimant(entry) || entry.key : entry.value || entry.key)),
     entry.lease ? leaseLink(entry.lease) : "", String(entry.created), expiry(entry, times),
   ]);
-  const columns = { place: "medium words", "value or key": "name", lease: "lease", "fencing token": "wide", expires: "short" };
+  const columns = { place: "wide words", "value or key": "name", lease: "lease", "fencing token": "wide", expires: "short" };
   return element("article", {},
     element("h3", { class: "key" }, badge(space), " ", link(brief(name), "locks", { space, prefix: name }), " ",
       element("span", { class: "remark" }, kind)),
-    table(columns, rows), count > entries.length && remark(`${number(count - entries.length)} more are waiting.`));
+    table(columns, rows), count > entries.length && remark(`${number(count - entries.length)} more ${hasValues ? "are not shown" : "are waiting"}.`));
 }
 
 view("locks", "locks", (parameters, signal) => {
   const searches = spacesOf(parameters).map(space => new LockSearch(space, parameters.prefix ?? ""));
-  const known = () => searches.flatMap(search => [...search.names].map(([name, count]) => ({ search, name, count })));
+  const known = () => searches.flatMap(search => [...search.names].map(([name, count]) =>
+    ({ search, name, count, hasValues: search.valued.has(name) })));
   const isSearching = () => searches.some(({ isFirstPass }) => isFirstPass);
   return async () => {
     const until = Date.now() + 1000;
     for (const search of searches) {
       do await search.step(signal); while (search.isFirstPass && Date.now() < until);
     }
-    const longest = (one, other) => other.count - one.count || (one.name < other.name ? -1 : 1);
-    const chosen = known().sort(longest).slice(0, SHOWN_LOCKS);
+    // Locks come first, then longer queues. A name counts as a lock until it has been read.
+    const order = (one, other) =>
+      one.hasValues - other.hasValues || other.count - one.count || (one.name < other.name ? -1 : 1);
+    const chosen = known().sort(order).slice(0, SHOWN_LOCKS);
     const read = await mapFew(chosen, ({ search, name }) => search.read(name, signal));
-    const locks = read.filter(({ count }) => count > 0).sort(longest);
+    const locks = read.filter(({ count }) => count > 0).sort(order);
     const times = await leaseTimes(locks.flatMap(({ entries }) => entries), signal);
     const hidden = known().length - locks.length;
     const searched = searches.reduce((total, search) => total + search.searched, 0);
+    const covered = Math.min(...searches.map(({ coveredTime }) => coveredTime ?? Infinity));
     const content = [
       parents("locks", parameters),
       isSearching() && warning(`Partial: still searching, ${number(searched)} keys so far.`),
       searches.some(({ isPartial }) => isPartial)
         && warning(`Partial: the search ended after ${number(SEARCHED_KEYS)} keys. Enter a longer prefix.`),
+      Date.now() - covered > STALE_MS
+        && warning(`Locks taken since ${clock(covered)} may be missing. A longer prefix makes the search faster.`),
       locks.map(lock => drawLock(lock, times)),
       hidden > 0 && warning(`Up to ${number(hidden)} more locks are not shown. Enter a longer prefix.`),
       locks.length + hidden === 0 && !isSearching() && remark("No locks or elections found."),
     ];
-    // Released locks have taken the places of others.
-    return { content, isBusy: isSearching() || hidden > 0 && locks.length < chosen.length / 2 };
+    // Released locks, or names that turned out not to be locks, have taken the places of others.
+    const displacing = read.filter(({ count, hasValues }, at) => count === 0 || hasValues && !chosen[at].hasValues);
+    return { content, isBusy: isSearching() || hidden > 0 && displacing.length > chosen.length / 2 };
   };
 });
 
@@ -148,17 +165,31 @@ async function oneLease(id, signal) {
   ];
 }
 
-async function leasePage(wanted, signal) {
-  const { leases = [] } = await gateway("lease/leases", {}, signal);
+// `seen` maps each lease to the number of its keys and the first ones, which are read only once.
+async function leasePage(wanted, seen, signal) {
+  let leases;
+  try {
+    ({ leases = [] } = await gateway("lease/leases", {}, signal));
+  } catch (error) {
+    if (error.status !== 403) throw error;
+    return [warning("Listing leases needs read access to all leased keys. To see a lease, open one of your ",
+      link("keys", "keys"), " and follow its link to the lease.")];
+  }
   const all = leases.map(({ ID }) => BigInt(ID)).sort((one, other) => one < other ? -1 : 1);
   const pages = Math.ceil(all.length / PAGE_LEASES);
   const page = Math.max(Math.min(wanted, pages), 1);
-  const rows = await mapFew(all.slice((page - 1) * PAGE_LEASES, page * PAGE_LEASES), async decimal => {
-    const id = decimal.toString(16);
+  const ids = all.slice((page - 1) * PAGE_LEASES, page * PAGE_LEASES).map(decimal => decimal.toString(16));
+  for (const id of seen.keys()) if (!ids.includes(id)) seen.delete(id);
+  const rows = await mapFew(ids, async id => {
     try {
-      const lease = await readLease(id, true, signal);
-      return lease && [leaseLink(id), seconds(lease.ttl), seconds(lease.granted), number(lease.keys.length),
-        lease.keys.slice(0, 3).flatMap(key => [keyLink("v3", key), "  "])];
+      // A new lease may not have its keys yet.
+      const withKeys = !seen.get(id)?.count;
+      const lease = await readLease(id, withKeys, signal);
+      if (!lease) return null;
+      if (withKeys) seen.set(id, { count: lease.keys.length, first: lease.keys.slice(0, 3) });
+      const { count, first } = seen.get(id);
+      return [leaseLink(id), seconds(lease.ttl), seconds(lease.granted), number(count),
+        first.flatMap(key => [keyLink("v3", key), "  "])];
     } catch (error) {
       if (!error.isDenied) throw error;
       return [id, "", "", "", element("i", {}, "has keys that this user may not read")];
@@ -170,8 +201,11 @@ async function leasePage(wanted, signal) {
       element("span", { class: "pager" }, page > 1 && link("← previous", "leases", { page: page - 1 }),
         page < pages && link("next →", "leases", { page: page + 1 }))),
     all.length > 0 && table(columns, rows.filter(Boolean)),
+    all.length > 0 && remark("The keys in this list are read once. Open a lease to see its current keys."),
   ];
 }
 
-view("leases", "leases", ({ id, page }, signal) => async () =>
-  ({ content: await (id ? oneLease(id, signal) : leasePage(parseInt(page) || 1, signal)) }));
+view("leases", "leases", ({ id, page }, signal) => {
+  const seen = new Map();
+  return async () => ({ content: await (id ? oneLease(id, signal) : leasePage(parseInt(page) || 1, seen, signal)) });
+});

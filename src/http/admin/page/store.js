@@ -222,6 +222,8 @@ const v2 = {
   mayRead: key => toText(key) !== null && key.length <= 4096 && !hasOddSegment(`${rooted(key)}/`)
     && (!viewer.keys || `${rooted(key)}/`.startsWith(`/${viewer.keys}/`)),
 
+  isDirectory: async (key, signal) => Boolean((await v2Read(key, "&limit=1", signal)).node?.dir),
+
   async get(key, signal) {
     const { node } = await v2Read(key, "&limit=1", signal);
     if (!node || node.dir) return null;

@@ -17,7 +17,9 @@ function tally(group, key, size, start, depth) {
   group.keys += 1;
   group.size += size;
   group.common ??= key;
-  while (!key.startsWith(group.common)) group.common = group.common.slice(0, -1);
+  let same = 0;
+  while (same < group.common.length && key[same] === group.common[same]) same += 1;
+  group.common = group.common.slice(0, same);
   const [part] = key.slice(start).match(/^[/:]*[^/:]+[/:]/) ?? [];
   if (!part || depth === 0) return;
   const name = key.slice(0, start + part.length);

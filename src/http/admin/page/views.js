@@ -132,12 +132,12 @@ class Source {
   }
 
   reset() {
-    Object.assign(this, { time: null, error: null, words: "", isLive: true });
+    Object.assign(this, { time: null, error: null, words: "", isLive: true, isLocal: false });
     this.draw();
   }
 
-  updated(words, isLive = true) {
-    Object.assign(this, { time: Date.now(), error: null, words, isLive });
+  updated(words, isLive = true, isLocal = false) {
+    Object.assign(this, { time: Date.now(), error: null, words, isLive, isLocal });
     this.draw();
   }
 
@@ -147,11 +147,11 @@ class Source {
   }
 
   draw() {
-    const { time, error, words, isLive } = this;
+    const { time, error, words, isLive, isLocal } = this;
     const isStale = time !== null && (error !== null || isLive && Date.now() - time > STALE_MS);
     const text = time === null ? error ?? "Loading…"
       : isStale ? `Stale since ${clock(time)}: ${error ?? `waiting for ${own.name}`}.`
-      : `${words} ${isLive ? "Live." : `As of ${clock(time)}.`}`;
+      : !isLive ? `${words} As of ${clock(time)}.` : isLocal ? words : `${words} Live.`;
     if (this.line.textContent !== text) this.line.textContent = text;
     this.line.classList.toggle("bad", isStale || error !== null);
     this.section.classList.toggle("stale", isStale);
@@ -182,13 +182,14 @@ async function follow(shown, parameters, signal) {
     const began = Date.now();
     try {
       if (!document.hidden) {
-        const whose = readsLocally() ? `${own.name} has no quorum, so this is its own copy, which may be behind.`
+        const isLocal = readsLocally();
+        const whose = isLocal ? `${own.name} has no quorum, so this is its own copy, which may be behind.`
           : `Quorum read through ${own.name}.`;
         const { content, isBusy, isFinal } = await read();
         if (signal.aborted) return;
         patch(body, content.flat().filter(Boolean));
-        source.updated(whose, !isFinal);
-        source.line.classList.toggle("warning", readsLocally());
+        source.updated(whose, !isFinal, isLocal);
+        source.line.classList.toggle("warning", isLocal);
         if (isFinal) return;
         if (isBusy) continue;
       }
