@@ -12,6 +12,7 @@ use crate::http::ApiError;
 /// Write options of etcd, Consul, Redis and similar stores, in lower case without punctuation.
 const OPTIONS: &[&str] = &[
     "acquire",
+    "atindex",
     "cas",
     "create",
     "createonly",
@@ -46,18 +47,18 @@ const FRAGMENTS: &[&str] =
 const CONDITION_PREFIXES: &[&str] = &["if", "prev"];
 /// What follows them in a condition.
 const CONDITION_STEMS: &[&str] = &[
-    "abs", "chang", "creat", "empty", "eq", "etag", "ex", "gen", "hash", "id", "ind", "ious",
-    "key", "kv", "mat", "miss", "mod", "new", "no", "present", "rev", "seq", "set", "ttl", "un",
-    "val", "ver",
+    "abs", "chang", "cont", "creat", "cur", "data", "empty", "eq", "etag", "ex", "gen", "hash",
+    "id", "ind", "ious", "key", "kv", "lock", "mat", "miss", "mod", "new", "no", "present", "rev",
+    "same", "seq", "set", "ttl", "un", "val", "ver",
 ];
 
 /// What conditions compare. They also occur in ordinary names such as `pageIndex` and `reindex`.
 const SUBJECTS: &[&str] = &["index", "match", "value"];
 /// What makes them a condition or a value to store.
 const QUALIFIERS: &[&str] = &[
-    "after", "base", "before", "cas", "check", "creat", "cur", "etag", "exact", "from", "if",
-    "ignore", "known", "last", "mod", "must", "new", "none", "old", "only", "orig", "prev",
-    "prior", "requir", "rev", "set", "ver", "wait", "when",
+    "after", "base", "before", "cas", "check", "creat", "cur", "equal", "etag", "exact", "from",
+    "if", "ignore", "index", "known", "last", "mod", "must", "new", "none", "old", "only", "orig",
+    "prev", "prior", "requir", "rev", "set", "value", "ver", "wait", "when",
 ];
 
 /// Names within [`MAX_TYPOS`] edits of these are misspellings.
