@@ -68,6 +68,13 @@ def signal_settings_are_inherited() -> None:
         expect(settings(WRAPPER, prepare), settings([], prepare))
 
 
+def kill_with_children(pid: int, number: int) -> None:
+    """Signals gryadkactl and its helpers one by one, as `kill $(pidof gryadkactl)` does."""
+    for child in subprocess.check_output(["pgrep", "-P", str(pid)]).split():
+        os.kill(int(child), number)
+    os.kill(pid, number)
+
+
 def each_signal_arrives_once(group: str) -> None:
     pid, keyboard, output = in_terminal(*WRAPPER, sys.executable, "-c", REPORTER, group)
     os.write(keyboard, b"typed\n")
@@ -79,6 +86,7 @@ def each_signal_arrives_once(group: str) -> None:
         (SIGINT, lambda: os.kill(pid, SIGINT)),
         (SIGUSR1, lambda: os.killpg(pid, SIGUSR1)),
         (SIGUSR1, lambda: os.kill(pid, SIGUSR1)),
+        (SIGUSR1, lambda: kill_with_children(pid, SIGUSR1)),
     ]
     for number, send in senders:
         send()

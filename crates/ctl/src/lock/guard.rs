@@ -162,6 +162,13 @@ async fn guard(pipe: &OsStr, plan: &[OsString], signals: &mut Signals) -> io::Re
     while let Some(pause) = job.enforce() {
         tokio::select! {
             message = receive(&mut messages), if is_connected => match message {
+                Some(Message::Forward { signal, has_reached_group }) => {
+                    // The guard is outside the group. If it has the signal too, the sender chose
+                    // processes, as `kill $(pidof gryadkactl)` does, and the witness misleads.
+                    let is_shared = signal.try_into().is_ok_and(|signal| signals.take(signal));
+                    let has_reached_group = has_reached_group && !is_shared;
+                    job.handle(Message::Forward { signal, has_reached_group });
+                }
                 Some(message) => job.handle(message),
                 None => {
                     is_connected = false;
