@@ -110,7 +110,7 @@ pub enum LockLost {
     /// Its key is gone or has another value. Another contender may already hold it.
     #[error("the lock was lost: its key was deleted or overwritten")]
     Revoked,
-    /// Every node rejected the renewal, as after a restore or when a permission is withdrawn.
+    /// Every node belongs to another cluster now, as after a restore.
     #[error("the lock was lost: its renewal was rejected: {0}")]
     Rejected(String),
 }

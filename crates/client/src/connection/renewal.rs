@@ -39,7 +39,7 @@ pub(super) struct Renewer {
     /// Oldest first.
     open: VecDeque<Attempt>,
     idle: Vec<Connection>,
-    /// By node: whether its last response since the last renewal was a permanent error.
+    /// By node: whether its last response since the last renewal came from another cluster.
     has_rejected: Vec<bool>,
 }
 
@@ -149,7 +149,8 @@ impl Renewer {
             }
             (_, Ok(_)) => Err(LockLost::Revoked),
             (_, Err(error)) => {
-                self.has_rejected[node] = !error.may_pass();
+                // A proxy that reloads may respond with any status, so only the deadline ends those.
+                self.has_rejected[node] = error.is_cluster_mismatch() && !error.may_pass();
                 if !self.has_rejected.contains(&false) {
                     return Err(LockLost::Rejected(error.to_string()));
                 }
