@@ -48,6 +48,9 @@ impl Nodes {
     /// Exits if no nodes are given.
     pub fn choose(&self, prefer: Prefer) -> Chosen {
         if !self.endpoints.is_empty() {
+            if self.cluster.is_some() {
+                warn("warning: --endpoints overrides --cluster");
+            }
             return Chosen::Endpoints(self.endpoints.clone());
         }
         if let Some(file) = &self.cluster {

@@ -110,7 +110,7 @@ enum Arguments {
 #[structopt(after_help = EXAMPLES, setting = AppSettings::AllowNegativeNumbers)]
 struct Run {
     /// Comma-separated endpoints, each NAME=ADDRESS or ADDRESS. An address is http://HOST:PORT
-    /// or HOST:PORT (default: GRYADKA_ENDPOINTS)
+    /// or HOST:PORT
     #[structopt(long, conflicts_with = "cluster", use_delimiter = true, value_name = "NODES")]
     endpoints: Vec<Endpoint>,
     /// Read the endpoints from a cluster file
@@ -162,10 +162,7 @@ fn endpoints(run: &Run) -> Result<Vec<Endpoint>, String> {
         let endpoints = endpoints.map(|(name, url)| Endpoint::new(&name, &url));
         return endpoints.collect::<Result<_, _>>().map_err(|error| error.to_string());
     }
-    let endpoints = match run.endpoints.is_empty() {
-        true => process::endpoints_from_environment()?,
-        false => run.endpoints.clone(),
-    };
+    let endpoints = run.endpoints.clone();
     if endpoints.is_empty() {
         return Err("no nodes; give --cluster CLUSTER.json, or --endpoints n1=HOST:PORT,...".into());
     }
