@@ -1,6 +1,6 @@
 //! `Maintenance.Snapshot`: the member's own state, so it needs no quorum.
 //!
-//! `gryadka-etcd` responds in etcd's format. The other servers send a [backup](crate::backup), which
+//! `gryadka-etcd` responds in etcd's format. The other servers send a [backup], which
 //! also has their v2 keys, in the shape that `etcdctl` accepts.
 //!
 //! etcd's clients expect whole sectors followed by their SHA-256. The padding and the hash go

@@ -1,4 +1,4 @@
-//! `GET /v2/admin/backup` and `/backup`: all keys, as lines of a [backup](crate::backup).
+//! `GET /v2/admin/backup` and `/backup`: all keys, as lines of a [backup].
 //!
 //! On Raft they are of one moment. On CASPaxos each is read by itself, and shows what was
 //! acknowledged before the backup began.
