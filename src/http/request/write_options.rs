@@ -57,8 +57,8 @@ const SUBJECTS: &[&str] = &["index", "match", "value"];
 /// What makes them a condition or a value to store.
 const QUALIFIERS: &[&str] = &[
     "after", "base", "before", "cas", "check", "creat", "cur", "equal", "etag", "exact", "from",
-    "if", "ignore", "index", "known", "last", "mod", "must", "new", "none", "old", "only", "orig",
-    "prev", "prior", "requir", "rev", "set", "value", "ver", "wait", "when",
+    "if", "ignore", "index", "known", "last", "match", "mod", "must", "new", "none", "old", "only",
+    "orig", "prev", "prior", "requir", "rev", "set", "value", "ver", "wait", "when",
 ];
 
 /// Names within [`MAX_TYPOS`] edits of these are misspellings.
