@@ -79,9 +79,13 @@ fn is_raised_only_by_finish(kind: &str) {
         let before = index("PUT", &url, "before", "?value=1");
         let status = fixture.run("gryadkactl upgrade status --cluster cluster.json", 0);
         assert!(status.ends_with("the cluster is at feature level 1\n"), "{status}");
-        std::fs::write(fixture.path("lines"), r#"{"key":"k","value":"","modifiedIndex":7}"#)
-            .unwrap();
-        assert!(fixture.run(RESTORE, 3).contains("gryadkactl upgrade finish"));
+        let lines = fixture.path("lines");
+        let save = |key| format!(r#"{{"key":"{key}","value":"","modifiedIndex":7}}"#);
+        std::fs::write(&lines, save("early")).unwrap();
+        // A merge of lines works as in f643916, and warns that it cannot raise the index floor.
+        assert!(fixture.run(RESTORE, 0).contains("gryadkactl upgrade finish"));
+        assert!(index("GET", &url, "early", "") < 1_000_000_000);
+        std::fs::write(&lines, save("k")).unwrap();
         assert!(as_old_peer(kind).is_none_or(|response| response.status == 200));
         assert!(kind != "raft" || put_v3(&url).text().contains("gryadkactl upgrade finish"));
         assert_eq!(offers_v3(&url), [false; 2], "{release}");
