@@ -75,7 +75,7 @@ pub fn own_address() -> String {
     // 127.0.0.1 itself is everybody's.
     let second = 1 + (counter + u16::from(high) * 16) % BYTES;
     // More tests than that take the addresses of a process that is far away.
-    let third = middle.wrapping_add((counter / BYTES) as u8 * 0x80);
+    let third = middle.wrapping_add(((counter / BYTES) as u8).wrapping_mul(0x55));
     format!("127.{second}.{third}.{low}")
 }
 
