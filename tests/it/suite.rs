@@ -60,14 +60,24 @@ fn file_of(cluster: &Cluster) -> PathBuf {
     cluster.dir.path().join("cluster.json")
 }
 
+/// Three nodes on which a stalled disk causes no election, which would leave puts unknown.
+fn without_elections(protocol: Protocol) -> Cluster {
+    let patient = serde_json::json!({ "election_ms": { "min": 20_000, "max": 40_000 } });
+    if protocol == Protocol::Raft {
+        Cluster::replicas(patient)
+    } else {
+        Cluster::start(protocol, 3)
+    }
+}
+
 fn a_static_suite_counts_every_request(protocol: Protocol) {
-    let cluster = Cluster::start(protocol, 3);
+    let cluster = without_elections(protocol);
     let checkout = checkout();
     let plot = cluster.dir.path().join("plot.svg");
     let mut script = Command::new(checkout.path().join("bin/suite.sh"));
     use_programs(&mut script);
     script.arg("static").arg(file_of(&cluster)).args(["--requests", "40", "--keys", "7"]);
-    let output = script.arg("--plot").arg(&plot).output().unwrap();
+    let output = script.args(["--timeout", "100s", "--plot"]).arg(&plot).output().unwrap();
     let report = report(&output);
     assert!(output.status.success(), "{report:?} {}", errors(&output));
     for name in NAMES {
@@ -106,11 +116,11 @@ fn assert_a_refused_kill_is_told(cluster: &Cluster) {
 }
 
 fn several_clients_of_each_type_see_one_order(protocol: Protocol) {
-    let cluster = Cluster::start(protocol, 3);
+    let cluster = without_elections(protocol);
     let checkout = checkout();
     let mut script = Command::new(checkout.path().join("bin/concurrent-suite.sh"));
     use_programs(&mut script);
-    script.arg("static").arg(file_of(&cluster));
+    script.arg("static").arg(file_of(&cluster)).args(["--timeout", "100s"]);
     let output = script.args(["--requests", "10", "--keys", "3", "-w", "json"]).output().unwrap();
     assert!(output.status.success(), "{}", errors(&output));
     let reports = String::from_utf8(output.stdout).unwrap();
