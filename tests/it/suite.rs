@@ -62,7 +62,7 @@ fn file_of(cluster: &Cluster) -> PathBuf {
 
 /// Three nodes on which a stalled disk causes no election, which would leave puts unknown.
 fn without_elections(protocol: Protocol) -> Cluster {
-    let patient = serde_json::json!({ "election_ms": { "min": 20_000, "max": 40_000 } });
+    let patient = serde_json::json!({ "election_ms": { "min": 5_000, "max": 10_000 } });
     if protocol == Protocol::Raft {
         Cluster::replicas(patient)
     } else {
