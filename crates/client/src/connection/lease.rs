@@ -111,8 +111,8 @@ pub enum LockLost {
     #[error("the lock was lost: its key was deleted or overwritten")]
     Revoked,
     /// Every node belongs to another cluster now, as after a restore.
-    #[error("the lock was lost: its renewal was rejected: {0}")]
-    Rejected(String),
+    #[error("the lock was lost: its renewal was rejected, because the cluster was replaced")]
+    Rejected,
 }
 
 #[cfg(test)]

@@ -152,7 +152,7 @@ impl Renewer {
                 // A proxy that reloads may respond with any status, so only the deadline ends those.
                 self.has_rejected[node] = error.is_cluster_mismatch() && !error.may_pass();
                 if !self.has_rejected.contains(&false) {
-                    return Err(LockLost::Rejected(error.to_string()));
+                    return Err(LockLost::Rejected);
                 }
                 if is_latest {
                     self.next_attempt = self.next_attempt.min(Instant::now() + RETRY_AFTER);
