@@ -9,6 +9,7 @@
 //! | [`kv`] | commands, records, `apply` | how a record is replicated |
 //! | [`tree`] | etcd v2's directories, TTLs and expiry | how nodes are stored, clocks |
 //! | [`mvcc`] | etcd v3's revisions, transactions, leases and watches | how rows are stored, clocks |
+//! | [`resp`] | Redis's protocol, commands and scripts | how a key is replicated, sockets |
 //! | [`etcd_files`] | etcd's data directories and snapshots | our own store |
 //! | [`identity`] | which cluster this is, which store is an old copy | how the others are asked |
 //! | [`caspaxos`] | ballots, the acceptor step, the proposer | clocks, sockets, disks |

@@ -1,0 +1,1 @@
+//! Redis's protocol, commands and scripts for single keys.
