@@ -12,7 +12,7 @@ use structopt::clap::{App, ArgMatches, ErrorKind};
 use tokio::signal::unix::{SignalKind, signal};
 
 use crate::client;
-use crate::config::{Deployment, EXIT_BAD_CONFIG, NodeOptions};
+use crate::config::{Deployment, EXIT_BAD_CONFIG, NodeOptions, Threads};
 use crate::node;
 use crate::rpc::WIRE_VERSION;
 use crate::store::STORE_FORMAT;
@@ -149,6 +149,17 @@ pub fn endpoints_from_environment() -> Result<Vec<client::Endpoint>, String> {
     let list = env::var_os("GRYADKA_ENDPOINTS").unwrap_or_default();
     let parse = |text: &str| text.parse().map_err(|error| format!("GRYADKA_ENDPOINTS: {error}"));
     list.to_string_lossy().split_terminator(',').map(parse).collect()
+}
+
+/// The `threads` setting: from the flag, else the environment, else the file. Exits if the
+/// variable applies and is invalid.
+#[doc(hidden)]
+pub fn threads(flag: Option<Threads>, file: Option<Threads>) -> Option<Threads> {
+    let variable = || {
+        Threads::from_variable(env::var_os(Threads::VARIABLE).as_deref())
+            .unwrap_or_else(|why| fail(EXIT_BAD_CONFIG, why))
+    };
+    flag.or_else(variable).or(file)
 }
 
 /// Reads a time as people write it on the command line: 10s, 2m, 500ms.

@@ -4,7 +4,7 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use gryadka::config::{Deployment, EXIT_BAD_CONFIG, LoadFormat};
+use gryadka::config::{Deployment, EXIT_BAD_CONFIG, LoadFormat, Threads};
 use gryadka::{demo, process};
 use structopt::StructOpt;
 
@@ -42,6 +42,10 @@ struct Arguments {
     /// cluster; it has no effect once the cluster is restored
     #[structopt(long, requires = "DEPLOYMENT.json")]
     await_restore: bool,
+    /// Threads that serve clients, 1 to 64; 1 runs everything on one event loop (default:
+    /// GRYADKA_THREADS, else the file's setting, else one less than the cores, at most 8)
+    #[structopt(long, value_name = "N", requires = "DEPLOYMENT.json")]
+    threads: Option<Threads>,
     /// Log format: text or json (default: text)
     #[structopt(long, value_name = "FORMAT", requires = "DEPLOYMENT.json")]
     log_format: Option<process::LogFormat>,
@@ -91,6 +95,7 @@ fn run_node(file: PathBuf, arguments: &Arguments) {
     let (deployment, mut options) =
         loaded.unwrap_or_else(|error| process::fail(EXIT_BAD_CONFIG, error));
     options.await_restore = arguments.await_restore;
+    options.threads = process::threads(arguments.threads, options.threads);
     process::run_node_with(file.display(), deployment, options, arguments.exit_with_stdin);
 }
 

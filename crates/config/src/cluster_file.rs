@@ -18,6 +18,7 @@ use super::memory_budget::MemoryBudget;
 use super::names::{self, GivenProposerId};
 use super::original;
 use super::raft::{RaftSettings, RaftSettingsFields};
+use super::threads::Threads;
 
 /// A cluster file as it stands; nothing in it is known to fit together.
 #[derive(Deserialize)]
@@ -51,6 +52,9 @@ pub(super) struct ClusterFile {
     /// Only validated here; `NodeOptions` holds it.
     #[serde(default, rename = "memory_budget_mib")]
     pub _memory_budget: Option<MemoryBudget>,
+    /// Only validated here; `NodeOptions` holds it.
+    #[serde(default, rename = "threads")]
+    pub _threads: Option<Threads>,
 }
 
 /// Where the certificates of all nodes are.
@@ -77,6 +81,9 @@ pub(super) struct NodeFields {
     /// Only validated here; `NodeOptions` holds it.
     #[serde(rename = "memory_budget_mib")]
     pub _memory_budget: Option<MemoryBudget>,
+    /// Only validated here; `NodeOptions` holds it.
+    #[serde(rename = "threads")]
+    pub _threads: Option<Threads>,
 }
 
 #[derive(Deserialize)]

@@ -12,6 +12,7 @@ use super::deployment::{Actors, ChaosNode, Deployment, Serving, TlsFiles};
 use super::listen::Listen;
 use super::memory_budget::MemoryBudget;
 use super::names;
+use super::threads::Threads;
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields, expecting = "an object that describes a node")]
@@ -48,6 +49,9 @@ struct DeploymentFile {
     /// Only validated here; `NodeOptions` holds it.
     #[serde(default, rename = "memory_budget_mib")]
     _memory_budget: Option<MemoryBudget>,
+    /// Only validated here; `NodeOptions` holds it.
+    #[serde(default, rename = "threads")]
+    _threads: Option<Threads>,
 }
 
 impl<'de> Deserialize<'de> for Deployment {

@@ -78,7 +78,7 @@ struct Common {
 
 impl Common {
     fn node(&self, name: &str, fields: NodeFields) -> Deployment {
-        let NodeFields { listen, host, data_dir, chaos, slow_ms, serves, _memory_budget } = fields;
+        let NodeFields { listen, host, data_dir, chaos, slow_ms, serves, .. } = fields;
         let tls = self.certificates.as_ref().map(|directory| TlsFiles {
             cert: directory.join(format!("{name}.pem")),
             key: directory.join(format!("{name}.key")),

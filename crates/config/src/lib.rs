@@ -59,6 +59,7 @@ mod redis_conf;
 mod replicas;
 #[cfg(test)]
 mod tests;
+mod threads;
 mod users;
 
 pub use address::{BadUrl, HttpUrl, RedisAddress};
@@ -83,4 +84,5 @@ pub use memory_budget::MemoryBudget;
 pub use names::parse_acceptor_id;
 pub use options::NodeOptions;
 pub use raft::{ElectionTimes, RaftActor, RaftSettings, ReadDefault};
+pub use threads::Threads;
 pub use users::{Role, Token, User, Users};

@@ -6,6 +6,7 @@ use serde_json::Value;
 use super::auto_compaction::AutoCompaction;
 use super::deployment::Deployment;
 use super::memory_budget::MemoryBudget;
+use super::threads::Threads;
 
 /// What a deployment file says beyond its [`Deployment`].
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -20,6 +21,8 @@ pub struct NodeOptions {
     pub implicit_directories: bool,
     /// The memory for data in transit; `None` derives it from the machine's memory.
     pub memory_budget: Option<MemoryBudget>,
+    /// How many threads serve clients; `None` follows the available cores.
+    pub threads: Option<Threads>,
 }
 
 impl NodeOptions {
@@ -37,7 +40,8 @@ impl NodeOptions {
     /// Overrides them with the fields of a node, or of a whole file, that have been validated.
     pub(super) fn with_node(self, fields: &Value) -> Self {
         let given = MemoryBudget::deserialize(&fields["memory_budget_mib"]).ok();
-        NodeOptions { memory_budget: given.or(self.memory_budget), ..self }
+        let threads = Threads::deserialize(&fields["threads"]).ok().or(self.threads);
+        NodeOptions { memory_budget: given.or(self.memory_budget), threads, ..self }
     }
 
     /// The deployment file. It omits default options, which earlier releases would reject.
@@ -55,6 +59,9 @@ impl NodeOptions {
         }
         if let Some(budget) = self.memory_budget {
             file["memory_budget_mib"] = serde_json::to_value(budget)?;
+        }
+        if let Some(threads) = self.threads {
+            file["threads"] = threads.get().into();
         }
         serde_json::to_string_pretty(&file)
     }

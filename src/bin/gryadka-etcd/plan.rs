@@ -94,6 +94,9 @@ impl Plan {
         let listens_with_tls = urls(given, "listen-peer-urls")?.iter().all(HttpUrl::is_tls);
         let mut node = NodeOptions::default();
         node.auto_compaction = auto_compaction(given)?;
+        let threads = Some(given.text("threads")).filter(|text| !text.is_empty());
+        node.threads =
+            threads.map(str::parse).transpose().map_err(|why| invalid("threads", why))?;
         Ok(Plan {
             wal_dir,
             bootstrap: bootstrap::plan(given, &member.name, &peer_urls),

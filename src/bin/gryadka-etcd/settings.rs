@@ -105,6 +105,7 @@ pub const SETTINGS: &[Setting] = &[
     honoured("listen-client-http-urls", Text, "", "Serve HTTP/1 here, and only gRPC at --listen-client-urls"),
     honoured("listen-peer-urls", Text, "http://localhost:2380", "Where to serve other members"),
     honoured("listen-metrics-urls", Text, "", "Where to serve only /metrics and the probes"),
+    honoured("threads", Text, "", "Threads that serve clients, 1 to 64; by default GRYADKA_THREADS, else one less than the cores, at most 8; etcd lacks this flag"),
     honoured("listen-dashboard-urls", Text, "", "Where to serve the dashboard, under the TLS and login rules of clients; etcd lacks this flag"),
     honoured("advertise-client-urls", Text, "http://localhost:2379", "Client URLs in the member list"),
     honoured("host-whitelist", Text, "*", "Values of Host that HTTP/1 clients may send without TLS"),

@@ -1,9 +1,12 @@
 //! Reads flags, variables and the configuration file, with etcd's precedence: the file replaces
-//! the other two, and a setting may not be both a flag and a variable.
+//! the other two, and a setting may not be both a flag and a variable. `threads` is not
+//! etcd's, so its flag and then `GRYADKA_THREADS` also override the file.
 
 use std::collections::BTreeSet;
-use std::ffi::OsString;
+use std::ffi::{OsStr, OsString};
 use std::path::Path;
+
+use gryadka::config::Threads;
 
 use crate::given::{Given, invalid};
 use crate::settings::Setting;
@@ -27,12 +30,16 @@ pub fn read(
     if let Some(request) = read_flags(arguments, &mut given, &mut spelled)? {
         return Ok(request);
     }
+    let environment = Vec::from_iter(environment);
+    let threads = environment.iter().find(|it| it.0 == Threads::VARIABLE).map(|it| it.1.clone());
     let variables = Variable::all(environment);
     let named = variables.iter().find(|it| it.flag == "config-file");
     if let Some(path) = given.path("config-file").or_else(|| Some(named?.value.clone().into())) {
         let file = read_file(&path).and_then(|text| yaml::read(&text));
         let mut file = file.map_err(|why| format!("{}: {why}", path.display()))?;
-        let flags = spelled.iter().filter(|it| *it != "config-file").map(|it| format!("--{it}"));
+        set_threads(given.text("threads").to_owned(), threads.as_deref(), &mut file)?;
+        let is_replaced = |flag: &&String| !["config-file", "threads"].contains(&flag.as_str());
+        let flags = spelled.iter().filter(is_replaced).map(|it| format!("--{it}"));
         let known = |it: &&Variable| it.flag != "config-file" && Setting::find(&it.flag).is_some();
         let variables = variables.iter().filter(known).map(|it| it.name.clone());
         let ignored: Vec<_> = flags.chain(variables).collect();
@@ -55,10 +62,21 @@ pub fn read(
             given.set(setting, &name, value.to_str().ok_or(format!("{name} is not UTF-8"))?)?;
         }
     }
+    set_threads(given.text("threads").to_owned(), threads.as_deref(), &mut given)?;
     if given.has("listen-client-urls") && !given.has("advertise-client-urls") {
         return Err(invalid("advertise-client-urls", "is required with --listen-client-urls"));
     }
     Ok(Request::Serve(given))
+}
+
+/// Sets `threads` to the flag's value or, if that is empty, to the variable's.
+fn set_threads(flag: String, variable: Option<&OsStr>, given: &mut Given) -> Result<(), String> {
+    let value = match flag.is_empty() {
+        true => Threads::from_variable(variable)?.map(|threads| threads.get().to_string()),
+        false => Some(flag),
+    };
+    let setting = Setting::find("threads").expect("it is in the table");
+    value.map_or(Ok(()), |value| given.set(setting, "--threads", &value))
 }
 
 /// As Go's `flag` package: one or two dashes, and a boolean takes a value only after `=`.

@@ -20,8 +20,9 @@ const PEER_HTTPS: &str =
 
 /// A shell's line: variables, then flags. Any configuration file holds `file`.
 fn given(line: &str, file: &str) -> Result<Given, String> {
-    let (variables, flags): (Vec<_>, Vec<_>) =
-        line.split_whitespace().partition(|word| word.starts_with("ETCD_"));
+    let (variables, flags): (Vec<_>, Vec<_>) = line
+        .split_whitespace()
+        .partition(|word| word.starts_with("ETCD_") || word.starts_with("GRYADKA_"));
     let variables = variables.iter().flat_map(|it| it.split_once('='));
     let variables = variables.map(|(name, value)| (name.into(), value.into()));
     match sources::read(flags.iter().map(OsString::from), variables, |_| Ok(file.into()))? {
@@ -80,6 +81,25 @@ fn every_honoured_setting_is_read_and_every_needless_one_is_logged_once() {
             }
         }
     }
+}
+
+#[test]
+fn threads_come_from_the_flag_then_the_variable_then_the_file() {
+    for (line, expected) in [
+        ("", None),
+        ("GRYADKA_THREADS=3", Some(3)),
+        ("GRYADKA_THREADS=x --threads 2", Some(2)),
+        ("GRYADKA_THREADS=3 ETCD_THREADS=5", Some(5)),
+        ("--config-file f", Some(4)),
+        ("GRYADKA_THREADS=3 --config-file f", Some(3)),
+        ("GRYADKA_THREADS=3 --config-file f --threads 2", Some(2)),
+    ] {
+        let plan = Plan::new(&given(line, "threads: 4").unwrap()).unwrap();
+        assert_eq!(plan.node.threads.map(|it| it.get()), expected, "{line}");
+        assert!(plan.notes.is_empty(), "{line}");
+    }
+    assert!(error("--threads 0", "").starts_with("--threads: 0 is not valid"));
+    assert!(error("GRYADKA_THREADS=x", "").starts_with("GRYADKA_THREADS: x is not valid"));
 }
 
 #[test]

@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 
 use gryadka::config::raftkv::{self, CommandLine};
 use gryadka::config::{
-    AutoCompaction, EXIT_BAD_CONFIG, HttpUrl, Listen, MemoryBudget, NodeOptions, TlsFiles,
+    AutoCompaction, EXIT_BAD_CONFIG, HttpUrl, Listen, MemoryBudget, NodeOptions, Threads, TlsFiles,
 };
 use gryadka::ctl;
 use gryadka::node::preflight;
@@ -110,6 +110,10 @@ struct Arguments {
     /// the cgroup limit or physical memory, at most 1024)
     #[structopt(long, value_name = "MIB")]
     memory_budget_mib: Option<MemoryBudget>,
+    /// Threads that serve clients, 1 to 64; 1 runs everything on one event loop (default:
+    /// GRYADKA_THREADS, else one less than the cores, at most 8)
+    #[structopt(long, value_name = "N")]
+    threads: Option<Threads>,
     /// Log format: text or json (default: text)
     #[structopt(long, value_name = "FORMAT")]
     log_format: Option<process::LogFormat>,
@@ -142,6 +146,7 @@ impl Arguments {
         options.auto_compaction = setting.map_err(|why| format!("auto-compaction: {why}"))?;
         options.implicit_directories = self.implicit_directories;
         options.memory_budget = self.memory_budget_mib;
+        options.threads = process::threads(self.threads, None);
         options.await_restore = self.await_restore;
         Ok(options)
     }

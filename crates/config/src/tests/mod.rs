@@ -7,6 +7,7 @@ mod memory_budget;
 mod raft;
 mod raftkv;
 mod security;
+mod threads;
 
 use serde_json::Value;
 
