@@ -15,6 +15,7 @@
 //! | file | what it has |
 //! |---|---|
 //! | `service` | what HTTP handlers call, and the messages to the actor of either protocol |
+//! | `handoff` | carries requests from connection threads to a consensus loop, in batches |
 //! | `proposer`, `acceptor`, `replica` | the actors |
 //! | `admin`, `acceptor_admin` | messages from operators to a proposer, and who sends them |
 //! | `keyspace` | the interface of both protocols for TTLs, directories and watches |
@@ -36,6 +37,7 @@ mod admin;
 mod admission_limit;
 mod collector;
 mod failed_proposals;
+pub(crate) mod handoff;
 mod keyspace;
 mod load;
 mod location;

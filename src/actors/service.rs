@@ -14,6 +14,7 @@ use actix::{Message, Recipient};
 use tokio::sync::{Semaphore, oneshot};
 
 use super::admission_limit::AdmissionLimit;
+use super::handoff::Handoff;
 use super::keyspace::Keyspace;
 use super::memory::Queue;
 pub use super::permit::Permit;
@@ -150,6 +151,8 @@ pub struct MemberView {
 pub struct Service {
     /// Actors that share the keys, as [`shard_of`] says.
     submit: Arc<[Recipient<Submit>]>,
+    /// Batched ways to the same actors, which are used instead if there are any.
+    handoffs: Arc<[Handoff<Submit>]>,
     list: Recipient<List>,
     replica: Option<Local>,
     raise: Option<Recipient<RaiseNumber>>,
@@ -196,6 +199,7 @@ impl Service {
     pub fn new(submit: Vec<Recipient<Submit>>, list: Recipient<List>) -> Self {
         Service {
             submit: submit.into(),
+            handoffs: Arc::default(),
             list,
             replica: None,
             raise: None,
@@ -217,7 +221,13 @@ impl Service {
 
     /// The same, but that this actor serves all keys.
     pub fn through(&self, submit: Recipient<Submit>) -> Self {
-        Service { submit: [submit].into(), ..self.clone() }
+        Service { submit: [submit].into(), handoffs: Arc::default(), ..self.clone() }
+    }
+
+    /// Sends commands in batches: one handoff for each of the actors, in their order.
+    pub(crate) fn with_handoffs(self, handoffs: Vec<Handoff<Submit>>) -> Self {
+        assert_eq!(handoffs.len(), self.submit.len());
+        Service { handoffs: handoffs.into(), ..self }
     }
 
     /// Serves stale reads from this node's replica, and lets clients see the members
@@ -267,9 +277,19 @@ impl Service {
         let (permit, timeout) = self.admit_command(submission.size_bytes(), timeout).await?;
         let is_read = submission.is_read();
         let (answer, result) = oneshot::channel();
-        let actor = &self.submit[shard_of(&key, self.submit.len())];
-        actor.do_send(Submit { key, submission, timeout, answer, permit });
-        match result.await {
+        let shard = shard_of(&key, self.submit.len());
+        let submit = Submit { key, submission, timeout, answer, permit };
+        let result = match self.handoffs.get(shard) {
+            Some(handoff) => {
+                handoff.send(submit);
+                handoff.wait(result).await
+            }
+            None => {
+                self.submit[shard].do_send(submit);
+                result.await
+            }
+        };
+        match result {
             Ok(result) => result?.unless_refused(),
             Err(_) if is_read => Err(Refusal::Failed(STOPPED.into())),
             Err(_) => Err(Refusal::Unknown(STOPPED.into())),
