@@ -1,9 +1,10 @@
 //! Ends long calls when the node stops, loses its leader, falls behind, or no longer knows their
 //! user.
 //!
-//! One task checks these conditions on behalf of all calls, so an idle stream has no timer.
+//! One task on the consensus loop checks these conditions on behalf of the calls of all threads, so
+//! an idle stream has no timer.
 
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -13,7 +14,7 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
-use super::call::{Call, Node};
+use super::call::Call;
 use super::method::{Access, Method, Shape};
 use crate::actors::V3;
 use crate::config::{Role, Users};
@@ -36,25 +37,38 @@ const MAX_STREAMS: usize = 65_536;
 struct Conditions {
     is_leaderless: bool,
     is_behind: bool,
-    users: Option<Users>,
     /// Whether etcd's Auth service is enabled, and its revision.
     auth: (bool, u64),
 }
 
 /// Broadcasts the conditions to long calls; `None` once the node is stopping.
+#[derive(Clone)]
 pub struct Interrupts(watch::Sender<Option<Conditions>>);
 
 impl Interrupts {
-    pub fn start(node: Rc<Node>, stopping: CancellationToken) -> Interrupts {
+    pub fn start(v3: V3, stopping: CancellationToken) -> Interrupts {
         let sender = watch::Sender::new(Some(Conditions::default()));
         let interrupts = Interrupts(sender.clone());
         actix::spawn(async move {
             let is_behind = Cell::new(false);
-            let checks = join(monitor(&node, &sender, &is_behind), follow(&node.v3, &is_behind));
+            let checks = join(monitor(&v3, &sender, &is_behind), follow(&v3, &is_behind));
             stopping.run_until_cancelled(checks).await;
             sender.send_replace(None);
         });
         interrupts
+    }
+
+    /// Has the calls check their users again whenever this thread's copy changes.
+    pub fn follow_users(&self, users: Rc<RefCell<Users>>, stopping: CancellationToken) {
+        let (sender, mut known) = (self.0.clone(), users.borrow().clone());
+        actix::spawn(async move {
+            while stopping.run_until_cancelled(sleep(CHECK_INTERVAL)).await.is_some() {
+                if known != *users.borrow() {
+                    known = users.borrow().clone();
+                    sender.send_modify(|_| ());
+                }
+            }
+        });
     }
 
     /// Registers a long call. The future resolves to the error that ends it.
@@ -64,10 +78,10 @@ impl Interrupts {
         method: &Method,
         requires_leader: bool,
     ) -> Result<LocalBoxFuture<'static, Error>, Error> {
-        if self.0.receiver_count() >= MAX_STREAMS {
+        let mut conditions = self.0.subscribe();
+        if self.0.receiver_count() > MAX_STREAMS {
             return Err(Error::TooManyRequests);
         }
-        let mut conditions = self.0.subscribe();
         let awaits_events = awaits_events(method);
         let check = move |conditions: &Option<Conditions>| {
             let Conditions { is_leaderless, is_behind, .. } =
@@ -104,8 +118,8 @@ fn awaits_events(method: &Method) -> bool {
     method.shape == Shape::Waiting || method.access == Access::Keys(Role::Read)
 }
 
-async fn monitor(node: &Node, sender: &watch::Sender<Option<Conditions>>, is_behind: &Cell<bool>) {
-    let replica = node.v3.replica();
+async fn monitor(v3: &V3, sender: &watch::Sender<Option<Conditions>>, is_behind: &Cell<bool>) {
+    let replica = v3.replica();
     let grace = MIN_GRACE.max(GRACE_ELECTIONS * replica.election_timeout());
     let mut led_at = Instant::now();
     loop {
@@ -113,11 +127,10 @@ async fn monitor(node: &Node, sender: &watch::Sender<Option<Conditions>>, is_beh
             led_at = Instant::now();
         }
         let (is_leaderless, is_behind) = (led_at.elapsed() > grace, is_behind.get());
-        node.v3.watches().set_stale(is_leaderless || is_behind);
-        let users = node.users.as_ref().map(|users| users.borrow().clone());
-        let auth = node.v3.auth();
+        v3.watches().set_stale(is_leaderless || is_behind);
+        let auth = v3.auth();
         let auth = (auth.is_enabled(), auth.revision());
-        let conditions = Some(Conditions { is_leaderless, is_behind, users, auth });
+        let conditions = Some(Conditions { is_leaderless, is_behind, auth });
         if is_leaderless || *sender.borrow() != conditions {
             sender.send_replace(conditions);
         }

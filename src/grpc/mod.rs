@@ -1,4 +1,4 @@
-//! The etcd v3 API: gRPC and its JSON gateway, on the client listener and the node's event loop.
+//! The etcd v3 API: gRPC and its JSON gateway, on the threads that serve the client listener.
 //!
 //! ```text
 //!  http2 (protobuf) ─┐
@@ -41,4 +41,4 @@ mod services;
 mod socket;
 mod unsent;
 
-pub(crate) use server::Server;
+pub(crate) use server::{Api, Server};

@@ -26,19 +26,32 @@ use crate::config::{Role, Users};
 use crate::http::ClientState;
 use crate::tls::Caller;
 
-/// The v3 API of a node.
-pub struct Server {
-    /// Empty on CASPaxos.
-    endpoints: Vec<Endpoint>,
-    pub(super) stopping: CancellationToken,
+/// The v3 API of a node. Any thread may hold a clone.
+#[derive(Clone)]
+pub struct Api {
+    state: ClientState,
+    /// `None` on CASPaxos.
+    interrupts: Option<Interrupts>,
+    stopping: CancellationToken,
 }
 
-impl Server {
-    pub fn start(state: ClientState, users: Option<Rc<RefCell<Users>>>) -> Rc<Server> {
-        let (mut endpoints, stopping) = (Vec::new(), CancellationToken::new());
-        if let Some(v3) = state.service.v3() {
-            let node = Rc::new(Node { state, v3, users });
-            let interrupts = Rc::new(Interrupts::start(node.clone(), stopping.clone()));
+impl Api {
+    /// Call it on the consensus loop.
+    pub fn start(state: ClientState) -> Api {
+        let stopping = CancellationToken::new();
+        let interrupts = state.service.v3().map(|v3| Interrupts::start(v3, stopping.clone()));
+        Api { state, interrupts, stopping }
+    }
+
+    /// The server of the calling thread, given that thread's copy of the users.
+    pub fn server(&self, users: Option<Rc<RefCell<Users>>>) -> Rc<Server> {
+        // Connections poll the token in every turn, which takes its lock.
+        let (mut endpoints, stopping) = (Vec::new(), self.stopping.child_token());
+        if let Some((v3, interrupts)) = self.state.service.v3().zip(self.interrupts.as_ref()) {
+            if let Some(users) = &users {
+                interrupts.follow_users(users.clone(), stopping.clone());
+            }
+            let node = Rc::new(Node { state: self.state.clone(), v3, users });
             endpoints.extend(methods::all().into_iter().map(|method| Endpoint {
                 metrics: MethodMetrics::new(&method, &node.state),
                 method,
@@ -46,12 +59,30 @@ impl Server {
                 interrupts: interrupts.clone(),
             }));
         }
-        Rc::new(Server { endpoints, stopping })
+        Rc::new(Server { endpoints, stopping, api: self.clone() })
     }
 
-    /// Ends all streams and sends clients elsewhere. Unary calls in flight complete.
+    /// Ends the streams of all threads and sends clients elsewhere. Unary calls in flight complete.
     pub fn stop(&self) {
         self.stopping.cancel();
+    }
+}
+
+/// The v3 API on one thread.
+pub struct Server {
+    /// Empty on CASPaxos.
+    endpoints: Vec<Endpoint>,
+    pub(super) stopping: CancellationToken,
+    api: Api,
+}
+
+impl Server {
+    pub fn start(state: ClientState, users: Option<Rc<RefCell<Users>>>) -> Rc<Server> {
+        Api::start(state).server(users)
+    }
+
+    pub fn stop(&self) {
+        self.api.stop();
     }
 
     /// The endpoint with this gRPC or gateway path.
@@ -88,7 +119,7 @@ pub(super) enum Reply {
 pub(super) struct Endpoint {
     pub method: Method,
     node: Rc<Node>,
-    interrupts: Rc<Interrupts>,
+    interrupts: Interrupts,
     metrics: Rc<MethodMetrics>,
 }
 
