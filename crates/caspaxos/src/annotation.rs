@@ -5,18 +5,20 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use super::Ballot;
-use kv::v2::Action;
+use kv::v2::{Action, Ttl};
 use kv::{Command, Outcome, Record, RequestTable, Submission, apply};
 
-/// The time to live of one version of a key.
+/// The time to live of a key.
 ///
-/// The index alone does not identify the version: a value that was never chosen can share it
-/// with one that is chosen much later. Index and ballot together are unique (rule 5).
+/// Its countdown is named by the change that started it. The index alone would not do: a value
+/// that was never chosen can share it with one that is chosen much later. Index and ballot together
+/// are unique (rule 5). Writes with [`Lifetime::Keep`] pass both on.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Lease {
     ttl_ms: u64,
-    /// The ballot under which the version was first proposed.
+    /// The ballot under which the change that started the countdown was first proposed.
     pub(crate) ballot: Ballot,
+    /// The index of that change.
     pub(crate) index: u64,
     /// The index of the last change that was not a refresh.
     written_index: u64,
@@ -26,6 +28,16 @@ impl Lease {
     /// The full time to live.
     pub fn ttl(&self) -> Duration {
         Duration::from_millis(self.ttl_ms)
+    }
+
+    /// Equal for all versions that share a countdown.
+    pub(crate) fn countdown(&self) -> (u64, Ballot) {
+        (self.index, self.ballot)
+    }
+
+    /// The index of the version that has this lease.
+    pub(crate) fn version_index(&self) -> u64 {
+        self.index.max(self.written_index)
     }
 }
 
@@ -49,6 +61,9 @@ pub enum Lifetime {
     Ttl(Duration),
     /// A write sets this TTL and keeps the value. The key must exist.
     Refresh(Duration),
+    /// A write leaves the countdown running on every node; a key without one stays permanent.
+    /// It needs feature level 3, because older proposers would count from the start again.
+    Keep,
 }
 
 /// The leases of a key around a command.
@@ -59,6 +74,10 @@ pub struct Leases {
     pub before: Option<Lease>,
     /// After the command.
     pub after: Option<Lease>,
+    /// What was left of `before` on the proposer's clock when it responded.
+    pub remaining_before: Option<Ttl>,
+    /// Likewise for `after`.
+    pub remaining_after: Option<Ttl>,
 }
 
 /// A record with its annotation.
@@ -100,6 +119,10 @@ impl Version {
             Lifetime::Ttl(ttl) => (command, action_of(command), lease(ttl, index)),
             Lifetime::Refresh(ttl) => {
                 (&self.refresh(command), self.action(), lease(ttl, self.written_index()))
+            }
+            Lifetime::Keep => {
+                let kept = self.lease().map(|lease| Lease { written_index: index, ..lease });
+                (command, action_of(command), kept)
             }
         };
         let outcome = apply(&self.record, command, index);
@@ -166,6 +189,8 @@ impl Lifetime {
             Lifetime::Permanent => return None,
             Lifetime::Ttl(ttl) => (ttl, false),
             Lifetime::Refresh(ttl) => (ttl, true),
+            // No lease can hold this TTL.
+            Lifetime::Keep => (Duration::MAX, false),
         };
         let request = postcard::to_stdvec(&(&submission.command, options));
         let command = Command::Set(request.expect("encoding into memory cannot fail").into());

@@ -39,6 +39,7 @@
 //! | [`acceptor`], `registers` | the steps of a register (rules 1 and 2), and where it is kept |
 //! | `membership`, `fence`, `store_version` | whom an acceptor serves |
 //! | `proposer` and below | rounds, and the four tasks of the cluster |
+//! | `change_function` | commands that are computed from the current value |
 //! | `listing`, `page` | the keys of a prefix |
 //! | `annotation`, `feed`, `proposer/observer` | TTLs, expiry and watches |
 //!
@@ -47,6 +48,7 @@
 pub mod acceptor;
 mod annotation;
 mod ballot;
+mod change_function;
 mod configuration;
 mod error;
 mod event;
@@ -68,6 +70,8 @@ pub use {identity, kv};
 pub use acceptor::MemoryAcceptor;
 pub use annotation::{Annotation, Lease, Leases, Lifetime, Version};
 pub use ballot::{BadProposerId, Ballot, Incarnation, ProposerId};
+#[doc(hidden)]
+pub use change_function::ChangeFunction;
 pub use configuration::{
     AcceptorAddress, AcceptorId, Configuration, ConfigurationStep, Epoch, MAX_ACCEPTORS, Quorum,
     UnsafeConfiguration,

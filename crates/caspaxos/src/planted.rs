@@ -1,6 +1,8 @@
 //! Bugs that the simulator plants to show that it finds them. Without the
 //! feature `planted-bugs`, which only tests turn on, nothing can plant one.
 
+use super::Lease;
+
 /// A known way to get a proposer or an acceptor wrong.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Bug {
@@ -49,6 +51,12 @@ pub enum Bug {
     /// A batch is checked against the identity of its restore only when its node receives it.
     #[cfg(feature = "planted-bugs")]
     ChecksBatchOnReceipt,
+    /// Expiry applies only to the version that was timed, not to those that kept its countdown.
+    #[cfg(feature = "planted-bugs")]
+    KeptWriteDefeatsExpiry,
+    /// Expiry takes any lease with the same TTL for the one that was timed, even a renewal.
+    #[cfg(feature = "planted-bugs")]
+    RenewalKeepsCountdown,
 }
 
 /// The bug that is planted in a proposer or an acceptor, if one is.
@@ -83,6 +91,17 @@ impl Planted {
             let _ = is_batch;
             false
         }
+    }
+
+    /// Whether the timer of the lease `timed` may delete a key that has the lease `current`.
+    pub fn expires(self, timed: Lease, current: Lease) -> bool {
+        #[cfg(feature = "planted-bugs")]
+        match self.bug {
+            Some(Bug::KeptWriteDefeatsExpiry) => return timed == current,
+            Some(Bug::RenewalKeepsCountdown) => return timed.ttl() == current.ttl(),
+            _ => {}
+        }
+        timed.countdown() == current.countdown()
     }
 
     /// Plants a bug.

@@ -121,12 +121,14 @@ impl Proposer {
             effects: Vec::new(),
             decision: None,
             leases: BTreeMap::new(),
+            answered_leases: Vec::new(),
             reports: Vec::new(),
             is_observed: false,
             reports_all: false,
             last: Ballot { counter: 0, proposer: id, incarnation },
             cluster,
             restore_mark: configuration.restore_mark(),
+            index_floor: configuration.index_floor(),
             configuration,
             age: Age::default(),
             floor: TombstoneFloor::default(),
@@ -277,23 +279,39 @@ impl Proposer {
         let work = self.works.entry(key.clone()).or_default();
         work.waiting.push(pending);
         if matches!(work.phase, Phase::Idle) {
-            self.at_work(&key, |round| round.begin());
+            Round { key: &key, work, context: &mut self.context }.begin();
+            let is_idle = matches!(work.phase, Phase::Idle);
+            self.after_work(&key, is_idle);
         }
     }
 
     /// Has a round do something; nothing when it is over.
     fn in_round(&mut self, token: &Token, step: impl FnOnce(&mut Round<'_>)) {
-        if self.is_round(token) {
-            self.at_work(&token.key, step);
-        }
+        self.at_work(&token.key, |round| {
+            if round.work.round == token.round {
+                step(round);
+            }
+        });
     }
 
     /// Has the work on a key go on. It ends when nothing waits any more.
     fn at_work(&mut self, key: &Key, step: impl FnOnce(&mut Round<'_>)) {
         let Some(work) = self.works.get_mut(key) else { return };
         step(&mut Round { key, work, context: &mut self.context });
-        if matches!(work.phase, Phase::Idle) {
+        let is_idle = matches!(work.phase, Phase::Idle);
+        self.after_work(key, is_idle);
+    }
+
+    fn after_work(&mut self, key: &Key, is_idle: bool) {
+        if is_idle {
             self.works.remove(key);
+        }
+        // The observer has not seen the result yet, so it still times the leases that ended.
+        while let Some((id, mut leases)) = self.context.answered_leases.pop() {
+            let remaining = |lease| self.remaining(self.context.now, key, lease);
+            leases.remaining_before = leases.before.map(remaining);
+            leases.remaining_after = leases.after.map(remaining);
+            self.context.leases.insert(id, leases);
         }
     }
 

@@ -59,7 +59,7 @@ impl Proposer {
     /// Takes in what a reply tells beside what it answers. True when it told of a newer
     /// fence.
     pub(super) fn learn(&mut self, from: &AcceptorId, reply: &Reply) -> bool {
-        let is_member = self.is_member(from);
+        let is_member = matches!(reply, Reply::Fenced(_)) && self.is_member(from);
         let full = &mut self.context.full;
         match reply {
             Reply::Full if !full.contains(from) => full.push(from.clone()),
@@ -128,6 +128,7 @@ impl Proposer {
             assert_eq!(configuration.validate(), Ok(()), "rule 11: quorums meet");
             context.configuration = configuration.clone();
             context.restore_mark = configuration.restore_mark();
+            context.index_floor = configuration.index_floor();
             context.effects.push(Effect::Configured(configuration.clone()));
             // Who took note of an acceptor may know by now that another one has its name.
             self.confirmations.clear();
@@ -145,6 +146,7 @@ impl Proposer {
             && told.feature_level() > own.feature_level()
         {
             own.inherit_numbers(&told.addresses);
+            self.context.index_floor = own.index_floor();
             self.context.effects.push(Effect::Configured(own.clone()));
         }
     }

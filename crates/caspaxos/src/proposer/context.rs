@@ -37,6 +37,8 @@ pub struct Context {
     pub decision: Option<Result<Outcome, Failure>>,
     /// The leases of answered commands, until their caller takes them.
     pub leases: BTreeMap<CommandId, Leases>,
+    /// Those that the current step of a round added, still without their remaining times.
+    pub answered_leases: Vec<(CommandId, Leases)>,
     /// What the observer has yet to take in.
     pub reports: Vec<Report>,
     /// Whether there is an observer.
@@ -50,6 +52,8 @@ pub struct Context {
     pub configuration: Configuration,
     /// That of the configuration, which is slow to look up.
     pub restore_mark: RestoreMark,
+    /// Likewise.
+    pub index_floor: u64,
     /// Up to where it knows of collected registers.
     pub age: Age,
     /// Where absent registers stand.

@@ -3,10 +3,12 @@
 use super::Proposer;
 use super::observer::{Notice, Observer, ObserverSettings, WatcherId};
 use super::waiting::{Asker, Intent, Pending};
-use crate::{Age, CommandId, Effect, Event, Instant, Lease, Leases, Lifetime, Version};
+use crate::{
+    Age, ChangeFunction, CommandId, Effect, Event, Instant, Lease, Leases, Lifetime, Version,
+};
 use identity::RestoreMark;
-use kv::Key;
 use kv::v2::{self, Cursor, Indexed, Node, Ttl, Watch};
+use kv::{Command, Key};
 
 impl Proposer {
     /// Makes this proposer expire keys and serve watches, from the next event on.
@@ -43,6 +45,32 @@ impl Proposer {
                 proposer.submit(key, pending.with_intent(Intent::Timed(lifetime)));
             }
             other => proposer.take(other),
+        });
+    }
+
+    /// Submits the command that a function chooses, as with [`Proposer::handle_with`].
+    #[doc(hidden)]
+    pub fn submit_function(
+        &mut self,
+        now: Instant,
+        id: CommandId,
+        key: Key,
+        function: ChangeFunction,
+        deadline: Instant,
+        effects: &mut Vec<Effect>,
+    ) {
+        // The command is never applied. It only makes the round a write.
+        let pending = Pending::new(Asker::Client(id), Command::Delete.into(), deadline);
+        let pending = pending.with_intent(Intent::Computed(function));
+        self.step(now, effects, |proposer| proposer.submit(key, pending));
+    }
+
+    /// Starts timing a lease that another proposer of this node found chosen, without waiting for
+    /// the feeds to report it.
+    #[doc(hidden)]
+    pub fn time_lease(&mut self, now: Instant, key: &Key, lease: Lease, effects: &mut Vec<Effect>) {
+        self.step(now, effects, |Proposer { observer, context, .. }| {
+            observer.iter_mut().for_each(|it| it.on_lease(key, lease, context));
         });
     }
 

@@ -22,7 +22,7 @@ mod settings;
 mod watching;
 
 use super::context::{Context, Report};
-use crate::{AcceptorId, Coverage, Epoch, Instant, Reply, Token};
+use crate::{AcceptorId, Coverage, Epoch, Instant, Lease, Reply, Token};
 use commands::Commands;
 use expiry::Expiry;
 use following::{Following, News};
@@ -78,6 +78,17 @@ impl Observer {
             self.following.poll_soon(context.settings.nearest.as_ref());
             self.has_news = true;
         }
+    }
+
+    /// A version with this lease was chosen.
+    pub fn on_lease(&mut self, key: &Key, lease: Lease, context: &mut Context) {
+        self.time(key, lease.version_index(), Some(lease), context);
+    }
+
+    fn time(&mut self, key: &Key, index: u64, lease: Option<Lease>, context: &mut Context) {
+        let first_due = self.expiry.first_due();
+        self.expiry.on_chosen(key, index, lease, context);
+        self.has_news |= self.expiry.first_due() != first_due;
     }
 
     pub fn on_reply(
@@ -139,8 +150,7 @@ impl Observer {
     fn on_report(&mut self, report: Report, context: &mut Context) {
         match report {
             Report::Chosen(key, version) => {
-                self.has_news |= version.lease().is_some();
-                self.expiry.on_chosen(&key, &version, context);
+                self.time(&key, version.index(), version.lease(), context);
                 self.watching.on_chosen(key, version);
             }
             Report::Ended(id, has_changed) => {

@@ -8,8 +8,8 @@ use smallvec::SmallVec;
 
 use super::super::planted::Bug;
 use super::super::{
-    Annotation, Ballot, Change, CommandId, Effect, Failure, Fate, Instant, Lease, Leases, Lifetime,
-    RegisterValue, Version,
+    Annotation, Ballot, Change, ChangeFunction, CommandId, Effect, Failure, Fate, Instant, Lease,
+    Leases, Lifetime, Lineage, RegisterValue, Version,
 };
 use super::context::{Context, Report};
 use identity::RestoreMark;
@@ -34,8 +34,18 @@ pub enum Intent {
     Plain,
     /// A change is annotated, and the client learns the key's leases.
     Timed(Lifetime),
-    /// It deletes the key if that has this lease.
+    /// Like `Timed`, with the command and lifetime that the function returns.
+    Computed(ChangeFunction),
+    /// It deletes the key if that still has the countdown of this lease.
     Expire(Box<Lease>),
+}
+
+/// A change that a command made in a value that was sent to acceptors, and what it found there.
+#[derive(Clone, Debug)]
+struct Attempt {
+    change: Change,
+    outcome: Outcome,
+    leases: Option<Box<Leases>>,
 }
 
 /// A command that waits for its answer.
@@ -49,9 +59,8 @@ pub struct Pending {
     /// As of its last application, if there were any.
     leases: Option<Box<Leases>>,
     deadline: Instant,
-    /// Where the command changed the record in a value that was sent to
-    /// acceptors and not settled, and what it answered there.
-    attempts: SmallVec<[(Change, Outcome); 1]>,
+    /// Those that are not settled.
+    attempts: SmallVec<[Attempt; 1]>,
     /// A value was met that remembers the request: an earlier try of it took
     /// effect, or may do so.
     is_remembered: bool,
@@ -99,13 +108,29 @@ impl Pending {
     fn lifetime(&self) -> Lifetime {
         match self.intent {
             Intent::Timed(lifetime) => lifetime,
-            Intent::Plain | Intent::Expire(_) => Lifetime::Permanent,
+            Intent::Plain | Intent::Computed(_) | Intent::Expire(_) => Lifetime::Permanent,
+        }
+    }
+
+    /// Whether a full disk would reject it. A function is judged by what it does to an absent key.
+    fn adds_data(&self) -> bool {
+        let adds = |command: &Command, lifetime| {
+            !matches!(lifetime, Lifetime::Refresh(_))
+                && !matches!(command, Command::Get | Command::Delete | Command::CompareAndDelete(_))
+        };
+        match &self.intent {
+            Intent::Computed(function) => {
+                let (command, lifetime) = function.command_for(&Version::default());
+                adds(&command, lifetime)
+            }
+            _ => adds(&self.submission.command, self.lifetime()),
         }
     }
 
     fn note_leases(&mut self, before: Option<Lease>, after: Option<Lease>) {
-        let is_wanted = matches!(self.intent, Intent::Timed(_)) && before.or(after).is_some();
-        self.leases = is_wanted.then(|| Box::new(Leases { before, after }));
+        let is_wanted = matches!(self.intent, Intent::Timed(_) | Intent::Computed(_))
+            && before.or(after).is_some();
+        self.leases = is_wanted.then(|| Box::new(Leases { before, after, ..Leases::default() }));
     }
 
     /// Applies the command to `current` as the change `index`.
@@ -119,10 +144,14 @@ impl Pending {
         let (command, before) = (&self.submission.command, current.lease());
         let is_current = |lease: &Lease| match context.is_planted(Bug::ExpiresByIndex) {
             true => current.index() == lease.index,
-            false => before == Some(*lease),
+            false => before.is_some_and(|before| context.planted.expires(*lease, before)),
         };
         let (outcome, annotation) = match &self.intent {
             Intent::Timed(lifetime) => current.apply(command, *lifetime, index, ballot),
+            Intent::Computed(function) => {
+                let (command, lifetime) = function.command_for(current);
+                current.apply(&command, lifetime, index, ballot)
+            }
             Intent::Expire(lease) if is_current(lease) => {
                 let mut outcome = apply(&current.record, &Command::Delete, index);
                 if context.is_planted(Bug::ExpiryResetsIndex) {
@@ -142,7 +171,9 @@ impl Pending {
     fn answer(&self, result: Result<Outcome, Failure>, context: &mut Context) {
         match self.asker {
             Asker::Client(id) => {
-                context.leases.extend(self.leases.as_deref().map(|leases| (id, *leases)));
+                if let (Ok(_), Some(leases)) = (&result, &self.leases) {
+                    context.answered_leases.push((id, **leases));
+                }
                 context.effects.push(Effect::Answer { id, result });
             }
             Asker::Observer(id) => {
@@ -169,13 +200,15 @@ impl Pending {
 
     /// What became of its attempts, as far as `base` descends from them: its
     /// outcome, `Unknown`, or `None` when it is to be applied to `base`.
-    fn settled_by(&self, base: &RegisterValue) -> Option<Result<Outcome, Failure>> {
-        let fates = self.attempts.iter().map(|(change, _)| base.lineage.fate_of(*change));
-        let fates: Vec<Fate> = fates.collect();
-        if let Some(index) = fates.iter().position(|fate| *fate == Fate::Included) {
-            return Some(Ok(self.attempts[index].1.clone()));
+    fn settle(&mut self, base: &Lineage) -> Option<Result<Outcome, Failure>> {
+        let with_fate = |fate| self.attempts.iter().find(|it| base.fate_of(it.change) == fate);
+        if let Some(included) = with_fate(Fate::Included) {
+            // It need not be the last attempt.
+            self.leases = included.leases.clone();
+            return Some(Ok(included.outcome.clone()));
         }
-        let is_lost = fates.contains(&Fate::Forgotten) || fates.len() >= Self::MAX_ATTEMPTS;
+        let is_lost =
+            with_fate(Fate::Forgotten).is_some() || self.attempts.len() >= Self::MAX_ATTEMPTS;
         is_lost.then_some(Err(Failure::Unknown))
     }
 }
@@ -239,14 +272,8 @@ impl Waiting {
     /// Answers the clients for whose change there is no space, unless it was tried already.
     /// Deletes and refreshes go on until their deadline: they may have to wait for cleaning.
     pub fn refuse_changes(&mut self, context: &mut Context) {
-        let is_change = |pending: &Pending| {
-            matches!(pending.asker, Asker::Client(_))
-                && !matches!(pending.lifetime(), Lifetime::Refresh(_))
-                && !matches!(
-                    pending.submission.command,
-                    Command::Get | Command::Delete | Command::CompareAndDelete(_)
-                )
-        };
+        let is_change =
+            |pending: &Pending| matches!(pending.asker, Asker::Client(_)) && pending.adds_data();
         self.fail(|pending| is_change(pending) && pending.is_untried(), context);
     }
 
@@ -304,25 +331,25 @@ impl Waiting {
     /// Commands with attempts always stand before those without, and as many are
     /// taken each time, so a command that was tried before is tried again: a value
     /// that builds on an attempt of theirs names the newer attempt for them too,
-    /// which is what lets a [`Lineage`](super::super::Lineage) keep the last change
+    /// which is what lets a [`Lineage`] keep the last change
     /// of a run only.
     pub fn apply(
         &mut self,
-        base: RegisterValue,
+        mut base: RegisterValue,
         ballot: Ballot,
         context: &mut Context,
     ) -> (RegisterValue, Vec<Outcome>) {
         let mut current = Version::new(base.record.clone(), base.lineage.annotation());
-        let mut requests = base.requests.clone();
+        let mut requests = std::mem::take(&mut base.requests);
         let ignores_lineage = context.is_planted(Bug::ReappliesUnknown);
         let ignores_requests = context.is_planted(Bug::ForgetsRequests);
-        let index_floor = context.configuration.index_floor();
+        let index_floor = context.index_floor;
         let limit = context.settings.commands_per_round;
         let mut outcomes = Vec::with_capacity(limit.min(self.0.len()));
         while outcomes.len() < limit.min(self.0.len()) {
             let pending = &mut self.0[outcomes.len()];
+            let settled = pending.settle(&base.lineage).filter(|_| !ignores_lineage);
             let (submission, lifetime) = (&pending.submission, pending.lifetime());
-            let settled = pending.settled_by(&base).filter(|_| !ignores_lineage);
             let remembered =
                 || lifetime.recall(&requests, &current, submission).filter(|_| !ignores_requests);
             let outcome = if let Some(Ok(outcome)) = settled {
@@ -352,7 +379,8 @@ impl Waiting {
         let change = lineage.last().expect("it was just extended");
         for (pending, outcome) in self.0.iter_mut().zip(&outcomes) {
             if outcome.before != outcome.after {
-                pending.attempts.push((change, outcome.clone()));
+                let (outcome, leases) = (outcome.clone(), pending.leases.clone());
+                pending.attempts.push(Attempt { change, outcome, leases });
             }
         }
         (RegisterValue { record, lineage, requests }, outcomes)

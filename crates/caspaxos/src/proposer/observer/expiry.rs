@@ -4,6 +4,9 @@
 //! the request. The delete applies only if the key still has that lease, so timing a lease that
 //! was never chosen, or was replaced, costs a round and nothing else. A timer is dropped only
 //! when a later version is known to be chosen.
+//!
+//! Versions that keep a countdown count as one: they share the timer of the first that was seen,
+//! and its delete applies to any of them. So no rate of such writes can postpone an expiry.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -15,7 +18,7 @@ use super::recent::Recent;
 use super::settings::ObserverSettings;
 use crate::proposer::context::Context;
 use crate::proposer::waiting::Intent;
-use crate::{AcceptorId, Ballot, Bug, Hint, Instant, Lease, Version};
+use crate::{AcceptorId, Ballot, Bug, Hint, Instant, Lease};
 use kv::Key;
 
 /// The most deletes in flight.
@@ -24,9 +27,10 @@ const MAX_RUNNING: usize = 256;
 const MAX_CANDIDATES: usize = 8;
 const ENDED_BYTES: usize = 2 << 20;
 
-/// A version that is or may become the current one.
+/// A version that is or may become the current one, or several that share a countdown.
 #[derive(Clone)]
 struct Candidate {
+    /// The index of the first one that was seen.
     index: u64,
     lease: Option<Lease>,
     seen_at: Instant,
@@ -35,6 +39,19 @@ struct Candidate {
     accepted: Ballot,
     /// One bit for each acceptor that reported that ballot.
     holders: u64,
+}
+
+impl Candidate {
+    fn has_countdown_of(&self, lease: Lease) -> bool {
+        self.lease.is_some_and(|own| own.countdown() == lease.countdown())
+    }
+
+    fn includes(&self, index: u64, lease: Option<Lease>) -> bool {
+        match lease {
+            Some(lease) => self.has_countdown_of(lease),
+            None => (self.index, self.lease) == (index, None),
+        }
+    }
 }
 
 #[derive(Clone, Default)]
@@ -53,13 +70,13 @@ impl Tracked {
 
     fn choose(&mut self, index: u64, lease: Option<Lease>) {
         self.chosen = self.chosen.max(index);
-        self.candidates.retain(|it| it.index > index || (it.index, it.lease) == (index, lease));
+        self.candidates.retain(|it| it.index > index || it.includes(index, lease));
     }
 
     /// The candidate for the same version as `new`, unless that is obsolete.
     fn add(&mut self, new: Candidate) -> Option<&mut Candidate> {
         let all = &mut self.candidates;
-        if let Some(at) = all.iter().position(|it| (it.index, it.lease) == (new.index, new.lease)) {
+        if let Some(at) = all.iter().position(|it| it.includes(new.index, new.lease)) {
             return all.get_mut(at);
         }
         if new.index <= self.chosen {
@@ -100,7 +117,11 @@ impl Expiry {
 
     pub fn seen_at(&self, key: &Key, lease: Lease) -> Option<Instant> {
         let mut candidates = self.keys.get(key)?.candidates.iter();
-        candidates.find(|each| each.lease == Some(lease)).map(|each| each.seen_at)
+        candidates.find(|each| each.has_countdown_of(lease)).map(|each| each.seen_at)
+    }
+
+    pub fn first_due(&self) -> Option<Instant> {
+        self.timers.first().map(|(due, _)| *due)
     }
 
     /// Polling is fast around an expiry, to notice when another proposer has done it.
@@ -129,17 +150,24 @@ impl Expiry {
             if accepted > candidate.accepted {
                 (candidate.accepted, candidate.holders) = (accepted, 0);
             }
-            if accepted == candidate.accepted {
-                candidate.holders |= holder;
+            // Under a lower ballot it may be another version, which was never chosen.
+            if accepted < candidate.accepted {
+                return;
             }
+            candidate.holders |= holder;
             if candidate.holders.count_ones() as usize >= quorum.size {
                 tracked.choose(index, lease);
             }
         });
     }
 
-    pub fn on_chosen(&mut self, key: &Key, version: &Version, context: &mut Context) {
-        let (index, lease) = (version.index(), version.lease());
+    pub fn on_chosen(
+        &mut self,
+        key: &Key,
+        index: u64,
+        lease: Option<Lease>,
+        context: &mut Context,
+    ) {
         let Some(new) = self.candidate(key, index, lease, context) else { return };
         self.update(key, |tracked| {
             tracked.add(new);
@@ -200,7 +228,9 @@ impl Expiry {
         self.update(&key, |tracked| {
             tracked.is_running = false;
             let candidates = &mut tracked.candidates;
-            let Some(at) = candidates.iter().position(|it| it.lease == Some(lease)) else { return };
+            let Some(at) = candidates.iter().position(|it| it.has_countdown_of(lease)) else {
+                return;
+            };
             match has_changed {
                 Some(_) => drop(candidates.remove(at)),
                 None => candidates[at].due = Some(retry_at),
