@@ -4,6 +4,7 @@
 use std::io::ErrorKind;
 use std::panic::{RefUnwindSafe, UnwindSafe};
 use std::path::PathBuf;
+use std::sync::atomic::{AtomicU8, AtomicU64, Ordering};
 use std::sync::mpsc::{Sender, channel};
 use std::sync::{Arc, RwLock};
 use std::thread::JoinHandle;
@@ -18,7 +19,7 @@ use crate::caspaxos::{
     AcceptorAddress, AcceptorId, Collected, Configuration, ConfigurationStep, Epoch,
     ReconfigurationError, Reply, Request,
 };
-use crate::identity::{ClusterId, OwnCluster, RestoreMark};
+use crate::identity::{ClusterId, FeatureLevel, OwnCluster, RestoreMark};
 use crate::kv::Key;
 use crate::store::{StoredConfiguration, write_configuration};
 
@@ -83,6 +84,9 @@ pub struct Follow(pub Configuration);
 pub struct ProposerView {
     cluster: OwnCluster,
     configuration: RwLock<Configuration>,
+    /// Copied from the configuration, because every request on every thread reads them.
+    restore_mark: AtomicU64,
+    feature_level: AtomicU8,
     /// Where the acceptors of all configurations are that were in force here.
     addresses: RwLock<Vec<AcceptorAddress>>,
     pub(super) store_problems: Arc<StoreProblems>,
@@ -105,10 +109,11 @@ impl ProposerView {
         store_problems: Arc<StoreProblems>,
     ) -> Arc<Self> {
         let addresses = RwLock::new(configuration.addresses.values().cloned().collect());
-        let configuration = RwLock::new(configuration);
         Arc::new(ProposerView {
             cluster: OwnCluster::new(cluster),
-            configuration,
+            restore_mark: AtomicU64::new(configuration.restore_mark().into()),
+            feature_level: AtomicU8::new(configuration.feature_level().number()),
+            configuration: RwLock::new(configuration),
             addresses,
             store_problems,
         })
@@ -125,7 +130,11 @@ impl ProposerView {
     }
 
     pub(super) fn restore_mark(&self) -> RestoreMark {
-        self.configuration.read().expect(LOCK).restore_mark()
+        self.restore_mark.load(Ordering::SeqCst).into()
+    }
+
+    pub(super) fn feature_level(&self) -> FeatureLevel {
+        FeatureLevel::new(self.feature_level.load(Ordering::SeqCst))
     }
 
     /// Where the acceptors of this configuration and of earlier ones are.
@@ -141,6 +150,8 @@ impl ProposerView {
             }
         }
         drop(addresses);
+        self.restore_mark.store(configuration.restore_mark().into(), Ordering::SeqCst);
+        self.feature_level.store(configuration.feature_level().number(), Ordering::SeqCst);
         *self.configuration.write().expect(LOCK) = configuration;
     }
 

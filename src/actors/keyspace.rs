@@ -5,12 +5,14 @@ use std::time::Duration;
 use futures::future::LocalBoxFuture;
 
 use super::permit::Permit;
+use super::registers::RegisterOperation;
 use super::subscription::Sink;
-use crate::identity::RestoreMark;
+use crate::caspaxos::Leases;
+use crate::identity::{FeatureLevel, RestoreMark};
 use crate::kv::v2::{
     Error, Event, Failure, Indexed, Listing, Node, Page, PageRequest, Watch, Write,
 };
-use crate::kv::{Consistency, Key};
+use crate::kv::{Consistency, Key, Outcome, Refusal};
 
 /// The eventual result of a request. Dropping it must not cancel a write.
 pub(crate) type Reply<'a, T> = LocalBoxFuture<'a, Result<Indexed<T>, Failure>>;
@@ -95,4 +97,26 @@ pub(crate) trait Keyspace: Send + Sync {
 
     /// Counts for the metrics. Must not wait.
     fn ttl_counts(&self) -> TtlCounts;
+
+    /// The same keys as registers; `None` on Raft.
+    fn registers(&self) -> Option<&dyn Registers> {
+        None
+    }
+}
+
+/// The registers of a cluster, through the proposers of this node.
+pub(crate) trait Registers {
+    /// The feature level as this node knows it. Called for every request.
+    fn feature_level(&self) -> FeatureLevel;
+
+    /// Reads from a quorum without a permit, and so learns the feature level and the restore mark.
+    fn catch_up(&self) -> LocalBoxFuture<'_, Result<(), Refusal>>;
+
+    /// Runs an operation. Dropping the future does not cancel it.
+    fn run(
+        &self,
+        key: Key,
+        operation: RegisterOperation,
+        admission: Admission,
+    ) -> LocalBoxFuture<'_, Result<(Outcome, Leases), Refusal>>;
 }

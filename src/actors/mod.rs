@@ -19,6 +19,7 @@
 //! | `proposer`, `acceptor`, `replica` | the actors |
 //! | `admin`, `acceptor_admin` | messages from operators to a proposer, and who sends them |
 //! | `keyspace` | the interface of both protocols for TTLs, directories and watches |
+//! | `registers` | the states and writes of single CASPaxos keys, for the Redis API |
 //! | `watch_hub`, `subscription`, `quorum_monitor` | pass events to watchers, and end them |
 //! | `v3` | the etcd v3 keyspace, its watch hub and its lessor |
 //! | `upgrade` | raises the feature level and the index floor |
@@ -45,6 +46,7 @@ pub(crate) mod memory;
 mod permit;
 mod proposer;
 mod quorum_monitor;
+mod registers;
 mod replica;
 mod service;
 mod store_problems;
@@ -62,6 +64,9 @@ pub(crate) use load::start_load;
 pub use location::Location;
 pub(crate) use proposer::keyspace::ProposerKeyspace;
 pub use proposer::{LinkTo, Preempted, Proposer};
+pub(crate) use registers::{
+    RegisterCondition, RegisterLifetime, RegisterOutcome, RegisterState, RegisterWrite,
+};
 pub(crate) use replica::keyspace::{Feed, ReplicaKeyspace};
 pub use replica::{Replica, start_replica_storage};
 pub use service::{ChangeMembers, List, LocalView, MemberView, Permit, Service, Submit, shard_of};

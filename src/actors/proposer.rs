@@ -2,31 +2,31 @@
 //! [`Proposer`](crate::caspaxos::Proposer).
 
 mod admin;
+mod commands;
 mod failures;
 pub(super) mod keyspace;
 mod listings;
 mod messages;
+pub(super) mod shards;
 mod watchers;
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
 
-use actix::fut::{self, ActorFutureExt};
 use actix::{Actor, Addr, ArbiterHandle, AsyncContext, Context, Handler, Message, Recipient};
 use tokio::sync::oneshot;
 
-use self::messages::{Lister, Published, SubmitTimed, Watcher};
+use self::messages::{Lister, Published, Watcher};
 use super::admin::{ConfigurationKeeper, Follow, ProposerView};
-use super::service::{Permit, Submit};
+use super::service::Permit;
 use super::timers::Timers;
 use crate::caspaxos::{
     self, AcceptorAddress, AcceptorId, Ballot, Collected, CommandId, Configuration, Effect, Epoch,
-    Event, Failure, Leases, Lifetime, Listing, ProposerId, ReconfigurationError, Reply, Settings,
-    Token, Unidentified, WatcherId,
+    Event, Failure, Leases, Listing, ProposerId, ReconfigurationError, Reply, Settings, Token,
+    Unidentified, WatcherId,
 };
-use crate::identity::RestoreMark;
-use crate::kv::{Answer, Key, Outcome, Refusal, Submission};
+use crate::kv::{Answer, Key, Outcome, Refusal};
 use crate::raft::Clock;
 use crate::rpc::{AcceptorLink, CallId, RepeatedWarning, Replies};
 
@@ -36,7 +36,7 @@ const MARK_EVERY: Duration = Duration::from_secs(1);
 
 enum Responder {
     Plain(oneshot::Sender<Result<Answer, Refusal>>),
-    Timed(Lifetime, Option<RestoreMark>, oneshot::Sender<Result<(Answer, Leases), Refusal>>),
+    Timed(oneshot::Sender<Result<(Answer, Leases), Refusal>>),
 }
 
 struct Client {
@@ -83,9 +83,8 @@ pub struct Proposer {
     clients: foldhash::HashMap<CommandId, Client>,
     watchers: foldhash::HashMap<WatcherId, Watcher>,
     published: Arc<Published>,
-    /// Commands that came since the mailbox was empty.
-    submitted: Vec<Event>,
-    /// Empty between events; it keeps its memory.
+    /// Both are empty between messages; they keep their memory.
+    events: Vec<Event>,
     effects: Vec<Effect>,
     listings: HashMap<u64, ListingUnderWay>,
     /// The last number that was given to a command, a listing, an inquiry or an operator's
@@ -141,7 +140,7 @@ impl Proposer {
                 clients: HashMap::default(),
                 watchers: HashMap::default(),
                 published: Arc::default(),
-                submitted: Vec::new(),
+                events: Vec::new(),
                 effects: Vec::new(),
                 listings: HashMap::new(),
                 serial: 0,
@@ -198,12 +197,7 @@ impl Proposer {
         let now = self.now();
         let mut effects = std::mem::take(&mut self.effects);
         for event in events {
-            match self.lifetime_of(&event) {
-                Some((lifetime, run)) => {
-                    self.core.handle_in_run(now, event, lifetime, run, &mut effects)
-                }
-                None => self.core.handle(now, event, &mut effects),
-            }
+            self.core.handle(now, event, &mut effects);
         }
         // A call may stand before the effect that tells of its acceptor.
         for effect in &effects {
@@ -244,20 +238,12 @@ impl Proposer {
         );
     }
 
-    fn lifetime_of(&self, event: &Event) -> Option<(Lifetime, Option<RestoreMark>)> {
-        let Event::Submitted { id, .. } = event else { return None };
-        match self.clients.get(id)?.answer {
-            Responder::Timed(lifetime, run, _) => Some((lifetime, run)),
-            Responder::Plain(_) => None,
-        }
-    }
-
     /// Sends a client its result, unless it has gone.
     fn respond(&mut self, id: CommandId, result: Result<Outcome, Failure>) {
         let (result, leases) = (self.answer(result), self.core.take_leases(id));
         match self.clients.remove(&id).map(|client| client.answer) {
             Some(Responder::Plain(to)) => drop(to.send(result)),
-            Some(Responder::Timed(.., to)) => drop(to.send(result.map(|it| (it, leases)))),
+            Some(Responder::Timed(to)) => drop(to.send(result.map(|it| (it, leases)))),
             None => {}
         }
     }
@@ -310,57 +296,11 @@ impl Actor for Proposer {
     type Context = Context<Self>;
 }
 
-impl Handler<Submit> for Proposer {
-    type Result = ();
-
-    fn handle(&mut self, message: Submit, ctx: &mut Context<Self>) {
-        let Submit { key, submission, timeout, answer, permit } = message;
-        let client = Client { answer: Responder::Plain(answer), _permit: Some(permit) };
-        self.submit(key, submission, timeout, client, ctx);
-    }
-}
-
-impl Handler<SubmitTimed> for Proposer {
-    type Result = ();
-
-    fn handle(&mut self, message: SubmitTimed, ctx: &mut Context<Self>) {
-        let SubmitTimed { key, submission, lifetime, run, timeout, answer, permit } = message;
-        let client = Client { answer: Responder::Timed(lifetime, run, answer), _permit: permit };
-        self.submit(key, submission, timeout, client, ctx);
-    }
-}
-
-impl Proposer {
-    fn submit(
-        &mut self,
-        key: Key,
-        submission: Submission,
-        timeout: Duration,
-        client: Client,
-        ctx: &mut Context<Self>,
-    ) {
-        let id = self.next_serial();
-        self.clients.insert(id, client);
-        let deadline = self.now() + timeout;
-        if self.submitted.is_empty() {
-            // It runs when the mailbox is empty, so that all that has come is one group:
-            // an actor goes on with its futures only then.
-            ctx.spawn(fut::ready(()).map(|(), proposer: &mut Self, ctx| {
-                let mut submitted = std::mem::take(&mut proposer.submitted);
-                proposer.handle_events(submitted.drain(..), ctx);
-                proposer.submitted = submitted;
-            }));
-        }
-        self.submitted.push(Event::Submitted { id, key, submission, deadline });
-    }
-}
-
 impl Handler<Replies> for Proposer {
     type Result = ();
 
     fn handle(&mut self, Replies { from, replies }: Replies, ctx: &mut Context<Self>) {
-        // Commands that came before join the next rounds.
-        let (mut events, mut fenced) = (std::mem::take(&mut self.submitted), Vec::new());
+        let (mut events, mut fenced) = (std::mem::take(&mut self.events), Vec::new());
         for (call_id, reply) in replies {
             match call_id {
                 CallId::Round(token) => {
@@ -386,7 +326,7 @@ impl Handler<Replies> for Proposer {
             }
         }
         self.handle_events(events.drain(..), ctx);
-        self.submitted = events;
+        self.events = events;
         for id in fenced {
             if !self.restart_listing(id, ctx) {
                 self.on_listed(id, &from, None, ctx);

@@ -3,6 +3,7 @@
 
 mod admission;
 mod nodes;
+mod registers;
 mod v3;
 
 use std::hash::{DefaultHasher, Hash, Hasher};

@@ -97,7 +97,7 @@ pub fn start_proposer(
     let acceptors = AcceptorAdmin::new(proposer.id, shards, view, service.clone(), deployed)
         .with_founders(links.founding);
     let keyspace = ProposerKeyspace::start(acceptors.clone(), links.own.is_some());
-    let service = service.with_keyspace(Arc::new(keyspace));
+    let service = service.with_handoffs(keyspace.open_inboxes()).with_keyspace(Arc::new(keyspace));
     let collector = CollectorView::default();
     actix::spawn(Collector::new(acceptors.clone(), proposer.collection, collector.clone()).run());
     let clients = ClientState {

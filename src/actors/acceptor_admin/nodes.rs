@@ -7,7 +7,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::merged::{Merged, Newest, Scanned};
 use super::{AcceptorAdmin, RescanError};
-use crate::actors::proposer::keyspace::Shards;
+use crate::actors::proposer::shards::Shards;
 use crate::actors::service::Service;
 use crate::caspaxos::{
     AcceptorId, Configuration, Coverage, ListKind, ListRequest, Observe, Observed, Reply, Request,
@@ -24,11 +24,15 @@ const PAGE_TIME: Duration = Duration::from_millis(500);
 
 impl AcceptorAdmin {
     pub(in crate::actors) fn shards(&self) -> Shards<'_> {
-        Shards(&self.shards)
+        Shards { proposers: &self.shards, handoffs: &[] }
     }
 
     pub(in crate::actors) fn restore_mark(&self) -> RestoreMark {
         self.view.restore_mark()
+    }
+
+    pub(in crate::actors) fn feature_level(&self) -> FeatureLevel {
+        self.view.feature_level()
     }
 
     /// As [`AcceptorAdmin::records`], with the remaining TTLs. Deleted keys have no value.

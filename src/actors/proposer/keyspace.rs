@@ -2,138 +2,59 @@
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::time::Duration;
 
-use actix::{Addr, Handler, Message};
+use futures::future::LocalBoxFuture;
 use futures::{StreamExt, stream};
-use tokio::sync::oneshot;
 
-use super::Proposer;
-use super::messages::{ListNodes, Published, Remaining, StartObserving, StartWatch, SubmitTimed};
+use super::messages::{self, ListNodes, Published, StartObserving, StartWatch, SubmitTimed};
+use super::shards::{STOPPED, Shards, key_of};
 use crate::actors::acceptor_admin::AcceptorAdmin;
-use crate::actors::keyspace::{Admission, Keyspace, Reply, TtlCounts};
-use crate::actors::service::{Service, shard_of};
+use crate::actors::handoff::Handoff;
+use crate::actors::keyspace::{Admission, Keyspace, Registers, Reply, TtlCounts};
+use crate::actors::registers::RegisterOperation;
+use crate::actors::service::Submit;
 use crate::actors::subscription::Sink;
-use crate::caspaxos::{Lease, Leases, Lifetime, ObserverSettings};
-use crate::identity::RestoreMark;
+use crate::caspaxos::{Leases, ObserverSettings};
+use crate::identity::{FeatureLevel, RestoreMark};
 use crate::kv::v2::{
     Action, Error, ErrorCode, Event, Failure, Indexed, Listing, Node, Operation, Page, PageRequest,
-    Ttl, Watch, Write,
+    Watch, Write,
 };
-use crate::kv::{Answer, Command, Consistency, Key, Refusal, Submission, Verdict};
+use crate::kv::{Command, Consistency, Key, Outcome, Refusal, Verdict};
 
 /// How many keys a recursive delete removes concurrently.
 const CONCURRENT_DELETES: usize = 128;
 /// How many keys a restore writes concurrently.
 const CONCURRENT_LOADS: usize = 512;
 
-const STOPPED: &str = "the node stopped before the request finished";
-
-/// The proposers of a node. The first one lists, expires and watches for all.
-#[derive(Clone, Copy)]
-pub(crate) struct Shards<'a>(pub &'a [Addr<Proposer>]);
-
-impl Shards<'_> {
-    async fn submit(
-        self,
-        key: Key,
-        submission: Submission,
-        lifetime: Lifetime,
-        run: Option<RestoreMark>,
-        admission: Option<&Admission>,
-    ) -> Result<(Answer, Leases), Refusal> {
-        let stopped = if submission.is_read() { Refusal::Failed } else { Refusal::Unknown };
-        let timeout = admission.map_or(Service::TIMEOUT, |admission| admission.timeout);
-        let permit = admission.map(|admission| admission.permit.clone());
-        let (answer, result) = oneshot::channel();
-        let shard = &self.0[shard_of(&key, self.0.len())];
-        shard.do_send(SubmitTimed { key, submission, lifetime, run, timeout, answer, permit });
-        let (answer, leases) = result.await.map_err(|_| stopped(STOPPED.into()))??;
-        Ok((answer.unless_refused()?, leases))
-    }
-
-    async fn ask_first<M, T>(
-        self,
-        message: impl FnOnce(oneshot::Sender<T>) -> M,
-    ) -> Result<T, Refusal>
-    where
-        M: Message<Result = ()> + Send + 'static,
-        Proposer: Handler<M> + actix::Actor<Context = actix::Context<Proposer>>,
-    {
-        let (answer, result) = oneshot::channel();
-        self.0[0].do_send(message(answer));
-        result.await.map_err(|_| Refusal::Failed(STOPPED.into()))
-    }
-
-    pub async fn remaining(self, key: &Key, lease: Option<Lease>) -> Option<Ttl> {
-        let lease = lease?;
-        let asked = self.ask_first(|answer| Remaining { key: key.clone(), lease, answer });
-        Some(asked.await.unwrap_or(Ttl::from_millis(lease.ttl().as_millis() as u64)))
-    }
-
-    pub async fn get(
-        self,
-        key: Key,
-        admission: Option<&Admission>,
-    ) -> Result<Indexed<Node>, Refusal> {
-        let read =
-            self.submit(key.clone(), Command::Get.into(), Lifetime::Permanent, None, admission);
-        let (answer, leases) = read.await?;
-        let ttl = self.remaining(&key, leases.after).await;
-        let node = Node::from_record(key, answer.outcome.after).with_ttl(ttl);
-        Ok(Indexed::new(node, answer.index, None))
-    }
-
-    async fn write(
-        self,
-        write: &Write,
-        run: Option<RestoreMark>,
-        admission: &Admission,
-    ) -> Result<Indexed<Event>, Failure> {
-        let key = key_of(write)?;
-        let lifetime = match write.ttl_seconds.map(|ttl| Duration::from_secs(ttl.into())) {
-            None => Lifetime::Permanent,
-            Some(ttl) if write.refresh => Lifetime::Refresh(ttl),
-            Some(ttl) => Lifetime::Ttl(ttl),
-        };
-        let submission = Submission::new(write.command(), write.request_id.clone());
-        let (answer, leases) =
-            self.submit(key.clone(), submission, lifetime, run, Some(admission)).await?;
-        if answer.outcome.verdict != Verdict::Done {
-            return Err(Error::from_answer(&write.name, write.operation.compare(), &answer).into());
-        }
-        let mut event = Event::from_outcome(write.operation.action(), key, answer.outcome);
-        event.refresh = write.refresh;
-        event.node.ttl = write.ttl_seconds.map(Ttl::from_seconds);
-        if let Some(previous) = &mut event.prev_node {
-            previous.ttl = self.remaining(&previous.key, leases.before).await;
-        }
-        Ok(Indexed::new(event, answer.index, None))
-    }
-}
-
-fn key_of(write: &Write) -> Result<Key, Error> {
-    let key = Key::try_from(write.name.as_str());
-    key.map_err(|why| Error::new(ErrorCode::InvalidField, why.to_string(), 0))
-}
-
 /// The keys of a CASPaxos cluster, through the proposers of this node.
 #[derive(Clone)]
 pub(crate) struct ProposerKeyspace {
     acceptors: AcceptorAdmin,
+    handoffs: Arc<[Handoff<SubmitTimed>]>,
     published: Arc<Published>,
 }
 
 impl ProposerKeyspace {
     /// Makes the first shard expire keys and serve watches.
     pub fn start(acceptors: AcceptorAdmin, has_own_acceptor: bool) -> Self {
-        let (Shards(shards), published) = (acceptors.shards(), Arc::<Published>::default());
+        let (shards, published) = (acceptors.shards().proposers, Arc::<Published>::default());
         let mut settings = ObserverSettings::default();
         // The proposer's clock already allows for drift.
         settings.drift_ppm = 0;
         settings.is_notified = has_own_acceptor && shards.len() == 1;
         shards[0].do_send(StartObserving { settings, published: published.clone() });
-        ProposerKeyspace { acceptors, published }
+        let handoffs = acceptors.shards().open_inboxes().into();
+        ProposerKeyspace { acceptors, handoffs, published }
+    }
+
+    /// Hand-offs for the commands that bypass the keyspace, one per shard.
+    pub fn open_inboxes(&self) -> Vec<Handoff<Submit>> {
+        self.shards().open_inboxes()
+    }
+
+    fn shards(&self) -> Shards<'_> {
+        Shards { handoffs: &self.handoffs, ..self.acceptors.shards() }
     }
 
     /// Deletes the keys below a name one by one, then the key of that name.
@@ -149,7 +70,7 @@ impl ProposerKeyspace {
             Ok(()) if highest_index.is_some() && self.is_absent(&key, &admission).await => {
                 Err(Error::new(ErrorCode::KeyNotFound, key.as_str(), 0).into())
             }
-            Ok(()) => self.acceptors.shards().write(&write, None, &admission).await,
+            Ok(()) => self.shards().write(&write, None, &admission).await,
             Err(failure) => Err(failure),
         };
         match (result, highest_index) {
@@ -166,7 +87,7 @@ impl ProposerKeyspace {
     }
 
     async fn is_absent(&self, key: &Key, admission: &Admission) -> bool {
-        let read = self.acceptors.shards().get(key.clone(), Some(admission)).await;
+        let read = self.shards().get(key.clone(), Some(admission)).await;
         read.is_ok_and(|read| read.value.value.is_none())
     }
 
@@ -184,16 +105,8 @@ impl ProposerKeyspace {
                 let why = "a recursive delete is not atomic on CASPaxos; omit the Idempotency-Key";
                 return Err(Error::new(ErrorCode::InvalidField, why, 0).into());
             }
-            let deletes = stream::iter(keys).map(|key| {
-                let delete = Command::Delete.into();
-                self.acceptors.shards().submit(
-                    key,
-                    delete,
-                    Lifetime::Permanent,
-                    None,
-                    Some(admission),
-                )
-            });
+            let deletes = stream::iter(keys)
+                .map(|key| self.shards().submit(key, Command::Delete.into(), Some(admission)));
             let mut deletes = deletes.buffer_unordered(CONCURRENT_DELETES);
             while let Some(result) = deletes.next().await {
                 // Other deletes are still in flight when one fails.
@@ -221,7 +134,7 @@ impl Keyspace for ProposerKeyspace {
             let task = actix::spawn(self.clone().delete_tree(write, admission));
             return Box::pin(async { task.await.map_err(|_| Refusal::Unknown(STOPPED.into()))? });
         }
-        Box::pin(async move { self.acceptors.shards().write(&write, None, &admission).await })
+        Box::pin(async move { self.shards().write(&write, None, &admission).await })
     }
 
     fn load(
@@ -231,7 +144,7 @@ impl Keyspace for ProposerKeyspace {
         admission: Admission,
     ) -> Reply<'_, Vec<Error>> {
         Box::pin(async move {
-            let (shards, mut rejected) = (self.acceptors.shards(), Vec::new());
+            let (shards, mut rejected) = (self.shards(), Vec::new());
             let results =
                 stream::iter(&writes).map(|write| shards.write(write, Some(run), &admission));
             let mut results = results.buffer_unordered(CONCURRENT_LOADS);
@@ -260,7 +173,7 @@ impl Keyspace for ProposerKeyspace {
 
     fn get(&self, key: Key, _: Consistency, admission: Admission) -> Reply<'_, Option<Node>> {
         Box::pin(async move {
-            let read = self.acceptors.shards().get(key, Some(&admission)).await?;
+            let read = self.shards().get(key, Some(&admission)).await?;
             Ok(read.map(|node| node.value.is_some().then_some(node)))
         })
     }
@@ -274,7 +187,7 @@ impl Keyspace for ProposerKeyspace {
     ) -> Reply<'_, Listing> {
         Box::pin(async move {
             let list = |answer| ListNodes { name, admission, answer };
-            let listed = self.acceptors.shards().ask_first(list).await??;
+            let listed = self.shards().ask_first(list).await??;
             Ok(listed.map(|nodes| Listing::new(None, nodes)))
         })
     }
@@ -290,12 +203,49 @@ impl Keyspace for ProposerKeyspace {
 
     fn watch(&self, watch: Watch, sink: Sink) -> Reply<'_, ()> {
         let start = |answer| StartWatch { watch, sink, answer };
-        Box::pin(async move { self.acceptors.shards().ask_first(start).await? })
+        Box::pin(async move { self.shards().ask_first(start).await? })
     }
 
     fn ttl_counts(&self) -> TtlCounts {
         let Published { tracked, expired, .. } = &*self.published;
         let [tracked, expired] = [tracked, expired].map(|count| count.load(Ordering::Relaxed));
         TtlCounts { tracked, expired }
+    }
+
+    fn registers(&self) -> Option<&dyn Registers> {
+        Some(self)
+    }
+}
+
+impl Registers for ProposerKeyspace {
+    fn feature_level(&self) -> FeatureLevel {
+        self.acceptors.feature_level()
+    }
+
+    fn catch_up(&self) -> LocalBoxFuture<'_, Result<(), Refusal>> {
+        Box::pin(async {
+            let absent = Key::try_from("\0absent").expect("a constant");
+            // The first shard publishes what it learns.
+            let first = Shards { proposers: &self.shards().proposers[..1], ..self.shards() };
+            first.submit(absent, Command::Get.into(), None).await.map(drop)
+        })
+    }
+
+    fn run(
+        &self,
+        key: Key,
+        operation: RegisterOperation,
+        admission: Admission,
+    ) -> LocalBoxFuture<'_, Result<(Outcome, Leases), Refusal>> {
+        let operation = match operation {
+            RegisterOperation::Command(command, lifetime) => {
+                messages::Operation::Command(command.into(), lifetime, None)
+            }
+            RegisterOperation::Function(function) => messages::Operation::Function(function),
+        };
+        Box::pin(async move {
+            let (answer, leases) = self.shards().submit(key, operation, Some(&admission)).await?;
+            Ok((answer.outcome, leases))
+        })
     }
 }

@@ -7,28 +7,44 @@ use std::time::Duration;
 use actix::Message;
 use tokio::sync::oneshot;
 
+use crate::actors::handoff::Inbox;
 use crate::actors::keyspace::Admission;
 use crate::actors::permit::Permit;
 use crate::actors::subscription::Sink;
-use crate::caspaxos::{Lease, Leases, Lifetime, ObserverSettings};
+use crate::caspaxos::{ChangeFunction, Lease, Leases, Lifetime, ObserverSettings};
 use crate::identity::RestoreMark;
 use crate::kv::v2::{Failure, Indexed, Node, Ttl, Watch};
-use crate::kv::{Answer, Key, Listed, Refusal, Submission};
+use crate::kv::{Answer, Command, Key, Listed, Refusal, Submission};
+
+/// What a [`SubmitTimed`] does.
+pub(super) enum Operation {
+    /// A command, with the restore that it belongs to, if any.
+    Command(Submission, Lifetime, Option<RestoreMark>),
+    Function(ChangeFunction),
+}
+
+impl From<Command> for Operation {
+    fn from(command: Command) -> Self {
+        Operation::Command(command.into(), Lifetime::Permanent, None)
+    }
+}
 
 /// A command that may set a TTL, and whose client wants to know the key's TTL.
 #[derive(Message)]
 #[rtype(result = "()")]
-pub(super) struct SubmitTimed {
+pub(in crate::actors) struct SubmitTimed {
     pub key: Key,
-    pub submission: Submission,
-    pub lifetime: Lifetime,
-    /// The restore that it belongs to, if any.
-    pub run: Option<RestoreMark>,
+    pub(super) operation: Operation,
     pub timeout: Duration,
     pub answer: oneshot::Sender<Result<(Answer, Leases), Refusal>>,
     /// `None` for the reads of a backup, which limits its own concurrency.
     pub permit: Option<Permit>,
 }
+
+/// Makes a proposer take commands from this inbox.
+#[derive(Message)]
+#[rtype(result = "()")]
+pub(super) struct OpenInbox<T: Send + 'static>(pub Inbox<T>);
 
 /// What the first shard publishes to other threads.
 #[derive(Default)]
@@ -53,6 +69,16 @@ pub(super) struct Remaining {
     pub key: Key,
     pub lease: Lease,
     pub answer: oneshot::Sender<Ttl>,
+}
+
+/// Has the first shard time the lease that a command left at another shard, and fill in the
+/// remaining times.
+#[derive(Message)]
+#[rtype(result = "()")]
+pub(super) struct TimeLeases {
+    pub key: Key,
+    pub leases: Leases,
+    pub answer: oneshot::Sender<Leases>,
 }
 
 #[derive(Message)]

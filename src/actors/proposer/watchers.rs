@@ -7,7 +7,7 @@ use std::time::Duration;
 use actix::{AsyncContext, Context, Handler, Message};
 
 use super::Proposer;
-use super::messages::{Remaining, StartObserving, StartWatch, Watcher};
+use super::messages::{Remaining, StartObserving, StartWatch, TimeLeases, Watcher};
 use crate::actors::subscription::Notification;
 use crate::caspaxos::{Event, Notice, WatcherId};
 use crate::identity::FeatureLevel;
@@ -103,6 +103,22 @@ impl Handler<Remaining> for Proposer {
 
     fn handle(&mut self, Remaining { key, lease, answer }: Remaining, _: &mut Context<Self>) {
         let _ = answer.send(self.core.remaining(self.now(), &key, lease));
+    }
+}
+
+impl Handler<TimeLeases> for Proposer {
+    type Result = ();
+
+    fn handle(&mut self, message: TimeLeases, ctx: &mut Context<Self>) {
+        let (TimeLeases { key, mut leases, answer }, now) = (message, self.now());
+        let remaining = |lease| self.core.remaining(now, &key, lease);
+        leases.remaining_before = leases.before.map(remaining);
+        leases.remaining_after = leases.after.map(remaining);
+        let _ = answer.send(leases);
+        if let Some(lease) = leases.after {
+            self.core.time_lease(now, &key, lease, &mut self.effects);
+            self.handle_events([], ctx);
+        }
     }
 }
 

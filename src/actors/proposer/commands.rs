@@ -1,0 +1,90 @@
+//! Takes clients' commands in: in batches from hand-offs, or one by one from the mailbox.
+
+use std::time::Duration;
+
+use actix::{AsyncContext, Context, Handler, StreamHandler};
+
+use super::messages::{OpenInbox, Operation, SubmitTimed};
+use super::{Client, Proposer, Responder};
+use crate::actors::handoff;
+use crate::actors::service::Submit;
+use crate::caspaxos::Event;
+
+/// A message with a client's command.
+pub(in crate::actors) trait ClientCommand: Send + 'static {
+    /// Passes it to the core, and leaves the effects for [`Proposer::handle_events`].
+    fn submit_to(self, proposer: &mut Proposer, now: Duration);
+}
+
+impl ClientCommand for Submit {
+    fn submit_to(self, proposer: &mut Proposer, now: Duration) {
+        let Submit { key, submission, timeout, answer, permit } = self;
+        let (id, deadline) = (proposer.next_serial(), now + timeout);
+        let client = Client { answer: Responder::Plain(answer), _permit: Some(permit) };
+        proposer.clients.insert(id, client);
+        let event = Event::Submitted { id, key, submission, deadline };
+        proposer.core.handle(now, event, &mut proposer.effects);
+    }
+}
+
+impl ClientCommand for SubmitTimed {
+    fn submit_to(self, proposer: &mut Proposer, now: Duration) {
+        let SubmitTimed { key, operation, timeout, answer, permit } = self;
+        let (id, deadline) = (proposer.next_serial(), now + timeout);
+        proposer.clients.insert(id, Client { answer: Responder::Timed(answer), _permit: permit });
+        let Proposer { core, effects, .. } = proposer;
+        match operation {
+            Operation::Command(submission, lifetime, run) => {
+                let event = Event::Submitted { id, key, submission, deadline };
+                core.handle_in_run(now, event, lifetime, run, effects);
+            }
+            Operation::Function(function) => {
+                core.submit_function(now, id, key, function, deadline, effects);
+            }
+        }
+    }
+}
+
+impl Proposer {
+    fn submit_all<C: ClientCommand>(
+        &mut self,
+        commands: impl IntoIterator<Item = C>,
+        ctx: &mut Context<Self>,
+    ) {
+        let now = self.now();
+        commands.into_iter().for_each(|command| command.submit_to(self, now));
+        self.handle_events([], ctx);
+    }
+}
+
+impl Handler<Submit> for Proposer {
+    type Result = ();
+
+    fn handle(&mut self, command: Submit, ctx: &mut Context<Self>) {
+        self.submit_all([command], ctx);
+    }
+}
+
+impl Handler<SubmitTimed> for Proposer {
+    type Result = ();
+
+    fn handle(&mut self, command: SubmitTimed, ctx: &mut Context<Self>) {
+        self.submit_all([command], ctx);
+    }
+}
+
+impl<C: ClientCommand> Handler<OpenInbox<C>> for Proposer {
+    type Result = ();
+
+    fn handle(&mut self, OpenInbox(inbox): OpenInbox<C>, ctx: &mut Context<Self>) {
+        // A shard on its own thread wakes its clients in batches too.
+        handoff::attach();
+        ctx.add_stream(inbox);
+    }
+}
+
+impl<C: ClientCommand> StreamHandler<Vec<C>> for Proposer {
+    fn handle(&mut self, commands: Vec<C>, ctx: &mut Context<Self>) {
+        self.submit_all(commands, ctx);
+    }
+}

@@ -1,0 +1,134 @@
+//! The client's side of a command on one key: it builds the command, hands it to the key's
+//! proposer and turns the outcome into a node or an event. All of it runs on the caller's thread.
+
+use std::time::Duration;
+
+use actix::{Addr, Handler, Message};
+use tokio::sync::oneshot;
+
+use super::Proposer;
+use super::commands::ClientCommand;
+use super::messages::{OpenInbox, Operation, Remaining, SubmitTimed, TimeLeases};
+use crate::actors::handoff::{self, Handoff};
+use crate::actors::keyspace::Admission;
+use crate::actors::service::{Service, shard_of};
+use crate::caspaxos::{Lease, Leases, Lifetime};
+use crate::identity::RestoreMark;
+use crate::kv::v2::{Error, ErrorCode, Event, Failure, Indexed, Node, Ttl, Write};
+use crate::kv::{Answer, Command, Key, Refusal, Submission, Verdict};
+
+pub(super) const STOPPED: &str = "the node stopped before the request finished";
+
+/// The proposers of a node. The first one lists, expires and watches for all.
+#[derive(Clone, Copy)]
+pub(in crate::actors) struct Shards<'a> {
+    pub proposers: &'a [Addr<Proposer>],
+    /// One for each proposer, or none to use their mailboxes.
+    pub handoffs: &'a [Handoff<SubmitTimed>],
+}
+
+impl Shards<'_> {
+    /// A new hand-off to each proposer.
+    pub(super) fn open_inboxes<C: ClientCommand>(self) -> Vec<Handoff<C>> {
+        let open = |proposer: &Addr<Proposer>| {
+            let (handoff, inbox) = handoff::channel();
+            proposer.do_send(OpenInbox(inbox));
+            handoff
+        };
+        self.proposers.iter().map(open).collect()
+    }
+
+    pub(super) async fn submit(
+        self,
+        key: Key,
+        operation: Operation,
+        admission: Option<&Admission>,
+    ) -> Result<(Answer, Leases), Refusal> {
+        let is_read = matches!(&operation, Operation::Command(it, ..) if it.is_read());
+        let stopped = if is_read { Refusal::Failed } else { Refusal::Unknown };
+        let timeout = admission.map_or(Service::TIMEOUT, |admission| admission.timeout);
+        let permit = admission.map(|admission| admission.permit.clone());
+        let (answer, result) = oneshot::channel();
+        let shard = shard_of(&key, self.proposers.len());
+        let untimed = (shard > 0).then(|| key.clone());
+        let command = SubmitTimed { key, operation, timeout, answer, permit };
+        let result = match self.handoffs.get(shard) {
+            Some(handoff) => {
+                handoff.send(command);
+                handoff.wait(result).await
+            }
+            None => {
+                self.proposers[shard].do_send(command);
+                result.await
+            }
+        };
+        let (answer, mut leases) = result.map_err(|_| stopped(STOPPED.into()))??;
+        if let Some(key) = untimed.filter(|_| leases.before.or(leases.after).is_some()) {
+            // Boxed to keep the futures of ordinary requests small.
+            let timed = Box::pin(self.ask_first(move |answer| TimeLeases { key, leases, answer }));
+            leases = timed.await.unwrap_or(leases);
+        }
+        Ok((answer.unless_refused()?, leases))
+    }
+
+    pub(super) async fn ask_first<M, T>(
+        self,
+        message: impl FnOnce(oneshot::Sender<T>) -> M,
+    ) -> Result<T, Refusal>
+    where
+        M: Message<Result = ()> + Send + 'static,
+        Proposer: Handler<M> + actix::Actor<Context = actix::Context<Proposer>>,
+    {
+        let (answer, result) = oneshot::channel();
+        self.proposers[0].do_send(message(answer));
+        result.await.map_err(|_| Refusal::Failed(STOPPED.into()))
+    }
+
+    pub async fn remaining(self, key: &Key, lease: Option<Lease>) -> Option<Ttl> {
+        let lease = lease?;
+        let asked = self.ask_first(|answer| Remaining { key: key.clone(), lease, answer });
+        Some(asked.await.unwrap_or(Ttl::from_millis(lease.ttl().as_millis() as u64)))
+    }
+
+    pub async fn get(
+        self,
+        key: Key,
+        admission: Option<&Admission>,
+    ) -> Result<Indexed<Node>, Refusal> {
+        let (answer, leases) = self.submit(key.clone(), Command::Get.into(), admission).await?;
+        let node = Node::from_record(key, answer.outcome.after).with_ttl(leases.remaining_after);
+        Ok(Indexed::new(node, answer.index, None))
+    }
+
+    pub(super) async fn write(
+        self,
+        write: &Write,
+        run: Option<RestoreMark>,
+        admission: &Admission,
+    ) -> Result<Indexed<Event>, Failure> {
+        let key = key_of(write)?;
+        let lifetime = match write.ttl_seconds.map(|ttl| Duration::from_secs(ttl.into())) {
+            None => Lifetime::Permanent,
+            Some(ttl) if write.refresh => Lifetime::Refresh(ttl),
+            Some(ttl) => Lifetime::Ttl(ttl),
+        };
+        let submission = Submission::new(write.command(), write.request_id.clone());
+        let operation = Operation::Command(submission, lifetime, run);
+        let (answer, leases) = self.submit(key.clone(), operation, Some(admission)).await?;
+        if answer.outcome.verdict != Verdict::Done {
+            return Err(Error::from_answer(&write.name, write.operation.compare(), &answer).into());
+        }
+        let mut event = Event::from_outcome(write.operation.action(), key, answer.outcome);
+        event.refresh = write.refresh;
+        event.node.ttl = write.ttl_seconds.map(Ttl::from_seconds);
+        if let Some(previous) = &mut event.prev_node {
+            previous.ttl = leases.remaining_before;
+        }
+        Ok(Indexed::new(event, answer.index, None))
+    }
+}
+
+pub(super) fn key_of(write: &Write) -> Result<Key, Error> {
+    let key = Key::try_from(write.name.as_str());
+    key.map_err(|why| Error::new(ErrorCode::InvalidField, why.to_string(), 0))
+}
