@@ -150,8 +150,11 @@ impl Subscriptions {
             .take_while(|_| V2_WATCHERS.used_bytes() > V2_WATCHERS.limit_bytes() / 4 * 3)
         {
             let mut queue = lock(queue);
-            (queue.events, queue.bytes) = (VecDeque::new(), 0);
-            self.drop_slow(&mut queue);
+            // Its thread may have drained it since it was chosen.
+            if queue.bytes > SMALL_QUEUE_BYTES {
+                (queue.events, queue.bytes) = (VecDeque::new(), 0);
+                self.drop_slow(&mut queue);
+            }
         }
     }
 

@@ -1,14 +1,17 @@
 //! The watch hub: passes the events of a Raft replica to its watchers.
 //!
-//! Watchers are indexed by name, so an event costs one lookup per level of its path. The
-//! publisher appends to the history itself and wakes the actor only while there are watchers.
-//! A new watcher catches up under the history's lock and skips everything up to the index
-//! that it saw there, so no event is lost or repeated.
+//! Each thread that serves watchers has an actor for them, so fan-out never crosses threads. It
+//! indexes them by name, so an event costs one lookup per level of its path. The publisher
+//! appends to the history itself and wakes only the actors that have watchers. A new watcher
+//! catches up under the history's lock and skips everything up to the index that it saw there,
+//! so no event is lost or repeated.
 
-use std::collections::BTreeMap;
-use std::sync::atomic::AtomicBool;
+use std::cell::LazyCell;
+use std::collections::{BTreeMap, HashMap};
 use std::sync::atomic::Ordering::Relaxed;
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::atomic::{AtomicBool, AtomicUsize};
+use std::sync::{Arc, Mutex, MutexGuard, Weak};
+use std::thread::ThreadId;
 use std::time::SystemTime;
 
 use actix::{Actor, Addr, AsyncContext, Context, Handler, Message};
@@ -17,59 +20,102 @@ use super::subscription::{Notification, Sink};
 use crate::kv::Refusal;
 use crate::kv::v2::{Error, ErrorCode, Event, Failure, History, Indexed, Since, Watch};
 
+/// How far a thread's actor may be behind the publisher, which never waits for it. Beyond that,
+/// its watchers end.
+const MAX_BACKLOG_BYTES: usize = 64 << 20;
+
 /// A handle on the hub, for any thread.
 #[derive(Clone)]
-pub(crate) struct WatchHub {
-    shared: Arc<Shared>,
-    actor: Addr<Hub>,
-}
+pub(crate) struct WatchHub(Arc<Mutex<Shared>>);
 
 struct Shared {
-    history: Mutex<History>,
-    /// Becomes true only while the history is locked.
-    has_watchers: AtomicBool,
+    history: History,
+    actors: HashMap<ThreadId, (Addr<Hub>, Arc<Status>)>,
 }
 
-impl Shared {
-    fn history(&self) -> MutexGuard<'_, History> {
-        self.history.lock().expect("a panic exits the process")
-    }
+/// What the publisher knows of an actor.
+#[derive(Default)]
+struct Status {
+    /// Becomes true only while the history is locked.
+    has_watchers: AtomicBool,
+    /// The size of the events in its mailbox.
+    backlog_bytes: AtomicUsize,
+    /// Events were skipped, and its watchers have not been ended yet.
+    has_gap: AtomicBool,
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().expect("a panic exits the process")
 }
 
 impl WatchHub {
     /// Starts the hub of a replica that has applied all changes up to `index`.
     pub fn start(index: u64) -> Self {
-        let history = Mutex::new(History::new(index));
-        let shared = Arc::new(Shared { history, has_watchers: AtomicBool::new(false) });
-        let actor = Hub { shared: shared.clone(), watchers: BTreeMap::new() }.start();
-        WatchHub { shared, actor }
+        let shared = Shared { history: History::new(index), actors: HashMap::new() };
+        WatchHub(Arc::new(Mutex::new(shared)))
     }
 
     pub fn has_watchers(&self) -> bool {
-        self.shared.has_watchers.load(Relaxed)
+        lock(&self.0).actors.values().any(|(_, status)| status.has_watchers.load(Relaxed))
     }
 
     /// Publishes applied changes, in index order.
     pub fn publish(&self, events: Vec<Event>) {
-        let mut history = self.shared.history();
-        if self.has_watchers() {
-            self.actor.do_send(Notify(events.clone()));
+        let (mut shared, now) = (lock(&self.0), SystemTime::now());
+        let batch = LazyCell::new(|| Notify::new(&events));
+        for (actor, status) in shared.actors.values() {
+            if !status.has_watchers.load(Relaxed) || status.has_gap.load(Relaxed) {
+                continue;
+            }
+            if status.backlog_bytes.load(Relaxed) > MAX_BACKLOG_BYTES {
+                status.has_gap.store(true, Relaxed);
+                actor.do_send(EndWatchers);
+            } else {
+                status.backlog_bytes.fetch_add(batch.bytes, Relaxed);
+                actor.do_send(Notify::clone(&batch));
+            }
         }
-        let now = SystemTime::now();
-        events.into_iter().for_each(|event| history.push(event, now));
+        drop(batch);
+        events.into_iter().for_each(|event| shared.history.push(event, now));
     }
 
     /// Ends all watchers, because the changes up to `index` will not be published.
     pub fn reset(&self, index: u64) {
-        let mut history = self.shared.history();
-        *history = History::new(index);
-        self.actor.do_send(EndWatchers);
+        let mut shared = lock(&self.0);
+        shared.history = History::new(index);
+        shared.actors.values().for_each(|(actor, _)| actor.do_send(EndWatchers));
     }
 
-    /// Adds a watcher and returns the current index.
+    /// Adds a watcher to the calling thread's actor, and returns the current index.
     pub async fn watch(&self, watch: Watch, sink: Sink) -> Result<Indexed<()>, Failure> {
-        let added = self.actor.send(AddWatcher { watch, sink }).await;
+        let added = self.own_actor().send(AddWatcher { watch, sink }).await;
         Ok(Indexed::new((), added.map_err(|_| Refusal::Stopping)??, None))
+    }
+
+    fn own_actor(&self) -> Addr<Hub> {
+        let start = || {
+            let (shared, status) = (self.0.clone(), Arc::<Status>::default());
+            (Hub { shared, status: status.clone(), watchers: BTreeMap::new() }.start(), status)
+        };
+        lock(&self.0).actors.entry(std::thread::current().id()).or_insert_with(start).0.clone()
+    }
+}
+
+/// An event for the actors of all threads.
+struct Published {
+    event: Event,
+    /// Weak, so that it counts against the watchers' memory only while one of them has it.
+    notification: Mutex<Weak<Notification>>,
+}
+
+impl Published {
+    /// Threads share it if they need it at the same time, and then render it only once.
+    fn notification(&self) -> Arc<Notification> {
+        let mut shared = lock(&self.notification);
+        let notification =
+            shared.upgrade().unwrap_or_else(|| Notification::new(self.event.clone(), None));
+        *shared = Arc::downgrade(&notification);
+        notification
     }
 }
 
@@ -87,9 +133,23 @@ struct RemoveWatcher {
     id: u64,
 }
 
-#[derive(Message)]
+#[derive(Clone, Message)]
 #[rtype(result = "()")]
-struct Notify(Vec<Event>);
+struct Notify {
+    events: Arc<[Published]>,
+    bytes: usize,
+}
+
+impl Notify {
+    fn new(events: &[Event]) -> Notify {
+        let publish =
+            |event: &Event| Published { event: event.clone(), notification: Mutex::default() };
+        Notify {
+            events: events.iter().filter(|event| !event.refresh).map(publish).collect(),
+            bytes: events.iter().map(|event| size_of::<Published>() + event.size_bytes()).sum(),
+        }
+    }
+}
 
 #[derive(Message)]
 #[rtype(result = "()")]
@@ -102,34 +162,35 @@ struct Watcher {
 }
 
 struct Hub {
-    shared: Arc<Shared>,
+    shared: Arc<Mutex<Shared>>,
+    status: Arc<Status>,
     /// By name and id. Boxed, because most names have one watcher and a map allocates for 11.
     watchers: BTreeMap<String, BTreeMap<u64, Box<Watcher>>>,
 }
 
 impl Hub {
-    fn notify(&mut self, event: Event) {
-        let notification = Notification::new(event, None);
-        let name = notification.event.node.key.as_str();
+    fn notify(&mut self, published: &Published) {
+        let (event, notification) = (&published.event, LazyCell::new(|| published.notification()));
+        let send = |sink: &Sink| sink.send(&notification);
+        let name = event.node.key.as_str();
         let parents = name.match_indices('/').map(|(end, _)| &name[..end]);
         for watched in parents.filter(|parent| !parent.is_empty()).chain(["", name]) {
-            self.notify_at(watched, &notification);
+            self.notify_at(watched, event, send);
         }
-        if notification.event.removes_directory() {
+        if event.removes_directory() {
             // '0' follows '/'.
             let below = self.watchers.range(format!("{name}/")..format!("{name}0"));
             for watched in Vec::from_iter(below.map(|(watched, _)| watched.clone())) {
-                self.notify_at(&watched, &notification);
+                self.notify_at(&watched, event, send);
             }
         }
     }
 
-    fn notify_at(&mut self, name: &str, notification: &Arc<Notification>) {
-        let event = &notification.event;
+    fn notify_at(&mut self, name: &str, event: &Event, send: impl Fn(&Sink) -> bool) {
         self.update(name, |watchers| {
             watchers.retain(|_, watcher| {
                 let is_new = event.node.modified_index >= watcher.first_index;
-                !(is_new && watcher.watch.matches(event)) || watcher.sink.send(notification)
+                !(is_new && watcher.watch.matches(event)) || send(&watcher.sink)
             });
         });
     }
@@ -140,7 +201,7 @@ impl Hub {
         change(watchers);
         if watchers.is_empty() {
             self.watchers.remove(name);
-            self.shared.has_watchers.store(!self.watchers.is_empty(), Relaxed);
+            self.status.has_watchers.store(!self.watchers.is_empty(), Relaxed);
         }
     }
 }
@@ -154,7 +215,7 @@ impl Handler<AddWatcher> for Hub {
 
     fn handle(&mut self, message: AddWatcher, context: &mut Context<Self>) -> Self::Result {
         let AddWatcher { watch, sink } = message;
-        let history = self.shared.history();
+        let history = &lock(&self.shared).history;
         let index = history.index();
         let since = match watch.since {
             Since::Now => index + 1,
@@ -171,7 +232,7 @@ impl Handler<AddWatcher> for Hub {
             let watchers = self.watchers.entry(watch.name.clone()).or_default();
             let first_index = since.max(index + 1);
             watchers.insert(id, Box::new(Watcher { watch, first_index, sink }));
-            self.shared.has_watchers.store(true, Relaxed);
+            self.status.has_watchers.store(true, Relaxed);
         }
         Ok(index)
     }
@@ -188,8 +249,9 @@ impl Handler<RemoveWatcher> for Hub {
 impl Handler<Notify> for Hub {
     type Result = ();
 
-    fn handle(&mut self, Notify(events): Notify, _: &mut Context<Self>) {
-        events.into_iter().filter(|event| !event.refresh).for_each(|event| self.notify(event));
+    fn handle(&mut self, Notify { events, bytes }: Notify, _: &mut Context<Self>) {
+        events.iter().for_each(|published| self.notify(published));
+        self.status.backlog_bytes.fetch_sub(bytes, Relaxed);
     }
 }
 
@@ -198,6 +260,9 @@ impl Handler<EndWatchers> for Hub {
 
     fn handle(&mut self, _: EndWatchers, _: &mut Context<Self>) {
         self.watchers.clear();
-        self.shared.has_watchers.store(false, Relaxed);
+        // Under the publisher's lock, so that it never sees only one of the two changes.
+        let _shared = lock(&self.shared);
+        self.status.has_watchers.store(false, Relaxed);
+        self.status.has_gap.store(false, Relaxed);
     }
 }
