@@ -11,6 +11,8 @@ mod front;
 mod listeners;
 mod replica;
 mod security;
+mod threads;
+mod users;
 
 use std::thread::JoinHandle;
 use std::time::Duration;
@@ -36,9 +38,10 @@ pub use security::{check_security, secure_connections, tls_files};
 
 use self::caspaxos::{start_own_acceptor, start_proposer};
 use self::disk::NodeDisk;
-use self::listeners::{Listener, listen_as_etcd, listen_for_clients, listen_for_peers};
+use self::listeners::{Clients, Listener, listen_as_etcd, listen_for_peers};
 use self::replica::start_replica;
 use self::security::{Security, reload_when_replaced};
+use self::threads::Pool;
 use crate::actors::{Service, end_with_broken_disk, memory, start_load};
 use crate::chaos::Chaos;
 use crate::config::{ChaosAccess, Deployment, NodeOptions, Serving};
@@ -94,10 +97,10 @@ pub(crate) fn start_and_run(
         let _ = sd_notify::notify(false, &[NotifyState::Ready]);
         node.run_until(stop).await
     })?;
-    // The actors are gone with their system, so the storage threads end.
+    // The actors are gone with their system, so the storage threads end after the connection threads.
     for thread in threads {
         if thread.join().is_err() {
-            log::error!("a storage thread panicked");
+            log::error!("a thread panicked");
         }
     }
     log::info!("{}: stopped", deployment.node);
@@ -121,7 +124,9 @@ struct Node {
     /// Its replica, and what is to be said when that was removed.
     replica: Option<(Replica, String)>,
     listeners: Vec<Listener>,
-    /// Event loops beside the one that all else is on.
+    /// The connection threads.
+    pool: Pool,
+    /// The event loops of acceptors and shards.
     arbiters: Vec<Arbiter>,
     load: Option<LoadHandle>,
 }
@@ -196,26 +201,31 @@ impl Node {
             }
             replica = Some((running.replica, replica::farewell(deployment, actor)));
         }
+        let pool = match clients {
+            Some(_) => Pool::start(&deployment.node, options.threads, threads)?,
+            None => Pool::local(),
+        };
         let mut listeners = Vec::new();
         if let Some(front) = front {
             let parts = disk.opened().zip(replica.clone()).zip(clients.take());
             let ((disk, (replica, _)), state) = parts.expect("it runs a replica");
-            listeners = listen_as_etcd(&front, (peer_state, disk, replica), state)?;
+            let clients = Clients::new(deployment, &security, &pool, state);
+            listeners = listen_as_etcd(&front, (peer_state, disk, replica), &clients)?;
             actix::spawn(reload_when_replaced(deployment.node.clone(), front));
         } else if let Some(disk) = disk.opened() {
             // Only an acceptor or a replica opens the disk, and only they are called by peers.
-            listeners.extend(listen_for_peers(deployment, &security, peer_state, disk)?);
+            listeners.extend(listen_for_peers(deployment, &security, &pool, peer_state, disk)?);
         }
         if let Some(mut state) = clients {
             if options.await_restore {
                 state.await_restore();
             }
-            listeners.extend(listen_for_clients(deployment, &security, state)?);
+            listeners.extend(Clients::new(deployment, &security, &pool, state).listen()?);
         }
         actix::spawn(security.reload_at(hangup));
         let load = actors.load.as_ref().map(start_load);
         let name = deployment.node.clone();
-        Ok(Node { name, services, replica, listeners, arbiters, load })
+        Ok(Node { name, services, replica, listeners, pool, arbiters, load })
     }
 
     async fn run_until(self, stop: impl Future<Output = &'static str>) -> Result<(), StartError> {
@@ -255,7 +265,7 @@ impl Node {
         let drained = self.services.iter().map(|service| service.drained(DRAIN_TIMEOUT));
         futures::future::join_all(drained).await;
         tokio::time::sleep(FLUSH_TIMEOUT).await;
-        drop(self.listeners);
+        drop((self.listeners, self.pool));
         for arbiter in &self.arbiters {
             arbiter.stop();
         }

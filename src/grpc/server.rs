@@ -59,7 +59,7 @@ impl Api {
                 interrupts: interrupts.clone(),
             }));
         }
-        Rc::new(Server { endpoints, stopping, api: self.clone() })
+        Rc::new(Server { endpoints, stopping })
     }
 
     /// Ends the streams of all threads and sends clients elsewhere. Unary calls in flight complete.
@@ -73,18 +73,9 @@ pub struct Server {
     /// Empty on CASPaxos.
     endpoints: Vec<Endpoint>,
     pub(super) stopping: CancellationToken,
-    api: Api,
 }
 
 impl Server {
-    pub fn start(state: ClientState, users: Option<Rc<RefCell<Users>>>) -> Rc<Server> {
-        Api::start(state).server(users)
-    }
-
-    pub fn stop(&self) {
-        self.api.stop();
-    }
-
     /// The endpoint with this gRPC or gateway path.
     pub(super) fn find(&self, path: &str) -> Result<&Endpoint, Error> {
         if self.endpoints.is_empty() {

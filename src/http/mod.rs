@@ -28,6 +28,7 @@ pub(crate) use connection::persistence::Persistence;
 pub use connection::portions::{Portions, Stream};
 pub use error::ApiError;
 pub use monitoring::metrics::Metrics;
+pub(crate) use monitoring::metrics::Recorder;
 pub use peer::PeerState;
 pub(crate) use request::authorization::Authorization;
 pub use request::guard::Guard;

@@ -20,6 +20,8 @@ pub(crate) enum Outcome {
 }
 
 impl Outcome {
+    pub const COUNT: usize = Outcome::Unknown as usize + 1;
+
     pub fn of(response: &HttpResponse) -> Outcome {
         response.extensions().get().copied().unwrap_or_else(|| response.status().into())
     }

@@ -1,13 +1,18 @@
 //! While etcd's Auth service is enabled, the other HTTP APIs are for root. Its permissions name
 //! v3 keys, and say nothing about v2 keys, backups or members.
 
-use actix_web::body::BoxBody;
-use actix_web::dev::{ServiceRequest, ServiceResponse};
+use std::future::{Ready, ready};
+use std::pin::Pin;
+use std::rc::Rc;
+use std::task::{Context, Poll};
+
+use actix_web::dev::{self, ServiceRequest, ServiceResponse, Transform, forward_ready};
 use actix_web::http::Method;
 use actix_web::http::header::{AUTHORIZATION, HeaderValue};
-use actix_web::middleware::Next;
 use actix_web::{HttpMessage, HttpRequest, web};
 use etcd_proto::{Code, Error};
+use futures::FutureExt;
+use futures::future::LocalBoxFuture;
 use tokio::time::Instant;
 
 use super::access::DISCOVERY;
@@ -25,50 +30,135 @@ pub(crate) const BOTH_KINDS_OF_USERS: &str = "this node has a users file, but th
 
 const UNAUTHORIZED: &str = "etcd's authentication is enabled, and this needs a user with the role \
                             root. TOKEN is NAME:PASSWORD, or the result of a v3 login.";
-/// The middleware of all listeners. Only those for clients have a [`ClientState`].
-pub(crate) async fn require_root(
-    request: ServiceRequest,
-    next: Next<BoxBody>,
-) -> Result<ServiceResponse, actix_web::Error> {
-    let state = request.app_data::<web::Data<ClientState>>().cloned();
-    let Some((v3, state)) = state.and_then(|state| Some((state.service.v3()?, state))) else {
-        return next.call(request).await;
-    };
-    let is_read = matches!(*request.method(), Method::GET | Method::HEAD);
-    let is_confirmed = !is_read && needs_quorum(request.request(), &v3);
-    let mut client = None;
-    if is_confirmed || v3.auth().is_enabled() {
-        let Some(acting) = acting_for(request.request(), &v3, &state) else {
-            return next.call(request).await;
-        };
-        if let Err(error) = Box::pin(admit(&acting, is_confirmed)).await {
-            let response = refuse(request.path(), error);
-            return Ok(request.into_response(response));
+
+type Routed = LocalBoxFuture<'static, actix_web::Result<ServiceResponse>>;
+
+/// The middleware of all listeners. It allocates nothing for a cluster without etcd's users.
+pub(crate) struct RequireRoot(Option<Rc<Gate>>);
+
+struct Gate {
+    state: web::Data<ClientState>,
+    v3: V3,
+}
+
+impl RequireRoot {
+    /// Only listeners for clients have a state.
+    pub fn new(state: Option<web::Data<ClientState>>) -> Self {
+        RequireRoot(state.and_then(|state| Some(Rc::new(Gate { v3: state.service.v3()?, state }))))
+    }
+}
+
+impl<S> Transform<S, ServiceRequest> for RequireRoot
+where
+    S: dev::Service<
+            ServiceRequest,
+            Response = ServiceResponse,
+            Error = actix_web::Error,
+            Future = Routed,
+        > + 'static,
+{
+    type Response = ServiceResponse;
+    type Error = actix_web::Error;
+    type Transform = Gated<S>;
+    type InitError = ();
+    type Future = Ready<Result<Gated<S>, ()>>;
+
+    fn new_transform(&self, routes: S) -> Self::Future {
+        ready(Ok(Gated { routes: Rc::new(routes), gate: self.0.clone() }))
+    }
+}
+
+pub(crate) struct Gated<S> {
+    routes: Rc<S>,
+    gate: Option<Rc<Gate>>,
+}
+
+impl<S> dev::Service<ServiceRequest> for Gated<S>
+where
+    S: dev::Service<
+            ServiceRequest,
+            Response = ServiceResponse,
+            Error = actix_web::Error,
+            Future = Routed,
+        > + 'static,
+{
+    type Response = ServiceResponse;
+    type Error = actix_web::Error;
+    type Future = Responding;
+
+    forward_ready!(routes);
+
+    fn call(&self, request: ServiceRequest) -> Responding {
+        let pass = |request, recheck| Responding { future: self.routes.call(request), recheck };
+        let Some(gate) = self.gate.clone() else { return pass(request, None) };
+        let auth = gate.v3.auth();
+        let is_confirmed =
+            !is_read(request.request()) && needs_quorum(request.request(), !auth.is_empty());
+        if !is_confirmed && !auth.is_enabled() {
+            return pass(request, Some(gate));
         }
-        request.extensions_mut().insert(acting.clone());
-        client = Some(acting);
+        let Some(client) = acting_for(request.request(), &gate.v3, &gate.state) else {
+            return pass(request, None);
+        };
+        let routes = self.routes.clone();
+        let future = Box::pin(async move {
+            if let Err(error) = admit(&client, is_confirmed).await {
+                let response = refuse(request.path(), error);
+                return Ok(request.into_response(response));
+            }
+            request.extensions_mut().insert(client.clone());
+            let response = routes.call(request).await?;
+            match is_confirmed || !gate.v3.auth().is_enabled() {
+                true => Ok(response),
+                false => Ok(readmit(client, response).await),
+            }
+        });
+        Responding { future, recheck: None }
     }
-    let response = next.call(request).await?;
-    if is_confirmed || !v3.auth().is_enabled() {
-        return Ok(response);
+}
+
+pub(crate) struct Responding {
+    future: Routed,
+    /// Set if the request was let through because authentication was disabled.
+    recheck: Option<Rc<Gate>>,
+}
+
+impl Future for Responding {
+    type Output = actix_web::Result<ServiceResponse>;
+
+    fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
+        let response = std::task::ready!(self.future.poll_unpin(context))?;
+        let gate = self.recheck.take().filter(|gate| gate.v3.auth().is_enabled());
+        match gate.and_then(|gate| acting_for(response.request(), &gate.v3, &gate.state)) {
+            Some(client) => self.future = Box::pin(readmit(client, response).map(Ok)),
+            None => return Poll::Ready(Ok(response)),
+        }
+        self.poll(context)
     }
-    // The request may have brought a lagging member up to date.
-    let client = client.or_else(|| acting_for(response.request(), &v3, &state));
-    let Some(client) = client else { return Ok(response) };
-    let Err(error) = Box::pin(client.readmit_login()).await else { return Ok(response) };
+}
+
+/// Checks the login again, because the request may have brought a lagging member up to date.
+async fn readmit(client: V3, response: ServiceResponse) -> ServiceResponse {
+    let Err(error) = client.readmit_login().await else { return response };
     let why = "permissions changed during the request; it may have taken effect";
-    let error = if is_read { rejection(error) } else { Refusal::Unknown(why.into()).into() };
+    let error = match is_read(response.request()) {
+        true => rejection(error),
+        false => Refusal::Unknown(why.into()).into(),
+    };
     let refusal = refuse(response.request().path(), error);
-    Ok(response.into_response(refusal))
+    response.into_response(refusal)
+}
+
+fn is_read(request: &HttpRequest) -> bool {
+    matches!(*request.method(), Method::GET | Method::HEAD)
 }
 
 /// Whether a write is admitted only on current permissions. It does not name its user in the Raft
 /// log. The end of a restore changes the users, so it cannot be checked afterwards.
-fn needs_quorum(request: &HttpRequest, v3: &V3) -> bool {
+fn needs_quorum(request: &HttpRequest, has_users: bool) -> bool {
     // An injected fault must be removable without a quorum.
     let injects_faults = || route(request).is_some_and(|route| route.path.starts_with("/chaos"));
-    request.match_info().as_str() == "/v2/admin/restore"
-        || !v3.auth().is_empty() && !injects_faults()
+    request.match_info().as_str() == "/v2/admin/restore" || has_users && !injects_faults()
 }
 
 async fn admit(client: &V3, needs_quorum: bool) -> Result<(), ApiError> {
@@ -89,7 +179,7 @@ fn acting_for(request: &HttpRequest, v3: &V3, state: &ClientState) -> Option<V3>
 
 fn requirement(request: &HttpRequest) -> Option<Requirement> {
     let (path, method) = (request.match_info().as_str(), request.method());
-    let is_read = matches!(*method, Method::GET | Method::HEAD);
+    let is_read = is_read(request);
     match route(request) {
         Some(route) if route.role(method).is_none() || is_read && route.path == "/metrics" => None,
         Some(route) if is_read && route.is_page() => Some(Requirement::User),

@@ -44,8 +44,8 @@ pub enum StartError {
     /// The configuration that a proposer kept cannot be read.
     #[error(transparent)]
     Configuration(ConfigurationFileError),
-    /// A storage thread cannot be started.
-    #[error("the storage thread of {of} cannot be started: {error}")]
+    /// A thread cannot be started.
+    #[error("a thread for {of} cannot be started: {error}")]
     Thread {
         /// Whose.
         of: String,

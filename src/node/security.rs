@@ -1,10 +1,8 @@
 //! What a node shows of itself, and whom it lets in. Both can be replaced while it runs:
 //! SIGHUP has it read its certificates and its users again.
 
-use std::cell::RefCell;
 use std::env;
 use std::path::PathBuf;
-use std::rc::Rc;
 use std::sync::LazyLock;
 use std::time::{Duration, SystemTime};
 
@@ -14,10 +12,10 @@ use tokio::signal::unix::Signal;
 use super::certificate;
 use super::error::StartError;
 use super::front::EtcdFront;
+use super::users::SharedUsers;
 use crate::actors::Service;
 use crate::client::{self, TOKEN_VARIABLE};
 use crate::config::{Deployment, TlsFiles, Users};
-use crate::http::{Access, Route};
 use crate::raft::Replica;
 use crate::tls::{Files, Purpose, Tls};
 
@@ -54,7 +52,7 @@ pub struct Security {
     nodes: Vec<String>,
     /// Its certificates, if its listeners speak TLS.
     pub tls: Option<Tls>,
-    users: Option<(PathBuf, Rc<RefCell<Users>>)>,
+    users: Option<(PathBuf, SharedUsers)>,
 }
 
 /// Has this process connect with a deployment's certificates, which are returned, and the
@@ -142,7 +140,7 @@ impl Security {
     pub fn load(deployment: &Deployment) -> Result<Security, StartError> {
         let tls = secure_connections(deployment)?;
         let (node, users) = (&deployment.node, read_users(deployment)?);
-        let users = deployment.users.clone().map(|path| (path, Rc::new(RefCell::new(users))));
+        let users = deployment.users.clone().map(|path| (path, SharedUsers::new(users)));
         let mut security = Security { node: node.clone(), nodes: Vec::new(), tls, users };
         security.add_nodes(certificate::node_names(deployment));
         if let Some(tls) = &security.tls {
@@ -186,20 +184,20 @@ impl Security {
         Ok(())
     }
 
-    /// Who may use a listener with these routes; none if everybody.
-    pub fn access(&self, routes: &'static [Route]) -> Option<Access> {
-        self.users.as_ref().map(|(_, users)| Access { users: users.clone(), routes })
+    /// `None` if everybody may do everything.
+    pub fn users(&self) -> Option<SharedUsers> {
+        self.users.as_ref().map(|(_, users)| users.clone())
     }
 
     /// Reads all again each time that the process gets this signal.
     pub async fn reload_at(self, mut hangup: Signal) {
         while hangup.recv().await.is_some() {
-            self.reload();
+            self.reload().await;
         }
     }
 
     /// Unreadable or invalid files leave the previous contents in use.
-    fn reload(&self) {
+    async fn reload(&self) {
         let node = &self.node;
         match self.tls.as_ref().map(Tls::reload) {
             Some(Ok(())) => self.tell(),
@@ -209,9 +207,10 @@ impl Security {
         let Some((path, users)) = &self.users else { return };
         match Users::load(path) {
             Ok(read) => {
-                log::info!("{node}: {} users in {}", read.0.len(), path.display());
-                users.replace(read);
+                let (count, applied) = (read.0.len(), users.replace(read));
                 self.share_names();
+                applied.await;
+                log::info!("{node}: {count} users in {}", path.display());
             }
             Err(error) => log::error!("{node}: keeping the previous users: {error}"),
         }
@@ -226,8 +225,7 @@ impl Security {
     /// Lets the TLS layer distinguish the certificates of users and nodes.
     fn share_names(&self) {
         let Some(tls) = &self.tls else { return };
-        let users =
-            self.users.as_ref().map(|(_, users)| users.borrow().0.keys().cloned().collect());
+        let users = self.users.as_ref().map(|(_, users)| users.names());
         tls.set_names(users.unwrap_or_default(), self.nodes.clone());
     }
 

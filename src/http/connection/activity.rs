@@ -4,6 +4,7 @@
 use std::cell::{Cell, RefCell};
 use std::pin::Pin;
 use std::rc::Rc;
+use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
@@ -14,6 +15,8 @@ use actix_web::http::header::CONTENT_LENGTH;
 use actix_web::web::Bytes;
 use futures::Stream;
 use tokio::time::Instant;
+
+use super::idleness::Idleness;
 
 /// How long a connection may go without a request that is answered. It is longer
 /// than an idle connection is kept.
@@ -31,6 +34,9 @@ pub struct Activity {
     pub(super) is_streaming: Cell<bool>,
     /// Who reads, or was not let read.
     reader: RefCell<Option<Waker>>,
+    pub(super) idleness: Arc<Idleness>,
+    /// The waker that `idleness` has, to spare its lock.
+    registered: RefCell<Option<Waker>>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -44,8 +50,6 @@ pub(super) enum Stage {
     ReadingBody { bytes: Option<usize> },
     /// All were answered.
     Ended,
-    /// It waited for a request, and has to make room.
-    Dismissed,
 }
 
 impl Stage {
@@ -56,12 +60,16 @@ impl Stage {
 
 impl Activity {
     pub(super) fn new() -> Rc<Self> {
-        Rc::new(Activity {
+        let activity = Rc::new(Activity {
             stage: Cell::new(Stage::waiting()),
             has_more: Cell::new(false),
             is_streaming: Cell::new(false),
             reader: RefCell::default(),
-        })
+            idleness: Arc::new(Idleness::new()),
+            registered: RefCell::default(),
+        });
+        activity.enter(activity.stage.get());
+        activity
     }
 
     /// A request is being answered.
@@ -91,41 +99,41 @@ impl Activity {
         });
     }
 
-    /// Whom the next stage wakes.
+    /// Whom the next stage, or a dismissal, wakes.
     pub(super) fn wakes(&self, waker: &Waker) {
-        let mut reader = self.reader.borrow_mut();
-        if !reader.as_ref().is_some_and(|known| known.will_wake(waker)) {
-            *reader = Some(waker.clone());
+        remember(&self.reader, waker);
+        if remember(&self.registered, waker) {
+            self.idleness.register(waker);
         }
     }
 
-    /// Since when it waits for a request, if it does.
-    pub(super) fn idle_since(&self) -> Option<Instant> {
-        match self.stage.get() {
-            Stage::Waiting { .. } if self.is_streaming.get() => None,
-            Stage::Waiting { until, .. } => Some(until - TIMEOUT),
-            Stage::Answering | Stage::ReadingBody { .. } | Stage::Ended | Stage::Dismissed => None,
-        }
-    }
-
-    /// Ends it while it waits for a request.
-    pub(super) fn dismiss(&self) {
-        self.enter(Stage::Dismissed);
-    }
-
-    /// Whether it was ended while it waited.
+    /// Whether it was idle, and has to make room.
     pub(super) fn is_dismissed(&self) -> bool {
-        self.stage.get() == Stage::Dismissed
+        self.idleness.is_dismissed()
     }
 
     pub(super) fn enter(&self, stage: Stage) {
         self.stage.set(stage);
+        self.idleness.set(match stage {
+            Stage::Waiting { until, .. } if !self.is_streaming.get() => Some(until),
+            _ => None,
+        });
         if stage != Stage::Answering
             && let Some(reader) = self.reader.take()
         {
             reader.wake();
         }
     }
+}
+
+/// Stores a waker, and returns whether it is a new one.
+fn remember(slot: &RefCell<Option<Waker>>, waker: &Waker) -> bool {
+    let mut slot = slot.borrow_mut();
+    let is_new = !slot.as_ref().is_some_and(|known| known.will_wake(waker));
+    if is_new {
+        *slot = Some(waker.clone());
+    }
+    is_new
 }
 
 /// While it exists, the connection has no idle timeout and fails when the client disconnects.

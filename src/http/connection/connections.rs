@@ -2,11 +2,16 @@
 //!
 //! A connection that watches moves to a separate pool, so that watchers cannot crowd out other
 //! clients. It stays there between watches and returns with its next ordinary request.
+//!
+//! All threads share the pools. An ordinary request takes none of their locks.
 
-use std::cell::{Cell, RefCell};
+use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::rc::Rc;
+use std::sync::atomic::AtomicUsize;
+use std::sync::atomic::Ordering::Relaxed;
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::task::Poll;
 
 use actix_web::HttpRequest;
@@ -15,55 +20,66 @@ use actix_web::http::Method;
 use prometheus::IntGauge;
 
 use super::activity::{Stage, Streaming};
+use super::idleness::Idleness;
 use crate::http::{Activity, ApiError};
 use crate::kv::Refusal;
 
 thread_local! {
-    /// The watching connections of all listeners, which share the process's descriptors.
-    static WATCHING: Rc<Pool> = Rc::default();
+    /// The watching connections of all listeners, which share the process's descriptors. A node
+    /// creates all of its listeners on one thread.
+    static WATCHING: Arc<Pool> = Arc::default();
 }
 
 /// Connections that share a cap, in order of arrival.
 #[derive(Default)]
-struct Pool {
-    members: RefCell<BTreeMap<u64, Rc<Activity>>>,
-    next: Cell<u64>,
+struct Pool(Mutex<Members>);
+
+#[derive(Default)]
+struct Members {
+    by_number: BTreeMap<u64, Arc<Idleness>>,
+    joined: u64,
 }
 
 impl Pool {
     /// Adds a connection and returns its number. A full pool closes its longest idle one.
-    fn join(&self, activity: &Rc<Activity>, cap: usize) -> Option<u64> {
-        let mut members = self.members.borrow_mut();
-        if members.len() >= cap {
-            let idle = members.iter().filter_map(|(number, it)| Some((it.idle_since()?, *number)));
-            let (_, number) = idle.min()?;
-            members.remove(&number)?.dismiss();
+    fn join(&self, activity: &Activity, cap: usize) -> Option<u64> {
+        let Members { by_number, joined } = &mut *self.members();
+        while by_number.len() >= cap {
+            let idle = by_number.iter().filter_map(|(number, it)| Some((it.rank()?, *number)));
+            let (rank, number) = idle.min()?;
+            if by_number[&number].dismiss(rank) {
+                by_number.remove(&number);
+            }
         }
-        let number = self.next.replace(self.next.get() + 1);
-        members.insert(number, activity.clone());
-        Some(number)
+        *joined += 1;
+        by_number.insert(*joined, activity.idleness.clone());
+        Some(*joined)
     }
 
     fn leave(&self, number: u64) {
-        self.members.borrow_mut().remove(&number);
+        self.members().by_number.remove(&number);
     }
 
     fn len(&self) -> usize {
-        self.members.borrow().len()
+        self.members().by_number.len()
+    }
+
+    fn members(&self) -> MutexGuard<'_, Members> {
+        self.0.lock().expect("a panic exits the process")
     }
 }
 
 /// The connections of a listener.
 #[derive(Clone)]
-pub struct Connections(Rc<Listed>);
+pub struct Connections(Arc<Listed>);
 
 struct Listed {
     cap: usize,
     served: Pool,
     watch_cap: usize,
-    watching: Rc<Pool>,
+    watching: Arc<Pool>,
     /// How many of the watching connections belong to this listener.
-    own_watching: Cell<usize>,
+    own_watching: AtomicUsize,
     /// How many are served, where somebody wants to know.
     gauge: Option<IntGauge>,
 }
@@ -77,7 +93,7 @@ enum Slot {
 
 /// Lives as long as its connection.
 pub(crate) struct Connection {
-    listed: Rc<Listed>,
+    listed: Arc<Listed>,
     activity: Rc<Activity>,
     /// `None` when it is beyond the cap.
     slot: Cell<Option<Slot>>,
@@ -125,14 +141,22 @@ impl Connection {
 
     fn move_to(&self, slot: Option<Slot>) {
         let Listed { served, watching, own_watching, gauge, .. } = &*self.listed;
-        let others = own_watching.get() - usize::from(self.is_watching());
+        if matches!(slot, Some(Slot::Watching(_))) {
+            own_watching.fetch_add(1, Relaxed);
+        }
         match self.slot.replace(slot) {
             Some(Slot::Served(number)) => served.leave(number),
-            Some(Slot::Watching(number)) => watching.leave(number),
+            Some(Slot::Watching(number)) => {
+                watching.leave(number);
+                own_watching.fetch_sub(1, Relaxed);
+            }
             None => {}
         }
-        own_watching.set(others + usize::from(self.is_watching()));
-        gauge.iter().for_each(|gauge| gauge.set((served.len() + own_watching.get()) as i64));
+        if let Some(gauge) = gauge {
+            // Under the lock, so that the last thread to set it has seen every change.
+            let served = served.members();
+            gauge.set((served.by_number.len() + own_watching.load(Relaxed)) as i64);
+        }
     }
 }
 
@@ -149,8 +173,8 @@ impl Connections {
     /// Also admits watchers while all listeners together have fewer than `watch_cap`.
     pub(crate) fn with_watch_cap(cap: usize, watch_cap: usize, gauge: Option<IntGauge>) -> Self {
         let (served, watching, own_watching) =
-            (Pool::default(), WATCHING.with(Rc::clone), Cell::new(0));
-        Connections(Rc::new(Listed { cap, served, watch_cap, watching, own_watching, gauge }))
+            (Pool::default(), WATCHING.with(Arc::clone), AtomicUsize::new(0));
+        Connections(Arc::new(Listed { cap, served, watch_cap, watching, own_watching, gauge }))
     }
 
     /// The connections that are served.
@@ -160,7 +184,7 @@ impl Connections {
 
     /// The watching connections of this listener.
     pub(crate) fn watching_here(&self) -> usize {
-        self.0.own_watching.get()
+        self.0.own_watching.load(Relaxed)
     }
 
     /// The watching connections of all listeners.
@@ -188,6 +212,10 @@ impl Connections {
     /// An error for a request on a connection beyond the cap.
     pub fn check(request: &HttpRequest) -> Result<(), ApiError> {
         let Some(connection) = request.conn_data::<Connection>() else { return Ok(()) };
+        if connection.activity.is_dismissed() {
+            // Another thread gave its slot away just before this request began.
+            return Err(ApiError::TooManyConnections(connection.listed.cap));
+        }
         let may_watch =
             || request.method() == Method::GET && request.query_string().contains("wait=");
         if connection.is_watching() && !may_watch() {

@@ -2,6 +2,7 @@
 
 pub mod activity;
 pub mod connections;
+mod idleness;
 pub mod persistence;
 pub mod portions;
 pub mod sending;

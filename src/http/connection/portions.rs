@@ -115,10 +115,15 @@ impl Portions {
     /// task is woken when it may.
     fn may_read(&mut self, cx: &mut Context<'_>) -> Option<bool> {
         match self.activity.stage.get() {
-            Stage::Ended | Stage::Dismissed => return None,
+            Stage::Ended => return None,
             Stage::Waiting { until, .. } if self.is_overdue(until, cx) => return None,
             // It may be ended while it waits.
-            Stage::Waiting { .. } => self.activity.wakes(cx.waker()),
+            Stage::Waiting { .. } => {
+                self.activity.wakes(cx.waker());
+                if self.activity.is_dismissed() {
+                    return None;
+                }
+            }
             Stage::Answering | Stage::ReadingBody { bytes: Some(0) } => {
                 self.activity.wakes(cx.waker());
                 return Some(false);

@@ -3,7 +3,7 @@
 //! A command is handed on from task to task, and waits at each for all that are in
 //! the queue before it. Some hundred connections that are always in the queue would
 //! make it wait for all of them each time; so they wait here, and one of them goes
-//! on each time that the event loop comes round.
+//! on each time that the event loop comes round. Each thread has its own event loop, and so its own queue.
 
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;

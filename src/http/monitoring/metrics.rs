@@ -1,14 +1,14 @@
 //! What a node measures while it serves: requests, connections, the syncs of its disk,
 //! and its process.
 
+use std::cell::OnceCell;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, LazyLock, Mutex};
 use std::time::{Duration, Instant};
 
-use actix_web::HttpResponse;
-use actix_web::dev::RequestHead;
+use actix_web::dev::{RequestHead, ServiceResponse};
 use actix_web::http::header::HeaderValue;
-use actix_web::http::{StatusCode, Uri};
+use actix_web::http::{Method, StatusCode, Uri};
 use prometheus::core::Collector;
 use prometheus::proto::MetricFamily;
 use prometheus::{Histogram, HistogramOpts, HistogramVec, IntGauge, Registry, exponential_buckets};
@@ -18,6 +18,9 @@ use crate::http::outcome::Outcome;
 use crate::http::request::idempotency;
 use crate::rpc::{RepeatedWarning, TRAFFIC};
 use crate::store::{Disk, Work};
+
+const APIS: [&str; 4] = ["gryadka", "admin", "v2", "raw"];
+const METHODS: [&str; 5] = ["GET", "PUT", "POST", "DELETE", "other"];
 
 /// What a node measures while it serves. Clones share it.
 #[derive(Clone)]
@@ -38,8 +41,7 @@ pub struct Metrics {
 pub struct Measured {
     metrics: Metrics,
     began: Instant,
-    api: &'static str,
-    method: &'static str,
+    method: Method,
     uri: Uri,
     /// The name that the client gave the request.
     id: Option<HeaderValue>,
@@ -151,40 +153,28 @@ impl Metrics {
 
     /// A request has come.
     pub fn begin(&self, request: &RequestHead) -> Measured {
-        let method = match request.method.as_str() {
-            "GET" | "HEAD" => "GET",
-            "PUT" => "PUT",
-            "POST" => "POST",
-            "DELETE" => "DELETE",
-            _ => "other",
-        };
-        let api = api_of(request.uri.path());
-        let uri = request.uri.clone();
+        let (method, uri) = (request.method.clone(), request.uri.clone());
         let id = request.headers.get(idempotency::HEADER).cloned();
-        Measured { metrics: self.clone(), began: Instant::now(), api, method, uri, id }
-    }
-}
-
-impl Measured {
-    /// It was answered.
-    pub fn end(self, status: StatusCode) {
-        self.record(status, status.into());
+        Measured { metrics: self.clone(), began: Instant::now(), method, uri, id }
     }
 
-    /// Like [`Self::end`], with the outcome that the handler has attached.
-    pub(crate) fn finish(self, response: &HttpResponse) {
-        self.record(response.status(), Outcome::of(response));
+    /// A recorder for the calling thread.
+    pub(crate) fn recorder(&self) -> Recorder {
+        Recorder { metrics: self.clone(), histograms: Default::default() }
     }
 
-    fn record(self, status: StatusCode, outcome: Outcome) {
-        let labels = [self.api, self.method, outcome.label()];
-        let took = self.began.elapsed();
-        self.metrics.requests.with_label_values(&labels).observe(took.as_secs_f64());
+    fn log_if_slow<'a>(
+        &self,
+        (method, path): (&Method, &str),
+        id: impl FnOnce() -> Option<&'a HeaderValue>,
+        status: StatusCode,
+        took: Duration,
+    ) {
         // Who asks how a node is may have to wait for that.
-        if took >= self.metrics.slow && self.api != "admin" {
-            let (method, path) = (self.method, self.uri.path());
-            let mut slow = self.metrics.slow_ones.lock().expect("nothing panics while it holds it");
-            let id = self.id.map_or_else(String::new, |id| format!(" (request {id:?})"));
+        if took >= self.slow && APIS[api_of(path)] != "admin" {
+            let method = METHODS[method_of(method)];
+            let mut slow = self.slow_ones.lock().expect("nothing panics while it holds it");
+            let id = id().map_or_else(String::new, |id| format!(" (request {id:?})"));
             slow.say(&format_args!(
                 "slow: {method} {path}{id} took {:.1} s and was answered with {status}",
                 took.as_secs_f64()
@@ -193,17 +183,59 @@ impl Measured {
     }
 }
 
+impl Measured {
+    /// It was answered.
+    pub fn end(self, status: StatusCode) {
+        let (path, took) = (self.uri.path(), self.began.elapsed());
+        let outcome = Outcome::from(status).label();
+        let labels = [APIS[api_of(path)], METHODS[method_of(&self.method)], outcome];
+        self.metrics.latency(labels).observe(took.as_secs_f64());
+        self.metrics.log_if_slow((&self.method, path), || self.id.as_ref(), status, took);
+    }
+}
+
+/// Records the HTTP requests of one thread. It keeps the histograms that it has used, because
+/// finding one by its labels takes a lock that all threads share.
+pub(crate) struct Recorder {
+    metrics: Metrics,
+    histograms: [[[OnceCell<Histogram>; Outcome::COUNT]; METHODS.len()]; APIS.len()],
+}
+
+impl Recorder {
+    pub fn record(&self, response: &ServiceResponse, began: Instant) {
+        let (request, took) = (response.request(), began.elapsed());
+        let (path, outcome) = (request.path(), Outcome::of(response.response()));
+        let (api, method) = (api_of(path), method_of(request.method()));
+        self.histograms[api][method][outcome as usize]
+            .get_or_init(|| self.metrics.latency([APIS[api], METHODS[method], outcome.label()]))
+            .observe(took.as_secs_f64());
+        let id = || request.headers().get(idempotency::HEADER);
+        self.metrics.log_if_slow((request.method(), path), id, response.status(), took);
+    }
+}
+
 fn histogram(name: &str, help: &str) -> HistogramOpts {
     let buckets = exponential_buckets(0.0001, 2.0, 16).expect("they grow");
     HistogramOpts::new(name, help).buckets(buckets)
 }
 
-/// Which API a path of the client listener belongs to.
-fn api_of(path: &str) -> &'static str {
+/// Which of [`APIS`] a path of the client listener belongs to.
+fn api_of(path: &str) -> usize {
     match path {
-        "/change" | "/register-change" => "gryadka",
-        "/configuration" | "/metrics" | "/health" | "/readyz" | "/livez" | "/version" => "admin",
-        path if path == "/v2" || path.starts_with("/v2/") => "v2",
-        _ => "raw",
+        "/change" | "/register-change" => 0,
+        "/configuration" | "/metrics" | "/health" | "/readyz" | "/livez" | "/version" => 1,
+        path if path == "/v2" || path.starts_with("/v2/") => 2,
+        _ => 3,
+    }
+}
+
+/// Which of [`METHODS`] a request counts as.
+fn method_of(method: &Method) -> usize {
+    match *method {
+        Method::GET | Method::HEAD => 0,
+        Method::PUT => 1,
+        Method::POST => 2,
+        Method::DELETE => 3,
+        _ => 4,
     }
 }

@@ -1,6 +1,5 @@
-//! Accepts connections, begins TLS, and hands each to the HTTP/1 or the gRPC server.
+//! Accepts sockets within a listener's limits, and hands each to a thread.
 
-use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
 use std::io;
 use std::net::SocketAddr;
@@ -8,258 +7,142 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::future::LocalBoxFuture;
-use socket2::{SockRef, TcpKeepalive};
-use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt};
+use futures::future::{Either, LocalBoxFuture};
 use tokio::net::{TcpListener, TcpStream};
-use tokio::task::{AbortHandle, JoinSet};
-use tokio::time::{sleep, timeout};
-use tokio_rustls::TlsAcceptor;
-use tokio_rustls::rustls::pki_types::CertificateDer;
-use tokio_rustls::rustls::{Error as TlsError, ServerConfig};
+use tokio::sync::{mpsc, oneshot};
+use tokio::task::{JoinHandle, JoinSet, yield_now};
+use tokio::time::sleep;
 
-use super::hosts;
-use crate::chaos::Chaos;
-use crate::grpc;
-use crate::http::{self, Connections, Stream};
-use crate::rpc::RepeatedWarning;
-use crate::tls::{self, Callers, Tls};
+use super::caps::CountedSocket;
+use super::dispatch::{Entrance, Server};
+use crate::node::threads::{Placement, Pool};
 
-/// How long a client may take to send the head of a request.
-pub const HEAD_TIMEOUT: Duration = Duration::from_secs(5);
-/// How much of its answers the system keeps for a connection before it is sent.
-const UNSENT_BYTES: u32 = 128 << 10;
 /// How long nothing is accepted after an error.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
-/// How often the system probes an idle gRPC client, whose host may have vanished.
-const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(15);
-/// The first bytes of every HTTP/2 connection (RFC 9113 §3.4).
-const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
-/// How often an incomplete preface is checked again.
-const PREFACE_PAUSE: Duration = Duration::from_millis(50);
+/// How many sockets may wait for a thread. The rest of a burst waits in the system's backlog,
+/// where it neither counts against the limits nor displaces handshakes.
+const QUEUED_SOCKETS: usize = 4;
 
-/// The servers behind one listener.
-pub struct Servers {
-    pub name: &'static str,
-    pub tls: Option<(Tls, Callers)>,
-    pub connections: Connections,
-    pub chaos: Chaos,
-    pub http1: Box<dyn Fn(Stream, SocketAddr) -> LocalBoxFuture<'static, ()>>,
-    pub grpc: Option<Rc<grpc::Server>>,
-    pub rules: Rules,
-    pub rejections: RefCell<RepeatedWarning>,
+/// A socket on its way to a thread.
+struct Accepted {
+    /// Registered with the accepting loop if it stays there.
+    socket: Either<TcpStream, std::net::TcpStream>,
+    peer: SocketAddr,
+    /// With TLS: resolves if the handshake must make room for another.
+    displaced: Option<oneshot::Receiver<()>>,
+    counted: (CountedSocket, Placement),
 }
 
-/// Restrictions that only etcd's flags ask for.
-#[derive(Clone, Copy, Default)]
-pub struct Rules {
-    /// A caller must connect from a host that its certificate names.
-    pub checks_hosts: bool,
-    /// HTTP/1 is not served.
-    pub is_grpc_only: bool,
-}
-
-impl Servers {
-    /// Serves up to `most` sockets and closes further ones. Dropping the future closes them all.
-    pub async fn accept(self: Rc<Self>, listener: TcpListener, most: impl Fn() -> usize) {
-        let (mut connections, mut handshakes) = (JoinSet::new(), Handshakes::default());
+/// Accepts on the caller's event loop and serves on `pool`, where each thread builds its own
+/// server. Aborting the task closes the listener and all of its connections.
+pub fn start(
+    listener: TcpListener,
+    entrance: Entrance,
+    pool: &Pool,
+    build: impl Fn() -> LocalBoxFuture<'static, Server> + Send + Sync + 'static,
+) -> JoinHandle<()> {
+    let entrance = Arc::new(entrance);
+    let shared = entrance.clone();
+    let queues =
+        pool.spawn_on_each(QUEUED_SOCKETS, move |queue| serve(shared.clone(), build(), queue));
+    let (balancer, is_local) = (pool.balancer(), pool.size() == 0);
+    actix::spawn(async move {
+        let mut handshakes = Handshakes::default();
+        let mut accept = async || {
+            let (socket, peer) = listener.accept().await?;
+            let Some(counted) = entrance.cap.count_socket() else { return Ok(()) };
+            let socket =
+                if is_local { Either::Left(socket) } else { Either::Right(socket.into_std()?) };
+            let displaced = entrance.tls.is_some().then(|| handshakes.begin());
+            let placement = balancer.place();
+            let queue = &queues[placement.thread()];
+            let accepted = Accepted { socket, peer, displaced, counted: (counted, placement) };
+            queue.send(accepted).await.map_err(|_| io::Error::other("its thread has ended"))
+        };
         loop {
-            tokio::select! {
-                accepted = listener.accept() => match accepted {
-                    Ok(_) if count_open(&mut connections) >= most() => {}
-                    Ok((stream, peer)) => {
-                        prepare(&stream);
-                        let is_shaken = Rc::new(Cell::new(self.tls.is_none()));
-                        let serve = self.clone().serve(stream, peer, is_shaken.clone());
-                        handshakes.note(connections.spawn_local(serve), is_shaken);
-                        // Those that are served go on between two that come.
-                        tokio::task::yield_now().await;
-                    }
-                    // Of that connection, or of the process: then others have to end.
-                    Err(error) => {
-                        log::debug!("{}: a connection was not accepted: {error}", self.name);
-                        sleep(ACCEPT_PAUSE).await;
-                    }
-                },
-                Some(_) = connections.join_next() => {}
-            }
-        }
-    }
-
-    async fn serve(self: Rc<Self>, stream: TcpStream, peer: SocketAddr, is_shaken: Rc<Cell<bool>>) {
-        let Some((tls, callers)) = &self.tls else {
-            return self.dispatch(Stream::Left(stream), peer).await;
-        };
-        let config =
-            if self.grpc.is_some() { tls.server_with_http2() } else { tls.server(*callers) };
-        let shaken = shake_hands(stream, config.expect("a node has its own certificate")).await;
-        let name = self.name;
-        if let Ok(stream) = &shaken
-            && self.rules.checks_hosts
-            && let Some(hosts) = certificates(stream).first().map(tls::hosts)
-            && timeout(HEAD_TIMEOUT, hosts::is_among(peer.ip(), &hosts)).await != Ok(true)
-        {
-            is_shaken.set(true);
-            let why = format!(
-                "its certificate is for {hosts:?}; add this address to it, or set \
-                 --peer-skip-client-san-verification"
-            );
-            return self.log_rejection(peer, &why);
-        }
-        is_shaken.set(true);
-        match shaken {
-            Ok(stream) => tokio::select! {
-                biased;
-                why = tls.distrusted(certificates(&stream)) => {
-                    log::warn!("{name}: closing the connection from {peer}: {why}");
+            match accept().await {
+                // The loop's other work goes on between two connections.
+                Ok(()) => yield_now().await,
+                // If the process has no descriptors, other connections have to end first.
+                Err(error) => {
+                    log::debug!("{}: a connection was not accepted: {error}", entrance.name);
+                    sleep(ACCEPT_PAUSE).await;
                 }
-                () = self.dispatch(stream, peer) => {}
-            },
-            Err(error) => match tls::rejection(&error) {
-                Some(why) => self.log_rejection(peer, &why),
-                None => log::debug!("{name}: {peer} does not speak TLS: {error}"),
-            },
+            }
         }
-    }
+    })
+}
 
-    /// Omits the port, so that a client which retries repeats the same line, which is logged rarely.
-    fn log_rejection(&self, peer: SocketAddr, why: &str) {
-        let (name, address) = (self.name, peer.ip().to_canonical());
-        let line = format_args!("{name}: rejected the TLS handshake of {address}: {why}");
-        self.rejections.borrow_mut().say(&line);
-    }
-
-    async fn dispatch(&self, mut stream: Stream, peer: SocketAddr) {
-        const TOO_SLOW: &[u8] =
-            b"HTTP/1.1 408 Request Timeout\r\nconnection: close\r\ncontent-length: 0\r\n\r\n";
-        const GRPC_ONLY: &[u8] = b"HTTP/1.1 505 HTTP Version Not Supported\r\n\
-            connection: close\r\ncontent-length: 0\r\n\r\n";
-        let Some(server) = &self.grpc else { return (self.http1)(stream, peer).await };
-        // The cap and injected faults also apply to a client that has sent nothing yet.
-        let (connection, chaos) = (self.connections.track(), self.chaos.note_client(tcp(&stream)));
-        let is_http2 = tokio::select! {
-            biased;
-            () = connection.dismissed() => return,
-            is_http2 = timeout(HEAD_TIMEOUT, is_http2(&mut stream)) => is_http2,
-        };
-        match is_http2 {
-            Ok(Ok(true)) => {
-                keep_alive(tcp(&stream));
-                let caller =
-                    self.tls.as_ref().and_then(|(tls, _)| tls.caller(certificates(&stream)));
-                Box::pin(grpc::http2::serve(server.clone(), stream, connection, caller)).await;
+/// Serves one thread's share of a listener's connections, until the queue closes.
+async fn serve(
+    entrance: Arc<Entrance>,
+    server: LocalBoxFuture<'static, Server>,
+    mut queue: mpsc::Receiver<Accepted>,
+) {
+    let (server, mut connections) = (Rc::new(server.await), JoinSet::new());
+    loop {
+        tokio::select! {
+            accepted = queue.recv() => {
+                let Some(accepted) = accepted else { return };
+                connections.spawn_local(serve_one(entrance.clone(), server.clone(), accepted));
+                // Established connections go on between two new ones.
+                yield_now().await;
             }
-            Ok(Ok(false)) if self.rules.is_grpc_only => {
-                drop(stream.write_all(GRPC_ONLY).await.and(stream.shutdown().await));
-            }
-            Ok(Ok(false)) => {
-                // The HTTP/1 server registers the connection itself.
-                drop((connection, chaos));
-                (self.http1)(stream, peer).await;
-            }
-            Ok(Err(error)) => log::debug!("{}: {peer} sent no request: {error}", self.name),
-            Err(_) => drop(stream.write_all(TOO_SLOW).await.and(stream.shutdown().await)),
+            Some(_) = connections.join_next() => {}
         }
     }
 }
 
-/// Looks at the first bytes without consuming them. ALPN alone does not decide: it prefers HTTP/1.1
-/// for the sake of browsers, and gRPC clients that offer both use HTTP/2 regardless.
-async fn is_http2(stream: &mut Stream) -> io::Result<bool> {
-    match stream {
-        Stream::Right(tls) if tls.get_ref().1.alpn_protocol() == Some(b"h2") => Ok(true),
-        Stream::Right(tls) => Ok(tls.fill_buf().await?.starts_with(PREFACE)),
-        Stream::Left(tcp) => loop {
-            let mut first = [0; PREFACE.len()];
-            let length = tcp.peek(&mut first).await?;
-            if length == 0 || first == PREFACE || !PREFACE.starts_with(&first[..length]) {
-                return Ok(first == PREFACE);
-            }
-            sleep(PREFACE_PAUSE).await;
-        },
+async fn serve_one(entrance: Arc<Entrance>, server: Rc<Server>, accepted: Accepted) {
+    let Accepted { socket, peer, displaced, counted: _counted } = accepted;
+    let socket = match socket {
+        Either::Left(socket) => Ok(socket),
+        Either::Right(socket) => TcpStream::from_std(socket),
+    };
+    match socket {
+        Ok(socket) => entrance.serve(&server, socket, peer, displaced).await,
+        Err(error) => log::debug!("{}: {peer} cannot be served: {error}", entrance.name),
     }
 }
 
-fn tcp(stream: &Stream) -> &TcpStream {
-    match stream {
-        Stream::Left(tcp) => tcp,
-        Stream::Right(tls) => tls.get_ref().0,
-    }
-}
-
-fn certificates(stream: &Stream) -> &[CertificateDer<'static>] {
-    match stream {
-        Stream::Left(_) => &[],
-        Stream::Right(tls) => tls.get_ref().1.peer_certificates().unwrap_or_default(),
-    }
-}
-
-fn keep_alive(stream: &TcpStream) {
-    let probes =
-        TcpKeepalive::new().with_time(KEEPALIVE_INTERVAL).with_interval(KEEPALIVE_INTERVAL);
-    if let Err(error) = SockRef::from(stream).set_tcp_keepalive(&probes) {
-        log::debug!("could not enable TCP keepalive: {error}");
-    }
-}
-
-/// Forgets finished connections first: thousands of watchers may have left together.
-fn count_open(connections: &mut JoinSet<()>) -> usize {
-    while connections.try_join_next().is_some() {}
-    connections.len()
-}
-
-/// Those that are under way. Who only connects must not take the place of others: when
-/// there are too many, the oldest gives way.
+/// The TLS handshakes in progress on all threads. Clients that only connect must not keep others
+/// out, so when there are too many, the oldest ends.
 #[derive(Default)]
-struct Handshakes(VecDeque<(AbortHandle, Rc<Cell<bool>>)>);
+struct Handshakes(VecDeque<oneshot::Sender<()>>);
 
 impl Handshakes {
     const MOST: usize = 256;
 
-    fn note(&mut self, task: AbortHandle, is_over: Rc<Cell<bool>>) {
-        self.0.push_back((task, is_over));
-        while self.0.front().is_some_and(|(_, is_over)| is_over.get()) {
+    /// Counts a handshake until the result is dropped.
+    fn begin(&mut self) -> oneshot::Receiver<()> {
+        if self.0.len() >= Self::MOST {
+            self.0.retain(|handshake| !handshake.is_closed());
+        }
+        if self.0.len() >= Self::MOST {
+            // Dropping the sender ends the handshake.
             self.0.pop_front();
         }
-        if self.0.len() > Self::MOST
-            && let Some((oldest, _)) = self.0.pop_front()
-        {
-            oldest.abort();
-        }
+        let (sender, displaced) = oneshot::channel();
+        self.0.push_back(sender);
+        displaced
     }
 }
 
-/// Begins TLS on a connection. Who speaks HTTP without it is told so.
-async fn shake_hands(mut stream: TcpStream, tls: Arc<ServerConfig>) -> io::Result<Stream> {
-    const REFUSAL: &[u8] = b"HTTP/1.1 400 Bad Request\r\nConnection: close\r\n\
-        Content-Type: text/plain\r\nContent-Length: 43\r\n\r\n\
-        This listener speaks TLS: ask it by https.\n";
-    let shaken = async {
-        let mut first = [0];
-        stream.peek(&mut first).await?;
-        if first[0].is_ascii_uppercase() {
-            stream.write_all(REFUSAL).await?;
-            stream.shutdown().await?;
-            // So that the system does not throw away the answer.
-            tokio::io::copy(&mut stream.take(1 << 20), &mut tokio::io::sink()).await?;
-            let why = "it speaks plain HTTP; use https";
-            return Err(io::Error::other(TlsError::General(why.into())));
-        }
-        let stream = TlsAcceptor::from(tls).accept(stream).await?;
-        Ok(Stream::Right(Box::new(stream)))
-    };
-    timeout(HEAD_TIMEOUT, shaken).await.unwrap_or(Err(io::ErrorKind::TimedOut.into()))
-}
+#[cfg(test)]
+mod tests {
+    use tokio::sync::oneshot::error::TryRecvError::{Closed, Empty};
 
-/// Has the system send each answer at once, and end a connection whose other side
-/// takes nothing more.
-fn prepare(stream: &TcpStream) {
-    let socket = SockRef::from(stream);
-    let prepared = socket
-        .set_tcp_nodelay(true)
-        .and_then(|()| socket.set_tcp_user_timeout(Some(http::SEND_TIMEOUT)))
-        .and_then(|()| socket.set_tcp_notsent_lowat(UNSENT_BYTES));
-    if let Err(error) = prepared {
-        log::debug!("a connection without its options: {error}");
+    use super::*;
+
+    #[test]
+    fn only_unfinished_handshakes_displace_the_oldest() {
+        let mut handshakes = Handshakes::default();
+        let mut oldest = handshakes.begin();
+        (0..1000).for_each(|_| drop(handshakes.begin()));
+        let mut others = Vec::from_iter((1..Handshakes::MOST).map(|_| handshakes.begin()));
+        assert_eq!(oldest.try_recv(), Err(Empty));
+        others.push(handshakes.begin());
+        assert_eq!(oldest.try_recv(), Err(Closed));
+        assert!(others.iter_mut().all(|other| other.try_recv() == Err(Empty)));
     }
 }

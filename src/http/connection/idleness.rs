@@ -1,0 +1,88 @@
+//! The part of a connection's state that other threads use to close it while it is idle.
+//!
+//! Beginning a request and being dismissed change the same atomic, so only one of them succeeds,
+//! and a request that was admitted is never cut off.
+
+use std::sync::atomic::AtomicU64;
+use std::sync::atomic::Ordering::Relaxed;
+use std::sync::{LazyLock, Mutex, MutexGuard};
+use std::task::Waker;
+
+use tokio::time::Instant;
+
+const BUSY: u64 = u64::MAX - 1;
+const DISMISSED: u64 = u64::MAX;
+
+static EPOCH: LazyLock<Instant> = LazyLock::new(Instant::now);
+
+pub(super) struct Idleness {
+    /// [`BUSY`], [`DISMISSED`], or the idle timeout in nanoseconds after [`EPOCH`].
+    state: AtomicU64,
+    /// Its lock orders a dismissal before the woken task's next look at the state.
+    task: Mutex<Option<Waker>>,
+}
+
+impl Idleness {
+    /// A busy connection.
+    pub fn new() -> Idleness {
+        Idleness { state: AtomicU64::new(BUSY), task: Mutex::new(None) }
+    }
+
+    /// Marks it idle until its timeout, or busy, unless it was dismissed. Only its own thread may
+    /// call this.
+    pub fn set(&self, idle_until: Option<Instant>) {
+        let new = idle_until.map_or(BUSY, |until| (until - *EPOCH).as_nanos() as u64);
+        match self.state.load(Relaxed) {
+            DISMISSED => {}
+            // No other thread changes a busy connection.
+            BUSY => self.state.store(new, Relaxed),
+            idle => drop(self.state.compare_exchange(idle, new, Relaxed, Relaxed)),
+        }
+    }
+
+    /// `None` unless it is idle. The lower the rank, the longer it has been idle.
+    pub fn rank(&self) -> Option<u64> {
+        Some(self.state.load(Relaxed)).filter(|state| *state < BUSY)
+    }
+
+    /// Tells it to close. Fails if it has been used since it had this rank.
+    pub fn dismiss(&self, rank: u64) -> bool {
+        let is_dismissed = self.state.compare_exchange(rank, DISMISSED, Relaxed, Relaxed).is_ok();
+        if is_dismissed && let Some(task) = self.task().take() {
+            task.wake();
+        }
+        is_dismissed
+    }
+
+    pub fn is_dismissed(&self) -> bool {
+        self.state.load(Relaxed) == DISMISSED
+    }
+
+    /// Sets the task that a dismissal wakes. Check [`Self::is_dismissed`] afterwards.
+    pub fn register(&self, waker: &Waker) {
+        *self.task() = Some(waker.clone());
+    }
+
+    fn task(&self) -> MutexGuard<'_, Option<Waker>> {
+        self.task.lock().expect("a panic exits the process")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn either_the_request_or_the_dismissal_wins() {
+        let connection = Idleness::new();
+        connection.set(Some(Instant::now()));
+        let rank = connection.rank().unwrap();
+        connection.set(None);
+        assert!(!connection.dismiss(rank) && !connection.is_dismissed());
+        connection.set(Some(Instant::now()));
+        assert!(connection.dismiss(connection.rank().unwrap()));
+        connection.set(None);
+        connection.set(Some(Instant::now()));
+        assert!(connection.is_dismissed() && connection.rank().is_none());
+    }
+}

@@ -1,0 +1,89 @@
+//! How the descriptors of the process are divided among its listeners. The caps hold for the
+//! node, whichever threads serve the connections.
+
+use std::sync::Arc;
+use std::sync::atomic::AtomicUsize;
+use std::sync::atomic::Ordering::Relaxed;
+
+use crate::actors::MAX_WATCHERS;
+use crate::http::{Connections, Metrics};
+
+/// Caps of a node: for clients, peers and operators.
+const CAPS: usize = 3;
+/// The descriptors that are kept for the store, the other nodes, Redis and the event loops.
+const RESERVED_DESCRIPTORS: usize = 256;
+/// How many connection threads that reserve covers.
+const RESERVED_THREADS: usize = 8;
+const DESCRIPTORS_PER_THREAD: usize = 4;
+/// What a system usually allows that does not say it.
+const USUAL_DESCRIPTORS: u64 = 1024;
+
+/// The descriptors that are available for connections.
+#[derive(Clone, Copy)]
+pub struct Descriptors(usize);
+
+impl Descriptors {
+    /// For a node with this many connection threads.
+    pub fn available(threads: usize) -> Descriptors {
+        let allowed = rlimit::Resource::NOFILE.get_soft().unwrap_or(USUAL_DESCRIPTORS);
+        let for_threads = threads.saturating_sub(RESERVED_THREADS) * DESCRIPTORS_PER_THREAD;
+        let allowed = usize::try_from(allowed).unwrap_or(usize::MAX);
+        Descriptors(allowed.saturating_sub(RESERVED_DESCRIPTORS + for_threads))
+    }
+
+    /// A cap without room for watchers.
+    pub fn cap(self) -> Cap {
+        self.cap_with(0, None)
+    }
+
+    /// Watchers get what remains after every cap, and one more cap for rejections. Fault injection
+    /// holds a second descriptor per connection.
+    pub fn cap_with_watchers(self, has_chaos: bool, metrics: Option<&Metrics>) -> Cap {
+        let remaining = self.0.saturating_sub((CAPS + 1) * self.connections());
+        self.cap_with((remaining / if has_chaos { 2 } else { 1 }).min(MAX_WATCHERS), metrics)
+    }
+
+    fn cap_with(self, watchers: usize, metrics: Option<&Metrics>) -> Cap {
+        let gauge = metrics.map(Metrics::connections);
+        Cap {
+            connections: Connections::with_watch_cap(self.connections(), watchers, gauge),
+            spare: self.0.saturating_sub(CAPS * self.connections()),
+            sockets: Arc::default(),
+        }
+    }
+
+    /// How many connections a cap admits, so that all of them together, with those that are being
+    /// rejected or closed, leave some descriptors.
+    fn connections(self) -> usize {
+        (self.0 / (2 * CAPS)).clamp(1, Connections::MOST)
+    }
+}
+
+/// The limits of one or more listeners. Clones share them.
+#[derive(Clone)]
+pub struct Cap {
+    pub connections: Connections,
+    spare: usize,
+    sockets: Arc<AtomicUsize>,
+}
+
+impl Cap {
+    /// Counts an accepted socket, unless too many are open: the cap, the watchers, and a share of
+    /// the unused descriptors for connections that are being rejected or closed.
+    pub fn count_socket(&self) -> Option<CountedSocket> {
+        let (connections, cap) = (&self.connections, self.connections.cap());
+        let share = self.spare.saturating_sub(connections.watching_anywhere()) / CAPS;
+        let limit = cap + connections.watching_here() + share.clamp(1, cap);
+        let counted = CountedSocket(self.sockets.clone());
+        (self.sockets.fetch_add(1, Relaxed) < limit).then_some(counted)
+    }
+}
+
+/// Counts an open socket until it is dropped.
+pub struct CountedSocket(Arc<AtomicUsize>);
+
+impl Drop for CountedSocket {
+    fn drop(&mut self) {
+        self.0.fetch_sub(1, Relaxed);
+    }
+}

@@ -1,0 +1,291 @@
+//! Begins TLS on an accepted socket, and hands it to the server for its protocol.
+
+use std::io;
+use std::net::SocketAddr;
+use std::rc::Rc;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use futures::future::LocalBoxFuture;
+use socket2::{SockRef, TcpKeepalive};
+use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt};
+use tokio::net::TcpStream;
+use tokio::sync::oneshot;
+use tokio::time::{sleep, timeout};
+use tokio_rustls::TlsAcceptor;
+use tokio_rustls::rustls::pki_types::CertificateDer;
+use tokio_rustls::rustls::{Error as TlsError, ServerConfig};
+
+use super::caps::Cap;
+use super::hosts;
+use crate::chaos::Chaos;
+use crate::grpc;
+use crate::http::connection::connections::Connection;
+use crate::http::{self, Stream};
+use crate::rpc::RepeatedWarning;
+use crate::tls::{self, Caller, Callers, Tls};
+
+/// How long a client may take to send the head of a request.
+pub const HEAD_TIMEOUT: Duration = Duration::from_secs(5);
+/// How much of its answers the system keeps for a connection before it is sent.
+const UNSENT_BYTES: u32 = 128 << 10;
+/// How often the system probes an idle client, whose host may have vanished.
+const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(15);
+/// The first bytes of every HTTP/2 connection (RFC 9113 §3.4).
+const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
+/// How often an incomplete preface is checked again.
+const PREFACE_PAUSE: Duration = Duration::from_millis(50);
+
+/// What all connections of a listener pass through, on any thread. Clones share the limits.
+#[derive(Clone)]
+pub struct Entrance {
+    pub name: &'static str,
+    /// The certificates of the node, and whom it asks for theirs.
+    pub tls: Option<(Tls, Callers)>,
+    pub cap: Cap,
+    /// May end its connections.
+    pub chaos: Chaos,
+    pub rules: Rules,
+    rejections: Arc<Mutex<RepeatedWarning>>,
+}
+
+/// Restrictions that only etcd's flags ask for.
+#[derive(Clone, Copy, Default)]
+pub struct Rules {
+    /// A caller must connect from a host that its certificate names.
+    pub checks_hosts: bool,
+    /// HTTP/1 is not served.
+    pub is_grpc_only: bool,
+}
+
+/// The server behind a listener, on one thread.
+pub enum Server {
+    Http {
+        http1: Http1,
+        grpc: Option<Rc<grpc::Server>>,
+    },
+    /// Any other protocol.
+    Streams(Handler),
+}
+
+type Http1 = Box<dyn Fn(Stream, SocketAddr) -> LocalBoxFuture<'static, ()>>;
+
+/// Serves a connection until it ends. The future is dropped to close it.
+pub type Handler = Box<dyn Fn(Client) -> LocalBoxFuture<'static, ()>>;
+
+/// An established connection.
+pub struct Client {
+    pub stream: Stream,
+    pub peer: SocketAddr,
+    /// Its place under the cap. The handler must check it, report when it is busy, and close when
+    /// it is dismissed.
+    pub connection: Connection,
+    /// Whose certificate it presented.
+    pub caller: Option<Caller>,
+}
+
+impl Entrance {
+    /// An entrance without injected faults or restrictions.
+    pub fn new(name: &'static str, tls: Option<(Tls, Callers)>, cap: Cap) -> Entrance {
+        let (chaos, rules, rejections) = Default::default();
+        Entrance { name, tls, cap, chaos, rules, rejections }
+    }
+
+    /// Serves a socket until it closes. Its TLS handshake ends early if `displaced` resolves.
+    pub async fn serve(
+        &self,
+        server: &Server,
+        socket: TcpStream,
+        peer: SocketAddr,
+        displaced: Option<oneshot::Receiver<()>>,
+    ) {
+        prepare(&socket);
+        let Some(((tls, callers), displaced)) = self.tls.as_ref().zip(displaced) else {
+            assert!(self.tls.is_none(), "every handshake is counted");
+            return self.dispatch(server, Stream::Left(socket), peer).await;
+        };
+        let config = match server {
+            Server::Http { grpc: Some(_), .. } => tls.server_with_http2(),
+            Server::Http { .. } | Server::Streams(_) => tls.server(*callers),
+        };
+        let config = config.expect("a node has its own certificate");
+        let stream = tokio::select! {
+            biased;
+            _ = displaced => None,
+            stream = self.authenticate(socket, peer, config) => stream,
+        };
+        let Some(stream) = stream else { return };
+        tokio::select! {
+            biased;
+            why = tls.distrusted(certificates(&stream)) => {
+                log::warn!("{}: closing the connection from {peer}: {why}", self.name);
+            }
+            () = self.dispatch(server, stream, peer) => {}
+        }
+    }
+
+    /// Completes the TLS handshake, or logs why the caller is rejected.
+    async fn authenticate(
+        &self,
+        socket: TcpStream,
+        peer: SocketAddr,
+        config: Arc<ServerConfig>,
+    ) -> Option<Stream> {
+        let report = |error: &io::Error| match tls::rejection(error) {
+            Some(why) => self.log_rejection(peer, &why),
+            None => log::debug!("{}: {peer} does not speak TLS: {error}", self.name),
+        };
+        let stream = shake_hands(socket, config).await.inspect_err(report).ok()?;
+        if self.rules.checks_hosts
+            && let Some(hosts) = certificates(&stream).first().map(tls::hosts)
+            && timeout(HEAD_TIMEOUT, hosts::is_among(peer.ip(), &hosts)).await != Ok(true)
+        {
+            let why = format!(
+                "its certificate is for {hosts:?}; add this address to it, or set \
+                 --peer-skip-client-san-verification"
+            );
+            self.log_rejection(peer, &why);
+            return None;
+        }
+        Some(stream)
+    }
+
+    /// Omits the port, so that a client which retries repeats the same line, which is logged rarely.
+    fn log_rejection(&self, peer: SocketAddr, why: &str) {
+        let (name, address) = (self.name, peer.ip().to_canonical());
+        let line = format_args!("{name}: rejected the TLS handshake of {address}: {why}");
+        self.rejections.lock().expect("a panic exits the process").say(&line);
+    }
+
+    async fn dispatch(&self, server: &Server, stream: Stream, peer: SocketAddr) {
+        match server {
+            Server::Http { http1, grpc: None } => http1(stream, peer).await,
+            Server::Http { http1, grpc: Some(grpc) } => {
+                self.choose_version(http1, grpc, stream, peer).await;
+            }
+            Server::Streams(handler) => {
+                keep_alive(tcp(&stream));
+                let _chaos = self.chaos.note_client(tcp(&stream));
+                let (connection, caller) = (self.cap.connections.track(), self.caller(&stream));
+                handler(Client { stream, peer, connection, caller }).await;
+            }
+        }
+    }
+
+    fn caller(&self, stream: &Stream) -> Option<Caller> {
+        self.tls.as_ref().and_then(|(tls, _)| tls.caller(certificates(stream)))
+    }
+
+    /// Serves HTTP/1 or gRPC, whichever the client speaks.
+    async fn choose_version(
+        &self,
+        http1: &Http1,
+        server: &Rc<grpc::Server>,
+        mut stream: Stream,
+        peer: SocketAddr,
+    ) {
+        const TOO_SLOW: &[u8] =
+            b"HTTP/1.1 408 Request Timeout\r\nconnection: close\r\ncontent-length: 0\r\n\r\n";
+        const GRPC_ONLY: &[u8] = b"HTTP/1.1 505 HTTP Version Not Supported\r\n\
+            connection: close\r\ncontent-length: 0\r\n\r\n";
+        // The cap and injected faults also apply to a client that has sent nothing yet.
+        let (connection, chaos) =
+            (self.cap.connections.track(), self.chaos.note_client(tcp(&stream)));
+        let is_http2 = tokio::select! {
+            biased;
+            () = connection.dismissed() => return,
+            is_http2 = timeout(HEAD_TIMEOUT, is_http2(&mut stream)) => is_http2,
+        };
+        match is_http2 {
+            Ok(Ok(true)) => {
+                keep_alive(tcp(&stream));
+                let caller = self.caller(&stream);
+                Box::pin(grpc::http2::serve(server.clone(), stream, connection, caller)).await;
+            }
+            Ok(Ok(false)) if self.rules.is_grpc_only => {
+                drop(stream.write_all(GRPC_ONLY).await.and(stream.shutdown().await));
+            }
+            Ok(Ok(false)) => {
+                // The HTTP/1 server registers the connection itself.
+                drop((connection, chaos));
+                http1(stream, peer).await;
+            }
+            Ok(Err(error)) => log::debug!("{}: {peer} sent no request: {error}", self.name),
+            Err(_) => drop(stream.write_all(TOO_SLOW).await.and(stream.shutdown().await)),
+        }
+    }
+}
+
+/// Looks at the first bytes without consuming them. ALPN alone does not decide: it prefers HTTP/1.1
+/// for the sake of browsers, and gRPC clients that offer both use HTTP/2 regardless.
+async fn is_http2(stream: &mut Stream) -> io::Result<bool> {
+    match stream {
+        Stream::Right(tls) if tls.get_ref().1.alpn_protocol() == Some(b"h2") => Ok(true),
+        Stream::Right(tls) => Ok(tls.fill_buf().await?.starts_with(PREFACE)),
+        Stream::Left(tcp) => loop {
+            let mut first = [0; PREFACE.len()];
+            let length = tcp.peek(&mut first).await?;
+            if length == 0 || first == PREFACE || !PREFACE.starts_with(&first[..length]) {
+                return Ok(first == PREFACE);
+            }
+            sleep(PREFACE_PAUSE).await;
+        },
+    }
+}
+
+fn tcp(stream: &Stream) -> &TcpStream {
+    match stream {
+        Stream::Left(tcp) => tcp,
+        Stream::Right(tls) => tls.get_ref().0,
+    }
+}
+
+fn certificates(stream: &Stream) -> &[CertificateDer<'static>] {
+    match stream {
+        Stream::Left(_) => &[],
+        Stream::Right(tls) => tls.get_ref().1.peer_certificates().unwrap_or_default(),
+    }
+}
+
+fn keep_alive(stream: &TcpStream) {
+    let probes =
+        TcpKeepalive::new().with_time(KEEPALIVE_INTERVAL).with_interval(KEEPALIVE_INTERVAL);
+    if let Err(error) = SockRef::from(stream).set_tcp_keepalive(&probes) {
+        log::debug!("could not enable TCP keepalive: {error}");
+    }
+}
+
+/// Begins TLS on a connection. Who speaks HTTP without it is told so.
+async fn shake_hands(mut stream: TcpStream, tls: Arc<ServerConfig>) -> io::Result<Stream> {
+    const REFUSAL: &[u8] = b"HTTP/1.1 400 Bad Request\r\nConnection: close\r\n\
+        Content-Type: text/plain\r\nContent-Length: 43\r\n\r\n\
+        This listener speaks TLS: ask it by https.\n";
+    let shaken = async {
+        let mut first = [0];
+        stream.peek(&mut first).await?;
+        if first[0].is_ascii_uppercase() {
+            stream.write_all(REFUSAL).await?;
+            stream.shutdown().await?;
+            // So that the system does not throw away the answer.
+            tokio::io::copy(&mut stream.take(1 << 20), &mut tokio::io::sink()).await?;
+            let why = "it speaks plain HTTP; use https";
+            return Err(io::Error::other(TlsError::General(why.into())));
+        }
+        let stream = TlsAcceptor::from(tls).accept(stream).await?;
+        Ok(Stream::Right(Box::new(stream)))
+    };
+    timeout(HEAD_TIMEOUT, shaken).await.unwrap_or(Err(io::ErrorKind::TimedOut.into()))
+}
+
+/// Has the system send each answer at once, and end a connection whose other side
+/// takes nothing more.
+fn prepare(stream: &TcpStream) {
+    let socket = SockRef::from(stream);
+    let prepared = socket
+        .set_tcp_nodelay(true)
+        .and_then(|()| socket.set_tcp_user_timeout(Some(http::SEND_TIMEOUT)))
+        .and_then(|()| socket.set_tcp_notsent_lowat(UNSENT_BYTES));
+    if let Err(error) = prepared {
+        log::debug!("a connection without its options: {error}");
+    }
+}

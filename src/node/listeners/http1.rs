@@ -1,0 +1,201 @@
+//! The HTTP/1 server of one listener on one thread.
+
+use std::cell::RefCell;
+use std::net::SocketAddr;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use actix_http::HttpService;
+use actix_service::map_config;
+use actix_web::dev::{
+    AppConfig, RequestHead, Service, ServiceFactory, ServiceRequest, ServiceResponse,
+};
+use actix_web::{App, Error, web};
+use futures::FutureExt;
+use futures::future::{Either, LocalBoxFuture};
+
+use super::dispatch::{Entrance, HEAD_TIMEOUT, Server};
+use super::hosts;
+use crate::config::Users;
+use crate::grpc::{self, gateway};
+use crate::http::admin::page::V3_READS;
+use crate::http::root_access::RequireRoot;
+use crate::http::{
+    self, Access, Activity, ApiError, Authorization, ClientState, Connections, Guard, Portions,
+    Recorder, Route,
+};
+use crate::node::threads::PerThread;
+
+/// How long a connection may take to end.
+const DISCONNECT_TIMEOUT: Duration = Duration::from_secs(1);
+/// How long an idle connection is kept open.
+const KEEP_ALIVE: Duration = Duration::from_secs(75);
+
+/// What the client APIs use on one thread. Requests on different threads then share few
+/// reference counts.
+pub struct Apis {
+    pub state: web::Data<ClientState>,
+    /// `None` if everybody who connects may do everything.
+    pub users: Option<Rc<RefCell<Users>>>,
+    pub grpc: Rc<grpc::Server>,
+}
+
+/// What a listener serves.
+pub enum Routes {
+    Clients(PerThread<Apis>, &'static [Route]),
+    Peers(Box<dyn Fn(&mut web::ServiceConfig) + Send + Sync>),
+}
+
+/// How a listener serves HTTP.
+pub struct Site {
+    pub address: SocketAddr,
+    pub routes: Routes,
+    pub guard: Guard,
+    /// Whether its requests count in the metrics.
+    pub is_measured: bool,
+    /// Whether it serves the v3 API by gRPC.
+    pub has_grpc: bool,
+    /// Whether it serves the v3 API by the JSON gateway.
+    pub has_gateway: bool,
+    /// Whether the gateway has only the reads that the dashboard needs.
+    pub is_dashboard: bool,
+    /// Unless empty, the only values of `Host` that it serves.
+    pub hosts: Vec<String>,
+    /// Whether handlers learn whose certificate was presented.
+    pub names_callers: bool,
+}
+
+impl Site {
+    /// A site that measures nothing and has no v3.
+    pub fn new(address: SocketAddr, is_tls: bool, routes: Routes) -> Site {
+        Site {
+            address,
+            routes,
+            guard: Guard::new(address, is_tls),
+            is_measured: false,
+            has_grpc: false,
+            has_gateway: false,
+            is_dashboard: false,
+            hosts: Vec::new(),
+            names_callers: true,
+        }
+    }
+
+    fn configure(&self, config: &mut web::ServiceConfig) {
+        match &self.routes {
+            Routes::Clients(apis, routes) => {
+                config.app_data(apis.get().state.clone());
+                http::add_routes(routes, config);
+            }
+            Routes::Peers(configure) => configure(config),
+        }
+    }
+}
+
+/// What a thread needs for each request before and after its handler.
+struct Checks {
+    site: Arc<Site>,
+    apis: Option<Rc<Apis>>,
+    access: Option<Access>,
+    recorder: Option<Recorder>,
+}
+
+impl Checks {
+    fn new(site: Arc<Site>) -> Checks {
+        let Routes::Clients(apis, routes) = &site.routes else {
+            return Checks { site, apis: None, access: None, recorder: None };
+        };
+        let apis = apis.get();
+        let access = apis.users.clone().map(|users| Access { users, routes });
+        let recorder = site.is_measured.then(|| apis.state.metrics.recorder());
+        Checks { site, apis: Some(apis), access, recorder }
+    }
+
+    /// The v3 server, if the request is for the gateway.
+    fn gateway(&self, head: &RequestHead) -> Option<&Rc<grpc::Server>> {
+        let apis = self.apis.as_ref().filter(|_| self.site.has_gateway)?;
+        let path = gateway::path(head)?;
+        (!self.site.is_dashboard || V3_READS.contains(&path)).then_some(&apis.grpc)
+    }
+
+    /// The gateway checks access per v3 method.
+    fn check(&self, request: &ServiceRequest, is_v3: bool) -> Result<(), ApiError> {
+        Connections::check(request.request())?;
+        self.site.guard.check_as(request.head(), self.site.is_dashboard && is_v3)?;
+        hosts::check_host(&self.site.hosts, request.head())?;
+        self.access.as_ref().filter(|_| !is_v3).map_or(Ok(()), |access| access.check(request))
+    }
+
+    fn respond<S: Service<ServiceRequest, Response = ServiceResponse, Error = Error>>(
+        self: Rc<Self>,
+        mut request: ServiceRequest,
+        routes: &S,
+    ) -> impl Future<Output = Result<ServiceResponse, Error>> + use<S> {
+        let activity = request.conn_data::<Rc<Activity>>().expect("each has one").clone();
+        activity.begin(&mut request);
+        let v3 = self.gateway(request.head());
+        // The gateway records metrics per v3 method.
+        let began = (v3.is_none() && self.recorder.is_some()).then(Instant::now);
+        let persistence = http::Persistence::of(request.head());
+        let response = match (self.check(&request, v3.is_some()), v3) {
+            (Ok(()), None) => Either::Left(routes.call(request)),
+            (Ok(()), Some(v3)) => {
+                Either::Right(gateway::respond(v3.clone(), request).map(Ok).boxed_local())
+            }
+            (Err(error), _) => {
+                let response = http::refuse(request.path(), error);
+                Either::Right(futures::future::ok(request.into_response(response)).boxed_local())
+            }
+        };
+        response.map(move |mut response| {
+            if let (Ok(response), Some(recorder), Some(began)) = (&response, &self.recorder, began)
+            {
+                recorder.record(response, began);
+            }
+            let is_last = response.as_mut().ok().is_none_or(|response| {
+                persistence.apply(response.response_mut(), activity.leaves_body())
+            });
+            activity.end(is_last);
+            response
+        })
+    }
+}
+
+/// Builds the servers of a site for the calling thread.
+pub fn build(site: Arc<Site>, entrance: &Entrance) -> LocalBoxFuture<'static, Server> {
+    let checks = Rc::new(Checks::new(site.clone()));
+    let grpc = checks.apis.as_ref().filter(|_| site.has_grpc).map(|apis| apis.grpc.clone());
+    let authorization = checks.access.clone().map(Authorization::from);
+    let app = App::new()
+        .wrap(RequireRoot::new(checks.apis.as_ref().map(|apis| apis.state.clone())))
+        .wrap_fn(move |request, routes| checks.clone().respond(request, routes))
+        .configure(|config| site.configure(config));
+    let callers = entrance.tls.as_ref().filter(|_| site.names_callers).map(|(tls, _)| tls.clone());
+    let (connections, chaos) = (entrance.cap.connections.clone(), entrance.chaos.clone());
+    let server = HttpService::build()
+        .on_connect_ext(move |stream: &Portions, extensions| {
+            if let Some(caller) = callers.as_ref().and_then(|tls| tls.caller(stream.certificates()))
+            {
+                extensions.insert(caller);
+            }
+            if let Some(authorization) = &authorization {
+                extensions.insert(authorization.clone());
+            }
+            extensions.insert(chaos.note_client(stream.tcp()));
+            extensions.insert(stream.activity());
+            connections.note(extensions, stream.activity());
+        })
+        .client_request_timeout(HEAD_TIMEOUT)
+        .client_disconnect_timeout(DISCONNECT_TIMEOUT)
+        .keep_alive(KEEP_ALIVE)
+        .local_addr(site.address)
+        .h1(map_config(app, |()| AppConfig::default()));
+    Box::pin(async move {
+        let server = server.new_service(()).await.expect("the routes are fixed");
+        let http1 = Box::new(move |stream, peer| {
+            server.call((Portions::new(stream), Some(peer))).map(drop).boxed_local()
+        });
+        Server::Http { http1, grpc }
+    })
+}
