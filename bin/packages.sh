@@ -24,6 +24,11 @@ install_packages() {
   trap - EXIT
 }
 
+# build_unless_given [OPTION...]: builds the programs, unless GRYADKA_BIN names their directory.
+build_unless_given() {
+  [[ -n ${GRYADKA_BIN:-} ]] || cargo build --release --bins "$@" --manifest-path "$root/Cargo.toml"
+}
+
 # fetch_etcd_35: exports ETCD_BIN, a directory with etcd 3.5 and its etcdctl. Unless that is set
 # already, unpacks Debian 13's packages from the configured mirror into target/, installing nothing.
 fetch_etcd_35() {

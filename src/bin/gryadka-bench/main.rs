@@ -9,8 +9,8 @@ use std::time::Duration;
 
 use gryadka::ctl::{FileKind, is_stream};
 use gryadka::perseus::bench::{
-    Accumulation, BenchError, Dimension, GrowthOptions, Options, Place, Scale, SoakOptions,
-    Subject, Table, Workload, measure, measure_growth, soak,
+    Accumulation, BenchError, Dimension, GrowthOptions, Options, Place, RowResults, Scale,
+    Selection, SoakOptions, Subject, measure, measure_growth, soak,
 };
 use gryadka::process::{self, LogFormat, fail, named_path, parse_duration, start_log};
 use serde::Serialize;
@@ -25,8 +25,10 @@ const EXAMPLES: &str = "EXAMPLES:
         runs the main benchmarks in five interleaved rounds: about 15 minutes
     bin/bench --rounds 1 --duration 2s --keys 0
         runs a short version: about two minutes
-    bin/bench rows put,range,watch
-        compares the v3 API over gRPC: about three minutes
+    bin/bench rows grpc --threads 4 --duration 2s
+        compares the v3 API, also with four connection threads: about four minutes
+    bin/bench rows v2,redis --subjects caspaxos --duration 2s
+        compares the Redis API with Redis and with our v2 API: about two minutes
     bin/bench growth --svg growth.svg
         measures how write throughput scales: about 25 minutes
     bin/bench growth --dimensions leases,watchers,versions,deletes
@@ -151,22 +153,24 @@ enum Instead {
 /// Measure selected workloads, including the v3 API over gRPC
 #[derive(StructOpt)]
 struct Rows {
-    /// Comma-separated workloads (default: all). Over gRPC: put, range, watch, memory, compaction.
-    /// Others: idle, large-values, v2-put, increments
-    #[structopt(
-        name = "WORKLOADS",
-        use_delimiter = true,
-        hide_default_value = true,
-        default_value = "put,range,watch,memory,idle,large-values,v2-put,increments,compaction"
-    )]
-    workloads: Vec<Workload>,
+    /// Comma-separated workloads. The group grpc: put, put-all-members, put-1000-in-flight,
+    /// put-one-client, put-one-client-follower, range, range-all-members, range-one-client,
+    /// kube-update, kube-list-page. The group v2: v2-put, v2-get. The group redis: redis-set,
+    /// redis-get, redis-incr, redis-incr-own-keys, redis-incr-hot. Others: watch, memory,
+    /// compaction, idle, large-values, increments
+    #[structopt(name = "WORKLOADS", default_value = "all")]
+    workloads: Selection,
+    /// Also run the groups grpc, v2 and redis with these comma-separated numbers of connection
+    /// threads
+    #[structopt(long, require_delimiter = true, value_name = "N")]
+    threads: Vec<NonZeroUsize>,
     /// Runs of each workload on each system; memory and compaction run once
     #[structopt(long, default_value = "3", value_name = "N")]
     rounds: usize,
     /// Duration of each run; idle takes six times as long
     #[structopt(long, default_value = "5s", parse(try_from_str = parse_duration), value_name = "TIME")]
     duration: Duration,
-    /// Connections that the 64 gRPC clients share
+    /// Connections that the 64 gRPC clients of watch, memory and compaction share
     #[structopt(long, default_value = "64", value_name = "N")]
     connections: NonZeroUsize,
     /// Number of watchers
@@ -196,20 +200,17 @@ struct Rows {
 impl Rows {
     /// If a workload fails, the results of the earlier ones are still printed.
     async fn measure(self) -> Result<(), BenchError> {
-        let Rows { rounds, duration, subjects, files, .. } = self;
+        let Rows { rounds, duration, subjects, files, mut threads, .. } = self;
+        threads.sort_unstable();
+        threads.dedup();
         let place = files.place(self.compared)?;
         let options = Options { rounds, duration, subjects, many_keys: self.keys, place };
         let data_bytes = u64::from(self.megabytes) * 1_000_000;
         let scale = Scale::new(self.connections.get(), self.watchers.get(), data_bytes);
-        let (mut table, mut outcome) = (Table::default(), Ok(()));
-        for workload in self.workloads {
-            outcome = table.add(workload, &options, scale).await;
-            if outcome.is_err() {
-                break;
-            }
-        }
-        files.write_json(&table)?;
-        files.print(&table.markdown()).and(outcome)
+        let mut results = RowResults::default();
+        let outcome = results.add(&self.workloads, &options, scale, &threads).await;
+        files.write_json(&results)?;
+        files.print(&results.markdown()).and(outcome)
     }
 }
 

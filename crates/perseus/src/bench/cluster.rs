@@ -3,6 +3,7 @@
 
 use std::fmt;
 use std::fs;
+use std::net::{SocketAddr, TcpStream};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -107,6 +108,13 @@ impl Default for ClusterSize {
     }
 }
 
+/// What differs from our nodes' default settings.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Settings {
+    pub(super) threads: Option<usize>,
+    pub(super) serves_redis: bool,
+}
+
 /// Where clusters run, and whose programs do.
 #[derive(Clone, Debug)]
 pub struct Place {
@@ -135,6 +143,9 @@ pub struct RunningCluster {
 
 /// The listeners of clients are above it; those of Redis 300 higher.
 const BASE_PORT: u16 = 28_000;
+/// Where the first node serves Redis's clients.
+const REDIS_CLIENT_PORT: u16 = BASE_PORT + 351;
+const REDIS_START_TIMEOUT: Duration = Duration::from_secs(60);
 
 impl RunningCluster {
     /// Starts a cluster with empty stores, and waits until all of its nodes serve. Those that
@@ -145,11 +156,17 @@ impl RunningCluster {
         place: &Place,
         number: u8,
     ) -> Result<RunningCluster, BenchError> {
-        let directory = &place.directory.join(format!("cluster-{number}"));
-        if directory.exists() {
-            fs::remove_dir_all(directory).map_err(BenchError::of_file(directory))?;
-        }
-        fs::create_dir_all(directory).map_err(BenchError::of_file(directory))?;
+        Self::start_with(subject, size, Settings::default(), place, number).await
+    }
+
+    pub(super) async fn start_with(
+        subject: Subject,
+        size: ClusterSize,
+        settings: Settings,
+        place: &Place,
+        number: u8,
+    ) -> Result<RunningCluster, BenchError> {
+        let directory = &empty_directory(place, number)?;
         let address = format!("127.0.0.{number}");
         let cluster = match subject {
             Subject::EtcdV2 | Subject::EtcdV3 => {
@@ -161,13 +178,46 @@ impl RunningCluster {
                     (false, Some(before)) => before.clone(),
                     _ => own_programs()?,
                 };
-                own(ours.now(), size, directory, &address, &programs)?
+                own(ours.now(), size, settings, directory, &address, &programs)?
             }
         };
         let (directory, urls) = (directory.to_path_buf(), cluster.urls());
         let mut running = RunningCluster { directory, cluster, urls };
         running.cluster.start().await?;
         Ok(running)
+    }
+
+    /// Starts one Redis that syncs every write, in the place of cluster 1.
+    pub(super) async fn start_redis(place: &Place) -> Result<RunningCluster, BenchError> {
+        let directory = empty_directory(place, 1)?;
+        let mut redis = ends_with_stdin("redis-server");
+        redis.current_dir(&directory).args(["--port", &REDIS_CLIENT_PORT.to_string()]);
+        redis.args(["--bind", "127.0.0.1", "--save", ""]);
+        redis.args(["--appendonly", "yes", "--appendfsync", "always"]);
+        let process = Process::new(redis, &directory.join("redis.log"))?;
+        let node = Node { name: "redis".into(), url: None, admin_url: None, process, store: None };
+        let urls = vec![format!("redis://127.0.0.1:{REDIS_CLIENT_PORT}")];
+        let mut running =
+            RunningCluster { directory, cluster: Cluster { nodes: vec![node] }, urls };
+        running.cluster.start().await?;
+        let began = Instant::now();
+        while let Err(error) = TcpStream::connect(running.redis_address(0)) {
+            running.cluster.nodes[0].check()?;
+            if began.elapsed() > REDIS_START_TIMEOUT {
+                return Err(BenchError::Program { program: "redis-server".into(), error });
+            }
+            tokio::time::sleep(Duration::from_millis(10)).await;
+        }
+        Ok(running)
+    }
+
+    /// Where a node of cluster 1 serves Redis's clients, if it does.
+    pub(super) fn redis_address(&self, node: usize) -> SocketAddr {
+        SocketAddr::from(([127, 0, 0, 1], REDIS_CLIENT_PORT + node as u16))
+    }
+
+    pub(super) fn process_ids(&self) -> impl Iterator<Item = u32> {
+        self.cluster.nodes.iter().filter_map(|node| node.process.id())
     }
 
     /// Stops all processes where they are, so that another cluster can be measured.
@@ -240,16 +290,26 @@ impl Drop for RunningCluster {
     }
 }
 
+fn empty_directory(place: &Place, number: u8) -> Result<PathBuf, BenchError> {
+    let directory = place.directory.join(format!("cluster-{number}"));
+    if directory.exists() {
+        fs::remove_dir_all(&directory).map_err(BenchError::of_file(&directory))?;
+    }
+    fs::create_dir_all(&directory).map_err(BenchError::of_file(&directory))?;
+    Ok(directory)
+}
+
 /// Where the programs are that were built with this one.
 fn own_programs() -> Result<PathBuf, BenchError> {
     let own = std::env::current_exe().map_err(BenchError::of_file("this program's own path"))?;
     Ok(own.with_file_name(""))
 }
 
-/// Our nodes with default settings, with the Redis servers that they need.
+/// Our nodes with the Redis servers that they need.
 fn own(
     subject: Subject,
     ClusterSize { nodes, shards }: ClusterSize,
+    settings: Settings,
     directory: &Path,
     address: &str,
     programs: &Path,
@@ -258,6 +318,10 @@ fn own(
     let addresses = vec![address; nodes.into()];
     let mut file = cluster_file("bench", protocol, &addresses, BASE_PORT);
     for number in 1..=nodes {
+        if settings.serves_redis {
+            let listener = format!("{address}:{}", REDIS_CLIENT_PORT + number - 1);
+            file["nodes"][format!("p{number}")]["listen"]["redis"] = listener.into();
+        }
         if protocol == Protocol::Caspaxos {
             file["proposers"][format!("p{number}")]["shards"] = shards.into();
         }
@@ -269,6 +333,7 @@ fn own(
     let mut cluster = Cluster::new(&file, directory, |_| {
         let mut command = Command::new(programs.join("gryadka"));
         command.current_dir(directory);
+        command.envs(settings.threads.map(|threads| ("GRYADKA_THREADS", threads.to_string())));
         command
     })?;
     if subject == Subject::CaspaxosOnRedis {

@@ -26,9 +26,7 @@ pub(super) struct Clients(Vec<Client>);
 
 /// The result of a timed load.
 pub(super) struct Sample {
-    pub(super) succeeded: f64,
     pub(super) failed: f64,
-    pub(super) per_second: f64,
     pub(super) p99_ms: f64,
 }
 
@@ -79,30 +77,14 @@ impl Clients {
         try_join_all(writers).await.map(drop)
     }
 
-    pub(super) async fn put_while(&self, goes_on: impl Fn() -> bool) -> Result<Sample, Status> {
-        self.repeat(goes_on, async |client, key| client.put(key, VALUE).await.map(drop)).await
-    }
-
-    pub(super) async fn get_while(&self, goes_on: impl Fn() -> bool) -> Result<Sample, Status> {
-        let missing = || Status::not_found("a key is missing");
-        self.repeat(goes_on, async |client, key| {
-            client.get(key).await?.map(drop).ok_or_else(missing)
-        })
-        .await
-    }
-
     /// Every client sends at least one request. Fails if none succeeds.
-    async fn repeat(
-        &self,
-        goes_on: impl Fn() -> bool,
-        request: impl AsyncFn(&Client, String) -> Result<(), Status>,
-    ) -> Result<Sample, Status> {
-        let run = async |client| {
+    pub(super) async fn put_while(&self, goes_on: impl Fn() -> bool) -> Result<Sample, Status> {
+        let run = async |client: &Client| {
             let (mut latencies, mut errors) = (Vec::new(), Vec::new());
             loop {
                 let sent = Instant::now();
-                match request(client, key(rand::random_range(0..KEYS))).await {
-                    Ok(()) => latencies.push(sent.elapsed()),
+                match client.put(key(rand::random_range(0..KEYS)), VALUE).await {
+                    Ok(_) => latencies.push(sent.elapsed()),
                     Err(status) => {
                         errors.push(status);
                         tokio::time::sleep(RETRY_AFTER).await;
@@ -113,20 +95,12 @@ impl Clients {
                 }
             }
         };
-        let began = Instant::now();
         let (latencies, errors): (Vec<_>, Vec<_>) =
             join_all(self.0.iter().map(run)).await.into_iter().unzip();
-        let seconds = began.elapsed().as_secs_f64();
         let (mut latencies, mut errors) = (latencies.concat(), errors.concat());
         latencies.sort_unstable();
         let p99 = latencies.get(latencies.len() * 99 / 100).ok_or_else(|| errors.remove(0))?;
-        let (succeeded, failed) = (latencies.len() as f64, errors.len() as f64);
-        Ok(Sample {
-            succeeded,
-            failed,
-            per_second: succeeded / seconds,
-            p99_ms: p99.as_secs_f64() * 1e3,
-        })
+        Ok(Sample { failed: errors.len() as f64, p99_ms: p99.as_secs_f64() * 1e3 })
     }
 
     /// Creates watchers of all keys, each on its own stream.

@@ -13,13 +13,14 @@ mod limits;
 pub(crate) mod picture;
 mod rows;
 mod soak;
+mod speed;
 mod table;
 mod wrk;
 
 pub use cluster::{ClusterSize, Place, RunningCluster, Subject};
 pub use error::BenchError;
 pub use growth::{Accumulation, Dimension, Growth, GrowthOptions, measure_growth};
-pub use rows::{Scale, Workload};
+pub use rows::{RowResults, Scale, Selection};
 pub use soak::{Soak, SoakOptions, soak};
 pub use table::{Options, Table, measure};
 pub use wrk::{Figure, Load, Work};

@@ -1,13 +1,16 @@
-//! Workloads that can be selected one by one. Each run gets a fresh cluster.
+//! Workloads that can be selected one by one. Those here get a fresh cluster for each run;
+//! the rows of [`speed`] share one.
 
+use std::num::NonZeroUsize;
 use std::str::FromStr;
 use std::time::{Duration, Instant};
 
 use client::v3::Status;
-use serde::Deserialize;
+use serde::ser::{Serialize, SerializeSeq, Serializer};
 
 use super::grpc::{self, Clients};
-use super::table::{KEYS, Metric, VALUE_BYTES, increments, load};
+use super::speed::{self, ROWS, Row, Sample};
+use super::table::{Metric, VALUE_BYTES, increments, load};
 use super::{
     BenchError, ClusterSize, Load, Options, RunningCluster, Subject, Table, Work, compaction,
 };
@@ -17,14 +20,8 @@ const LARGE_VALUE_BYTES: usize = 64 << 10;
 const IDLE_FACTOR: u32 = 6;
 
 /// What produces a group of rows in the [`Table`].
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-#[non_exhaustive]
-pub enum Workload {
-    /// gRPC puts: rate, p99 latency and server CPU.
-    Put,
-    /// The same for linearizable reads of one key.
-    Range,
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum Workload {
     /// Events delivered to many v3 watchers.
     Watch,
     /// Resident memory with many v3 keys.
@@ -35,17 +32,45 @@ pub enum Workload {
     Idle,
     /// HTTP writes of 64 KiB values.
     LargeValues,
-    /// Writes through the v2 API.
-    V2Put,
     /// The read-increment-write loop.
     Increments,
 }
 
-impl FromStr for Workload {
-    type Err = serde_json::Error;
+const WORKLOADS: &[(&str, Workload)] = &[
+    ("watch", Workload::Watch),
+    ("memory", Workload::Memory),
+    ("idle", Workload::Idle),
+    ("large-values", Workload::LargeValues),
+    ("increments", Workload::Increments),
+    ("compaction", Workload::Compaction),
+];
 
-    fn from_str(text: &str) -> Result<Self, Self::Err> {
-        serde_json::from_value(text.into())
+/// The workloads to measure, parsed from a comma-separated list of names.
+#[derive(Debug)]
+pub struct Selection {
+    rows: Vec<&'static Row>,
+    workloads: Vec<Workload>,
+}
+
+impl FromStr for Selection {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        let groups = ROWS.iter().map(Row::group);
+        let mut known: Vec<&str> = groups.chain(ROWS.iter().map(|row| row.name)).collect();
+        known.extend(WORKLOADS.iter().map(|(name, _)| *name).chain(["all"]));
+        known.dedup();
+        if let Some(name) = text.split(',').find(|name| !known.contains(name)) {
+            return Err(format!(
+                "there is no workload \"{name}\"; choose from {}",
+                known.join(", ")
+            ));
+        }
+        let has = |name: &str| text.split(',').any(|it| it == name || it == "all");
+        Ok(Selection {
+            rows: ROWS.iter().filter(|row| has(row.name) || has(row.group())).collect(),
+            workloads: WORKLOADS.iter().filter(|it| has(it.0)).map(|it| it.1).collect(),
+        })
     }
 }
 
@@ -53,10 +78,10 @@ impl Workload {
     fn runs_on(self, subject: Subject) -> bool {
         use Subject::{Caspaxos, EtcdV2, EtcdV3, Raft};
         let subjects: &[Subject] = match self {
-            Self::Put | Self::Range | Self::Watch | Self::Memory | Self::Idle => &[Raft, EtcdV3],
+            Self::Watch | Self::Memory | Self::Idle => &[Raft, EtcdV3],
             Self::Compaction => &[Raft],
             Self::LargeValues => &[Raft, EtcdV2],
-            Self::V2Put | Self::Increments => &[Caspaxos, Raft, EtcdV2],
+            Self::Increments => &[Caspaxos, Raft, EtcdV2],
         };
         subjects.contains(&subject.now())
     }
@@ -77,9 +102,53 @@ impl Scale {
     }
 }
 
+/// The results of a [`Selection`].
+#[derive(Default, Debug)]
+pub struct RowResults {
+    samples: Vec<Sample>,
+    table: Option<Table>,
+}
+
+impl RowResults {
+    /// Measures the workloads, and keeps the results so far if one fails. The rows that report
+    /// CPU time per thread also run with each number of connection `threads`.
+    pub async fn add(
+        &mut self,
+        selection: &Selection,
+        options: &Options,
+        scale: Scale,
+        threads: &[NonZeroUsize],
+    ) -> Result<(), BenchError> {
+        speed::measure(&selection.rows, options, threads, &mut self.samples).await?;
+        for workload in &selection.workloads {
+            self.table.get_or_insert_default().add(*workload, options, scale).await?;
+        }
+        Ok(())
+    }
+
+    /// The results beside their goals, as Markdown tables.
+    pub fn markdown(&self) -> String {
+        let speed = (!self.samples.is_empty()).then(|| speed::markdown(&self.samples));
+        Vec::from_iter(speed.into_iter().chain(self.table.iter().map(Table::markdown))).join("\n")
+    }
+}
+
+/// The figures of every round, as one array.
+impl Serialize for RowResults {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let mut all = serializer.serialize_seq(None)?;
+        self.samples.iter().try_for_each(|sample| all.serialize_element(sample))?;
+        self.table
+            .iter()
+            .flat_map(Table::cells)
+            .try_for_each(|cell| all.serialize_element(cell))?;
+        all.end()
+    }
+}
+
 impl Table {
     /// Adds a workload's rows, alternating between the subjects that it applies to.
-    pub async fn add(
+    async fn add(
         &mut self,
         workload: Workload,
         options: &Options,
@@ -111,40 +180,15 @@ struct Run<'a> {
 impl Run<'_> {
     async fn measure(&self, workload: Workload) -> Result<Results, BenchError> {
         match workload {
-            Workload::Put => self.put().await.map_err(grpc::failed),
-            Workload::Range => self.range().await.map_err(grpc::failed),
             Workload::Watch => self.watch().await.map_err(grpc::failed),
             Workload::Memory => self.memory().await.map_err(grpc::failed),
             Workload::Compaction => self.compaction().await.map_err(grpc::failed),
             Workload::Idle => Ok(self.idle().await),
             Workload::LargeValues => self.large_values().await,
-            Workload::V2Put => self.v2_put().await,
             Workload::Increments => {
                 Ok(vec![(Metric::Increments, increments(&self.cluster.urls, self.options).await)])
             }
         }
-    }
-
-    async fn put(&self) -> Result<Results, Status> {
-        let (clients, meter) = (self.clients_with(KEYS).await?, Meter::start(self));
-        let sample = clients.put_while(|| meter.is_running()).await?;
-        Ok(vec![
-            (Metric::GrpcPut, sample.per_second),
-            (Metric::GrpcPutP99, sample.p99_ms),
-            (Metric::GrpcPutCpu, meter.cpu_seconds() * 1e6 / sample.succeeded),
-            (Metric::GrpcErrors, sample.failed),
-        ])
-    }
-
-    async fn range(&self) -> Result<Results, Status> {
-        let (clients, meter) = (self.clients_with(KEYS).await?, Meter::start(self));
-        let sample = clients.get_while(|| meter.is_running()).await?;
-        Ok(vec![
-            (Metric::GrpcRange, sample.per_second),
-            (Metric::GrpcRangeP99, sample.p99_ms),
-            (Metric::GrpcRangeCpu, meter.cpu_seconds() * 1e6 / sample.succeeded),
-            (Metric::GrpcErrors, sample.failed),
-        ])
     }
 
     async fn watch(&self) -> Result<Results, Status> {
@@ -191,12 +235,6 @@ impl Run<'_> {
             results.push((Metric::WriteAmplification, (after - before) as f64 / replicated));
         }
         Ok(results)
-    }
-
-    async fn v2_put(&self) -> Result<Results, BenchError> {
-        let puts = self.http_puts().run(Subject::EtcdV2, &self.cluster.directory).await?;
-        let metric = if self.subject == Subject::EtcdV2 { Metric::Put } else { Metric::V2Put };
-        Ok(vec![(metric, puts.per_second())])
     }
 
     fn http_puts(&self) -> Load<'_> {

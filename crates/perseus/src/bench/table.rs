@@ -59,13 +59,6 @@ pub enum Metric {
     /// Durable writes of one node through the v2 API, each second.
     V2Put,
     // The rows in `goals.rs` describe the rest.
-    GrpcPut,
-    GrpcPutP99,
-    GrpcPutCpu,
-    GrpcRange,
-    GrpcRangeP99,
-    GrpcRangeCpu,
-    GrpcErrors,
     Events,
     EventCpu,
     V3Memory,
@@ -123,6 +116,10 @@ pub async fn measure(options: &Options) -> Result<Table, BenchError> {
 }
 
 impl Table {
+    pub(super) fn cells(&self) -> &[impl Serialize] {
+        &self.0
+    }
+
     pub(super) fn note(&mut self, metric: Metric, subject: Subject, figure: f64) {
         let cell = self.0.iter_mut().find(|cell| (cell.metric, cell.subject) == (metric, subject));
         match cell {
@@ -212,7 +209,7 @@ impl Table {
     pub(super) fn median(&self, metric: Metric, subject: Subject) -> Option<f64> {
         let figures = &self.cell(metric, subject)?.figures;
         match metric {
-            Metric::HotErrors | Metric::GrpcErrors => figures.iter().copied().reduce(f64::max),
+            Metric::HotErrors => figures.iter().copied().reduce(f64::max),
             _ => median(figures),
         }
     }

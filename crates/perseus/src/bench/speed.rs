@@ -1,0 +1,133 @@
+//! Rates, and the CPU time per operation of each server thread.
+//!
+//! A machine with few cores cannot show how a server scales, but it can show the limit: with
+//! cores to spare, the rate is at most the inverse of the busiest thread's time per operation.
+//! In each round, every server is started once and runs all rows that apply to it.
+
+mod goals;
+mod http2;
+mod redis;
+mod report;
+mod requests;
+mod rows;
+mod sample;
+
+use std::num::NonZeroUsize;
+use std::time::Duration;
+
+pub(super) use report::markdown;
+pub(super) use rows::{ROWS, Row};
+pub(super) use sample::Sample;
+
+use super::cluster::Settings;
+use super::fill::fill;
+use super::table::{KEYS, VALUE_BYTES, load};
+use super::{BenchError, ClusterSize, Options, RunningCluster, Subject};
+use http2::Until;
+use requests::Grpc;
+use rows::{Nodes, Requests};
+use sample::{Meter, Outcome, Server};
+
+/// Adds the samples of all rounds. Our servers run with the default number of connection
+/// threads, and with each of `threads`.
+pub(super) async fn measure(
+    rows: &[&'static Row],
+    options: &Options,
+    threads: &[NonZeroUsize],
+    samples: &mut Vec<Sample>,
+) -> Result<(), BenchError> {
+    for _ in 0..options.rounds {
+        for server in servers(options, threads) {
+            let rows: Vec<_> = rows.iter().copied().filter(|row| row.runs_on(server)).collect();
+            if rows.is_empty() {
+                continue;
+            }
+            let cluster = start(server, &rows, options).await?;
+            prepare(&cluster, &rows).await?;
+            for row in rows {
+                let sample = measure_row(row, server, &cluster, options).await?;
+                log::info!("{server}, {}: {:.0}/s", row.name, sample.per_second);
+                samples.push(sample);
+            }
+        }
+    }
+    Ok(())
+}
+
+fn servers(options: &Options, threads: &[NonZeroUsize]) -> Vec<Server> {
+    let mut servers = Vec::new();
+    for subject in options.place.with_before(&options.subjects) {
+        servers.push(Server::of(subject));
+        if subject.before().is_some() {
+            servers.extend(threads.iter().map(|it| Server::Cluster(subject, Some(it.get()))));
+        }
+    }
+    if options.subjects.contains(&Subject::Caspaxos) {
+        servers.push(Server::Redis);
+    }
+    servers
+}
+
+async fn start(
+    server: Server,
+    rows: &[&Row],
+    options: &Options,
+) -> Result<RunningCluster, BenchError> {
+    let Server::Cluster(subject, threads) = server else {
+        return RunningCluster::start_redis(&options.place).await;
+    };
+    let serves_redis = rows.iter().any(|row| matches!(row.requests, Requests::Redis(_)));
+    let settings = Settings { threads, serves_redis };
+    RunningCluster::start_with(subject, ClusterSize::default(), settings, &options.place, 1).await
+}
+
+/// Writes the keys that the rows use, which also warms the cluster up.
+async fn prepare(cluster: &RunningCluster, rows: &[&Row]) -> Result<(), BenchError> {
+    for keys in [Grpc::CreateObject, Grpc::Put] {
+        if rows.iter().any(|row| matches!(row.requests, Requests::Grpc(it) if it.keys() == keys)) {
+            let (calls, leader) = (keys.calls(), &cluster.urls[cluster.leader()..][..1]);
+            http2::drive(leader, 4, 8, &calls, Until::AllSucceeded).await?;
+        }
+    }
+    if rows.iter().any(|row| matches!(row.requests, Requests::V2(_))) {
+        fill(cluster, 0..KEYS, VALUE_BYTES).await?;
+    }
+    Ok(())
+}
+
+async fn measure_row(
+    row: &'static Row,
+    server: Server,
+    cluster: &RunningCluster,
+    options: &Options,
+) -> Result<Sample, BenchError> {
+    let (leader, mut nodes) = (cluster.leader(), Vec::from_iter(0..cluster.urls.len()));
+    match row.nodes {
+        Nodes::Leader => nodes.retain(|node| *node == leader),
+        Nodes::Followers => nodes.retain(|node| *node != leader),
+        Nodes::All => {}
+    }
+    let urls: Vec<String> = nodes.iter().map(|node| cluster.urls[*node].clone()).collect();
+    let (outcome, usage) = match row.requests {
+        Requests::Grpc(method) => {
+            let (calls, until) = (method.calls(), Until::Elapsed(options.duration));
+            let meter = Meter::start(cluster);
+            (http2::drive(&urls, row.connections, row.depth, &calls, until).await?, meter.stop())
+        }
+        Requests::V2(work) => {
+            let meter = Meter::start(cluster);
+            let wrk = load(work, &urls, options).run(Subject::EtcdV2, &cluster.directory).await?;
+            let outcome = Outcome {
+                succeeded: wrk.requests,
+                failed: wrk.errors,
+                elapsed: Duration::from_micros(wrk.duration_us),
+                p99: Some(Duration::from_micros(wrk.p99_us)),
+            };
+            (outcome, meter.stop())
+        }
+        Requests::Redis(command) => {
+            redis::measure(command, cluster, &nodes, row.connections, options.duration).await?
+        }
+    };
+    Ok(Sample::new(row.name, server, &outcome, &usage))
+}

@@ -1,0 +1,155 @@
+//! The goals of the rows. Each is a ratio between two figures of the same round.
+
+use super::super::Subject::{Caspaxos, CaspaxosBefore, Raft};
+use super::super::goals::Goal::{self, AtLeast, AtMost};
+use super::rows::Row;
+use super::sample::{Sample, Server};
+use crate::numbers::median;
+
+pub type Field = fn(&Sample) -> f64;
+/// A row's name and a server.
+type Series = (&'static str, Server);
+
+pub const RATE: Field = |sample| sample.per_second;
+pub const CPU: Field = |sample| sample.cpu_us;
+pub const THREAD: Field = |sample| sample.busiest_thread_us;
+const MAIN_THREAD: Field = |sample| sample.main_thread_us;
+
+/// The number of connection threads that the goals for scaling apply to.
+const THREADS: Option<usize> = Some(4);
+
+/// The least rate over etcd's, with the default threads.
+const RATES: &[(&str, f64)] = &[
+    ("put", 3.5),
+    ("put-all-members", 3.0),
+    ("put-one-client", 1.6),
+    ("put-one-client-follower", 1.5),
+    ("range", 2.2),
+    ("range-all-members", 2.0),
+    ("range-one-client", 1.5),
+    ("kube-update", 3.2),
+    ("kube-list-page", 3.0),
+    ("v2-put", 3.5),
+];
+/// The most that our busiest thread may take of etcd's total CPU time.
+const SERIAL: &[(&str, f64)] = &[("put", 0.05), ("range", 0.12), ("kube-update", 0.04)];
+/// The least rate of a row over that of another row on the same server.
+const RATES_OVER_ROWS: &[(&str, &str, f64)] = &[
+    ("redis-set", "v2-put", 1.5),
+    ("redis-get", "v2-get", 1.5),
+    ("redis-incr-hot", "redis-incr", 0.5),
+];
+
+pub fn select(samples: &[Sample], series: Series) -> Vec<&Sample> {
+    samples.iter().filter(|sample| (sample.row, sample.server) == series).collect()
+}
+
+/// The median of the rounds' ratios, since the machine's speed drifts between rounds.
+pub fn ratio(
+    samples: &[Sample],
+    one: Series,
+    field: Field,
+    other: Series,
+    by: Field,
+) -> Option<f64> {
+    let rounds = select(samples, one).into_iter().zip(select(samples, other));
+    median(&rounds.map(|(one, other)| field(one) / by(other)).collect::<Vec<_>>())
+}
+
+/// The measure, result and goal of each goal whose figures were all measured.
+pub fn goals(samples: &[Sample], row: &Row, server: Server) -> Vec<(String, f64, Goal)> {
+    let Server::Cluster(subject @ (Raft | Caspaxos), threads) = server else { return Vec::new() };
+    let (name, reference, mut goals) = (row.name, (row.name, row.reference()), Vec::new());
+    let mut add = |measure: &str, field, other, by, goal| {
+        let result = ratio(samples, (name, server), field, other, by);
+        goals.extend(result.map(|result| (measure.to_owned(), result, goal)));
+    };
+    if threads.is_none() {
+        for (_, least) in RATES.iter().filter(|it| it.0 == name) {
+            add("rate over etcd's", RATE, reference, RATE, AtLeast(*least));
+        }
+        for (_, other, least) in RATES_OVER_ROWS.iter().filter(|it| it.0 == name) {
+            add(&format!("rate over {other}'s"), RATE, (*other, server), RATE, AtLeast(*least));
+        }
+    }
+    if threads == THREADS {
+        for (_, most) in SERIAL.iter().filter(|it| it.0 == name) {
+            add("serial", THREAD, reference, CPU, AtMost(*most));
+        }
+        if name == "range" {
+            add("serial of the main thread", MAIN_THREAD, reference, CPU, AtMost(0.04));
+        }
+        if subject == Caspaxos && row.group() == "v2" {
+            for other in [Server::Cluster(Caspaxos, Some(1)), Server::of(CaspaxosBefore)] {
+                let measure = format!("busiest thread over that of {other}");
+                add(&measure, THREAD, (name, other), THREAD, AtMost(0.4));
+            }
+        }
+        add("CPU over the default's", CPU, (name, Server::of(subject)), CPU, AtMost(1.25));
+    }
+    let failed: u64 = select(samples, (name, server)).iter().map(|sample| sample.failed).sum();
+    goals.extend((failed > 0).then(|| ("failures".into(), failed as f64, AtMost(0.0))));
+    goals
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::super::Subject::EtcdV3;
+    use super::super::rows::ROWS;
+    use super::*;
+
+    fn range(server: Server, per_second: f64, cpu_us: f64, thread_us: f64) -> Sample {
+        Sample {
+            row: "range",
+            server,
+            per_second,
+            failed: 0,
+            p99_ms: None,
+            cpu_us,
+            busiest_thread: "client-1".into(),
+            busiest_thread_us: thread_us,
+            main_thread_us: thread_us / 2.0,
+        }
+    }
+
+    fn verdicts(samples: &[Sample], server: Server) -> Vec<String> {
+        let row = ROWS.iter().find(|row| row.name == "range").unwrap();
+        let goals = goals(samples, row, server).into_iter();
+        goals
+            .map(|(what, result, goal)| format!("{what} {result} {}", goal.is_met(result)))
+            .collect()
+    }
+
+    #[test]
+    fn goals_are_judged_within_rounds_and_a_failure_misses_them() {
+        let (etcd, default) = (Server::of(EtcdV3), Server::of(Raft));
+        let threaded = Server::Cluster(Raft, THREADS);
+        let mut samples = Vec::new();
+        for slowdown in [1.0, 2.0, 4.0] {
+            samples.push(range(etcd, 1000.0 / slowdown, 100.0 * slowdown, 30.0));
+            samples.push(range(default, 3000.0 / slowdown, 20.0 * slowdown, 20.0));
+            samples.push(range(threaded, 1.0, 30.0 * slowdown, 10.0 * slowdown));
+        }
+        assert_eq!(
+            verdicts(&samples, threaded),
+            [
+                "serial 0.1 true",
+                "serial of the main thread 0.05 false",
+                "CPU over the default's 1.5 false"
+            ]
+        );
+        samples[1].failed = 2;
+        assert_eq!(verdicts(&samples, default), ["rate over etcd's 3 true", "failures 2 false"]);
+        assert!(verdicts(&samples, etcd).is_empty());
+        samples.retain(|sample| sample.server == threaded);
+        assert!(verdicts(&samples, threaded).is_empty());
+    }
+
+    #[test]
+    fn every_goal_names_a_row() {
+        let pairs = RATES_OVER_ROWS.iter().flat_map(|it| [it.0, it.1]);
+        for name in RATES.iter().chain(SERIAL).map(|it| it.0).chain(pairs) {
+            assert!(ROWS.iter().any(|row| row.name == name), "{name}");
+        }
+    }
+}

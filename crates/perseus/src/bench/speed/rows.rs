@@ -1,0 +1,100 @@
+//! The rows: which requests go to which nodes, and how many at a time.
+
+use super::super::table::CONNECTIONS;
+use super::super::{Subject, Work};
+use super::redis::{Command, Counters};
+use super::requests::Grpc;
+use super::sample::Server;
+
+#[derive(Debug)]
+pub struct Row {
+    pub name: &'static str,
+    pub requests: Requests,
+    pub nodes: Nodes,
+    pub connections: usize,
+    /// Requests in flight on each connection.
+    pub depth: usize,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub enum Requests {
+    Grpc(Grpc),
+    V2(Work),
+    Redis(Command),
+}
+
+#[derive(Clone, Copy, Debug)]
+pub enum Nodes {
+    /// The first node, if there is no leader.
+    Leader,
+    Followers,
+    All,
+}
+
+const fn grpc(
+    name: &'static str,
+    call: Grpc,
+    nodes: Nodes,
+    connections: usize,
+    depth: usize,
+) -> Row {
+    Row { name, requests: Requests::Grpc(call), nodes, connections, depth }
+}
+
+const fn unpipelined(name: &'static str, requests: Requests, nodes: Nodes) -> Row {
+    Row { name, requests, nodes, connections: CONNECTIONS, depth: 1 }
+}
+
+const fn increments(name: &'static str, counters: Counters) -> Row {
+    unpipelined(name, Requests::Redis(Command::Incr(counters)), Nodes::All)
+}
+
+pub const ROWS: &[Row] = &[
+    grpc("put", Grpc::Put, Nodes::Leader, 8, 8),
+    grpc("put-all-members", Grpc::Put, Nodes::All, 9, 7),
+    grpc("put-1000-in-flight", Grpc::Put, Nodes::Leader, 50, 20),
+    grpc("put-one-client", Grpc::Put, Nodes::Leader, 1, 1),
+    grpc("put-one-client-follower", Grpc::Put, Nodes::Followers, 1, 1),
+    grpc("range", Grpc::Range, Nodes::Leader, 8, 8),
+    grpc("range-all-members", Grpc::Range, Nodes::All, 9, 7),
+    grpc("range-one-client", Grpc::Range, Nodes::Leader, 1, 1),
+    grpc("kube-update", Grpc::UpdateObject, Nodes::All, 3, 21),
+    grpc("kube-list-page", Grpc::ListPage, Nodes::All, 3, 2),
+    unpipelined("v2-put", Requests::V2(Work::Put), Nodes::Leader),
+    unpipelined("v2-get", Requests::V2(Work::Get), Nodes::Leader),
+    unpipelined("redis-set", Requests::Redis(Command::Set), Nodes::Leader),
+    unpipelined("redis-get", Requests::Redis(Command::Get), Nodes::Leader),
+    increments("redis-incr", Counters::Shared),
+    increments("redis-incr-own-keys", Counters::PerNode),
+    increments("redis-incr-hot", Counters::One),
+];
+
+impl Row {
+    /// Selects all rows of one API.
+    pub fn group(&self) -> &'static str {
+        match self.requests {
+            Requests::Grpc(_) => "grpc",
+            Requests::V2(_) => "v2",
+            Requests::Redis(_) => "redis",
+        }
+    }
+
+    /// The server that ours are compared with.
+    pub fn reference(&self) -> Server {
+        match self.requests {
+            Requests::Grpc(_) => Server::of(Subject::EtcdV3),
+            Requests::V2(_) => Server::of(Subject::EtcdV2),
+            Requests::Redis(_) => Server::Redis,
+        }
+    }
+
+    pub fn runs_on(&self, server: Server) -> bool {
+        let is_ours = |subject: Subject| match self.requests {
+            Requests::Grpc(_) => subject.now() == Subject::Raft,
+            Requests::V2(_) => matches!(subject.now(), Subject::Raft | Subject::Caspaxos),
+            // An earlier build may not know the setting.
+            Requests::Redis(_) => subject == Subject::Caspaxos,
+        };
+        server == self.reference() || matches!(server, Server::Cluster(it, _) if is_ours(it))
+    }
+}
