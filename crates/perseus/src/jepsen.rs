@@ -12,7 +12,8 @@
 //! value is a pair with the key in front, or stands alone where there is one key. `:type` of
 //! an end is `:ok`, `:fail` (it had no effect) or `:info` (it may have one at any time).
 //! The same as JSON, one map on a line, has texts for keywords. The key may also be given
-//! in a field `:key`.
+//! in a field `:key`. A history that is read may also have `:incr`, which adds 1 and completes
+//! with the new value.
 
 mod events;
 mod syntax;
@@ -195,6 +196,31 @@ mod tests {
             {"process": 0, "type": "ok", "f": "read", "value": ["k", 7]}"#;
         assert!(check(&read(json).unwrap()).is_err());
         assert_eq!(read(json).unwrap().operations()[0].key.as_str(), "k");
+    }
+
+    #[test]
+    fn an_increment_counts_once_and_an_unknown_one_at_most_once() {
+        let is_linearizable = |ends: &[(&str, &str)]| {
+            let events = ends.iter().map(|(kind, value)| {
+                format!(
+                    "{{:process 0, :type :invoke, :f :incr, :value nil}}\n\
+                     {{:process 0, :type :{kind}, :f :incr, :value {value}}}\n"
+                )
+            });
+            check(&read(&events.collect::<String>()).unwrap()).is_ok()
+        };
+        for (between, last, expected) in [
+            ("info", "2", true),
+            ("info", "3", true),
+            ("info", "4", false),
+            ("info", "1", false),
+            ("fail", "2", true),
+            ("fail", "3", false),
+        ] {
+            let ends = [("ok", "1"), (between, "nil"), ("ok", last)];
+            assert_eq!(is_linearizable(&ends), expected, "{ends:?}");
+        }
+        assert!(read("{:process 0, :type :invoke, :f :incr, :value 5}").is_err());
     }
 
     #[test]

@@ -93,7 +93,8 @@ impl Reading {
         if event.f != invocation.event.f {
             return Err(":f differs from the invocation");
         }
-        let needs_key = kind == "ok" && event.f == "read" && !invocation.has_key_field;
+        let needs_key =
+            kind == "ok" && matches!(&*event.f, "read" | "incr") && !invocation.has_key_field;
         if (needs_key || event.key.is_some()) && event.key != invocation.event.key {
             return Err(
                 "the key differs from the invocation (without :key, a pair is [key value])",
@@ -137,6 +138,20 @@ impl Reading {
     }
 
     fn observe(&mut self, of: &Invocation, value: Option<Form>) -> Result<Observation, Invalid> {
+        if of.event.f == "incr" {
+            let Some(Edn::Int(sum)) = value else {
+                return Err("the :value of a completed :incr must be the new integer");
+            };
+            let values = self.values.entry(of.key.clone()).or_default();
+            let value = |number| Seen { value: Some(number), ..Seen::default() };
+            let after = value(values.bytes(&Edn::Int(sum))?);
+            // Before the first increment, the key may be absent.
+            let before = match sum.checked_sub(1) {
+                None | Some(0) => Seen::default(),
+                Some(previous) => value(values.bytes(&Edn::Int(previous))?),
+            };
+            return Ok(Observation { verdict: Some(Verdict::Done), before, after });
+        }
         if of.event.f == "read" {
             let values = self.values.entry(of.key.clone()).or_default();
             let value = values.bytes(&value.ok_or("missing :value")?)?;
@@ -172,6 +187,8 @@ impl Event {
     fn command(&self, values: &mut Spellings) -> Result<Command, Invalid> {
         match (self.f.as_str(), &self.value) {
             ("read", _) => Ok(Command::Get),
+            ("incr", None | Some(Edn::Nil)) => Ok(Command::Add(1)),
+            ("incr", _) => Err("an :incr adds 1, and is invoked with the :value nil"),
             (_, None) => Err("missing :value"),
             ("write", Some(value)) => {
                 Ok(values.bytes(value)?.map_or(Command::Delete, Command::Set))
@@ -200,8 +217,8 @@ fn word<'a>(map: &'a Form, name: &'static str) -> Option<&'a str> {
 }
 
 fn function(map: &Form) -> Result<&str, Invalid> {
-    let f = word(map, "f").filter(|f| ["read", "write", "cas"].contains(f));
-    f.ok_or(":f must be :read, :write or :cas")
+    let f = word(map, "f").filter(|f| ["read", "write", "cas", "incr"].contains(f));
+    f.ok_or(":f must be :read, :write, :cas or :incr")
 }
 
 /// The type of each text seen. The checker compares bytes, so it would equate 1 and "1".
