@@ -6,7 +6,7 @@ use std::process::Command;
 use serde::Deserialize;
 
 use super::LabError;
-use super::hosts::Host;
+use super::hosts::{Host, HostError, run};
 use crate::cluster::{Cluster, ClusterError, Node, Process};
 use crate::driver::Api;
 
@@ -18,6 +18,7 @@ pub struct Product {
     /// What it is called.
     pub name: String,
     /// How its clients speak to it.
+    #[serde(default = "default_api")]
     pub api: Api,
     /// Where a node serves them.
     pub port: u16,
@@ -31,6 +32,17 @@ pub struct Product {
     /// `$ADDRESS` is that of the host, `$NUMBER` is 1, 2 or 3. The three hosts are
     /// 198.18.0.1 to 198.18.0.3.
     start: Vec<String>,
+    /// The same for a second process on each host, which starts first and shares the faults.
+    #[serde(default)]
+    store: Vec<String>,
+    /// A shell script that succeeds when the node on `$ADDRESS` serves. It replaces a read
+    /// through `api`, so that the playground can run products with other APIs.
+    #[serde(default)]
+    ready: Vec<String>,
+}
+
+fn default_api() -> Api {
+    Api::EtcdV2
 }
 
 impl Product {
@@ -72,18 +84,30 @@ impl Product {
         }
     }
 
+    /// Runs the `ready` script, if there is one.
+    pub(super) fn probe(&self, host: &Host) -> Option<Result<(), HostError>> {
+        let (address, script) = (format!("ADDRESS={}", host.address), self.ready.join("\n"));
+        (!self.ready.is_empty()).then(|| run("env", &[&address, "sh", "-ec", &script]))
+    }
+
     /// The nodes, one on each host, none of which runs.
     pub fn prepare(&self, hosts: &[Host], directory: &Path) -> Result<Cluster, ClusterError> {
         let node = |(number, host): (usize, &Host)| {
             let name = format!("n{number}");
             let own = directory.join(&name);
             std::fs::create_dir_all(&own).map_err(ClusterError::of_file(&own))?;
-            let mut command = host.command("sh");
-            command.args(["-ec", &self.start.join("\n")]).current_dir(own);
-            command.env("ADDRESS", &host.address).env("NUMBER", number.to_string());
-            let process = Process::new(command, &directory.join(format!("{name}.log")))?;
+            let process = |script: &[String], log: String| {
+                let mut command = host.command("sh");
+                command.args(["-ec", &script.join("\n")]).current_dir(&own);
+                command.env("ADDRESS", &host.address).env("NUMBER", number.to_string());
+                Process::new(command, &directory.join(log))
+            };
+            let store =
+                (!self.store.is_empty()).then(|| process(&self.store, format!("{name}-store.log")));
+            let (store, process) =
+                (store.transpose()?, process(&self.start, format!("{name}.log"))?);
             let url = Some(format!("http://{}:{}", host.address, self.port));
-            Ok(Node { name, url, admin_url: None, process, store: None })
+            Ok(Node { name, url, admin_url: None, process, store })
         };
         Ok(Cluster { nodes: (1..).zip(hosts).map(node).collect::<Result<_, ClusterError>>()? })
     }

@@ -66,11 +66,21 @@ impl Site {
         let began = Instant::now();
         for (node, url) in self.cluster.urls().into_iter().enumerate() {
             let mut client = Client::new(self.target.api(), &url, Duration::from_secs(1));
-            while let Err(error) = client.perform(&key, &Ask::Get).await {
+            loop {
+                let probe = match &self.target {
+                    Target::Product(product) => product.probe(&self.hosts[node]),
+                    _ => None,
+                };
+                let served = match probe {
+                    Some(served) => served.map_err(LabError::Host),
+                    None => client.perform(&key, &Ask::Get).await.map(drop).map_err(|error| {
+                        LabError::NotServing { node: self.cluster.nodes[node].name.clone(), error }
+                    }),
+                };
+                let Err(error) = served else { break };
                 self.cluster.nodes[node].check()?;
                 if began.elapsed() > TIMEOUT {
-                    let name = self.cluster.nodes[node].name.clone();
-                    return Err(LabError::NotServing { node: name, error });
+                    return Err(error);
                 }
                 tokio::time::sleep(Duration::from_millis(10)).await;
             }
