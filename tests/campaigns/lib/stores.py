@@ -67,6 +67,7 @@ class Store:
         binaries: Path | None = None,
         size: int = len(NODES),
         mutual_tls: bool = False,
+        serves_redis: bool = False,
     ) -> None:
         self.nodes = range(size)
         self.mutual_tls = mutual_tls
@@ -77,6 +78,7 @@ class Store:
         self.ports = [self.base_port + node for node in self.nodes]
         self.urls = [f"{'https' if mutual_tls else 'http'}://{HOST}:{port}" for port in self.ports]
         self.peer_ports = [port + 10 for port in self.ports]
+        self.redis_ports = [port + 20 for port in self.ports if serves_redis]
         self.directory = parent / f"{kind}-{self.base_port}"
         self.certificates = self.directory / "certs"
         self.processes: dict[int, subprocess.Popen[bytes]] = {}
@@ -220,6 +222,8 @@ class Store:
             }
             for n in self.nodes
         }
+        for node, port in enumerate(self.redis_ports):
+            nodes[f"n{node + 1}"]["listen"]["redis"] = f"{HOST}:{port}"
         common = {"cluster": self.kind, "nodes": nodes}
         if self.mutual_tls:
             common |= {"tls": {"directory": "certs"}, "users": "users.json"}

@@ -1,0 +1,187 @@
+"""Unmodified Redis libraries, with their clients spread over the nodes.
+
+The setups are one real Redis, which shows that the expectations are right, and three nodes,
+addressed directly or through Sentinel's discovery. Node's libraries are in redis_clients.js.
+"""
+
+import argparse
+import os
+import subprocess
+import time
+from collections.abc import Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager
+from pathlib import Path
+from typing import Any
+from unittest import TestCase
+
+from django.core.cache.backends.redis import RedisCache
+from harness import say, wait_for, workspace
+from redis import Redis, RedisError
+from redis.exceptions import LockNotOwnedError
+from redis_discovery import discover
+from redis_verdicts import Hold, overlaps
+from stores import HOST, Store
+
+SETUPS = ["redis", "direct", "sentinel"]
+WORKERS = 6
+ROUNDS = 20
+TTL = 2
+# How long after its TTL a key may still exist.
+LATENESS = 1
+TIMEOUT = 5
+raises = TestCase().assertRaises
+
+
+def together(work: Callable[[Any], Any], clients: list[Any]) -> list[Any]:
+    with ThreadPoolExecutor(len(clients)) as pool:
+        return list(pool.map(work, clients))
+
+
+def assert_expires(is_gone: Callable[[], Any], asked: float, granted: float) -> None:
+    wait_for("a key to expire", is_gone, 0.01)
+    now = time.monotonic()
+    assert asked + TTL - 0.002 <= now <= granted + TTL + LATENESS, f"expired after {now - asked} s"
+
+
+def lock_excludes(clients: list[Redis]) -> None:
+    holds, refusals = [], []
+
+    def work(client: Redis) -> None:
+        for _ in range(ROUNDS):
+            lock = client.lock("py:exclusion", timeout=30)
+            while not lock.acquire(blocking=False):
+                refusals.append(client)
+                time.sleep(0.005)
+            start = time.monotonic()
+            client.set("py:guarded", int(client.get("py:guarded") or 0) + 1)
+            holds.append(Hold("lock", start, time.monotonic()))
+            lock.release()
+
+    together(work, clients)
+    assert refusals, "there was no contention"
+    assert overlaps(holds) == 0
+    assert {int(client.get("py:guarded")) for client in clients} == {WORKERS * ROUNDS}
+
+
+def lock_is_extended(clients: list[Redis]) -> None:
+    held, *rivals = (client.lock("py:extension", timeout=TTL, blocking=False) for client in clients)
+    assert held.acquire()
+    end = time.monotonic() + 1.5 * TTL
+    while time.monotonic() < end:
+        assert held.reacquire() and held.owned()
+        assert not any(rival.acquire() for rival in rivals)
+        time.sleep(0.1)
+    assert held.extend(60)
+    assert 59_000 < clients[1].pttl("py:extension") <= (60 + TTL) * 1000
+    held.release()
+    assert rivals[0].acquire()
+
+
+def lock_expires(clients: list[Redis]) -> None:
+    old = clients[0].lock("py:expiry", timeout=TTL, blocking=False)
+    new = clients[1].lock("py:expiry", timeout=30, blocking=False)
+    asked = time.monotonic()
+    assert old.acquire()
+    assert_expires(new.acquire, asked, time.monotonic())
+    raises(LockNotOwnedError, old.extend, TTL)
+    raises(LockNotOwnedError, old.release)
+    assert new.owned()
+
+
+def django_adds_once(caches: list[RedisCache]) -> None:
+    for number in range(ROUNDS):
+        key = f"add{number}"
+        added = together(lambda cache, key=key: cache.add(key, {"by": id(cache)}), caches)
+        assert added.count(True) == 1, added
+        assert all(cache.get(key) == {"by": id(caches[added.index(True)])} for cache in caches)
+
+
+def django_counts_exactly(caches: list[RedisCache]) -> None:
+    raises(ValueError, caches[0].incr, "count")
+    assert caches[0].add("count", 0, timeout=None)
+    sums = together(lambda cache: [cache.incr("count") for _ in range(ROUNDS)], caches)
+    assert sorted(each for some in sums for each in some) == list(range(1, WORKERS * ROUNDS + 1))
+    assert caches[1].decr("count", WORKERS * ROUNDS) == 0
+
+
+def django_key_expires_while_counted(caches: list[RedisCache]) -> None:
+    def is_gone(cache: RedisCache) -> bool:
+        try:
+            # Django sends EXISTS and then INCR, which recreates a key that expired in between.
+            return cache.incr("window") < 1000
+        except ValueError:
+            return True
+
+    asked = time.monotonic()
+    assert caches[0].add("window", 1000, timeout=TTL)
+    granted = time.monotonic()
+    together(lambda cache: assert_expires(lambda: is_gone(cache), asked, granted), caches)
+
+
+def is_serving(port: int) -> bool:
+    try:
+        return Redis(HOST, port).set("probe", 1)
+    except RedisError:
+        return False
+
+
+@contextmanager
+def servers(setup: str, directory: Path) -> Iterator[tuple[list[int], int]]:
+    """Yields the ports, and the process ID of the first server."""
+    if setup != "redis":
+        with Store("caspaxos", directory, serves_redis=True) as store:
+            yield store.redis_ports, store.processes[0].pid
+        return
+    command = ["redis-server", "--bind", HOST, "--port", "6379", "--save", ""]
+    with subprocess.Popen(command, cwd=directory, stdout=subprocess.DEVNULL) as server:
+        try:
+            yield [6379], server.pid
+        finally:
+            server.kill()
+
+
+def check_python(setup: str, ports: list[int]) -> None:
+    addresses = [(HOST, port) for port in ports]
+    nodes = [worker % len(ports) for worker in range(WORKERS)]
+    if setup == "sentinel":
+        clients, caches = [discover(addresses, node, TIMEOUT) for node in nodes], []
+    else:
+        clients = [
+            Redis(*addresses[node], socket_timeout=TIMEOUT, protocol=2 + worker % 2)
+            for worker, node in enumerate(nodes)
+        ]
+        caches = [RedisCache(f"redis://{HOST}:{ports[node]}", {}) for node in nodes]
+    checks = [(check, clients) for check in (lock_excludes, lock_is_extended, lock_expires)]
+    # Django's own backend has no discovery.
+    if caches:
+        django = (django_adds_once, django_counts_exactly, django_key_expires_while_counted)
+        checks += [(check, caches) for check in django]
+
+    def run(pair: tuple[Callable[[Any], None], Any]) -> None:
+        check, users = pair
+        check(users)
+        say(f"{setup}: ok: Python: {check.__name__.replace('_', ' ')}")
+
+    together(run, checks)
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser()
+    parser.add_argument("--node", required=True)
+    parser.add_argument("--modules", required=True)
+    parser.add_argument("--setups", nargs="+", choices=SETUPS, default=SETUPS)
+    options = parser.parse_args()
+    node = [options.node, Path(__file__).with_suffix(".js")]
+    environment = {**os.environ, "NODE_PATH": options.modules}
+    with workspace() as directory:
+        for setup in options.setups:
+            with servers(setup, directory) as (ports, first):
+                wait_for("the servers", lambda ports=ports: all(map(is_serving, ports)))
+                check_python(setup, ports)
+                arguments = [setup, str(first), *map(str, ports)]
+                subprocess.run([*node, *arguments], env=environment, check=True, timeout=300)
+
+
+if __name__ == "__main__":
+    main()
