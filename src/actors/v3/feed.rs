@@ -1,4 +1,4 @@
-//! Passes the v3 changes of a store to the watch hub, the lessor and contenders for locks.
+//! Passes the v3 changes of a store to the watch hubs, the lessor and contenders for locks.
 
 use std::sync::Arc;
 
@@ -21,10 +21,10 @@ pub(crate) struct V3Feed {
 }
 
 impl V3Feed {
-    /// Starts both actors for a store that is not yet applying entries. `activity` is notified of
+    /// Starts the lessor for a store that is not yet applying entries. `activity` is notified of
     /// changes while there are watchers.
     pub fn attach(store: &mut Store, activity: Arc<Notify>, options: &EtcdOptions) -> Self {
-        let watches = Watches::start(store.state().clone(), options.watch_progress_interval);
+        let watches = Watches::new(store.state().clone(), options.watch_progress_interval);
         let feed = V3Feed {
             watches,
             leases: Leases::start(),

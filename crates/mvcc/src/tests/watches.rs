@@ -7,7 +7,7 @@ use etcd_proto::{
 };
 
 use super::Store;
-use crate::watch::{Hub, Limits, Response, StreamId};
+use crate::watch::{Common, Hub, Limits, Response, StreamId};
 use crate::{Command, KeyRange};
 
 pub const STREAM: StreamId = 0;
@@ -20,7 +20,10 @@ pub struct Member {
 
 impl Member {
     pub fn new(limits: Limits) -> Self {
-        let mut hub = Hub::new(limits, None);
+        Member::with(Hub::new(limits, None))
+    }
+
+    fn with(mut hub: Hub) -> Self {
         hub.skip_to(1, -1);
         hub.open(STREAM);
         hub.demand(STREAM);
@@ -237,4 +240,18 @@ fn invalid_and_excess_watchers_are_rejected_and_the_stream_continues() {
     }
     member.put("a");
     assert_eq!(member.read(), ["7: [2]"]);
+}
+
+#[test]
+fn the_hubs_of_a_replica_share_the_limit_on_watchers() {
+    let (limits, common) = (Limits { watchers: 1, ..Limits::default() }, Common::default());
+    let [mut one, mut other] = [(); 2].map(|()| Member::with(Hub::sharing(limits, common.clone())));
+    one.watch(from(0));
+    other.watch(from(0));
+    assert_eq!(one.read(), ["0: created"]);
+    assert!(other.read()[0].contains("too many watchers"));
+    one.hub.close(STREAM);
+    other.watch(from(0));
+    other.put("a");
+    assert_eq!(other.read(), ["1: created", "1: [2]"]);
 }

@@ -6,6 +6,7 @@ use std::ops::Bound::{Included, Unbounded};
 use bytes::Bytes;
 use etcd_proto::Event;
 
+use super::common::Common;
 use super::response::{Encoded, encode, revision_of};
 use super::selector::{Selector, shared_length};
 use super::{StreamId, WatchId};
@@ -13,8 +14,6 @@ use crate::planted::{Bug, is_planted};
 
 /// The memory that a group needs for an event, apart from the encoding.
 const ENTRY_BYTES: usize = 96;
-/// Bounds the total size of the watched ranges.
-const MAX_SELECTOR_BYTES: usize = 64 << 20;
 /// An event is compared with each group of a prefix in turn, so their number is bounded. Only
 /// ranges that are neither a key nor a prefix can reach this.
 const MAX_GROUPS_PER_PREFIX: usize = 4096;
@@ -55,24 +54,38 @@ pub(super) struct Groups {
     /// The group and cost of every retained event, oldest first.
     retained: VecDeque<(GroupId, usize)>,
     retained_bytes: usize,
-    selector_bytes: usize,
+    /// The part of `retained_bytes` that `common` has counted.
+    reported_bytes: usize,
+    pub common: Common,
     pub watchers: usize,
     pub watchers_with_previous: usize,
 }
 
 impl Groups {
+    pub fn new(common: Common) -> Self {
+        Groups { common, ..Groups::default() }
+    }
+
     pub fn get(&mut self, id: GroupId) -> &mut Group {
         self.by_id.get_mut(&id).expect("a group outlives its watchers")
     }
 
     /// Adds a watcher, unless a limit is reached. A new group starts after `revision`.
-    pub fn join(&mut self, selector: Selector, revision: i64) -> Option<GroupId> {
+    pub fn join(
+        &mut self,
+        selector: Selector,
+        revision: i64,
+        max_watchers: usize,
+    ) -> Option<GroupId> {
         let with_previous = selector.with_previous;
         let siblings = self.by_prefix.get(&selector.prefix).map_or(&[][..], Vec::as_slice);
-        let has_room = siblings.len() < MAX_GROUPS_PER_PREFIX
-            && self.selector_bytes + selector.size_bytes <= MAX_SELECTOR_BYTES;
         let existing = siblings.iter().copied().find(|id| self.by_id[id].selector == selector);
-        let id = existing.or_else(|| has_room.then(|| self.insert(selector, revision + 1)))?;
+        let added_bytes = if existing.is_some() { 0 } else { selector.size_bytes };
+        let has_room = existing.is_some() || siblings.len() < MAX_GROUPS_PER_PREFIX;
+        if !has_room || !self.common.try_add_watcher(added_bytes, max_watchers) {
+            return None;
+        }
+        let id = existing.unwrap_or_else(|| self.insert(selector, revision + 1));
         self.get(id).watchers += 1;
         self.watchers += 1;
         self.watchers_with_previous += usize::from(with_previous);
@@ -81,7 +94,6 @@ impl Groups {
 
     fn insert(&mut self, selector: Selector, since: i64) -> GroupId {
         self.last_id += 1;
-        self.selector_bytes += selector.size_bytes;
         // A copy, because the entry may outlive this selector's longer key.
         let prefix = Bytes::copy_from_slice(&selector.prefix);
         self.by_prefix.entry(prefix).or_default().push(self.last_id);
@@ -98,15 +110,20 @@ impl Groups {
         self.watchers -= 1;
         self.watchers_with_previous -= usize::from(group.selector.with_previous);
         if group.watchers > 0 {
-            return;
+            return self.common.remove_watcher(0);
         }
-        self.selector_bytes -= group.selector.size_bytes;
+        self.common.remove_watcher(group.selector.size_bytes);
         let siblings = self.by_prefix.get_mut(&group.selector.prefix).expect("groups are indexed");
         siblings.retain(|sibling| *sibling != id);
         if siblings.is_empty() {
             self.by_prefix.remove(&group.selector.prefix);
         }
         self.by_id.remove(&id);
+        // A hub without watchers may get no more changes, so it must not keep a share.
+        if self.by_id.is_empty() {
+            (self.retained, self.retained_bytes) = (VecDeque::new(), 0);
+            self.report_retained();
+        }
     }
 
     /// Appends an event to the groups that select it, and wakes their idle watchers.
@@ -131,6 +148,17 @@ impl Groups {
         }
     }
 
+    /// How much this hub may retain, if all hubs together may retain `max_bytes`.
+    pub fn retention_bytes(&self, max_bytes: usize) -> usize {
+        self.common.retention_bytes(self.reported_bytes, max_bytes)
+    }
+
+    /// Tells the other hubs what this one retains.
+    pub fn report_retained(&mut self) {
+        self.common.retain(self.reported_bytes, self.retained_bytes);
+        self.reported_bytes = self.retained_bytes;
+    }
+
     /// Drops the oldest events until the rest fit into `max_bytes`.
     pub fn evict(&mut self, max_bytes: usize, bug: Option<Bug>) {
         while self.retained_bytes > max_bytes
@@ -151,6 +179,7 @@ impl Groups {
     /// Restarts all groups after `revision`, and wakes all idle watchers.
     pub fn restart(&mut self, revision: i64, mut wake: impl FnMut((StreamId, WatchId))) {
         self.evict(0, None);
+        self.report_retained();
         for group in self.by_id.values_mut() {
             group.since = revision + 1;
             std::mem::take(&mut group.idle).into_iter().for_each(&mut wake);

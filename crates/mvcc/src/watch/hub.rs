@@ -5,14 +5,16 @@ use std::collections::{BTreeMap, VecDeque};
 use etcd_proto::watch_request::RequestUnion;
 
 use super::StreamId;
+use super::common::Common;
 use super::fetch::Page;
+use super::groups::Groups;
 use super::limits::Limits;
 use super::response::revision_of;
 use super::stream::{Delivery, Shared, Stream};
 use crate::Changes;
 use crate::planted::{Bug, is_planted};
 
-/// All watchers of a replica. Calls that name a closed stream have no effect.
+/// The watchers of a replica, or of one of its threads. Calls that name a closed stream have no effect.
 pub struct Hub {
     shared: Shared,
     streams: Streams,
@@ -56,6 +58,12 @@ impl Hub {
     /// An empty hub. Call [`Self::skip_to`] with the store's revision before opening a stream.
     pub fn new(limits: Limits, bug: Option<Bug>) -> Self {
         Hub { shared: Shared { limits, bug, ..Shared::default() }, streams: Streams::default() }
+    }
+
+    /// An empty hub that shares its limits with the others of `common`.
+    pub fn sharing(limits: Limits, common: Common) -> Self {
+        let shared = Shared { limits, groups: Groups::new(common), ..Shared::default() };
+        Hub { shared, streams: Streams::default() }
     }
 
     /// Opens a stream, without demand.
@@ -106,12 +114,14 @@ impl Hub {
             return self.skip_to(changes.revision, changes.compacted);
         };
         let Hub { shared, streams } = self;
+        let max_bytes = shared.groups.retention_bytes(shared.limits.recent_bytes);
         for event in events {
             shared.groups.append(event, |(stream, id)| {
                 streams.update(stream, |it| it.wake(id, |next| next.max(revision_of(event))));
             });
-            shared.groups.evict(shared.limits.recent_bytes, shared.bug);
+            shared.groups.evict(max_bytes, shared.bug);
         }
+        shared.groups.report_retained();
         (shared.revision, shared.compacted) = (changes.revision, changes.compacted);
     }
 

@@ -1,6 +1,6 @@
 //! The bounds of a hub.
 
-/// The bounds of a hub. Tests shrink them to reach the rare paths.
+/// The bounds of a replica's hubs. Tests shrink them to reach the rare paths.
 #[derive(Clone, Copy, Debug)]
 #[non_exhaustive]
 pub struct Limits {

@@ -15,7 +15,9 @@
 //! response with events, because clients resume after it.
 //!
 //! The caller feeds a [`Hub`] with changes, requests and demand, and carries out each [`Delivery`].
+//! A replica may have a hub per thread. Each takes all changes, and they share a [`Common`].
 
+mod common;
 mod fetch;
 mod groups;
 mod hub;
@@ -25,6 +27,7 @@ mod searches;
 mod selector;
 mod stream;
 
+pub use common::Common;
 pub use fetch::{Fetch, Page};
 pub use hub::{Counts, Hub};
 pub use limits::Limits;

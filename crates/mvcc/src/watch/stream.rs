@@ -8,7 +8,6 @@ use super::fetch::{Contents, Fetch, Page};
 use super::groups::{GroupId, Groups};
 use super::limits::Limits;
 use super::response::{Encoded, Response, WHOLE_STREAM};
-use super::searches::Searches;
 use super::selector::Selector;
 use super::{StreamId, WatchId};
 use crate::planted::{Bug, is_planted};
@@ -36,7 +35,6 @@ pub(super) struct Shared {
     pub revision: i64,
     pub compacted: i64,
     pub groups: Groups,
-    pub searches: Searches,
     pub limits: Limits,
     pub events_sent: u64,
     pub bug: Option<Bug>,
@@ -104,10 +102,8 @@ impl Stream {
         };
         let selector = Selector::new(request)?;
         let id = self.choose_id(request.watch_id)?;
-        if shared.groups.watchers >= shared.limits.watchers {
-            return Err(TOO_MANY_WATCHERS.into());
-        }
-        let group = shared.groups.join(selector, shared.revision).ok_or(TOO_MANY_WATCHERS)?;
+        let group = shared.groups.join(selector, shared.revision, shared.limits.watchers);
+        let group = group.ok_or(TOO_MANY_WATCHERS)?;
         let (allows_fragments, wants_progress) = (request.fragment, request.progress_notify);
         let watcher = Watcher { group, next, allows_fragments, wants_progress, was_active: false };
         self.watchers.insert(id, watcher);
@@ -255,7 +251,7 @@ impl Stream {
             selector: shared.groups.get(self.watchers[&id].group).selector.clone(),
             revisions: next..shared.revision + 1,
             max_bytes: shared.limits.delivery_bytes,
-            searches: shared.searches.clone(),
+            searches: shared.groups.common.searches.clone(),
         })
     }
 

@@ -1,0 +1,93 @@
+//! What the hubs of one replica have in common, so that their limits hold for all of them together.
+
+use std::sync::Arc;
+use std::sync::atomic::AtomicUsize;
+use std::sync::atomic::Ordering::Relaxed;
+
+use super::searches::Searches;
+
+/// Bounds the total size of the watched ranges.
+const MAX_SELECTOR_BYTES: usize = 64 << 20;
+
+/// Hubs that are given clones of one value share their [`Limits`](super::Limits).
+#[derive(Clone, Debug, Default)]
+pub struct Common {
+    totals: Arc<Totals>,
+    pub(super) searches: Searches,
+}
+
+#[derive(Debug, Default)]
+struct Totals {
+    watchers: AtomicUsize,
+    selector_bytes: AtomicUsize,
+    retained_bytes: AtomicUsize,
+    /// The hubs that retain events.
+    retainers: AtomicUsize,
+}
+
+impl Common {
+    /// Counts a watcher and the bytes that its range adds, unless either would exceed its limit.
+    pub(super) fn try_add_watcher(&self, selector_bytes: usize, max_watchers: usize) -> bool {
+        if !try_add(&self.totals.watchers, 1, max_watchers) {
+            return false;
+        }
+        let fits = try_add(&self.totals.selector_bytes, selector_bytes, MAX_SELECTOR_BYTES);
+        if !fits {
+            self.remove_watcher(0);
+        }
+        fits
+    }
+
+    pub(super) fn remove_watcher(&self, selector_bytes: usize) {
+        self.totals.watchers.fetch_sub(1, Relaxed);
+        self.totals.selector_bytes.fetch_sub(selector_bytes, Relaxed);
+    }
+
+    /// How much of `max_bytes` a hub may retain that has `own_bytes`: what the others leave, and at
+    /// least an equal share. The others give up their excess when they take the next changes.
+    pub(super) fn retention_bytes(&self, own_bytes: usize, max_bytes: usize) -> usize {
+        let others_bytes = self.totals.retained_bytes.load(Relaxed) - own_bytes;
+        let retainers = self.totals.retainers.load(Relaxed) + usize::from(own_bytes == 0);
+        max_bytes.saturating_sub(others_bytes).max(max_bytes / retainers)
+    }
+
+    /// Records a change of what one hub retains.
+    pub(super) fn retain(&self, before_bytes: usize, after_bytes: usize) {
+        if before_bytes != after_bytes {
+            // Adding a wrapped difference subtracts.
+            let retainers = usize::from(after_bytes > 0).wrapping_sub((before_bytes > 0).into());
+            self.totals.retainers.fetch_add(retainers, Relaxed);
+            self.totals.retained_bytes.fetch_add(after_bytes.wrapping_sub(before_bytes), Relaxed);
+        }
+    }
+}
+
+fn try_add(total: &AtomicUsize, amount: usize, max: usize) -> bool {
+    total.try_update(Relaxed, Relaxed, |sum| Some(sum + amount).filter(|sum| *sum <= max)).is_ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_hub_retains_what_the_others_leave_or_an_equal_share() {
+        let common = Common::default();
+        assert_eq!(common.retention_bytes(0, 100), 100);
+        common.retain(0, 100);
+        assert_eq!(common.retention_bytes(0, 100), 50);
+        common.retain(0, 30);
+        assert_eq!([100, 30].map(|own| common.retention_bytes(own, 100)), [70, 50]);
+        common.retain(100, 0);
+        assert_eq!(common.retention_bytes(30, 100), 100);
+    }
+
+    #[test]
+    fn a_rejected_watcher_counts_for_nothing() {
+        let common = Common::default();
+        assert!(common.try_add_watcher(MAX_SELECTOR_BYTES, 2));
+        assert_eq!([1, 0, 0].map(|bytes| common.try_add_watcher(bytes, 2)), [false, true, false]);
+        common.remove_watcher(MAX_SELECTOR_BYTES);
+        assert!(common.try_add_watcher(1, 2));
+    }
+}

@@ -1,0 +1,221 @@
+//! The actor around the pure v3 watch [`Hub`] of one thread.
+//!
+//! It shares its event loop with connections, and maybe with Raft's heartbeats, so it wakes a few
+//! streams at a time and reads history on the blocking pool. Streams that wait for their turn get
+//! larger batches.
+
+use std::sync::atomic::AtomicBool;
+use std::sync::atomic::Ordering::Relaxed;
+use std::sync::{Arc, LazyLock};
+use std::time::Duration;
+
+use actix::{Actor, Addr, AsyncContext, Context, Handler, Message};
+use etcd_proto::Error;
+use etcd_proto::watch_request::RequestUnion;
+use foldhash::HashMap;
+use mvcc::Changes;
+use mvcc::watch::{Common, Counts, Delivery, Fetch, Hub, Limits, Page, Response, StreamId};
+use prometheus::{IntCounter, IntGauge, register_int_counter, register_int_gauge};
+use tokio::sync::mpsc;
+
+use crate::actors::v3::pages::Pages;
+use crate::raft::State;
+
+/// The default interval of progress notifications. kubeadm configures etcd likewise.
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
+/// As in etcd. Each round visits every watcher.
+const MIN_PROGRESS_INTERVAL: Duration = Duration::from_millis(100);
+const METRICS_INTERVAL: Duration = Duration::from_secs(1);
+/// How much is handed to streams before other tasks run.
+const TURN_BYTES: usize = 512 << 10;
+/// Waking a stream costs about as much as sending this many bytes.
+const WAKEUP_BYTES: usize = 16 << 10;
+
+pub(super) type Batch = Result<Vec<Response>, Error>;
+
+/// What all hubs of a member use.
+pub(super) struct Shared {
+    common: Common,
+    pages: Pages,
+    progress_interval: Duration,
+    /// Whether the member cannot show that it is current.
+    pub is_stale: AtomicBool,
+}
+
+impl Shared {
+    pub fn new(state: State, progress_interval: Option<Duration>) -> Self {
+        LazyLock::force(&METRICS);
+        Shared {
+            common: Common::default(),
+            pages: Pages::new(state),
+            progress_interval: progress_interval
+                .unwrap_or(PROGRESS_INTERVAL)
+                .max(MIN_PROGRESS_INTERVAL),
+            is_stale: AtomicBool::new(false),
+        }
+    }
+}
+
+/// What a hub needs of the next changes. If they lack it, its watchers read the store.
+#[derive(Default)]
+pub(super) struct Hints {
+    pub has_watchers: AtomicBool,
+    pub needs_previous: AtomicBool,
+}
+
+#[derive(Message)]
+#[rtype(result = "()")]
+pub(super) enum Input {
+    Publish(Arc<Changes>),
+    SkipTo { revision: i64, compacted: i64 },
+    Open(StreamId, mpsc::UnboundedSender<Batch>),
+    Request(StreamId, RequestUnion),
+    Reject(StreamId, String),
+    Demand(StreamId),
+    Fetched(StreamId, Result<Page, Error>),
+    Close(StreamId),
+    NotifyProgress,
+    NextTurn,
+}
+
+pub(super) struct FanOut {
+    hub: Hub,
+    shared: Arc<Shared>,
+    hints: Arc<Hints>,
+    streams: HashMap<StreamId, mpsc::UnboundedSender<Batch>>,
+    /// Spent since the actor last yielded.
+    turn_bytes: usize,
+    /// Its part of the metrics.
+    reported: Counts,
+}
+
+impl Actor for FanOut {
+    type Context = Context<Self>;
+
+    fn started(&mut self, context: &mut Context<Self>) {
+        context.run_interval(METRICS_INTERVAL, |actor, _| actor.report());
+        context.run_interval(self.shared.progress_interval, |_, context| {
+            context.notify(Input::NotifyProgress)
+        });
+    }
+}
+
+impl Handler<Input> for FanOut {
+    type Result = ();
+
+    fn handle(&mut self, input: Input, context: &mut Context<Self>) {
+        match input {
+            Input::Publish(changes) => self.hub.publish(&changes),
+            Input::SkipTo { revision, compacted } => self.hub.skip_to(revision, compacted),
+            Input::Open(id, sender) => {
+                self.streams.insert(id, sender);
+                self.hub.open(id);
+            }
+            Input::Request(id, request) => self.hub.request(id, &request),
+            Input::Reject(id, reason) => self.hub.reject(id, reason),
+            Input::Demand(id) => self.hub.demand(id),
+            Input::Fetched(id, Ok(page)) => self.hub.fetched(id, page),
+            Input::Fetched(id, Err(error)) => self.send(id, Err(error)),
+            Input::Close(id) => {
+                self.streams.remove(&id);
+                self.hub.close(id);
+            }
+            Input::NotifyProgress if self.shared.is_stale.load(Relaxed) => {}
+            Input::NotifyProgress => self.hub.notify_progress(),
+            Input::NextTurn => self.turn_bytes = 0,
+        }
+        self.hints.has_watchers.store(self.hub.has_watchers(), Relaxed);
+        self.hints.needs_previous.store(self.hub.needs_previous(), Relaxed);
+        if self.turn_bytes < TURN_BYTES {
+            self.deliver(context);
+        }
+    }
+}
+
+impl FanOut {
+    /// Starts a hub on this thread.
+    pub fn launch(shared: Arc<Shared>) -> (Addr<Self>, Arc<Hints>) {
+        let hints = Arc::<Hints>::default();
+        let actor = FanOut {
+            hub: Hub::sharing(Limits::default(), shared.common.clone()),
+            shared,
+            hints: hints.clone(),
+            streams: HashMap::default(),
+            turn_bytes: 0,
+            reported: Counts::default(),
+        };
+        (actor.start(), hints)
+    }
+
+    /// Serves streams until none is ready or the turn is over.
+    fn deliver(&mut self, context: &Context<Self>) {
+        while self.turn_bytes < TURN_BYTES {
+            let Some(Delivery { stream, responses, fetch, .. }) = self.hub.next_delivery() else {
+                return;
+            };
+            self.turn_bytes +=
+                WAKEUP_BYTES + responses.iter().map(Response::encoded_len).sum::<usize>();
+            if !responses.is_empty() {
+                self.send(stream, Ok(responses));
+            }
+            if let Some(fetch) = fetch {
+                self.fetch(stream, fetch, context.address());
+            }
+        }
+        let actor = context.address();
+        actix::spawn(async move {
+            tokio::task::yield_now().await;
+            actor.do_send(Input::NextTurn);
+        });
+    }
+
+    fn send(&self, id: StreamId, batch: Batch) {
+        if let Some(stream) = self.streams.get(&id) {
+            // A dropped stream is about to be closed.
+            let _ = stream.send(batch);
+        }
+    }
+
+    fn fetch(&self, id: StreamId, fetch: Fetch, actor: Addr<Self>) {
+        let (pages, stream) = (self.shared.pages.clone(), self.streams[&id].clone());
+        actix::spawn(async move {
+            tokio::select! {
+                page = pages.read(fetch) => actor.do_send(Input::Fetched(id, page)),
+                () = stream.closed() => {}
+            }
+        });
+    }
+
+    fn report(&mut self) {
+        let now = self.hub.counts();
+        let before = std::mem::replace(&mut self.reported, now);
+        METRICS.streams.add(now.streams as i64 - before.streams as i64);
+        METRICS.watchers.add(now.watchers as i64 - before.watchers as i64);
+        METRICS.lagging.add(now.lagging as i64 - before.lagging as i64);
+        METRICS.events.inc_by(now.events_sent - before.events_sent);
+    }
+}
+
+struct Metrics {
+    streams: IntGauge,
+    watchers: IntGauge,
+    lagging: IntGauge,
+    events: IntCounter,
+}
+
+static METRICS: LazyLock<Metrics> = LazyLock::new(|| {
+    let gauge = |name, help| register_int_gauge!(name, help).expect("it is registered once");
+    Metrics {
+        streams: gauge("gryadka_v3_watch_streams", "Open v3 watch streams."),
+        watchers: gauge("gryadka_v3_watchers", "Watchers on v3 watch streams."),
+        lagging: gauge(
+            "gryadka_v3_lagging_watchers",
+            "v3 watchers that are catching up from disk.",
+        ),
+        events: register_int_counter!(
+            "etcd_debugging_mvcc_events_total",
+            "Events sent to v3 watchers."
+        )
+        .expect("it is registered once"),
+    }
+});
