@@ -1,5 +1,7 @@
 //! What the programs have in common: arguments, the log, signals, exit codes.
 
+mod tracing_events;
+
 use std::env;
 use std::ffi::OsString;
 use std::fmt::Display;
@@ -11,6 +13,8 @@ use structopt::StructOpt;
 use structopt::clap::{App, ArgMatches, ErrorKind};
 use tokio::signal::unix::{SignalKind, signal};
 
+#[doc(hidden)]
+pub use self::tracing_events::log_tracing_events;
 use crate::client;
 use crate::config::{Deployment, EXIT_BAD_CONFIG, NodeOptions, Threads};
 use crate::node;
@@ -67,6 +71,7 @@ pub fn start_log(format: LogFormat) {
         });
     }
     builder.init();
+    log_tracing_events();
 }
 
 /// The program's arguments. Ends the process when they ask for help, or are bad.

@@ -3,7 +3,7 @@
 use std::fs::File;
 use std::io::{self, Write};
 
-use gryadka::process::LIBRARY_LOG_FILTER;
+use gryadka::process::{LIBRARY_LOG_FILTER, log_tracing_events};
 use log::LevelFilter;
 
 use crate::given::{Given, invalid};
@@ -67,6 +67,7 @@ impl Logging {
             });
         }
         builder.target(env_logger::Target::Pipe(Box::new(outputs))).init();
+        log_tracing_events();
         Ok(())
     }
 }
