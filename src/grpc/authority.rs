@@ -9,6 +9,7 @@
 //! still holds.
 
 const PREFACE_BYTES: usize = 24;
+const FRAME_HEADER_BYTES: usize = 9;
 const HEADERS: u8 = 1;
 const CONTINUATION: u8 = 9;
 const PADDED: u8 = 0x08;
@@ -22,7 +23,9 @@ const HUFFMAN_NAME: &[u8] = b"\xb8\x3b\x53\x39\xec\x32\x7d\x7f";
 /// The position in a sequence of frames, which reads may split anywhere.
 #[derive(Default)]
 pub struct Frames {
-    header: Vec<u8>,
+    header: [u8; FRAME_HEADER_BYTES],
+    /// How much of `header` has arrived.
+    header_bytes: usize,
     /// Bytes until the next frame header.
     remaining: usize,
     has_fields: bool,
@@ -69,10 +72,9 @@ impl Frames {
 
     /// Overwrites the authorities in the connection's next bytes.
     pub fn mask(&mut self, mut bytes: &mut [u8]) {
-        while let Some(&first) = bytes.first() {
+        while !bytes.is_empty() {
             let step = if self.remaining == 0 {
-                self.push_header(first);
-                1
+                self.take_header(bytes)
             } else {
                 let available = self.remaining.min(bytes.len());
                 let step = self.take_payload(&mut bytes[..available]);
@@ -83,10 +85,19 @@ impl Frames {
         }
     }
 
-    fn push_header(&mut self, byte: u8) {
-        self.header.push(byte);
-        let [a, b, c, kind, flags, _, _, _, _] = self.header[..] else { return };
-        self.header.clear();
+    /// Returns how many of the bytes belong to the frame header.
+    fn take_header(&mut self, bytes: &[u8]) -> usize {
+        let step = bytes.len().min(FRAME_HEADER_BYTES - self.header_bytes);
+        self.header[self.header_bytes..][..step].copy_from_slice(&bytes[..step]);
+        self.header_bytes = (self.header_bytes + step) % FRAME_HEADER_BYTES;
+        if self.header_bytes == 0 {
+            self.begin_frame();
+        }
+        step
+    }
+
+    fn begin_frame(&mut self) {
+        let [a, b, c, kind, flags, ..] = self.header;
         self.remaining = u32::from_be_bytes([0, a, b, c]) as usize;
         self.has_fields = kind == HEADERS || kind == CONTINUATION;
         let flags = if kind == HEADERS { flags } else { 0 };

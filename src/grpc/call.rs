@@ -4,6 +4,7 @@ use std::cell::{Ref, RefCell};
 use std::collections::BTreeSet;
 use std::rc::Rc;
 
+use bytes::Bytes;
 use etcd_proto::request_op::Request;
 use etcd_proto::{Code, Error, ResponseHeader, TxnRequest};
 use futures::stream::LocalBoxStream;
@@ -18,7 +19,14 @@ use crate::http::root_access::BOTH_KINDS_OF_USERS;
 /// The requests or responses of a stream. An error ends it.
 pub type Messages<T> = LocalBoxStream<'static, Result<T, Error>>;
 
-/// What all calls on a Raft node share.
+/// The undecoded requests of a call.
+pub enum Requests {
+    /// The call has this message and no other.
+    One(Bytes),
+    Stream(Messages<Bytes>),
+}
+
+/// What all calls on one thread of a Raft node share.
 pub struct Node {
     pub state: ClientState,
     pub v3: V3,
@@ -33,7 +41,7 @@ pub struct Call {
     /// `None` if the node or the method needs no authentication.
     pub(super) grant: Option<Rc<Grant>>,
     /// Acts for the caller, whose permissions in etcd's Auth service it enforces.
-    pub(super) v3: V3,
+    pub(super) v3: Rc<V3>,
     pub(super) format: Format,
 }
 

@@ -49,6 +49,11 @@ pub trait Response: Send + 'static {
         false
     }
 
+    /// Whether writing protobuf of this length on the event loop is cheaper than handing it over.
+    fn is_quick(&self, _length: usize) -> bool {
+        self.is_encoded()
+    }
+
     /// Takes the memory that was reserved for it, which then covers its encoding.
     fn take_memory(&mut self) -> Option<Reservation> {
         None
@@ -66,6 +71,10 @@ impl<T: Response> Response for Reserved<T> {
 
     fn write_json(&self, output: &mut Output) {
         self.value.write_json(output);
+    }
+
+    fn is_quick(&self, length: usize) -> bool {
+        self.value.is_quick(length)
     }
 
     fn take_memory(&mut self) -> Option<Reservation> {
@@ -127,7 +136,7 @@ impl Output {
             let why = "the request was executed, but its response exceeds 2 GiB; read fewer keys";
             return Err(Error::new(Code::ResourceExhausted, why));
         }
-        if length <= INLINE_BYTES || format == Format::Protobuf && message.is_encoded() {
+        if length <= INLINE_BYTES || format == Format::Protobuf && message.is_quick(length) {
             self.write(format, &*message, length);
         } else {
             let mut output = std::mem::take(self);

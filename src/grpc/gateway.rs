@@ -14,7 +14,7 @@ use futures::{StreamExt, TryStreamExt, stream};
 use serde::de::IgnoredAny;
 use serde_json::{Deserializer, json};
 
-use super::call::Messages;
+use super::call::{Messages, Requests};
 use super::codec::{Format, malformed};
 use super::deadline::Deadline;
 use super::error::api_error;
@@ -95,15 +95,15 @@ async fn call(
         tokio::task::yield_now().await;
     }
     // Only a unary call keeps its reservation to the end, because the others may last for days.
-    let (requests, _memory): (Messages<Bytes>, _) = match endpoint.method.shape {
-        Shape::Unary => (Box::pin(stream::iter([Ok(body)])), Some(memory)),
-        Shape::Duplex => (split(body, memory), None),
+    let (requests, _memory) = match endpoint.method.shape {
+        Shape::Unary => (Requests::One(body), Some(memory)),
+        Shape::Duplex => (Requests::Stream(split(body, memory)), None),
         Shape::Waiting | Shape::ServerStream => {
             drop(memory);
-            (Box::pin(stream::iter([Ok(body)])), None)
+            (Requests::One(body), None)
         }
     };
-    let reply = endpoint.call(metadata, requests).await?;
+    let reply = endpoint.call(&metadata, requests).await?;
     let mut response = HttpResponse::Ok();
     response.insert_header(ContentType::json());
     Ok(match reply {

@@ -4,30 +4,27 @@ use std::cell::Cell;
 use std::future::poll_fn;
 use std::pin::pin;
 use std::rc::Rc;
-use std::task::{Poll, ready};
+use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use bytes::Bytes;
 use etcd_proto::{Code, Error};
-use futures::{StreamExt, stream};
+use h2::RecvStream;
 use h2::server::{Builder, SendResponse};
-use h2::{Reason, RecvStream, SendStream};
 use http::header::CONTENT_TYPE;
 use http::request::Parts;
-use http::{HeaderMap, HeaderValue, Method, Request, Response, StatusCode};
+use http::{HeaderValue, Method, Request};
 use tokio::time::{sleep, timeout};
-use tonic::Status;
-use tonic::metadata::GRPC_CONTENT_TYPE;
 
-use super::call::Messages;
+use super::call::Requests;
 use super::codec::Format;
 use super::deadline::Deadline;
 use super::error::api_error;
 use super::identity::IdentityCache;
 use super::method::Shape;
-use super::methods::backlog_budget;
-use super::requests::Inbox;
-use super::server::{Metadata, Reply, Server};
+use super::requests::{self, Inbox};
+use super::responses::{advise_http1, send_error, send_reply};
+use super::server::{Endpoint, Metadata, Server};
 use super::socket::Socket;
 use super::unsent::Unsent;
 use crate::http::connection::connections::Connection;
@@ -100,7 +97,9 @@ async fn accept_calls(
             connection.graceful_shutdown();
         }
         while let Some((request, response)) = ready!(connection.poll_accept(context)).transpose()? {
-            tokio::task::spawn_local(Box::pin(run(InFlight::begin(client), request, response)));
+            if let Err(error) = begin(client, request, response, context) {
+                log::debug!("a rejected gRPC call ended early: {error}");
+            }
         }
         Poll::Ready(Ok(()))
     })
@@ -117,15 +116,36 @@ struct Client {
     calls: Cell<u32>,
 }
 
+/// What the headers of a call ask for.
+struct Route {
+    endpoint: Rc<Endpoint>,
+    credentials: Option<HeaderValue>,
+    requires_leader: bool,
+    deadline: Deadline,
+    is_gzip: bool,
+}
+
 impl Client {
-    async fn call(&self, head: Parts, inbox: &Inbox) -> Result<Messages<Bytes>, Error> {
+    fn route(&self, head: &Parts) -> Result<Route, Error> {
         self.connection.check().map_err(api_error)?;
-        if self.calls.get() > MAX_CALLS {
+        if self.calls.get() >= MAX_CALLS {
             return Err(Error::TooManyRequests);
         }
-        let endpoint = self.server.find(head.uri.path())?;
-        let header = |name| head.headers.get(name).map(HeaderValue::as_bytes);
-        let is_gzip = match header("grpc-encoding") {
+        let endpoint = self.server.find(head.uri.path())?.clone();
+        // One pass is cheaper than hashing each name.
+        let [mut encoding, mut token, mut authorization, mut has_leader, mut timeout] = [None; 5];
+        for (name, value) in &head.headers {
+            let first = match name.as_str() {
+                "grpc-encoding" => &mut encoding,
+                "token" => &mut token,
+                "authorization" => &mut authorization,
+                "hasleader" => &mut has_leader,
+                "grpc-timeout" => &mut timeout,
+                _ => continue,
+            };
+            first.get_or_insert(value);
+        }
+        let is_gzip = match encoding.map(HeaderValue::as_bytes) {
             None | Some(b"identity") => false,
             Some(b"gzip") => true,
             Some(_) => return Err(Error::new(Code::Unimplemented, "grpc-encoding must be gzip")),
@@ -133,25 +153,12 @@ impl Client {
         if endpoint.method.shape != Shape::Unary {
             self.connection.join_watchers().map_err(api_error)?;
         }
-        let metadata = Metadata {
-            format: Format::Protobuf,
-            credentials: header("token").or_else(|| header("authorization")),
-            certificate: self.certificate.as_ref(),
-            identities: &self.identities,
-            requires_leader: header("hasleader") == Some(b"true"),
-            deadline: Deadline::from_header(header("grpc-timeout"))?,
-        };
-        let is_unary = endpoint.method.shape == Shape::Unary;
-        let reply = endpoint.call(metadata, inbox.messages(is_unary, is_gzip)).await?;
-        if is_unary {
-            inbox.release_message();
-        }
-        Ok(match reply {
-            Reply::Message(small, None) => Box::pin(stream::iter([Ok(small)])),
-            Reply::Message(large, Some(memory)) => {
-                Box::pin(stream::iter(self.unsent.track(large, memory).map(Ok)))
-            }
-            Reply::Stream(chunks) => self.unsent.follow(chunks),
+        Ok(Route {
+            endpoint,
+            credentials: token.or(authorization).cloned(),
+            requires_leader: has_leader.map(HeaderValue::as_bytes) == Some(b"true"),
+            deadline: Deadline::from_header(timeout.map(HeaderValue::as_bytes))?,
+            is_gzip,
         })
     }
 
@@ -168,54 +175,79 @@ struct InFlight(Rc<Client>);
 
 impl InFlight {
     fn begin(client: &Rc<Client>) -> InFlight {
-        client.calls.set(client.calls.get() + 1);
-        client.connection.set_busy(true);
+        if client.calls.replace(client.calls.get() + 1) == 0 {
+            client.connection.set_busy(true);
+        }
         InFlight(client.clone())
     }
 }
 
 impl Drop for InFlight {
     fn drop(&mut self) {
-        self.0.calls.set(self.0.calls.get() - 1);
-        self.0.connection.set_busy(self.0.calls.get() > 0);
+        if self.0.calls.replace(self.0.calls.get() - 1) == 1 {
+            self.0.connection.set_busy(false);
+        }
     }
 }
 
-/// Serves one call, until it ends or the client cancels it.
-async fn run(call: InFlight, request: Request<RecvStream>, response: SendResponse<Bytes>) {
-    let (head, body) = request.into_parts();
-    let inbox = Inbox::new(body, backlog_budget(head.uri.path()));
-    let responding = pin!(respond(&call.0, head, &inbox, response));
-    if let Err(error) = inbox.receive_during(responding).await {
-        log::debug!("a gRPC call ended early: {error}");
-    }
-}
-
-async fn respond(
-    client: &Client,
-    head: Parts,
-    inbox: &Inbox,
-    mut response: SendResponse<Bytes>,
+/// Rejects a call, or starts its task. The headers stay behind, which keeps the task small.
+fn begin(
+    client: &Rc<Client>,
+    request: Request<RecvStream>,
+    response: SendResponse<Bytes>,
+    context: &mut Context<'_>,
 ) -> Result<(), h2::Error> {
+    let (head, body) = request.into_parts();
     if !is_grpc(&head) {
         return advise_http1(&head, response);
     }
-    let result = tokio::select! {
-        biased;
-        result = client.call(head, inbox) => result,
-        reset = poll_fn(|context| response.poll_reset(context)) => return Err(reset?.into()),
+    let route = match client.route(&head) {
+        Ok(route) => route,
+        Err(error) => return send_error(response, &error),
     };
+    let (requests, inbox) = requests::open(body, &route.endpoint.method, route.is_gzip, context);
+    let call = InFlight::begin(client);
+    tokio::task::spawn_local(Box::pin(async move {
+        let responding = pin!(respond(&call, &route, requests, inbox.as_ref(), response));
+        let result = match &inbox {
+            Some(inbox) => inbox.receive_during(responding).await,
+            None => responding.await,
+        };
+        result.unwrap_or_else(|error| log::debug!("a gRPC call ended early: {error}"));
+    }));
+    Ok(())
+}
+
+/// Serves one call, until it ends or the client cancels it.
+async fn respond(
+    InFlight(client): &InFlight,
+    route: &Route,
+    requests: Requests,
+    inbox: Option<&Inbox>,
+    mut response: SendResponse<Bytes>,
+) -> Result<(), h2::Error> {
+    let metadata = Metadata {
+        format: Format::Protobuf,
+        credentials: route.credentials.as_ref().map(HeaderValue::as_bytes),
+        certificate: client.certificate.as_ref(),
+        identities: &client.identities,
+        requires_leader: route.requires_leader,
+        deadline: route.deadline,
+    };
+    let result = {
+        let calling = pin!(route.endpoint.call(&metadata, requests));
+        tokio::select! {
+            biased;
+            result = calling => result,
+            reset = poll_fn(|context| response.poll_reset(context)) => return Err(reset?.into()),
+        }
+    };
+    if let Some(inbox) = inbox.filter(|_| route.endpoint.method.shape == Shape::Unary) {
+        inbox.release_message();
+    }
     match result {
-        Ok(chunks) => {
-            let mut head = Response::new(());
-            head.headers_mut().insert(CONTENT_TYPE, GRPC_CONTENT_TYPE);
-            send_body(response.send_response(head, false)?, chunks).await
-        }
-        Err(error) => {
-            let mut head = status(&error).into_http();
-            head.headers_mut().insert("grpc-accept-encoding", HeaderValue::from_static("gzip"));
-            response.send_response(head, true).map(drop)
-        }
+        Ok(reply) => send_reply(response, reply, &client.unsent).await,
+        Err(error) => send_error(response, &error),
     }
 }
 
@@ -223,46 +255,4 @@ fn is_grpc(head: &Parts) -> bool {
     let content_type = head.headers.get(CONTENT_TYPE).map(HeaderValue::as_bytes);
     head.method == Method::POST
         && matches!(content_type, Some(b"application/grpc" | b"application/grpc+proto"))
-}
-
-fn advise_http1(request: &Parts, mut response: SendResponse<Bytes>) -> Result<(), h2::Error> {
-    let advice = "HTTP/2 serves only gRPC here; use HTTP/1.1 for the other APIs\n";
-    let mut head = Response::new(());
-    *head.status_mut() = StatusCode::UNSUPPORTED_MEDIA_TYPE;
-    let body = if request.method == Method::HEAD { "" } else { advice };
-    response.send_response(head, false)?.send_data(body.into(), true)
-}
-
-fn status(error: &Error) -> Status {
-    Status::new((error.code() as i32).into(), error.to_string())
-}
-
-/// Sends the encoded responses as fast as the client reads them, then the status in the trailers.
-async fn send_body(
-    mut stream: SendStream<Bytes>,
-    mut chunks: Messages<Bytes>,
-) -> Result<(), h2::Error> {
-    let status = loop {
-        let next = tokio::select! {
-            biased;
-            reset = poll_fn(|context| stream.poll_reset(context)) => return Err(reset?.into()),
-            next = chunks.next() => next,
-        };
-        let chunk = match next {
-            Some(Ok(chunk)) => chunk,
-            Some(Err(error)) => break status(&error),
-            None => break Status::ok(""),
-        };
-        // h2 raises the claim to the chunk's length. Claiming earlier would let idle streams
-        // hold the connection's window.
-        stream.reserve_capacity(1);
-        while stream.capacity() == 0 {
-            poll_fn(|context| stream.poll_capacity(context)).await.ok_or(Reason::CANCEL)??;
-        }
-        stream.send_data(chunk, false)?;
-    };
-    let mut trailers = HeaderMap::new();
-    status.add_header(&mut trailers).map_err(|_| Reason::INTERNAL_ERROR)?;
-    stream.reserve_capacity(0);
-    stream.send_trailers(trailers)
 }

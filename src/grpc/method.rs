@@ -5,9 +5,9 @@ use std::time::Duration;
 use bytes::Bytes;
 use etcd_proto::{Code, Error};
 use futures::future::LocalBoxFuture;
-use futures::{StreamExt, TryStreamExt};
+use futures::{StreamExt, TryStreamExt, stream};
 
-use super::call::{Call, Messages};
+use super::call::{Call, Messages, Requests};
 use super::codec::{Request, Response, decode, malformed};
 use crate::actors::Requirement;
 use crate::config::Role;
@@ -51,7 +51,7 @@ pub enum Responses {
     Many(Messages<Box<dyn Response>>),
 }
 
-type Handler = dyn Fn(Call, Messages<Bytes>) -> LocalBoxFuture<'static, Result<Responses, Error>>;
+type Handler = dyn Fn(Call, Requests) -> LocalBoxFuture<'static, Result<Responses, Error>>;
 
 pub struct Method {
     /// `/package.Service/Method`.
@@ -128,6 +128,10 @@ pub fn duplex<Q: Request, R: Response>(
 ) -> Method {
     let handler: Box<Handler> = Box::new(move |call, requests| {
         let format = call.format;
+        let requests = match requests {
+            Requests::One(request) => stream::iter([Ok(request)]).boxed_local(),
+            Requests::Stream(requests) => requests,
+        };
         let requests = requests.and_then(move |bytes| decode(format, bytes)).fuse().boxed_local();
         Box::pin(async move { handle(call, requests).await.map(many) })
     });
@@ -145,7 +149,15 @@ fn many<R: Response>(responses: Messages<R>) -> Responses {
     Responses::Many(responses.map_ok(|it| Box::new(it) as Box<dyn Response>).boxed_local())
 }
 
-async fn only(mut requests: Messages<Bytes>) -> Result<Bytes, Error> {
+async fn only(requests: Requests) -> Result<Bytes, Error> {
+    match requests {
+        Requests::One(request) => Ok(request),
+        // Boxed to keep the futures of ordinary requests small.
+        Requests::Stream(requests) => Box::pin(receive_only(requests)).await,
+    }
+}
+
+async fn receive_only(mut requests: Messages<Bytes>) -> Result<Bytes, Error> {
     let read = async {
         match requests.try_next().await? {
             Some(request) if requests.try_next().await?.is_none() => Ok(request),

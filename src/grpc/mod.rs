@@ -8,7 +8,7 @@
 //!
 //! | file | job |
 //! |---|---|
-//! | `http2`, `requests`, `gateway` | the two transports |
+//! | `http2`, `requests`, `responses`, `gateway` | the two transports |
 //! | `socket`, `authority` | the bytes below HTTP/2 |
 //! | `server` | admits a call, runs its handler and encodes the result |
 //! | `methods`, `method` | the table of methods, and the shape of a row |
@@ -17,7 +17,7 @@
 //! | `interrupts` | ends streams on shutdown, leader loss or revoked access |
 //! | `deadline` | ends a call at its `grpc-timeout` |
 //! | `gzip`, `json` | compressed requests, and the spellings of JSON values |
-//! | `codec`, `unsent` | encoding, and the memory of responses until they are sent |
+//! | `codec`, `range`, `unsent` | encoding, and the memory of responses until they are sent |
 //! | `metrics` | counts calls by method and outcome |
 //! | `error` | maps errors shared with the HTTP APIs to gRPC codes |
 
@@ -35,7 +35,9 @@ mod json;
 mod method;
 mod methods;
 mod metrics;
+mod range;
 mod requests;
+mod responses;
 mod server;
 mod services;
 mod socket;

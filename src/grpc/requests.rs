@@ -16,10 +16,11 @@ use futures::stream::try_unfold;
 use h2::RecvStream;
 use tokio::time::{Instant, timeout};
 
-use super::call::Messages;
+use super::call::{Messages, Requests};
 use super::codec::{PREFIX_BYTES, offload};
 use super::gzip::inflate;
-use super::method::{REQUEST_TIMEOUT, too_slow};
+use super::method::{Method, REQUEST_TIMEOUT, Shape, too_slow};
+use super::methods::backlog_budget;
 use super::metrics::RECEIVED_BYTES;
 use crate::actors::memory::{Budget, REQUESTS, Reservation, SMALL_BYTES};
 use crate::actors::v3_error;
@@ -31,6 +32,39 @@ pub const MAX_MESSAGE_BYTES: usize = 2 << 20;
 pub fn too_large() -> Error {
     let why = format!("grpc: received message larger than max ({MAX_MESSAGE_BYTES} bytes)");
     Error::new(Code::ResourceExhausted, why)
+}
+
+/// The requests of a call and, unless they are all there, the inbox that must receive them.
+pub fn open(
+    mut body: RecvStream,
+    method: &Method,
+    is_gzip: bool,
+    context: &mut Context<'_>,
+) -> (Requests, Option<Inbox>) {
+    let is_unary = method.shape == Shape::Unary;
+    let first = if is_unary { body.poll_data(context) } else { Poll::Pending };
+    if let Poll::Ready(Some(Ok(frame))) = &first
+        && let Some(message) = small_message(frame)
+        && body.is_end_stream()
+    {
+        // This fails only on a stream that has been reset, which ends the call.
+        let _ = body.flow_control().release_capacity(frame.len());
+        RECEIVED_BYTES.inc_by(frame.len() as u64);
+        // Copied, so that its keys and values keep no buffer of the connection alive.
+        return (Requests::One(Bytes::copy_from_slice(message)), None);
+    }
+    let inbox = Inbox::new(body, backlog_budget(method.path));
+    if let Poll::Ready(frame) = first {
+        inbox.0.borrow_mut().accept(frame);
+    }
+    (Requests::Stream(inbox.messages(is_unary, is_gzip)), Some(inbox))
+}
+
+/// The message of a frame that holds exactly one, if it needs neither inflating nor a reservation.
+fn small_message(frame: &[u8]) -> Option<&[u8]> {
+    let (&[flag, length @ ..], message) = frame.split_first_chunk::<PREFIX_BYTES>()?;
+    let is_whole = u32::from_be_bytes(length) as usize == message.len();
+    (flag == 0 && is_whole && frame.len() <= SMALL_BYTES).then_some(message)
 }
 
 /// The bytes that a call has received and its handler has not taken. Clones share them.
@@ -56,7 +90,7 @@ struct State {
 
 impl Inbox {
     /// The call fails if its unread bytes do not fit into `backlog`.
-    pub fn new(body: RecvStream, backlog: &'static Budget) -> Inbox {
+    fn new(body: RecvStream, backlog: &'static Budget) -> Inbox {
         Inbox(Rc::new(RefCell::new(State {
             body,
             buffer: Vec::new(),
@@ -82,7 +116,7 @@ impl Inbox {
     /// The messages, undecoded so that large ones can be decoded off the event loop. The last
     /// large one stays reserved until the next is asked for or, if `is_unary`, until
     /// [`Inbox::release_message`]. With `is_gzip`, each message may be compressed.
-    pub fn messages(&self, is_unary: bool, is_gzip: bool) -> Messages<Bytes> {
+    fn messages(&self, is_unary: bool, is_gzip: bool) -> Messages<Bytes> {
         Box::pin(try_unfold(self.clone(), move |inbox| async move {
             if !is_unary {
                 inbox.release_message();
@@ -175,11 +209,7 @@ impl State {
             && let Poll::Ready(frame) = self.body.poll_data(context)
         {
             has_changed = true;
-            self.end = match frame {
-                Some(Ok(data)) => self.append(&data).err().map(Err),
-                Some(Err(error)) => Some(Err(Error::new(Code::Canceled, error.to_string()))),
-                None => Some(Ok(())),
-            };
+            self.accept(frame);
         }
         // This task polls the handler next anyway.
         if let Some(reader) = self.reader.take_if(|_| has_changed)
@@ -187,6 +217,14 @@ impl State {
         {
             reader.wake();
         }
+    }
+
+    fn accept(&mut self, frame: Option<Result<Bytes, h2::Error>>) {
+        self.end = match frame {
+            Some(Ok(data)) => self.append(&data).err().map(Err),
+            Some(Err(error)) => Some(Err(Error::new(Code::Canceled, error.to_string()))),
+            None => Some(Ok(())),
+        };
     }
 
     fn append(&mut self, data: &[u8]) -> Result<(), Error> {
@@ -259,5 +297,21 @@ impl State {
 
     fn backlog_bytes(&self, unread_bytes: usize) -> usize {
         unread_bytes.saturating_sub(self.covered_bytes + SMALL_BYTES)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_one_whole_small_uncompressed_message_skips_the_inbox() {
+        assert_eq!(small_message(b"\0\0\0\0\x02ab"), Some(&b"ab"[..]));
+        assert_eq!(small_message(b"\0\0\0\0\0"), Some(&b""[..]));
+        let large = [&(SMALL_BYTES as u64).to_be_bytes()[3..], &[7; SMALL_BYTES]].concat();
+        let (short, long, compressed) = (b"\0\0\0\0\x02a", b"\0\0\0\0\0a", b"\x01\0\0\0\x01a");
+        for frame in [&large[..], b"\0\0", short, long, compressed] {
+            assert_eq!(small_message(frame), None);
+        }
     }
 }

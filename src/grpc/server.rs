@@ -1,6 +1,7 @@
 //! Runs a call for either transport: admission, the handler, encoding and metrics.
 
 use std::cell::RefCell;
+use std::pin::pin;
 use std::rc::Rc;
 use std::task::Poll;
 
@@ -10,7 +11,7 @@ use futures::future::LocalBoxFuture;
 use futures::{StreamExt, stream};
 use tokio_util::sync::CancellationToken;
 
-use super::call::{Call, Messages, Node};
+use super::call::{Call, Messages, Node, Requests};
 use super::codec::{Format, Output, Response};
 use super::deadline::Deadline;
 use super::error::api_error;
@@ -20,8 +21,8 @@ use super::method::{Access, Method, Responses, Shape};
 use super::methods;
 use super::metrics::{Measurement, MethodMetrics, SENT_BYTES};
 use super::unsent::reserve;
-use crate::actors::Login;
 use crate::actors::memory::{READ_RESPONSES, Reservation};
+use crate::actors::{Login, V3};
 use crate::config::{Role, Users};
 use crate::http::ClientState;
 use crate::tls::Caller;
@@ -52,12 +53,8 @@ impl Api {
                 interrupts.follow_users(users.clone(), stopping.clone());
             }
             let node = Rc::new(Node { state: self.state.clone(), v3, users });
-            endpoints.extend(methods::all().into_iter().map(|method| Endpoint {
-                metrics: MethodMetrics::new(&method, &node.state),
-                method,
-                node: node.clone(),
-                interrupts: interrupts.clone(),
-            }));
+            let endpoint = |method| Endpoint::new(method, node.clone(), interrupts.clone());
+            endpoints.extend(methods::all().into_iter().map(endpoint));
         }
         Rc::new(Server { endpoints, stopping })
     }
@@ -71,13 +68,13 @@ impl Api {
 /// The v3 API on one thread.
 pub struct Server {
     /// Empty on CASPaxos.
-    endpoints: Vec<Endpoint>,
+    endpoints: Vec<Rc<Endpoint>>,
     pub(super) stopping: CancellationToken,
 }
 
 impl Server {
     /// The endpoint with this gRPC or gateway path.
-    pub(super) fn find(&self, path: &str) -> Result<&Endpoint, Error> {
+    pub(super) fn find(&self, path: &str) -> Result<&Rc<Endpoint>, Error> {
         if self.endpoints.is_empty() {
             let why = "the etcd v3 API needs a Raft cluster; this one runs CASPaxos, so use the v2 \
                        API at /v2/keys/";
@@ -112,16 +109,21 @@ pub(super) struct Endpoint {
     node: Rc<Node>,
     interrupts: Interrupts,
     metrics: Rc<MethodMetrics>,
+    /// Acts for all callers without credentials.
+    anonymous: Rc<V3>,
 }
 
 impl Endpoint {
-    pub async fn call(
-        &self,
-        metadata: Metadata<'_>,
-        requests: Messages<Bytes>,
-    ) -> Result<Reply, Error> {
+    fn new(method: Method, node: Rc<Node>, interrupts: Interrupts) -> Rc<Endpoint> {
+        let metrics = MethodMetrics::new(&method, &node.state);
+        let anonymous = Rc::new(node.v3.acting_for(Login::new(method.requirement, None, None)));
+        Rc::new(Endpoint { method, node, interrupts, metrics, anonymous })
+    }
+
+    pub async fn call(&self, metadata: &Metadata<'_>, requests: Requests) -> Result<Reply, Error> {
         let measurement = self.metrics.begin();
-        match metadata.deadline.limit(self.run(metadata, requests)).await {
+        let running = pin!(self.run(metadata, requests));
+        match metadata.deadline.limit(running).await {
             Ok(Reply::Stream(chunks)) => Ok(Reply::Stream(measured(chunks, measurement))),
             result => {
                 measurement.end(result.as_ref().err());
@@ -130,8 +132,8 @@ impl Endpoint {
         }
     }
 
-    async fn run(&self, metadata: Metadata<'_>, requests: Messages<Bytes>) -> Result<Reply, Error> {
-        let call = self.admit(&metadata).await?;
+    async fn run(&self, metadata: &Metadata<'_>, requests: Requests) -> Result<Reply, Error> {
+        let call = self.admit(metadata).await?;
         let mut interrupt = match self.method.shape {
             Shape::Unary => Box::pin(std::future::pending()),
             _ => self.interrupts.register(call.clone(), &self.method, metadata.requires_leader)?,
@@ -176,8 +178,13 @@ impl Endpoint {
             users.map(|it| identities.authenticate(&it.borrow(), credentials, certificate));
         let grant = identity.transpose()?.map(|identity| Rc::new(Grant::new(identity)));
         let common_name = self.node.state.certified_name(certificate);
-        let v3 =
-            self.node.v3.acting_for(Login::new(self.method.requirement, credentials, common_name));
+        let v3 = match (credentials, common_name) {
+            (None, None) => self.anonymous.clone(),
+            _ => {
+                let login = Login::new(self.method.requirement, credentials, common_name);
+                Rc::new(self.node.v3.acting_for(login))
+            }
+        };
         let call = Call { node: self.node.clone(), grant, v3, format };
         call.admit_login().await?;
         match self.method.access {

@@ -10,30 +10,87 @@ use std::rc::Rc;
 use std::task::{Context, Poll, ready};
 
 use futures::FutureExt;
-use tokio::io::{AsyncRead, AsyncWrite, BufWriter, ReadBuf};
+use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::sync::{Semaphore, SemaphorePermit};
 
 use super::authority::Frames;
 use crate::http::Stream;
 
 const WRITE_BUFFER_BYTES: usize = 64 << 10;
+/// For a connection that fills the ordinary buffer within a turn.
+const LARGE_BUFFER_BYTES: usize = 256 << 10;
 /// After reading this much, a connection lets other tasks run.
 const TURN_BYTES: usize = 32 << 10;
+
+/// Bounds the large buffers, which stalled clients may hold.
+static LARGE_BUFFERS: Semaphore = Semaphore::const_new(32);
 
 /// Clones share the socket.
 #[derive(Clone)]
 pub struct Socket(Rc<RefCell<State>>);
 
 struct State {
-    stream: BufWriter<Stream>,
+    stream: Stream,
+    output: Output,
     frames: Frames,
     /// In this turn.
     read_bytes: usize,
 }
 
+/// The bytes that wait for the end of the turn.
+struct Output {
+    buffer: Vec<u8>,
+    /// How many of them the socket has taken.
+    written_bytes: usize,
+    large: Option<SemaphorePermit<'static>>,
+}
+
+impl Output {
+    fn new() -> Output {
+        Output { buffer: Vec::with_capacity(WRITE_BUFFER_BYTES), written_bytes: 0, large: None }
+    }
+
+    fn room_bytes(&self) -> usize {
+        self.buffer.capacity() - self.buffer.len()
+    }
+
+    fn try_enlarge(&mut self) {
+        if self.large.is_none()
+            && let Ok(permit) = LARGE_BUFFERS.try_acquire()
+        {
+            self.buffer.reserve_exact(LARGE_BUFFER_BYTES - self.buffer.len());
+            self.large = Some(permit);
+        }
+    }
+}
+
+impl State {
+    fn poll_drain(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        let Output { buffer, written_bytes, .. } = &mut self.output;
+        while *written_bytes < buffer.len() {
+            match ready!(Pin::new(&mut self.stream).poll_write(cx, &buffer[*written_bytes..]))? {
+                0 => return Poll::Ready(Err(io::ErrorKind::WriteZero.into())),
+                bytes => *written_bytes += bytes,
+            }
+        }
+        buffer.clear();
+        *written_bytes = 0;
+        Poll::Ready(Ok(()))
+    }
+
+    fn poll_flush(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        ready!(self.poll_drain(cx))?;
+        if self.output.large.is_some() {
+            self.output = Output::new();
+        }
+        Pin::new(&mut self.stream).poll_flush(cx)
+    }
+}
+
 impl Socket {
     pub fn new(stream: Stream) -> Socket {
-        let stream = BufWriter::with_capacity(WRITE_BUFFER_BYTES, stream);
-        Socket(Rc::new(State { stream, frames: Frames::before_preface(), read_bytes: 0 }.into()))
+        let (output, frames) = (Output::new(), Frames::before_preface());
+        Socket(Rc::new(State { stream, output, frames, read_bytes: 0 }.into()))
     }
 
     /// Runs the connection that uses this socket, and flushes after each of its turns.
@@ -45,7 +102,7 @@ impl Socket {
             self.0.borrow_mut().read_bytes = 0;
             let polled = connection.poll_unpin(cx).map_err(io::Error::other);
             if polled.is_pending() {
-                ready!(Pin::new(&mut self.0.borrow_mut().stream).poll_flush(cx))?;
+                ready!(self.0.borrow_mut().poll_flush(cx))?;
             }
             polled
         })
@@ -77,7 +134,16 @@ impl AsyncWrite for Socket {
         cx: &mut Context<'_>,
         bytes: &[u8],
     ) -> Poll<io::Result<usize>> {
-        Pin::new(&mut self.0.borrow_mut().stream).poll_write(cx, bytes)
+        let mut state = self.0.borrow_mut();
+        if bytes.len() > state.output.room_bytes() {
+            state.output.try_enlarge();
+        }
+        if state.output.room_bytes() == 0 {
+            ready!(state.poll_drain(cx))?;
+        }
+        let taken = bytes.len().min(state.output.room_bytes());
+        state.output.buffer.extend_from_slice(&bytes[..taken]);
+        Poll::Ready(Ok(taken))
     }
 
     fn poll_flush(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<io::Result<()>> {
@@ -85,6 +151,8 @@ impl AsyncWrite for Socket {
     }
 
     fn poll_shutdown(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.0.borrow_mut().stream).poll_shutdown(cx)
+        let mut state = self.0.borrow_mut();
+        ready!(state.poll_drain(cx))?;
+        Pin::new(&mut state.stream).poll_shutdown(cx)
     }
 }

@@ -9,13 +9,12 @@ use super::limits;
 use crate::actors::memory::Reserved;
 use crate::config::Role::{Read, Write};
 use crate::grpc::call::Call;
+use crate::grpc::range::Range;
 
-pub async fn range_reserved(
-    call: Call,
-    request: RangeRequest,
-) -> Result<Reserved<RangeResponse>, Error> {
+pub async fn range_reserved(call: Call, request: RangeRequest) -> Result<Reserved<Range>, Error> {
     call.authorize(Read, &request.key, &request.range_end)?;
-    call.v3().range_reserved(request).await
+    let Reserved { value, memory } = call.v3().range_reserved(request).await?;
+    Ok(Reserved { value: Range(value), memory })
 }
 
 pub async fn put_reserved(call: Call, request: PutRequest) -> Result<Reserved<PutResponse>, Error> {
@@ -51,7 +50,7 @@ pub async fn compact(call: Call, request: CompactionRequest) -> Result<Compactio
 // For the services that are built on KV, whose responses hold a key or two.
 
 pub async fn range(call: Call, request: RangeRequest) -> Result<RangeResponse, Error> {
-    Ok(range_reserved(call, request).await?.value)
+    Ok(range_reserved(call, request).await?.value.0)
 }
 
 pub async fn delete_range(

@@ -1,0 +1,118 @@
+//! Sends the result of a gRPC call on its HTTP/2 stream.
+
+use std::future::poll_fn;
+
+use bytes::Bytes;
+use etcd_proto::Error;
+use futures::StreamExt;
+use h2::server::SendResponse;
+use h2::{Reason, SendStream};
+use http::header::CONTENT_TYPE;
+use http::request::Parts;
+use http::{HeaderMap, HeaderName, HeaderValue, Method, Response, StatusCode};
+use tonic::Status;
+use tonic::metadata::GRPC_CONTENT_TYPE;
+
+use super::call::Messages;
+use super::server::Reply;
+use super::unsent::Unsent;
+
+/// How many chunks of a reserved message are queued at once, so that they leave in few writes.
+const QUEUED_CHUNKS: usize = 16;
+
+static STATUS: HeaderName = HeaderName::from_static("grpc-status");
+static OK: HeaderValue = HeaderValue::from_static("0");
+
+/// Sends the headers, the messages, and the status in the trailers.
+pub async fn send_reply(
+    mut response: SendResponse<Bytes>,
+    reply: Reply,
+    unsent: &Unsent,
+) -> Result<(), h2::Error> {
+    let mut stream = {
+        let mut head = Response::new(());
+        head.headers_mut().insert(CONTENT_TYPE, GRPC_CONTENT_TYPE);
+        response.send_response(head, false)?
+    };
+    let mut error = None;
+    match reply {
+        // It need not wait for room: it counts against HTTP/2's limit on streams until it is sent.
+        Reply::Message(small, None) => stream.send_data(small, false)?,
+        Reply::Message(large, Some(memory)) => {
+            send_large(&mut stream, unsent.track(large, memory)).await?;
+        }
+        Reply::Stream(chunks) => error = send_stream(&mut stream, unsent.follow(chunks)).await?,
+    }
+    let mut trailers = HeaderMap::new();
+    match error {
+        None => _ = trailers.insert(STATUS.clone(), OK.clone()),
+        Some(error) => status(&error).add_header(&mut trailers).or(Err(Reason::INTERNAL_ERROR))?,
+    }
+    stream.send_trailers(trailers)
+}
+
+/// Ends a call that has sent nothing.
+pub fn send_error(mut response: SendResponse<Bytes>, error: &Error) -> Result<(), h2::Error> {
+    let mut head = status(error).into_http();
+    head.headers_mut().insert("grpc-accept-encoding", HeaderValue::from_static("gzip"));
+    response.send_response(head, true).map(drop)
+}
+
+/// Responds to a request that is not gRPC.
+pub fn advise_http1(request: &Parts, mut response: SendResponse<Bytes>) -> Result<(), h2::Error> {
+    let advice = "HTTP/2 serves only gRPC here; use HTTP/1.1 for the other APIs\n";
+    let mut head = Response::new(());
+    *head.status_mut() = StatusCode::UNSUPPORTED_MEDIA_TYPE;
+    let body = if request.method == Method::HEAD { "" } else { advice };
+    response.send_response(head, false)?.send_data(body.into(), true)
+}
+
+fn status(error: &Error) -> Status {
+    Status::new((error.code() as i32).into(), error.to_string())
+}
+
+/// The last chunk always waits, so that the call stays in flight until little is left to send.
+async fn send_large(
+    stream: &mut SendStream<Bytes>,
+    chunks: impl Iterator<Item = Bytes>,
+) -> Result<(), h2::Error> {
+    let mut chunks = chunks.enumerate().peekable();
+    while let Some((position, chunk)) = chunks.next() {
+        if position % QUEUED_CHUNKS == 0 || chunks.peek().is_none() {
+            wait_for_room(stream).await?;
+        }
+        stream.send_data(chunk, false)?;
+    }
+    stream.reserve_capacity(0);
+    Ok(())
+}
+
+/// Sends chunks as fast as the client reads them, and returns the error that ended them.
+async fn send_stream(
+    stream: &mut SendStream<Bytes>,
+    mut chunks: Messages<Bytes>,
+) -> Result<Option<Error>, h2::Error> {
+    loop {
+        let next = tokio::select! {
+            biased;
+            reset = poll_fn(|context| stream.poll_reset(context)) => return Err(reset?.into()),
+            next = chunks.next() => next,
+        };
+        let Some(Ok(chunk)) = next else {
+            stream.reserve_capacity(0);
+            return Ok(next.and_then(Result::err));
+        };
+        wait_for_room(stream).await?;
+        stream.send_data(chunk, false)?;
+    }
+}
+
+/// Claims one byte, which h2 raises to the length of the next chunk. Claiming before there is a
+/// chunk would let idle streams hold the connection's window.
+async fn wait_for_room(stream: &mut SendStream<Bytes>) -> Result<(), h2::Error> {
+    stream.reserve_capacity(1);
+    while stream.capacity() == 0 {
+        poll_fn(|context| stream.poll_capacity(context)).await.ok_or(Reason::CANCEL)??;
+    }
+    Ok(())
+}
