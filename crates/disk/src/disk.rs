@@ -254,9 +254,18 @@ impl DiskView {
 
     /// The value of a key.
     pub fn get(&self, space: Space, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
-        self.check_state(space);
         let value = self.0.get(space.number(), key).map_err(broken)?;
+        if value.is_none() {
+            self.check_state(space);
+        }
         Ok(value.map(Bytes::from))
+    }
+
+    /// The values of keys, with fewer reads than one by one. They may share their memory.
+    #[doc(hidden)]
+    pub fn get_many(&self, space: Space, keys: &[&[u8]]) -> Result<Vec<Option<Bytes>>, StoreError> {
+        self.check_state(space);
+        self.0.get_many(space.number(), keys).map_err(broken)
     }
 
     /// The pairs from one key to before another, or to the end, in their order. It

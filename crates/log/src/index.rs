@@ -1,7 +1,9 @@
 //! The index: where in the log the newest record of each key is.
 //!
 //! A view sees the store as it was at one moment. It copies nothing: from then on
-//! the index notes for it what it changes, as it was before.
+//! the index notes for it what it changes, as it was before. Views that begin between
+//! the same two commits share a token, and the next commit notices whether anybody still holds it.
+//! So beginning and ending a view do not change the index.
 
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
@@ -33,6 +35,9 @@ type FormerPlaces = BTreeMap<IndexKey, Option<Place>>;
 /// The number of a view; later ones have higher numbers.
 pub type ViewId = u64;
 
+/// How many keys are passed in the hope of reaching the next one without a search.
+const NEAR_KEYS: usize = 4;
+
 /// The places of all records that count.
 #[derive(Default)]
 pub struct Index {
@@ -41,19 +46,52 @@ pub struct Index {
     live_bytes: BTreeMap<u32, u64>,
     /// The length of all keys.
     key_bytes: u64,
+    /// The views that began before the latest commit.
     views: BTreeMap<ViewId, Before>,
-    last_view: ViewId,
+    /// The token of those that began since.
+    current_view: Arc<ViewId>,
+}
+
+/// What a commit took out of the index at once. Counting and freeing it may take long, and needs
+/// no lock.
+#[derive(Default)]
+pub struct Garbage {
+    places: Vec<Arc<Places>>,
+    views: Vec<Before>,
+}
+
+/// The sizes of removed records, which the index has yet to [subtract](Index::subtract).
+#[derive(Default)]
+pub struct Removed {
+    bytes: BTreeMap<u32, u64>,
+    key_bytes: u64,
+}
+
+impl Garbage {
+    /// Frees it. `None` if it had no records.
+    pub fn free(self) -> Option<Removed> {
+        let mut removed = Removed::default();
+        for (key, place) in self.places.iter().flat_map(|places| places.iter()) {
+            *removed.bytes.entry(place.segment).or_default() += u64::from(place.bytes);
+            removed.key_bytes += key.len() as u64;
+        }
+        (!removed.bytes.is_empty()).then_some(removed)
+    }
 }
 
 /// What a view sees that is not so any more.
-#[derive(Default)]
 struct Before {
+    token: Arc<ViewId>,
     places: BTreeMap<u32, FormerPlaces>,
     /// Spaces that were dropped, as they were then.
     dropped: BTreeMap<u32, Arc<Places>>,
 }
 
 impl Before {
+    fn has_ended(&self) -> bool {
+        Arc::strong_count(&self.token) == 1
+    }
+
     fn note(&mut self, space: u32, key: &[u8], before: Option<Place>) {
         if self.dropped.contains_key(&space) {
             return;
@@ -66,13 +104,34 @@ impl Before {
 }
 
 impl Index {
+    /// Precedes the changes of a commit, to hide them from the views that are open.
+    pub fn begin_commit(&mut self, garbage: &mut Garbage) {
+        self.remove_ended_views(garbage);
+        if Arc::strong_count(&self.current_view) > 1 {
+            let next = Arc::new(*self.current_view + 1);
+            let token = std::mem::replace(&mut self.current_view, next);
+            let (places, dropped) = Default::default();
+            self.views.insert(*token, Before { token, places, dropped });
+        }
+    }
+
     /// Notes a change whose record is at a place.
-    pub fn apply(&mut self, change: &Change<'_>, place: Place) {
+    pub fn apply(&mut self, change: &Change<'_>, place: Place, garbage: &mut Garbage) {
         match *change {
             Change::Put { space, key, .. } => self.replace(space, key, Some(place)),
             Change::Remove { space, key } => self.replace(space, key, None),
-            Change::RemoveBefore { space, key } => self.remove_before(space, key),
-            Change::Drop { space } => self.drop_space(space),
+            Change::RemoveBefore { space, key } => {
+                garbage.places.extend(self.remove_before(space, key));
+            }
+            Change::Drop { space } => garbage.places.extend(self.drop_space(space)),
+        }
+    }
+
+    /// Completes a commit that had garbage.
+    pub fn subtract(&mut self, removed: Removed) {
+        self.key_bytes -= removed.key_bytes;
+        for (segment, bytes) in removed.bytes {
+            *self.live_bytes.entry(segment).or_default() -= bytes;
         }
     }
 
@@ -90,22 +149,22 @@ impl Index {
         before.iter().for_each(|before| self.forget(key, *before));
     }
 
-    fn remove_before(&mut self, space: u32, key: &[u8]) {
-        let Some(places) = self.spaces.get_mut(&space) else { return };
+    fn remove_before(&mut self, space: u32, key: &[u8]) -> Option<Arc<Places>> {
+        let places = self.spaces.get_mut(&space)?;
         let rest = places.split_off(key);
-        for (key, place) in std::mem::replace(places, rest) {
-            self.views.values_mut().for_each(|view| view.note(space, &key, Some(place)));
-            self.forget(&key, place);
+        let removed = std::mem::replace(places, rest);
+        for view in self.views.values_mut() {
+            removed.iter().for_each(|(key, place)| view.note(space, key, Some(*place)));
         }
+        Some(Arc::new(removed))
     }
 
-    fn drop_space(&mut self, space: u32) {
-        let Some(places) = self.spaces.remove(&space) else { return };
-        places.iter().for_each(|(key, place)| self.forget(key, *place));
-        let places = Arc::new(places);
+    fn drop_space(&mut self, space: u32) -> Option<Arc<Places>> {
+        let places = Arc::new(self.spaces.remove(&space)?);
         for view in self.views.values_mut() {
             view.dropped.entry(space).or_insert_with(|| places.clone());
         }
+        Some(places)
     }
 
     /// A record counts no more.
@@ -168,26 +227,30 @@ impl Index {
         })
     }
 
-    /// Begins a view of what is there now.
-    pub fn begin_view(&mut self) -> ViewId {
-        self.last_view += 1;
-        self.views.insert(self.last_view, Before::default());
-        self.last_view
+    /// Begins a view of what is there now. It ends when the token is dropped.
+    pub fn begin_view(&self) -> Arc<ViewId> {
+        self.current_view.clone()
     }
 
-    /// Ends a view.
-    pub fn end_view(&mut self, view: ViewId) {
-        self.views.remove(&view);
+    /// Whether it keeps something for views that have ended.
+    pub fn has_ended_views(&self) -> bool {
+        self.views.values().any(Before::has_ended)
     }
 
-    /// The view that began last.
-    pub fn newest_view(&self) -> ViewId {
-        self.last_view
+    pub fn remove_ended_views(&mut self, garbage: &mut Garbage) {
+        let ended = self.views.extract_if(.., |_, view| view.has_ended());
+        garbage.views.extend(ended.map(|(_, view)| view));
     }
 
-    /// The oldest view that has not ended, or the one that would begin next.
+    /// The view that would begin now. Only earlier ones can see records that no longer count.
+    pub fn current_view(&self) -> ViewId {
+        *self.current_view
+    }
+
+    /// The oldest view that has not ended, or the one that would begin now.
     pub fn oldest_view(&self) -> ViewId {
-        self.views.keys().next().copied().unwrap_or(self.last_view + 1)
+        let open = self.views.iter().find(|(_, view)| !view.has_ended());
+        open.map_or(self.current_view(), |(id, _)| *id)
     }
 
     /// Where the record of a key is, now or for a view.
@@ -197,6 +260,29 @@ impl Index {
             return *before;
         }
         now?.get(&IndexKey::from(key)).copied()
+    }
+
+    /// The same for several keys. One that closely follows the previous key needs no search.
+    pub fn get_many(
+        &self,
+        view: ViewId,
+        space: u32,
+        keys: &[&[u8]],
+    ) -> impl Iterator<Item = Option<Place>> {
+        let (now, before) = self.seen_by(Some(view), space);
+        let mut following = std::collections::btree_map::Range::<IndexKey, Place>::default();
+        keys.iter().map(move |key| {
+            if let Some(before) = before.and_then(|before| before.get(*key)) {
+                return *before;
+            }
+            let is_it = |(other, _): &(&IndexKey, &Place)| other[..] == **key;
+            let near = following.by_ref().take(NEAR_KEYS).find(is_it);
+            let found = near.or_else(|| {
+                following = now?.range(IndexKey::from(*key)..);
+                following.next().filter(is_it)
+            });
+            found.map(|(_, place)| *place)
+        })
     }
 
     /// Whether a put is the newest record of its key.
@@ -248,7 +334,7 @@ impl Index {
         view: Option<ViewId>,
         space: u32,
     ) -> (Option<&Places>, Option<&FormerPlaces>) {
-        let before = view.map(|view| &self.views[&view]);
+        let before = view.and_then(|view| self.views.get(&view));
         let dropped = before.and_then(|before| before.dropped.get(&space)).map(|places| &**places);
         (
             dropped.or_else(|| self.spaces.get(&space)),
@@ -278,7 +364,7 @@ impl Builder {
             Change::Remove { space, key } => (space, key, None),
             Change::RemoveBefore { space, .. } | Change::Drop { space } => {
                 self.merge(space);
-                return self.index.apply(change, place);
+                return self.index.apply(change, place, &mut Garbage::default());
             }
         };
         let pending = self.pending.entry(space).or_default();
@@ -354,7 +440,9 @@ mod tests {
                         _ => Change::Put { space, key, value: &[] },
                     };
                     let place = Place { segment, offset, bytes: 10 + offset };
-                    applied.apply(&change, place);
+                    let mut garbage = Garbage::default();
+                    applied.apply(&change, place, &mut garbage);
+                    applied.subtract(garbage.free().unwrap_or_default());
                     merged.push(&change, place);
                 }
             }

@@ -19,6 +19,16 @@ pub enum IndexKey {
 impl IndexKey {
     /// As long as one may be that takes no more than a pointer, its length and a tag do.
     const SHORT_BYTES: usize = 22;
+
+    /// The first 16 bytes as a number, padded with zeros.
+    #[inline]
+    fn head(&self) -> Option<u128> {
+        let bytes = match self {
+            IndexKey::Short { bytes, .. } => bytes.first_chunk(),
+            IndexKey::Long(key) => key.first_chunk(),
+        };
+        bytes.map(|bytes| u128::from_be_bytes(*bytes))
+    }
 }
 
 impl From<&[u8]> for IndexKey {
@@ -54,17 +64,9 @@ impl Borrow<[u8]> for IndexKey {
 impl Ord for IndexKey {
     #[inline]
     fn cmp(&self, other: &Self) -> Ordering {
-        use IndexKey::Short;
-        // Most short ones differ early, which numbers tell without a call of `memcmp`. The
-        // zeros behind a key are less than all that a longer one can differ in.
-        if let (Short { bytes: one, .. }, Short { bytes: two, .. }) = (self, other) {
-            let [one, two] =
-                [one, two].map(|bytes| bytes.first_chunk().map(|it| u128::from_be_bytes(*it)));
-            if one != two {
-                return one.cmp(&two);
-            }
-        }
-        (**self).cmp(&**other)
+        // Most differ early, which numbers tell without a call of `memcmp`. The zeros behind a
+        // key are less than all that a longer one can differ in.
+        self.head().cmp(&other.head()).then_with(|| (**self).cmp(&**other))
     }
 }
 

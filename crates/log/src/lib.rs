@@ -20,6 +20,12 @@
 //! Values are read from their segment, with a checksum for each. Keys lie in *spaces*, ordered
 //! maps by number.
 //!
+//! # Threads
+//!
+//! Writers and cleaning take turns on one mutex, which readers never take. Readers share a lock
+//! on the index, which a commit takes exclusively only to enter its keys. Neither is held while a
+//! file is read, written or synced.
+//!
 //! # Recovery
 //!
 //! Opening reads all segments, or what index files say of those that are full. It tells
@@ -55,8 +61,10 @@ mod frame;
 mod index;
 mod key;
 mod log;
+mod lookup;
 mod manifest;
 mod planted;
+mod readable;
 mod reading;
 mod record;
 mod recovery;

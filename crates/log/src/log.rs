@@ -5,7 +5,7 @@ use std::ops::Bound;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
-use std::sync::{Arc, Condvar, Mutex, OnceLock};
+use std::sync::{Arc, Condvar, Mutex, OnceLock, RwLock};
 use std::time::{Duration, Instant};
 use std::{fs, io, thread};
 
@@ -14,8 +14,9 @@ use bytes::Bytes;
 use crate::error::Error;
 use crate::files::Directory;
 use crate::frame::SECTOR;
-use crate::index::{Index, ViewId};
+use crate::index::ViewId;
 use crate::manifest::{self, Manifest};
+use crate::readable::Readable;
 use crate::record::Change;
 use crate::recovery::{self, Reading, Recovered, TornTail};
 use crate::shared::{Durability, NoRoom, Pair, Shared, State, Work};
@@ -58,7 +59,6 @@ impl Log {
             found;
         let offset = segments[&last].scan.end;
         let state = State {
-            index,
             offset,
             sizes: segments.iter().map(|(number, found)| (*number, found.sizes)).collect(),
             cleaning: None,
@@ -77,13 +77,15 @@ impl Log {
             is_writing: false,
             waiting: 0,
             buffer: Vec::new(),
-            failure: None,
         };
+        let files = state.segments.clone();
         let shared = Shared {
             directory: Box::new(directory),
             log_id: manifest.log_id,
             segment_bytes: manifest.segment_bytes,
             state: Mutex::new(state),
+            readable: RwLock::new(Readable { index, files, unwritten: VecDeque::new() }),
+            failure: OnceLock::new(),
             written: Condvar::new(),
             is_full: AtomicBool::new(false),
             cleaning_bytes: AtomicU64::new(0),
@@ -171,20 +173,24 @@ impl Log {
         let matches = offers.take_matches(changes, parts);
         loop {
             let mut state = self.shared.lock();
-            state.check()?;
+            self.shared.check()?;
             state.idle_marks = 0;
-            let note = |index: &mut Index, change: &Change<'_>, place| {
-                index.apply(change, place);
-                offers.add(change, place, parts);
-            };
-            let appended = state.append(changes, &matches, self.shared.dimensions(), note);
+            let appended = state.append(changes, &matches, self.shared.dimensions());
+            if let Ok((_, places)) = &appended {
+                let records = || changes.iter().zip(places);
+                self.shared.publish(&state, |index, garbage| {
+                    index.begin_commit(garbage);
+                    records().for_each(|(change, place)| index.apply(change, *place, garbage));
+                });
+                records().for_each(|(change, place)| offers.add(change, *place, parts));
+            }
             let is_room_due = state.room_bytes(&self.shared) < state.ahead_bytes(&self.shared) / 2;
             drop(state);
             if let Some(worker) = self.worker.as_ref().filter(|_| is_room_due || self.is_full()) {
                 worker.wake();
             }
             match appended {
-                Ok(sequence) => return Ok(sequence),
+                Ok((sequence, _)) => return Ok(sequence),
                 Err(NoRoom) => {
                     self.shared.blocked_writers.fetch_add(1, Ordering::Relaxed);
                     let mut upkeep = lock(&self.upkeep);
@@ -197,7 +203,7 @@ impl Log {
 
     /// The size of the records that would delete every key.
     pub fn deletion_bytes(&self) -> u64 {
-        self.shared.lock().index.deletion_bytes()
+        self.shared.readable().index.deletion_bytes()
     }
 
     /// Whether deletes may write so many bytes now, even if the disk [is full](Log::is_full).
@@ -205,7 +211,8 @@ impl Log {
     pub fn has_space_for_deletes(&self, bytes: u64) -> bool {
         let free_bytes = self.shared.directory.free_bytes().unwrap_or(u64::MAX);
         let state = self.shared.lock();
-        let copied_bytes = state.cleaning.map_or(0, |segment| state.index.live_bytes_in(segment));
+        let live_bytes_in = |segment| self.shared.readable().index.live_bytes_in(segment);
+        let copied_bytes = state.cleaning.map_or(0, live_bytes_in);
         let needed = bytes.saturating_add(copied_bytes + KEPT_BY_DELETES_BYTES);
         free_bytes.saturating_add(state.room_bytes(&self.shared)) >= needed
     }
@@ -249,34 +256,34 @@ impl Log {
     /// one then waits for it once, and not for each.
     pub fn prefetch<'a>(&self, space: u32, keys: impl Iterator<Item = &'a [u8]>) {
         for key in keys {
-            let state = self.shared.lock();
-            let Some(place) = state.index.get(None, space, key) else { continue };
-            let file = state.segments[&place.segment].clone();
-            drop(state);
+            let readable = self.shared.readable();
+            let Some(place) = readable.index.get(None, space, key) else { continue };
+            let file = readable.files[&place.segment].clone();
+            drop(readable);
             file.prefetch(place.offset.into(), place.bytes.into());
         }
     }
 
     /// Whether a key is there.
     pub fn contains(&self, space: u32, key: &[u8]) -> bool {
-        self.shared.lock().index.get(None, space, key).is_some()
+        self.shared.readable().index.get(None, space, key).is_some()
     }
 
     /// The keys of a space, in their order.
     pub fn keys(&self, space: u32) -> Vec<Vec<u8>> {
-        let state = self.shared.lock();
-        let all = state.index.range(None, space, (Bound::Unbounded, Bound::Unbounded));
+        let readable = self.shared.readable();
+        let all = readable.index.range(None, space, (Bound::Unbounded, Bound::Unbounded));
         all.map(|(key, _)| key.to_vec()).collect()
     }
 
     /// How many keys a space has.
     pub fn key_count(&self, space: u32) -> usize {
-        self.shared.lock().index.key_count(space)
+        self.shared.readable().index.key_count(space)
     }
 
     /// What the records take that count, in bytes.
     pub fn live_bytes(&self) -> u64 {
-        self.shared.lock().index.live_bytes()
+        self.shared.readable().index.live_bytes()
     }
 
     /// What the log takes of the disk.
@@ -285,7 +292,7 @@ impl Log {
         Usage {
             segments: state.segments.len(),
             written_bytes: state.written_bytes(&self.shared),
-            live_bytes: state.index.live_bytes(),
+            live_bytes: self.live_bytes(),
         }
     }
 
@@ -297,7 +304,7 @@ impl Log {
 
     /// All that is there now. While the view is open it sees no later changes.
     pub fn view(&self) -> View {
-        let id = self.shared.lock().index.begin_view();
+        let id = self.shared.readable().index.begin_view();
         View { shared: self.shared.clone(), id }
     }
 
@@ -327,18 +334,25 @@ pub struct Usage {
 /// see them: drop it soon.
 pub struct View {
     shared: Arc<Shared>,
-    id: ViewId,
+    id: Arc<ViewId>,
 }
 
 impl View {
     /// Whether a key is there.
     pub fn contains(&self, space: u32, key: &[u8]) -> bool {
-        self.shared.lock().index.get(Some(self.id), space, key).is_some()
+        self.shared.readable().index.get(Some(*self.id), space, key).is_some()
     }
 
     /// The value of a key.
     pub fn get(&self, space: u32, key: &[u8]) -> Result<Option<Vec<u8>>, Error> {
-        self.shared.get(Some(self.id), space, key)
+        self.shared.get(Some(*self.id), space, key)
+    }
+
+    /// The values of keys. Neighbors on the disk are read together, and keys are found fastest
+    /// in ascending order. The values may share their memory.
+    #[doc(hidden)]
+    pub fn get_many(&self, space: u32, keys: &[&[u8]]) -> Result<Vec<Option<Bytes>>, Error> {
+        self.shared.get_many(*self.id, space, keys)
     }
 
     /// The pairs in a range of keys, in their order, until they take more than
@@ -349,7 +363,7 @@ impl View {
         bounds: (Bound<&[u8]>, Bound<&[u8]>),
         limit_bytes: usize,
     ) -> Result<Vec<Pair>, Error> {
-        self.shared.scan(Some(self.id), space, bounds, limit_bytes)
+        self.shared.scan(Some(*self.id), space, bounds, limit_bytes)
     }
 
     /// The first `limit` keys in a range, in order. Reads nothing from the disk.
@@ -359,20 +373,14 @@ impl View {
         bounds: (Bound<&[u8]>, Bound<&[u8]>),
         limit: usize,
     ) -> Vec<Vec<u8>> {
-        let state = self.shared.lock();
-        let found = state.index.range(Some(self.id), space, bounds);
+        let readable = self.shared.readable();
+        let found = readable.index.range(Some(*self.id), space, bounds);
         found.take(limit).map(|(key, _)| key.to_vec()).collect()
     }
 
     /// The pair with the highest key.
     pub fn last(&self, space: u32) -> Result<Option<Pair>, Error> {
-        self.shared.last(Some(self.id), space)
-    }
-}
-
-impl Drop for View {
-    fn drop(&mut self) {
-        self.shared.lock().index.end_view(self.id);
+        self.shared.last(Some(*self.id), space)
     }
 }
 
@@ -396,3 +404,6 @@ fn create(directory: &dyn Directory, segment_bytes: u32, log_id: u64) -> Result<
     let created = recovery::recover(directory, Reading::Quick)?;
     Ok(created.expect("it was created a moment ago"))
 }
+
+#[cfg(test)]
+mod tests;

@@ -1,66 +1,132 @@
-//! Reads values from a segment file and verifies their checksums.
+//! Reads values from a segment and verifies their checksums.
+
+use std::borrow::Cow;
 
 use crate::error::{Damage, Error};
-use crate::files::{Directory, File};
+use crate::files::Directory;
 use crate::index::Place;
 use crate::planted::Bug;
+use crate::readable::Source;
 use crate::record::{self, Stored};
 use crate::reference::Reference;
 use crate::segment;
 
-/// How much of a record is read before its stored length is known.
-const FIRST_READ_BYTES: u32 = 16 << 10;
+/// How much of a record is read before its stored length is known. Larger records are read alone.
+pub const FIRST_READ_BYTES: u32 = 16 << 10;
+/// Reading over a gap of this size costs about as much as another system call.
+const MAX_GAP_BYTES: u32 = 4 << 10;
+/// The most that one read takes of neighboring records. It stays in the processor's cache.
+const MAX_RUN_BYTES: u32 = 64 << 10;
 
-/// A put in a segment file.
-pub struct StoredPut<'a> {
+/// Reads the puts of one segment.
+pub struct SegmentReader<'a> {
     pub directory: &'a dyn Directory,
-    pub file: &'a dyn File,
-    pub place: Place,
+    pub source: &'a Source,
 }
 
-impl StoredPut<'_> {
-    /// Its value.
-    pub fn value(&self) -> Result<Vec<u8>, Error> {
-        let Place { segment, offset, bytes: max_bytes } = self.place;
-        let mismatch = || self.damaged(offset, "record checksum mismatch".into());
+impl SegmentReader<'_> {
+    /// The value of a put.
+    pub fn value(&self, place: Place) -> Result<Vec<u8>, Error> {
         // This stays within the file: a reference is only written where its value would fit.
-        let first_bytes = max_bytes.min(FIRST_READ_BYTES);
+        let first_bytes = place.bytes.min(FIRST_READ_BYTES);
         let mut bytes = vec![0; first_bytes as usize];
-        self.read(&mut bytes, offset)?;
-        let length = record::length(&bytes).filter(|length| *length <= max_bytes as usize);
-        bytes.resize(length.ok_or_else(mismatch)?, 0);
+        self.read(place, &mut bytes, place.offset)?;
+        bytes.resize(self.length(place, &bytes)?, 0);
         if bytes.len() > first_bytes as usize {
-            self.read(&mut bytes[first_bytes as usize..], offset + first_bytes)?;
+            self.read(place, &mut bytes[first_bytes as usize..], place.offset + first_bytes)?;
         }
-        match Stored::read(&bytes).filter(|_| record::is_intact(&bytes, segment, offset)) {
-            Some(Stored::Inline(value)) => Ok(value.to_vec()),
-            Some(Stored::Referring(reference)) => self.resolve(&reference),
-            None => Err(mismatch()),
+        let value_bytes = match self.parse(place, &bytes)? {
+            Cow::Borrowed(value) => value.len(),
+            Cow::Owned(value) => return Ok(value),
+        };
+        bytes.drain(..bytes.len() - value_bytes);
+        Ok(bytes)
+    }
+
+    /// Passes the value of each put to `take`, with its number. Neighbors are read together, so
+    /// `puts` must be in the order of their offsets.
+    pub fn values(
+        &self,
+        mut puts: &[(Place, usize)],
+        buffer: &mut Vec<u8>,
+        take: &mut impl FnMut(usize, Cow<'_, [u8]>),
+    ) -> Result<(), Error> {
+        while let [(first, number), rest @ ..] = puts {
+            let (count, run_bytes) = run(puts);
+            if count == 0 {
+                take(*number, self.value(*first)?.into());
+                puts = rest;
+                continue;
+            }
+            buffer.resize(buffer.len().max(run_bytes), 0);
+            self.read(*first, &mut buffer[..run_bytes], first.offset)?;
+            for (place, number) in &puts[..count] {
+                let bytes = &buffer[(place.offset - first.offset) as usize..run_bytes];
+                take(*number, self.parse(*place, &bytes[..self.length(*place, bytes)?])?);
+            }
+            puts = &puts[count..];
+        }
+        Ok(())
+    }
+
+    /// The stored length of the record that begins with these bytes.
+    fn length(&self, place: Place, bytes: &[u8]) -> Result<usize, Error> {
+        let length = record::length(bytes).filter(|length| *length <= place.bytes as usize);
+        length.ok_or_else(|| self.mismatch(place))
+    }
+
+    /// The value of a whole record. It is borrowed if it is the end of the record.
+    fn parse<'b>(&self, place: Place, bytes: &'b [u8]) -> Result<Cow<'b, [u8]>, Error> {
+        let is_intact = record::is_intact(bytes, place.segment, place.offset);
+        match Stored::read(bytes).filter(|_| is_intact) {
+            Some(Stored::Inline(value)) => Ok(value.into()),
+            Some(Stored::Referring(reference)) => self.resolve(place, &reference).map(Cow::Owned),
+            None => Err(self.mismatch(place)),
         }
     }
 
-    /// Its value, given the reference that it holds.
-    pub fn resolve(&self, reference: &Reference) -> Result<Vec<u8>, Error> {
-        if reference.target.end > self.place.offset {
-            return Err(self.damaged(self.place.offset, "invalid reference".into()));
+    fn resolve(&self, place: Place, reference: &Reference) -> Result<Vec<u8>, Error> {
+        if reference.target.end > place.offset {
+            return Err(self.damaged(place, place.offset, "invalid reference".into()));
         }
-        let mut target = vec![0; reference.target.len()];
-        self.read(&mut target, reference.target.start)?;
+        let (mut target, offset) = (vec![0; reference.target.len()], reference.target.start);
+        self.read(place, &mut target, offset)?;
         if crc32c::crc32c(&target) != reference.sum
             && self.directory.bug() != Some(Bug::ReferenceNotChecked)
         {
-            return Err(self.damaged(reference.target.start, "value checksum mismatch".into()));
+            return Err(self.damaged(place, offset, "value checksum mismatch".into()));
         }
-        Ok(reference.resolve(&target))
+        Ok(reference.resolve(target))
     }
 
-    fn read(&self, buffer: &mut [u8], offset: u32) -> Result<(), Error> {
-        let read = self.file.read_at(buffer, offset.into());
-        read.map_err(|error| self.damaged(offset, format!("reading a record failed: {error}")))
+    fn read(&self, place: Place, buffer: &mut [u8], offset: u32) -> Result<(), Error> {
+        let failed = |why| self.damaged(place, offset, format!("reading a record failed: {why}"));
+        self.source.read_at(buffer, offset).map_err(failed)
     }
 
-    fn damaged(&self, offset: u32, why: String) -> Error {
-        let path = self.directory.path(&segment::name(self.place.segment));
+    fn mismatch(&self, place: Place) -> Error {
+        self.damaged(place, place.offset, "record checksum mismatch".into())
+    }
+
+    fn damaged(&self, place: Place, offset: u32, why: String) -> Error {
+        let path = self.directory.path(&segment::name(place.segment));
         Error::Damaged(Damage { path, offset: offset.into(), sequence: None, why })
     }
+}
+
+/// How many of the first puts one read takes, and its length. None if the first is large.
+fn run(puts: &[(Place, usize)]) -> (usize, usize) {
+    let start = puts[0].0.offset;
+    let (mut count, mut end) = (0, start);
+    for (place, _) in puts {
+        let next_end = end.max(place.offset + place.bytes);
+        if place.bytes > FIRST_READ_BYTES
+            || place.offset > end + MAX_GAP_BYTES
+            || next_end - start > MAX_RUN_BYTES
+        {
+            break;
+        }
+        (count, end) = (count + 1, next_end);
+    }
+    (count, (end - start) as usize)
 }

@@ -53,8 +53,8 @@ impl Reference {
     }
 
     /// The whole value.
-    pub fn resolve(&self, target: &[u8]) -> Vec<u8> {
+    pub fn resolve(&self, target: Vec<u8>) -> Vec<u8> {
         let (before, after) = self.rest.split_at(self.position as usize);
-        [before, target, after].concat()
+        if self.rest.is_empty() { target } else { [before, &target, after].concat() }
     }
 }

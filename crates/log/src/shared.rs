@@ -5,19 +5,19 @@
 //! so already: one write and one sync for all who wait.
 
 use std::collections::{BTreeMap, VecDeque};
-use std::ops::Bound;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize};
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, OnceLock};
+use std::sync::{
+    Arc, Condvar, Mutex, MutexGuard, OnceLock, RwLock, RwLockReadGuard, RwLockWriteGuard,
+};
 use std::time::{Duration, Instant};
 
 use crate::error::Error;
 use crate::files::{Directory, File};
 use crate::frame::{HEADER_BYTES, Header, SECTOR, frame_bytes};
-use crate::index::{Index, Place, ViewId};
+use crate::index::{Garbage, Index, Place};
 use crate::planted::Bug;
-use crate::reading::StoredPut;
-use crate::record::{Change, RECORD_BYTES, Stored};
-use crate::reference::Reference;
+use crate::readable::{FrameBytes, Readable};
+use crate::record::Change;
 use crate::segment::{self, FrameLink};
 use crate::segment_index::{Sizes, Unindexed};
 use crate::sharing::{Match, Offers};
@@ -36,9 +36,6 @@ pub enum Durability {
 /// A key and its value.
 pub type Pair = (Vec<u8>, Vec<u8>);
 
-/// What a pair takes in memory besides its key and value, in bytes.
-const PAIR_BYTES: usize = 64;
-
 /// The bytes of changes in memory beyond which they are written, whoever waits.
 const MAX_UNWRITTEN_BYTES: usize = 16 << 20;
 
@@ -51,6 +48,10 @@ pub struct Shared {
     pub log_id: u64,
     pub segment_bytes: u32,
     pub state: Mutex<State>,
+    /// Locked after the state, and changed only by the holder of the state.
+    pub readable: RwLock<Readable>,
+    /// The error after which nothing is served.
+    pub failure: OnceLock<Error>,
     /// Told when a frame is written.
     pub written: Condvar,
     /// Whether the disk has less space left than is kept free.
@@ -83,9 +84,8 @@ pub enum Work {
     Upkeep,
 }
 
-/// What is there, and what is being written.
+/// What is there, and what is being written. Readers do not need it.
 pub struct State {
-    pub index: Index,
     pub segments: BTreeMap<u32, Arc<dyn File>>,
     /// The sizes of those that hold frames.
     pub sizes: BTreeMap<u32, Sizes>,
@@ -116,17 +116,13 @@ pub struct State {
     pub waiting: usize,
     /// The memory of a frame that was written, for the next one.
     pub buffer: Vec<u8>,
-    /// The error after which nothing is served.
-    pub failure: Option<Error>,
 }
 
 /// Changes that become durable together.
 pub struct Frame {
-    segment: u32,
-    offset: u32,
     sequence: u64,
-    /// The header, which means nothing until it is closed, and the records.
-    bytes: Arc<Vec<u8>>,
+    bytes: Arc<FrameBytes>,
+    size_bytes: usize,
     is_closed: bool,
 }
 
@@ -134,14 +130,14 @@ pub struct Frame {
 pub struct NoRoom;
 
 impl State {
-    /// Adds changes to the end of the log, in memory, and gives the frame that they are in.
+    /// Adds changes to the end of the log, in memory, and gives their frame and their places.
+    /// [Publish](Shared::publish) them before releasing the state.
     pub fn append(
         &mut self,
         changes: &[Change<'_>],
         matches: &[Match],
         log: (u64, u32),
-        mut note: impl FnMut(&mut Index, &Change<'_>, Place),
-    ) -> Result<u64, NoRoom> {
+    ) -> Result<(u64, Vec<Place>), NoRoom> {
         let (log_id, segment_bytes) = log;
         let size_bytes: usize = changes.iter().map(Change::size_bytes).sum();
         // Where a frame ends that has so much in it already.
@@ -149,7 +145,7 @@ impl State {
         let fits = |end: usize| end <= segment_bytes as usize;
         assert!(fits(end(0, 0)), "{size_bytes} bytes of changes are more than a segment holds");
         let open = self.frames.back().filter(|frame| !frame.is_closed);
-        let open_end = open.map(|frame| end(frame.offset, frame.bytes.len() - HEADER_BYTES));
+        let open_end = open.map(|frame| end(frame.bytes.offset, frame.size_bytes - HEADER_BYTES));
         let is_new = !open_end.is_some_and(fits);
         if is_new {
             self.close_last(log_id);
@@ -169,29 +165,31 @@ impl State {
             let mut bytes = std::mem::take(&mut self.buffer);
             bytes.resize(HEADER_BYTES, 0);
             self.frames.push_back(Frame {
-                segment: self.segment,
-                offset: self.offset,
                 sequence: self.link.sequence + 1,
-                bytes: Arc::new(bytes),
+                bytes: Arc::new(FrameBytes::new(self.segment, self.offset, bytes)),
+                size_bytes: HEADER_BYTES,
                 is_closed: false,
             });
         }
         let frame = self.frames.back_mut().expect("there is one now");
-        let bytes = Arc::get_mut(&mut frame.bytes).expect("an open frame is not shared");
-        bytes.reserve(size_bytes + SECTOR);
+        frame.bytes.write().reserve(size_bytes + SECTOR);
+        let mut places = Vec::with_capacity(changes.len());
         let unindexed = self.unindexed.entry(segment).or_insert(Unindexed::new(segment_bytes));
         let mut matches = matches.iter().filter(|it| it.segment == segment).peekable();
         for (number, change) in changes.iter().enumerate() {
-            let offset = frame.offset + bytes.len() as u32;
+            // Locked for each record, because readers may want the earlier ones.
+            let bytes = &mut *frame.bytes.write();
+            let offset = frame.bytes.offset + bytes.len() as u32;
             match matches.next_if(|it| it.change == number) {
                 Some(it) => change.write_referring(&it.reference, bytes, segment, offset),
                 None => change.write(bytes, segment, offset),
             }
             let place = Place { segment, offset, bytes: change.size_bytes() as u32 };
-            note(&mut self.index, change, place);
+            frame.size_bytes = bytes.len();
+            places.push(place);
             unindexed.push(change, place);
         }
-        Ok(frame.sequence)
+        Ok((frame.sequence, places))
     }
 
     /// Has the next frame begin a new segment.
@@ -204,27 +202,30 @@ impl State {
     /// Completes the last frame, if it is open.
     fn close_last(&mut self, log_id: u64) {
         let Some(frame) = self.frames.back_mut().filter(|frame| !frame.is_closed) else { return };
-        let bytes = Arc::get_mut(&mut frame.bytes).expect("an open frame is not shared");
-        let body_bytes = bytes.len() - HEADER_BYTES;
-        bytes.resize(frame_bytes(body_bytes), 0);
+        let body_bytes = frame.size_bytes - HEADER_BYTES;
+        let body_sum = crc32c::crc32c(&frame.bytes.read()[HEADER_BYTES..]);
+        let FrameBytes { segment, offset, .. } = *frame.bytes;
+        let bytes = &mut *frame.bytes.write();
+        frame.size_bytes = frame_bytes(body_bytes);
+        bytes.resize(frame.size_bytes, 0);
         let header = Header {
             log_id,
             sequence: frame.sequence,
-            segment: frame.segment,
+            segment,
             body_bytes: body_bytes as u32,
             zero_sectors: 0,
             previous: self.link.sum,
-            body_sum: crc32c::crc32c(&bytes[HEADER_BYTES..HEADER_BYTES + body_bytes]),
+            body_sum,
         };
-        let unindexed = self.unindexed.get_mut(&frame.segment).expect("the segment is active");
+        let unindexed = self.unindexed.get_mut(&segment).expect("the segment is active");
         let scan = &mut unindexed.scan;
-        if frame.offset == 0 {
+        if offset == 0 {
             scan.before = self.link;
         }
         self.link = FrameLink { sequence: frame.sequence, sum: header.write(bytes) };
-        self.offset = frame.offset + bytes.len() as u32;
+        self.offset = offset + bytes.len() as u32;
         (scan.last, scan.end) = (self.link, self.offset);
-        self.sizes.insert(frame.segment, unindexed.sizes());
+        self.sizes.insert(segment, unindexed.sizes());
         frame.is_closed = true;
     }
 
@@ -250,40 +251,52 @@ impl State {
         self.frames.back().map_or(self.durable, |frame| frame.sequence)
     }
 
-    /// The rest of a frame that is not on the disk yet, from an offset of its segment on.
-    fn unwritten(&self, segment: u32, offset: u32) -> Option<&[u8]> {
-        self.frames.iter().filter(|frame| frame.segment == segment).find_map(|frame| {
-            let rest = frame.bytes.get(offset.checked_sub(frame.offset)? as usize..)?;
-            (!rest.is_empty()).then_some(rest)
-        })
-    }
-
     /// The size of the frames that are not on the disk yet.
     pub fn unwritten_bytes(&self) -> usize {
-        self.frames.iter().map(|frame| frame.bytes.len()).sum()
+        self.frames.iter().map(|frame| frame.size_bytes).sum()
     }
 
     /// Whether nothing was committed between two periodic marks, or since.
     pub fn is_idle(&self) -> bool {
         self.idle_marks >= 2
     }
-
-    pub fn check(&self) -> Result<(), Error> {
-        self.failure.clone().map_or(Ok(()), Err)
-    }
-}
-
-/// Where the value of a record is to be had.
-enum Source {
-    Memory(Vec<u8>),
-    /// With the reference of the record, if only its target is in the file yet.
-    File(Arc<dyn File>, Place, Option<Reference>),
 }
 
 impl Shared {
     /// The state. All of it changes while the lock is held, and no file is waited for.
     pub fn lock(&self) -> MutexGuard<'_, State> {
         self.state.lock().expect("nothing panics in the middle of a change")
+    }
+
+    /// What readers see. Unless the caller holds the state, a commit may be waiting for the lock,
+    /// and other readers behind that: hold it briefly, and do not take it twice.
+    pub fn readable(&self) -> RwLockReadGuard<'_, Readable> {
+        self.readable.read().expect("nothing panics in the middle of a change")
+    }
+
+    /// The same, for the holder of the state to change it.
+    pub fn readable_mut(&self, _held: &State) -> RwLockWriteGuard<'_, Readable> {
+        self.readable.write().expect("nothing panics in the middle of a change")
+    }
+
+    /// Shows readers, all at once, the appended records that `enter` puts into the index.
+    pub fn publish(&self, state: &State, enter: impl FnOnce(&mut Index, &mut Garbage)) {
+        let (mut readable, mut garbage) = (self.readable_mut(state), Garbage::default());
+        let new_frames = state.frames.iter().skip(readable.unwritten.len());
+        readable.unwritten.extend(new_frames.map(|frame| frame.bytes.clone()));
+        enter(&mut readable.index, &mut garbage);
+        drop(readable);
+        if let Some(removed) = garbage.free() {
+            self.readable_mut(state).index.subtract(removed);
+        }
+    }
+
+    /// Frees what views that have ended kept. The next commit would, but may be far off.
+    pub fn free_ended_views(&self) {
+        let has_any = self.readable().index.has_ended_views();
+        if has_any {
+            self.publish(&self.lock(), Index::remove_ended_views);
+        }
     }
 
     /// What [`State::append`] has to know of the log.
@@ -296,7 +309,7 @@ impl Shared {
         let mut state = self.lock();
         let sequence = sequence.unwrap_or(state.newest());
         loop {
-            state.check()?;
+            self.check()?;
             if state.durable >= sequence {
                 return Ok(());
             }
@@ -311,12 +324,14 @@ impl Shared {
                 state.close_last(self.log_id);
             }
             let frame = state.frames.front().expect("what is not durable is in a frame");
-            let (segment, sequence, offset) = (frame.segment, frame.sequence, frame.offset);
-            let (bytes, file) = (frame.bytes.clone(), state.segments[&segment].clone());
+            let (sequence, size_bytes, bytes) =
+                (frame.sequence, frame.size_bytes, frame.bytes.clone());
+            let FrameBytes { segment, offset, .. } = *bytes;
+            let file = state.segments[&segment].clone();
             let is_followed = state.frames.len() > 1;
             drop(state);
             let observed = self.observer.get().map(|observer| (observer, Instant::now()));
-            let write = || file.write_at(&bytes, offset.into());
+            let write = || file.write_at(&bytes.read(), offset.into());
             let written = match self.directory.bug() {
                 Some(Bug::SyncBeforeWrite) => file.sync().and_then(|()| write()),
                 Some(Bug::NextFrameTooEarly) if is_followed => write(),
@@ -327,18 +342,21 @@ impl Shared {
             }
             state = self.lock();
             state.is_writing = false;
-            state.mean_frame_bytes = (7 * state.mean_frame_bytes + bytes.len()) / 8;
+            state.mean_frame_bytes = (7 * state.mean_frame_bytes + size_bytes) / 8;
             match written {
                 Ok(()) => {
                     state.frames.pop_front();
-                    if bytes.capacity() <= MAX_BUFFER_BYTES.max(8 * state.mean_frame_bytes) {
-                        state.buffer = Arc::into_inner(bytes).unwrap_or_default();
+                    self.readable_mut(&state).unwritten.pop_front();
+                    let max_bytes = MAX_BUFFER_BYTES.max(8 * state.mean_frame_bytes);
+                    let buffer = Arc::into_inner(bytes).map(FrameBytes::into_buffer);
+                    if let Some(buffer) = buffer.filter(|it| it.capacity() <= max_bytes) {
+                        state.buffer = buffer;
                     }
                     (state.durable, state.durable_segment) = (sequence, segment);
                 }
                 Err(error) => {
                     let path = self.directory.path(&segment::name(segment));
-                    state.failure = Some(Error::io(path, "a write or fsync", &error));
+                    self.fail(Error::io(path, "a write or fsync", &error));
                 }
             }
             if state.waiting > 0 {
@@ -352,87 +370,13 @@ impl Shared {
         self.lock().unwritten_bytes() > MAX_UNWRITTEN_BYTES
     }
 
-    /// The value of a key.
-    pub fn get(
-        &self,
-        view: Option<ViewId>,
-        space: u32,
-        key: &[u8],
-    ) -> Result<Option<Vec<u8>>, Error> {
-        let state = self.lock();
-        state.check()?;
-        let source = state.index.get(view, space, key).map(|place| self.source(&state, place));
-        drop(state);
-        source.map(|source| self.value(source)).transpose()
-    }
-
-    /// The pairs in a range of keys, as long as they take no more than `limit_bytes`; the
-    /// first one is given however large it is.
-    pub fn scan(
-        &self,
-        view: Option<ViewId>,
-        space: u32,
-        bounds: (Bound<&[u8]>, Bound<&[u8]>),
-        limit_bytes: usize,
-    ) -> Result<Vec<Pair>, Error> {
-        let state = self.lock();
-        state.check()?;
-        let mut found = Vec::new();
-        let mut size_bytes = 0;
-        for (key, place) in state.index.range(view, space, bounds) {
-            size_bytes += PAIR_BYTES + place.bytes as usize - RECORD_BYTES;
-            if size_bytes > limit_bytes && !found.is_empty() {
-                break;
-            }
-            found.push((key.to_vec(), self.source(&state, place)));
-        }
-        drop(state);
-        found.into_iter().map(|(key, source)| Ok((key, self.value(source)?))).collect()
-    }
-
-    /// The pair with the highest key.
-    pub fn last(&self, view: Option<ViewId>, space: u32) -> Result<Option<Pair>, Error> {
-        let state = self.lock();
-        state.check()?;
-        let last = state.index.last(view, space);
-        let last = last.map(|(key, place)| (key.to_vec(), self.source(&state, place)));
-        drop(state);
-        last.map(|(key, source)| Ok((key, self.value(source)?))).transpose()
-    }
-
-    fn source(&self, state: &State, place: Place) -> Source {
-        let unwritten = |offset| state.unwritten(place.segment, offset);
-        let file =
-            |reference| Source::File(state.segments[&place.segment].clone(), place, reference);
-        match unwritten(place.offset).and_then(Stored::read) {
-            Some(Stored::Inline(value)) => Source::Memory(value.to_vec()),
-            Some(Stored::Referring(reference)) => match unwritten(reference.target.start) {
-                Some(rest) => Source::Memory(reference.resolve(&rest[..reference.target.len()])),
-                None => file(Some(reference)),
-            },
-            None => file(None),
-        }
-    }
-
-    fn value(&self, source: Source) -> Result<Vec<u8>, Error> {
-        match source {
-            Source::Memory(value) => Ok(value),
-            Source::File(file, place, reference) => {
-                let put = StoredPut { directory: &*self.directory, file: &*file, place };
-                let value = reference.map_or_else(|| put.value(), |it| put.resolve(&it));
-                value.map_err(|error| self.fail(error))
-            }
-        }
-    }
-
-    /// The value of a record that is on the disk.
-    pub fn read(&self, place: Place) -> Result<Vec<u8>, Error> {
-        let file = self.lock().segments[&place.segment].clone();
-        self.value(Source::File(file, place, None))
+    /// Fails once the log has failed.
+    pub fn check(&self) -> Result<(), Error> {
+        self.failure.get().cloned().map_or(Ok(()), Err)
     }
 
     /// Has the log serve nothing more. Returns its first error.
     pub fn fail(&self, error: Error) -> Error {
-        self.lock().failure.get_or_insert(error).clone()
+        self.failure.get_or_init(|| error).clone()
     }
 }

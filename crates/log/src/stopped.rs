@@ -4,7 +4,8 @@ use std::io;
 
 use crate::error::Error;
 use crate::files::Directory;
-use crate::reading::StoredPut;
+use crate::readable::Source;
+use crate::reading::SegmentReader;
 use crate::recovery::{self, Reading, TornTail};
 use crate::upkeep::{SPARE, TEMPORARY};
 use crate::{deletes, manifest, segment, segment_index};
@@ -45,8 +46,8 @@ pub fn dump(
 ) -> Result<bool, Error> {
     let Some(found) = recovery::recover(directory, Reading::Full)? else { return Ok(false) };
     for (space, key, place) in found.index.all() {
-        let file = &*found.segments[&place.segment].file;
-        visit(space, key, &StoredPut { directory, file, place }.value()?);
+        let source = &Source::written(found.segments[&place.segment].file.clone());
+        visit(space, key, &SegmentReader { directory, source }.value(place)?);
     }
     Ok(true)
 }

@@ -138,7 +138,8 @@ impl Upkeep {
 
     /// Does one step of what is due.
     pub fn tidy(&mut self) -> Result<Done, Error> {
-        self.shared.lock().check()?;
+        self.shared.check()?;
+        self.shared.free_ended_views();
         let is_full = self.check_fullness()?;
         if self.upgrade()? {
             return Ok(Done::Step);
@@ -194,7 +195,7 @@ impl Upkeep {
     /// What writers must leave, so that keys can still be deleted and their space freed.
     fn reserved_bytes(&self) -> u64 {
         let cleaning_bytes = self.shared.cleaning_bytes.load(Ordering::Relaxed);
-        RESERVE_BYTES + cleaning_bytes + self.shared.lock().index.deletion_bytes()
+        RESERVE_BYTES + cleaning_bytes + self.shared.readable().index.deletion_bytes()
     }
 
     /// Replaces the manifest by one of the upgraded layout, if that is due and there is space.
@@ -264,6 +265,7 @@ impl Upkeep {
             self.manifest.last = segment;
             self.write_segment_range()?;
             let mut state = self.shared.lock();
+            self.shared.readable_mut(&state).files.insert(segment, file.clone());
             state.segments.insert(segment, file);
             if is_spare {
                 state.room = (segment, bytes);
@@ -359,7 +361,7 @@ impl Upkeep {
     fn write_manifest(&mut self) -> Result<(), Error> {
         let state = self.shared.lock();
         // One half of it may be lost already: the other one must stay.
-        state.check()?;
+        self.shared.check()?;
         self.manifest.durable = state.durable;
         drop(state);
         self.manifest.turn += 1;

@@ -9,7 +9,7 @@ use super::stage::{Cleaning, Stage};
 use super::{Done, RESERVE_BYTES, Search, Upkeep};
 use crate::error::{Damage, Error};
 use crate::frame::{HEADER_BYTES, PHYSICAL_SECTOR};
-use crate::index::{Index, Put};
+use crate::index::Put;
 use crate::planted::Bug;
 use crate::record::Change;
 use crate::segment::{self, Expected};
@@ -22,7 +22,7 @@ const MOVED_BYTES: usize = 128 << 10;
 /// Urgent cleaning syncs only after so many bytes.
 const URGENT_SYNC_BYTES: usize = 1 << 20;
 
-/// How many records are looked up at once: all others wait for that.
+/// How many records are looked up at once: writers wait for that.
 const MAX_LOOKED_AT: usize = 1_000;
 
 impl Upkeep {
@@ -32,7 +32,8 @@ impl Upkeep {
         let wanted_bytes = self.shared.wanted_bytes.load(Ordering::Relaxed);
         let deletes_bytes = self.deletes.values().sum();
         let state = self.shared.lock();
-        let ample_bytes = RESERVE_BYTES + 2 * segment_bytes + state.index.deletion_bytes();
+        let index = &self.shared.readable().index;
+        let ample_bytes = RESERVE_BYTES + 2 * segment_bytes + index.deletion_bytes();
         let pressure = match self.shared.is_full.load(Ordering::Relaxed) {
             true => Pressure::Full,
             false if free_bytes < ample_bytes.max(wanted_bytes) => Pressure::Short,
@@ -40,7 +41,7 @@ impl Upkeep {
         };
         let segment = |number: u32| Segment {
             number,
-            live_bytes: state.index.live_bytes_in(number),
+            live_bytes: index.live_bytes_in(number),
             sizes: state.sizes.get(&number).copied().unwrap_or_default(),
         };
         let sealed = state.segments.range(..state.durable_segment);
@@ -49,7 +50,7 @@ impl Upkeep {
             segment_bytes,
             sealed: sealed.map(|(number, _)| segment(*number)).collect(),
             active: segment(state.durable_segment),
-            live_bytes: state.index.live_bytes(),
+            live_bytes: index.live_bytes(),
             deletes_files: self.deletes.len(),
             deletes_bytes,
             pressure,
@@ -65,8 +66,9 @@ impl Upkeep {
     /// The space that it takes to empty the fullest sealed segment.
     pub fn cleaning_bytes(&self) -> u64 {
         let state = self.shared.lock();
+        let index = &self.shared.readable().index;
         let sealed = state.segments.range(..state.durable_segment);
-        let most = sealed.map(|(number, _)| state.index.live_bytes_in(*number)).max();
+        let most = sealed.map(|(number, _)| index.live_bytes_in(*number)).max();
         let Some(live_bytes) = most else { return 0 };
         let copied_bytes = live_bytes.min(self.shared.segment_bytes.into());
         (copied_bytes + state.ahead_bytes(&self.shared))
@@ -94,7 +96,7 @@ impl Upkeep {
             return self.make_index_file();
         }
         let is_oldest = segment == self.manifest.first;
-        let live_bytes = self.shared.lock().index.live_bytes_in(segment);
+        let live_bytes = self.shared.readable().index.live_bytes_in(segment);
         let mut content = if is_oldest && live_bytes == 0 { None } else { self.recall(segment) };
         let search = Search::new(segment, content.as_mut().and_then(|it| it.puts.take()));
         let deletes = match content {
@@ -110,7 +112,7 @@ impl Upkeep {
     }
 
     fn continue_cleaning(&mut self, mut cleaning: Cleaning) -> Result<Done, Error> {
-        let (segment, oldest_view) = (cleaning.segment, self.shared.lock().index.oldest_view());
+        let (segment, oldest_view) = (cleaning.segment, self.shared.readable().index.oldest_view());
         cleaning.stage = match cleaning.stage {
             Stage::Searching(search, found) => self.search(search, found),
             Stage::Moving(mut puts) if puts.len() > 0 => {
@@ -122,11 +124,12 @@ impl Upkeep {
                 if self.shared.directory.bug() != Some(Bug::RemovedTooEarly) {
                     self.shared.sync(None)?;
                 }
-                let index = &self.shared.lock().index;
+                let _state = self.shared.lock();
+                let index = &self.shared.readable().index;
                 assert_eq!(index.live_bytes_in(segment), 0, "segment {segment} has live records");
-                Stage::Emptied(index.newest_view())
+                Stage::Emptied(index.current_view())
             }
-            Stage::Emptied(view) if oldest_view <= view => {
+            Stage::Emptied(view) if oldest_view < view => {
                 self.cleaning = Some(cleaning);
                 return Ok(Done::Blocked);
             }
@@ -221,13 +224,14 @@ impl Upkeep {
         });
         let count = fitting.count().max(1);
         let state = self.shared.lock();
-        let chosen: Vec<Put> = puts.take(count).filter(|put| state.index.is_live(put)).collect();
+        let readable = self.shared.readable();
+        let chosen: Vec<Put> = puts.take(count).filter(|put| readable.index.is_live(put)).collect();
+        drop(readable);
         drop(state);
         if chosen.is_empty() {
             return Ok(());
         }
-        let values: Vec<Vec<u8>> =
-            chosen.iter().map(|(.., place)| self.shared.read(*place)).collect::<Result<_, _>>()?;
+        let values = self.shared.read(chosen.iter().map(|(.., place)| *place))?;
         let sequence = self.append_copies(&chosen, &values)?;
         let mut state = self.shared.lock();
         state.throttle.note_copied(chosen.iter().map(|(.., place)| u64::from(place.bytes)).sum());
@@ -243,14 +247,21 @@ impl Upkeep {
     fn append_copies(&mut self, puts: &[Put], values: &[Vec<u8>]) -> Result<u64, Error> {
         loop {
             let mut state = self.shared.lock();
-            let live = puts.iter().zip(values).filter(|(put, _)| state.index.is_live(put));
+            let readable = self.shared.readable();
+            let live = puts.iter().zip(values).filter(|(put, _)| readable.index.is_live(put));
             let changes: Vec<Change<'_>> = live
                 .map(|((space, key, _), value)| Change::Put { space: *space, key, value })
                 .collect();
-            let appended = state.append(&changes, &[], self.shared.dimensions(), Index::relocate);
+            drop(readable);
+            let appended = state.append(&changes, &[], self.shared.dimensions());
+            if let Ok((_, places)) = &appended {
+                self.shared.publish(&state, |index, _| {
+                    changes.iter().zip(places).for_each(|(put, place)| index.relocate(put, *place));
+                });
+            }
             drop(state);
             match appended {
-                Ok(sequence) => return Ok(sequence),
+                Ok((sequence, _)) => return Ok(sequence),
                 Err(NoRoom) => self.make_room(true)?,
             };
         }

@@ -28,7 +28,7 @@ impl Upkeep {
         };
         if let Err(error) = self.index_some(segment) {
             // Where the log itself has failed, that is the error to tell.
-            self.shared.lock().check()?;
+            self.shared.check()?;
             // It only spares time. Without it the next start reads the segment.
             let name = segment_index::name(segment);
             let _ = self.shared.directory.remove(&name);
@@ -43,7 +43,8 @@ impl Upkeep {
     fn next_to_index(&self, min_live_bytes: u64) -> Option<u32> {
         let state = self.shared.lock();
         let mut sealed = state.unindexed.range(..state.durable_segment).map(|(number, _)| *number);
-        let segment = sealed.find(|number| state.index.live_bytes_in(*number) >= min_live_bytes)?;
+        let live_bytes_in = |number| self.shared.readable().index.live_bytes_in(number);
+        let segment = sealed.find(|number| live_bytes_in(*number) >= min_live_bytes)?;
         let is_sealed_alone = state.segments.range(..state.durable_segment).nth(1).is_none();
         drop(state);
         self.check_space().ok()?;

@@ -60,7 +60,10 @@ impl Upkeep {
         }
         let mut state = self.shared.lock();
         let file = state.segments.remove(&number).expect("the segment exists");
-        state.index.forget_segment(number);
+        let mut readable = self.shared.readable_mut(&state);
+        readable.files.remove(&number);
+        readable.index.forget_segment(number);
+        drop(readable);
         state.unindexed.remove(&number);
         state.sizes.remove(&number);
         drop(state);

@@ -5,7 +5,7 @@ use crate::index::Put;
 use crate::key::IndexKey;
 use crate::shared::Shared;
 
-/// How many keys of the index are passed at once: all others wait for that.
+/// How many keys of the index are passed at once: writers wait for that.
 const MAX_KEYS: u32 = 8_000;
 /// A lookup takes as long as passing so many keys.
 const KEYS_PER_LOOKUP: usize = 16;
@@ -40,7 +40,9 @@ impl Search {
 
     /// The next live records, which may be none.
     pub fn advance(&mut self, log: &Shared) -> Vec<Put> {
-        let index = &log.lock().index;
+        // A commit then waits for the state, not for the index, where readers would queue behind it.
+        let _state = log.lock();
+        let index = &log.readable().index;
         // The small segments of tests take several steps too.
         let most = MAX_KEYS.min(1 + (log.segment_bytes >> 10)) as usize;
         match self.rest.take().filter(|_| index.live_bytes_in(self.segment) > 0) {

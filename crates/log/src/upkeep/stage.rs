@@ -23,7 +23,7 @@ pub enum Stage {
     Searching(Search, Vec<Put>),
     /// These puts in it are left to look at.
     Moving(IntoIter<Put>),
-    /// Nothing in it is live, but views that are not newer than this one may see it.
+    /// Nothing in it is live, but views that are older than this one may see it.
     Emptied(ViewId),
     SavingDeletes(DeletesFile),
     Removable,

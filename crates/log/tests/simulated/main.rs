@@ -8,6 +8,7 @@ mod index_files;
 mod large_values;
 mod nearly_full;
 mod power_cuts;
+mod readers;
 mod world;
 
 use std::ops::Range;

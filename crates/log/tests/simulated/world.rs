@@ -86,6 +86,13 @@ pub fn content(log: &Log) -> Result<Content, Error> {
         let pairs = view.scan(space, (Bound::Unbounded, Bound::Unbounded), usize::MAX)?;
         content.extend(pairs.into_iter().map(|(key, value)| ((space, key), value)));
     }
+    for space in 0..SPACES {
+        let keys = Vec::from_iter((0..12).map(|number| format!("key{number}").into_bytes()));
+        let values = view.get_many(space, &Vec::from_iter(keys.iter().map(|key| &key[..])))?;
+        for (key, value) in keys.into_iter().zip(values) {
+            assert_eq!(value.as_deref(), content.get(&(space, key)).map(|value| &value[..]));
+        }
+    }
     Ok(content)
 }
 
