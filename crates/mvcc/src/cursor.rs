@@ -67,8 +67,7 @@ impl Reader {
             false => i64::MAX,
         };
         let (found, next) = find_part(&mut query, &rest, before, wanted)?;
-        let kvs = found.into_iter().map(|(key, version)| query.read(&key, version));
-        let mut part = RangeResponse { kvs: kvs.collect::<Result<_, _>>()?, ..Default::default() };
+        let mut part = RangeResponse { kvs: query.key_values(found)?, ..Default::default() };
         let mut count = cursor.count + part.kvs.len() as i64;
         if let Some(next) = next {
             (rest.key, rest.serializable) = (next.into_vec().into(), true);
@@ -95,20 +94,22 @@ fn find_part(
     let (mut found, mut next, mut bytes) = (Found::new(), None, 0);
     let mut scan = query.index.scan(Span::new(&range.key, &range.range_end), before);
     while next.is_none() {
-        let scanned = scan.visit_chunk(|key, versions| {
-            let version = live_before(versions, before).filter(|_| next.is_none());
-            let Some(mut version) = version else { return };
+        let known = found.len();
+        let scanned = scan.visit_while(|key, versions| {
+            let Some(mut version) = live_before(versions, before) else { return true };
             if range.keys_only {
                 version.attributes.value_bytes = 0;
             }
             bytes += ITEM_BYTES + key.len() + version.attributes.value_bytes;
             match found.len() as i64 == wanted || (bytes > PART_BYTES && !found.is_empty()) {
                 true => next = Some(key.clone()),
-                false => found.push((key.clone(), version)),
+                false => found.push((Key::from_slice(key), version)),
             }
+            next.is_none()
         });
         let Some(scanned) = scanned else { break };
-        query.charge(scanned * SCAN_BYTES)?;
+        let item_bytes: usize = found[known..].iter().map(|(key, _)| ITEM_BYTES + key.len()).sum();
+        query.charge(scanned * SCAN_BYTES + item_bytes)?;
     }
     Ok((found, next))
 }

@@ -11,6 +11,7 @@ use std::sync::{Arc, RwLock, RwLockReadGuard, RwLockWriteGuard};
 use smallvec::SmallVec;
 
 use crate::command::Lease;
+use crate::counts::{Counts, Transition};
 use crate::key_range::Span;
 use crate::rows::{Attributes, Position, Version};
 use crate::work;
@@ -29,6 +30,8 @@ pub struct Index {
     pub live: BTreeMap<Key, Versions>,
     /// The keys whose latest version is a tombstone.
     pub deleted: BTreeMap<Key, Versions>,
+    /// How many keys are and were live, by range.
+    pub counts: Counts,
     /// The position of the latest tombstone.
     last_deletion: Position,
     /// The keys that each deletion of a range removed, in order. Its row does not list them.
@@ -61,6 +64,13 @@ impl Index {
         if !new.is_live() {
             self.deleted.extend(self.live.remove_entry(key));
             self.last_deletion = position;
+        }
+        if old.is_live() != new.is_live() {
+            let nth_live = &|from: &[u8], number| {
+                let found = self.live.range::<[u8], _>((Included(from), Unbounded)).nth(number);
+                found.expect("the counts are those of the live keys").0.clone()
+            };
+            self.counts.record(&Transition { key, position, is_creation: new.is_live(), nth_live });
         }
         if old.attributes.lease != new.attributes.lease {
             self.attached.remove(&(old.attributes.lease, Key::from_slice(key)));
@@ -185,22 +195,46 @@ pub struct Scan<'a> {
 impl Scan<'_> {
     /// Visits the next keys under the lock. Returns their number, or `None` after the last chunk.
     pub fn visit_chunk(&mut self, mut visit: impl FnMut(&Key, &[Version])) -> Option<usize> {
-        let (from, index) = (self.next.take()?, self.index.read());
-        let bounds = (Included(&from[..]), Unbounded);
-        let deleted = match index.last_deletion >= self.since {
-            true => index.deleted.range::<[u8], _>(bounds),
-            false => Default::default(),
-        };
-        let rest = merge(index.live.range::<[u8], _>(bounds), deleted);
-        let mut rest = rest.take_while(|(key, _)| self.span.contains(key)).fuse();
-        let mut count = 0;
-        for (key, versions) in rest.by_ref().take(CHUNK_KEYS) {
+        self.visit_while(|key, versions| {
             visit(key, versions);
-            count += 1;
+            true
+        })
+    }
+
+    /// The same, but the chunk also ends with a key for which `visit` returns false.
+    pub fn visit_while(
+        &mut self,
+        mut visit: impl FnMut(&Key, &[Version]) -> bool,
+    ) -> Option<usize> {
+        let (from, index) = (self.next.take()?, self.index.read());
+        let deleted = Some(&index.deleted).filter(|_| index.last_deletion >= self.since);
+        let mut count = 0;
+        if self.span.end.is_empty() {
+            if let Some(versions) = index.live.get(&from).or_else(|| deleted?.get(&from)) {
+                visit(&from, versions);
+                count = 1;
+            }
+        } else {
+            let bounds = (Included(&from[..]), Unbounded);
+            let deleted = deleted.map(|it| it.range::<[u8], _>(bounds)).unwrap_or_default();
+            let rest = merge(index.live.range::<[u8], _>(bounds), deleted);
+            let mut goes_on = true;
+            for (key, versions) in rest.take_while(|(key, _)| self.span.reaches(key)) {
+                if !goes_on || count == CHUNK_KEYS {
+                    self.next = Some(Key::from_slice(key));
+                    break;
+                }
+                goes_on = visit(key, versions);
+                count += 1;
+            }
         }
-        self.next = rest.next().map(|(key, _)| key.clone());
         work::count(count);
         Some(count)
+    }
+
+    /// The keys that have not been visited.
+    pub fn rest(&self) -> Option<Span<'_>> {
+        self.next.as_ref().map(|key| Span::new(key, self.span.end))
     }
 
     /// Whether the last chunk has been visited.

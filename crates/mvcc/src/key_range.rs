@@ -57,7 +57,12 @@ impl<'a> Span<'a> {
     pub fn contains(self, key: &[u8]) -> bool {
         match self.end {
             [] => key == self.key,
-            end => self.key <= key && (end == OPEN || key < end),
+            _ => self.key <= key && self.reaches(key),
         }
+    }
+
+    /// Whether a key precedes the end of a range.
+    pub fn reaches(self, key: &[u8]) -> bool {
+        self.end == OPEN || key < self.end
     }
 }

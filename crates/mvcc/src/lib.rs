@@ -21,6 +21,7 @@ mod changes;
 mod command;
 mod compactor;
 mod controls;
+mod counts;
 mod cursor;
 mod export;
 mod hash;

@@ -5,9 +5,10 @@ use etcd_proto::event::EventType;
 use etcd_proto::range_request::{SortOrder, SortTarget};
 use etcd_proto::{Code, Error, Event, KeyValue, RangeRequest, RangeResponse};
 
+use crate::counts::Tally;
 use crate::index::{Key, SharedIndex, live_before};
 use crate::key_range::Span;
-use crate::rows::{Attributes, Position, Rows, Version};
+use crate::rows::{self, Attributes, Position, Rows, Version};
 use crate::validation::require;
 
 /// The default budget: the largest message that gRPC clients accept.
@@ -90,12 +91,13 @@ impl Query<'_> {
     ) -> Result<RangeResponse, Error> {
         let limit = usize::try_from(range.limit).ok().filter(|it| *it > 0).unwrap_or(usize::MAX);
         let (target, descends) = (range.sort_target(), range.sort_order() == SortOrder::Descend);
-        let wanted = match (range.count_only, target, descends) {
-            (true, ..) => 0,
-            (false, SortTarget::Key, false) => limit.saturating_add(1),
-            (false, ..) => usize::MAX,
+        let (wanted, returned) = match (range.count_only, target, descends) {
+            (true, ..) => (0, 0),
+            (false, SortTarget::Key, false) if range.keys_only => (limit.saturating_add(1), 0),
+            (false, SortTarget::Key, false) => (limit.saturating_add(1), limit),
+            (false, ..) => (usize::MAX, 0),
         };
-        let (mut found, count) = self.find(range, before, wanted)?;
+        let (mut found, count) = self.find(range, before, wanted, returned)?;
         self.sort(&mut found, target)?;
         if descends {
             found.reverse();
@@ -118,7 +120,7 @@ impl Query<'_> {
         self.key_values(found)
     }
 
-    fn key_values(&mut self, found: Vec<(Key, Version)>) -> Result<Vec<KeyValue>, Error> {
+    pub fn key_values(&mut self, found: Vec<(Key, Version)>) -> Result<Vec<KeyValue>, Error> {
         let values = self.values(&found)?;
         let kvs = found.into_iter().zip(values).map(|((key, version), value)| {
             key_value(key.into_boxed_slice().into(), version.attributes, value)
@@ -127,25 +129,52 @@ impl Query<'_> {
     }
 
     /// The first `wanted` keys that pass the filters, and the number of all keys in the range.
+    /// It gives up as soon as the values of the first `returned` are known to exceed the budget.
     fn find(
         &mut self,
         range: &RangeRequest,
         before: Position,
         wanted: usize,
+        returned: usize,
     ) -> Result<(Vec<(Key, Version)>, i64), Error> {
-        let (mut found, mut count, mut bytes) = (Vec::new(), 0, 0);
+        let (mut found, mut count, mut value_bytes) = (Vec::new(), 0, 0);
         let mut scan = self.index.scan(Span::new(&range.key, &range.range_end), before);
-        while let Some(scanned) = scan.visit_chunk(|key, versions| {
-            let Some(version) = live_before(versions, before) else { return };
-            count += 1;
-            if found.len() < wanted && passes_filters(range, version.attributes) {
-                bytes += ITEM_BYTES + key.len();
-                found.push((key.clone(), version));
+        while found.len() < wanted && !scan.is_done() {
+            let mut bytes = 0;
+            scan.visit_while(|key, versions| {
+                let version = live_before(versions, before);
+                count += usize::from(version.is_some());
+                bytes += SCAN_BYTES;
+                if let Some(version) = version.filter(|it| passes_filters(range, it.attributes)) {
+                    bytes += ITEM_BYTES + key.len();
+                    if found.len() < returned {
+                        value_bytes += version.attributes.value_bytes;
+                    }
+                    found.push((Key::from_slice(key), version));
+                }
+                found.len() < wanted && bytes + value_bytes <= self.budget_bytes
+            });
+            self.charge(bytes)?;
+            if value_bytes > self.budget_bytes {
+                return Err(over_budget());
             }
-        }) {
-            self.charge(scanned * SCAN_BYTES + std::mem::take(&mut bytes))?;
         }
-        Ok((found, count))
+        count += scan.rest().map_or(Ok(0), |rest| self.count(rest, before))?;
+        Ok((found, count as i64))
+    }
+
+    /// How many keys of a span are live just before a position.
+    fn count(&mut self, span: Span, before: Position) -> Result<usize, Error> {
+        let Tally { mut count, uncounted } = self.index.read().counts.tally(span, before);
+        for (key, end) in &uncounted {
+            let mut scan = self.index.scan(Span::new(key, end), before);
+            while let Some(scanned) = scan.visit_chunk(|_, versions| {
+                count += usize::from(live_before(versions, before).is_some());
+            }) {
+                self.charge(scanned * SCAN_BYTES)?;
+            }
+        }
+        Ok(count)
     }
 
     fn sort(&mut self, found: &mut Vec<(Key, Version)>, target: SortTarget) -> Result<(), Error> {
@@ -167,7 +196,7 @@ impl Query<'_> {
     /// Reads nothing unless all values fit the budget.
     fn values(&mut self, found: &[(Key, Version)]) -> Result<Vec<Bytes>, Error> {
         self.charge(found.iter().map(|(_, version)| version.attributes.value_bytes).sum())?;
-        found.iter().map(|(key, version)| version.value(key, self.rows)).collect()
+        rows::values(self.rows, found)
     }
 }
 

@@ -95,6 +95,9 @@ impl Step {
         for key in emptied {
             index.deleted.remove(&key);
         }
+        if next.is_none() {
+            index.counts.compact(Position::start_of(revision));
+        }
         next
     }
 

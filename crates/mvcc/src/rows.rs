@@ -14,10 +14,10 @@
 use std::fmt::Display;
 use std::ops::Range;
 
-use bytes::Bytes;
+use bytes::{Buf, Bytes};
 use etcd_proto::{Code, Error};
 use prost::Message;
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Serialize, Serializer};
 
 use crate::command::Lease;
 
@@ -39,6 +39,11 @@ const PAGE_ROWS: usize = 256;
 pub trait Rows {
     /// The value of a row. It fails only with a [`storage_error`].
     fn get(&self, row: &[u8]) -> Result<Option<Bytes>, Error>;
+
+    /// The values of rows, which are best given in order. They may share their memory.
+    fn get_many(&self, rows: &[&[u8]]) -> Result<Vec<Option<Bytes>>, Error> {
+        rows.iter().map(|row| self.get(row)).collect()
+    }
 
     /// The first `limit` row keys in `from..to`.
     fn keys(&self, from: &[u8], to: &[u8], limit: usize) -> Vec<Vec<u8>>;
@@ -153,20 +158,22 @@ pub struct Attributes {
 #[derive(Clone, Copy, Serialize, Deserialize)]
 pub enum Change<'a> {
     Put {
+        #[serde(serialize_with = "as_bytes")]
         key: &'a [u8],
         attributes: Attributes,
     },
     /// Deletes the live keys of a range; with a lease, only those attached to it.
-    Delete {
-        key: &'a [u8],
-        end: &'a [u8],
-        lease: Option<i64>,
-    },
+    Delete { key: &'a [u8], end: &'a [u8], lease: Option<i64> },
+}
+
+/// The same encoding as that of a slice, but in one copy rather than byte by byte.
+fn as_bytes<S: Serializer>(key: &&[u8], serializer: S) -> Result<S::Ok, S::Error> {
+    serializer.serialize_bytes(key)
 }
 
 impl Change<'_> {
     pub fn write(self, position: Position, value: Bytes) -> RowWrite {
-        let mut row = postcard::to_extend(&self, position.prefix()).expect("it encodes to memory");
+        let mut row = postcard::to_io(&self, position.prefix()).expect("it encodes to memory");
         if row.len() <= MAX_ROW_KEY_BYTES {
             return (row, Some(value));
         }
@@ -206,10 +213,34 @@ impl Version {
             return Ok(Bytes::new());
         }
         let row = self.row(key);
-        let mut stored = read(rows, &row)?;
-        let start = stored.len().checked_sub(self.attributes.value_bytes);
-        Ok(stored.split_off(start.ok_or_else(|| corrupt(&row))?))
+        self.value_in(&row, rows.get(&row)?)
     }
+
+    fn value_in(&self, row: &[u8], stored: Option<Bytes>) -> Result<Bytes, Error> {
+        let mut stored = stored.ok_or_else(|| corrupt(row))?;
+        let start = stored.len().checked_sub(self.attributes.value_bytes);
+        stored.advance(start.ok_or_else(|| corrupt(row))?);
+        Ok(stored)
+    }
+}
+
+/// The values of versions. Their rows are read together, in the order in which they were written.
+pub fn values(rows: &dyn Rows, found: &[(impl AsRef<[u8]>, Version)]) -> Result<Vec<Bytes>, Error> {
+    if let [(key, version)] = found {
+        return Ok(vec![version.value(key.as_ref(), rows)?]);
+    }
+    let mut order = Vec::from_iter(0..found.len());
+    order.retain(|at| found[*at].1.attributes.value_bytes > 0);
+    order.sort_unstable_by_key(|at| found[*at].1.position);
+    let mut values = vec![Bytes::new(); found.len()];
+    for chunk in order.chunks(PAGE_ROWS) {
+        let keys = Vec::from_iter(chunk.iter().map(|at| found[*at].1.row(found[*at].0.as_ref())));
+        let stored = rows.get_many(&Vec::from_iter(keys.iter().map(Vec::as_slice)))?;
+        for ((at, row), stored) in chunk.iter().zip(&keys).zip(stored) {
+            values[*at] = found[*at].1.value_in(row, stored)?;
+        }
+    }
+    Ok(values)
 }
 
 /// A stored change.

@@ -126,3 +126,60 @@ fn a_page_of_a_dense_history_does_not_visit_the_whole_range() {
         })
     });
 }
+
+/// The work per page to list `count` keys as Kubernetes does: at one revision, while writes go on.
+fn work_per_page(count: usize) -> usize {
+    let (mut store, mut total) = (Store::default(), 0);
+    fill(&mut store, "pods/", count, 0);
+    let revision = store.reader().revision();
+    let key = |number: usize| format!("pods/{number:05}");
+    for page in 0..10 {
+        let (first, changed) = (page * count / 10, (page * 7 + 3) % 10 * count / 10);
+        let mut writes = Vec::from_iter((0..20).map(|at| Command::Put(put(key(at * 5), "new"))));
+        writes.push(Command::Put(put(key(changed) + "+", "v")));
+        writes.push(Command::DeleteRange(delete(key(changed + 1), "")));
+        store.batch(&writes);
+        let (key, range_end) = (key(first).into(), "pods0".into());
+        let range = RangeRequest { key, range_end, limit: 5, ..all(revision) };
+        let reader = store.reader();
+        total += work::of(|| {
+            let page = reader.range(&range).unwrap();
+            assert_eq!((page.kvs.len(), page.count), (5, (count - first) as i64));
+        });
+    }
+    total / 10
+}
+
+#[test]
+fn a_page_counts_the_remaining_keys_in_logarithmic_time() {
+    let [small, large] = [N, 50 * N].map(work_per_page);
+    assert!(large <= 3 * small && large < N, "{small}, {large}");
+}
+
+#[test]
+fn a_read_that_exceeds_its_budget_stops_early() {
+    assert_constant(|count| {
+        let mut store = Store::default();
+        store.batch(&Vec::from_iter(
+            (0..count).map(|at| Command::Put(put(format!("{at:05}"), vec![0; 10_000]))),
+        ));
+        let mut reader = store.reader();
+        reader.set_budget(35_000);
+        let visited = work::of(|| assert_eq!(reader.range(&all(0)), Err(crate::over_budget())));
+        assert_eq!(visited, 4);
+    });
+}
+
+#[test]
+fn compaction_frees_the_counts_of_deleted_keys() {
+    let mut store = Store::default();
+    fill(&mut store, "jobs/", 10 * N, 0);
+    let size = |store: &Store| store.machine.index.read().counts.size();
+    assert!(size(&store) > 5 * N);
+    store.run(Command::DeleteRange(delete("j", "k"))).unwrap();
+    let revision = store.run(Command::Put(put("other", "v"))).unwrap().revision;
+    store.run(Command::Compact(revision)).unwrap();
+    store.reclaim(usize::MAX);
+    // The path to the one live key remains.
+    assert!(size(&store) < N / 4, "{}", size(&store));
+}

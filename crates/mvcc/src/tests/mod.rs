@@ -3,6 +3,7 @@
 mod access;
 mod cases;
 mod costs;
+mod counts;
 mod model;
 mod parts;
 mod random;

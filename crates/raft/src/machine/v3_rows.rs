@@ -28,6 +28,10 @@ impl Rows for Viewed {
         self.0.get(Space::State(self.1), row).map_err(storage_error)
     }
 
+    fn get_many(&self, rows: &[&[u8]]) -> Result<Vec<Option<Bytes>>, Error> {
+        self.0.get_many(Space::State(self.1), rows).map_err(storage_error)
+    }
+
     fn keys(&self, from: &[u8], to: &[u8], limit: usize) -> Vec<Vec<u8>> {
         self.0.keys(Space::State(self.1), from, to, limit)
     }

@@ -1,0 +1,168 @@
+//! How many keys a range had at a position, without visiting them.
+//!
+//! A tree divides the keyspace into parts. Each node has the number of live keys in its part, and
+//! what that number was before its latest changes. Only creations and deletions change it, and
+//! larger parts remember more of them. Where a node has forgotten a position, its children are
+//! asked; what a leaf cannot answer is left to a scan. So a count takes logarithmic time, plus
+//! work in proportion to the creations and deletions in its range since that position.
+
+use std::collections::VecDeque;
+
+use smallvec::SmallVec;
+
+use crate::key_range::Span;
+use crate::rows::Position;
+use crate::work;
+
+/// A leaf with more live keys is split, and so is a node with more children.
+const LEAF_KEYS: usize = if cfg!(test) { 4 } else { 256 };
+const CHILDREN: usize = if cfg!(test) { 4 } else { 32 };
+/// A node remembers so many changes, and one more for every so many of its keys.
+const MIN_CHANGES: usize = if cfg!(test) { 2 } else { 16 };
+const KEYS_PER_CHANGE: usize = if cfg!(test) { 4 } else { 64 };
+
+type Bound = SmallVec<[u8; 24]>;
+
+/// A part of the keyspace. It ends where the next part begins; the root has all keys.
+#[derive(Default)]
+pub struct Counts {
+    first: Bound,
+    live: usize,
+    /// Its latest changes, oldest first, each with `live` as it was before.
+    changes: VecDeque<(Position, usize)>,
+    /// No change that is missing from `changes` is later than this.
+    forgotten: Position,
+    children: Vec<Counts>,
+}
+
+/// The creation or deletion of a key.
+pub struct Transition<'a> {
+    pub key: &'a [u8],
+    pub position: Position,
+    pub is_creation: bool,
+    /// The live key that is so many after the first one at or after a bound.
+    pub nth_live: &'a dyn Fn(&[u8], usize) -> Bound,
+}
+
+/// The live keys of a span.
+#[derive(Default)]
+pub struct Tally {
+    /// How many are outside `uncounted`.
+    pub count: usize,
+    /// The keys and ends of the spans that must be scanned, in order.
+    pub uncounted: Vec<(Bound, Bound)>,
+}
+
+impl Counts {
+    /// Notes a transition that is no earlier than all others.
+    pub fn record(&mut self, transition: &Transition) {
+        if let Some(upper) = self.update(transition) {
+            let children = vec![std::mem::take(self), upper];
+            *self = Counts::over(children, transition.position);
+        }
+    }
+
+    /// Counts the keys that were live just before a position.
+    pub fn tally(&self, span: Span, before: Position) -> Tally {
+        let mut tally = Tally::default();
+        match span.end {
+            [] => tally.uncounted.push((Bound::from_slice(span.key), Bound::new())),
+            _ => self.add_to(&mut tally, None, span, before),
+        }
+        tally
+    }
+
+    /// Forgets what precedes a position, and the parts that have been empty since.
+    pub fn compact(&mut self, floor: Position) {
+        while let Some((position, _)) = self.changes.pop_front_if(|(at, _)| *at < floor) {
+            self.forgotten = position;
+        }
+        self.changes.shrink_to_fit();
+        let has_changed = |it: &Counts| it.changes.back().map_or(it.forgotten, |it| it.0) >= floor;
+        self.children.retain(|child| child.live > 0 || has_changed(child));
+        if let Some(child) = self.children.first_mut() {
+            child.first.clone_from(&self.first);
+        }
+        self.children.iter_mut().for_each(|child| child.compact(floor));
+    }
+
+    fn over(children: Vec<Counts>, forgotten: Position) -> Counts {
+        let (first, live) = (children[0].first.clone(), children.iter().map(|it| it.live).sum());
+        Counts { first, live, changes: VecDeque::new(), forgotten, children }
+    }
+
+    /// The child whose part has a key, or else the first.
+    fn child_of(&self, key: &[u8]) -> usize {
+        self.children.partition_point(|child| &child.first[..] <= key).saturating_sub(1)
+    }
+
+    /// Returns its upper half if it was split.
+    fn update(&mut self, transition: &Transition) -> Option<Counts> {
+        let position = transition.position;
+        if self.changes.back().is_none_or(|(latest, _)| *latest < position) {
+            while self.changes.len() >= MIN_CHANGES + self.live / KEYS_PER_CHANGE {
+                self.forgotten = self.changes.pop_front().map_or(self.forgotten, |it| it.0);
+            }
+            self.changes.push_back((position, self.live));
+        }
+        self.live = if transition.is_creation { self.live + 1 } else { self.live - 1 };
+        let at = self.child_of(transition.key);
+        let upper = match self.children.get_mut(at) {
+            Some(child) => {
+                let sibling = child.update(transition)?;
+                self.children.insert(at + 1, sibling);
+                let is_full = self.children.len() > CHILDREN;
+                Counts::over(is_full.then(|| self.children.split_off(CHILDREN / 2))?, position)
+            }
+            None if self.live > LEAF_KEYS => Counts {
+                first: (transition.nth_live)(&self.first, LEAF_KEYS / 2),
+                live: self.live - LEAF_KEYS / 2,
+                forgotten: position,
+                ..Counts::default()
+            },
+            None => return None,
+        };
+        self.live -= upper.live;
+        (self.changes, self.forgotten) = (VecDeque::new(), position);
+        Some(upper)
+    }
+
+    fn live_before(&self, position: Position) -> Option<usize> {
+        let seen = self.changes.partition_point(|(at, _)| *at < position);
+        (self.forgotten < position).then(|| self.changes.get(seen).map_or(self.live, |it| it.1))
+    }
+
+    /// Adds what its part, which ends at `end`, has of a span.
+    fn add_to(&self, tally: &mut Tally, end: Option<&[u8]>, span: Span, before: Position) {
+        work::count(1);
+        let span_end = Some(span.end).filter(|end| *end != Span::ALL.end);
+        let ends_within = span_end.is_none_or(|to| end.is_some_and(|end| end <= to));
+        if ends_within
+            && span.key <= &self.first[..]
+            && let Some(live) = self.live_before(before)
+        {
+            tally.count += live;
+        } else if self.children.is_empty() {
+            let from = span.key.max(&self.first[..]);
+            let to = Bound::from_slice(end.filter(|_| ends_within).unwrap_or(span.end));
+            match tally.uncounted.last_mut() {
+                Some((_, previous)) if previous[..] == *from => *previous = to,
+                _ => tally.uncounted.push((Bound::from_slice(from), to)),
+            }
+        } else {
+            for (at, child) in self.children.iter().enumerate().skip(self.child_of(span.key)) {
+                if span_end.is_some_and(|to| to <= &child.first[..]) {
+                    break;
+                }
+                let next = self.children.get(at + 1).map(|next| &next.first[..]);
+                child.add_to(tally, next.or(end), span, before);
+            }
+        }
+    }
+
+    /// How many nodes and changes it holds.
+    #[cfg(test)]
+    pub fn size(&self) -> usize {
+        1 + self.changes.len() + self.children.iter().map(Counts::size).sum::<usize>()
+    }
+}
