@@ -13,8 +13,7 @@ impl V3 {
         cursor: RangeCursor,
     ) -> Result<Reserved<(RangeResponse, Option<RangeCursor>)>, Error> {
         let permit = self.prepare_read(cursor.request().serializable).await?;
-        let v3 = self.clone();
-        let read = move |reader: &Reader| {
+        let read = move |v3: &V3, reader: &Reader| {
             let rest = cursor.request();
             v3.rights(reader.auth())?.check_read(&rest.key, &rest.range_end)?;
             reader.range_part(&cursor)

@@ -1,7 +1,8 @@
 //! Builds responses from the applied state, within the memory budgets.
 //!
 //! The size of a response is unknown until it has been read. So a read gets a limit, for which
-//! memory is reserved first, and starts over with a higher limit if it exceeds that.
+//! memory is reserved first, and starts over with a higher limit if it exceeds that. Little is
+//! lost by that: a range stops at the key that exceeds the limit, before it has read any value.
 
 use std::sync::Arc;
 
@@ -23,13 +24,18 @@ impl V3 {
         &self,
         permit: Permit,
         budget: &'static Budget,
-        read: impl Fn(&Reader) -> Result<T, Error> + Send + Sync + 'static,
+        read: impl Fn(&V3, &Reader) -> Result<T, Error> + Send + Sync + 'static,
     ) -> Result<Reserved<T>, Error> {
         let mut memory = budget.nothing();
-        let limit_bytes = if memory.try_resize(INLINE_BYTES) { INLINE_BYTES } else { SMALL_BYTES };
-        match read(&self.reader(limit_bytes)) {
-            Err(error) if error == over_budget() => {}
-            result => return result.map(|value| Reserved { value, memory }),
+        // Most reads need no reservation, for which all threads would contend.
+        for limit_bytes in [SMALL_BYTES, INLINE_BYTES] {
+            if limit_bytes > SMALL_BYTES && !memory.try_resize(limit_bytes) {
+                break;
+            }
+            match read(self, &self.reader(limit_bytes)) {
+                Err(error) if error == over_budget() => {}
+                result => return result.map(|value| Reserved { value, memory }),
+            }
         }
         // The budget bounds large reads from here on, so that they cannot keep out small requests.
         drop((permit, memory));
@@ -39,7 +45,7 @@ impl V3 {
     async fn read_large<T: Send + 'static>(
         &self,
         budget: &'static Budget,
-        read: Arc<impl Fn(&Reader) -> Result<T, Error> + Send + Sync + 'static>,
+        read: Arc<impl Fn(&V3, &Reader) -> Result<T, Error> + Send + Sync + 'static>,
     ) -> Result<Reserved<T>, Error> {
         let deadline = Instant::now() + RESPONSE_TIMEOUT;
         for limit_bytes in budget.steps_from(LARGE_BYTES) {
@@ -51,7 +57,7 @@ impl V3 {
             let (v3, read) = (self.clone(), read.clone());
             let task = spawn_blocking(move || {
                 let _turn = turn;
-                read(&v3.reader(limit_bytes)).map(|value| Reserved { value, memory })
+                read(&v3, &v3.reader(limit_bytes)).map(|value| Reserved { value, memory })
             });
             match task.await.map_err(|_| Error::Stopped)? {
                 Err(error) if error == over_budget() => {}

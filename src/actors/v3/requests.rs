@@ -48,8 +48,7 @@ impl V3 {
     ) -> Result<Reserved<RangeResponse>, Error> {
         mvcc::check_range(&range)?;
         let permit = self.prepare_read(range.serializable).await?;
-        let v3 = self.clone();
-        let read = move |reader: &Reader| {
+        let read = move |v3: &V3, reader: &Reader| {
             v3.rights(reader.auth())?.check_read(&range.key, &range.range_end)?;
             reader.range(&range)
         };
@@ -89,8 +88,7 @@ impl V3 {
         let mut response = if mvcc::is_read_only(&txn) {
             mvcc::check_txn(&txn)?;
             let permit = self.prepare_read(mvcc::is_serializable(&txn)).await?;
-            let v3 = self.clone();
-            let read = move |reader: &Reader| {
+            let read = move |v3: &V3, reader: &Reader| {
                 v3.rights(reader.auth())?.check_txn(&txn, &mut Vec::new())?;
                 reader.txn(&txn)
             };
@@ -158,7 +156,7 @@ impl V3 {
         let _history = self.replica().state().pin_v3();
         let (output, permit) = self.propose(proposal).await?;
         let revision = output.revision;
-        let render = move |reader: &Reader| render(reader, &request, &output);
+        let render = move |_: &V3, reader: &Reader| render(reader, &request, &output);
         let response = self.read(permit, &WRITE_RESPONSES, render).await;
         // The original code and text would tell clients that the write had failed.
         response.map_err(|error| {

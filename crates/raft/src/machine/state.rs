@@ -14,7 +14,7 @@ use openraft::async_runtime::watch::{WatchReceiver, WatchSender};
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::Xxh3;
 
-use super::rows::{AFTER_RECORDS, decode_row, record};
+use super::rows::{AFTER_RECORDS, decode_row};
 use super::v3_rows::{Viewed, broken};
 use crate::membership::admission::Admission;
 use crate::support::clock::Clock;
@@ -265,12 +265,12 @@ impl State {
     pub(crate) fn advance(&self, summary: Summary, change: impl FnOnce(&mut Expiry, Duration)) {
         let mut visible = self.write();
         self.level.store(summary.level.number(), Ordering::Relaxed);
-        visible.summary = summary;
+        let previous = std::mem::replace(&mut visible.summary, summary);
         change(&mut visible.expiry, self.clock.now());
-        // After a large sweep the view takes long to drop.
-        let isolated = visible.isolated.take();
+        visible.isolated = None;
         drop(visible);
-        drop(isolated);
+        // After a snapshot, this may free a whole index.
+        drop(previous);
     }
 
     /// Wakes the tasks that wait for entries up to this one.
@@ -329,19 +329,15 @@ impl State {
 
     /// The record of a key, its TTL, and what was applied when it was read.
     pub(super) fn record(&self, key: &Key) -> Result<(Record, Option<Ttl>, Applied), StoreError> {
-        // A new state is not begun while the lock is held, so that the
-        // old one is still there.
-        let Visible { summary, expiry, isolated } = &*self.read();
-        let record = match isolated {
-            None => record(&self.disk, summary.state_number, key)?,
-            Some(view) => {
-                let row = key.as_str().as_bytes();
-                let value = view.get(Space::State(summary.state_number), row)?;
-                value.map(|value| decode_row(row, &value)).transpose()?.unwrap_or_default()
-            }
-        };
-        let ttl = expiry.timers.get(Kind::Key, key, || self.clock.now());
-        Ok((record, ttl.map(|(_, ttl)| ttl), summary.applied.clone()))
+        let visible = self.read();
+        let (view, space) = (self.rows_of(&visible), Space::State(visible.summary.state_number));
+        let ttl = visible.expiry.timers.get(Kind::Key, key, || self.clock.now());
+        let applied = visible.summary.applied.clone();
+        // The storage thread would wait for the disk, and all other readers behind it.
+        drop(visible);
+        let row = key.as_str().as_bytes();
+        let record = view.get(space, row)?.map(|value| decode_row(row, &value)).transpose()?;
+        Ok((record.unwrap_or_default(), ttl.map(|(_, ttl)| ttl), applied))
     }
 
     /// Reads a key.
@@ -405,8 +401,13 @@ impl State {
 
     /// The rows and the summary for a reader: only records that were put may be newer.
     pub(super) fn isolated_view(&self) -> (Arc<DiskView>, Summary) {
-        let Visible { summary, isolated, .. } = &*self.read();
-        (isolated.clone().unwrap_or_else(|| Arc::new(self.disk.view())), summary.clone())
+        let visible = self.read();
+        (self.rows_of(&visible), visible.summary.clone())
+    }
+
+    /// While the lock is held, no commit begins to be isolated and no state is dropped.
+    fn rows_of(&self, visible: &Visible) -> Arc<DiskView> {
+        visible.isolated.clone().unwrap_or_else(|| Arc::new(self.disk.view()))
     }
 
     /// [`State::isolated_view`], with a reader of the v3 keyspace on the same view.
@@ -418,7 +419,9 @@ impl State {
 
     /// The v3 keyspace as it is now. The reader holds a view of the disk: drop it soon.
     pub fn v3(&self) -> mvcc::Reader {
-        self.full_view().2
+        let visible = self.read();
+        let rows = Viewed(self.rows_of(&visible), visible.summary.state_number);
+        mvcc::Reader::new(visible.summary.v3.clone(), rows)
     }
 
     /// Keeps the currently readable v3 history on the disk for as long as the result is held.
