@@ -27,6 +27,7 @@
 //! | `job`, `store` | what is on the disk before what is answered |
 //! | `compaction` | when a snapshot is due, and what of the log stays behind it |
 //! | `thrifty` | which followers get their entries in larger batches |
+//! | `pipeline` | how many messages a follower has in flight |
 //! | `log_store`, `state_machine`, `network` | log, state and messages as openraft wants them |
 //! | `gathering`, `writes` | one entry for all commands that wait |
 //! | `replica` | what the parts below share |
@@ -40,8 +41,10 @@
 //! | `receiving` | the leader's snapshot |
 //! | `callers` | what another replica cannot honestly say |
 //! | `serve` | what other replicas ask, and what is asked of the leader |
+//! | `following` | how a follower learns of commits without delay |
 //! | `clients` | what clients ask |
 //! | `v3` | v3 commands, and the pace of physical compaction |
+//! | `batches` | commands that share their way to an entry |
 //! | `expiring` | which replica proposes the end of a TTL, and when |
 //! | `run` | start, and what a replica does by itself |
 //!
@@ -65,7 +68,7 @@
 //!    twice.
 //! 2. A client's answer comes after commit and apply. What was appended and
 //!    then lost its leader is unknown; what was refused before that has failed.
-//! 3. A linearizable read waits for an index that a leader has confirmed after
+//! 3. A linearizable read waits for an index whose term a quorum has confirmed after
 //!    the read began (§8; §6.4 of the dissertation). It rests on no lease, which
 //!    would trust clocks. (Followers refuse votes while they hear a leader, §4.2.3
 //!    of the dissertation; and a leader that no quorum hears refuses writes.)
@@ -116,6 +119,8 @@ pub use run::StartError;
 pub use serving::gathering::gather;
 pub use serving::progress::Lag;
 pub use serving::raising::MAX_INDEX_FLOOR;
+#[doc(hidden)]
+pub use serving::{batches::CommandBatch, clients::to_event, serve::to_answer, v3::to_v3_output};
 pub use settings::Settings;
 pub use storage::job::{Job, Jobs};
 pub use storage::log::{Belonging, SharedLog};

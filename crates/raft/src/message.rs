@@ -69,7 +69,8 @@ pub enum Call {
     Identify,
     /// Let me in. Asked of any member by one that was added and has no data.
     Join(Publication),
-    /// Am I still a member? Asked by who hears of no leader.
+    /// Am I still a member? Asked by who hears of no leader. A follower with watchers sends it too,
+    /// because a leader delays no entries to its sender for a while.
     Hello,
     /// Can you call me, and could you lead? One voter asks another, again and
     /// again.

@@ -1,7 +1,7 @@
 //! What the parts of a replica share.
 
 use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -22,6 +22,7 @@ use super::storage::log::SharedLog;
 use super::storage::snapshot::Snapshots;
 use super::support::lock::lock;
 use super::support::told::Told;
+use super::support::watch;
 use super::transport::peers::{End, OwnPeers};
 use super::transport::reachability::{Contact, QuorumCheck};
 use super::transport::thrifty::Thrifty;
@@ -58,6 +59,10 @@ pub struct Inner {
     pub(super) raft: Raft<Types, StateMachine>,
     pub(super) state: State,
     pub(super) log: SharedLog,
+    /// The index of the entry that was appended last, durable or not.
+    pub(super) appended: watch::Sender<Option<u64>>,
+    /// A copy of the current term, which any thread can read without a lock.
+    pub(super) term: AtomicU64,
     pub(super) jobs: Jobs,
     pub(super) snapshots: Snapshots,
     pub(super) retention: Arc<Retention>,

@@ -103,6 +103,8 @@ impl Replica {
                 Retention::new((state.clone(), log.clone()), snapshots.clone(), &settings);
             let members = state.clone();
             let thrifty = Thrifty::new(settings.id, move || members.members());
+            let log_store = LogStore::new(log.clone(), jobs.clone());
+            let appended = log_store.appended.clone();
             let network = Network {
                 peers: peers.clone(),
                 state: state.clone(),
@@ -111,10 +113,11 @@ impl Replica {
                 quorum: quorum.clone(),
                 heartbeat: settings.heartbeat,
                 thrifty: thrifty.clone(),
+                appended: appended.clone(),
                 told_of_snapshot: Arc::default(),
             };
             let machine = StateMachine::new(state.clone(), jobs.clone(), snapshots.clone());
-            let log_store = LogStore::new(log.clone(), jobs.clone());
+            let term = lock(&log).vote.map_or(0, |vote| vote.leader_id.term);
             let raft = Raft::new(settings.id, Arc::new(config), network, log_store, machine);
             let raft = Runtime::scope(settings.seed, raft).await;
             let raft = raft.map_err(|error| StartError::Raft(error.to_string()))?;
@@ -128,6 +131,8 @@ impl Replica {
                 raft,
                 state,
                 log,
+                appended,
+                term: term.into(),
                 jobs,
                 snapshots,
                 retention,
@@ -154,6 +159,7 @@ impl Replica {
             }
             tokio::task::spawn_local(replica.clone().tend());
             tokio::task::spawn_local(replica.clone().keep_time());
+            tokio::task::spawn_local(replica.clone().copy_term());
             tokio::task::spawn_local(replica.clone().check_quorum());
             tokio::task::spawn_local(replica.clone().ask_for_reads(reading));
             tokio::task::spawn_local(replica.clone().append_waiting(writing, InFlight::COMMANDS));

@@ -17,6 +17,7 @@
 //! SIM_SEED=1234 cargo test -p sim raft::replay -- --ignored --nocapture
 //! ```
 
+mod batches;
 mod clients;
 mod coordination;
 mod faults;
@@ -33,6 +34,7 @@ mod restoring;
 mod runner;
 mod stability;
 mod statistics;
+mod timing;
 mod v3;
 mod watcher;
 mod world;

@@ -350,7 +350,7 @@ impl World {
         };
         let world = self.clone();
         life.spawn(async move {
-            let reply = replica.serve(from, message).await;
+            let reply = replica.serve_all(from, vec![message]).await.remove(0);
             if let (Some(candidate), Reply::Voted(voted)) = (vote, &reply)
                 && voted.vote_granted
             {

@@ -18,7 +18,7 @@ use futures::future::LocalBoxFuture;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, timeout_at};
 
-use super::gathering::gather;
+use super::gathering::Gatherer;
 use super::serve::{to_answer, unexpected};
 use crate::machine::command::{Command, IMPLICIT_LEVEL, Output};
 use crate::membership::admission::MemberRequest;
@@ -57,7 +57,7 @@ impl Replica {
         write: Write,
         deadline: Instant,
     ) -> LocalBoxFuture<'_, Result<Indexed<Event>, Failure>> {
-        self.execute_write(Command::Write(write), deadline)
+        Box::pin(async move { to_event(self.execute(Command::Write(write), deadline).await?) })
     }
 
     /// As [`Replica::write_node`], but leaves the parents implicit if the feature level permits it.
@@ -67,35 +67,19 @@ impl Replica {
         write: Write,
         deadline: Instant,
     ) -> LocalBoxFuture<'_, Result<Indexed<Event>, Failure>> {
+        let command = self.implicit_write(write);
+        Box::pin(async move { to_event(self.execute(command, deadline).await?) })
+    }
+
+    /// The command of [`Replica::write_node_implicitly`].
+    #[doc(hidden)]
+    pub fn implicit_write(&self, write: Write) -> Command {
         static WARNING: Once = Once::new();
         if let Err(too_low) = self.state.feature_level().require(IMPLICIT_LEVEL) {
             WARNING.call_once(|| log::warn!("implicit directories are not in effect: {too_low}"));
-            return self.write_node(write, deadline);
+            return Command::Write(write);
         }
-        self.execute_write(Command::ImplicitWrite(write), deadline)
-    }
-
-    fn execute_write(
-        &self,
-        command: Command,
-        deadline: Instant,
-    ) -> LocalBoxFuture<'_, Result<Indexed<Event>, Failure>> {
-        Box::pin(async move {
-            let Indexed { value, index, position, .. } = self.execute(command, deadline).await?;
-            match value {
-                Output::Written(Ok(event)) => Ok(Indexed::new(event, index, position)),
-                Output::Written(Err(Failure::Rejected(mut error))) => {
-                    error.position = position;
-                    Err(error.into())
-                }
-                Output::Written(Err(refused)) => Err(refused),
-                Output::Submitted(_)
-                | Output::CountedDown
-                | Output::V3(_)
-                | Output::Loaded(_)
-                | Output::NotAdmitted(_) => Err(unexpected(&value).into()),
-            }
-        })
+        Command::ImplicitWrite(write)
     }
 
     /// Applies writes that store a node in one entry, and returns the errors of rejected ones.
@@ -133,37 +117,26 @@ impl Replica {
     }
 
     /// Sends a command to the leader, then waits until local reads show its effect.
-    async fn forward(
+    pub(super) async fn forward(
         &self,
         command: Command,
         deadline: Instant,
     ) -> Result<Indexed<Output>, Refusal> {
-        let call = |timeout_ms| match command.clone() {
-            Command::Submit(key, submission) => Call::Submit { key, submission, timeout_ms },
-            command @ (Command::Write(_)
-            | Command::ImplicitWrite(_)
-            | Command::CountDown(_)
-            | Command::V3(_)
-            | Command::Load(_)
-            | Command::Restore(..)
-            | Command::Members(_)
-            | Command::Authenticated(_)) => Call::Execute { command, timeout_ms },
-        };
-        let output = match self.at_leader(deadline, Lane::Forward, call).await? {
-            Reply::Executed(result) => *result?,
-            Reply::Submitted(result) => {
-                let Answer { outcome, index, position } = result?;
-                Indexed::new(Output::Submitted(outcome), index, position)
-            }
-            other => return Err(unexpected(&other)),
-        };
-        // A full disk takes no entries, and only linearizable reads show a keep-alive.
-        let awaits_entry = !self.state.is_disk_full() && !command.is_keep_alive();
-        if let Some(position) = output.position.filter(|_| awaits_entry) {
-            let deadline = deadline.min(Instant::now() + APPLY_TIMEOUT);
-            let _ = timeout_at(deadline, self.state.applied(position.index)).await;
+        let call = |timeout_ms| to_call(command.clone(), timeout_ms);
+        let output = to_output(self.at_leader(deadline, Lane::Forward, call).await?)?;
+        // Only linearizable reads show a keep-alive.
+        if let Some(position) = output.position.filter(|_| !command.is_keep_alive()) {
+            self.await_own_write(position, deadline).await;
         }
         Ok(output)
+    }
+
+    /// Waits until local reads show a forwarded write, unless a full disk keeps its entry out.
+    pub(super) async fn await_own_write(&self, position: LogPosition, deadline: Instant) {
+        if !self.state.is_disk_full() {
+            let deadline = deadline.min(Instant::now() + APPLY_TIMEOUT);
+            let _ = timeout_at(deadline, self.apply_committed(position)).await;
+        }
     }
 
     /// Changes the members, if it can be done before the deadline.
@@ -227,7 +200,7 @@ impl Replica {
         Box::pin(async move {
             self.wait_until_confirmed(deadline).await?;
             let position = self.read_index(deadline).await?;
-            timeout_at(deadline, self.state.applied(position.index)).await.map_err(|_| {
+            timeout_at(deadline, self.apply_read_index(position)).await.map_err(|_| {
                 let behind = self.state.summary().applied.index().unwrap_or(0);
                 Refusal::Failed(format!(
                     "this replica is behind: it has applied entry {behind} and needs {}; use \
@@ -266,12 +239,18 @@ impl Replica {
     /// Asks the leader for one read index after the other, each for all reads that have
     /// come since it was asked last: that answer is too old for them.
     pub(crate) async fn ask_for_reads(self, mut reads: mpsc::UnboundedReceiver<WaitingRead>) {
+        let mut gatherer = Gatherer::default();
         while let Some(first) = reads.recv().await {
-            gather(|| false).await;
+            gatherer.gather(|| false).await;
             let mut waiting = vec![first];
             waiting.extend(std::iter::from_fn(|| reads.try_recv().ok()));
+            gatherer.note(waiting.len());
             let deadline = Instant::now() + ROUND_TIMEOUT.max(self.settings.election.1);
             let position = match self.at_leader(deadline, Lane::Read, |_| Call::ReadIndex).await {
+                // The leader may have counted this replica towards its quorum without asking.
+                Ok(Reply::ReadIndex(position)) if self.has_left_term(position.term) => {
+                    Err(Refusal::Failed("the leader changed during the read".into()))
+                }
                 Ok(Reply::ReadIndex(position)) => Ok(position),
                 Ok(other) => Err(unexpected(&other)),
                 Err(refusal) => Err(refusal),
@@ -281,5 +260,43 @@ impl Replica {
                 let _ = read.send(position.clone());
             }
         }
+    }
+}
+
+/// The call that forwards a command.
+pub(super) fn to_call(command: Command, timeout_ms: u32) -> Call {
+    match command {
+        Command::Submit(key, submission) => Call::Submit { key, submission, timeout_ms },
+        command => Call::Execute { command, timeout_ms },
+    }
+}
+
+/// What the leader's reply says of a forwarded command.
+pub(super) fn to_output(reply: Reply) -> Result<Indexed<Output>, Refusal> {
+    match reply {
+        Reply::Executed(result) => result.map(|output| *output),
+        Reply::Submitted(result) => {
+            let Answer { outcome, index, position } = result?;
+            Ok(Indexed::new(Output::Submitted(outcome), index, position))
+        }
+        other => Err(unexpected(&other)),
+    }
+}
+
+/// The result of a write of the v2 API.
+pub fn to_event(output: Indexed<Output>) -> Result<Indexed<Event>, Failure> {
+    let Indexed { value, index, position, .. } = output;
+    match value {
+        Output::Written(Ok(event)) => Ok(Indexed::new(event, index, position)),
+        Output::Written(Err(Failure::Rejected(mut error))) => {
+            error.position = position;
+            Err(error.into())
+        }
+        Output::Written(Err(refused)) => Err(refused),
+        Output::Submitted(_)
+        | Output::CountedDown
+        | Output::V3(_)
+        | Output::Loaded(_)
+        | Output::NotAdmitted(_) => Err(unexpected(&value).into()),
     }
 }

@@ -17,3 +17,26 @@ pub async fn gather(is_full: impl Fn() -> bool) {
         tokio::task::yield_now().await;
     }
 }
+
+/// Gathers the batches of one queue, unless its requests have been coming one at a time.
+#[derive(Default)]
+pub struct Gatherer {
+    lone_batches: u8,
+}
+
+impl Gatherer {
+    /// After this many batches of one request in a row, the next one leaves at once.
+    const PATIENCE: u8 = 8;
+
+    /// As [`gather`].
+    pub async fn gather(&self, is_full: impl Fn() -> bool) {
+        if self.lone_batches < Self::PATIENCE {
+            gather(is_full).await;
+        }
+    }
+
+    /// A batch of this many requests leaves.
+    pub fn note(&mut self, requests: usize) {
+        self.lone_batches = if requests > 1 { 0 } else { self.lone_batches.saturating_add(1) };
+    }
+}

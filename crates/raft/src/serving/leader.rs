@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::iter::repeat;
 use std::time::Duration;
 
-use futures::future::LocalBoxFuture;
+use futures::future::{LocalBoxFuture, join_all};
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::error::{ClientWriteError, ForwardToLeader, LinearizableReadError, RaftError};
 use openraft::raft::{ClientWriteResponse, ReadPolicy};
@@ -17,14 +17,21 @@ use crate::machine::state::position;
 use crate::message::NotLeader;
 use crate::planted::{Bug, is_planted};
 use crate::replica::Replica;
-use crate::transport::reachability::is_quorum;
+use crate::transport::reachability::{DISTANT, is_quorum};
 use crate::types::{Request, Response, Types};
-use identity::ReplicaId;
+use identity::{FeatureLevel, ReplicaId};
 use kv::v2::Indexed;
 use kv::{LogPosition, Refusal};
 
 /// How long to wait before somebody else is asked who leads.
 const PAUSE: Duration = Duration::from_millis(20);
+
+/// How many entries go to a distant quorum per round trip, if commands keep coming.
+const ENTRIES_PER_ROUND_TRIP: u32 = 10;
+
+/// From this level on, every follower learns of a commit from the reply to its request, and checks
+/// a read index against its own term.
+pub(super) const REPLY_LEVEL: FeatureLevel = FeatureLevel::new(3);
 
 type Proposed = Result<ClientWriteResponse<Types>, RaftError<Types, ClientWriteError<Types>>>;
 
@@ -91,18 +98,44 @@ impl Replica {
         if let Some(why) = hold() {
             return Ok(Err(Refusal::Failed(why)));
         }
-        self.thrifty.note_queued(true);
-        let (written, result) = oneshot::channel();
-        // Nobody takes it when the replica has stopped.
-        let _ = queue.send(WaitingWrite { command, deadline, written });
-        match timeout_at(deadline, result).await {
-            Ok(Ok(Ok(Ok(output)))) => hold().map_or(Ok(Ok(output)), |why| unknown(&why)),
-            Ok(Ok(result)) => result,
-            Ok(Err(_)) => unknown("the replica has stopped; it may have taken effect"),
-            Err(_) => unknown(
-                "no quorum of replicas confirmed the write in time; it may still take effect",
-            ),
+        match self.enqueue(queue, vec![command], deadline).await.remove(0) {
+            Ok(Ok(output)) => hold().map_or(Ok(Ok(output)), |why| unknown(&why)),
+            written => written,
         }
+    }
+
+    /// As [`Replica::write`] for each command. If none needs a check of its own, they share one
+    /// timer and one channel.
+    pub(crate) async fn write_all(
+        &self,
+        commands: Vec<Command>,
+        deadline: Instant,
+    ) -> Vec<Written> {
+        let level = self.state.feature_level();
+        let is_plain =
+            |command: &Command| command.feature_level() <= level && !command.is_renewal();
+        if level >= RESTORE_LEVEL && commands.iter().all(is_plain) && self.who_is_full().is_none() {
+            return self.enqueue(&self.writes, commands, deadline).await;
+        }
+        join_all(commands.into_iter().map(|command| self.write(command, deadline))).await
+    }
+
+    async fn enqueue(
+        &self,
+        queue: &mpsc::UnboundedSender<WaitingWrite>,
+        commands: Vec<Command>,
+        deadline: Instant,
+    ) -> Vec<Written> {
+        self.thrifty.note_queued(true);
+        let (count, (written, results)) = (commands.len(), oneshot::channel());
+        // Nobody takes it when the replica has stopped.
+        let _ = queue.send(WaitingWrite { commands, deadline, written });
+        let why = match timeout_at(deadline, results).await {
+            Ok(Ok(results)) => return results,
+            Ok(Err(_)) => "the replica has stopped; it may have taken effect",
+            Err(_) => "no quorum of replicas confirmed the write in time; it may still take effect",
+        };
+        vec![Ok(Err(Refusal::Unknown(why.into()))); count]
     }
 
     /// Who has no space for entries, if this replica leads and cannot do without them.
@@ -147,14 +180,31 @@ impl Replica {
         in_flight: InFlight,
     ) {
         let append = |group| self.clone().append(group);
-        append_groups(queue, in_flight, self.settings.election.1, append).await;
+        append_groups(queue, in_flight, || self.entry_patience(), append).await;
+    }
+
+    /// How long commands collect behind a partly filled entry that is not yet applied. Behind one
+    /// that is stuck, they must find out who leads now. If the quorum is distant, waiting for the
+    /// entry would add up to a round trip.
+    fn entry_patience(&self) -> Duration {
+        let members = self.state.members();
+        let voters = members.membership.voter_ids();
+        match self.quorum.reachability.quorum_distance(Instant::now(), voters) {
+            Some(distance) if distance >= DISTANT => distance / ENTRIES_PER_ROUND_TRIP,
+            _ => self.settings.election.1,
+        }
     }
 
     async fn append(self, group: Vec<WaitingWrite>) {
         self.thrifty.note_queued(false);
         let Some(deadline) = group.iter().map(|waiting| waiting.deadline).max() else { return };
-        let split = |waiting: WaitingWrite| (waiting.command, waiting.written);
-        let (commands, writers): (Vec<_>, Vec<_>) = group.into_iter().map(split).unzip();
+        let mut commands = Vec::with_capacity(group.iter().map(|it| it.commands.len()).sum());
+        let split = |waiting: WaitingWrite| {
+            let count = waiting.commands.len();
+            commands.extend(waiting.commands);
+            (waiting.written, count)
+        };
+        let writers = Vec::from_iter(group.into_iter().map(split));
         let proposed = self.raft.client_write(Request::of(commands));
         let ClientWriteResponse { data, log_id, .. } = match self.commit(proposed, deadline).await {
             Ok(Ok(response)) => response,
@@ -194,6 +244,30 @@ impl Replica {
             Err(RaftError::APIError(LinearizableReadError::QuorumNotEnough(_)))
             | Err(RaftError::Fatal(_)) => Err(NotLeader(None)),
         }
+    }
+
+    /// The read index for a member's reads. If the two are a quorum, no heartbeat is needed: this
+    /// replica still leads in its term now, and the member checks that it has not voted in a later
+    /// one. So no later leader existed when the reads began.
+    pub(crate) async fn read_index_for(&self, from: ReplicaId) -> Result<LogPosition, NotLeader> {
+        // openraft gives the index without a heartbeat only under a lease. Nothing relies on that.
+        if self.is_quorum_with(from)
+            && let Ok(linearizer) = self.raft.get_read_linearizer(ReadPolicy::LeaseRead).await
+            && self.is_quorum_with(from)
+        {
+            return Ok(position(linearizer.read_log_id().log_id()));
+        }
+        self.confirm_leadership().await
+    }
+
+    fn is_quorum_with(&self, other: ReplicaId) -> bool {
+        let me = self.settings.id;
+        if other == me || self.state.feature_level() < REPLY_LEVEL || self.quorum.is_silent() {
+            return false;
+        }
+        let metrics = self.raft.server_metrics();
+        let metrics = metrics.borrow_watched();
+        is_quorum(&[me, other].into(), metrics.membership_config.membership())
     }
 
     /// Who was elected, as far as this replica knows, whether a quorum hears it or not.
@@ -252,8 +326,14 @@ impl Replica {
     }
 }
 
-fn respond(writers: Vec<oneshot::Sender<Written>>, results: impl Iterator<Item = Written>) {
-    for (writer, written) in writers.into_iter().zip(results) {
+/// Gives each writer the results of as many commands as it has.
+fn respond(
+    writers: Vec<(oneshot::Sender<Vec<Written>>, usize)>,
+    mut results: impl Iterator<Item = Written>,
+) {
+    for (writer, count) in writers {
+        let written = Vec::from_iter(results.by_ref().take(count));
+        assert_eq!(written.len(), count, "every command has an outcome");
         // A writer that no longer waits has reported an unknown outcome.
         let _ = writer.send(written);
     }

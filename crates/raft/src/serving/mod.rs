@@ -1,9 +1,11 @@
 //! How a running replica handles requests from clients and other replicas.
 
+pub mod batches;
 pub mod callers;
 pub mod check_quorum;
 pub mod clients;
 pub mod expiring;
+pub mod following;
 pub mod gathering;
 pub mod leader;
 pub mod leadership;

@@ -10,6 +10,7 @@ use openraft::EntryPayload;
 use openraft::raft::AppendEntriesResponse;
 use tokio::time::{Instant, sleep};
 
+use super::leader::REPLY_LEVEL;
 use super::writes::Written;
 use crate::machine::command::{Command, Output};
 use crate::message::{Announcement, Call, Lane, Message, Reply};
@@ -73,7 +74,7 @@ impl Replica {
             Call::Snapshot(chunk) => Reply::Snapshot(self.take(chunk).await.map_err(refused)?),
             Call::ReadIndex => {
                 self.thrifty.note_reader(Instant::now(), from);
-                Reply::ReadIndex(self.confirm_leadership().await?)
+                Reply::ReadIndex(self.read_index_for(from).await?)
             }
             Call::Submit { key, submission, timeout_ms } => {
                 let command = Command::Submit(key, submission);
@@ -102,7 +103,12 @@ impl Replica {
                 let noted = self.note(publication, Instant::now() + PUBLISH_TIMEOUT);
                 Reply::Joined(noted.await.map_err(refused)?)
             }
-            Call::Hello => Reply::Noted,
+            Call::Hello => {
+                if self.state.members().url(from).is_some() {
+                    self.thrifty.note_watcher(Instant::now(), from);
+                }
+                Reply::Noted
+            }
             Call::Identify => Reply::Identity(self.identity()),
             Call::Probe => self.answer_probe(from),
             Call::Announce(announcement) => {
@@ -111,19 +117,34 @@ impl Replica {
         })
     }
 
-    /// Runs a forwarded command. Its sender waits to apply it, so its entries are not delayed.
+    /// Runs a forwarded command.
     async fn write_for(&self, from: ReplicaId, command: Command, deadline: Instant) -> Written {
-        self.thrifty.note_reader(Instant::now(), from);
-        let command = match command {
-            Command::Authenticated(write) => Command::from(*write),
+        self.note_forwarder(from);
+        match self.accept_forwarded(command) {
+            Ok(command) => self.write(command, deadline).await,
+            Err(refusal) => Ok(Err(refusal)),
+        }
+    }
+
+    /// The sender of a command waits to apply it, so its entries are not delayed.
+    pub(super) fn note_forwarder(&self, from: ReplicaId) {
+        match self.state.feature_level() >= REPLY_LEVEL {
+            true => self.thrifty.note_writer(Instant::now(), from),
+            false => self.thrifty.note_reader(Instant::now(), from),
+        }
+    }
+
+    /// The command to append for a forwarded one.
+    pub(super) fn accept_forwarded(&self, command: Command) -> Result<Command, Refusal> {
+        match command {
+            Command::Authenticated(write) => Ok(Command::from(*write)),
             // Its sender lags, and has admitted the client without a login.
             _ if command.is_unsigned_write() && self.state.is_auth_enabled() => {
                 let why = "authentication has been enabled; send the request again, with a login";
-                return Ok(Err(Refusal::Failed(why.into())));
+                Err(Refusal::Failed(why.into()))
             }
-            _ => command,
-        };
-        self.write(command, deadline).await
+            _ => Ok(command),
+        }
     }
 
     /// Whether a replica whose disk is full takes a call. Of the marks that others make each
@@ -198,11 +219,11 @@ impl Replica {
     /// Waits for what a leader answers; once another one leads, not for long,
     /// since the first one may be cut off. Who leads is what this replica knows,
     /// which may be older than what it was told of `leader`.
-    async fn while_it_leads(
+    pub(super) async fn while_it_leads<T>(
         &self,
         leader: ReplicaId,
-        reply: impl Future<Output = Result<Reply, RpcError>>,
-    ) -> Result<Reply, RpcError> {
+        reply: impl Future<Output = Result<T, RpcError>>,
+    ) -> Result<T, RpcError> {
         let before = self.elected();
         let deposed = async {
             self.until_elected(|now| now.is_some() && now != before && now != Some(leader)).await;

@@ -1,5 +1,6 @@
 //! What the v3 keyspace needs from a replica: commands, quorum contact and physical compaction.
 
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use futures::future::LocalBoxFuture;
@@ -14,6 +15,7 @@ use crate::storage::job::Job;
 use crate::support::lock::lock;
 use crate::transport::reachability::is_quorum;
 use kv::Refusal;
+use kv::v2::Indexed;
 use mvcc::Proposal;
 
 /// How often an idle replica looks for versions to reclaim.
@@ -44,23 +46,37 @@ impl Replica {
         Box::pin(async move {
             let has_response_to_render = !proposal.is_renewal();
             let executed = self.execute(Command::V3(proposal), deadline).await?;
-            let Output::V3(result) = executed.value else {
-                return Err(unexpected(&executed.value));
-            };
-            if let (Ok(output), Some(position)) = (&result, executed.position)
-                && has_response_to_render
-                && output.revision > self.state.v3_status().revision
-            {
-                // The command is done either way.
-                let _ = timeout_at(deadline, self.state.applied(position.index)).await;
+            if has_response_to_render {
+                self.await_revision(&executed, deadline).await;
             }
-            Ok(result)
+            to_v3_output(executed)
         })
+    }
+
+    /// Waits until this replica has the revision of a v3 command, which is done either way.
+    pub(super) async fn await_revision(&self, executed: &Indexed<Output>, deadline: Instant) {
+        if let (Output::V3(Ok(output)), Some(position)) = (&executed.value, executed.position)
+            && output.revision > self.state.v3_status().revision
+        {
+            let _ = timeout_at(deadline, self.state.applied(position.index)).await;
+        }
     }
 
     /// The current term. Unlike [`Replica::metrics`], it is cheap enough for every response.
     pub fn term(&self) -> u64 {
-        self.raft.server_metrics().borrow_watched().vote.leader_id().term
+        self.term.load(Ordering::Relaxed)
+    }
+
+    /// Keeps [`Replica::term`] current. openraft locks its own copy in each of its turns.
+    pub(crate) async fn copy_term(self) {
+        let mut metrics = self.raft.server_metrics();
+        loop {
+            let term = metrics.borrow_and_update().vote.leader_id().term;
+            self.term.fetch_max(term, Ordering::Relaxed);
+            if metrics.changed().await.is_err() {
+                return;
+            }
+        }
     }
 
     /// How long ago this replica last had a quorum: one acknowledged it as the leader, or it heard
@@ -92,5 +108,13 @@ impl Replica {
                 false => self.tick(RECLAIM_INTERVAL).await,
             }
         }
+    }
+}
+
+/// The result of a v3 command.
+pub fn to_v3_output(executed: Indexed<Output>) -> Executed {
+    match executed.value {
+        Output::V3(result) => Ok(result),
+        other => Err(unexpected(&other)),
     }
 }

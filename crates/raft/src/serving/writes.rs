@@ -12,7 +12,7 @@ use std::time::Duration;
 use tokio::sync::{Semaphore, mpsc, oneshot};
 use tokio::time::{Instant, timeout};
 
-use super::gathering::gather;
+use super::gathering::Gatherer;
 use crate::machine::command::{Command, Output};
 use crate::message::NotLeader;
 use kv::Refusal;
@@ -21,17 +21,17 @@ use kv::v2::Indexed;
 /// What became of a command, if this replica leads.
 pub type Written = Result<Result<Indexed<Output>, Refusal>, NotLeader>;
 
-/// A command that waits for an entry.
+/// Commands that wait for an entry together.
 pub struct WaitingWrite {
-    /// The command.
-    pub command: Command,
-    /// When its client leaves.
+    /// The commands.
+    pub commands: Vec<Command>,
+    /// When their clients leave.
     pub deadline: Instant,
-    /// Who is told what became of it.
-    pub written: oneshot::Sender<Written>,
+    /// Who is told what became of each.
+    pub written: oneshot::Sender<Vec<Written>>,
 }
 
-/// How many commands an entry holds at most.
+/// An entry takes no more commands once it has this many.
 const MAX_COMMANDS: usize = 256;
 /// This many keep-alives count as one command: each changes only one small row.
 const KEEP_ALIVES_PER_COMMAND: usize = 16;
@@ -55,29 +55,30 @@ impl InFlight {
     pub const RENEWALS: InFlight = InFlight { entries: 512, short_entries: 2 };
 }
 
-/// Gives the commands that wait to `append`, entry after entry, until no more will come.
+/// Gives the commands that wait to `append`, entry after entry, until no more will come. They
+/// wait behind a partly filled entry for at most `patience`.
 pub async fn append_groups<Appended: Future<Output = ()> + 'static>(
     mut queue: mpsc::UnboundedReceiver<WaitingWrite>,
     in_flight: InFlight,
-    stuck_after: Duration,
+    patience: impl Fn() -> Duration,
     append: impl Fn(Vec<WaitingWrite>) -> Appended,
 ) {
     let entries = Arc::new(Semaphore::new(in_flight.entries));
-    // Behind an entry that had room for more, commands collect until it is applied: a
+    // Behind an entry that had room for more, commands collect until it is applied: a nearby
     // follower gets one message at a time anyway.
     let short_entries = Arc::new(Semaphore::new(in_flight.short_entries));
+    let mut gatherer = Gatherer::default();
     while let Ok(entry) = entries.clone().acquire_owned().await
         && let Ok(short) = short_entries.clone().acquire_owned().await
-        && let Some((group, is_full)) = next_group(&mut queue).await
+        && let Some((group, is_full)) = next_group(&mut queue, &mut gatherer).await
     {
         let short = (!is_full).then_some(short);
-        let appended = append(group);
+        let (appended, patience) = (append(group), patience());
         tokio::task::spawn_local(async move {
             let mut appended = pin!(appended);
-            // Behind one that is stuck, commands must find out who leads now.
-            let is_stuck = timeout(stuck_after, &mut appended).await.is_err();
+            let is_pending = timeout(patience, &mut appended).await.is_err();
             drop(short);
-            if is_stuck {
+            if is_pending {
                 appended.await;
             }
             drop(entry);
@@ -90,22 +91,27 @@ pub async fn append_groups<Appended: Future<Output = ()> + 'static>(
 /// will come.
 async fn next_group(
     queue: &mut mpsc::UnboundedReceiver<WaitingWrite>,
+    gatherer: &mut Gatherer,
 ) -> Option<(Vec<WaitingWrite>, bool)> {
     let mut next = Some(queue.recv().await?);
-    gather(|| 1 + queue.len() >= MAX_COMMANDS).await;
+    gatherer.gather(|| 1 + queue.len() >= MAX_COMMANDS).await;
     let mut group = Vec::with_capacity(MAX_COMMANDS.min(1 + queue.len()));
-    let (mut bytes, mut rewrites, mut keep_alives, mut is_full) = (0, 0, 0, false);
+    let (mut count, mut bytes, mut rewrites, mut keep_alives, mut is_full) = (0, 0, 0, 0, false);
     while let Some(waiting) = next {
         if !waiting.written.is_closed() {
-            bytes += waiting.command.size_bytes();
-            rewrites += usize::from(waiting.command.rewrites_value());
-            keep_alives += usize::from(waiting.command.is_keep_alive());
+            for command in &waiting.commands {
+                bytes += command.size_bytes();
+                rewrites += usize::from(command.rewrites_value());
+                keep_alives += usize::from(command.is_keep_alive());
+            }
+            count += waiting.commands.len();
             group.push(waiting);
         }
-        let commands = group.len() - keep_alives + keep_alives / KEEP_ALIVES_PER_COMMAND;
+        let commands = count - keep_alives + keep_alives / KEEP_ALIVES_PER_COMMAND;
         is_full = commands >= MAX_COMMANDS || bytes >= ENTRY_BYTES || rewrites >= MAX_REWRITES;
         next = if is_full { None } else { queue.try_recv().ok() };
     }
+    gatherer.note(count);
     Some((group, is_full))
 }
 
@@ -116,7 +122,7 @@ mod tests {
     use kv::v2::{Operation, Write};
 
     /// Sends a command, whose client waits for as long as the result is kept.
-    fn send(queue: &mpsc::UnboundedSender<WaitingWrite>) -> oneshot::Receiver<Written> {
+    fn send(queue: &mpsc::UnboundedSender<WaitingWrite>) -> oneshot::Receiver<Vec<Written>> {
         send_command(
             queue,
             Command::Submit(Key::try_from("k").unwrap(), kv::Command::Add(1).into()),
@@ -126,9 +132,11 @@ mod tests {
     fn send_command(
         queue: &mpsc::UnboundedSender<WaitingWrite>,
         command: Command,
-    ) -> oneshot::Receiver<Written> {
+    ) -> oneshot::Receiver<Vec<Written>> {
         let (written, result) = oneshot::channel();
-        queue.send(WaitingWrite { command, deadline: Instant::now(), written }).unwrap();
+        queue
+            .send(WaitingWrite { commands: vec![command], deadline: Instant::now(), written })
+            .unwrap();
         result
     }
 
@@ -138,9 +146,12 @@ mod tests {
         let (sender, queue) = mpsc::unbounded_channel();
         let tasks = tokio::task::LocalSet::new();
         // A client hears of it when its command is taken. No entry is ever applied.
-        tasks.spawn_local(append_groups(queue, InFlight::COMMANDS, STUCK_AFTER, |_| {
-            std::future::pending()
-        }));
+        tasks.spawn_local(append_groups(
+            queue,
+            InFlight::COMMANDS,
+            || STUCK_AFTER,
+            |_| std::future::pending(),
+        ));
         let began = Instant::now();
         for waited in [Duration::ZERO, STUCK_AFTER] {
             assert!(tasks.run_until(timeout(2 * STUCK_AFTER, send(&sender))).await.is_ok());
@@ -155,7 +166,10 @@ mod tests {
         refresh.refresh = true;
         let send = |_| send_command(&sender, Command::Write(refresh.clone()));
         let _results: Vec<_> = (0..100).map(send).collect();
-        assert_eq!(next_group(&mut queue).await.unwrap().0.len(), MAX_REWRITES);
+        assert_eq!(
+            next_group(&mut queue, &mut Gatherer::default()).await.unwrap().0.len(),
+            MAX_REWRITES
+        );
     }
 
     #[tokio::test]
@@ -168,7 +182,10 @@ mod tests {
             let (sender, mut queue) = mpsc::unbounded_channel();
             let _results =
                 Vec::from_iter((0..5000).map(|_| send_command(&sender, command.clone())));
-            assert_eq!(next_group(&mut queue).await.unwrap().0.len(), count);
+            assert_eq!(
+                next_group(&mut queue, &mut Gatherer::default()).await.unwrap().0.len(),
+                count
+            );
         }
     }
 
@@ -183,7 +200,8 @@ mod tests {
             }
             results
         };
-        let (_results, next) = tokio::join!(clients, next_group(&mut queue));
+        let mut gatherer = Gatherer::default();
+        let (_results, next) = tokio::join!(clients, next_group(&mut queue, &mut gatherer));
         assert_eq!(next.map(|(group, is_full)| (group.len(), is_full)), Some((3, false)));
     }
 }

@@ -6,6 +6,7 @@ use std::io;
 use std::ops::{Bound, Range, RangeBounds};
 
 use futures::{Stream, stream};
+use openraft::async_runtime::watch::WatchSender;
 use openraft::entry::RaftEntry;
 use openraft::storage::{IOFlushed, LogState, RaftLogStorage};
 use openraft::{OptionalSend, RaftLogReader};
@@ -15,6 +16,7 @@ use super::log::{CHUNK_BYTES, SharedLog};
 use super::log_tail::count_fitting;
 use crate::message::entry_bytes;
 use crate::support::lock::lock;
+use crate::support::watch;
 use crate::types::{Entry, LogId, Types, Vote};
 
 /// A replica's log.
@@ -22,12 +24,15 @@ use crate::types::{Entry, LogId, Types, Vote};
 pub struct LogStore {
     log: SharedLog,
     jobs: Jobs,
+    /// The index of the entry that was appended last, durable or not.
+    pub(crate) appended: watch::Sender<Option<u64>>,
 }
 
 impl LogStore {
     /// The log behind a queue of jobs.
     pub fn new(log: SharedLog, jobs: Jobs) -> Self {
-        LogStore { log, jobs }
+        let appended = watch::Sender::new(lock(&log).last.map(|id| id.index));
+        LogStore { log, jobs, appended }
     }
 
     /// As many entries of a range as fit in a chunk, one at least unless the
@@ -150,7 +155,13 @@ impl RaftLogStorage<Types> for LogStore {
                 log.tail.push(entry.clone());
             }
         }
-        self.jobs.send(Job::Append(entries, callback)).await
+        let last = entries.last().map(Entry::index);
+        self.jobs.send(Job::Append(entries, callback)).await?;
+        if last.is_some() {
+            // After the last wait, since openraft offers the entries only once this has returned.
+            self.appended.send_if_different(last);
+        }
+        Ok(())
     }
 
     async fn truncate_after(&mut self, after: Option<LogId>) -> Result<(), io::Error> {

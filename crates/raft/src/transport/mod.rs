@@ -2,5 +2,6 @@
 
 pub mod network;
 pub mod peers;
+pub mod pipeline;
 pub mod reachability;
 pub mod thrifty;

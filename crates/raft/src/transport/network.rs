@@ -4,7 +4,8 @@ use std::io;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use futures::{Stream, StreamExt, stream};
+use futures::Stream;
+use openraft::async_runtime::watch::WatchSender;
 use openraft::base::{BoxFuture, BoxStream};
 use openraft::error::{NetworkError, RPCError, ReplicationClosed, StreamingError, Unreachable};
 use openraft::network::{Backoff, RPCOption, RaftNetworkV2, stream_append_sequential};
@@ -14,10 +15,11 @@ use openraft::raft::{
 };
 use openraft::type_config::alias::SnapshotOf;
 use openraft::{OptionalSend, RaftNetworkFactory};
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, sleep_until};
 
 use super::peers::{OwnPeers, RpcError};
-use super::reachability::QuorumCheck;
+use super::pipeline::{Follower, Pipeline};
+use super::reachability::{DISTANT, QuorumCheck};
 use super::thrifty::{Append, MAX_DELAY, MAX_WAITING_BYTES, Thrifty};
 use crate::machine::state::State;
 use crate::machine::state_machine::SnapshotRows;
@@ -26,6 +28,7 @@ use crate::storage::compaction::Retention;
 use crate::storage::snapshot::Snapshots;
 use crate::support::lock::lock;
 use crate::support::told::Told;
+use crate::support::watch;
 use crate::types::{Member, Types, Vote};
 use identity::{ClusterId, ReplicaId};
 
@@ -46,6 +49,8 @@ pub struct Network {
     pub heartbeat: Duration,
     /// Knows which entries may wait for later ones.
     pub thrifty: Arc<Thrifty>,
+    /// The index of the entry that was appended last.
+    pub appended: watch::Sender<Option<u64>>,
     /// Whether the log has said that no snapshot can be written.
     pub told_of_snapshot: Arc<Told>,
 }
@@ -153,6 +158,24 @@ impl Way {
         response
     }
 
+    /// Sends a heartbeat. The next one waits for it, so a lost one is abandoned early.
+    async fn heartbeat(
+        &self,
+        rpc: AppendEntriesRequest<Types>,
+        limit: Duration,
+    ) -> Result<AppendEntriesResponse<Types>, RPCError<Types>> {
+        let Network { quorum, heartbeat, thrifty, .. } = &self.network;
+        if let Some(due) = thrifty.heartbeat_due(Instant::now(), self.to) {
+            sleep_until(due).await;
+        }
+        let timeout = *heartbeat + 2 * quorum.reachability.round_trip(self.to);
+        thrifty.note_heartbeat_sent(Instant::now(), self.to);
+        let response = self.append(Call::Append(rpc), timeout.min(limit)).await;
+        let is_success = matches!(response, Ok(AppendEntriesResponse::Success));
+        thrifty.note_heartbeat_end(Instant::now(), self.to, is_success);
+        response
+    }
+
     async fn append(
         &self,
         call: Call,
@@ -172,6 +195,19 @@ impl Way {
             other => format!("unexpected response from replica {}: {other:?}", self.to),
         };
         NetworkError::from_string(why).into()
+    }
+}
+
+impl Follower for Way {
+    fn is_distant(&self) -> bool {
+        self.network.quorum.reachability.distance(self.to) >= DISTANT
+    }
+
+    fn send(
+        &self,
+        rpc: AppendEntriesRequest<Types>,
+    ) -> BoxFuture<'_, Result<AppendEntriesResponse<Types>, RPCError<Types>>> {
+        Box::pin(self.append_to_log(rpc))
     }
 }
 
@@ -207,10 +243,7 @@ impl RaftNetworkV2<Types> for Way {
         match self.lane {
             Lane::Log => self.append_to_log(rpc).await,
             Lane::Control | Lane::Read | Lane::Forward | Lane::Members | Lane::Snapshot => {
-                // The next heartbeat waits for this one, so a lost one is abandoned early.
-                let Network { quorum, heartbeat, .. } = &self.network;
-                let timeout = *heartbeat + 2 * quorum.reachability.round_trip(self.to);
-                self.append(Call::Append(rpc), timeout.min(option.hard_ttl())).await
+                self.heartbeat(rpc, option.hard_ttl()).await
             }
         }
     }
@@ -226,11 +259,11 @@ impl RaftNetworkV2<Types> for Way {
         if self.lane != Lane::Log {
             return stream_append_sequential(self, input, option);
         }
-        let (to, state) = (self.to, (self.network.thrifty.clone(), input.fuse()));
-        let messages = stream::unfold(state, move |(thrifty, mut input)| async move {
-            Some((thrifty.next_message(to, &mut input).await?, (thrifty, input)))
-        });
-        stream_append_sequential(self, Box::pin(messages), option)
+        let way: &'s Way = self;
+        let (thrifty, appended) = (way.network.thrifty.clone(), way.network.appended.subscribe());
+        let answers: Answers<'s> =
+            Box::pin(Pipeline::new(way.to, way, thrifty, input, appended).answers());
+        Box::pin(std::future::ready(Ok(answers)))
     }
 
     async fn vote(

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use futures::future::BoxFuture;
+use futures::future::{BoxFuture, join_all};
 use tokio::sync::watch;
 
 use crate::message::{Call, Lane, Message, Reply};
@@ -36,6 +36,19 @@ pub trait Peers: Send + Sync + 'static {
         message: Message,
         timeout: Duration,
     ) -> BoxFuture<'static, Result<Reply, RpcError>>;
+
+    /// As [`Peers::call`] for each of the messages, which may share the work.
+    #[doc(hidden)]
+    fn call_all(
+        &self,
+        to: ReplicaId,
+        url: &str,
+        lane: Lane,
+        messages: Vec<Message>,
+        timeout: Duration,
+    ) -> BoxFuture<'static, Vec<Result<Reply, RpcError>>> {
+        Box::pin(join_all(messages.into_iter().map(|it| self.call(to, url, lane, it, timeout))))
+    }
 }
 
 /// Why a replica ended by itself.
@@ -118,20 +131,38 @@ impl OwnPeers {
         timeout: Duration,
     ) -> BoxFuture<'static, Result<Reply, RpcError>> {
         if !self.is_confirmed() && !call.is_preliminary() {
-            let why =
-                "this replica is waiting for a majority to acknowledge its restart".to_owned();
-            return Box::pin(std::future::ready(Err(RpcError::NotSent(why))));
+            return Box::pin(std::future::ready(Err(unconfirmed())));
         }
         let reply = self.peers.call(to, url, lane, Message { cluster, call }, timeout);
         let ended = self.ended.clone();
-        Box::pin(async move {
-            let reply = reply.await?;
-            if let Reply::Removed = reply {
-                ended.send_replace(Some(End::Removed));
-                let why = "this replica was removed from the cluster";
-                return Err(RpcError::NotSent(why.into()));
-            }
-            Ok(reply)
-        })
+        Box::pin(async move { unless_removed(reply.await?, &ended) })
     }
+
+    /// Forwards commands to the leader together.
+    pub(crate) async fn forward_all(
+        &self,
+        (to, url): (ReplicaId, &str),
+        calls: Vec<Call>,
+        timeout: Duration,
+    ) -> Vec<Result<Reply, RpcError>> {
+        if !self.is_confirmed() {
+            return vec![Err(unconfirmed()); calls.len()];
+        }
+        let cluster = self.cluster.get();
+        let messages = calls.into_iter().map(|call| Message { cluster, call }).collect();
+        let replies = self.peers.call_all(to, url, Lane::Forward, messages, timeout).await;
+        replies.into_iter().map(|reply| unless_removed(reply?, &self.ended)).collect()
+    }
+}
+
+fn unconfirmed() -> RpcError {
+    RpcError::NotSent("this replica is waiting for a majority to acknowledge its restart".into())
+}
+
+fn unless_removed(reply: Reply, ended: &watch::Sender<Option<End>>) -> Result<Reply, RpcError> {
+    if let Reply::Removed = reply {
+        ended.send_replace(Some(End::Removed));
+        return Err(RpcError::NotSent("this replica was removed from the cluster".into()));
+    }
+    Ok(reply)
 }

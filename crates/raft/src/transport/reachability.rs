@@ -19,6 +19,9 @@ use crate::support::lock::lock;
 use crate::types::Member;
 use identity::ReplicaId;
 
+/// A member is distant from this round trip on, as a link is.
+pub const DISTANT: Duration = Duration::from_millis(10);
+
 /// What a replica knows of who can call whom.
 pub struct Reachability {
     own: ReplicaId,
@@ -38,6 +41,8 @@ struct Other {
     answered: Option<(Instant, Probed)>,
     /// How long the last answer took.
     round_trip: Duration,
+    /// How long the two before it took.
+    earlier_round_trips: [Duration; 2],
 }
 
 /// How a member answers probes.
@@ -64,6 +69,7 @@ impl Reachability {
     pub fn note_answer(&self, sent: Instant, from: ReplicaId, said: Probed) {
         let mut others = lock(&self.others);
         let other = others.entry(from).or_default();
+        other.earlier_round_trips = [other.round_trip, other.earlier_round_trips[0]];
         (other.silent_since, other.round_trip) = (None, sent.elapsed());
         if other.answered.is_none_or(|(newest, _)| newest < sent) {
             other.answered = Some((sent, said));
@@ -82,6 +88,25 @@ impl Reachability {
     /// How long the last answered probe to a member took.
     pub fn round_trip(&self, id: ReplicaId) -> Duration {
         lock(&self.others).get(&id).map_or(Duration::ZERO, |other| other.round_trip)
+    }
+
+    /// The shortest of the last three round trips to a member, so that load hardly shows in it.
+    pub fn distance(&self, id: ReplicaId) -> Duration {
+        let shortest =
+            |it: &Other| it.earlier_round_trips.into_iter().fold(it.round_trip, Duration::min);
+        lock(&self.others).get(&id).map_or(Duration::ZERO, shortest)
+    }
+
+    /// The distance within which a majority of these voters answers, if one does.
+    pub fn quorum_distance(
+        &self,
+        now: Instant,
+        voters: impl Iterator<Item = ReplicaId>,
+    ) -> Option<Duration> {
+        let distance = |id| if self.reaches(now, id) { self.distance(id) } else { Duration::MAX };
+        let mut distances = Vec::from_iter(voters.map(distance));
+        distances.sort_unstable();
+        distances.get(distances.len() / 2).copied().filter(|it| *it < Duration::MAX)
     }
 
     /// Whether a member answered its last probe and reported no problem.

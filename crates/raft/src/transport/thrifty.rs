@@ -4,11 +4,14 @@
 //! larger batches, which costs them and the leader fewer messages and fewer writes. It
 //! only delays messages, each for [`MAX_DELAY`] at most, so it bears on no rule of the
 //! protocol. A follower is relied on only as long as it acknowledges what is committed,
-//! at once. One that serves reads gets its entries at once: they wait for what is
+//! at once. One that serves clients gets its entries at once: they wait for what is
 //! committed to be applied there.
 //!
 //! A new commit index waits as long for entries to go with, to any follower that serves no
-//! reads, and to all of them while commands are queued for the next entry.
+//! reads or watches, and to all of them while commands are queued for the next entry.
+//!
+//! Each batch of reads takes a round of heartbeats, for which a quorum is enough too. The other
+//! followers get at most one per [`MAX_DELAY`].
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -30,8 +33,10 @@ pub const MAX_DELAY: Duration = Duration::from_millis(3);
 pub const MAX_WAITING_BYTES: usize = 32 << 10;
 /// A follower that takes longer to answer is not relied on.
 const PROMPT: Duration = MAX_DELAY;
-/// How long after it asked for a read index a follower counts as one that serves reads.
-const READS_LATELY: Duration = Duration::from_millis(100);
+/// How long a read index or a forwarded write shows that a follower serves such clients.
+const SERVES_LATELY: Duration = Duration::from_millis(100);
+/// How long a follower's word that it has watchers holds.
+pub const WATCHES_LATELY: Duration = Duration::from_secs(2);
 
 /// How soon the followers of a replica answer, whenever it leads.
 pub struct Thrifty {
@@ -43,13 +48,30 @@ pub struct Thrifty {
 
 #[derive(Default)]
 struct Follower {
+    entries: Pace,
+    heartbeats: Pace,
+    last_heartbeat: Option<Instant>,
+    /// The index of the last entry that it acknowledged.
+    acknowledged: Option<u64>,
+    /// Until when its clients wait for entries, and for the commit index.
+    needs_entries: Option<Instant>,
+    needs_commits: Option<Instant>,
+}
+
+/// How soon a follower answers one kind of message.
+#[derive(Default)]
+struct Pace {
     /// Since when it owes an answer.
     owes_since: Option<Instant>,
     /// How long the last one took; `None` when none came.
     took: Option<Duration>,
-    /// The index of the last entry that it acknowledged.
-    acknowledged: Option<u64>,
-    reads_at: Option<Instant>,
+}
+
+impl Pace {
+    fn is_prompt(&self, now: Instant) -> bool {
+        self.owes_since.is_none_or(|since| now.duration_since(since) < PROMPT)
+            && self.took.is_some_and(|took| took < PROMPT)
+    }
 }
 
 /// Entries on their way to a follower.
@@ -86,31 +108,44 @@ impl Thrifty {
         })
     }
 
-    /// Whether entries may wait: enough voters before their follower answer
-    /// promptly, and have what is committed.
+    /// Whether entries may wait: enough voters that get theirs at once answer promptly, and have
+    /// what is committed. Those are the ones that serve clients, and those with lower ids.
     pub fn may_wait(&self, now: Instant, append: &Append) -> bool {
+        let is_served = |follower: &Follower| follower.needs_entries > Some(now);
+        !lock(&self.followers).get(&append.to).is_some_and(is_served)
+            && self.is_quorum_without(append.to, |id, follower| {
+                (id < append.to || is_served(follower))
+                    && follower.entries.is_prompt(now)
+                    && follower.acknowledged >= append.committed
+            })
+    }
+
+    /// Until when a heartbeat may wait. Followers with higher ids are relied on, because they get
+    /// their entries last, and so are the least likely to be waiting for their disk.
+    pub fn heartbeat_due(&self, now: Instant, to: ReplicaId) -> Option<Instant> {
+        let due = lock(&self.followers).get(&to)?.last_heartbeat? + MAX_DELAY;
+        let is_relied_on = |id, follower: &Follower| id > to && follower.heartbeats.is_prompt(now);
+        (now < due && self.is_quorum_without(to, is_relied_on)).then_some(due)
+    }
+
+    /// Whether the leader and the other followers that count are a majority.
+    fn is_quorum_without(
+        &self,
+        left_out: ReplicaId,
+        counts: impl Fn(ReplicaId, &Follower) -> bool,
+    ) -> bool {
         let members = (self.members)();
         let [voters] = &members.membership.membership().get_joint_config()[..] else {
             return false;
         };
-        let serves_reads = self.serves_reads(now, append.to);
         let followers = lock(&self.followers);
-        let is_prompt = |id: &&ReplicaId| {
-            followers.get(id).is_some_and(|follower| {
-                let owes_for = follower.owes_since.map(|since| now.duration_since(since));
-                owes_for.is_none_or(|time| time < PROMPT)
-                    && follower.took.is_some_and(|took| took < PROMPT)
-                    && follower.acknowledged >= append.committed
-            })
-        };
-        let before = voters.iter().filter(|id| **id != self.own && **id < append.to);
-        // With the leader itself they are a majority.
-        !serves_reads && before.filter(is_prompt).count() >= voters.len() / 2
+        let others = voters.iter().filter(|id| ![self.own, left_out].contains(id));
+        let counted = others.filter(|id| followers.get(id).is_some_and(|it| counts(**id, it)));
+        counted.count() >= voters.len() / 2
     }
 
-    fn serves_reads(&self, now: Instant, id: ReplicaId) -> bool {
-        let reads_at = lock(&self.followers).get(&id).and_then(|follower| follower.reads_at);
-        reads_at.is_some_and(|at| now.duration_since(at) < READS_LATELY)
+    fn needs_commits(&self, now: Instant, id: ReplicaId) -> bool {
+        lock(&self.followers).get(&id).is_some_and(|it| it.needs_commits > Some(now))
     }
 
     /// The next message for a follower. One without entries only tells what is committed, and
@@ -127,7 +162,7 @@ impl Thrifty {
         let mut message = messages.next().await?;
         let now = Instant::now();
         while message.entries.is_empty()
-            && (self.has_queued_commands.load(Ordering::Relaxed) || !self.serves_reads(now, to))
+            && (self.has_queued_commands.load(Ordering::Relaxed) || !self.needs_commits(now, to))
             && let Ok(Some(next)) = timeout_at(now + MAX_DELAY, messages.next()).await
         {
             message = next;
@@ -143,7 +178,7 @@ impl Thrifty {
     /// Entries go to their follower.
     pub fn note_sent(&self, now: Instant, append: &mut Append) {
         append.began = now;
-        lock(&self.followers).entry(append.to).or_default().owes_since = Some(now);
+        lock(&self.followers).entry(append.to).or_default().entries.owes_since = Some(now);
     }
 
     /// It has answered, or it has not.
@@ -155,8 +190,8 @@ impl Thrifty {
     ) {
         let mut followers = lock(&self.followers);
         let follower = followers.entry(append.to).or_default();
-        follower.owes_since = None;
-        follower.took = answer.map(|_| now.duration_since(append.began));
+        let took = answer.map(|_| now.duration_since(append.began));
+        follower.entries = Pace { owes_since: None, took };
         follower.acknowledged = match answer {
             Some(AppendEntriesResponse::Success) => append.last_index,
             Some(AppendEntriesResponse::PartialSuccess(last)) => last.as_ref().map(|id| id.index),
@@ -166,9 +201,42 @@ impl Thrifty {
         };
     }
 
-    /// It asks for a read index or forwards a write, and will wait until it has applied that.
+    /// A heartbeat goes to a follower.
+    pub fn note_heartbeat_sent(&self, now: Instant, to: ReplicaId) {
+        let mut followers = lock(&self.followers);
+        let follower = followers.entry(to).or_default();
+        (follower.last_heartbeat, follower.heartbeats.owes_since) = (Some(now), Some(now));
+    }
+
+    /// It has acknowledged the heartbeat, or it has not.
+    pub fn note_heartbeat_end(&self, now: Instant, to: ReplicaId, is_success: bool) {
+        let mut followers = lock(&self.followers);
+        let pace = &mut followers.entry(to).or_default().heartbeats;
+        pace.took = pace.owes_since.take().filter(|_| is_success).map(|at| now.duration_since(at));
+    }
+
+    /// It forwards a write, and will wait to apply it. The reply tells it of the commit.
+    pub fn note_writer(&self, now: Instant, from: ReplicaId) {
+        let mut followers = lock(&self.followers);
+        let follower = followers.entry(from).or_default();
+        follower.needs_entries = follower.needs_entries.max(Some(now + SERVES_LATELY));
+    }
+
+    /// It asks for a read index, and will wait until it has applied that.
     pub fn note_reader(&self, now: Instant, from: ReplicaId) {
-        lock(&self.followers).entry(from).or_default().reads_at = Some(now);
+        self.delay_nothing(from, now + SERVES_LATELY);
+    }
+
+    /// Its watchers wait for whatever it applies.
+    pub fn note_watcher(&self, now: Instant, from: ReplicaId) {
+        self.delay_nothing(from, now + WATCHES_LATELY);
+    }
+
+    fn delay_nothing(&self, to: ReplicaId, until: Instant) {
+        let mut followers = lock(&self.followers);
+        let follower = followers.entry(to).or_default();
+        follower.needs_entries = follower.needs_entries.max(Some(until));
+        follower.needs_commits = follower.needs_commits.max(Some(until));
     }
 }
 
@@ -225,6 +293,8 @@ mod tests {
         assert_eq!(next(&[0, 0, 1, 2]).await, (1, Duration::ZERO));
         assert_eq!(next(&[]).await, (2, Duration::ZERO));
         assert_eq!(next(&[0]).await, (0, MAX_DELAY));
+        thrifty.note_writer(Instant::now(), 2);
+        assert_eq!(next(&[0]).await, (0, MAX_DELAY), "the reply to its write tells it");
         thrifty.note_reader(Instant::now(), 2);
         assert_eq!(next(&[0]).await, (0, Duration::ZERO), "its reads wait for it");
         thrifty.note_queued(true);
@@ -276,6 +346,35 @@ mod tests {
         acknowledge(&thrifty, 2, MOMENT);
         thrifty.note_reader(now, 3);
         assert!(!thrifty.may_wait(now, &append(3)));
-        assert!(thrifty.may_wait(now + READS_LATELY, &append(3)));
+        assert!(thrifty.may_wait(now + SERVES_LATELY, &append(3)));
+        thrifty.note_watcher(now, 3);
+        thrifty.note_reader(now, 3);
+        assert!(!thrifty.may_wait(now + SERVES_LATELY, &append(3)));
+        assert!(thrifty.may_wait(now + WATCHES_LATELY, &append(3)));
+    }
+
+    #[test]
+    fn a_follower_that_forwards_writes_is_relied_on_whatever_its_id() {
+        let now = Instant::now();
+        let thrifty = thrifty(1, &[1, 2, 3]);
+        [2, 3].iter().for_each(|id| acknowledge(&thrifty, *id, MOMENT));
+        thrifty.note_writer(now, 3);
+        assert!(thrifty.may_wait(now, &append(2)) && !thrifty.may_wait(now, &append(3)));
+    }
+
+    #[test]
+    fn heartbeats_beyond_a_quorum_are_spaced_while_that_is_prompt() {
+        let now = Instant::now();
+        let thrifty = thrifty(1, &[1, 2, 3]);
+        for id in [2, 3] {
+            thrifty.note_heartbeat_sent(now, id);
+            thrifty.note_heartbeat_end(now + MOMENT, id, true);
+        }
+        assert_eq!(thrifty.heartbeat_due(now + MOMENT, 2), Some(now + MAX_DELAY));
+        assert_eq!(thrifty.heartbeat_due(now + MOMENT, 3), None);
+        assert_eq!(thrifty.heartbeat_due(now + MAX_DELAY, 2), None);
+        thrifty.note_heartbeat_sent(now + MOMENT, 3);
+        thrifty.note_heartbeat_end(now + MOMENT, 3, false);
+        assert_eq!(thrifty.heartbeat_due(now + MOMENT, 2), None, "3 did not answer");
     }
 }

@@ -6,7 +6,9 @@
 //! Its response then only has to show that the replica has not voted for a later leader.
 
 use std::pin::pin;
+use std::time::Duration;
 
+use openraft::async_runtime::watch::{WatchReceiver, WatchSender};
 use openraft::error::RaftError;
 use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse};
 use tokio::time::timeout;
@@ -19,6 +21,9 @@ use crate::types::{Types, Vote};
 /// A heartbeat waits for the disk for this fraction of the heartbeat interval.
 const PATIENCE_DIVISOR: u32 = 5;
 
+/// How long entries wait for earlier ones that they have overtaken.
+const REORDER_TIMEOUT: Duration = Duration::from_millis(200);
+
 impl Replica {
     /// Passes entries or a heartbeat to openraft.
     pub(super) async fn append_entries(
@@ -30,6 +35,9 @@ impl Replica {
         let last = last.map(|id| id.index);
         let is_acknowledged =
             || lock(&self.acknowledged).is_some_and(|it| it.0 == vote && last <= it.1);
+        if !is_heartbeat {
+            self.await_predecessor(&rpc).await;
+        }
         let mut appending = pin!(self.raft.append_entries(rpc));
         if is_heartbeat && is_acknowledged() {
             match timeout(self.settings.heartbeat / PATIENCE_DIVISOR, &mut appending).await {
@@ -45,6 +53,16 @@ impl Replica {
             *lock(&self.acknowledged) = Some((vote, last));
         }
         Ok(response)
+    }
+
+    /// Pipelined messages use separate connections. Rejecting an early one would cost a round trip.
+    /// A leader whose entries are not here yet is still probing, and needs the rejection at once.
+    async fn await_predecessor(&self, rpc: &AppendEntriesRequest<Types>) {
+        let Some((prev, last)) = rpc.prev_log_id.zip(lock(&self.log).last) else { return };
+        if last.index < prev.index && **last.committed_leader_id() == rpc.vote.leader_id.term {
+            let mut appended = self.appended.subscribe();
+            let _ = timeout(REORDER_TIMEOUT, appended.wait_until_ge(&Some(prev.index))).await;
+        }
     }
 
     /// A replica whose disk hangs must not count towards the leader's quorum.

@@ -1,0 +1,86 @@
+//! How a follower learns of commits without delay, although the leader is thrifty with messages.
+
+use std::future::pending;
+use std::time::Duration;
+
+use futures::future::LocalBoxFuture;
+use openraft::raft::AppendEntriesRequest;
+use tokio::time::{Instant, sleep_until};
+
+use super::leader::REPLY_LEVEL;
+use crate::message::{Call, Lane};
+use crate::replica::Replica;
+use crate::support::lock::lock;
+use crate::transport::thrifty::WATCHES_LATELY;
+use crate::types::LogId;
+use kv::LogPosition;
+
+/// Leaders of earlier releases stop delaying only for 100 ms after each read index. This is how
+/// often they are asked for one, and how many times.
+const READ_INTERVAL: Duration = Duration::from_millis(60);
+const READS: usize = 30;
+
+impl Replica {
+    /// Asks the leader to delay no entries for this replica, because watchers wait for them.
+    /// Resolves when it is worth asking again, well before the request has expired.
+    #[doc(hidden)]
+    pub fn expedite(&self) -> LocalBoxFuture<'_, ()> {
+        Box::pin(async move {
+            let leader = || self.leader().filter(|id| *id != self.settings.id);
+            if self.state.feature_level() < REPLY_LEVEL {
+                for _ in 0..READS {
+                    let next = Instant::now() + READ_INTERVAL;
+                    if leader().is_some() {
+                        // Only the request matters.
+                        let _ = self.read_index(next).await;
+                    }
+                    sleep_until(next).await;
+                }
+                return;
+            }
+            let (interval, began) = (WATCHES_LATELY / 8, Instant::now());
+            if let Some((id, url)) = leader().and_then(|id| Some((id, self.url_of(id)?))) {
+                // If it is lost, entries are a few milliseconds late until the next one.
+                let _ = self.peers.call(id, &url, Lane::Read, Call::Hello, interval).await;
+            }
+            sleep_until(began + interval).await;
+        })
+    }
+
+    /// Waits until an entry is applied that a leader's reply has shown to be committed. openraft
+    /// gets the heartbeat with which that leader would tell the same.
+    pub(super) async fn apply_committed(&self, LogPosition { index, term }: LogPosition) {
+        let tell = async {
+            let vote = lock(&self.acknowledged).map(|(vote, _)| vote);
+            if let Some(vote) = vote.filter(|vote| vote.leader_id.term == term) {
+                let (leader_commit, entries) = (Some(LogId::new_term_index(term, index)), vec![]);
+                let rpc = AppendEntriesRequest { vote, prev_log_id: None, entries, leader_commit };
+                // If it fails, the next message of a leader has the same effect.
+                let _ = self.raft.append_entries(rpc).await;
+            }
+            pending().await
+        };
+        tokio::select! {
+            biased;
+            () = self.state.applied(index) => {}
+            () = tell => {}
+        }
+    }
+
+    /// Waits until a read index is applied. It may be the first entry of a new term, which is not
+    /// committed yet. Once that has been applied here, every read index of the term is committed.
+    pub(super) async fn apply_read_index(&self, position: LogPosition) {
+        let applied = self.state.summary().applied.position();
+        match applied {
+            Some(applied) if applied.index >= position.index => {}
+            Some(applied) if applied.term == position.term => self.apply_committed(position).await,
+            _ => self.state.applied(position.index).await,
+        }
+    }
+
+    /// Whether this replica has voted, or followed a leader, in a later term. A vote counts nowhere
+    /// before it is durable.
+    pub(super) fn has_left_term(&self, term: u64) -> bool {
+        lock(&self.log).vote.is_some_and(|vote| vote.leader_id.term > term)
+    }
+}

@@ -1,0 +1,231 @@
+//! Sending entries to a follower without waiting for its answers to earlier ones (§10.2.2 of the
+//! dissertation).
+//!
+//! A nearby follower gets one message at a time, and the next one grows meanwhile. For a distant
+//! one that wait would add up to a round trip to each write.
+//!
+//! Two things must not reach openraft, because it would draw a wrong conclusion:
+//!
+//! - A conflict of a message that may have overtaken its predecessor. It would mean that the
+//!   follower has lost acknowledged entries.
+//! - An answer while a later message without entries has been taken. openraft would count the
+//!   answer for both, and so confirm reads that began after it was given.
+//!
+//! In both cases the stream ends, and openraft starts another after the acknowledged entries.
+
+use std::sync::Arc;
+
+use futures::future::BoxFuture;
+use futures::stream::{self, Fuse, FuturesOrdered, Stream, StreamExt};
+use openraft::async_runtime::watch::WatchReceiver;
+use openraft::error::RPCError;
+use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, StreamAppendResult};
+
+use super::thrifty::Thrifty;
+use crate::message::entry_bytes;
+use crate::support::watch;
+use crate::types::{LogId, Types};
+use identity::ReplicaId;
+
+/// No further message is sent while this many are in flight, or this many bytes of entries.
+const MAX_MESSAGES: usize = 16;
+const MAX_BYTES: usize = 256 << 10;
+
+type Request = AppendEntriesRequest<Types>;
+type Response = Result<AppendEntriesResponse<Types>, RPCError<Types>>;
+type Answer = Result<StreamAppendResult<Types>, RPCError<Types>>;
+
+/// The way to one follower.
+pub trait Follower: Sync {
+    /// Whether waiting for its answers would delay entries noticeably.
+    fn is_distant(&self) -> bool;
+
+    /// Sends one message.
+    fn send(&self, request: Request) -> BoxFuture<'_, Response>;
+}
+
+/// The messages of one replication stream.
+pub struct Pipeline<'f, F, S> {
+    to: ReplicaId,
+    follower: &'f F,
+    thrifty: Arc<Thrifty>,
+    requests: Fuse<S>,
+    /// The index of the entry that the leader appended last.
+    appended: watch::Receiver<Option<u64>>,
+    in_flight: FuturesOrdered<BoxFuture<'f, (Sent, Response)>>,
+    in_flight_bytes: usize,
+    last_sent: Option<u64>,
+}
+
+struct Sent {
+    prev: Option<LogId>,
+    last: Option<LogId>,
+    bytes: usize,
+    /// Whether it left before its predecessor was acknowledged.
+    is_early: bool,
+}
+
+impl<'f, F: Follower, S: Stream<Item = Request> + Unpin> Pipeline<'f, F, S> {
+    /// A pipeline that sends `requests` to the follower `to`.
+    pub fn new(
+        to: ReplicaId,
+        follower: &'f F,
+        thrifty: Arc<Thrifty>,
+        requests: S,
+        appended: watch::Receiver<Option<u64>>,
+    ) -> Self {
+        Pipeline {
+            to,
+            follower,
+            thrifty,
+            requests: requests.fuse(),
+            appended,
+            in_flight: FuturesOrdered::new(),
+            in_flight_bytes: 0,
+            last_sent: None,
+        }
+    }
+
+    /// The answers in the order of their messages, up to the first that is not a full success.
+    pub fn answers(self) -> impl Stream<Item = Answer> {
+        stream::unfold(Some(self), |pipeline| async move {
+            let mut pipeline = pipeline?;
+            let (sent, response) = pipeline.next_response().await?;
+            pipeline.in_flight_bytes -= sent.bytes;
+            if sent.is_early && matches!(response, Ok(AppendEntriesResponse::Conflict)) {
+                return None;
+            }
+            let goes_on = matches!(response, Ok(AppendEntriesResponse::Success));
+            let answer = response.map(|it| it.into_stream_result(sent.prev, sent.last));
+            Some((answer, goes_on.then_some(pipeline)))
+        })
+    }
+
+    async fn next_response(&mut self) -> Option<(Sent, Response)> {
+        if self.in_flight.is_empty() {
+            let request = self.thrifty.next_message(self.to, &mut self.requests).await?;
+            self.send(request);
+        }
+        while self.has_room() {
+            let Pipeline { requests, appended, in_flight, last_sent, .. } = self;
+            // Without new entries, openraft would offer a message with only its commit index.
+            let next_entries = async {
+                appended.wait_until(|last| *last > *last_sent).await.ok()?;
+                requests.next().await
+            };
+            let request = tokio::select! {
+                biased;
+                response = in_flight.next() => return response,
+                request = next_entries => request,
+            };
+            match request {
+                Some(request) if request.entries.is_empty() => return None,
+                Some(request) => self.send(request),
+                None => break,
+            }
+        }
+        self.in_flight.next().await
+    }
+
+    fn has_room(&self) -> bool {
+        self.in_flight.len() < MAX_MESSAGES
+            && self.in_flight_bytes < MAX_BYTES
+            && self.follower.is_distant()
+    }
+
+    fn send(&mut self, request: Request) {
+        let prev = request.prev_log_id;
+        let last = request.entries.last().map(|entry| entry.log_id).or(prev);
+        // Measuring takes a pass over the entries, and only `has_room` needs the result.
+        let measured = if self.follower.is_distant() { &request.entries[..] } else { &[] };
+        let bytes = measured.iter().map(entry_bytes).sum();
+        let sent = Sent { prev, last, bytes, is_early: !self.in_flight.is_empty() };
+        self.in_flight_bytes += bytes;
+        self.last_sent = last.map(|id| id.index);
+        let response = self.follower.send(request);
+        self.in_flight.push_back(Box::pin(async move { (sent, response.await) }));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::pin::pin;
+    use std::sync::Mutex;
+
+    use futures::channel::mpsc;
+    use futures::{FutureExt, poll};
+    use openraft::EntryPayload;
+    use openraft::async_runtime::watch::WatchSender;
+    use tokio::sync::oneshot;
+
+    use super::*;
+    use crate::types::{Entry, Vote};
+    use AppendEntriesResponse::{Conflict, Success};
+
+    /// Whether it is distant, and a way to answer each message that it has received.
+    struct Scripted(bool, Mutex<Vec<oneshot::Sender<AppendEntriesResponse<Types>>>>);
+
+    impl Follower for Scripted {
+        fn is_distant(&self) -> bool {
+            self.0
+        }
+
+        fn send(&self, _: Request) -> BoxFuture<'_, Response> {
+            let (answer, response) = oneshot::channel();
+            self.1.lock().unwrap().push(answer);
+            Box::pin(response.map(|response| Ok(response.unwrap())))
+        }
+    }
+
+    /// Offers messages with these numbers of entries while the leader's log ends at `appended`, and
+    /// responds to those sent. Returns their number, and the indices acknowledged to openraft.
+    async fn run(
+        is_distant: bool,
+        appended: u64,
+        counts: &[u64],
+        responses: Vec<AppendEntriesResponse<Types>>,
+    ) -> (usize, Vec<u64>) {
+        let (sender, requests) = mpsc::unbounded();
+        let (id, mut last) = (|index| LogId::new_term_index(1, index), 0);
+        for count in counts {
+            let entry = |index| Entry { log_id: id(index), payload: EntryPayload::Blank };
+            let entries = (last + 1..=last + count).map(entry).collect();
+            let (vote, prev_log_id) = (Vote::new(1, 1), Some(id(last)));
+            let request = Request { vote, prev_log_id, entries, leader_commit: None };
+            sender.unbounded_send(request).unwrap();
+            last += count;
+        }
+        let (follower, log) =
+            (Scripted(is_distant, Mutex::default()), watch::Sender::new(Some(appended)));
+        let pipeline =
+            Pipeline::new(2, &follower, Thrifty::new(1, Arc::default), requests, log.subscribe());
+        let mut answers = pin!(pipeline.answers().fuse());
+        let _ = poll!(answers.next());
+        let received = std::mem::take(&mut *follower.1.lock().unwrap());
+        let count = received.len();
+        let mut received = received.into_iter();
+        for (response, answer) in responses.into_iter().zip(&mut received) {
+            let _ = answer.send(response);
+        }
+        let ready = std::iter::from_fn(|| answers.next().now_or_never().flatten());
+        (count, ready.map(|answer| answer.unwrap().unwrap().unwrap().index).collect())
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn only_a_distant_follower_has_several_messages_in_flight() {
+        assert_eq!(run(false, 3, &[1, 2], vec![Success]).await, (1, vec![1]));
+        assert_eq!(run(true, 3, &[1, 2], vec![Success, Success]).await, (2, vec![1, 3]));
+        assert_eq!(run(true, 40, &[1; 40], vec![]).await.0, MAX_MESSAGES);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn the_conflict_of_an_early_message_is_not_reported() {
+        assert_eq!(run(true, 3, &[1, 1, 1], vec![Success, Conflict, Success]).await, (3, vec![1]));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn no_answer_is_reported_once_a_later_empty_message_was_taken() {
+        assert_eq!(run(true, 1, &[1, 0], vec![Success]).await, (1, vec![1]), "it is not taken");
+        assert_eq!(run(true, 2, &[1, 0], vec![Success]).await, (1, vec![]));
+    }
+}
