@@ -10,6 +10,7 @@
 //! time says nothing of many (RFC 7661). A value that does not fit waits for
 //! its turn. Small and large values wait in separate lines, and each line can always advance.
 
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
@@ -26,7 +27,19 @@ struct Shared {
     state: Mutex<State>,
     /// For small and for large values. The first in a line holds its lock, which is fair.
     lines: [tokio::sync::Mutex<()>; 2],
+    /// How many wait in each line. Trying its lock instead would fail whenever two threads did so
+    /// at once.
+    waiting: [AtomicUsize; 2],
     released: Notify,
+}
+
+/// Counts a value as waiting until it is dropped.
+struct Waiting<'a>(&'a AtomicUsize);
+
+impl Drop for Waiting<'_> {
+    fn drop(&mut self) {
+        self.0.fetch_sub(1, Ordering::Relaxed);
+    }
 }
 
 /// Permission for a value to be under way, until it is dropped.
@@ -63,13 +76,15 @@ impl AdmissionLimit {
 
     /// Admits a value if it fits and its line is empty.
     pub fn take(&self, bytes: usize) -> Option<BytesPermit> {
-        let _first = self.line(bytes).try_lock().ok()?;
-        self.take_if_fits(bytes)
+        let is_first = self.0.waiting[Self::line(bytes)].load(Ordering::Relaxed) == 0;
+        is_first.then(|| self.take_if_fits(bytes))?
     }
 
     /// Admits a value after those that arrived before it.
     pub async fn take_in_turn(&self, bytes: usize) -> BytesPermit {
-        let _first = self.line(bytes).lock().await;
+        let waiting = Waiting(&self.0.waiting[Self::line(bytes)]);
+        waiting.0.fetch_add(1, Ordering::Relaxed);
+        let _first = self.0.lines[Self::line(bytes)].lock().await;
         loop {
             let released = self.0.released.notified();
             if let Some(permit) = self.take_if_fits(bytes) {
@@ -79,8 +94,8 @@ impl AdmissionLimit {
         }
     }
 
-    fn line(&self, bytes: usize) -> &tokio::sync::Mutex<()> {
-        &self.0.lines[usize::from(bytes > SMALL_BYTES)]
+    fn line(bytes: usize) -> usize {
+        usize::from(bytes > SMALL_BYTES)
     }
 
     /// Whatever the limit, one large value and `MIN_BYTES` of small ones fit.

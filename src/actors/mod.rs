@@ -16,6 +16,7 @@
 //! |---|---|
 //! | `service` | what HTTP handlers call, and the messages to the actor of either protocol |
 //! | `handoff` | carries requests from connection threads to a consensus loop, in batches |
+//! | `raft_loop` | runs those requests on a replica's loop, where a batch shares the work |
 //! | `proposer`, `acceptor`, `replica` | the actors |
 //! | `admin`, `acceptor_admin` | messages from operators to a proposer, and who sends them |
 //! | `keyspace` | the interface of both protocols for TTLs, directories and watches |
@@ -46,6 +47,7 @@ pub(crate) mod memory;
 mod permit;
 mod proposer;
 mod quorum_monitor;
+mod raft_loop;
 mod registers;
 mod replica;
 mod service;
@@ -64,6 +66,7 @@ pub(crate) use load::start_load;
 pub use location::Location;
 pub(crate) use proposer::keyspace::ProposerKeyspace;
 pub use proposer::{LinkTo, Preempted, Proposer};
+pub(crate) use raft_loop::RaftLoop;
 pub(crate) use registers::{
     RegisterCondition, RegisterLifetime, RegisterOutcome, RegisterState, RegisterWrite,
 };

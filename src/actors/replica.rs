@@ -16,6 +16,7 @@ use tokio::time::Instant;
 
 use super::acceptor::end_with_broken_disk;
 use super::failed_proposals::FAILED_PROPOSALS;
+use super::raft_loop::name_silent;
 use super::service::{ChangeMembers, List, LocalView, MemberView, RaiseNumber, Service, Submit};
 use crate::identity::FeatureLevel;
 use crate::kv::v2::Node;
@@ -41,12 +42,6 @@ impl Actor for Replica {
         };
         ctx.spawn(catch_up.into_actor(self));
     }
-}
-
-/// Says which of the others do not answer, where that may be why there is no outcome.
-fn name_silent(replica: &raft::Replica, refusal: Refusal) -> Refusal {
-    let contacts = replica.contacts().into_iter();
-    refusal.naming_silent("replica", contacts.map(|(id, contact)| (id, contact.silence)))
 }
 
 fn deadline(timeout: Duration) -> Instant {
@@ -125,8 +120,7 @@ impl Handler<ServeReplica> for Replica {
     ) -> Self::Result {
         let replica = self.0.clone();
         Box::pin(async move {
-            let served = calls.into_iter().map(|call| replica.serve(from, call));
-            let replies = futures::future::join_all(served).await;
+            let replies = replica.serve_all(from, calls).await;
             drop(held);
             replies
         })

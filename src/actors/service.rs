@@ -276,6 +276,9 @@ impl Service {
     ) -> Result<Answer, Refusal> {
         let submission = submission.into();
         let (permit, timeout) = self.admit_command(submission.size_bytes(), timeout).await?;
+        if let Some(v3) = &self.v3 {
+            return v3.raft_loop().submit(key, submission, timeout, permit).await?.unless_refused();
+        }
         let is_read = submission.is_read();
         let (answer, result) = oneshot::channel();
         let shard = shard_of(&key, self.submit.len());

@@ -23,8 +23,7 @@ use std::time::Duration;
 use etcd_proto::{Code, Error, ResponseHeader};
 use futures::future::BoxFuture;
 use mvcc::{Command, Output, Proposal, Reader, Status};
-use tokio::task::{spawn_blocking, spawn_local};
-use tokio::time::Instant;
+use tokio::task::spawn_blocking;
 
 pub(crate) use self::feed::V3Feed;
 use self::leases::Leases;
@@ -35,10 +34,11 @@ pub(crate) use self::watches::WatchStream;
 use self::watches::Watches;
 use super::failed_proposals::FAILED_PROPOSALS;
 use super::permit::Permit;
+use super::raft_loop::RaftLoop;
 use crate::config::EtcdOptions;
 use crate::identity::{ClusterId, OwnCluster};
 use crate::kv::Refusal;
-use crate::raft::{Replica, ReplicaId};
+use crate::raft::{MachineCommand, Replica, ReplicaId, to_v3_output};
 
 /// A read that handles more than this starts over on the blocking pool.
 const INLINE_BYTES: usize = 32 << 10;
@@ -61,12 +61,12 @@ pub(super) trait Limits: Send + Sync + 'static {
 }
 
 /// Validates, admits and runs v3 requests. Callers check the users file and the feature level, and
-/// poll its futures on the node's event loop. Unless it acts for a client, it may do everything.
+/// may poll its futures on any event loop. Unless it acts for a client, it may do everything.
 #[derive(Clone)]
 pub struct V3(Arc<Member>, Option<Arc<Login>>);
 
 struct Member {
-    replica: Replica,
+    raft: RaftLoop,
     id: ReplicaId,
     cluster: OwnCluster,
     feed: V3Feed,
@@ -78,15 +78,15 @@ struct Member {
 
 impl V3 {
     pub(super) fn new(
-        replica: Replica,
+        raft: RaftLoop,
         cluster: OwnCluster,
         feed: V3Feed,
         etcd: Arc<EtcdOptions>,
         limits: impl Limits,
     ) -> Self {
         let member = Member {
-            id: replica.metrics().id,
-            replica,
+            id: raft.replica().metrics().id,
+            raft,
             cluster,
             feed,
             limits: Box::new(limits),
@@ -99,7 +99,27 @@ impl V3 {
 
     /// The replica that holds the keyspace.
     pub fn replica(&self) -> &Replica {
-        &self.0.replica
+        self.0.raft.replica()
+    }
+
+    pub(super) fn raft_loop(&self) -> &RaftLoop {
+        &self.0.raft
+    }
+
+    /// Runs work on the replica's own event loop: see [`RaftLoop::run`].
+    pub(crate) fn on_loop<T, Work>(
+        &self,
+        work: Work,
+    ) -> impl Future<Output = Result<T, Refusal>> + use<T, Work>
+    where
+        T: Send + 'static,
+        Work: AsyncFnOnce(Replica) -> T + Send + 'static,
+    {
+        self.0.raft.run(work)
+    }
+
+    pub(crate) fn member_id(&self) -> ReplicaId {
+        self.0.id
     }
 
     pub(crate) fn watches(&self) -> &Watches {
@@ -119,7 +139,7 @@ impl V3 {
     pub fn header(&self, revision: i64) -> ResponseHeader {
         let cluster_id = self.0.cluster.get().map_or(0, ClusterId::number);
         let raft_term = self.replica().term();
-        ResponseHeader { cluster_id, member_id: self.0.id, revision, raft_term }
+        ResponseHeader { cluster_id, member_id: self.member_id(), revision, raft_term }
     }
 
     /// Runs a command. Once it is admitted, dropping the future does not cancel it.
@@ -176,13 +196,10 @@ impl V3 {
         let bytes = if is_light { 0 } else { proposal.size_bytes() };
         let (permit, timeout) = self.admit(bytes).await?;
         let timeout = timeout + TIME_PER_KEY * self.status().keys.min(MAX_TIMED_KEYS) as u32;
-        let replica = self.replica().clone();
-        let task = spawn_local(async move {
-            let result = replica.propose_v3(proposal, Instant::now() + timeout).await;
-            let result = result.inspect_err(|_| FAILED_PROPOSALS.inc());
-            Ok((result.map_err(|refusal| explain(&replica, refusal))??, permit))
-        });
-        task.await.map_err(|_| Error::Stopped)?
+        let executed = self.0.raft.execute(MachineCommand::V3(proposal), timeout, permit).await;
+        let explain = |refusal| explain(self.replica(), refusal);
+        let (executed, permit) = executed.map_err(explain)?;
+        Ok((to_v3_output(executed).map_err(explain)??, permit))
     }
 
     /// Admits a read, and waits until the applied state is recent enough.
@@ -191,12 +208,8 @@ impl V3 {
         if is_serializable && self.replica().has_caught_up() {
             return Ok(permit);
         }
-        let replica = self.replica().clone();
-        let task = spawn_local(async move {
-            let result = replica.catch_up(Instant::now() + timeout).await;
-            result.map(|()| permit).map_err(|refusal| explain(&replica, refusal))
-        });
-        let permit = task.await.map_err(|_| Error::Stopped)??;
+        let caught_up = self.0.raft.catch_up(timeout, permit).await;
+        let permit = caught_up.map_err(|refusal| explain(self.replica(), refusal))?;
         self.readmit_login().await.map(|()| permit)
     }
 

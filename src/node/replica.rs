@@ -10,7 +10,9 @@ use serde_json::json;
 use super::directories::snapshot_dir;
 use super::disk::NodeDisk;
 use super::error::StartError;
-use crate::actors::{self, Feed, ReplicaKeyspace, Service, V3Feed, start_replica_storage};
+use crate::actors::{
+    self, Feed, RaftLoop, ReplicaKeyspace, Service, V3Feed, start_replica_storage,
+};
 use crate::chaos::Chaos;
 use crate::config::{Deployment, EtcdOptions, NodeOptions, RaftActor, ReadDefault};
 use crate::http::{ClientState, Configurations, Metrics, Protocol};
@@ -69,11 +71,11 @@ pub async fn start_replica(
     let view = actors::Replica(replica.clone());
     let address = view.clone().start();
     let submit = vec![address.clone().recipient()];
-    actix::spawn(feed.clone().keep_prompt(replica.clone(), id));
+    actix::spawn(feed.clone().keep_prompt(replica.clone()));
     actix::spawn(v3_feed.leases.clone().expire(replica.clone(), id));
+    let raft = RaftLoop::start(replica.clone());
     let keyspace = ReplicaKeyspace {
-        replica: replica.clone(),
-        actor: address.clone(),
+        raft: raft.clone(),
         feed,
         implicit_directories: options.implicit_directories,
     };
@@ -81,7 +83,7 @@ pub async fn start_replica(
         .with_etcd_options(etcd.clone())
         .with_replica(Arc::new(view), address.clone().recipient())
         .with_keyspace(Arc::new(keyspace))
-        .with_v3(replica.clone(), cluster.clone(), v3_feed)
+        .with_v3(raft, cluster.clone(), v3_feed)
         .with_raises(address.clone().recipient());
     let clients = ClientState {
         service,

@@ -2,6 +2,7 @@
 //! heartbeats and votes never wait behind entries, commands or snapshots.
 
 use std::collections::HashMap;
+use std::pin::pin;
 use std::time::{Duration, Instant};
 
 use actix::{Actor, Addr, AsyncContext, Context, Handler, Message as ActorMessage};
@@ -197,30 +198,29 @@ impl Actor for ReplicaLinks {
     }
 }
 
-/// Calls another replica.
+/// Calls another replica. Several calls use the same link, so none of them may be a renewal.
 #[derive(ActorMessage)]
 #[rtype(result = "()")]
 struct CallReplica {
     to: ReplicaId,
     url: String,
     lane: Lane,
-    call_id: CallId,
-    message: Message,
+    calls: Vec<(CallId, Message)>,
 }
 
 impl Handler<CallReplica> for ReplicaLinks {
     type Result = ();
 
-    fn handle(&mut self, call: CallReplica, _: &mut Context<Self>) {
-        let CallReplica { to, url, lane, call_id, message } = call;
-        let key = (to, lane, self.choose(to, lane, &message.call));
+    fn handle(&mut self, CallReplica { to, url, lane, calls }: CallReplica, _: &mut Context<Self>) {
+        let Some((_, first)) = calls.first() else { return };
+        let key = (to, lane, self.choose(to, lane, &first.call));
         if self.links.get(&key).is_none_or(|link| link.url != url) {
             let link = self.make(to, url, lane);
             self.links.insert(key, link);
         }
         let link = self.links.get_mut(&key).expect("it was made");
         link.last_used = Instant::now();
-        link.link.send(call_id, message, false);
+        calls.into_iter().for_each(|(call_id, message)| link.link.send(call_id, message, false));
     }
 }
 
@@ -236,20 +236,40 @@ impl Peers for OtherReplicas {
         message: Message,
         timeout: Duration,
     ) -> BoxFuture<'static, Result<Reply, RpcError>> {
+        self.call_all(to, url, lane, vec![message], timeout).map(|mut it| it.remove(0)).boxed()
+    }
+
+    fn call_all(
+        &self,
+        to: ReplicaId,
+        url: &str,
+        lane: Lane,
+        messages: Vec<Message>,
+        timeout: Duration,
+    ) -> BoxFuture<'static, Vec<Result<Reply, RpcError>>> {
         let timeout = match lane {
             Lane::Control | Lane::Read => timeout.min(raised(ReplicaLinks::CONTROL_TIMEOUT)),
             Lane::Log | Lane::Forward | Lane::Members | Lane::Snapshot => timeout,
         };
-        let (answer, reply) = oneshot::channel();
-        let (links, url, call_id) = (self.0.clone(), url.to_owned(), CallId { answer, timeout });
+        let with_id = |message| {
+            let (answer, reply) = oneshot::channel();
+            ((CallId { answer, timeout }, message), reply)
+        };
+        let (calls, replies): (Vec<_>, Vec<_>) = messages.into_iter().map(with_id).unzip();
+        let (links, url) = (self.0.clone(), url.to_owned());
         async move {
-            links.do_send(CallReplica { to, url: url.clone(), lane, call_id, message });
+            links.do_send(CallReplica { to, url: url.clone(), lane, calls });
             let lost = |why| Err(RpcError::MaybeDelivered(format!("replica {to} at {url}: {why}")));
-            match tokio::time::timeout(timeout, reply).await {
-                Ok(Ok(result)) => result,
-                Ok(Err(_)) => lost("the node is stopping".into()),
-                Err(_) => lost(format!("no answer within {timeout:?}")),
+            let mut timer = pin!(tokio::time::sleep(timeout));
+            let mut results = Vec::with_capacity(replies.len());
+            for reply in replies {
+                results.push(tokio::select! {
+                    biased;
+                    reply = reply => reply.unwrap_or_else(|_| lost("the node is stopping".into())),
+                    () = &mut timer => lost(format!("no answer within {timeout:?}")),
+                });
             }
+            results
         }
         .boxed()
     }

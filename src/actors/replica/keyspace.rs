@@ -1,4 +1,4 @@
-//! The v2 API on a Raft replica: writes go through the actor, reads come from the applied
+//! The v2 API on a Raft replica: writes go to its event loop, reads come from the applied
 //! state, and applied changes go to the watch hub.
 
 use std::sync::Arc;
@@ -6,11 +6,12 @@ use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
 
-use actix::{Addr, Context, Handler, Message};
-use tokio::sync::{Notify, oneshot};
+use tokio::sync::Notify;
 
-use super::{FAILED_PROPOSALS, Replica, deadline, name_silent};
+use super::{FAILED_PROPOSALS, deadline};
 use crate::actors::keyspace::{Admission, Keyspace, Reply, TtlCounts};
+use crate::actors::permit::Permit;
+use crate::actors::raft_loop::{RaftLoop, name_silent};
 use crate::actors::subscription::Sink;
 use crate::actors::watch_hub::WatchHub;
 use crate::identity::RestoreMark;
@@ -18,20 +19,16 @@ use crate::kv::v2::{
     Error, Event, Failure, Indexed, Listing, Node, Page, PageRequest, Watch, Write,
 };
 use crate::kv::{Consistency, Key, Refusal};
-use crate::raft::{self, MachineOutput, Observer, RestoreBatch, Store, TREE_LEVEL};
+use crate::raft::{
+    self, MachineCommand, MachineOutput, Observer, RestoreBatch, Store, TREE_LEVEL, to_event,
+};
 
 /// How long events keep their previous node after the last watcher left: a long-polling
 /// client returns for what it missed.
 const WATCHED_FOR: Duration = Duration::from_secs(60);
 
-/// How often a follower with watchers asks for a read index, and how many times after a change.
-const PROMPT_INTERVAL: Duration = Duration::from_millis(60);
-const PROMPTS: usize = 30;
-
 /// A recursive delete is one atomic step without visible progress, and may remove every row.
 const TIME_PER_DELETED_ROW: Duration = Duration::from_micros(50);
-
-const STOPPED: &str = "the node stopped before it had a response";
 
 /// Passes the changes of a store to a watch hub.
 #[derive(Clone)]
@@ -54,18 +51,12 @@ impl Feed {
         feed
     }
 
-    /// A leader delays entries to followers that serve no reads. So a follower reads while it has
-    /// watchers and keys are changing.
-    pub async fn keep_prompt(self, replica: raft::Replica, id: raft::ReplicaId) {
+    /// A leader delays entries to followers that no client waits for. So a follower tells it
+    /// while it has watchers and keys are changing.
+    pub async fn keep_prompt(self, replica: raft::Replica) {
         loop {
             self.activity.notified().await;
-            for _ in 0..PROMPTS {
-                if replica.leader() != Some(id) {
-                    // Only the request matters.
-                    let _ = replica.catch_up(deadline(PROMPT_INTERVAL)).await;
-                }
-                tokio::time::sleep(PROMPT_INTERVAL).await;
-            }
+            replica.expedite().await;
         }
     }
 }
@@ -92,44 +83,45 @@ impl Observer for Feed {
 
 /// The keys of a Raft cluster, as one replica serves them.
 pub(crate) struct ReplicaKeyspace {
-    pub replica: raft::Replica,
-    pub actor: Addr<Replica>,
+    pub raft: RaftLoop,
     pub feed: Feed,
     /// Whether its writes leave their parents implicit.
     pub implicit_directories: bool,
 }
 
 impl ReplicaKeyspace {
-    /// Waits until the applied state is recent enough, and hands the admission back.
+    fn state(&self) -> &raft::State {
+        self.raft.replica().state()
+    }
+
+    /// Waits until the applied state is recent enough, and hands the permit back.
     async fn prepare_read(
         &self,
         consistency: Consistency,
-        admission: Admission,
-    ) -> Result<Admission, Refusal> {
-        if consistency == Consistency::Stale && self.replica.has_caught_up() {
-            return Ok(admission);
+        Admission { timeout, permit, .. }: Admission,
+    ) -> Result<Permit, Refusal> {
+        let replica = self.raft.replica();
+        if consistency == Consistency::Stale && replica.has_caught_up() {
+            return Ok(permit);
         }
-        let (response, result) = oneshot::channel();
-        self.actor.do_send(CatchUp { admission, response });
-        result.await.map_err(|_| Refusal::Failed(STOPPED.into()))?
+        self.raft.catch_up(timeout, permit).await.map_err(|refusal| name_silent(replica, refusal))
     }
 
     /// Applies a batch of a restore, and takes its result from the output.
-    fn restore<T: 'static>(
+    fn restore<T: Send + 'static>(
         &self,
         run: RestoreMark,
         batch: RestoreBatch,
         admission: Admission,
         result_of: fn(MachineOutput) -> Result<T, Refusal>,
     ) -> Reply<'_, T> {
-        let replica = self.replica.clone();
-        let task = actix::spawn(async move {
+        let task = self.raft.run(async move |replica: raft::Replica| {
             let result = replica.restore(run, batch, deadline(admission.timeout)).await;
             drop(admission);
             let output = result.map_err(|refusal| name_silent(&replica, refusal))?;
-            Ok(Indexed::new(result_of(output.value)?, output.index, output.position))
+            Ok::<_, Failure>(Indexed::new(result_of(output.value)?, output.index, output.position))
         });
-        Box::pin(async { task.await.map_err(|_| Refusal::Unknown(STOPPED.into()))? })
+        Box::pin(async { task.await? })
     }
 
     /// Runs a large read on a thread that may block.
@@ -139,8 +131,8 @@ impl ReplicaKeyspace {
         admission: Admission,
         read: impl FnOnce(raft::State) -> Result<T, Failure> + Send + 'static,
     ) -> Result<T, Failure> {
-        let permit = self.prepare_read(consistency, admission).await?.permit;
-        let state = self.replica.state().clone();
+        let permit = self.prepare_read(consistency, admission).await?;
+        let state = self.state().clone();
         let result = tokio::task::spawn_blocking(move || {
             let _permit = permit;
             read(state)
@@ -151,18 +143,30 @@ impl ReplicaKeyspace {
 
 impl Keyspace for ReplicaKeyspace {
     fn is_enabled(&self) -> bool {
-        self.replica.state().feature_level() >= TREE_LEVEL
+        self.state().feature_level() >= TREE_LEVEL
     }
 
     fn write(&self, write: Write, mut admission: Admission) -> Reply<'_, Event> {
         if write.recursive {
-            let rows = self.replica.state().row_count().try_into().unwrap_or(u32::MAX);
+            let rows = self.state().row_count().try_into().unwrap_or(u32::MAX);
             admission.timeout += TIME_PER_DELETED_ROW * rows;
         }
-        let (response, result) = oneshot::channel();
-        let has_implicit_parents = self.implicit_directories;
-        self.actor.do_send(WriteNode { write, has_implicit_parents, admission, response });
-        Box::pin(async { result.await.map_err(|_| Refusal::Unknown(STOPPED.into()))? })
+        let replica = self.raft.replica();
+        let command = match self.implicit_directories {
+            true => replica.implicit_write(write),
+            false => MachineCommand::Write(write),
+        };
+        let executed = self.raft.execute(command, admission.timeout, admission.permit);
+        Box::pin(async move {
+            let (output, _) = executed.await.map_err(|refusal| name_silent(replica, refusal))?;
+            let event = to_event(output);
+            if let Err(Failure::Refused(refusal)) = &event
+                && !matches!(refusal, Refusal::IdReused | Refusal::Superseded)
+            {
+                FAILED_PROPOSALS.inc();
+            }
+            event
+        })
     }
 
     fn load(
@@ -190,7 +194,7 @@ impl Keyspace for ReplicaKeyspace {
     }
 
     fn restore_mark(&self) -> RestoreMark {
-        self.replica.state().restore_mark()
+        self.state().restore_mark()
     }
 
     fn get(
@@ -200,8 +204,8 @@ impl Keyspace for ReplicaKeyspace {
         admission: Admission,
     ) -> Reply<'_, Option<Node>> {
         Box::pin(async move {
-            let _admission = self.prepare_read(consistency, admission).await?;
-            Ok(self.replica.state().get_node(&key)?.map(Some))
+            let _permit = self.prepare_read(consistency, admission).await?;
+            Ok(self.state().get_node(&key)?.map(Some))
         })
     }
 
@@ -228,70 +232,13 @@ impl Keyspace for ReplicaKeyspace {
         self.feed.has_new_watch.store(true, Relaxed);
         Box::pin(async move {
             let mut started = self.feed.hub.watch(watch, sink).await?;
-            started.position = self.replica.state().summary().applied.position();
+            started.position = self.state().summary().applied.position();
             Ok(started)
         })
     }
 
     fn ttl_counts(&self) -> TtlCounts {
-        let state = self.replica.state();
+        let state = self.state();
         TtlCounts { tracked: state.ttl_count(), expired: state.expired_count() }
-    }
-}
-
-#[derive(Message)]
-#[rtype(result = "()")]
-struct WriteNode {
-    write: Write,
-    has_implicit_parents: bool,
-    admission: Admission,
-    response: oneshot::Sender<Result<Indexed<Event>, Failure>>,
-}
-
-impl Handler<WriteNode> for Replica {
-    type Result = ();
-
-    fn handle(&mut self, message: WriteNode, _: &mut Context<Self>) {
-        let WriteNode { write, has_implicit_parents, admission, response } = message;
-        let replica = self.0.clone();
-        actix::spawn(async move {
-            let written = match has_implicit_parents {
-                true => replica.write_node_implicitly(write, deadline(admission.timeout)),
-                false => replica.write_node(write, deadline(admission.timeout)),
-            };
-            let result = match written.await {
-                Err(Failure::Refused(refusal))
-                    if !matches!(refusal, Refusal::IdReused | Refusal::Superseded) =>
-                {
-                    FAILED_PROPOSALS.inc();
-                    Err(name_silent(&replica, refusal).into())
-                }
-                result => result,
-            };
-            // The client may have gone.
-            let _ = response.send(result);
-            drop(admission);
-        });
-    }
-}
-
-#[derive(Message)]
-#[rtype(result = "()")]
-struct CatchUp {
-    admission: Admission,
-    response: oneshot::Sender<Result<Admission, Refusal>>,
-}
-
-impl Handler<CatchUp> for Replica {
-    type Result = ();
-
-    fn handle(&mut self, CatchUp { admission, response }: CatchUp, _: &mut Context<Self>) {
-        let replica = self.0.clone();
-        actix::spawn(async move {
-            let result = replica.catch_up(deadline(admission.timeout)).await;
-            let result = result.map_err(|refusal| name_silent(&replica, refusal));
-            // The client may have gone.
-            let _ = response.send(result.map(|()| admission));
-        });
     }
 }

@@ -200,7 +200,7 @@ impl Service {
     /// If it `may_wait`, a replica that is merely busy passes too.
     async fn probe(&self, may_wait: bool) -> Result<(), Refusal> {
         if let Some(v3) = self.v3().filter(|_| may_wait) {
-            return Ok(v3.replica().check_progress().await?);
+            return Ok(v3.on_loop(async |replica| replica.check_progress().await).await??);
         }
         let service = Service { commands: Arc::new(Semaphore::new(1)), ..self.clone() };
         let absent = Key::try_from("\0absent").expect("a constant");

@@ -7,11 +7,11 @@ use futures::future::BoxFuture;
 
 use super::Service;
 use crate::actors::permit::Permit;
+use crate::actors::raft_loop::RaftLoop;
 use crate::actors::v3::{Limits, V3, V3Feed};
 use crate::config::EtcdOptions;
 use crate::identity::OwnCluster;
 use crate::kv::Refusal;
-use crate::raft::Replica;
 
 impl Service {
     pub(crate) fn with_etcd_options(self, etcd: Arc<EtcdOptions>) -> Self {
@@ -22,8 +22,8 @@ impl Service {
         &self.etcd
     }
 
-    pub(crate) fn with_v3(self, replica: Replica, cluster: OwnCluster, feed: V3Feed) -> Self {
-        let v3 = V3::new(replica, cluster, feed, self.etcd.clone(), self.clone());
+    pub(crate) fn with_v3(self, raft: RaftLoop, cluster: OwnCluster, feed: V3Feed) -> Self {
+        let v3 = V3::new(raft, cluster, feed, self.etcd.clone(), self.clone());
         Service { v3: Some(v3), ..self }
     }
 
