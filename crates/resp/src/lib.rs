@@ -1,1 +1,40 @@
 //! Redis's protocol, commands and scripts for single keys.
+//!
+//! A [`Parser`] splits a connection's bytes into words, and a [`Session`] turns words into a
+//! reply or a [`Request`] on one key. Requests wait in [`Queues`]. Those of one key form a
+//! [`Batch`], which is evaluated in order on a copy of the value; [`commit()`] stores the result
+//! with one write.
+//!
+//! Replies and errors are those of Redis 7.0. Only strings exist, and a command, script or
+//! transaction has at most one key. Nothing here opens a socket or reads a clock of its own.
+
+mod batch;
+mod command;
+mod commit;
+mod draft;
+mod handshake;
+mod key;
+mod limits;
+mod parser;
+mod queues;
+mod reply;
+mod request;
+mod script;
+mod session;
+mod syntax;
+#[cfg(test)]
+mod tests;
+
+pub use batch::{Batch, Evaluation, TooLong};
+pub use commit::{Committed, Failed, Register, Swap, commit};
+pub use draft::{Lifetime, State, Write};
+pub use handshake::{Login, REDIS_VERSION, Sentinel};
+pub use key::{KEY_PREFIX, escape_key, unescape_key};
+pub use limits::{Budget, MAX_REPLY_BYTES, MAX_REQUEST_BYTES};
+pub use parser::{Parser, ProtocolError};
+pub use queues::Queues;
+pub use reply::{Protocol, Reply};
+pub use request::Request;
+pub use script::cache::ScriptCache;
+pub use script::interpreter::Interpreter;
+pub use session::{Action, Session};

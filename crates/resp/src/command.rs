@@ -1,0 +1,167 @@
+//! What each command does to a key, and what it replies.
+
+use bytes::Bytes;
+
+use crate::draft::{Draft, Lifetime};
+use crate::reply::Reply;
+
+/// A validated command.
+///
+/// Its effect may depend on whether the key has a TTL, but not on the remaining time: the proposer
+/// evaluates it without knowing that.
+#[derive(Clone, PartialEq, Debug)]
+pub(crate) enum Command {
+    /// Needs no key: `PING`, or an error that a transaction reports in its place.
+    Constant(Reply),
+    Get,
+    /// With the number of times that the key was named.
+    MGet(usize),
+    Exists(usize),
+    Ttl {
+        unit_ms: u64,
+    },
+    Set {
+        value: Bytes,
+        /// Whether the key must exist (`XX`) or must not (`NX`).
+        if_exists: Option<bool>,
+        lifetime: Lifetime,
+        returns: SetReply,
+    },
+    GetDel,
+    Del,
+    Add(i64),
+    Expire {
+        ms: i64,
+        /// Whether the key must have a TTL (`XX`) or must not (`NX`).
+        if_expiring: Option<bool>,
+    },
+    Persist,
+}
+
+#[derive(Clone, Copy, PartialEq, Debug)]
+pub(crate) enum SetReply {
+    Status,
+    Count,
+    Previous,
+}
+
+/// What a command needs, or what a user may do.
+#[derive(Clone, Copy, PartialEq, Debug)]
+pub(crate) struct Access {
+    pub read: bool,
+    pub write: bool,
+}
+
+impl Access {
+    pub const ALL: Access = Access { read: true, write: true };
+
+    pub fn permits(self, needed: Access) -> bool {
+        (self.read || !needed.read) && (self.write || !needed.write)
+    }
+
+    pub fn denied() -> Reply {
+        Reply::error(
+            "NOPERM this user has no permissions to access one of the keys used as arguments",
+        )
+    }
+}
+
+impl Command {
+    pub fn access(&self) -> Access {
+        use Command::*;
+        let (read, write) = match self {
+            Constant(_) => (false, false),
+            Get | MGet(_) | Exists(_) | Ttl { .. } => (true, false),
+            Set { returns: SetReply::Previous, .. } | GetDel | Add(_) => (true, true),
+            Set { .. } | Del | Expire { .. } | Persist => (false, true),
+        };
+        Access { read, write }
+    }
+
+    /// The size of the new value that it may store.
+    pub fn value_bytes(&self) -> usize {
+        match self {
+            Command::Set { value, .. } => value.len(),
+            Command::Add(_) => MAX_INTEGER_BYTES,
+            _ => 0,
+        }
+    }
+
+    pub fn apply(&self, draft: &mut Draft) -> Reply {
+        let bulk = |value: Option<Bytes>| value.map_or(Reply::Null, Reply::Bulk);
+        let count = |is_done: bool| Reply::Integer(is_done.into());
+        let exists = draft.value().is_some();
+        match self {
+            Command::Constant(reply) => reply.clone(),
+            Command::Get => bulk(draft.value().cloned()),
+            Command::MGet(times) => Reply::Array(vec![bulk(draft.value().cloned()); *times]),
+            Command::Exists(times) => Reply::Integer(if exists { *times as i64 } else { 0 }),
+            Command::Ttl { unit_ms } => Reply::Integer(match draft.ttl_ms() {
+                Some(ms) => {
+                    (ms.saturating_add(unit_ms / 2) / unit_ms).try_into().unwrap_or(i64::MAX)
+                }
+                None if exists => -1,
+                None => -2,
+            }),
+            Command::Set { value, if_exists, lifetime, returns } => {
+                let is_done = if_exists.is_none_or(|wanted| wanted == exists);
+                let reply = match returns {
+                    SetReply::Status if is_done => Reply::OK,
+                    SetReply::Status => Reply::Null,
+                    SetReply::Count => count(is_done),
+                    SetReply::Previous => bulk(draft.value().cloned()),
+                };
+                if is_done {
+                    draft.set(value.clone(), *lifetime);
+                }
+                reply
+            }
+            Command::GetDel => bulk(draft.delete()),
+            Command::Del => count(draft.delete().is_some()),
+            Command::Add(step) => add(*step, draft),
+            Command::Expire { ms, if_expiring } => {
+                let is_expiring = draft.ttl_ms().is_some();
+                let is_done = exists && if_expiring.is_none_or(|wanted| wanted == is_expiring);
+                if is_done && *ms > 0 {
+                    draft.set_lifetime(Lifetime::Millis(*ms as u64));
+                } else if is_done {
+                    draft.delete();
+                }
+                count(is_done)
+            }
+            Command::Persist => {
+                let is_done = draft.ttl_ms().is_some();
+                if is_done {
+                    draft.set_lifetime(Lifetime::Permanent);
+                }
+                count(is_done)
+            }
+        }
+    }
+}
+
+fn add(step: i64, draft: &mut Draft) -> Reply {
+    let Some(number) = draft.value().map_or(Some(0), |value| parse_integer(value)) else {
+        return not_an_integer();
+    };
+    let Some(sum) = number.checked_add(step) else {
+        return Reply::error("ERR increment or decrement would overflow");
+    };
+    draft.set(sum.to_string().into(), Lifetime::Keep);
+    Reply::Integer(sum)
+}
+
+const MAX_INTEGER_BYTES: usize = "-9223372036854775808".len();
+
+/// Accepts only the canonical form, as Redis does: not `+1`, `01` or `-0`.
+pub(crate) fn parse_integer(text: &[u8]) -> Option<i64> {
+    let is_canonical = matches!(text, [b'0'] | [b'1'..=b'9', ..] | [b'-', b'1'..=b'9', ..]);
+    if !is_canonical || text.len() > MAX_INTEGER_BYTES {
+        return None;
+    }
+    str::from_utf8(text).ok()?.parse().ok()
+}
+
+pub(crate) fn not_an_integer() -> Reply {
+    Reply::error("ERR value is not an integer or out of range")
+}

@@ -1,0 +1,118 @@
+//! Commits a batch so that each request takes effect at most once.
+//!
+//! A batch without scripts is one register operation: a read, or a change that the proposer
+//! applies to the current value. A batch with scripts is evaluated on a copy and committed by
+//! compare-and-swap. Either way its requests take effect together, at an instant within a register
+//! operation that began after they all arrived, which makes them linearizable.
+
+use kv::Refusal;
+
+use crate::batch::{Batch, Evaluation};
+use crate::draft::{State, Write};
+use crate::limits::MAX_ATTEMPTS;
+use crate::reply::Reply;
+use crate::request::Request;
+
+/// The definite outcome of a compare-and-swap.
+pub enum Swap {
+    /// It was applied, and left this state.
+    Done(State),
+    /// It was not applied. The state is a linearizable read.
+    Conflict(State),
+}
+
+/// One key's register, and where its scripts run. Every error but [`Refusal::Unknown`] means that
+/// nothing was changed.
+pub trait Register {
+    /// Reads linearizably.
+    fn read(&self) -> impl Future<Output = Result<State, Refusal>>;
+
+    /// Applies [`Batch::change`] atomically. Returns the states before and after.
+    fn change(&self, batch: &Batch) -> impl Future<Output = Result<(State, State), Refusal>>;
+
+    /// Writes if the key has the modified index `expected`, or is absent if that is `None`.
+    fn swap(
+        &self,
+        expected: Option<u64>,
+        write: Write,
+    ) -> impl Future<Output = Result<Swap, Refusal>>;
+
+    /// Calls [`Batch::evaluate`] with a sufficient budget.
+    fn evaluate(
+        &self,
+        batch: &Batch,
+        state: &State,
+    ) -> impl Future<Output = Result<Evaluation, Refusal>>;
+
+    /// Whether the batch's deadline has passed.
+    fn is_overdue(&self) -> bool;
+}
+
+/// A batch whose outcome is known.
+pub struct Committed {
+    /// The replies to its first requests. The others had no effect, and must be queued again.
+    pub replies: Vec<Reply>,
+    /// The key afterwards.
+    pub state: State,
+}
+
+/// A batch whose first `requests` failed. The others had no effect, and must be queued again.
+pub struct Failed {
+    /// How many requests get the error.
+    pub requests: usize,
+    /// After [`Refusal::Unknown`], they must never be evaluated again.
+    pub refusal: Refusal,
+}
+
+/// Commits `batch`. `guess` is a recent state of the key, which saves a read if the batch writes.
+///
+/// # Errors
+/// The register failed, or other nodes kept changing the key.
+pub async fn commit(
+    batch: &Batch,
+    guess: Option<State>,
+    register: &impl Register,
+) -> Result<Committed, Failed> {
+    let all = |refusal| Failed { requests: batch.requests().len(), refusal };
+    if !batch.has_script() {
+        let (before, state) = if batch.requests().iter().all(Request::is_read_only) {
+            read(register).await.map(|state| (state.clone(), state)).map_err(all)?
+        } else {
+            register.change(batch).await.map_err(all)?
+        };
+        return Ok(Committed { replies: batch.evaluate_commands(&before).replies, state });
+    }
+
+    let mut is_current = guess.is_none();
+    let mut state = match guess {
+        Some(guess) => guess,
+        None => read(register).await.map_err(all)?,
+    };
+    for _ in 0..MAX_ATTEMPTS {
+        let Evaluation { replies, write } = register.evaluate(batch, &state).await.map_err(all)?;
+        state = match write {
+            None if is_current => return Ok(Committed { replies, state }),
+            // A guess predates the requests, and only a write would validate it.
+            None => read(register).await.map_err(all)?,
+            Some(write) => {
+                let expected = state.value.is_some().then_some(state.index);
+                match register.swap(expected, write).await {
+                    Ok(Swap::Done(state)) => return Ok(Committed { replies, state }),
+                    Ok(Swap::Conflict(_)) if register.is_overdue() => break,
+                    Ok(Swap::Conflict(state)) => state,
+                    Err(refusal) => return Err(Failed { requests: replies.len(), refusal }),
+                }
+            }
+        };
+        is_current = true;
+    }
+    Err(all(Refusal::Overloaded))
+}
+
+/// A read changes nothing, so its failure is always definite.
+async fn read(register: &impl Register) -> Result<State, Refusal> {
+    register.read().await.map_err(|refusal| match refusal {
+        Refusal::Unknown(why) => Refusal::Failed(why),
+        definite => definite,
+    })
+}

@@ -1,0 +1,96 @@
+//! The copy of a key that commands work on, and the one write that stores their changes.
+
+use bytes::Bytes;
+
+/// A key as its register holds it.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct State {
+    /// `None` if the key is absent.
+    pub value: Option<Bytes>,
+    /// Changes with every write, and never repeats.
+    pub index: u64,
+    /// The time that the key has left, if it expires.
+    pub ttl_ms: Option<u64>,
+}
+
+/// When a written key expires.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub enum Lifetime {
+    /// Never.
+    #[default]
+    Permanent,
+    /// After this many milliseconds, at least 1.
+    Millis(u64),
+    /// When its running countdown ends. Writing back the remaining time would not do: each node
+    /// counts from when it first sees a TTL, so a busy key would hardly age.
+    Keep,
+}
+
+/// A change to a register.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum Write {
+    /// Stores a value.
+    Set(Bytes, Lifetime),
+    /// Keeps the value, and starts a TTL of this many milliseconds.
+    Renew(u64),
+    /// Removes the key.
+    Delete,
+}
+
+/// A key with the changes that are not committed yet.
+#[derive(Clone, Default)]
+pub(crate) struct Draft {
+    value: Option<Bytes>,
+    lifetime: Lifetime,
+    /// What [`Lifetime::Keep`] stands for.
+    kept_ms: Option<u64>,
+    is_changed: bool,
+}
+
+impl Draft {
+    pub fn new(state: &State) -> Draft {
+        let kept_ms = state.ttl_ms.filter(|_| state.value.is_some());
+        let lifetime = if kept_ms.is_some() { Lifetime::Keep } else { Lifetime::Permanent };
+        Draft { value: state.value.clone(), lifetime, kept_ms, is_changed: false }
+    }
+
+    pub fn value(&self) -> Option<&Bytes> {
+        self.value.as_ref()
+    }
+
+    pub fn ttl_ms(&self) -> Option<u64> {
+        match self.lifetime {
+            Lifetime::Permanent => None,
+            Lifetime::Millis(ms) => Some(ms),
+            Lifetime::Keep => self.kept_ms,
+        }
+    }
+
+    pub fn set(&mut self, value: Bytes, lifetime: Lifetime) {
+        self.value = Some(value);
+        self.set_lifetime(lifetime);
+    }
+
+    pub fn set_lifetime(&mut self, lifetime: Lifetime) {
+        if lifetime != Lifetime::Keep {
+            self.lifetime = lifetime;
+        }
+        self.is_changed = true;
+    }
+
+    /// Returns the deleted value.
+    pub fn delete(&mut self) -> Option<Bytes> {
+        self.set_lifetime(Lifetime::Permanent);
+        self.value.take()
+    }
+
+    /// The write that turns `before`, which the draft began with, into the draft.
+    pub fn into_write(self, before: &State) -> Option<Write> {
+        match (self.value, self.lifetime) {
+            _ if !self.is_changed => None,
+            (None, _) => before.value.is_some().then_some(Write::Delete),
+            (value, Lifetime::Millis(ms)) if value == before.value => Some(Write::Renew(ms)),
+            (Some(value), lifetime) => Some(Write::Set(value, lifetime)),
+        }
+    }
+}

@@ -1,0 +1,168 @@
+//! The commands with which clients set up a connection and find a server.
+
+use bytes::Bytes;
+
+use crate::command::parse_integer;
+use crate::limits::MAX_CLIENT_NAME_BYTES;
+use crate::reply::{Protocol, Reply, quoted};
+use crate::syntax::{Rejection, is};
+
+/// The version of Redis whose replies these are. Clients choose their commands by it.
+pub const REDIS_VERSION: &str = "7.0.15";
+
+/// Credentials from `AUTH` or `HELLO`, for the caller to check.
+pub struct Login {
+    /// `None` for `AUTH password`.
+    pub user: Option<Bytes>,
+    /// The password.
+    pub password: Bytes,
+    /// Takes effect only if the credentials are right.
+    pub(crate) hello: Option<Hello>,
+}
+
+/// A question of Sentinel's discovery protocol, with the name of the master.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum Sentinel {
+    /// `SENTINEL MASTERS`.
+    Masters,
+    /// `SENTINEL MASTER`.
+    Master(Bytes),
+    /// `SENTINEL GET-MASTER-ADDR-BY-NAME`.
+    MasterAddress(Bytes),
+    /// `SENTINEL SENTINELS`.
+    Sentinels(Bytes),
+    /// `SENTINEL REPLICAS` or `SLAVES`.
+    Replicas(Bytes),
+}
+
+impl Sentinel {
+    pub(crate) fn parse(subcommand: &[u8], rest: &[Bytes]) -> Result<Sentinel, Rejection> {
+        let question = match &subcommand.to_ascii_lowercase()[..] {
+            b"masters" if rest.is_empty() => return Ok(Sentinel::Masters),
+            b"masters" => return Err(Rejection::Arity("sentinel|masters")),
+            b"master" => Sentinel::Master,
+            b"get-master-addr-by-name" => Sentinel::MasterAddress,
+            b"sentinels" => Sentinel::Sentinels,
+            b"replicas" | b"slaves" => Sentinel::Replicas,
+            _ => return Err(Rejection::subcommand("SENTINEL", subcommand, "only discovery")),
+        };
+        match rest {
+            [name] => Ok(question(name.clone())),
+            _ => Err(Rejection::Arity("sentinel")),
+        }
+    }
+}
+
+/// The settings that `HELLO` asks for.
+#[derive(Default)]
+pub(crate) struct Hello {
+    protocol: Option<Protocol>,
+    name: Option<Bytes>,
+}
+
+impl Hello {
+    /// Also returns the credentials, if there are any.
+    pub fn parse(arguments: &[Bytes]) -> Result<(Hello, Option<Login>), Rejection> {
+        let (mut hello, mut login) = (Hello::default(), None);
+        let Some((version, mut options)) = arguments.split_first() else {
+            return Ok((hello, None));
+        };
+        hello.protocol = Some(match parse_integer(version) {
+            Some(2) => Protocol::Resp2,
+            Some(3) => Protocol::Resp3,
+            Some(_) => return Err(Rejection::argument("NOPROTO unsupported protocol version")),
+            None => {
+                let text = "ERR Protocol version is not an integer or out of range";
+                return Err(Rejection::argument(text));
+            }
+        });
+        loop {
+            options = match options {
+                [] => return Ok((hello, login)),
+                [option, user, password, rest @ ..] if is(option, "auth") => {
+                    let (user, password) = (Some(user.clone()), password.clone());
+                    login = Some(Login { user, password, hello: None });
+                    rest
+                }
+                [option, name, rest @ ..] if is(option, "setname") => {
+                    hello.name = Some(client_name(name)?);
+                    rest
+                }
+                [option, ..] => {
+                    let text = format!("ERR Syntax error in HELLO option {}", quoted(option));
+                    return Err(Rejection::argument(text));
+                }
+            };
+        }
+    }
+}
+
+/// A connection's settings.
+pub(crate) struct Client {
+    id: i64,
+    pub protocol: Protocol,
+    /// Empty if it has none.
+    name: Bytes,
+}
+
+impl Client {
+    pub fn new(id: u64) -> Client {
+        Client { id: id as i64, protocol: Protocol::default(), name: Bytes::new() }
+    }
+
+    pub fn greet(&mut self, hello: Hello) -> Reply {
+        self.protocol = hello.protocol.unwrap_or(self.protocol);
+        if let Some(name) = hello.name {
+            self.name = name;
+        }
+        let fields = [
+            ("server", Reply::bulk("redis")),
+            ("version", Reply::bulk(REDIS_VERSION)),
+            ("proto", Reply::Integer(if self.protocol == Protocol::Resp3 { 3 } else { 2 })),
+            ("id", Reply::Integer(self.id)),
+            ("mode", Reply::bulk("standalone")),
+            ("role", Reply::bulk("master")),
+            ("modules", Reply::Array(Vec::new())),
+        ];
+        Reply::Map(fields.map(|(name, value)| (Reply::bulk(name), value)).into())
+    }
+
+    /// Runs `CLIENT`.
+    pub fn run(&mut self, subcommand: &[u8], rest: &[Bytes]) -> Result<Reply, Rejection> {
+        match (&subcommand.to_ascii_lowercase()[..], rest) {
+            (b"id", []) => Ok(Reply::Integer(self.id)),
+            (b"getname", []) if self.name.is_empty() => Ok(Reply::Null),
+            (b"getname", []) => Ok(Reply::Bulk(self.name.clone())),
+            (b"setname", [name]) => {
+                self.name = client_name(name)?;
+                Ok(Reply::OK)
+            }
+            // Only CLIENT LIST and CLIENT INFO would show these.
+            (b"setinfo", [field, _]) if is(field, "lib-name") || is(field, "lib-ver") => {
+                Ok(Reply::OK)
+            }
+            (b"setinfo", [field, _]) => {
+                Err(Rejection::argument(format!("ERR Unrecognized option {}", quoted(field))))
+            }
+            (b"id", _) => Err(Rejection::Arity("client|id")),
+            (b"getname", _) => Err(Rejection::Arity("client|getname")),
+            (b"setname", _) => Err(Rejection::Arity("client|setname")),
+            (b"setinfo", _) => Err(Rejection::Arity("client|setinfo")),
+            _ => {
+                Err(Rejection::subcommand("CLIENT", subcommand, "ID, GETNAME, SETNAME and SETINFO"))
+            }
+        }
+    }
+}
+
+fn client_name(name: &Bytes) -> Result<Bytes, Rejection> {
+    if name.len() > MAX_CLIENT_NAME_BYTES {
+        let text = format!("ERR the client name is longer than {MAX_CLIENT_NAME_BYTES} bytes");
+        return Err(Rejection::argument(text));
+    }
+    if !name.iter().all(u8::is_ascii_graphic) {
+        let text = "ERR Client names cannot contain spaces, newlines or special characters.";
+        return Err(Rejection::argument(text));
+    }
+    Ok(name.clone())
+}

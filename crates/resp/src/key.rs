@@ -1,0 +1,60 @@
+//! The register that holds a Redis key.
+//!
+//! Redis keys are arbitrary bytes. Each becomes one path segment below [`KEY_PREFIX`], in which
+//! `%XX` stands for a byte that is unprintable or that the v2 API would interpret: `/`, and `_` or
+//! `.` at the start. A key's prefixes escape to prefixes of its name, so roles can name them.
+
+use kv::Key;
+
+use crate::reply::Reply;
+
+/// What the names of all Redis keys begin with.
+pub const KEY_PREFIX: &str = "redis/";
+/// The empty key, which would otherwise name the directory.
+const EMPTY: &str = "%";
+
+/// The name of the register for `key`.
+///
+/// # Errors
+/// The name would exceed [`Key::MAX_BYTES`].
+pub fn escape_key(key: &[u8]) -> Result<Key, Reply> {
+    const DIGITS: &[u8; 16] = b"0123456789ABCDEF";
+    let key = &key[..key.len().min(Key::MAX_BYTES)];
+    let mut name = String::with_capacity(KEY_PREFIX.len() + key.len());
+    name.push_str(KEY_PREFIX);
+    if key.is_empty() {
+        name.push_str(EMPTY);
+    }
+    for (position, &byte) in key.iter().enumerate() {
+        let is_special = matches!((position, byte), (_, b'%' | b'/') | (0, b'_' | b'.'));
+        if byte.is_ascii_graphic() && !is_special {
+            name.push(char::from(byte));
+        } else {
+            let (high, low) = (DIGITS[usize::from(byte >> 4)], DIGITS[usize::from(byte & 15)]);
+            name.extend([b'%', high, low].map(char::from));
+        }
+    }
+    Key::try_from(name.as_str()).map_err(|_| {
+        Reply::error(format!(
+            "ERR the key is longer than {} bytes, counting 3 for each '/', '%', space or \
+             unprintable byte",
+            Key::MAX_BYTES - KEY_PREFIX.len()
+        ))
+    })
+}
+
+/// The Redis key that a register holds, or `None` if no key has this name.
+pub fn unescape_key(name: &str) -> Option<Vec<u8>> {
+    let escaped = name.strip_prefix(KEY_PREFIX)?;
+    if escaped == EMPTY {
+        return Some(Vec::new());
+    }
+    let mut parts = escaped.split('%');
+    let mut key = parts.next()?.as_bytes().to_vec();
+    for part in parts {
+        let (digits, plain) = part.split_at_checked(2)?;
+        key.push(u8::from_str_radix(digits, 16).ok()?);
+        key.extend_from_slice(plain.as_bytes());
+    }
+    (escape_key(&key).ok()?.as_str() == name).then_some(key)
+}

@@ -1,0 +1,72 @@
+//! The bounds on what clients can make a node hold or compute.
+
+use std::time::Duration;
+
+/// The largest request or transaction, in bytes. It has room for the largest value.
+pub const MAX_REQUEST_BYTES: usize = 2 << 20;
+/// The largest reply, in bytes.
+pub const MAX_REPLY_BYTES: usize = 2 << 20;
+pub(crate) const MAX_ANONYMOUS_REQUEST_BYTES: usize = 16 << 10;
+pub(crate) const MAX_INLINE_BYTES: usize = 64 << 10;
+pub(crate) const MAX_WORDS: usize = 1024;
+/// What a word or an element of a reply counts besides its contents.
+pub(crate) const WORD_OVERHEAD_BYTES: usize = 32;
+pub(crate) const MAX_CLIENT_NAME_BYTES: usize = 1024;
+pub(crate) const MAX_TRANSACTION_COMMANDS: usize = 1024;
+/// Redis rejects a TTL whose deadline overflows. This leaves room for dates until 2109.
+pub(crate) const MAX_TTL_MS: i64 = i64::MAX - (1 << 42);
+
+pub(crate) const MAX_SCRIPT_BYTES: usize = 64 << 10;
+pub(crate) const MAX_CACHED_SCRIPTS: usize = 1024;
+pub(crate) const MAX_CACHED_SCRIPT_BYTES: usize = 8 << 20;
+pub(crate) const MAX_REPLY_DEPTH: usize = 32;
+
+pub(crate) const MAX_QUEUED_BYTES: usize = 64 << 20;
+/// One busy key leaves room for the others.
+pub(crate) const MAX_QUEUED_BYTES_PER_KEY: usize = MAX_QUEUED_BYTES / 2;
+/// What a queued request counts besides its words.
+pub(crate) const REQUEST_OVERHEAD_BYTES: usize = 1 << 10;
+/// The proposer evaluates a batch on its event loop.
+pub(crate) const MAX_BATCH_BYTES: usize = 2 << 20;
+/// How many evaluations of a batch may end in a conflict.
+pub(crate) const MAX_ATTEMPTS: usize = 64;
+
+/// What the scripts of one request may use together.
+#[derive(Clone, Copy, Debug)]
+pub struct Budget {
+    pub(crate) instructions: u64,
+    /// All allocations count, since the garbage collector runs only between requests.
+    pub(crate) memory_bytes: usize,
+    /// Instructions on long strings are slow, so their count does not bound the time.
+    pub(crate) time: Duration,
+    pub(crate) source_bytes: usize,
+    pub(crate) request_bytes: usize,
+    /// After this long, the rest of a batch is left for the next one.
+    pub(crate) batch_time: Duration,
+    /// Whether a request that needs more fails.
+    pub(crate) is_final: bool,
+}
+
+impl Budget {
+    /// Enough for the scripts of lock libraries, and little enough for an event loop.
+    pub const QUICK: Budget = Budget {
+        instructions: 5_000,
+        memory_bytes: 128 << 10,
+        time: Duration::from_millis(1),
+        source_bytes: 4 << 10,
+        request_bytes: 16 << 10,
+        batch_time: Duration::from_millis(2),
+        is_final: false,
+    };
+
+    /// The most that a request gets. It needs a thread that serves nothing else.
+    pub const FULL: Budget = Budget {
+        instructions: 1_000_000,
+        memory_bytes: 16 << 20,
+        time: Duration::from_secs(1),
+        source_bytes: MAX_SCRIPT_BYTES,
+        request_bytes: usize::MAX,
+        batch_time: Duration::from_millis(50),
+        is_final: true,
+    };
+}

@@ -1,0 +1,133 @@
+//! Replies, and their encoding in RESP2 and RESP3.
+
+use std::fmt::Write;
+
+use bytes::{Bytes, BytesMut};
+use redis_protocol::resp2::encode::encode_borrowed;
+use redis_protocol::resp2::types::BorrowedFrame;
+
+use crate::limits::WORD_OVERHEAD_BYTES;
+
+/// The version of the protocol, as chosen by `HELLO`.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub enum Protocol {
+    /// What a connection begins with.
+    #[default]
+    Resp2,
+    /// Adds maps, text and a null of its own.
+    Resp3,
+}
+
+/// The response to a command.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum Reply {
+    /// One line, such as `OK`.
+    Status(Bytes),
+    /// One line that begins with a code, such as `ERR`.
+    Error(Bytes),
+    /// A number.
+    Integer(i64),
+    /// Arbitrary bytes.
+    Bulk(Bytes),
+    /// A missing value.
+    Null,
+    /// A missing array.
+    NullArray,
+    /// A sequence.
+    Array(Vec<Reply>),
+    /// Pairs; a flat array in RESP2.
+    Map(Vec<(Reply, Reply)>),
+    /// Text for people; a bulk string in RESP2.
+    Text(Bytes),
+}
+
+impl Reply {
+    /// `+OK`.
+    pub const OK: Reply = Reply::Status(Bytes::from_static(b"OK"));
+
+    /// An error. The text begins with its code.
+    pub fn error(text: impl Into<String>) -> Reply {
+        Reply::Error(text.into().into())
+    }
+
+    /// A bulk string.
+    pub fn bulk(text: impl Into<Bytes>) -> Reply {
+        Reply::Bulk(text.into())
+    }
+
+    /// Whether the reply as a whole is an error.
+    pub fn is_error(&self) -> bool {
+        matches!(self, Reply::Error(_))
+    }
+
+    /// At least the length of its encoding.
+    pub fn size_bytes(&self) -> usize {
+        let contents = match self {
+            Reply::Status(text) | Reply::Error(text) | Reply::Bulk(text) | Reply::Text(text) => {
+                text.len()
+            }
+            Reply::Integer(_) | Reply::Null | Reply::NullArray => 0,
+            Reply::Array(items) => items.iter().map(Reply::size_bytes).sum(),
+            Reply::Map(pairs) => pairs.iter().map(|(k, v)| k.size_bytes() + v.size_bytes()).sum(),
+        };
+        WORD_OVERHEAD_BYTES + contents
+    }
+
+    /// Appends the reply to `out`.
+    pub fn encode(&self, protocol: Protocol, out: &mut BytesMut) {
+        match (self, protocol) {
+            (Reply::Status(text), _) => put_line(b'+', text, out),
+            (Reply::Error(text), _) => put_line(b'-', text, out),
+            (Reply::Integer(number), _) => put_frame(&BorrowedFrame::Integer(*number), 0, out),
+            (Reply::Bulk(text), _) | (Reply::Text(text), Protocol::Resp2) => {
+                put_frame(&BorrowedFrame::BulkString(text), text.len(), out);
+            }
+            (Reply::Text(text), Protocol::Resp3) => {
+                put_header('=', "txt:".len() + text.len(), out);
+                for part in [&b"txt:"[..], text, b"\r\n"] {
+                    out.extend_from_slice(part);
+                }
+            }
+            (Reply::Null, Protocol::Resp2) => out.extend_from_slice(b"$-1\r\n"),
+            (Reply::NullArray, Protocol::Resp2) => out.extend_from_slice(b"*-1\r\n"),
+            (Reply::Null | Reply::NullArray, Protocol::Resp3) => out.extend_from_slice(b"_\r\n"),
+            (Reply::Array(items), _) => {
+                put_header('*', items.len(), out);
+                items.iter().for_each(|item| item.encode(protocol, out));
+            }
+            (Reply::Map(pairs), _) => {
+                match protocol {
+                    Protocol::Resp2 => put_header('*', 2 * pairs.len(), out),
+                    Protocol::Resp3 => put_header('%', pairs.len(), out),
+                }
+                for (name, value) in pairs {
+                    name.encode(protocol, out);
+                    value.encode(protocol, out);
+                }
+            }
+        }
+    }
+}
+
+/// A client's word as printable text of bounded length, for an error.
+pub(crate) fn quoted(word: &[u8]) -> String {
+    format!("'{}'", word[..word.len().min(128)].escape_ascii())
+}
+
+fn put_frame(frame: &BorrowedFrame, content_bytes: usize, out: &mut BytesMut) {
+    let start = out.len();
+    out.resize(start + WORD_OVERHEAD_BYTES + content_bytes, 0);
+    let length = encode_borrowed(&mut out[start..], frame, false).expect("the frame fits");
+    out.truncate(start + length);
+}
+
+/// Scripts choose the text, and a line break in it would forge the next reply.
+fn put_line(kind: u8, text: &[u8], out: &mut BytesMut) {
+    out.extend_from_slice(&[kind]);
+    out.extend(text.iter().map(|&byte| if matches!(byte, b'\r' | b'\n') { b' ' } else { byte }));
+    out.extend_from_slice(b"\r\n");
+}
+
+fn put_header(kind: char, length: usize, out: &mut BytesMut) {
+    write!(out, "{kind}{length}\r\n").expect("the buffer grows");
+}

@@ -1,0 +1,333 @@
+//! A reusable Lua state, and the functions through which scripts reach their key.
+
+use std::cell::RefCell;
+use std::collections::HashMap;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Instant;
+
+use bytes::Bytes;
+use mlua::chunk::ChunkMode;
+use mlua::{
+    Function, HookTriggers, Lua, LuaOptions, LuaString, MultiValue, StdLib, Table, Value, VmState,
+};
+
+use super::cache::{Digest, Script, ScriptCache, digest, hex};
+use super::convert::{ReplyBuilder, to_value, to_word};
+use super::meter::{Abort, Meter};
+use super::pattern::{Capture, Matcher, Stop};
+use crate::command::Access;
+use crate::draft::Draft;
+use crate::limits::Budget;
+use crate::reply::Reply;
+use crate::request::Eval;
+use crate::syntax::{self, Rejection};
+
+const CHUNK_NAME: &str = "@user_script";
+/// Small, because one instruction can compare megabytes.
+const HOOK_INSTRUCTIONS: u32 = 16;
+/// What a `redis.call` or a search counts besides its bytes.
+const CALL_INSTRUCTIONS: u64 = 20;
+const PATTERN_STEPS_PER_INSTRUCTION: usize = 8;
+const COMPILED_BYTES_PER_INSTRUCTION: usize = 4;
+/// These keep the heap small, and so each collection short.
+const MAX_COMPILED_SCRIPTS: usize = 256;
+const MAX_COMPILED_BYTES: usize = 128 << 10;
+const MAX_GARBAGE_BYTES: usize = 256 << 10;
+
+/// What the running script may touch.
+struct Context {
+    draft: Draft,
+    key: Option<Bytes>,
+    rights: Access,
+    /// Whether it has tried something that Redis may support.
+    was_refused: bool,
+}
+
+/// Runs scripts, one request at a time. Keep one per thread: it holds their compiled form.
+pub struct Interpreter {
+    lua: Lua,
+    budget: Budget,
+    scripts: Arc<ScriptCache>,
+    meter: Rc<Meter>,
+    context: Rc<RefCell<Context>>,
+    /// The empty table through which scripts read `globals`.
+    environment: Table,
+    globals: Table,
+    protected_call: Function,
+    /// Lua 5.1's parser does not protect the chunk name from collection (CVE-2025-49844).
+    _chunk_name: LuaString,
+    compiled: HashMap<Digest, (Bytes, Function)>,
+    compiled_bytes: usize,
+    /// The size of the heap after the last collection.
+    live_bytes: usize,
+    /// The size that the current request may grow the heap to.
+    ceiling_bytes: usize,
+}
+
+impl Interpreter {
+    /// Gives each request `budget`, and adds the scripts that compile to `scripts`.
+    pub fn new(budget: Budget, scripts: Arc<ScriptCache>, clock: fn() -> Instant) -> Interpreter {
+        Self::build(budget, scripts, clock).expect("the prelude is valid")
+    }
+
+    fn build(
+        budget: Budget,
+        scripts: Arc<ScriptCache>,
+        clock: fn() -> Instant,
+    ) -> mlua::Result<Self> {
+        let lua = Lua::new_with(StdLib::STRING | StdLib::TABLE | StdLib::MATH, LuaOptions::new())?;
+        let meter = Rc::new(Meter::new(clock));
+        let context =
+            Context { draft: Draft::default(), key: None, rights: Access::ALL, was_refused: false };
+        let context = Rc::new(RefCell::new(context));
+        let prelude = lua.load(include_str!("prelude.lua")).set_name("=redis");
+        let (environment, globals, protected_call) = prelude.call(host(&lua, &meter, &context)?)?;
+
+        let hook_meter = meter.clone();
+        let triggers = HookTriggers::new().every_nth_instruction(HOOK_INSTRUCTIONS);
+        lua.set_global_hook(triggers, move |_, _| {
+            hook_meter.charge(HOOK_INSTRUCTIONS.into())?;
+            Ok(VmState::Continue)
+        })?;
+        lua.gc_stop();
+        Ok(Interpreter {
+            _chunk_name: lua.create_string(CHUNK_NAME)?,
+            live_bytes: lua.used_memory(),
+            lua,
+            budget,
+            scripts,
+            meter,
+            context,
+            environment,
+            globals,
+            protected_call,
+            compiled: HashMap::new(),
+            compiled_bytes: 0,
+            ceiling_bytes: 0,
+        })
+    }
+
+    pub(crate) fn budget(&self) -> Budget {
+        self.budget
+    }
+
+    pub(crate) fn now(&self) -> Instant {
+        (self.meter.clock)()
+    }
+
+    pub(crate) fn begin_request(&mut self) {
+        self.meter.reset(&self.budget);
+        self.ceiling_bytes = self.lua.used_memory() + self.budget.memory_bytes;
+    }
+
+    pub(crate) fn end_request(&mut self) {
+        if self.lua.used_memory() > self.live_bytes + MAX_GARBAGE_BYTES {
+            // A collection only halves Lua's scratch buffer and its stacks.
+            let mut before = usize::MAX;
+            while self.lua.used_memory() < before.saturating_sub(MAX_GARBAGE_BYTES) {
+                before = self.lua.used_memory();
+                self.lua.gc_collect().expect("scripts cannot define finalizers");
+            }
+            self.lua.gc_stop();
+            self.live_bytes = self.lua.used_memory();
+        }
+    }
+
+    /// Runs `SCRIPT LOAD`.
+    pub(crate) fn load(&mut self, script: &Script) -> Result<Reply, Abort> {
+        Ok(self.compile(script)?.map_or_else(|error| error, |_| Reply::bulk(hex(&script.digest))))
+    }
+
+    /// Runs `EVAL`. As in Redis, a script that fails keeps its earlier writes.
+    pub(crate) fn eval(
+        &mut self,
+        eval: &Eval,
+        rights: Access,
+        draft: &mut Draft,
+    ) -> Result<Reply, Abort> {
+        let function = match self.compile(&eval.script)? {
+            Ok(function) => function,
+            Err(error) => return Ok(error),
+        };
+        let key = eval.keys.first().cloned();
+        self.context.replace(Context { draft: draft.clone(), key, rights, was_refused: false });
+        let result = self.call(function, eval);
+        let changed = std::mem::take(&mut self.context.borrow_mut().draft);
+        self.meter.check()?;
+        let reply = match result {
+            Ok((true, value)) => ReplyBuilder::new(&self.meter).build(&value, 0)?,
+            Ok((false, error)) => {
+                let reply = self.failure(&error, &eval.script)?;
+                if self.context.borrow().was_refused {
+                    return Err(Abort::Refused(reply));
+                }
+                reply
+            }
+            Err(_) => return Err(Abort::Exhausted("memory")),
+        };
+        *draft = changed;
+        Ok(reply)
+    }
+
+    /// Returns what Lua's `pcall` does. Memory is limited only while the script runs.
+    fn call(&self, function: Function, eval: &Eval) -> mlua::Result<(bool, Value)> {
+        for (name, words) in [("KEYS", &eval.keys), ("ARGV", &eval.arguments)] {
+            let table = self.lua.create_table_with_capacity(words.len(), 0)?;
+            for word in words {
+                table.raw_push(self.lua.create_string(word)?)?;
+            }
+            self.globals.raw_set(name, table)?;
+        }
+        self.lua.set_memory_limit(self.ceiling_bytes)?;
+        let result = self.protected_call.call(function);
+        self.lua.set_memory_limit(0)?;
+        result
+    }
+
+    /// The reply for an error that the script did not catch.
+    fn failure(&self, error: &Value, script: &Script) -> Result<Reply, Abort> {
+        let (code, message) = match error {
+            // Functions of ours fail only for the meter or for lack of memory.
+            Value::Error(_) => return Err(Abort::Exhausted("memory")),
+            Value::String(text) if *text == "not enough memory" => {
+                return Err(Abort::Exhausted("memory"));
+            }
+            Value::Table(table) => ("", table.raw_get("err").ok().as_ref().and_then(to_word)),
+            other => ("ERR ", to_word(other)),
+        };
+        let text = match &message {
+            Some(message) => [code.as_bytes(), message].concat(),
+            None => b"ERR unknown error".to_vec(),
+        };
+        let origin = format!(" script: {}", hex(&script.digest));
+        Ok(Reply::Error([&text, origin.as_bytes()].concat().into()))
+    }
+
+    /// The inner error is the reply for a script that does not compile.
+    fn compile(&mut self, script: &Script) -> Result<Result<Function, Reply>, Abort> {
+        let known =
+            self.compiled.get(&script.digest).filter(|(source, _)| *source == script.source);
+        let function = match known {
+            Some((_, function)) => function.clone(),
+            None => {
+                if script.source.len() > self.budget.source_bytes {
+                    return Err(Abort::Exhausted("size"));
+                }
+                self.meter.charge((script.source.len() / COMPILED_BYTES_PER_INSTRUCTION) as u64)?;
+                // Bytecode is not verified, and could escape the sandbox.
+                let chunk = self.lua.load(&script.source[..]).set_mode(ChunkMode::Text);
+                let chunk = chunk.set_name(CHUNK_NAME).set_environment(self.environment.clone());
+                match chunk.into_function() {
+                    Ok(function) => self.remember(script, function),
+                    Err(error) => return Ok(Err(compile_error(error))),
+                }
+            }
+        };
+        if script.is_new && !self.scripts.insert(script) {
+            return Ok(Err(Reply::error("ERR another script has the same SHA-1 digest")));
+        }
+        Ok(Ok(function))
+    }
+
+    fn remember(&mut self, script: &Script, function: Function) -> Function {
+        self.compiled_bytes += script.source.len();
+        if self.compiled.len() == MAX_COMPILED_SCRIPTS || self.compiled_bytes > MAX_COMPILED_BYTES {
+            self.compiled.clear();
+            self.compiled_bytes = script.source.len();
+        }
+        self.compiled.insert(script.digest, (script.source.clone(), function.clone()));
+        function
+    }
+}
+
+fn compile_error(error: mlua::Error) -> Reply {
+    let message = match error {
+        mlua::Error::SyntaxError { message, .. } => message,
+        other => other.to_string(),
+    };
+    Reply::error(format!("ERR Error compiling script (new function): {message}"))
+}
+
+/// The functions that the prelude builds on. It checks the types of their arguments.
+fn host(lua: &Lua, meter: &Rc<Meter>, context: &Rc<RefCell<Context>>) -> mlua::Result<Table> {
+    let host = lua.create_table()?;
+    let (own_meter, context) = (meter.clone(), context.clone());
+    let run = move |lua: &Lua, arguments: MultiValue| {
+        let reply = command(&arguments, &mut context.borrow_mut(), &own_meter)?;
+        own_meter.charge_bytes(reply.size_bytes())?;
+        Ok((reply.is_error(), to_value(lua, &reply)?))
+    };
+    host.set("command", lua.create_function(run)?)?;
+
+    let own_meter = meter.clone();
+    let charge = move |_: &Lua, instructions: f64| Ok(own_meter.charge(instructions as u64)?);
+    host.set("charge", lua.create_function(charge)?)?;
+
+    let own_meter = meter.clone();
+    host.set("search", lua.create_function(move |lua, query| search(lua, query, &own_meter))?)?;
+
+    let own_meter = meter.clone();
+    let sha1hex = move |_: &Lua, text: LuaString| {
+        own_meter.charge((text.as_bytes().len() / PATTERN_STEPS_PER_INSTRUCTION) as u64)?;
+        Ok(hex(&digest(&text.as_bytes())))
+    };
+    host.set("sha1hex", lua.create_function(sha1hex)?)?;
+    Ok(host)
+}
+
+/// Runs a command on the script's copy of its key.
+fn command(arguments: &MultiValue, context: &mut Context, meter: &Meter) -> Result<Reply, Abort> {
+    let lengths = arguments.iter().filter_map(Value::as_string).map(|text| text.as_bytes().len());
+    meter.charge(CALL_INSTRUCTIONS)?;
+    meter.charge_bytes(lengths.sum())?;
+    let Some(words) = arguments.iter().map(to_word).collect::<Option<Vec<_>>>() else {
+        return Ok(Reply::error("ERR Lua redis lib command arguments must be strings or integers"));
+    };
+    let parsed = syntax::identify(&words).and_then(|name| syntax::parse(name, &words));
+    let parsed = parsed.and_then(|(command, key)| match key {
+        Some(key) if Some(key) != context.key.as_ref() => Err(Rejection::SecondKey),
+        _ => Ok(command),
+    });
+    match parsed {
+        Ok(command) if context.rights.permits(command.access()) => {
+            Ok(command.apply(&mut context.draft))
+        }
+        Ok(_) => Ok(Access::denied()),
+        Err(second @ Rejection::SecondKey) => Err(meter.stop(Abort::Refused(second.into_reply()))),
+        Err(rejection) => {
+            context.was_refused |= matches!(rejection, Rejection::Unsupported(_));
+            Ok(rejection.into_reply())
+        }
+    }
+}
+
+/// `string.find`, except that a malformed pattern gives `false` and a message.
+fn search(
+    lua: &Lua,
+    (text, pattern, init, is_plain): (LuaString, LuaString, i64, bool),
+    meter: &Meter,
+) -> mlua::Result<MultiValue> {
+    meter.charge(CALL_INSTRUCTIONS)?;
+    let (text, steps) = (text.as_bytes(), meter.instructions_left() as usize);
+    let length = text.len() as i64;
+    let from = if init < 0 { length + init } else { init - 1 }.clamp(0, length) as usize;
+    let steps = steps * PATTERN_STEPS_PER_INSTRUCTION;
+    let mut matcher = Matcher::new(&text, steps);
+    let found = matcher.find(&pattern.as_bytes(), from, is_plain);
+    meter.charge(((steps - matcher.steps) / PATTERN_STEPS_PER_INSTRUCTION) as u64)?;
+    let position = |offset: usize| Value::Number(offset as f64);
+    let mut values = match found {
+        Ok(Some((start, end))) => vec![position(start + 1), position(end)],
+        Ok(None) => return Ok(MultiValue::from_vec(vec![Value::Nil])),
+        Err(Stop::OutOfSteps) => return Err(meter.stop(Abort::Exhausted("instruction")).into()),
+        Err(Stop::Malformed(why)) => return lua.pack_multi((false, why)),
+    };
+    for capture in matcher.captures {
+        values.push(match capture {
+            Capture::Text(start, end) => Value::String(lua.create_string(&text[start..end])?),
+            Capture::Position(offset) | Capture::Open(offset) => position(offset + 1),
+        });
+    }
+    Ok(MultiValue::from_vec(values))
+}

@@ -1,0 +1,250 @@
+//! Turns words into the commands that connections, transactions and scripts have in common.
+
+use bytes::Bytes;
+use kv::MAX_VALUE_BYTES;
+
+use crate::command::{Command, SetReply, not_an_integer, parse_integer};
+use crate::draft::Lifetime;
+use crate::limits::MAX_TTL_MS;
+use crate::reply::{Reply, quoted};
+
+const ANY: usize = usize::MAX;
+
+/// Each command's name, and the least and most words that it has.
+const COMMANDS: &[(&str, usize, usize)] = &[
+    ("get", 2, 2),
+    ("set", 3, ANY),
+    ("del", 2, ANY),
+    ("incr", 2, 2),
+    ("evalsha", 3, ANY),
+    ("eval", 3, ANY),
+    ("pexpire", 3, ANY),
+    ("pttl", 2, 2),
+    ("exists", 2, ANY),
+    ("incrby", 3, 3),
+    ("auth", 2, 3),
+    ("client", 2, ANY),
+    ("decr", 2, 2),
+    ("decrby", 3, 3),
+    ("discard", 1, 1),
+    ("echo", 2, 2),
+    ("exec", 1, 1),
+    ("expire", 3, ANY),
+    ("getdel", 2, 2),
+    ("hello", 1, ANY),
+    ("info", 1, ANY),
+    ("mget", 2, ANY),
+    ("multi", 1, 1),
+    ("persist", 2, 2),
+    ("ping", 1, 2),
+    ("psetex", 4, 4),
+    ("quit", 1, ANY),
+    ("script", 2, ANY),
+    ("select", 2, 2),
+    ("sentinel", 2, ANY),
+    ("setex", 4, 4),
+    ("setnx", 3, 3),
+    ("ttl", 2, 2),
+    ("unlink", 2, ANY),
+];
+
+/// Why words are not a command. The kinds differ in what becomes of a transaction or script.
+pub(crate) enum Rejection {
+    /// Redis finds it when the command runs, so the rest of a transaction still does.
+    Argument(Reply),
+    /// Redis finds it when the command is queued.
+    Arity(&'static str),
+    /// Redis may accept it. Whatever fails because of it changes nothing.
+    Unsupported(Reply),
+    /// Likewise, and a script cannot catch it.
+    SecondKey,
+}
+
+impl Rejection {
+    pub fn argument(text: impl Into<String>) -> Rejection {
+        Rejection::Argument(Reply::error(text))
+    }
+
+    pub fn unsupported(text: impl Into<String>) -> Rejection {
+        Rejection::Unsupported(Reply::error(text))
+    }
+
+    pub fn subcommand(command: &str, word: &[u8], supported: &str) -> Rejection {
+        let word = quoted(word);
+        Rejection::unsupported(format!(
+            "ERR unknown subcommand {word}. {command} supports {supported}"
+        ))
+    }
+
+    pub fn into_reply(self) -> Reply {
+        match self {
+            Rejection::Argument(reply) | Rejection::Unsupported(reply) => reply,
+            Rejection::Arity(name) => {
+                Reply::error(format!("ERR wrong number of arguments for '{name}' command"))
+            }
+            Rejection::SecondKey => Reply::error(
+                "ERR this server supports one key per command, script or transaction, and a \
+                 script must declare its key; nothing was changed",
+            ),
+        }
+    }
+}
+
+/// Compares a client's word with a keyword.
+pub(crate) fn is(word: &[u8], keyword: &str) -> bool {
+    word.eq_ignore_ascii_case(keyword.as_bytes())
+}
+
+/// The lowercase name of a known command that has a valid number of words.
+pub(crate) fn identify(words: &[Bytes]) -> Result<&'static str, Rejection> {
+    let first = words.first().map_or(&[][..], |word| word);
+    match COMMANDS.iter().find(|(name, ..)| is(first, name)) {
+        Some((name, least, most)) if (*least..=*most).contains(&words.len()) => Ok(name),
+        Some((name, ..)) => Err(Rejection::Arity(name)),
+        None => Err(Rejection::unsupported(format!(
+            "ERR unknown command {}: this server supports only locks, counters and strings on \
+             single keys",
+            quoted(first)
+        ))),
+    }
+}
+
+/// Parses the words that [`identify`] has named. Returns the command and its key.
+pub(crate) fn parse<'a>(
+    name: &'static str,
+    words: &'a [Bytes],
+) -> Result<(Command, Option<&'a Bytes>), Rejection> {
+    let constant = |reply| Ok((Command::Constant(reply), None));
+    let command = match (name, &words[1..]) {
+        ("ping", []) => return constant(Reply::Status(Bytes::from_static(b"PONG"))),
+        ("ping" | "echo", [text]) => return constant(Reply::Bulk(text.clone())),
+        ("select", [number]) if integer(number)? == 0 => return constant(Reply::OK),
+        ("select", _) => {
+            return Err(Rejection::unsupported("ERR DB index is out of range: only 0 exists"));
+        }
+        ("get", _) => Command::Get,
+        ("getdel", _) => Command::GetDel,
+        ("mget", keys) => single_key(keys).map(|_| Command::MGet(keys.len()))?,
+        ("exists", keys) => single_key(keys).map(|_| Command::Exists(keys.len()))?,
+        ("del" | "unlink", keys) => single_key(keys).map(|_| Command::Del)?,
+        ("set", [_, value, options @ ..]) => set_with_options(value, options)?,
+        ("setnx", [_, value]) => set(value, Some(false), Lifetime::Permanent, SetReply::Count)?,
+        ("setex", [_, ttl, value]) => {
+            set(value, None, lifetime(name, ttl, 1000)?, SetReply::Status)?
+        }
+        ("psetex", [_, ttl, value]) => set(value, None, lifetime(name, ttl, 1)?, SetReply::Status)?,
+        ("incr", _) => Command::Add(1),
+        ("decr", _) => Command::Add(-1),
+        ("incrby", [_, step]) => Command::Add(integer(step)?),
+        ("decrby", [_, step]) => match integer(step)?.checked_neg() {
+            Some(step) => Command::Add(step),
+            None => return Err(Rejection::argument("ERR decrement would overflow")),
+        },
+        ("ttl", _) => Command::Ttl { unit_ms: 1000 },
+        ("pttl", _) => Command::Ttl { unit_ms: 1 },
+        ("persist", _) => Command::Persist,
+        ("expire", [_, ttl, options @ ..]) => expire(name, ttl, 1000, options)?,
+        ("pexpire", [_, ttl, options @ ..]) => expire(name, ttl, 1, options)?,
+        _ => {
+            let text = format!("ERR '{name}' is not supported in a transaction or script");
+            return Err(Rejection::unsupported(text));
+        }
+    };
+    Ok((command, words.get(1)))
+}
+
+/// The key that all of `keys` name.
+pub(crate) fn single_key(keys: &[Bytes]) -> Result<Option<&Bytes>, Rejection> {
+    if keys.iter().all(|key| *key == keys[0]) {
+        Ok(keys.first())
+    } else {
+        Err(Rejection::SecondKey)
+    }
+}
+
+pub(crate) fn integer(word: &[u8]) -> Result<i64, Rejection> {
+    parse_integer(word).ok_or_else(|| Rejection::Argument(not_an_integer()))
+}
+
+fn set(
+    value: &Bytes,
+    if_exists: Option<bool>,
+    lifetime: Lifetime,
+    returns: SetReply,
+) -> Result<Command, Rejection> {
+    if value.len() > MAX_VALUE_BYTES {
+        let text = format!("ERR the value is larger than {MAX_VALUE_BYTES} bytes");
+        return Err(Rejection::unsupported(text));
+    }
+    Ok(Command::Set { value: value.clone(), if_exists, lifetime, returns })
+}
+
+fn set_with_options(value: &Bytes, options: &[Bytes]) -> Result<Command, Rejection> {
+    let syntax_error = || Rejection::argument("ERR syntax error");
+    let (mut if_exists, mut returns) = (None, SetReply::Status);
+    let (mut keeps_ttl, mut ttl) = (false, None::<(&Bytes, i64)>);
+    let mut options = options.iter();
+    while let Some(option) = options.next() {
+        if is(option, "nx") && if_exists != Some(true) {
+            if_exists = Some(false);
+        } else if is(option, "xx") && if_exists != Some(false) {
+            if_exists = Some(true);
+        } else if is(option, "get") {
+            returns = SetReply::Previous;
+        } else if is(option, "keepttl") && ttl.is_none() {
+            keeps_ttl = true;
+        } else if is(option, "ex") || is(option, "px") {
+            let unit_ms = if is(option, "ex") { 1000 } else { 1 };
+            if keeps_ttl || ttl.is_some_and(|(_, earlier)| earlier != unit_ms) {
+                return Err(syntax_error());
+            }
+            ttl = Some((options.next().ok_or_else(syntax_error)?, unit_ms));
+        } else if is(option, "exat") || is(option, "pxat") {
+            let text = "ERR absolute deadlines are not supported; use EX or PX";
+            return Err(Rejection::unsupported(text));
+        } else {
+            return Err(syntax_error());
+        }
+    }
+    let lifetime = match ttl {
+        Some((ttl, unit_ms)) => lifetime("set", ttl, unit_ms)?,
+        None if keeps_ttl => Lifetime::Keep,
+        None => Lifetime::Permanent,
+    };
+    set(value, if_exists, lifetime, returns)
+}
+
+fn expire(name: &str, ttl: &[u8], unit_ms: i64, options: &[Bytes]) -> Result<Command, Rejection> {
+    let is_known = |option: &Bytes| ["nx", "xx", "gt", "lt"].iter().any(|known| is(option, known));
+    if let Some(option) = options.iter().find(|option| !is_known(option)) {
+        let option = option[..option.len().min(128)].escape_ascii();
+        return Err(Rejection::argument(format!("ERR Unsupported option {option}")));
+    }
+    let has = |keyword| options.iter().any(|option| is(option, keyword));
+    if has("gt") || has("lt") {
+        let text = "ERR GT and LT are not supported, because the remaining time is approximate";
+        return Err(Rejection::unsupported(text));
+    }
+    if has("nx") && has("xx") {
+        let text = "ERR NX and XX, GT or LT options at the same time are not compatible";
+        return Err(Rejection::argument(text));
+    }
+    let if_expiring = (!options.is_empty()).then(|| has("xx"));
+    Ok(Command::Expire { ms: milliseconds(name, ttl, unit_ms)?, if_expiring })
+}
+
+fn lifetime(name: &str, ttl: &[u8], unit_ms: i64) -> Result<Lifetime, Rejection> {
+    match milliseconds(name, ttl, unit_ms)? {
+        ms @ 1.. => Ok(Lifetime::Millis(ms as u64)),
+        _ => Err(invalid_ttl(name)),
+    }
+}
+
+fn milliseconds(name: &str, ttl: &[u8], unit_ms: i64) -> Result<i64, Rejection> {
+    let ms = integer(ttl)?.checked_mul(unit_ms);
+    ms.filter(|ms| *ms <= MAX_TTL_MS).ok_or_else(|| invalid_ttl(name))
+}
+
+fn invalid_ttl(name: &str) -> Rejection {
+    Rejection::argument(format!("ERR invalid expire time in '{name}' command"))
+}

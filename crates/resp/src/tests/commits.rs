@@ -1,0 +1,235 @@
+//! A model of a register that other nodes also write, and whose operations can fail.
+
+use std::cell::{Cell, RefCell};
+use std::pin::pin;
+use std::task::{Context, Poll, Waker};
+
+use kv::{Key, Refusal};
+use proptest::collection::vec;
+use proptest::prelude::*;
+use proptest::sample::select;
+
+use super::*;
+
+const INCR: &str = "INCR k";
+const GET: &str = "GET k";
+const SCRIPT_INCR: &str = "EVAL \"return redis.call('incr', KEYS[1])\" 1 k";
+const SCRIPT_GET: &str = "EVAL \"return redis.call('get', KEYS[1])\" 1 k";
+
+/// What happens to one register operation.
+#[derive(Clone, Copy, PartialEq, Debug)]
+enum Fate {
+    Succeeds,
+    /// Another node increments the counter first.
+    Overtaken,
+    Fails,
+    UnknownAndLost,
+    UnknownAndApplied,
+}
+
+struct Model {
+    state: RefCell<State>,
+    fates: RefCell<std::vec::IntoIter<Fate>>,
+    lua: RefCell<Interpreter>,
+    /// The most requests that an evaluation covers.
+    cut: usize,
+    calls: RefCell<Vec<&'static str>>,
+    foreign_increments: Cell<i64>,
+    last_fate: Cell<Fate>,
+    is_overdue: bool,
+}
+
+impl Model {
+    fn new(fates: Vec<Fate>) -> Model {
+        Model {
+            state: RefCell::default(),
+            fates: fates.into_iter().into(),
+            lua: Interpreter::new(Budget::FULL, Arc::default(), frozen_clock).into(),
+            cut: usize::MAX,
+            calls: RefCell::default(),
+            foreign_increments: Cell::new(0),
+            last_fate: Cell::new(Fate::Succeeds),
+            is_overdue: false,
+        }
+    }
+
+    fn counter(&self) -> i64 {
+        let value = self.state.borrow().value.clone();
+        value.map_or(0, |value| str::from_utf8(&value).unwrap().parse().unwrap())
+    }
+
+    fn overtake(&self) {
+        let write = Write::Set((self.counter() + 1).to_string().into(), Lifetime::Keep);
+        store(&mut self.state.borrow_mut(), write);
+        self.foreign_increments.set(self.foreign_increments.get() + 1);
+    }
+
+    fn operate(
+        &self,
+        name: &'static str,
+        choose: impl FnOnce(&State) -> Option<Write>,
+    ) -> Result<(State, State), Refusal> {
+        self.calls.borrow_mut().push(name);
+        let fate = self.fates.borrow_mut().next().unwrap_or(Fate::Succeeds);
+        self.last_fate.set(fate);
+        if fate == Fate::Overtaken {
+            self.overtake();
+        }
+        let before = self.state.borrow().clone();
+        match choose(&before) {
+            Some(_) if matches!(fate, Fate::Fails | Fate::UnknownAndLost) => {}
+            Some(write) => store(&mut self.state.borrow_mut(), write),
+            None => {}
+        }
+        match fate {
+            Fate::Succeeds | Fate::Overtaken => Ok((before, self.state.borrow().clone())),
+            Fate::Fails => Err(Refusal::Failed("no quorum".into())),
+            Fate::UnknownAndLost | Fate::UnknownAndApplied => Err(Refusal::Unknown("late".into())),
+        }
+    }
+
+    fn commit(&self, batch: &Batch, guess: Option<State>) -> Result<Committed, Failed> {
+        match pin!(commit(batch, guess, self)).poll(&mut Context::from_waker(Waker::noop())) {
+            Poll::Ready(result) => result,
+            Poll::Pending => panic!("the model never waits"),
+        }
+    }
+}
+
+impl Register for Model {
+    async fn read(&self) -> Result<State, Refusal> {
+        Ok(self.operate("read", |_| None)?.0)
+    }
+
+    async fn change(&self, batch: &Batch) -> Result<(State, State), Refusal> {
+        self.operate("change", |state| batch.change(state.value.as_ref(), state.ttl_ms.is_some()))
+    }
+
+    async fn swap(&self, expected: Option<u64>, write: Write) -> Result<Swap, Refusal> {
+        let holds = |state: &State| expected == state.value.as_ref().map(|_| state.index);
+        let (before, after) = self.operate("swap", |state| holds(state).then_some(write))?;
+        Ok(if holds(&before) { Swap::Done(after) } else { Swap::Conflict(after) })
+    }
+
+    async fn evaluate(&self, batch: &Batch, state: &State) -> Result<Evaluation, Refusal> {
+        let batch = Batch::new(batch.requests().iter().take(self.cut).cloned().collect());
+        Ok(batch.evaluate(state, &mut self.lua.borrow_mut()).unwrap())
+    }
+
+    fn is_overdue(&self) -> bool {
+        self.is_overdue
+    }
+}
+
+#[test]
+fn batches_take_as_few_operations_as_possible() {
+    for (lines, has_guess, calls) in [
+        (&[GET, "PTTL k"][..], false, &["read"][..]),
+        (&["SET k 1"], false, &["change"]),
+        (&["SET k 1 NX PX 5"], false, &["change"]),
+        (&["DEL k"], false, &["change"]),
+        (&[INCR, GET, INCR], false, &["change"]),
+        (&[SCRIPT_INCR, INCR], false, &["read", "swap"]),
+        (&[SCRIPT_INCR, SCRIPT_INCR], true, &["swap"]),
+        (&[SCRIPT_GET], false, &["read"]),
+        (&[SCRIPT_GET], true, &["read"]),
+    ] {
+        let model = Model::new(Vec::new());
+        let batch = Batch::new(lines.iter().map(|line| request(line)).collect());
+        assert!(model.commit(&batch, has_guess.then(State::default)).is_ok());
+        assert_eq!(*model.calls.borrow(), calls, "{lines:?}");
+    }
+}
+
+#[test]
+fn conflicts_end_at_the_attempt_limit_or_the_deadline() {
+    for (is_overdue, swaps) in [(false, 64), (true, 1)] {
+        let model = Model { is_overdue, ..Model::new(vec![Fate::Overtaken; 1000]) };
+        let failed = model.commit(&Batch::new(vec![request(SCRIPT_INCR)]), None).err().unwrap();
+        assert_eq!((failed.refusal, model.calls.borrow().len()), (Refusal::Overloaded, 1 + swaps));
+        assert_eq!(model.counter(), model.foreign_increments.get());
+    }
+}
+
+#[test]
+fn queues_are_bounded_per_key_and_per_node() {
+    let keys = ["a", "b", "c"].map(|name| Key::try_from(name).unwrap());
+    let (mut queues, get) = (Queues::default(), request(GET));
+    let mut fill = |key| (0..).take_while(|_| queues.push(key, get.clone(), ()).is_ok()).count();
+    let accepted = keys.each_ref().map(&mut fill);
+    assert!(accepted[0] > 30_000 && accepted[1] == accepted[0] && accepted[2] <= 1, "{accepted:?}");
+
+    // A batch counts until it has ended.
+    assert!(queues.take(&keys[0]).unwrap().0.len() <= 2048);
+    assert_eq!(queues.push(&keys[0], get.clone(), ()), Err(Refusal::Overloaded));
+    while queues.take(&keys[0]).is_some() {}
+    assert_eq!(queues.abandon(&keys[1]).len(), accepted[1]);
+    for key in &keys[..2] {
+        assert_eq!(queues.push(key, get.clone(), ()), Ok(true));
+        assert_eq!(queues.push(key, get.clone(), ()), Ok(false));
+    }
+}
+
+proptest! {
+    #![proptest_config(seeded())]
+
+    /// Each reply must fit a counter that is read after the request arrived, and the counter must
+    /// hold each acknowledged increment once, each unknown one at most once, and no failed one.
+    #[test]
+    fn increments_take_effect_once(
+        arrivals in vec((vec(select(&[INCR, GET, SCRIPT_INCR, SCRIPT_GET][..]), 0..4), any::<bool>()), 1..12),
+        fates in vec(prop_oneof![
+            3 => Just(Fate::Succeeds),
+            3 => Just(Fate::Overtaken),
+            2 => select(&[Fate::Fails, Fate::UnknownAndLost, Fate::UnknownAndApplied][..]),
+        ], 0..40),
+        cut in 1..6_usize,
+    ) {
+        let (model, key) = (Model { cut, ..Model::new(fates) }, Key::try_from("k").unwrap());
+        let (mut queues, mut arrivals, mut guess) = (Queues::default(), arrivals.into_iter(), None);
+        let (mut sent, mut finished) = (0, 0);
+        while finished < sent || arrivals.len() > 0 {
+            let (lines, is_overtaken) = arrivals.next().unwrap_or_default();
+            if is_overtaken {
+                model.overtake();
+            }
+            for line in lines {
+                queues.push(&key, request(line), (sent, [INCR, SCRIPT_INCR].contains(&line))).unwrap();
+                sent += 1;
+            }
+            let Some((requests, mut waiters)) = queues.take(&key) else { continue };
+            let batch = Batch::new(requests);
+            let own = || model.counter() - model.foreign_increments.get();
+            let own_before = own();
+            let result = model.commit(&batch, guess.take());
+            let count = result.as_ref().map_or_else(|failed| failed.requests, |done| done.replies.len());
+            queues.put_back(&key, &batch, waiters.split_off(count));
+            prop_assert!(waiters.iter().map(|waiter| waiter.0).eq(finished..finished + count));
+            finished += count;
+
+            let increments = waiters.iter().filter(|waiter| waiter.1).count() as i64;
+            let applied = own() - own_before;
+            match result {
+                Ok(Committed { replies, state }) => {
+                    prop_assert!(matches!(model.last_fate.get(), Fate::Succeeds | Fate::Overtaken));
+                    prop_assert_eq!(applied, increments);
+                    let mut counter = model.counter() - increments;
+                    for ((_, is_increment), reply) in waiters.into_iter().zip(replies) {
+                        counter += i64::from(is_increment);
+                        prop_assert_eq!(reply, match counter {
+                            _ if is_increment => Reply::Integer(counter),
+                            0 => Reply::Null,
+                            _ => Reply::bulk(counter.to_string()),
+                        });
+                    }
+                    guess = Some(state);
+                }
+                Err(Failed { refusal: Refusal::Unknown(_), .. }) => {
+                    let may_apply = model.last_fate.get() == Fate::UnknownAndApplied;
+                    prop_assert!(applied == 0 || (may_apply && applied == increments));
+                }
+                Err(_) => prop_assert_eq!(applied, 0),
+            }
+        }
+    }
+}
