@@ -22,6 +22,7 @@
 //! | `keyspace` | the interface of both protocols for TTLs, directories and watches |
 //! | `registers` | the states and writes of single CASPaxos keys, for the Redis API |
 //! | `watch_hub`, `subscription`, `quorum_monitor` | pass events to watchers, and end them |
+//! | `redis` | the per-key queues that commit Redis requests, and where their scripts run |
 //! | `v3` | the etcd v3 keyspace, its watch hub and its lessor |
 //! | `upgrade` | raises the feature level and the index floor |
 //! | `collector` | removes what acceptors hold of deleted keys |
@@ -48,6 +49,7 @@ mod permit;
 mod proposer;
 mod quorum_monitor;
 mod raft_loop;
+mod redis;
 mod registers;
 mod replica;
 mod service;
@@ -67,6 +69,7 @@ pub use location::Location;
 pub(crate) use proposer::keyspace::ProposerKeyspace;
 pub use proposer::{LinkTo, Preempted, Proposer};
 pub(crate) use raft_loop::RaftLoop;
+pub(crate) use redis::RedisQueues;
 pub(crate) use registers::{
     RegisterCondition, RegisterLifetime, RegisterOutcome, RegisterState, RegisterWrite,
 };

@@ -1,0 +1,142 @@
+//! Runs Redis requests on this node's registers.
+//!
+//! All connection threads share one queue per key. The thread that finds a key idle starts a task,
+//! which commits batches until the queue is empty. [`resp::commit()`] makes the decisions.
+
+mod register;
+mod scripts;
+
+use std::sync::{Arc, Mutex, MutexGuard};
+use std::time::Instant;
+
+use resp::{Batch, Committed, Failed, Queues, Reply, Request, ScriptCache, State};
+use tokio::sync::oneshot;
+
+use self::register::KeyRegister;
+use self::scripts::Scripts;
+use super::service::Service;
+use crate::kv::{Key, Refusal};
+
+struct Waiter {
+    reply: oneshot::Sender<Result<Reply, Refusal>>,
+    /// A request is not started, or evaluated again, after this.
+    deadline: Instant,
+}
+
+impl Waiter {
+    fn respond(self, result: Result<Reply, Refusal>) {
+        // The client may have disconnected.
+        let _ = self.reply.send(result);
+    }
+}
+
+/// A node's waiting Redis requests, and its scripts.
+pub(crate) struct RedisQueues {
+    service: Service,
+    queues: Mutex<Queues<Waiter>>,
+    scripts: Scripts,
+}
+
+impl RedisQueues {
+    pub(crate) fn new(service: Service) -> Arc<RedisQueues> {
+        Arc::new(RedisQueues { service, queues: Mutex::default(), scripts: Scripts::start() })
+    }
+
+    pub(crate) fn scripts(&self) -> Arc<ScriptCache> {
+        self.scripts.cache()
+    }
+
+    /// Runs a request. The thread must have a `LocalSet`. Dropping the future cancels nothing.
+    ///
+    /// Every error but [`Refusal::Unknown`] means that nothing was changed.
+    pub(crate) async fn run(self: &Arc<Self>, request: Request) -> Result<Reply, Refusal> {
+        let deadline = Instant::now() + Service::TIMEOUT;
+        let Some(key) = request.key().cloned() else {
+            // A pipeline of such requests would otherwise never let other tasks run.
+            tokio::task::yield_now().await;
+            let batch = Batch::new(vec![request]);
+            let mut evaluation = self.scripts.evaluate(&batch, &State::default(), deadline).await?;
+            return Ok(evaluation.replies.remove(0));
+        };
+        let (reply, result) = oneshot::channel();
+        let was_idle = self.lock().push(&key, request, Waiter { reply, deadline })?;
+        if was_idle {
+            tokio::task::spawn_local(Committer { node: self.clone(), key, is_done: false }.run());
+        }
+        let stopped = |_| Err(Refusal::Unknown("the node stopped during the request".into()));
+        result.await.unwrap_or_else(stopped)
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Queues<Waiter>> {
+        self.queues.lock().expect("a panic ends the process")
+    }
+}
+
+/// The task that empties one key's queue.
+struct Committer {
+    node: Arc<RedisQueues>,
+    key: Key,
+    is_done: bool,
+}
+
+impl Committer {
+    async fn run(mut self) {
+        let mut guess = None;
+        while let Some((requests, waiters)) = self.take() {
+            guess = self.commit(requests, waiters, guess).await;
+        }
+    }
+
+    fn take(&mut self) -> Option<(Vec<Request>, Vec<Waiter>)> {
+        let next = self.node.lock().take(&self.key);
+        self.is_done = next.is_none();
+        next
+    }
+
+    /// Commits one batch and responds. Returns the key's state afterwards, if it is known.
+    async fn commit(
+        &self,
+        mut requests: Vec<Request>,
+        mut waiters: Vec<Waiter>,
+        guess: Option<State>,
+    ) -> Option<State> {
+        let (RedisQueues { service, scripts, .. }, key) = (&*self.node, &self.key);
+        let now = Instant::now();
+        let overdue = waiters.iter().take_while(|waiter| waiter.deadline <= now).count();
+        requests.drain(..overdue);
+        for waiter in waiters.drain(..overdue) {
+            let why = "the request timed out behind earlier ones on its key";
+            waiter.respond(Err(Refusal::Failed(why.into())));
+        }
+        let deadline = waiters.last()?.deadline;
+        let batch = Batch::new(requests);
+        let register = KeyRegister { service, scripts, key, deadline };
+        let result = resp::commit(&batch, guess, &register).await;
+
+        let ended =
+            result.as_ref().map_or_else(|failed| failed.requests, |done| done.replies.len());
+        if ended < waiters.len() {
+            self.node.lock().put_back(key, &batch, waiters.split_off(ended));
+        }
+        match result {
+            Ok(Committed { replies, state }) => {
+                waiters.into_iter().zip(replies).for_each(|(each, reply)| each.respond(Ok(reply)));
+                Some(state)
+            }
+            Err(Failed { refusal, .. }) => {
+                waiters.into_iter().for_each(|each| each.respond(Err(refusal.clone())));
+                None
+            }
+        }
+    }
+}
+
+/// If its thread stops first, the key must not stay busy for the other threads.
+impl Drop for Committer {
+    fn drop(&mut self) {
+        if !self.is_done {
+            let waiters = self.node.lock().abandon(&self.key);
+            waiters.into_iter().for_each(|waiter| waiter.respond(Err(Refusal::Stopping)));
+        }
+    }
+}

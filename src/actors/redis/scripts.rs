@@ -1,0 +1,93 @@
+//! Where scripts run: on the calling thread if they are short, otherwise on a thread of their own.
+//!
+//! An evaluation changes nothing until it is committed, so one that turns out to be long can simply
+//! start again.
+
+use std::cell::{LazyCell, RefCell};
+use std::sync::Arc;
+use std::sync::mpsc::{Receiver, SyncSender, TrySendError, sync_channel};
+use std::time::Instant;
+
+use resp::{Batch, Budget, Evaluation, Interpreter, ScriptCache, State, TooLong};
+use tokio::sync::oneshot;
+
+use crate::kv::Refusal;
+
+const MAX_WAITING_JOBS: usize = 128;
+/// Lua nests up to 200 calls on the C stack, and so does the pattern matcher.
+const STACK_BYTES: usize = 8 << 20;
+
+thread_local! {
+    /// With the cache that it fills, since a process can run several nodes.
+    static QUICK: RefCell<Option<(Arc<ScriptCache>, Interpreter)>> = const { RefCell::new(None) };
+}
+
+struct Job {
+    batch: Batch,
+    state: State,
+    result: oneshot::Sender<Evaluation>,
+}
+
+pub(super) struct Scripts {
+    cache: Arc<ScriptCache>,
+    jobs: SyncSender<Job>,
+}
+
+impl Scripts {
+    /// Starts the thread for long scripts. It ends when this is dropped.
+    pub fn start() -> Scripts {
+        let (cache, (jobs, waiting)) =
+            (Arc::<ScriptCache>::default(), sync_channel(MAX_WAITING_JOBS));
+        let thread = std::thread::Builder::new().name("scripts".into()).stack_size(STACK_BYTES);
+        let shared = cache.clone();
+        if let Err(error) = thread.spawn(move || run_jobs(waiting, shared)) {
+            log::error!(
+                "long Redis scripts will fail, because their thread did not start: {error}"
+            );
+        }
+        Scripts { cache, jobs }
+    }
+
+    pub fn cache(&self) -> Arc<ScriptCache> {
+        self.cache.clone()
+    }
+
+    pub async fn evaluate(
+        &self,
+        batch: &Batch,
+        state: &State,
+        deadline: Instant,
+    ) -> Result<Evaluation, Refusal> {
+        if let Ok(evaluation) = self.evaluate_here(batch, state) {
+            return Ok(evaluation);
+        }
+        let (result, evaluated) = oneshot::channel();
+        let no_thread = || Refusal::Failed("the thread for long scripts is not running".into());
+        let job = Job { batch: batch.clone(), state: state.clone(), result };
+        self.jobs.try_send(job).map_err(|error| match error {
+            TrySendError::Full(_) => Refusal::Overloaded,
+            TrySendError::Disconnected(_) => no_thread(),
+        })?;
+        let evaluated = tokio::time::timeout_at(deadline.into(), evaluated).await;
+        evaluated.map_err(|_| Refusal::Overloaded)?.map_err(|_| no_thread())
+    }
+
+    fn evaluate_here(&self, batch: &Batch, state: &State) -> Result<Evaluation, TooLong> {
+        QUICK.with_borrow_mut(|quick| {
+            quick.take_if(|(cache, _)| !Arc::ptr_eq(cache, &self.cache));
+            let (_, lua) = quick.get_or_insert_with(|| {
+                (self.cache(), Interpreter::new(Budget::QUICK, self.cache(), Instant::now))
+            });
+            batch.evaluate(state, lua)
+        })
+    }
+}
+
+fn run_jobs(jobs: Receiver<Job>, cache: Arc<ScriptCache>) {
+    let mut lua = LazyCell::new(|| Interpreter::new(Budget::FULL, cache, Instant::now));
+    for Job { batch, state, result } in jobs.iter().filter(|job| !job.result.is_closed()) {
+        let evaluation = batch.evaluate(&state, &mut lua).expect("the full budget is final");
+        // The deadline may have passed meanwhile.
+        let _ = result.send(evaluation);
+    }
+}
