@@ -100,6 +100,11 @@ fn forms() {
     check("forms");
 }
 
+#[test]
+fn redis() {
+    check("redis");
+}
+
 proptest! {
     #![proptest_config(config())]
 

@@ -7,6 +7,7 @@ mod etcd;
 mod forms;
 mod portions;
 mod recovery;
+mod redis;
 mod snapshots;
 
 /// Panics if a property is violated. Returns whether the parser accepted the input.
@@ -26,6 +27,7 @@ pub fn by_name(name: &str) -> Option<Target> {
         "forms" => forms::target(),
         "portions" => portions::target(),
         "recovery" => recovery::target(),
+        "redis" => redis::target(),
         "snapshots" => snapshots::target(),
         _ => return None,
     })
