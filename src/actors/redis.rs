@@ -19,7 +19,7 @@ use crate::kv::{Key, Refusal};
 
 struct Waiter {
     reply: oneshot::Sender<Result<Reply, Refusal>>,
-    /// A request is not started, or evaluated again, after this.
+    /// A request is not started after this. A batch retries until its latest deadline.
     deadline: Instant,
 }
 
