@@ -4,7 +4,7 @@
 mod differential;
 mod members;
 mod ttl;
-mod watcher;
+pub mod watcher;
 mod watches;
 
 use crate::support::recorded::assert_answers_as_recorded;

@@ -50,6 +50,7 @@ mod slow_listing;
 mod snapshot_catch_up;
 mod suite;
 mod ten_nodes;
+mod threads;
 mod two_clusters;
 mod upgrade;
 mod v3_commands;

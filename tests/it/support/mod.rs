@@ -12,6 +12,7 @@ pub mod hosts;
 pub mod load;
 pub mod recorded;
 pub mod redis_server;
+mod threads;
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitStatus};
@@ -104,6 +105,7 @@ pub fn use_programs(script: &mut Command) {
 
 /// Starts a program; it is killed when the test is done with it.
 pub fn start(command: Command, log: &Path) -> Process {
+    let command = threads::mix(command, 0, 1);
     let mut process = Process::new(command, log).unwrap_or_else(|error| panic!("{error}"));
     process.start().unwrap_or_else(|error| panic!("{error}"));
     process
@@ -172,7 +174,8 @@ impl Cluster {
         let file = cluster_file("test", Protocol::Raft, &addresses, BASE_PORT);
         Cluster::new(Protocol::Raft, String::new(), |dir| {
             Processes::new(&file, dir, |number| {
-                in_directory(hosts[number].command(program("gryadka")), dir)
+                let command = hosts[number].command(program("gryadka"));
+                in_directory(threads::mix(command, number, hosts.len()), dir)
             })
         })
         .started()
@@ -203,8 +206,11 @@ impl Cluster {
         address: String,
         command: impl Fn() -> Command,
     ) -> Cluster {
+        let size = file["nodes"].as_object().map_or(1, |nodes| nodes.len());
         Cluster::new(protocol, address, |dir| {
-            Processes::new(file, dir, |_| in_directory(command(), dir))
+            Processes::new(file, dir, |number| {
+                in_directory(threads::mix(command(), number, size), dir)
+            })
         })
     }
 
