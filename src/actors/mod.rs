@@ -1,10 +1,11 @@
 //! The actors of a node, and the threads they run on.
 //!
-//! The proposer and the replica share the node's event loop with the HTTP listeners
-//! and the links to other nodes: a message between them is a push onto a queue, never
-//! a system call. An acceptor has a thread of its own, which waits for its disk or for
-//! Redis. A proposer with shards has an event loop, and links, for each but the
-//! first.
+//! The proposer and the replica share the node's consensus loop with the peer listener and the
+//! links to other nodes: a message between them is a push onto a queue, never a system call.
+//! Handlers call [`Service`] from that loop or, if the node has them, from connection threads,
+//! which hand their requests over once per turn. Watch hubs run on the threads of their watchers.
+//! An acceptor has a thread of its own, which waits for its disk or for Redis. A proposer with
+//! shards has an event loop, and links, for each but the first.
 //!
 //! ```text
 //!  HTTP handler ─ Submit ──▶ Proposer ── call ──▶ Link ── batch ──▶ peer's listener
