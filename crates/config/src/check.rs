@@ -13,15 +13,21 @@ use super::deployment::{
 };
 use super::error::{Problem, listed};
 use super::names;
+use super::options::NodeOptions;
 
 impl Deployment {
     /// The third pass over a deployment. Paths in the problems are those of a
     /// deployment file.
     pub(super) fn check(&self) -> Result<(), Problem> {
+        self.check_with(None)
+    }
+
+    /// The same for a node that may have a Redis listener.
+    pub(super) fn check_with(&self, redis: Option<SocketAddr>) -> Result<(), Problem> {
         self.check_actors()?;
         self.check_serves()?;
-        self.check_listeners()?;
-        self.check_exposed()?;
+        self.check_listeners(redis)?;
+        self.check_exposed(redis)?;
         self.check_peers()?;
         if let Some(proposer) = &self.actors.proposer {
             check_acceptors("actors.proposer.acceptors", &proposer.acceptors)?;
@@ -80,9 +86,16 @@ impl Deployment {
         Err(Problem::at("serves", message))
     }
 
-    fn check_listeners(&self) -> Result<(), Problem> {
+    fn check_listeners(&self, redis: Option<SocketAddr>) -> Result<(), Problem> {
+        if redis.is_some() && self.serving() != Some(Serving::Proposer) {
+            return Err(Problem::at(
+                "listen.redis",
+                "needs a CASPaxos proposer that serves the node's clients; Raft replicas and \
+                 acceptors do not serve Redis's protocol, so remove it",
+            ));
+        }
         let mut taken = BTreeMap::new();
-        for (name, address) in self.listen.each() {
+        for (name, address) in self.listen.each_with(redis) {
             claim(&mut taken, &address, format!("listen.{name}"))?;
         }
         if let (Some(serving), None) = (self.serving(), self.listen.client) {
@@ -107,16 +120,22 @@ impl Deployment {
 
     /// The listeners that everybody on other machines may use, since the file wants that.
     pub fn open_listeners(&self) -> Vec<SocketAddr> {
+        self.open_listeners_with(NodeOptions::default())
+    }
+
+    /// The same, including the listeners in its options.
+    #[doc(hidden)]
+    pub fn open_listeners_with(&self, options: NodeOptions) -> Vec<SocketAddr> {
         let is_open = |(name, address): &(&str, SocketAddr)| {
             let is_guarded = self.tls.is_some() && (self.users.is_some() || *name == "peer");
             self.insecure && !address.ip().is_loopback() && !is_guarded
         };
-        self.listen.each().filter(is_open).map(|(_, address)| address).collect()
+        self.listen.each_with(options.redis).filter(is_open).map(|(_, address)| address).collect()
     }
 
     /// What other machines reach asks who they are, unless the file wants it otherwise.
-    fn check_exposed(&self) -> Result<(), Problem> {
-        for (name, address) in self.listen.each() {
+    fn check_exposed(&self, redis: Option<SocketAddr>) -> Result<(), Problem> {
+        for (name, address) in self.listen.each_with(redis) {
             let path = format!("listen.{name}");
             if self.tls.is_some() && address.is_ipv6() && self.host.is_none() {
                 let message = "is an IPv6 address, which certificates cannot be verified against; \

@@ -70,7 +70,8 @@ impl Cluster {
         Ok(Cluster { name, order, deployments, redis, acceptors, proposers, options })
     }
 
-    pub(super) fn options(&self, node: &str) -> NodeOptions {
+    /// The settings of a node that its [`Deployment`] does not hold.
+    pub fn options(&self, node: &str) -> NodeOptions {
         self.options.get(node).copied().unwrap_or_default()
     }
 

@@ -13,7 +13,7 @@ use super::address::{self, Port};
 use super::chaos::ChaosAccess;
 use super::collection::CollectionSettings;
 use super::deployment::{AcceptorPlace, LoadFormat, QuorumSizes, Serving, Storage, one};
-use super::listen::Listen;
+use super::listen::ListenFields;
 use super::memory_budget::MemoryBudget;
 use super::names::{self, GivenProposerId};
 use super::original;
@@ -71,7 +71,7 @@ fn unnamed() -> String {
 #[derive(Default, Deserialize)]
 #[serde(deny_unknown_fields, default, expecting = "an object with listen, data_dir and chaos")]
 pub(super) struct NodeFields {
-    pub listen: Listen,
+    pub listen: ListenFields,
     #[serde(deserialize_with = "address::optional_host")]
     pub host: Option<String>,
     pub data_dir: PathBuf,

@@ -9,7 +9,7 @@ use serde::{Deserialize, Deserializer};
 use super::address::{self, HttpUrl};
 use super::chaos::ChaosAccess;
 use super::deployment::{Actors, ChaosNode, Deployment, Serving, TlsFiles};
-use super::listen::Listen;
+use super::listen::ListenFields;
 use super::memory_budget::MemoryBudget;
 use super::names;
 use super::threads::Threads;
@@ -24,7 +24,7 @@ struct DeploymentFile {
     #[serde(default)]
     data_dir: PathBuf,
     #[serde(default)]
-    listen: Listen,
+    listen: ListenFields,
     #[serde(default, deserialize_with = "address::optional_host")]
     host: Option<String>,
     #[serde(default)]
@@ -61,7 +61,7 @@ impl<'de> Deserialize<'de> for Deployment {
             cluster: file.cluster,
             node: file.node,
             data_dir: file.data_dir,
-            listen: file.listen,
+            listen: file.listen.without_redis(),
             host: file.host,
             tls: file.tls,
             users: file.users,

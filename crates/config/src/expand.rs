@@ -5,6 +5,7 @@
 //! passes the rules of `check.rs`, with its paths translated back.
 
 use std::collections::BTreeMap;
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
 use caspaxos::{AcceptorId, ProposerId};
@@ -23,13 +24,15 @@ use super::deployment::{
     ProposerActor, TlsFiles,
 };
 use super::error::{Problem, listed};
-use super::listen::Listen;
+use super::listen::ListenFields;
 use super::names;
 use super::nodes::{Deployments, Paths, known_node};
 use super::original::DEFAULT_HOST;
 use super::replicas::place_replicas;
 
 type RedisAcceptors = BTreeMap<String, RedisAddress>;
+/// `listen.redis`, by node.
+type RedisListeners = BTreeMap<String, SocketAddr>;
 
 pub(super) fn expand(file: ClusterFile) -> Result<(Deployments, RedisAcceptors), Problem> {
     names::check_keys("nodes", file.nodes.keys())?;
@@ -42,6 +45,8 @@ pub(super) fn expand(file: ClusterFile) -> Result<(Deployments, RedisAcceptors),
     let common = Common { cluster, certificates: tls.map(|tls| tls.directory), users, insecure };
     let ClusterFile { acceptors, proposers, replicas, raft, collection, loads, .. } = file;
     let mut paths = Paths::default();
+    let listeners = nodes.iter().filter_map(|(name, it)| Some((name.clone(), it.listen.redis?)));
+    let listeners: RedisListeners = listeners.collect();
     let mut nodes: Deployments = nodes
         .into_iter()
         .map(|(name, fields)| (name.clone(), common.node(&name, fields)))
@@ -50,7 +55,7 @@ pub(super) fn expand(file: ClusterFile) -> Result<(Deployments, RedisAcceptors),
     if nodes.is_empty() {
         return Err(Problem::at("", "describes no node; add nodes or proposers"));
     }
-    check_addresses(&nodes, &acceptors, &paths)?;
+    check_addresses(&nodes, &listeners, &acceptors, &paths)?;
     place_acceptors(&acceptors, &mut nodes)?;
     place_proposers(proposers, collection, &acceptors, &mut nodes, &mut paths)?;
     place_replicas(replicas, raft, &mut nodes, &mut paths)?;
@@ -59,7 +64,8 @@ pub(super) fn expand(file: ClusterFile) -> Result<(Deployments, RedisAcceptors),
     place_loads(loads, &mut nodes)?;
     for node in nodes.values_mut() {
         node.fill_in();
-        node.check().map_err(|problem| problem.map_path(|path| paths.in_cluster(node, path)))?;
+        let checked = node.check_with(listeners.get(&node.node).copied());
+        checked.map_err(|problem| problem.map_path(|path| paths.in_cluster(node, path)))?;
     }
     introduce_chaos(&mut nodes);
     check_proposers(&nodes, &paths)?;
@@ -85,7 +91,7 @@ impl Common {
             ca: directory.join("ca.pem"),
         });
         let (users, insecure) = (self.users.clone(), self.insecure);
-        let bare = Deployment::new(&self.cluster, name);
+        let (bare, listen) = (Deployment::new(&self.cluster, name), listen.without_redis());
         let node = Deployment { data_dir, listen, host, tls, users, insecure, ..bare };
         Deployment { chaos, slow_ms, serves, ..node }
     }
@@ -108,7 +114,7 @@ fn imply_nodes(
                 format!("nodes.{name} is there too; write \"node\": {name:?} instead of the port"),
             ));
         }
-        let listen = Listen { client: Some(address), ..Listen::default() };
+        let listen = ListenFields { client: Some(address), ..ListenFields::default() };
         // Its cluster's: clusters call their proposers alike, and run one after the other.
         let data_dir = Path::new("data").join(&common.cluster).join(name);
         let fields = NodeFields { listen, data_dir, ..NodeFields::default() };
@@ -126,12 +132,13 @@ fn imply_nodes(
 /// every interface may be on different machines.
 fn check_addresses(
     nodes: &Deployments,
+    redis: &RedisListeners,
     acceptors: &BTreeMap<String, AcceptorFields>,
     paths: &Paths,
 ) -> Result<(), Problem> {
     let mut taken = BTreeMap::new();
     for (name, node) in nodes {
-        for (listener, address) in node.listen.each() {
+        for (listener, address) in node.listen.each_with(redis.get(name).copied()) {
             if address.ip().is_unspecified() {
                 continue;
             }

@@ -28,7 +28,36 @@ impl Listen {
         all.into_iter().filter_map(|(name, address)| Some((name, address?)))
     }
 
+    /// The same, followed by the Redis listener.
+    pub(super) fn each_with(
+        &self,
+        redis: Option<SocketAddr>,
+    ) -> impl Iterator<Item = (&'static str, SocketAddr)> {
+        self.each().chain(redis.map(|address| ("redis", address)))
+    }
+
     pub(super) fn is_nowhere(&self) -> bool {
         self.each().next().is_none()
+    }
+}
+
+/// The `listen` field of a file, which has one listener more than [`Listen`].
+#[derive(Default, Deserialize)]
+#[serde(deny_unknown_fields, default, expecting = "an object with client, peer, admin and redis")]
+pub(super) struct ListenFields {
+    #[serde(deserialize_with = "address::listener")]
+    pub client: Option<SocketAddr>,
+    #[serde(deserialize_with = "address::listener")]
+    pub peer: Option<SocketAddr>,
+    #[serde(deserialize_with = "address::listener")]
+    pub admin: Option<SocketAddr>,
+    /// `NodeOptions` holds it.
+    #[serde(deserialize_with = "address::listener")]
+    pub redis: Option<SocketAddr>,
+}
+
+impl ListenFields {
+    pub fn without_redis(self) -> Listen {
+        Listen { client: self.client, peer: self.peer, admin: self.admin }
     }
 }

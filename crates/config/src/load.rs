@@ -61,7 +61,8 @@ impl Deployment {
         }
         let mut deployment: Deployment = json::parse(text)?;
         deployment.fill_in();
-        deployment.check()?;
+        let redis = NodeOptions::default().with_node(&json::parse(text)?).redis;
+        deployment.check_with(redis)?;
         Ok(deployment)
     }
 }

@@ -1,5 +1,7 @@
 //! Settings of a node that [`Deployment`] cannot hold, because its fields are a stable API.
 
+use std::net::SocketAddr;
+
 use serde::Deserialize;
 use serde_json::Value;
 
@@ -23,6 +25,8 @@ pub struct NodeOptions {
     pub memory_budget: Option<MemoryBudget>,
     /// How many threads serve clients; `None` follows the available cores.
     pub threads: Option<Threads>,
+    /// `listen.redis`: where the node's proposer serves Redis clients.
+    pub redis: Option<SocketAddr>,
 }
 
 impl NodeOptions {
@@ -41,7 +45,8 @@ impl NodeOptions {
     pub(super) fn with_node(self, fields: &Value) -> Self {
         let given = MemoryBudget::deserialize(&fields["memory_budget_mib"]).ok();
         let threads = Threads::deserialize(&fields["threads"]).ok().or(self.threads);
-        NodeOptions { memory_budget: given.or(self.memory_budget), threads, ..self }
+        let redis = SocketAddr::deserialize(&fields["listen"]["redis"]).ok();
+        NodeOptions { memory_budget: given.or(self.memory_budget), threads, redis, ..self }
     }
 
     /// The deployment file. It omits default options, which earlier releases would reject.
@@ -62,6 +67,9 @@ impl NodeOptions {
         }
         if let Some(threads) = self.threads {
             file["threads"] = threads.get().into();
+        }
+        if let Some(address) = self.redis {
+            file["listen"]["redis"] = address.to_string().into();
         }
         serde_json::to_string_pretty(&file)
     }

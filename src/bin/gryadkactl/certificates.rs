@@ -1,5 +1,6 @@
 //! `gryadkactl certs`: certificates to begin with.
 
+use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -97,7 +98,8 @@ fn make(
             false => arguments.nodes.contains(&node.node),
         };
         if is_wanted {
-            let holder = Holder::Node { name: &node.node, hosts: &hosts(node) };
+            let hosts = hosts(node, cluster.options(&node.node).redis);
+            let holder = Holder::Node { name: &node.node, hosts: &hosts };
             authority.issue(&holder, life, (cert, key))?;
             say(&cert.display().to_string());
         }
@@ -106,10 +108,14 @@ fn make(
 }
 
 /// Under which names and addresses others reach a node.
-fn hosts(node: &Deployment) -> Vec<String> {
+fn hosts(node: &Deployment, redis: Option<SocketAddr>) -> Vec<String> {
     let urls = [node.peer_url(), node.client_url(), node.admin_url()];
     let mut hosts: Vec<String> =
         urls.iter().flatten().map(HttpUrl::host).map(str::to_owned).collect();
+    let redis = redis.map(|address| address.ip());
+    hosts.extend(
+        redis.filter(|ip| !ip.is_unspecified() && node.host.is_none()).map(|ip| ip.to_string()),
+    );
     hosts.sort();
     hosts.dedup();
     hosts

@@ -6,6 +6,7 @@ mod deployment;
 mod memory_budget;
 mod raft;
 mod raftkv;
+mod redis_listener;
 mod security;
 mod threads;
 
