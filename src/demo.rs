@@ -62,6 +62,8 @@ impl DemoError {
 const NODES: usize = 3;
 /// The peer and admin listeners are 100 and 200 ports above those of clients.
 pub const HIGHEST_BASE_PORT: u16 = u16::MAX - 200 - NODES as u16;
+/// The Redis listeners are this many ports above those of clients.
+const REDIS_OFFSET: u16 = 50;
 /// Where the nodes keep their data, logs and deployment files.
 const ROOT: &str = "data/demo";
 const WATCH: Duration = Duration::from_millis(200);
@@ -78,6 +80,8 @@ pub fn run(options: Options, stop: impl Future<Output = ()>) -> Result<(), DemoE
         file["nodes"][&name]["data_dir"] = format!("{ROOT}/{name}").into();
         // The page can upset the connections.
         file["nodes"][&name]["chaos"] = true.into();
+        let port = options.base_port + REDIS_OFFSET + number as u16;
+        file["nodes"][&name]["listen"]["redis"] = format!("127.0.0.1:{port}").into();
     }
     let program = std::env::current_exe().map_err(ClusterError::of_file("this program's path"))?;
     let mut cluster = Cluster::new(&file, root, |_| Command::new(&program))?;
@@ -122,12 +126,14 @@ fn print_guide(options: &Options, nodes: &[Node], is_first: bool) {
          #   curl {}/hello\n\
          #   curl {}/v2/keys/hello\n\
          #   curl {}/health\n\
+         #   redis-cli -p {} SET lock me NX PX 30000\n\
          # or open the dashboard: {}\n",
         processes.join(", "),
         url(0),
         url(1),
         url(2),
         url(0),
+        options.base_port + REDIS_OFFSET + 1,
         format_args!("http://127.0.0.1:{}", options.base_port + 201),
     );
     // A closed stdout ends the load, which then ends the demonstration.

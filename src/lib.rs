@@ -30,6 +30,7 @@
 //! | [`actors`] | who runs what on which thread | HTTP |
 //! | [`http`] | one file per API: parse, send one message, answer; each protocol's admin and peer routes | how a protocol reaches agreement |
 //! | [`grpc`] | the etcd v3 API: its transports, permissions and handlers | how keys are stored |
+//! | [`redis`] | Redis clients' connections, logins and Sentinel discovery | what commands do |
 //! | [`node`] | the composition root: a deployment file in, a running node out | the laboratory |
 //! | [`perseus`] | suites, the laboratory, benchmarks, processes | what a node is made of |
 //! | [`demo`] | three local nodes under load | |
@@ -52,4 +53,5 @@ pub mod grpc;
 pub mod http;
 pub mod node;
 pub mod process;
+pub mod redis;
 pub mod rpc;

@@ -38,7 +38,7 @@ pub use security::{check_security, secure_connections, tls_files};
 
 use self::caspaxos::{start_own_acceptor, start_proposer};
 use self::disk::NodeDisk;
-use self::listeners::{Clients, Listener, listen_as_etcd, listen_for_peers};
+use self::listeners::{Clients, Listener, listen_as_etcd, listen_for_peers, try_addresses_with};
 use self::replica::start_replica;
 use self::security::{Security, reload_when_replaced};
 use self::threads::Pool;
@@ -109,11 +109,14 @@ pub(crate) fn start_and_run(
 
 /// Checks that a node is stopped and could start, before recovery changes its data.
 #[doc(hidden)]
-pub fn preflight(deployment: &Deployment) -> Result<(), Box<dyn std::error::Error>> {
+pub fn preflight(
+    deployment: &Deployment,
+    options: NodeOptions,
+) -> Result<(), Box<dyn std::error::Error>> {
     if let Some(old) = deployment.old_data() {
         return Err(StartError::OldData(old).into());
     }
-    try_addresses(deployment)?;
+    try_addresses_with(deployment, options)?;
     check_security(deployment, &deployment.node)?;
     Ok(check_directories(deployment)?)
 }
@@ -144,10 +147,10 @@ impl Node {
         if let Some(old) = deployment.old_data() {
             return Err(StartError::OldData(old));
         }
-        try_addresses(deployment)?;
+        try_addresses_with(deployment, options)?;
         let (mut security, etcd) = match &front {
             Some(front) => (Security::none(&deployment.node), front.options.clone()),
-            None => (Security::load(deployment)?, Default::default()),
+            None => (Security::load(deployment, options)?, Default::default()),
         };
         let actors = &deployment.actors;
         let mut disk = NodeDisk::new(&deployment.data_dir);
@@ -220,7 +223,9 @@ impl Node {
             if options.await_restore {
                 state.await_restore();
             }
-            listeners.extend(Clients::new(deployment, &security, &pool, state).listen()?);
+            let clients = Clients::new(deployment, &security, &pool, state);
+            listeners.extend(options.redis.map(|at| clients.listen_for_redis(at)).transpose()?);
+            listeners.extend(clients.listen()?);
         }
         actix::spawn(security.reload_at(hangup));
         let load = actors.load.as_ref().map(start_load);

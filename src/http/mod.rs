@@ -10,7 +10,7 @@ mod error;
 mod field_aliases;
 pub(crate) mod member_list;
 mod monitoring;
-mod outcome;
+pub(crate) mod outcome;
 mod peer;
 pub(crate) mod request;
 mod resources;

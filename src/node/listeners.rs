@@ -25,15 +25,16 @@ use actix_web::web;
 use tokio::net::{TcpListener, TcpSocket};
 
 use self::caps::{Cap, Descriptors};
-use self::dispatch::{Entrance, Handler, Server};
+use self::dispatch::{Client, Entrance, Handler, Server};
 pub use self::front::{listen_as_etcd, try_endpoints};
 use self::http1::{Apis, Routes, Site};
 use super::error::StartError;
 use super::security::Security;
 use super::threads::{PerThread, Pool};
-use crate::config::{Deployment, Listen, Users};
+use crate::config::{Deployment, Listen, NodeOptions, Users};
 use crate::grpc;
 use crate::http::{self, ClientState, PeerState};
+use crate::redis;
 use crate::store::Disk;
 use crate::tls::{Callers, Tls};
 
@@ -122,10 +123,28 @@ impl<'a> Clients<'a> {
         Ok(listeners)
     }
 
+    /// Listens to Redis clients.
+    pub fn listen_for_redis(&self, address: SocketAddr) -> Result<Listener, StartError> {
+        let Deployment { cluster, node, host, .. } = self.deployment.clone();
+        let scheme = if self.tls.is_some() { "rediss" } else { "redis" };
+        let identity = redis::Identity { cluster, node, host, address, tls: self.tls.clone() };
+        let api = redis::Api::start(&self.state, identity);
+        let shared = api.clone();
+        let mut listener = self.listen_for_streams("redis", address, move |users| {
+            let server = redis::Server::new(shared.clone(), users);
+            Box::new(move |Client { stream, connection, caller }| {
+                Box::pin(redis::serve(server.clone(), stream, connection, caller))
+            })
+        })?;
+        listener.redis = Some(api);
+        log::info!("{}: Redis clients at {scheme}://{address}", self.deployment.node);
+        Ok(listener)
+    }
+
     /// Listens to clients of a protocol other than HTTP, under the cap, the TLS rules and the
     /// injected faults of the client listener. Each connection thread calls `handler` once, with
     /// its copy of the users.
-    pub fn listen_for_streams(
+    fn listen_for_streams(
         &self,
         name: &'static str,
         address: SocketAddr,
@@ -135,7 +154,7 @@ impl<'a> Clients<'a> {
         let task = accept::start(socket, self.entrance(name), self.pool, move || {
             Box::pin(std::future::ready(Server::Streams(handler(apis.get().users.clone()))))
         });
-        Ok(Listener { task, grpc: None })
+        Ok(Listener { task, grpc: None, redis: None })
     }
 
     fn tls(&self) -> Option<(Tls, Callers)> {
@@ -159,13 +178,17 @@ impl<'a> Clients<'a> {
 pub struct Listener {
     task: tokio::task::JoinHandle<()>,
     grpc: Option<grpc::Api>,
+    redis: Option<Arc<redis::Api>>,
 }
 
 impl Listener {
-    /// Tells v3 clients to move to another node.
+    /// Tells v3 and Redis clients to move to another node.
     pub fn drain(&self) {
         if let Some(grpc) = &self.grpc {
             grpc.stop();
+        }
+        if let Some(redis) = &self.redis {
+            redis.stop();
         }
     }
 }
@@ -184,7 +207,7 @@ impl Drop for Listener {
 fn serve(socket: TcpListener, entrance: Entrance, site: Site, pool: &Pool) -> Listener {
     let (site, shared) = (Arc::new(site), entrance.clone());
     let task = accept::start(socket, entrance, pool, move || http1::build(site.clone(), &shared));
-    Listener { task, grpc: None }
+    Listener { task, grpc: None, redis: None }
 }
 
 fn bind_named(listener: &'static str, address: SocketAddr) -> Result<TcpListener, StartError> {
@@ -204,8 +227,14 @@ fn bind_socket(socket: TcpSocket, address: SocketAddr) -> io::Result<TcpListener
 
 /// Tries the addresses of all listeners, before anything is written.
 pub fn try_addresses(deployment: &Deployment) -> Result<(), StartError> {
+    try_addresses_with(deployment, NodeOptions::default())
+}
+
+/// The same, including the listeners in a node's options.
+pub fn try_addresses_with(deployment: &Deployment, options: NodeOptions) -> Result<(), StartError> {
     let Listen { client, peer, admin } = deployment.listen;
-    for (listener, address) in [("client", client), ("peer", peer), ("admin", admin)] {
+    let all = [("client", client), ("peer", peer), ("admin", admin), ("redis", options.redis)];
+    for (listener, address) in all {
         let Some(address) = address else { continue };
         bind_named(listener, address)?;
     }

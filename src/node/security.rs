@@ -15,7 +15,7 @@ use super::front::EtcdFront;
 use super::users::SharedUsers;
 use crate::actors::Service;
 use crate::client::{self, TOKEN_VARIABLE};
-use crate::config::{Deployment, TlsFiles, Users};
+use crate::config::{Deployment, NodeOptions, TlsFiles, Users};
 use crate::raft::Replica;
 use crate::tls::{Files, Purpose, Tls};
 
@@ -137,7 +137,7 @@ impl Security {
     }
 
     /// Reads what the deployment names. All connections of the process use it from now on.
-    pub fn load(deployment: &Deployment) -> Result<Security, StartError> {
+    pub fn load(deployment: &Deployment, options: NodeOptions) -> Result<Security, StartError> {
         let tls = secure_connections(deployment)?;
         let (node, users) = (&deployment.node, read_users(deployment)?);
         let users = deployment.users.clone().map(|path| (path, SharedUsers::new(users)));
@@ -154,7 +154,7 @@ impl Security {
             }
         }
         security.tell();
-        let open = deployment.open_listeners();
+        let open = deployment.open_listeners_with(options);
         OPEN_LISTENERS.set(open.len() as i64);
         for address in open {
             log::warn!(

@@ -39,12 +39,13 @@ pub struct Arguments {
 
 /// Does it, and ends the process.
 pub fn run(Arguments { deployment: file, yes_i_lose, bump_index }: Arguments) -> ! {
-    let deployment = Deployment::load(&file).unwrap_or_else(|error| fail(EXIT_BAD_CONFIG, error));
+    let (deployment, options) =
+        Deployment::load_with_options(&file).unwrap_or_else(|error| fail(EXIT_BAD_CONFIG, error));
     if !yes_i_lose {
         fail(EXIT_BAD_CONFIG, format!("{WHAT_MAY_BE_LOST}.\nTo do it, add --yes-i-lose"));
     }
     let found = || {
-        preflight(&deployment)?;
+        preflight(&deployment, options)?;
         recover(&deployment, bump_index.unwrap_or(DEFAULT_INDEX_BUMP))
     };
     let system = actix::System::new();

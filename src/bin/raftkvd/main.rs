@@ -213,7 +213,7 @@ fn main() {
     }
     if is_forced {
         let found = actix::System::new().block_on(async {
-            preflight(&deployment)?;
+            preflight(&deployment, options)?;
             ctl::recover(&deployment, bump)
         });
         let (cluster, others) = found.unwrap_or_else(|error| process::fail(1, error));

@@ -76,7 +76,6 @@ pub type Handler = Box<dyn Fn(Client) -> LocalBoxFuture<'static, ()>>;
 /// An established connection.
 pub struct Client {
     pub stream: Stream,
-    pub peer: SocketAddr,
     /// Its place under the cap. The handler must check it, report when it is busy, and close when
     /// it is dismissed.
     pub connection: Connection,
@@ -167,7 +166,7 @@ impl Entrance {
                 keep_alive(tcp(&stream));
                 let _chaos = self.chaos.note_client(tcp(&stream));
                 let (connection, caller) = (self.cap.connections.track(), self.caller(&stream));
-                handler(Client { stream, peer, connection, caller }).await;
+                handler(Client { stream, connection, caller }).await;
             }
         }
     }

@@ -1,0 +1,29 @@
+//! The connections of the Redis listener. [`resp`] knows the protocol and the commands, and the
+//! per-key queues in [`actors`](crate::actors) commit them; this layer moves the bytes, checks
+//! users, and tells clients which node to use.
+//!
+//! | file | what it has |
+//! |---|---|
+//! | `server` | what the connections of a node, and of one thread, share |
+//! | `connection` | runs a connection's commands in order, and decides when it ends |
+//! | `socket` | buffers requests and replies within the memory budget |
+//! | `login` | who the client is, and which keys it may use |
+//! | `quorum` | whether this node can serve |
+//! | `discovery` | the replies to `SENTINEL` and `INFO` |
+//! | `metrics` | command latency and outcomes |
+//!
+//! Clients resend what a closed connection left unanswered. So the node closes a connection only
+//! after replying to every command that it has run, unless the client has stopped reading or is no
+//! longer trusted.
+
+mod connection;
+mod discovery;
+mod login;
+mod metrics;
+mod quorum;
+mod server;
+mod socket;
+
+pub(crate) use connection::serve;
+pub(crate) use discovery::Identity;
+pub(crate) use server::{Api, Server};

@@ -1,0 +1,188 @@
+//! Buffers a connection's requests and replies within the node's memory budget.
+//!
+//! Many clients write a whole pipeline before they read anything. So reading continues while
+//! replies are unsent, for as long as the budget has room for them.
+
+use std::future::poll_fn;
+use std::io;
+use std::pin::{Pin, pin};
+use std::task::{Context, Poll, ready};
+use std::time::Duration;
+
+use bytes::{Buf, BufMut, BytesMut};
+use resp::{MAX_REQUEST_BYTES, Protocol, Reply};
+use tokio::io::{AsyncReadExt, AsyncWrite, AsyncWriteExt};
+use tokio::time::{Instant, timeout};
+
+use crate::actors::Service;
+use crate::actors::memory::{self, BACKLOG, READ_RESPONSES, REQUESTS, Reservation, SMALL_BYTES};
+use crate::http::{SEND_TIMEOUT, Stream};
+use crate::kv::Refusal;
+
+/// The size of an idle connection's input buffer.
+const INPUT_BYTES: usize = 2 << 10;
+/// The most bytes in one read of a request that has a reservation.
+const LARGE_READ_BYTES: usize = 128 << 10;
+/// With more unsent replies, no further command runs until the client reads them.
+const MAX_UNSENT_BYTES: usize = 16 << 20;
+/// How long a large request may wait for memory, as on HTTP.
+const MEMORY_TIMEOUT: Duration = Duration::from_secs(7);
+/// How long a closing connection waits for the client to close its side.
+const LINGER: Duration = Duration::from_secs(1);
+
+pub(super) struct Socket {
+    pub stream: Stream,
+    pub input: BytesMut,
+    output: BytesMut,
+    /// Whether the stream may hold back bytes, as TLS does.
+    needs_flush: bool,
+    request_memory: Option<Reservation>,
+    /// Covers the peak size of the output buffer, until that is empty again.
+    reply_memory: Reservation,
+    peak_output_bytes: usize,
+}
+
+impl Socket {
+    pub fn new(stream: Stream) -> Self {
+        Socket {
+            stream,
+            input: BytesMut::new(),
+            output: BytesMut::new(),
+            needs_flush: false,
+            request_memory: None,
+            reply_memory: READ_RESPONSES.nothing(),
+            peak_output_bytes: 0,
+        }
+    }
+
+    /// Reserves memory before the next read, given what has been parsed but not executed.
+    /// Returns whether it holds any.
+    pub async fn reserve_input(&mut self, parsed_bytes: usize) -> Result<bool, Refusal> {
+        let bytes = parsed_bytes + self.input.len();
+        if bytes <= SMALL_BYTES {
+            if self.request_memory.take().is_some() {
+                self.input = BytesMut::from(&self.input[..]);
+            }
+            return Ok(false);
+        }
+        // The protocol does not announce a request's size. Growing step by step would let many
+        // incomplete requests use up the share, so each takes enough for the largest.
+        let bytes = bytes.max(MAX_REQUEST_BYTES);
+        let deadline = Instant::now() + MEMORY_TIMEOUT;
+        self.request_memory = Some(match self.request_memory.take() {
+            Some(memory) => memory::fit(memory, bytes, deadline).await?,
+            None => REQUESTS.reserve(bytes, deadline).await?,
+        });
+        Ok(true)
+    }
+
+    /// Frees what is reserved beyond a complete request of this size. The next one queues again.
+    pub fn shrink_input(&mut self, request_bytes: usize) {
+        if let Some(memory) = &mut self.request_memory {
+            memory.shrink_to(request_bytes + self.input.len());
+        }
+    }
+
+    /// Sends replies while it waits for input. Returns the bytes read: 0 at the end of the stream.
+    /// It can be canceled.
+    pub async fn read(&mut self) -> io::Result<usize> {
+        let (least, most) = match self.request_memory {
+            Some(_) => (LARGE_READ_BYTES, LARGE_READ_BYTES),
+            None => (INPUT_BYTES / 2, SMALL_BYTES),
+        };
+        if self.input.capacity() - self.input.len() < least {
+            self.input.reserve(least.max(INPUT_BYTES));
+        }
+        poll_fn(|context| {
+            let _ = self.poll_send(context)?;
+            pin!(self.stream.read_buf(&mut (&mut self.input).limit(most))).poll(context)
+        })
+        .await
+    }
+
+    /// Appends a reply. A large one is dropped if no memory becomes available for it.
+    pub async fn push(&mut self, reply: Reply, protocol: Protocol) -> Result<(), Refusal> {
+        let start = self.output.len();
+        reply.encode(protocol, &mut self.output);
+        drop(reply);
+        match self.output.len() - start <= SMALL_BYTES || self.try_reserve_output() {
+            true => Ok(()),
+            false => Box::pin(self.wait_for_memory(start)).await,
+        }
+    }
+
+    /// Sends the earlier replies, and then reserves memory for the one at `start`.
+    async fn wait_for_memory(&mut self, start: usize) -> Result<(), Refusal> {
+        let reply = self.output.split_off(start);
+        let waiting = BACKLOG.try_reserve(reply.len()).ok_or_else(|| BACKLOG.reject())?;
+        self.flush().await.map_err(|error| Refusal::Failed(error.to_string()))?;
+        let deadline = Instant::now() + Service::TIMEOUT;
+        self.reply_memory = READ_RESPONSES.reserve(reply.len(), deadline).await?;
+        self.peak_output_bytes = reply.len();
+        self.output.extend_from_slice(&reply);
+        drop(waiting);
+        Ok(())
+    }
+
+    /// Waits until another reply may be buffered.
+    pub async fn make_room(&mut self, may_reserve: bool) -> io::Result<()> {
+        if self.output.len() <= SMALL_BYTES {
+            return Ok(());
+        }
+        self.try_send().await?;
+        match self.output.len() <= SMALL_BYTES || may_reserve && self.try_reserve_output() {
+            true => Ok(()),
+            false => Box::pin(self.flush()).await,
+        }
+    }
+
+    fn try_reserve_output(&mut self) -> bool {
+        let bytes = self.output.len().max(self.peak_output_bytes);
+        let fits = bytes <= MAX_UNSENT_BYTES && self.reply_memory.try_resize(bytes);
+        if fits {
+            self.peak_output_bytes = bytes;
+        }
+        fits
+    }
+
+    /// Sends what it can without waiting. Returns whether that was everything.
+    pub async fn try_send(&mut self) -> io::Result<bool> {
+        poll_fn(|context| Poll::Ready(Ok(self.poll_send(context)?.is_ready()))).await
+    }
+
+    async fn flush(&mut self) -> io::Result<()> {
+        timeout(SEND_TIMEOUT, poll_fn(|context| self.poll_send(context))).await?
+    }
+
+    /// The system ends a connection that accepts nothing for [`SEND_TIMEOUT`].
+    fn poll_send(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        while !self.output.is_empty() {
+            match ready!(Pin::new(&mut self.stream).poll_write(context, &self.output))? {
+                0 => return Poll::Ready(Err(io::ErrorKind::WriteZero.into())),
+                sent => self.output.advance(sent),
+            }
+            self.needs_flush = true;
+        }
+        if self.needs_flush {
+            ready!(Pin::new(&mut self.stream).poll_flush(context))?;
+            self.needs_flush = false;
+            if self.output.try_reclaim(4 * SMALL_BYTES) || self.peak_output_bytes > 0 {
+                (self.output, self.peak_output_bytes) = (BytesMut::new(), 0);
+                self.reply_memory.shrink_to(0);
+            }
+        }
+        Poll::Ready(Ok(()))
+    }
+
+    /// Sends the remaining replies and closes. Closing with unread input would reset the
+    /// connection, and the client could lose them.
+    pub async fn close(mut self) -> io::Result<()> {
+        (self.input, self.request_memory) = (BytesMut::new(), None);
+        self.flush().await?;
+        let linger = async {
+            self.stream.shutdown().await?;
+            tokio::io::copy(&mut self.stream, &mut tokio::io::sink()).await.map(drop)
+        };
+        timeout(LINGER, linger).await?
+    }
+}
