@@ -41,6 +41,7 @@ mod perseus;
 mod raftkvd;
 mod raw_conditions;
 mod recover;
+mod redis;
 mod releases;
 mod remote;
 mod replica_api;

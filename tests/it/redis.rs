@@ -1,0 +1,231 @@
+//! The Redis listener of real nodes. `bin/campaign redis-differential` compares the commands
+//! themselves with Redis.
+
+use std::io::{BufRead, BufReader, Read, Write};
+use std::net::TcpStream;
+use std::process::Command;
+
+use ::redis::{
+    Client, ClientTlsConfig, Connection, FromRedisValue, RedisResult, Script, TlsCertificates,
+};
+use serde_json::{Value, json};
+
+use crate::support::redis_server::RedisServer;
+use crate::support::{
+    Cluster, Protocol, TIMEOUT, file_at, get, move_to_redis, own_address, program, wait_for_end,
+    wait_until,
+};
+
+const FIRST_PORT: usize = 8051;
+const MASTER: &str = "SENTINEL GET-MASTER-ADDR-BY-NAME gryadka";
+
+/// Nodes that listen for Redis clients, not yet started.
+fn prepare(count: usize, flags: &[&str], edit: impl FnOnce(&mut Value, &str)) -> Cluster {
+    let address = own_address();
+    let mut file = file_at(&address, Protocol::Caspaxos, count);
+    for node in 0..count {
+        file["nodes"][format!("p{}", node + 1)]["listen"]["redis"] =
+            format!("{address}:{}", FIRST_PORT + node).into();
+    }
+    edit(&mut file, &address);
+    Cluster::with_command(Protocol::Caspaxos, &file, address, || {
+        let mut command = Command::new(program("gryadka"));
+        command.args(flags);
+        command
+    })
+}
+
+fn listener(cluster: &Cluster, node: usize) -> String {
+    format!("{}:{}", cluster.address, FIRST_PORT + node)
+}
+
+fn open(client: &Client) -> Connection {
+    let mut connection = None;
+    wait_until("the node listens", || {
+        connection = client.get_connection().ok();
+        connection.is_some()
+    });
+    connection.expect("it is open")
+}
+
+fn connect(cluster: &Cluster, node: usize) -> Connection {
+    open(&Client::open(format!("redis://{}/?protocol=resp3", listener(cluster, node))).unwrap())
+}
+
+fn raw(cluster: &Cluster, node: usize) -> TcpStream {
+    let stream = TcpStream::connect(listener(cluster, node)).unwrap();
+    stream.set_read_timeout(Some(TIMEOUT)).unwrap();
+    stream
+}
+
+fn query<T: FromRedisValue>(connection: &mut Connection, line: &str) -> RedisResult<T> {
+    let words: Vec<&str> = line.split(' ').collect();
+    ::redis::cmd(words[0]).arg(&words[1..]).query(connection)
+}
+
+/// The reply as text, or the code of its error.
+fn ask(connection: &mut Connection, line: &str) -> String {
+    match query::<Option<String>>(connection, line) {
+        Ok(reply) => reply.unwrap_or("nil".into()),
+        Err(error) => error.code().unwrap_or("closed").to_owned(),
+    }
+}
+
+fn operate(cluster: &Cluster, arguments: &str) -> String {
+    let mut command = Command::new(program("gryadkactl"));
+    let output = command.args(arguments.split(' ')).current_dir(&cluster.dir).output().unwrap();
+    assert!(output.status.success(), "{arguments}: {output:?}");
+    String::from_utf8(output.stdout).unwrap().trim().to_owned()
+}
+
+#[test]
+fn locks_are_registers_that_watches_metrics_and_backups_cover() {
+    let cluster = prepare(1, &[], |_, _| {}).started();
+    let (mut client, url) = (connect(&cluster, 0), cluster.url(0));
+    let watch = ureq::get(format!("{url}/v2/keys/redis?wait=true&recursive=true")).call().unwrap();
+    assert_eq!(ask(&mut client, "SET lock:a me NX PX 3600000"), "OK");
+    let event: Value = serde_json::from_reader(watch.into_body().into_reader()).unwrap();
+    assert_eq!(event["node"]["key"], "/redis/lock:a");
+    assert_eq!(ask(&mut client, "SET lock:a you NX PX 3600000"), "nil");
+    let release = Script::new("return redis.call('get', KEYS[1]) == ARGV[1] and 1 or 0");
+    assert_eq!(release.key("lock:a").arg("me").invoke(&mut client), Ok(1));
+    assert_eq!(ask(&mut client, "DEL lock:a other"), "ERR");
+    let binary = &b"_\0/../\xff"[..];
+    ::redis::cmd("SET").arg(binary).arg(binary).exec(&mut client).unwrap();
+    let metrics = get(&format!("{url}/metrics"));
+    let sets = r#"_count{api="redis",method="set",outcome="done"} 3"#;
+    assert!(metrics.text().contains(sets), "{}", metrics.text());
+
+    operate(&cluster, "backup --cluster cluster.json saved");
+    let mut target = prepare(1, &["--await-restore"], |file, at| move_to_redis(file, at, 6381));
+    let _acceptor = RedisServer::at(&target.address, 6381, &[]);
+    target.launch(0);
+    assert_eq!(ask(&mut connect(&target, 0), "SET lock:a early NX"), "TRYAGAIN");
+    let saved = cluster.dir.path().join("saved");
+    let status = format!("{}/v2/admin/restore", target.url(0));
+    wait_until("the restore is awaited", || get(&status).json()["awaited"] == true);
+    operate(&target, &format!("restore --cluster cluster.json {}", saved.display()));
+    wait_until("the lock is back", || ask(&mut connect(&target, 0), "GET lock:a") == "me");
+    let mut client = connect(&target, 0);
+    assert!(query::<i64>(&mut client, "PTTL lock:a").unwrap() > 0);
+    assert_eq!(::redis::cmd("GET").arg(binary).query(&mut client), Ok(binary.to_vec()));
+}
+
+#[test]
+fn pipelines_keep_their_order_and_every_command_that_ran_is_answered() {
+    let mut cluster = prepare(1, &[], |file, _| file["memory_budget_mib"] = 64.into()).started();
+    // The client writes all of it before it reads, and neither direction fits the socket buffers.
+    let values: Vec<Vec<u8>> = (0..8).map(|byte| vec![byte; 1 << 20]).collect();
+    let mut pipeline = ::redis::pipe();
+    for value in &values {
+        pipeline.set("large", value).ignore().get("large");
+    }
+    assert!(pipeline.query::<Vec<Vec<u8>>>(&mut connect(&cluster, 0)).unwrap() == values);
+
+    for rejected in [
+        "POST / HTTP/1.1\r\nHost: localhost\r\n\r\nSET large page\r\n",
+        "GET /x HTTP/1.1\r\nHost: localhost\r\n\r\nSET large page\r\n",
+        "*3\r\n$3\r\nSET\r\n$5\r\nlarge\r\n$999999999\r\n",
+    ] {
+        let (mut stream, mut reply) = (raw(&cluster, 0), String::new());
+        stream.write_all(rejected.as_bytes()).unwrap();
+        stream.read_to_string(&mut reply).unwrap();
+        assert!(reply.starts_with("-ERR") && reply.lines().count() == 1, "{reply}");
+    }
+    assert!(query::<Vec<u8>>(&mut connect(&cluster, 0), "GET large").unwrap() == values[7]);
+
+    let mut stream = raw(&cluster, 0);
+    stream.write_all("INCR n\r\n".repeat(2000).as_bytes()).unwrap();
+    let mut replies = BufReader::new(stream).lines().map_while(Result::ok);
+    assert_eq!(replies.next().unwrap(), ":1");
+    cluster.node(0).signal("TERM");
+    let mut counted = 1;
+    for reply in replies.filter(|reply| !reply.starts_with("-TRYAGAIN")) {
+        counted += 1;
+        assert_eq!(reply, format!(":{counted}"));
+    }
+    assert!(wait_for_end(cluster.node(0)).success());
+    let cluster = cluster.started();
+    assert_eq!(ask(&mut connect(&cluster, 0), "GET n"), counted.to_string());
+}
+
+#[test]
+fn users_log_in_over_tls_and_a_reload_reaches_open_connections() {
+    let mut cluster = prepare(1, &[], |file, _| {
+        file["tls"] = json!({ "directory": "certs" });
+        file["users"] = "users.json".into();
+    });
+    operate(&cluster, "certs cluster.json");
+    operate(&cluster, "certs cluster.json --client eve");
+    operate(&cluster, "user eve users.json --role read");
+    let token = operate(&cluster, "user shop users.json --role write --keys shop");
+    cluster.launch(0);
+    let pem = |name: &str| std::fs::read(cluster.dir.path().join("certs").join(name)).unwrap();
+    let connect = |credentials: &str, client_tls| {
+        let url = format!("rediss://{credentials}{}/?protocol=resp3", listener(&cluster, 0));
+        let url = if credentials.is_empty() { url.replace("resp3", "resp2") } else { url };
+        let certificates = TlsCertificates { client_tls, root_cert: Some(pem("ca.pem")) };
+        open(&Client::build_with_tls(url, certificates).unwrap())
+    };
+    let mut shop = connect(&format!("shop:{token}@"), None);
+    let mut stranger = connect("", None);
+    let certificate = ClientTlsConfig { client_cert: pem("eve.pem"), client_key: pem("eve.key") };
+    let mut eve = connect("", Some(certificate));
+
+    wait_until("the node serves", || ask(&mut shop, "SET shop:1 v") == "OK");
+    assert_eq!(ask(&mut shop, "GET shopping"), "NOPERM");
+    assert_eq!(ask(&mut eve, "GET shop:1"), "v");
+    assert_eq!(ask(&mut eve, "DEL shop:1"), "NOPERM");
+    let delete = Script::new("return redis.call('del', KEYS[1])");
+    assert!(delete.key("shop:1").invoke::<i64>(&mut eve).is_err());
+    for line in ["GET shop:1", "INFO", MASTER] {
+        assert_eq!(ask(&mut stranger, line), "NOAUTH", "{line}");
+    }
+    assert_eq!(ask(&mut stranger, &format!("AUTH eve {token}")), "WRONGPASS");
+    assert_eq!(ask(&mut stranger, &format!("AUTH {token}")), "OK");
+    assert_eq!(ask(&mut stranger, "GET shop:1"), "v");
+    let large = format!("AUTH {}", "x".repeat(20_000));
+    assert_eq!(ask(&mut connect("", None), &large), "ERR");
+
+    operate(&cluster, "user eve users.json --role write --keep-token");
+    operate(&cluster, "user shop users.json --role write --keys shop");
+    cluster.node(0).signal("HUP");
+    wait_until("the old token is revoked", || ask(&mut shop, "GET shop:1") == "NOAUTH");
+    assert_eq!(ask(&mut shop, "PING"), "closed");
+    wait_until("eve may write", || ask(&mut eve, "DEL shop:1") == "1");
+}
+
+#[test]
+fn only_a_node_with_a_quorum_names_itself_and_keeps_its_clients() {
+    let mut cluster = prepare(3, &[], |_, _| {}).started();
+    // A busy machine can look like an outage, which closes the connection.
+    let wait_for_master = |cluster: &Cluster, node, is_named: bool| {
+        let own = (cluster.address.clone(), FIRST_PORT + node);
+        wait_until("discovery follows the quorum", || {
+            query(&mut connect(cluster, node), MASTER) == Ok(is_named.then(|| own.clone()))
+        });
+    };
+    for node in 0..3 {
+        assert_eq!(ask(&mut connect(&cluster, node), "INCR n"), (node + 1).to_string());
+    }
+    (0..3).for_each(|node| wait_for_master(&cluster, node, true));
+    let mut idle = raw(&cluster, 0);
+    wait_for_master(&cluster, 0, true);
+
+    [1, 2].into_iter().for_each(|node| cluster.node(node).signal("STOP"));
+    wait_for_master(&cluster, 0, false);
+    assert_eq!(idle.read(&mut [0]).unwrap(), 0);
+    let (mut stream, mut replies) = (raw(&cluster, 0), String::new());
+    stream.write_all(b"INCR n\r\nINCR n\r\nSENTINEL MASTERS\r\n").unwrap();
+    stream.read_to_string(&mut replies).unwrap();
+    let codes: Vec<_> = replies.lines().filter_map(|line| line.split(' ').next()).collect();
+    assert!(matches!(codes[..], ["-UNKNOWN" | "-TRYAGAIN", "-TRYAGAIN", "*0"]), "{replies}");
+
+    cluster.node(1).signal("CONT");
+    wait_for_master(&cluster, 0, true);
+    wait_until("the counter is readable", || {
+        let count = ask(&mut connect(&cluster, 1), "GET n");
+        count == "3" || count == "4" && codes[0] == "-UNKNOWN"
+    });
+    cluster.node(2).signal("CONT");
+}
