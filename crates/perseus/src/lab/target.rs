@@ -33,6 +33,8 @@ pub enum Target {
 
 const BASE_PORT: u16 = 2400;
 const REDIS_PORT: u16 = 6379;
+/// Where CASPaxos nodes serve Redis's clients.
+const REDIS_CLIENT_PORT: u16 = 6380;
 
 impl Target {
     /// All that are known by name.
@@ -96,6 +98,10 @@ impl Target {
         for (number, address) in (1..).zip(&addresses) {
             let name = format!("p{number}");
             file["nodes"][&name]["data_dir"] = directory.join(&name).display().to_string().into();
+            if protocol == Protocol::Caspaxos {
+                let listener = format!("{address}:{REDIS_CLIENT_PORT}");
+                file["nodes"][&name]["listen"]["redis"] = listener.into();
+            }
             if is_on_redis {
                 let storage = json!({ "host": address, "port": REDIS_PORT });
                 file["acceptors"][format!("a{number}")] = json!({ "storage": storage });
