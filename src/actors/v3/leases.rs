@@ -25,7 +25,7 @@ const MAX_RENEWALS: usize = 16_384;
 pub(crate) struct Leases {
     actor: Addr<LessorActor>,
     renewals: Arc<Semaphore>,
-    /// Held for a turn of the event loop by each batch of renewals that starts.
+    /// Held for a turn of the consensus loop by each batch of renewals that starts.
     starting: Arc<Semaphore>,
 }
 
@@ -42,8 +42,8 @@ impl Leases {
         self.renewals.clone().acquire_many_owned(count as u32).await.expect("nobody closes it")
     }
 
-    /// Lets one batch of renewals start per turn of the event loop, so that Raft's heartbeats do
-    /// not wait behind thousands of them.
+    /// Lets one batch of renewals start per turn of the consensus loop, so that Raft's heartbeats
+    /// do not wait behind thousands of them.
     pub(super) async fn pace(&self) {
         let _turn = self.starting.acquire().await;
         tokio::task::yield_now().await;

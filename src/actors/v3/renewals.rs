@@ -6,7 +6,6 @@ use etcd_proto::{Code, Error};
 use futures::future::join_all;
 use mvcc::{Command, Proposal};
 use tokio::sync::oneshot;
-use tokio::task::spawn_local;
 use tokio::time::{Instant, sleep};
 
 use super::{FAILED_PROPOSALS, MAX_TIMED_KEYS, TIME_PER_KEY, V3, explain};
@@ -29,28 +28,37 @@ impl V3 {
         if ids.is_empty() {
             return (Vec::new(), None);
         }
-        let (v3, (mut sender, renewed)) = (self.clone(), oneshot::channel());
-        // A task, so that a client that reads no responses holds no permits.
-        spawn_local(async move {
+        let (v3, (mut caller, _waiting)) = (self.clone(), oneshot::channel::<()>());
+        // All of it runs on the consensus loop, whose turns pace it. A client that reads no
+        // responses then holds no permits either.
+        let renewed = self.on_loop(async move |_| {
             let _permit = tokio::select! {
                 biased;
                 permit = v3.leases().admit(ids.len()) => permit,
-                () = sender.closed() => return,
+                () = caller.closed() => return None,
             };
             let timeout = TIMEOUT + TIME_PER_KEY * v3.status().keys.min(MAX_TIMED_KEYS) as u32;
             let results = v3.renew_with_leader(&ids, timeout).await;
             let mut ttls = Vec::with_capacity(results.len());
             let error = results.into_iter().try_for_each(|ttl| ttl.map(|it| ttls.push(it))).err();
-            // The client may have left.
-            let _ = sender.send((ttls, error));
+            Some((ttls, error))
         });
-        renewed.await.unwrap_or((Vec::new(), Some(Error::Stopped)))
+        renewed.await.ok().flatten().unwrap_or((Vec::new(), Some(Error::Stopped)))
     }
 
-    /// Like [`V3::catch_up`], but for authorizing renewals, so it needs no permit.
+    /// Like [`V3::catch_up`], but for authorizing renewals, so it needs no permit. It ends with its
+    /// caller, because nothing else bounds how many there are.
     pub(crate) async fn catch_up_to_renew(&self) -> Result<(), Error> {
-        let caught_up = self.replica().catch_up(Instant::now() + TIMEOUT).await;
-        caught_up.map_err(|refusal| explain(self.replica(), refusal))
+        let (mut caller, _waiting) = oneshot::channel::<()>();
+        let caught_up = self.on_loop(async move |replica| {
+            tokio::select! {
+                result = replica.catch_up(Instant::now() + TIMEOUT) => {
+                    result.map_err(|refusal| explain(&replica, refusal))
+                }
+                () = caller.closed() => Err(Error::Stopped),
+            }
+        });
+        caught_up.await.map_err(|_| Error::Stopped)?
     }
 
     /// Without a leader, a batch waits as a whole and then starts over. Thousands of renewals that

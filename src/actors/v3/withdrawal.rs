@@ -123,11 +123,12 @@ impl Contender {
 
     /// Needs no admission, so that it also works under overload and while the member stops.
     async fn delete(&self, mod_revision: i64, version: i64) -> Result<bool, Error> {
-        let (replica, key) = (self.v3.replica(), &self.registration.key);
-        let deadline = Instant::now() + ATTEMPT_TIMEOUT;
+        let (key, deadline) = (&self.registration.key, Instant::now() + ATTEMPT_TIMEOUT);
         let proposal = self.v3.signed(&Proposal::new(&delete_if(key, mod_revision, version))?);
-        let output = replica.propose_v3(proposal, deadline).await;
-        Ok(output.map_err(|refusal| explain(replica, refusal))??.succeeded())
+        let output =
+            self.v3.on_loop(async move |replica| replica.propose_v3(proposal, deadline).await);
+        let output = output.await.flatten();
+        Ok(output.map_err(|refusal| explain(self.v3.replica(), refusal))??.succeeded())
     }
 }
 

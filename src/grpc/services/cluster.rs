@@ -130,11 +130,10 @@ async fn change(call: &Call, change: MemberChange) -> Result<(), ChangeError> {
     call.state().service.change_members(change).await.expect("v3 runs on Raft").map(drop)
 }
 
-/// Runs in a task, so that a client that leaves cannot interrupt the change between its steps.
+/// A client that leaves does not interrupt the change between its steps.
 async fn submit(call: &Call, request: MemberRequest) -> Result<(), ChangeError> {
-    let (replica, deadline) = (call.v3().replica().clone(), Instant::now() + Service::TIMEOUT);
-    let task = actix::spawn(async move { replica.request_change(request, deadline).await });
-    task.await.unwrap_or_else(|_| Err(crate::kv::Refusal::Stopping.into()))
+    let deadline = Instant::now() + Service::TIMEOUT;
+    call.v3().on_loop(async move |replica| replica.request_change(request, deadline).await).await?
 }
 
 /// Translates the leader's result. `otherwise` stands for a refusal that `check` does not explain.

@@ -120,7 +120,7 @@ pub async fn move_leader(
     MoveLeaderRequest { target_id }: MoveLeaderRequest,
 ) -> Result<MoveLeaderResponse, Error> {
     let replica = call.v3().replica();
-    if replica.leader() != Some(replica.metrics().id) {
+    if replica.leader() != Some(call.v3().member_id()) {
         return Err(Error::NotLeader);
     }
     // A transfer to a member that is down would stop writes until the next election.
@@ -128,7 +128,10 @@ pub async fn move_leader(
     if !is_voter(&call, target_id) || is_down {
         return Err(Error::BadLeaderTransferee);
     }
-    if !replica.transfer_leadership(target_id, Instant::now() + Service::TIMEOUT).await {
+    let deadline = Instant::now() + Service::TIMEOUT;
+    let moved =
+        call.v3().on_loop(async move |it| it.transfer_leadership(target_id, deadline).await);
+    if !moved.await.unwrap_or(false) {
         return Err(Error::Timeout);
     }
     Ok(MoveLeaderResponse { header: Some(call.header()) })

@@ -24,6 +24,7 @@ async fn clients_coordinate_through_one_node() {
             an_older_campaign_keeps_the_newer_value(&client).await;
         });
         a_large_delete_arrives_in_fragments_before_progress(&client).await;
+        a_watch_on_any_thread_starts_after_the_last_write(&client, &cluster.url(0)).await;
     };
     tokio::time::timeout(Duration::from_secs(120), scenarios).await.expect("nothing hangs");
 }
@@ -200,4 +201,25 @@ async fn an_older_campaign_keeps_the_newer_value(client: &Client) {
     client.call(pb::LeaseRevokeRequest { id: 0x30 }).await.unwrap();
     futures::future::try_join_all(calls).await.unwrap();
     assert_eq!(client.get("retry/31").await.unwrap().unwrap().value, "new");
+}
+
+/// A thread's hub gets no changes while it has no streams, and must catch up with the next one.
+async fn a_watch_on_any_thread_starts_after_the_last_write(writer: &Client, url: &str) {
+    let connections = (0..4).map(|_| Client::connect(url));
+    let clients = futures::future::try_join_all(connections).await.unwrap();
+    for _ in 0..3 {
+        let revision = writer.put("spread/missed", "").await.unwrap().header.unwrap().revision;
+        let mut watches = Vec::new();
+        for client in &clients {
+            watches.push(watch(client, "spread/", 0).await);
+        }
+        let mut replay = watch(&clients[0], "spread/", revision).await;
+        expect(&mut replay, &[(Put, "spread/missed")]).await;
+        for key in ["spread/a", "spread/b"] {
+            writer.put(key, "").await.unwrap();
+        }
+        for watch in &mut watches {
+            expect(watch, &[(Put, "spread/a"), (Put, "spread/b")]).await;
+        }
+    }
 }
