@@ -209,6 +209,12 @@ async fn v3_requests_beyond_the_budget_keep_out_neither_renewals_nor_small_reque
     assert_eq!(renewals.next().await.unwrap().ttl, 9000);
 
     drop((slow, waiting));
+    // Another thread may serve their connection. This task must yield for it to send the resets.
+    let dropped = std::time::Instant::now();
+    while share(&cluster, "requests", "used_bytes") + share(&cluster, "backlog", "used_bytes") > 0 {
+        assert!(dropped.elapsed() < TIMEOUT, "the canceled calls keep their memory");
+        tokio::time::sleep(Duration::from_millis(10)).await;
+    }
     // The same client's largest write fits again, and needs several flow-control windows.
     client.put("large", vec![7; 1_500_000]).await.unwrap();
     wait_until_free(&cluster, "requests");

@@ -56,8 +56,9 @@ async fn renewals_of_one_stream_share_entries_and_are_answered_in_order() {
     let (term, before) = (cluster.term(), last_index());
     renew_through(leader);
     let entries = last_index() - before;
-    // After an election they are forwarded, and arrive at the pace of the machine.
-    assert!(entries <= RENEWALS / 256 || cluster.term() != term, "{entries} entries");
+    // A connection thread hands over 128 per turn, and each batch may find the log idle. After an
+    // election they are forwarded, and arrive at the pace of the machine.
+    assert!(entries <= RENEWALS / 64 || cluster.term() != term, "{entries} entries");
     renew_through((leader + 1) % 3);
 }
 
