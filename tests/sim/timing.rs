@@ -6,10 +6,10 @@ use std::ops::Range;
 use std::time::Duration;
 
 use caspaxos::{
-    AcceptorId, Call, CommandId, Configuration, Effect, Epoch, Event, Failure, MemoryAcceptor,
-    Proposer, Settings, Token,
+    AcceptorId, Call, CommandId, Configuration, Effect, Epoch, Event, Failure, Lifetime,
+    MemoryAcceptor, ObserverSettings, Proposer, Settings, Token,
 };
-use identity::{ClusterId, Nonce};
+use identity::{ClusterId, FeatureLevel, Nonce, Raise};
 use kv::{Command, Key, Outcome};
 use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
@@ -31,6 +31,7 @@ struct Times {
 
 enum Happening {
     At(Event),
+    Timed(Event, Lifetime),
     Request { acceptor: usize, token: Token, call: Call },
 }
 
@@ -64,6 +65,8 @@ impl World {
         let ids: Vec<AcceptorId> = ids.collect();
         let quorum = nodes / 2 + 1;
         let configuration = Configuration::uniform(Epoch(1), &ids, quorum, quorum);
+        let upgrade = configuration.step_to_raise(Raise::FeatureLevel(FeatureLevel::NEWEST));
+        let configuration = configuration.after(upgrade.unwrap()).unwrap();
         let cluster = ClusterId::new(7).expect("not zero");
         let proposer = |i: usize| {
             let id = format!("p{}", i + 1).parse().unwrap();
@@ -86,11 +89,19 @@ impl World {
 
     /// A client asks for something at a time.
     fn ask(&mut self, at: Duration, proposer: usize, key: &str, command: Command) {
+        let event = self.submission(at, key, command);
+        self.schedule(at, proposer, Happening::At(event));
+    }
+
+    fn increment(&mut self, at: Duration, proposer: usize, lifetime: Lifetime) {
+        let event = self.submission(at, "hot", Command::Add(1));
+        self.schedule(at, proposer, Happening::Timed(event, lifetime));
+    }
+
+    fn submission(&mut self, at: Duration, key: &str, command: Command) -> Event {
         let (id, key) = (self.scheduled, Key::try_from(key).unwrap());
         self.asked.insert(id, at);
-        let deadline = at + CLIENTS_WAIT;
-        let event = Event::Submitted { id, key, submission: command.into(), deadline };
-        self.schedule(at, proposer, Happening::At(event));
+        Event::Submitted { id, key, submission: command.into(), deadline: at + CLIENTS_WAIT }
     }
 
     /// Goes on until a client is answered.
@@ -108,6 +119,11 @@ impl World {
             Happening::At(event) => {
                 let mut effects = Vec::new();
                 self.proposers[proposer].handle(now, event, &mut effects);
+                effects.into_iter().for_each(|effect| self.perform(now, proposer, effect));
+            }
+            Happening::Timed(event, lifetime) => {
+                let mut effects = Vec::new();
+                self.proposers[proposer].handle_with(now, event, lifetime, &mut effects);
                 effects.into_iter().for_each(|effect| self.perform(now, proposer, effect));
             }
             Happening::Request { acceptor, token, call } => {
@@ -128,7 +144,9 @@ impl World {
         let Some((key, by)) = call.request.promise().filter(|_| asker != acceptor) else { return };
         if let Some(neighbour) = self.proposers.get_mut(acceptor) {
             let event = Event::Preempted { key: key.clone(), by };
-            neighbour.handle(now, event, &mut Vec::new());
+            let mut effects = Vec::new();
+            neighbour.handle(now, event, &mut effects);
+            effects.into_iter().for_each(|effect| self.perform(now, acceptor, effect));
         }
     }
 
@@ -224,6 +242,57 @@ fn five_proposers_get_their_turns() {
 fn proposers_in_different_towns_get_their_turns() {
     let times = Times { far: 4_000..12_000, ..ONE_MACHINE };
     assert_all_are_served(3, 6, 4, times, Duration::from_millis(1000));
+}
+
+/// How many increments of one key these proposers commit in a second, with 16 clients each.
+fn increments_through(proposers: usize) -> (World, u64) {
+    let (mut world, mut done) = (World::new(proposers, 3, ONE_MACHINE), 0);
+    (0..16 * proposers).for_each(|i| world.increment(Duration::ZERO, i / 16, Lifetime::Permanent));
+    while let Some(answer) = world.next_answer().filter(|it| it.at < Duration::from_secs(1)) {
+        answer.result.expect("it is done");
+        done += 1;
+        let pause = world.draw(100..400);
+        world.increment(answer.at + pause, answer.proposer, Lifetime::Permanent);
+    }
+    (world, done)
+}
+
+#[test]
+fn proposers_on_a_hot_key_win_most_of_their_rounds() {
+    let ((_, alone), (world, together)) = (increments_through(1), increments_through(3));
+    for counts in world.proposers.iter().map(|proposer| proposer.load().counts) {
+        assert!(counts.accepts > 3 * counts.given_up, "{counts:?}");
+    }
+    assert!(together > alone, "{together} through three proposers, {alone} through one");
+}
+
+/// Increments a key through three proposers until it has expired, and returns how late that was.
+/// The proposer that set the TTL may be one that expires nothing, as if it had crashed.
+fn lateness_of_a_hot_counter(ttl: Duration, has_its_writer: bool) -> Duration {
+    let mut world = World::new(3, 3, ONE_MACHINE);
+    for proposer in usize::from(!has_its_writer)..3 {
+        world.proposers[proposer].observe(ObserverSettings::default());
+    }
+    world.increment(Duration::ZERO, 0, Lifetime::Ttl(ttl));
+    let created = world.next_answer().expect("it is answered");
+    (0..6).for_each(|client| world.increment(created.at, client % 3, Lifetime::Keep));
+    loop {
+        let TimedAnswer { at, proposer, result, .. } = world.next_answer().expect("they go on");
+        if !result.expect("it is done").before.is_live() {
+            return at.checked_sub(ttl).expect("it does not expire early");
+        }
+        assert!(at < 2 * ttl + CLIENTS_WAIT, "it does not expire");
+        world.increment(at, proposer, Lifetime::Keep);
+    }
+}
+
+#[test]
+fn a_counter_that_is_incremented_without_pause_expires_on_time() {
+    let ms = Duration::from_millis;
+    for (ttl, has_its_writer, limit) in [(100, true, 25), (1000, true, 25), (500, false, 450)] {
+        let lateness = lateness_of_a_hot_counter(ms(ttl), has_its_writer);
+        assert!(lateness < ms(limit), "{ttl} ms, writer {has_its_writer}: {lateness:?} late");
+    }
 }
 
 /// A round trip takes so long, whichever acceptor it leads to.

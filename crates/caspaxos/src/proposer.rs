@@ -11,6 +11,8 @@
 //! refused, or too late: BackingOff ─▶ begins anew
 //! ```
 //!
+//! Proposers that keep writing one key take [`turns`].
+//!
 //! Safety rests on the acceptor's step and on three rules here: a ballot is
 //! used for one value only (the counter never returns, a cached ballot is taken
 //! out before it is used: rules 5 and 7); the value of the highest accepted
@@ -39,6 +41,7 @@ mod reconfiguration;
 mod round;
 mod settings;
 mod thrifty;
+mod turns;
 mod waiting;
 mod work;
 
@@ -134,6 +137,7 @@ impl Proposer {
             floor: TombstoneFloor::default(),
             has_written: false,
             cached: Cache::new(settings.cached_bytes),
+            contests: Cache::new(turns::CONTESTS_BYTES),
             rounds: 0,
             counts: Counts::default(),
             round_trip: settings.round_trip,

@@ -54,6 +54,15 @@ impl Round<'_> {
     /// Gives the round up: its ballot is burnt, late replies find nothing (rule 7).
     pub(super) fn back_off(&mut self) {
         self.context.counts.given_up += 1;
+        if self.work.is_contended {
+            // Only an accept that follows its own prepare shows that the rival is at work now.
+            match self.work.phase {
+                Phase::Accepting { .. } if !self.work.is_on_cached_promise => {
+                    self.context.note_contest(self.key);
+                }
+                _ => self.context.note_rival(self.key),
+            }
+        }
         self.work.waiting.sweep(self.context);
         if self.work.waiting.is_empty() {
             self.work.phase = Phase::Idle;
@@ -67,7 +76,10 @@ impl Round<'_> {
         }
         // Somebody else has changed the key since, but may be through with it long ago.
         if self.work.is_on_cached_promise && self.work.is_contended {
-            return self.begin_change();
+            return match self.wait_for_turn() {
+                Some(time) => self.pause(time),
+                None => self.begin_change(),
+            };
         }
         self.pause(drawn);
     }

@@ -11,6 +11,7 @@ use super::super::{
     Instant, Leases, Quorum, RegisterValue, Request, Settings, Token, TombstoneFloor, Version,
 };
 use super::settings::Counts;
+use super::turns::Contest;
 use identity::{ClusterId, RestoreMark};
 use kv::{Cache, Key, Outcome, Record, Weighed};
 
@@ -61,6 +62,7 @@ pub struct Context {
     /// Whether a value was sent since the acceptors were marked.
     pub has_written: bool,
     pub cached: Cache<CachedPromise>,
+    pub contests: Cache<Contest>,
     /// The last round that was named.
     pub rounds: u64,
     /// For people alone: nothing is decided by it.
@@ -131,6 +133,7 @@ impl Context {
     /// Somebody else is at work on a key: what is cached of it would be refused.
     pub fn on_preempted(&mut self, key: Key, by: Ballot) {
         self.pass(by.counter);
+        self.note_rival(&key);
         if let Some(cached) = self.cached.take(&key).filter(|cached| cached.ballot > by) {
             self.cached.insert(key, cached);
         }

@@ -39,6 +39,8 @@ impl Round<'_> {
             let asking = self.work.waiting.len();
             self.work.phase = Phase::Reading(Reading { asking, ..Reading::default() });
             self.start(RegisterRequest::Read);
+        } else if let Some(time) = self.wait_for_turn() {
+            self.pause(time);
         } else {
             self.begin_change();
         }
@@ -81,10 +83,12 @@ impl Round<'_> {
 
     /// Asks the acceptors; a value goes to all of them.
     fn start(&mut self, request: RegisterRequest) {
-        let Round { work, context, .. } = self;
+        let Round { key, work, context } = self;
         let accepts = matches!(request, RegisterRequest::Accept { .. });
         context.has_written |= accepts;
-        let (asked, left_out) = context.ask_first(accepts);
+        // Rivals must hear of the round immediately.
+        let asks_all = context.is_contested(key);
+        let (asked, left_out) = context.ask_first(accepts, asks_all);
         // What a prepare brings back is mostly as large as what will replace it, and
         // waits behind other such values.
         let value_bytes = match &request {
@@ -280,7 +284,7 @@ impl Round<'_> {
     }
 
     fn succeed(&mut self) {
-        (self.work.failures, self.work.timeouts) = (0, 0);
+        (self.work.failures, self.work.timeouts, self.work.turn_at) = (0, 0, None);
         self.begin();
     }
 

@@ -32,13 +32,19 @@ impl Context {
 
     /// Splits the acceptors of a phase into those to ask now, which owe an answer from now
     /// on, and the others.
-    pub(super) fn ask_first(&mut self, accepts: bool) -> (Vec<AcceptorId>, Vec<AcceptorId>) {
+    pub(super) fn ask_first(
+        &mut self,
+        accepts: bool,
+        asks_all: bool,
+    ) -> (Vec<AcceptorId>, Vec<AcceptorId>) {
         let (prepare, accept) = (&self.configuration.prepare, &self.configuration.accept);
         let mut all = if accepts { accept } else { prepare }.acceptors.clone();
         // While they change, all of them are asked.
         let is_settled = prepare.acceptors == accept.acceptors;
         let is_near = self.fastest_round_trip.is_none_or(|fastest| fastest < DISTANT);
-        let Some(nearest) = self.settings.nearest.as_ref().filter(|_| is_settled && is_near) else {
+        let Some(nearest) =
+            self.settings.nearest.as_ref().filter(|_| is_settled && is_near && !asks_all)
+        else {
             return (all, Vec::new());
         };
         let needed = prepare.size.max(accept.size);

@@ -247,6 +247,14 @@ impl Waiting {
         self.0.iter().all(|pending| pending.submission.is_read())
     }
 
+    /// Whether one of them ends or renews a TTL, or is another task of the proposer itself.
+    pub fn has_urgent(&self) -> bool {
+        self.0.iter().any(|pending| {
+            !matches!(pending.asker, Asker::Client(_))
+                || matches!(pending.lifetime(), Lifetime::Refresh(_))
+        })
+    }
+
     /// The time until the first of them expires; `None` when none is left to.
     pub fn until_first_deadline(&self, now: Instant) -> Option<Duration> {
         let deadlines = self.0.iter().filter(|pending| !pending.is_answered);

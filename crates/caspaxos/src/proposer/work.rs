@@ -45,6 +45,8 @@ pub struct Work {
     /// In this round, or in the last one while it backs off, an acceptor told
     /// of a higher ballot: somebody else is at work on the key.
     pub is_contended: bool,
+    /// When it stops leaving the key to a rival, once it has begun to.
+    pub turn_at: Option<Instant>,
     /// An acceptor waits to be confirmed.
     pub awaits_confirmation: bool,
     /// The round began with a cached promise.

@@ -1,0 +1,99 @@
+//! Taking turns on a key that several proposers write continuously.
+//!
+//! A prepare destroys the round of whoever holds the key, so proposers that all retry promptly
+//! mostly undo each other's work. Once that has happened, a proposer listens before it prepares,
+//! as in carrier-sense networks: while it hears a rival at its local acceptor, it waits, up to a
+//! limit. The holder meanwhile commits in one round trip each, and the commands that wait share
+//! the next round. None of this affects safety.
+
+use std::time::Duration;
+
+use rand::Rng;
+
+use super::super::Instant;
+use super::context::Context;
+use super::round::Round;
+use kv::{Key, Weighed};
+
+/// How long a key counts as contested after the last evidence.
+const CONTESTED_FOR: Duration = Duration::from_millis(200);
+/// A rival that was not heard for this many round trips has finished.
+const QUIET_ROUND_TRIPS: u32 = 3;
+/// About how many round trips a proposer waits for a rival that goes on.
+const PATIENCE_ROUND_TRIPS: u32 = 16;
+/// Bounds that wait on slow links and disks.
+const MAX_PATIENCE: Duration = Duration::from_millis(30);
+/// The memory for contested keys.
+pub const CONTESTS_BYTES: usize = 1 << 20;
+
+/// A key on which this proposer has lost a round to a rival.
+#[derive(Clone, Copy, Debug)]
+pub struct Contest {
+    /// When a rival was last at work on it. One lost round alone makes nobody wait.
+    heard_at: Option<Instant>,
+    ends_at: Instant,
+}
+
+impl Weighed for Contest {
+    fn size_bytes(&self) -> usize {
+        0
+    }
+}
+
+impl Context {
+    fn contest(&mut self, key: &Key) -> Option<Contest> {
+        if self.contests.is_empty() {
+            return None;
+        }
+        let contest = *self.contests.get(key)?;
+        if contest.ends_at <= self.now {
+            self.contests.take(key);
+            return None;
+        }
+        Some(contest)
+    }
+
+    pub(super) fn is_contested(&mut self, key: &Key) -> bool {
+        self.contest(key).is_some()
+    }
+
+    /// A rival and this proposer want the key at the same time.
+    pub(super) fn note_contest(&mut self, key: &Key) {
+        let heard_at = self.contest(key).map(|_| self.now);
+        self.contests.insert(key.clone(), Contest { heard_at, ends_at: self.now + CONTESTED_FOR });
+    }
+
+    /// Another proposer is at work on the key.
+    pub(super) fn note_rival(&mut self, key: &Key) {
+        if let Some(contest) = self.contest(key) {
+            self.contests.insert(key.clone(), Contest { heard_at: Some(self.now), ..contest });
+        }
+    }
+}
+
+impl Round<'_> {
+    /// How long to leave the key to a rival before preparing; `None` to go ahead.
+    pub(super) fn wait_for_turn(&mut self) -> Option<Duration> {
+        let Round { key, work, context } = self;
+        let heard_at = context.contest(key)?.heard_at?;
+        let (now, quiet) = (context.now, context.round_trip * QUIET_ROUND_TRIPS);
+        if now >= heard_at + quiet
+            || quiet > MAX_PATIENCE
+            || context.cached.contains(key)
+            || work.waiting.has_urgent()
+        {
+            return None;
+        }
+        // The next ballot must pass those that the rival uses meanwhile.
+        work.is_contended = true;
+        // The jitter keeps two that wait from starting together.
+        let jitter: f64 = context.random.random();
+        let patience = (context.round_trip * PATIENCE_ROUND_TRIPS).min(MAX_PATIENCE);
+        let turn_at = *work.turn_at.get_or_insert(now + patience.mul_f64(0.5 + jitter));
+        if now >= turn_at {
+            context.note_contest(key);
+            return None;
+        }
+        Some((heard_at + quiet.mul_f64(1.0 + jitter / 2.0)).min(turn_at) - now)
+    }
+}
