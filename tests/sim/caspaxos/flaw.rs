@@ -29,7 +29,7 @@ pub enum Flaw {
 
 impl Flaw {
     /// All of them.
-    pub const ALL: [Flaw; 27] = [
+    pub const ALL: [Flaw; 29] = [
         Flaw::Proposer(Bug::CachedPromiseSurvivesTimeout),
         Flaw::Proposer(Bug::ReadsFromOne),
         Flaw::Proposer(Bug::ReappliesUnknown),
@@ -42,6 +42,8 @@ impl Flaw {
         Flaw::Proposer(Bug::IgnoresDrift),
         Flaw::Proposer(Bug::ExpiresByIndex),
         Flaw::Proposer(Bug::ExpiryResetsIndex),
+        Flaw::Proposer(Bug::KeptWriteDefeatsExpiry),
+        Flaw::Proposer(Bug::RenewalKeepsCountdown),
         Flaw::Proposer(Bug::IgnoresFeedGaps),
         Flaw::Proposer(Bug::ChecksHoldOnReceipt),
         Flaw::Proposer(Bug::ChecksBatchOnReceipt),
@@ -76,6 +78,8 @@ impl Flaw {
                 Bug::IgnoresDrift
                 | Bug::ExpiresByIndex
                 | Bug::ExpiryResetsIndex
+                | Bug::KeptWriteDefeatsExpiry
+                | Bug::RenewalKeepsCountdown
                 | Bug::IgnoresFeedGaps,
             ) => Focus::Coordination,
             Flaw::Proposer(Bug::ChecksHoldOnReceipt | Bug::ChecksBatchOnReceipt) => Focus::Restores,

@@ -59,6 +59,7 @@ fn every_seed_is_linearizable_and_goes_on_after_faults() {
         ("steps to another configuration", seen.steps_made),
         ("upgrades", seen.upgrades * 4),
         ("leases", seen.leases_granted),
+        ("writes that kept a countdown", seen.countdowns_kept),
         ("events of watches", seen.events_watched),
         ("expiries", seen.expiries_watched * 4),
         ("restores", seen.restores * 4),
@@ -249,6 +250,16 @@ fn finds_expiry_that_mistakes_an_unchosen_value_for_a_later_one() {
 #[test]
 fn finds_expiry_that_resets_the_fencing_token() {
     shows_as(Bug::ExpiryResetsIndex, "a token goes back");
+}
+
+#[test]
+fn finds_a_counter_that_outruns_its_expiry() {
+    shows_as(Bug::KeptWriteDefeatsExpiry, "late expiry");
+}
+
+#[test]
+fn finds_expiry_that_mistakes_a_renewal_for_a_kept_countdown() {
+    shows_as(Bug::RenewalKeepsCountdown, "early expiry of the counter");
 }
 
 #[test]

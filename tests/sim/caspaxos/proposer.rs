@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use caspaxos::{
-    AcceptorId, Ballot, Caller, Change, CommandId, Configuration, Effect, Event, Fate, Lifetime,
-    Proposer, Quorum, RegisterRequest, RegisterValue, Reply, Request,
+    AcceptorId, Ballot, Caller, Change, ChangeFunction, CommandId, Configuration, Effect, Event,
+    Fate, Lifetime, Proposer, Quorum, RegisterRequest, RegisterValue, Reply, Request,
 };
 use identity::{ClusterId, RestoreMark};
 use kv::Key;
@@ -16,6 +16,15 @@ use super::statistics::Statistics;
 struct Attempt {
     change: Change,
     waiting: BTreeSet<CommandId>,
+}
+
+/// What a submitted command brings besides its event.
+#[derive(Default)]
+pub struct CommandOptions {
+    pub lifetime: Option<Lifetime>,
+    pub run: Option<RestoreMark>,
+    /// Replaces the command.
+    pub function: Option<ChangeFunction>,
 }
 
 pub struct SimProposer {
@@ -93,8 +102,7 @@ impl SimProposer {
         &mut self,
         now: Duration,
         mut event: Event,
-        lifetime: Option<Lifetime>,
-        run: Option<RestoreMark>,
+        CommandOptions { lifetime, run, function }: CommandOptions,
         is_running: impl Fn(&CommandId) -> bool,
         statistics: &mut Statistics,
     ) -> Vec<Effect> {
@@ -125,9 +133,14 @@ impl SimProposer {
             *deadline = self.local_time(*deadline);
         }
         let now = self.local_time(now);
-        match lifetime.or(run.map(|_| Lifetime::Permanent)) {
-            Some(lifetime) => self.proposer.handle_in_run(now, event, lifetime, run, &mut effects),
-            None => self.proposer.handle(now, event, &mut effects),
+        match (event, function, lifetime.or(run.map(|_| Lifetime::Permanent))) {
+            (Event::Submitted { id, key, deadline, .. }, Some(function), _) => {
+                self.proposer.submit_function(now, id, key, function, deadline, &mut effects);
+            }
+            (event, _, Some(lifetime)) => {
+                self.proposer.handle_in_run(now, event, lifetime, run, &mut effects);
+            }
+            (event, _, None) => self.proposer.handle(now, event, &mut effects),
         }
         for effect in &effects {
             if let Effect::Seeks(told) | Effect::Configured(told) = effect {

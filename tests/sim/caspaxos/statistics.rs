@@ -62,6 +62,8 @@ seeds::statistics! {
     registers_removed,
     /// Locks that were acquired or renewed.
     leases_granted,
+    /// Increments that left the countdown running.
+    countdowns_kept,
     watches_started,
     events_watched,
     expiries_watched,

@@ -18,6 +18,7 @@ use super::proposer::SimProposer;
 use super::statistics::Statistics;
 
 mod asking;
+mod counting;
 mod disk_loss;
 mod faults;
 mod locking;
@@ -28,6 +29,7 @@ mod restoring;
 mod strangers;
 mod watching;
 
+use counting::Counting;
 use disk_loss::DiskLoss;
 use locking::{DRIFT_PPM, Locking};
 use operating::Operator;
@@ -64,6 +66,7 @@ enum Happening {
     },
     ClientWakes(usize),
     LockerWakes(usize),
+    CounterWakes(usize),
     WatcherWakes(usize),
     /// The client that writes the keys of restores.
     WriterWakes,
@@ -136,6 +139,7 @@ pub struct World {
     operator: Operator,
     disk_loss: DiskLoss,
     locking: Locking,
+    counting: Counting,
     restoring: Restoring,
     watchers: Vec<Watcher>,
     invariants: Invariants,
@@ -186,6 +190,7 @@ impl World {
             operator,
             disk_loss: DiskLoss::default(),
             locking: Locking::default(),
+            counting: Counting::default(),
             restoring: Restoring::default(),
             watchers: Vec::new(),
             invariants: Invariants::default(),
@@ -361,6 +366,7 @@ impl World {
             Happening::GroupEnds { acceptor, life } => self.on_group_end(acceptor, life),
             Happening::ClientWakes(client) => self.on_client(client),
             Happening::LockerWakes(locker) => self.on_locker(locker),
+            Happening::CounterWakes(client) => self.on_counter(client),
             Happening::WatcherWakes(watcher) => self.on_watcher(watcher),
             Happening::WriterWakes => self.on_writer(),
             Happening::RestorerWakes { turn } => self.on_restorer(turn),

@@ -84,6 +84,12 @@ impl Locking {
     }
 
     fn grant(&mut self, request: &Request, outcome: &Outcome, now: u64) -> Result<(), String> {
+        if request.lifetime == Lifetime::Keep {
+            let until = self.promised.get(&outcome.before.modified_index).copied();
+            self.promised.extend(until.map(|until| (outcome.after.modified_index, until)));
+            let value = outcome.after.value.clone().ok_or("a rewritten lock has no value")?;
+            self.holds.entry(request.locker).and_modify(|hold| hold.value = value);
+        }
         let (Lifetime::Ttl(ttl) | Lifetime::Refresh(ttl)) = request.lifetime else { return Ok(()) };
         let (token, until) =
             (outcome.after.created_index, request.sent_at + ttl.as_micros() as u64);
@@ -139,6 +145,9 @@ impl World {
                 // The longest TTL, because a renewal that is delayed must not shorten the hold.
                 let lifetime = Lifetime::Refresh(Duration::from_micros(LONGEST_TTL));
                 (LOCK, Command::CompareAndSwap(is_mine(hold), Bytes::new()), lifetime)
+            }
+            (6, Some(hold)) => {
+                (LOCK, Command::CompareAndSwap(is_mine(hold), fresh), Lifetime::Keep)
             }
             _ => (LOCK, Command::Create(fresh), Lifetime::Ttl(ttl)),
         }

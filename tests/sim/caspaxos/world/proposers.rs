@@ -6,6 +6,7 @@ use caspaxos::{CommandId, Configuration, Effect, Event, Proposer, Settings};
 use identity::ClusterId;
 use rand::Rng;
 
+use super::super::proposer::CommandOptions;
 use super::locking::observer_settings;
 use super::{Flaw, Happening, World};
 
@@ -73,14 +74,16 @@ impl World {
         }
         self.note(|_| format!("p{proposer} takes {event:?}"));
         let is_running = |id: &CommandId| self.running.contains_key(id);
-        let (lifetime, run) = match &event {
-            Event::Submitted { id, .. } => {
-                (self.locking.lifetime_of(*id), self.restoring.run_of(*id))
-            }
-            _ => (None, None),
+        let options = match event {
+            Event::Submitted { id, .. } => CommandOptions {
+                lifetime: self.locking.lifetime_of(id),
+                run: self.restoring.run_of(id),
+                function: self.counting.function_of(id),
+            },
+            _ => CommandOptions::default(),
         };
         let host = &mut self.proposers[proposer];
-        let effects = host.handle(now, event, lifetime, run, is_running, &mut self.statistics);
+        let effects = host.handle(now, event, options, is_running, &mut self.statistics);
         self.notify_watchers(proposer)?;
         for effect in effects {
             if self.crashes_now() {
@@ -113,6 +116,7 @@ impl World {
             }
             Effect::Answer { id, result } => {
                 self.proposers[proposer].serving.remove(&id);
+                self.counting.note_leases(id, self.proposers[proposer].core().take_leases(id));
                 self.on_answer(id, result)
             }
             Effect::Identified(cluster) => {

@@ -23,6 +23,7 @@ pub struct Watcher {
 impl World {
     pub(super) fn plan_coordination(&mut self) {
         (0..LOCKERS).for_each(|locker| self.plan(0, Happening::LockerWakes(locker)));
+        self.plan_counters();
         for (name, recursive) in [("d", true), (LOCK, false), (PERMANENT[0], false)] {
             self.plan(0, Happening::WatcherWakes(self.watchers.len()));
             let watch = Watch::new(name, recursive, Since::Index(1));
@@ -134,7 +135,7 @@ impl World {
                 return Err(format!("missed the final value of {key}: {seen:?}, not {value:?}"));
             }
         }
-        Ok(())
+        self.settle_counter()
     }
 
     fn watched_values(&self, key: &Key) -> Vec<Option<Bytes>> {
