@@ -2,6 +2,9 @@
 //!
 //! Only [`Refusal::Unknown`] leaves a write's outcome open. Every other error is a definite failure.
 
+#[cfg(test)]
+mod tests;
+
 use std::sync::Arc;
 
 use bytes::Bytes;

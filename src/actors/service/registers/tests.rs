@@ -1,0 +1,176 @@
+//! Registers through real proposer and acceptor actors, on a store in memory.
+
+use std::future::poll_fn;
+use std::num::NonZeroU32;
+use std::sync::Arc;
+use std::time::Duration;
+
+use actix::Arbiter;
+use bytes::Bytes;
+use tokio::time::timeout;
+
+use crate::actors::RegisterCondition::{Absent, Always, Index};
+use crate::actors::RegisterLifetime::{Keep, Millis, Permanent};
+use crate::actors::RegisterWrite::{Delete, Renew, Set};
+use crate::actors::{
+    Acceptor, AcceptorAdmin, LinkTo, Proposer, ProposerKeyspace, ProposerView, RegisterOutcome,
+    RegisterState, Service, shard_of,
+};
+use crate::caspaxos::{AcceptorId, Configuration, Epoch, MemoryAcceptor, Settings};
+use crate::chaos::Chaos;
+use crate::identity::{ClusterId, FeatureLevel, Nonce, Raise, RestoreMark};
+use crate::kv::v2::{Since, Watch};
+use crate::kv::{Key, MAX_VALUE_BYTES, Refusal};
+use crate::rpc::{AcceptorDestination, AcceptorRoute};
+
+const HOUR_MS: u64 = 3_600_000;
+const DEADLINE: Duration = Duration::from_secs(60);
+
+/// A node with two shards and one acceptor, in a cluster at this feature level.
+fn start(level: u8) -> (Service, AcceptorAdmin) {
+    let (id, cluster) = (AcceptorId::from("a1"), ClusterId::new(7).unwrap());
+    let base = Configuration::uniform(Epoch(1), std::slice::from_ref(&id), 1, 1);
+    let upgrade = base.step_to_raise(Raise::FeatureLevel(FeatureLevel::new(level)));
+    let configuration = base.after(upgrade.unwrap()).unwrap();
+    let store = MemoryAcceptor::of_founder(Nonce(1), cluster, configuration.clone());
+    let (acceptor, _) = Acceptor::start_over(&id, Box::new(store)).unwrap();
+    let name = "p1".parse().unwrap();
+    let views = [(); 2].map(|()| ProposerView::new(Some(cluster), configuration.clone()));
+    let shards = views.clone().map(|view| {
+        let acceptor = acceptor.clone();
+        let link_to: LinkTo = Box::new(move |id, _, proposer| {
+            let destination = AcceptorDestination {
+                cluster: "test".into(),
+                node: "p1".into(),
+                acceptor: id.clone(),
+                route: AcceptorRoute::Local(acceptor.clone().recipient()),
+                reply_to: proposer.recipient(),
+            };
+            destination.link(Chaos::default())
+        });
+        Proposer::start_on(&Arbiter::current(), name, view, None, link_to, Settings::default())
+    });
+    let submit = shards.iter().map(|shard| shard.clone().recipient()).collect();
+    let service = Service::new(submit, shards[0].clone().recipient());
+    let admin = AcceptorAdmin::new(name, shards.into(), views[0].clone(), service.clone(), vec![]);
+    (service.with_keyspace(Arc::new(ProposerKeyspace::start(admin.clone(), true))), admin)
+}
+
+fn key_of_shard(shard: usize) -> Key {
+    let mut keys = (0..).map(|i| Key::try_from(format!("k{i}").as_str()).unwrap());
+    keys.find(|key| shard_of(key, 2) == shard).unwrap()
+}
+
+fn done(outcome: Result<RegisterOutcome, Refusal>) -> RegisterState {
+    match outcome {
+        Ok(RegisterOutcome::Done { after, .. }) => after,
+        other => panic!("it is not done: {other:?}"),
+    }
+}
+
+async fn raise(admin: &AcceptorAdmin, raise: Raise) {
+    admin.reconfigure(admin.configuration().step_to_raise(raise).unwrap()).await.unwrap();
+}
+
+#[actix::test]
+async fn conditions_decide_and_a_conflict_shows_the_current_state() {
+    let ((service, _), key) = (start(3), key_of_shard(0));
+    let write =
+        async |condition, write| service.write_register(key.clone(), condition, write).await;
+    let set = |value: &'static str| Set(value.into(), Permanent);
+    let absent = done(write(Always, Delete).await);
+    assert_eq!(done(write(Absent, Delete).await), absent);
+    let failing =
+        [(Index(0), set("a")), (Index(0), Delete), (Always, Renew(1)), (Absent, Renew(1))];
+    for (condition, change) in failing {
+        assert_eq!(write(condition, change).await, Ok(RegisterOutcome::Conflict(absent.clone())));
+    }
+    let first = done(write(Absent, set("a")).await);
+    for condition in [Absent, Index(first.index + 1)] {
+        for change in [set("b"), Renew(1), Delete] {
+            let conflict = RegisterOutcome::Conflict(first.clone());
+            assert_eq!(write(condition, change).await, Ok(conflict));
+        }
+    }
+    let renewed = done(write(Index(first.index), Renew(HOUR_MS)).await);
+    assert_eq!((&renewed.value, renewed.ttl_ms), (&first.value, Some(HOUR_MS)));
+    let deleted = done(write(Index(renewed.index), Delete).await);
+    let second = done(write(Always, Set("b".into(), Keep)).await);
+    assert_eq!((&deleted.value, deleted.ttl_ms, second.ttl_ms), (&None, None, None));
+    assert!([&first, &renewed, &deleted, &second].is_sorted_by(|a, b| a.index < b.index));
+
+    let large = Set(vec![0; MAX_VALUE_BYTES + 1].into(), Permanent);
+    assert!(matches!(write(Always, large.clone()).await, Err(Refusal::TooLarge(_))));
+    let changed = service.change_register(key.clone(), 0, move |_, _| Some(large.clone())).await;
+    assert!(matches!(changed, Err(Refusal::TooLarge(_))));
+    assert_eq!(service.read_register(key).await, Ok(second));
+}
+
+#[actix::test]
+async fn a_key_that_is_rewritten_without_pause_expires_in_any_shard() {
+    let (service, _) = start(3);
+    for key in [key_of_shard(0), key_of_shard(1)] {
+        done(service.write_register(key.clone(), Absent, Set("a".into(), Millis(100))).await);
+        let rewrite = |value: Option<&Bytes>, has_ttl: bool| {
+            value.filter(|_| has_ttl).map(|value| Set(value.clone(), Keep))
+        };
+        let expiry = async {
+            loop {
+                let (before, after) =
+                    service.change_register(key.clone(), 1, rewrite).await.unwrap();
+                if before.value.is_none() {
+                    return;
+                }
+                assert!(after.index > before.index);
+                assert!(after.ttl_ms.is_some() && after.ttl_ms == before.ttl_ms);
+            }
+        };
+        timeout(DEADLINE, expiry).await.expect("it expires");
+    }
+}
+
+#[actix::test]
+async fn watchers_and_backups_see_a_write_that_keeps_the_longest_countdown() {
+    let ((service, admin), key) = (start(3), key_of_shard(1));
+    let write = async |write| done(service.write_register(key.clone(), Always, write).await);
+    let created = write(Set("a".into(), Millis(u64::MAX))).await;
+    let watch = Watch::new(key.as_str(), false, Since::Now);
+    let subscription = service.watch(watch).await.unwrap().value;
+    while service.read_register(key.clone()).await.unwrap().ttl_ms == created.ttl_ms {}
+    let kept = write(Set("b".into(), Keep)).await;
+    assert!(kept.ttl_ms < created.ttl_ms && kept.ttl_ms > Some(u64::MAX - HOUR_MS), "{kept:?}");
+    let event = poll_fn(|context| {
+        subscription.poll_chunk(context, |it| {
+            let node = &it.event.node;
+            format!("{:?} {}", node.value.as_ref().unwrap(), node.ttl.is_some()).into()
+        })
+    });
+    assert_eq!(timeout(DEADLINE, event).await.unwrap().unwrap(), r#"b"b" true"#);
+    let (nodes, _) = admin.nodes(None).await.unwrap();
+    let listed = nodes[0].ttl.map(|ttl| ttl.remaining_ms);
+    assert!(listed <= kept.ttl_ms && listed > Some(u64::MAX - HOUR_MS), "{nodes:?}");
+}
+
+#[actix::test]
+async fn requests_fail_below_level_3_and_during_a_restore() {
+    let ((service, admin), key) = (start(2), key_of_shard(1));
+    let assert_fails = async |why: &str| {
+        let errors = [
+            service.write_register(key.clone(), Always, Set("a".into(), Keep)).await.err(),
+            service.change_register(key.clone(), 0, |_, _| Some(Delete)).await.err(),
+            service.read_register(key.clone()).await.err(),
+            service.probe_registers().await.err(),
+        ];
+        for error in errors {
+            assert!(matches!(&error, Some(Refusal::Failed(it)) if it.contains(why)), "{error:?}");
+        }
+    };
+    assert_fails("feature level 3").await;
+    raise(&admin, Raise::FeatureLevel(FeatureLevel::new(3))).await;
+    let mark = RestoreMark::default().begin(NonZeroU32::MAX);
+    raise(&admin, Raise::Restore(mark)).await;
+    assert_fails("a restore is unfinished").await;
+    raise(&admin, Raise::Restore(mark.end())).await;
+    assert_eq!(service.probe_registers().await, Ok(()));
+    assert_eq!(service.read_register(key).await.unwrap().value, None);
+}
