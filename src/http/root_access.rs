@@ -165,7 +165,8 @@ async fn admit(client: &V3, needs_quorum: bool) -> Result<(), ApiError> {
     if !needs_quorum {
         return client.admit_login().await.map_err(rejection);
     }
-    client.replica().catch_up(Instant::now() + Service::TIMEOUT).await?;
+    let deadline = Instant::now() + Service::TIMEOUT;
+    client.on_loop(async move |replica| replica.catch_up(deadline).await).await??;
     client.readmit_login().await.map_err(rejection)
 }
 
