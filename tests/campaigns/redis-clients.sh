@@ -3,7 +3,7 @@
 #
 #   bin/campaign redis-clients [--setups redis direct sentinel]
 #
-# Takes under a minute. Needs Node.js 20, and root or sudo.
+# Needs Node.js 20, and root or sudo.
 set -euo pipefail
 # shellcheck source=tests/campaigns/lib/run.sh
 source "$(dirname "${BASH_SOURCE[0]}")/lib/run.sh"

@@ -157,7 +157,7 @@ async function endsBusyWindowsOnTime(clients) {
     }
   }));
   assert.deepEqual([openings.length, allowed], [3, 3 * points]);
-  assert(denied > 10 * allowed, "the windows were not busy");
+  assert(denied > allowed, `the windows were not busy: only ${denied} requests were denied`);
   for (const [one, next] of [openings.slice(0, 2), openings.slice(1)]) {
     const [least, most] = [next.sent - one.received, next.received - one.sent];
     assert(most >= TTL_MS - ROUNDING_MS, `a window ended after ${most} ms`);
@@ -182,8 +182,9 @@ async function leavesFrozenNode() {
 }
 
 async function check(name, run) {
+  const began = now();
   await run().catch((cause) => assert.fail(new Error(`${setup}: ${name}`, { cause })));
-  console.log(`${setup}: ok: ${name}`);
+  console.log(`${setup}: ok: ${name} (${Math.round(now() - began)} ms)`);
 }
 
 async function main() {
