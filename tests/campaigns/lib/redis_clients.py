@@ -17,8 +17,8 @@ from unittest import TestCase
 
 from django.core.cache.backends.redis import RedisCache
 from harness import say, wait_for, workspace
-from redis import Redis, RedisError
-from redis.exceptions import LockNotOwnedError
+from redis.client import Redis
+from redis.exceptions import LockNotOwnedError, RedisError
 from redis_discovery import discover
 from redis_verdicts import Hold, overlaps
 from stores import HOST, Store

@@ -1,7 +1,7 @@
 """redis-py's settings for failover, which are the same for Sentinel and for our nodes."""
 
-from redis import Redis
 from redis.backoff import NoBackoff
+from redis.client import Redis
 from redis.retry import Retry
 from redis.sentinel import Sentinel
 

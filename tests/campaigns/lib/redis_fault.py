@@ -16,7 +16,8 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from urllib.parse import urlsplit
 
-from redis import Redis, RedisError
+from redis.client import Redis
+from redis.exceptions import RedisError
 from redis.sentinel import MasterNotFoundError
 from redis_discovery import discover
 from redis_verdicts import Hold, longest_gap, overlaps
