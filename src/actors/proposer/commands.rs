@@ -11,7 +11,7 @@ use crate::actors::service::Submit;
 use crate::caspaxos::Event;
 
 /// A message with a client's command.
-pub(in crate::actors) trait ClientCommand: Send + 'static {
+pub(crate) trait ClientCommand: Send + 'static {
     /// Passes it to the core, and leaves the effects for [`Proposer::handle_events`].
     fn submit_to(self, proposer: &mut Proposer, now: Duration);
 }

@@ -32,7 +32,7 @@ impl From<Command> for Operation {
 /// A command that may set a TTL, and whose client wants to know the key's TTL.
 #[derive(Message)]
 #[rtype(result = "()")]
-pub(in crate::actors) struct SubmitTimed {
+pub(crate) struct SubmitTimed {
     pub key: Key,
     pub(super) operation: Operation,
     pub timeout: Duration,

@@ -21,7 +21,7 @@ pub(super) const STOPPED: &str = "the node stopped before the request finished";
 
 /// The proposers of a node. The first one lists, expires and watches for all.
 #[derive(Clone, Copy)]
-pub(in crate::actors) struct Shards<'a> {
+pub(crate) struct Shards<'a> {
     pub proposers: &'a [Addr<Proposer>],
     /// One for each proposer, or none to use their mailboxes.
     pub handoffs: &'a [Handoff<SubmitTimed>],
