@@ -32,6 +32,7 @@ mod backing_off;
 mod cluster;
 mod collection;
 mod confirmation;
+mod contest;
 mod context;
 mod coordination;
 mod finding;
@@ -137,7 +138,7 @@ impl Proposer {
             floor: TombstoneFloor::default(),
             has_written: false,
             cached: Cache::new(settings.cached_bytes),
-            contests: Cache::new(turns::CONTESTS_BYTES),
+            contests: Cache::new(contest::CONTESTS_BYTES),
             rounds: 0,
             counts: Counts::default(),
             round_trip: settings.round_trip,

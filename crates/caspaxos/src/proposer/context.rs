@@ -10,8 +10,8 @@ use super::super::{
     AcceptorId, Age, Annotation, Ballot, Caller, CommandId, Configuration, Effect, Failure, Fence,
     Instant, Leases, Quorum, RegisterValue, Request, Settings, Token, TombstoneFloor, Version,
 };
+use super::contest::Contest;
 use super::settings::Counts;
-use super::turns::Contest;
 use identity::{ClusterId, RestoreMark};
 use kv::{Cache, Key, Outcome, Record, Weighed};
 

@@ -10,10 +10,10 @@ use std::time::Duration;
 
 use rand::Rng;
 
-use super::super::Instant;
+use super::contest::Contest;
 use super::context::Context;
 use super::round::Round;
-use kv::{Key, Weighed};
+use kv::Key;
 
 /// How long a key counts as contested after the last evidence.
 const CONTESTED_FOR: Duration = Duration::from_millis(200);
@@ -23,22 +23,6 @@ const QUIET_ROUND_TRIPS: u32 = 3;
 const PATIENCE_ROUND_TRIPS: u32 = 16;
 /// Bounds that wait on slow links and disks.
 const MAX_PATIENCE: Duration = Duration::from_millis(30);
-/// The memory for contested keys.
-pub const CONTESTS_BYTES: usize = 1 << 20;
-
-/// A key on which this proposer has lost a round to a rival.
-#[derive(Clone, Copy, Debug)]
-pub struct Contest {
-    /// When a rival was last at work on it. One lost round alone makes nobody wait.
-    heard_at: Option<Instant>,
-    ends_at: Instant,
-}
-
-impl Weighed for Contest {
-    fn size_bytes(&self) -> usize {
-        0
-    }
-}
 
 impl Context {
     fn contest(&mut self, key: &Key) -> Option<Contest> {
