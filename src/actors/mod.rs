@@ -71,9 +71,6 @@ pub(crate) use proposer::keyspace::ProposerKeyspace;
 pub use proposer::{LinkTo, Preempted, Proposer};
 pub(crate) use raft_loop::RaftLoop;
 pub(crate) use redis::RedisQueues;
-pub(crate) use registers::{
-    RegisterCondition, RegisterLifetime, RegisterOutcome, RegisterState, RegisterWrite,
-};
 pub(crate) use replica::keyspace::{Feed, ReplicaKeyspace};
 pub use replica::{Replica, start_replica_storage};
 pub use service::{ChangeMembers, List, LocalView, MemberView, Permit, Service, Submit, shard_of};

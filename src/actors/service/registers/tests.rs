@@ -9,12 +9,12 @@ use actix::Arbiter;
 use bytes::Bytes;
 use tokio::time::timeout;
 
-use crate::actors::RegisterCondition::{Absent, Always, Index};
-use crate::actors::RegisterLifetime::{Keep, Millis, Permanent};
-use crate::actors::RegisterWrite::{Delete, Renew, Set};
+use crate::actors::registers::RegisterCondition::{Absent, Always, Index};
+use crate::actors::registers::RegisterLifetime::{Keep, Millis, Permanent};
+use crate::actors::registers::RegisterWrite::{Delete, Renew, Set};
+use crate::actors::registers::{RegisterOutcome, RegisterState};
 use crate::actors::{
-    Acceptor, AcceptorAdmin, LinkTo, Proposer, ProposerKeyspace, ProposerView, RegisterOutcome,
-    RegisterState, Service, shard_of,
+    Acceptor, AcceptorAdmin, LinkTo, Proposer, ProposerKeyspace, ProposerView, Service, shard_of,
 };
 use crate::caspaxos::{AcceptorId, Configuration, Epoch, MemoryAcceptor, Settings};
 use crate::chaos::Chaos;
