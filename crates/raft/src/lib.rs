@@ -114,6 +114,8 @@ pub use message::{
     SnapshotChunk, SnapshotReply,
 };
 pub use planted::Bug;
+#[cfg(feature = "planted-bugs")]
+pub use planted::ReplyBug;
 pub use replica::Replica;
 pub use run::StartError;
 pub use serving::gathering::gather;

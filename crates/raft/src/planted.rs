@@ -49,6 +49,22 @@ pub enum Bug {
     /// A batch is checked against the identity of its restore only when a member receives it.
     #[cfg(feature = "planted-bugs")]
     ChecksBatchOnReceipt,
+    /// A bug in what a follower concludes from a reply of the leader.
+    #[cfg(feature = "planted-bugs")]
+    Reply(ReplyBug),
+}
+
+/// A way to break the rules by which a reply replaces a heartbeat.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum ReplyBug {
+    /// The leader and any follower count as a quorum for that follower's reads.
+    AnyFollowerIsQuorum,
+    /// A read index counts as committed, even the first entry of a new term.
+    CommitsReadIndex,
+    /// A commit is applied to the log that an earlier leader has left.
+    CommitsEarlierLog,
+    /// A commit is applied to the log of a later term.
+    CommitsLaterLog,
 }
 
 impl Bug {
@@ -61,6 +77,17 @@ impl Bug {
 /// Whether a test has planted this bug.
 pub fn is_planted(planted: Option<Bug>, bug: Bug) -> bool {
     cfg!(feature = "planted-bugs") && planted == Some(bug)
+}
+
+/// As [`is_planted`].
+pub fn has_reply_bug(planted: Option<Bug>, bug: ReplyBug) -> bool {
+    #[cfg(feature = "planted-bugs")]
+    return planted == Some(Bug::Reply(bug));
+    #[cfg(not(feature = "planted-bugs"))]
+    {
+        let _ = (planted, bug);
+        false
+    }
 }
 
 /// Whether a replica skips the check of the restore mark, for a batch or for another write.

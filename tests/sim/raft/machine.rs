@@ -42,6 +42,8 @@ pub struct Machine {
     pub newest: Option<(SimulatedDirectory, PathBuf)>,
     /// It was told that it is no member any more, and has ended.
     pub has_left: bool,
+    /// Its disk hangs at such a job, for as long as this is set.
+    pub hangs_at: Option<fn(&Job) -> bool>,
 }
 
 /// A replica between its start and its crash.
@@ -83,6 +85,7 @@ impl Machine {
             generations: ReplicaGenerations::default(),
             newest: None,
             has_left: false,
+            hangs_at: None,
         }
     }
 
@@ -221,6 +224,10 @@ async fn write(
         let mut group = vec![job];
         while let Ok(job) = queue.try_recv() {
             group.push(job);
+        }
+        let hangs_at = || world.machines.borrow()[&caller.id].hangs_at;
+        while hangs_at().is_some_and(|hangs_at| group.iter().any(hangs_at)) {
+            sleep(Duration::from_millis(1)).await;
         }
         world.note(|| format!("{} writes {}", caller.id, group.len()));
         observe_jobs(&world, caller.id, &group);

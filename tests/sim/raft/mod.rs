@@ -30,6 +30,7 @@ mod machine;
 mod network;
 mod other_disks;
 mod parameters;
+mod replies;
 mod restoring;
 mod runner;
 mod stability;

@@ -82,6 +82,7 @@ impl Scenario {
                 | Bug::RefreshKeepsDeadline
                 | Bug::ExpiryFreesIndices
                 | Bug::ChecksBatchOnReceipt
+                | Bug::Reply(_)
                 | Bug::FullDisksEndReads,
             ) => Scenario::Any,
             Some(Bug::OldCopyIsLetIn | Bug::EmptiedMemberIsLetIn | Bug::OtherClusterIsServed) => {

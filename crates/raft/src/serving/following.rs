@@ -9,6 +9,7 @@ use tokio::time::{Instant, sleep_until};
 
 use super::leader::REPLY_LEVEL;
 use crate::message::{Call, Lane};
+use crate::planted::{ReplyBug, has_reply_bug};
 use crate::replica::Replica;
 use crate::support::lock::lock;
 use crate::transport::thrifty::WATCHES_LATELY;
@@ -49,10 +50,19 @@ impl Replica {
 
     /// Waits until an entry is applied that a leader's reply has shown to be committed. openraft
     /// gets the heartbeat with which that leader would tell the same.
+    ///
+    /// openraft then commits by position, without comparing the entry, so this log must come from
+    /// the leader of the entry's term (§5.3). A later term is no better than an earlier one: the
+    /// entry may have been committed only in a third, and this replica may have led the second and
+    /// put its own entry there (figure 8).
     pub(super) async fn apply_committed(&self, LogPosition { index, term }: LogPosition) {
         let tell = async {
             let vote = lock(&self.acknowledged).map(|(vote, _)| vote);
-            if let Some(vote) = vote.filter(|vote| vote.leader_id.term == term) {
+            let has_bug = |bug| has_reply_bug(self.settings.bug, bug);
+            if let Some(vote) = vote
+                && (vote.leader_id.term == term || has_bug(ReplyBug::CommitsEarlierLog))
+                && (!self.has_left_term(term) || has_bug(ReplyBug::CommitsLaterLog))
+            {
                 let (leader_commit, entries) = (Some(LogId::new_term_index(term, index)), vec![]);
                 let rpc = AppendEntriesRequest { vote, prev_log_id: None, entries, leader_commit };
                 // If it fails, the next message of a leader has the same effect.
@@ -71,9 +81,12 @@ impl Replica {
     /// committed yet. Once that has been applied here, every read index of the term is committed.
     pub(super) async fn apply_read_index(&self, position: LogPosition) {
         let applied = self.state.summary().applied.position();
+        let has_bug = has_reply_bug(self.settings.bug, ReplyBug::CommitsReadIndex);
         match applied {
             Some(applied) if applied.index >= position.index => {}
-            Some(applied) if applied.term == position.term => self.apply_committed(position).await,
+            Some(applied) if applied.term == position.term || has_bug => {
+                self.apply_committed(position).await
+            }
             _ => self.state.applied(position.index).await,
         }
     }

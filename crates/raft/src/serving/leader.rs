@@ -15,7 +15,7 @@ use super::writes::{InFlight, WaitingWrite, Written, append_groups};
 use crate::machine::command::{Command, Output, RESTORE_LEVEL};
 use crate::machine::state::position;
 use crate::message::NotLeader;
-use crate::planted::{Bug, is_planted};
+use crate::planted::{Bug, ReplyBug, has_reply_bug, is_planted};
 use crate::replica::Replica;
 use crate::transport::reachability::{DISTANT, is_quorum};
 use crate::types::{Request, Response, Types};
@@ -248,7 +248,7 @@ impl Replica {
 
     /// The read index for a member's reads. If the two are a quorum, no heartbeat is needed: this
     /// replica still leads in its term now, and the member checks that it has not voted in a later
-    /// one. So no later leader existed when the reads began.
+    /// one. So no later leader existed when the reads began (§6.4 of the dissertation).
     pub(crate) async fn read_index_for(&self, from: ReplicaId) -> Result<LogPosition, NotLeader> {
         // openraft gives the index without a heartbeat only under a lease. Nothing relies on that.
         if self.is_quorum_with(from)
@@ -268,6 +268,7 @@ impl Replica {
         let metrics = self.raft.server_metrics();
         let metrics = metrics.borrow_watched();
         is_quorum(&[me, other].into(), metrics.membership_config.membership())
+            || has_reply_bug(self.settings.bug, ReplyBug::AnyFollowerIsQuorum)
     }
 
     /// Who was elected, as far as this replica knows, whether a quorum hears it or not.

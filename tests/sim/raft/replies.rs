@@ -1,0 +1,149 @@
+//! What a follower may conclude from a reply of the leader. Random faults hardly ever produce
+//! these schedules, so each is a script that must pass, and must fail with its planted bug.
+
+use std::rc::Rc;
+use std::time::Duration;
+
+use futures::future::join;
+use kv::Command;
+use openraft::raft::TransferLeaderRequest;
+use raft::{Bug, Call, Job, Message, ReplicaId, Reply, ReplyBug};
+use tokio::time::{Instant, sleep};
+
+use super::clients::submit;
+use super::healing::heal;
+use super::machine::{LONGEST_ELECTION, Replica, crash, start};
+use super::network::Cut;
+use super::runner::run_script;
+use super::world::World;
+
+const SEEDS: u64 = 3;
+const SHORT: Duration = Duration::from_millis(150);
+const LONG: Duration = Duration::from_secs(2);
+
+/// Runs a script on an idle cluster. It gets the leader, and then the followers in the order in
+/// which they campaign.
+fn check<const MEMBERS: usize>(
+    bug: ReplyBug,
+    sign: &str,
+    script: impl AsyncFn(&Rc<World>, [ReplicaId; MEMBERS]) + Sync,
+) {
+    let run = |seed, bug| {
+        let run = run_script(seed, bug, false, async |world, directory| {
+            let members = world.start_without_faults(directory, MEMBERS as u64).await;
+            let mut members = members.expect("it starts");
+            sleep(LONG).await;
+            members.sort_by_key(|id| !world.leads(*id));
+            script(world, members.try_into().expect("all are members")).await;
+            heal(world).await;
+        });
+        (run.statistics, run.result)
+    };
+    assert_eq!(seeds::run_many(0..SEEDS, |seed| run(seed, None)).1, None);
+    seeds::assert_shows(bug, SEEDS, &[sign], |seed| run(seed, Some(Bug::Reply(bug))));
+}
+
+fn replica(world: &World, id: ReplicaId) -> Replica {
+    world.machines.borrow()[&id].replica().expect("it runs").clone()
+}
+
+fn hang_at(world: &World, id: ReplicaId, job: Option<fn(&Job) -> bool>) {
+    world.machines.borrow_mut().get_mut(&id).expect("it is a member").hangs_at = job;
+}
+
+/// Replaces all cuts by a partition.
+fn separate(world: &World, some: &[ReplicaId], others: &[ReplicaId]) {
+    let pairs = some.iter().flat_map(|one| others.iter().map(move |other| (*one, *other)));
+    let cuts = pairs.flat_map(|(one, other)| [Cut::all(one, other), Cut::all(other, one)]);
+    *world.network.cuts.borrow_mut() = cuts.collect();
+}
+
+/// Replaces all cuts: these callers cannot call that member, but do reply to it.
+fn deafen(world: &World, id: ReplicaId, callers: &[ReplicaId]) {
+    *world.network.cuts.borrow_mut() = callers.iter().map(|from| Cut::calls(*from, id)).collect();
+}
+
+async fn until(what: &str, holds: impl Fn() -> bool) {
+    let deadline = Instant::now() + 20 * LONGEST_ELECTION;
+    while !holds() {
+        assert!(Instant::now() < deadline, "the script expects that {what}");
+        sleep(Duration::from_millis(1)).await;
+    }
+}
+
+/// Whether a command is done in time.
+async fn ask(world: &Rc<World>, id: ReplicaId, command: Command, timeout: Duration) -> bool {
+    submit(world, id, id, world.keys[0].clone(), command.into(), timeout).await.is_some()
+}
+
+/// A transfer that the leader knows nothing of stands for clocks that end its lease early.
+#[test]
+fn a_minority_serves_no_reads_while_its_leader_still_has_a_lease() {
+    let script = async |world: &Rc<World>, [old, follower, new, a, b]: [ReplicaId; 5]| {
+        separate(world, &[old, follower], &[new, a, b]);
+        let call = |cluster, call| world.serve(new, old, Message { cluster, call }).expect("runs");
+        let Ok(Reply::Identity(identity)) = call(None, Call::Identify).await else { panic!() };
+        let transfer = TransferLeaderRequest::new(replica(world, old).metrics().vote, new, None);
+        call(identity.cluster, Call::TransferLeader(transfer)).await.expect("it replies");
+        until("the majority has a leader", || world.leads(new)).await;
+        assert!(ask(world, new, Command::Add(1), SHORT).await);
+        ask(world, follower, Command::Get, SHORT).await;
+    };
+    check(ReplyBug::AnyFollowerIsQuorum, "not linearizable", script);
+}
+
+#[test]
+fn a_read_does_not_commit_the_first_entry_of_a_term() {
+    let script = async |world: &Rc<World>, [old, new, follower]: [ReplicaId; 3]| {
+        hang_at(world, new, Some(|job| matches!(job, Job::Append(..))));
+        separate(world, &[old], &[new, follower]);
+        until("the first follower is elected", || world.leads(new)).await;
+        // Only the follower's disk gets the entry, and the next leader replaces it.
+        sleep(SHORT).await;
+        ask(world, follower, Command::Get, SHORT).await;
+        crash(world, new);
+        hang_at(world, new, None);
+        separate(world, &[follower], &[old, new]);
+        start(world, new);
+        assert!(ask(world, old, Command::Get, 3 * LONG).await);
+    };
+    check(ReplyBug::CommitsReadIndex, "applies", script);
+}
+
+#[test]
+fn a_reply_commits_nothing_that_an_earlier_leader_has_left() {
+    let script = async |world: &Rc<World>, [old, follower, a, b, c]: [ReplicaId; 5]| {
+        separate(world, &[old, follower], &[a, b, c]);
+        assert!(!ask(world, old, Command::Add(1), SHORT).await);
+        until("the majority has a leader", || [a, b, c].iter().any(|id| world.leads(*id))).await;
+        separate(world, &[follower], &[old, a, b, c]);
+        let is_deposed = || replica(world, old).leader().is_some_and(|leader| leader != old);
+        until("the old leader follows", is_deposed).await;
+        // The old leader refers the follower to the new one, whose entries do not reach it.
+        deafen(world, follower, &[old, a, b, c]);
+        assert!(ask(world, follower, Command::Add(2), LONG).await);
+    };
+    check(ReplyBug::CommitsEarlierLog, "applies", script);
+}
+
+/// Figure 8 of the paper, in which the follower that has forwarded the write leads the second term.
+#[test]
+fn a_reply_commits_nothing_that_its_receiver_has_appended_as_a_later_leader() {
+    let script = async |world: &Rc<World>, [old, follower, voter]: [ReplicaId; 3]| {
+        // It wins, appends the first entry of its term, and then waits for its disk.
+        hang_at(world, follower, Some(|job| matches!(job, Job::SaveVote(it, _) if it.committed)));
+        *world.network.cuts.borrow_mut() = [follower, voter].map(|id| Cut::calls(old, id)).into();
+        let (term, applied) =
+            (replica(world, old).term(), || replica(world, old).state().summary().applied.index());
+        let before = applied();
+        let elections = async {
+            until("the voter has voted", || replica(world, voter).term() > term).await;
+            deafen(world, follower, &[old, voter]);
+            until("the old leader commits the write", || applied() > before).await;
+            sleep(SHORT).await;
+            hang_at(world, follower, None);
+        };
+        assert!(join(ask(world, follower, Command::Add(1), LONG), elections).await.0);
+    };
+    check(ReplyBug::CommitsLaterLog, "applies", script);
+}
