@@ -87,13 +87,26 @@ impl Batch {
             if request.size_bytes > lua.budget().request_bytes {
                 return Err(TooLong);
             }
-            lua.begin_request();
-            let reply = run(request, &mut draft, Some(lua));
-            lua.end_request();
-            replies.push(reply?);
+            replies.push(match run_scripts(request, &mut draft, lua) {
+                // A page fault or the hypervisor may have taken the time. That must not put a
+                // lock's script in the queue of the long ones.
+                Err(TooLong) if lua.ran_out_of_time() => run_scripts(request, &mut draft, lua)?,
+                reply => reply?,
+            });
         }
         Ok(Evaluation { replies, write: draft.into_write(state) })
     }
+}
+
+fn run_scripts(
+    request: &Request,
+    draft: &mut Draft,
+    lua: &mut Interpreter,
+) -> Result<Reply, TooLong> {
+    lua.begin_request();
+    let reply = run(request, draft, Some(lua));
+    lua.end_request();
+    reply
 }
 
 /// Runs one request. If it is aborted, the draft stays as it was.

@@ -4,11 +4,12 @@
 //! start again.
 
 use std::cell::{LazyCell, RefCell};
-use std::sync::Arc;
 use std::sync::mpsc::{Receiver, SyncSender, TrySendError, sync_channel};
-use std::time::Instant;
+use std::sync::{Arc, LazyLock};
+use std::time::{Duration, Instant};
 
 use resp::{Batch, Budget, Evaluation, Interpreter, ScriptCache, State, TooLong};
+use rustix::time::{ClockId, clock_gettime};
 use tokio::sync::oneshot;
 
 use crate::kv::Refusal;
@@ -76,11 +77,18 @@ impl Scripts {
         QUICK.with_borrow_mut(|quick| {
             quick.take_if(|(cache, _)| !Arc::ptr_eq(cache, &self.cache));
             let (_, lua) = quick.get_or_insert_with(|| {
-                (self.cache(), Interpreter::new(Budget::QUICK, self.cache(), Instant::now))
+                (self.cache(), Interpreter::new(Budget::QUICK, self.cache(), thread_clock))
             });
             batch.evaluate(state, lua)
         })
     }
+}
+
+/// Advances only while this thread runs, so that a busy machine does not make a script long.
+fn thread_clock() -> Instant {
+    static ORIGIN: LazyLock<Instant> = LazyLock::new(Instant::now);
+    let used = clock_gettime(ClockId::ThreadCPUTime);
+    *ORIGIN + Duration::new(used.tv_sec as u64, used.tv_nsec as u32)
 }
 
 fn run_jobs(jobs: Receiver<Job>, cache: Arc<ScriptCache>) {

@@ -134,6 +134,11 @@ impl Interpreter {
         }
     }
 
+    /// Whether the clock ended the latest request.
+    pub(crate) fn ran_out_of_time(&self) -> bool {
+        matches!(self.meter.check(), Err(Abort::Exhausted("time")))
+    }
+
     /// Runs `SCRIPT LOAD`.
     pub(crate) fn load(&mut self, script: &Script) -> Result<Reply, Abort> {
         Ok(self.compile(script)?.map_or_else(|error| error, |_| Reply::bulk(hex(&script.digest))))

@@ -167,6 +167,22 @@ fn time_ends_a_script_and_cuts_a_batch() {
 }
 
 #[test]
+fn a_suspended_thread_does_not_make_a_script_long() {
+    static READINGS: AtomicU32 = AtomicU32::new(0);
+    static PAUSE_AT: AtomicU32 = AtomicU32::new(u32::MAX);
+    fn pausing_clock() -> Instant {
+        let is_after = READINGS.fetch_add(1, Ordering::Relaxed) >= PAUSE_AT.load(Ordering::Relaxed);
+        frozen_clock() + Duration::from_secs(is_after.into())
+    }
+    let mut server = Server::with(Budget::QUICK, pausing_clock);
+    for pause_at in 1..20 {
+        READINGS.store(0, Ordering::Relaxed);
+        PAUSE_AT.store(pause_at, Ordering::Relaxed);
+        assert_eq!(server.eval("return redis.call('incr', KEYS[1])"), format!(":{pause_at}"));
+    }
+}
+
+#[test]
 fn the_cache_keeps_recently_used_scripts_that_compile() {
     let mut server = Server::new();
     server.check(
