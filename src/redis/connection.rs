@@ -15,6 +15,7 @@ use super::server::Server;
 use super::socket::Socket;
 use crate::http::Stream;
 use crate::http::connection::connections::Connection;
+use crate::http::connection::turns::next_turn;
 use crate::http::outcome::Outcome;
 use crate::kv::Refusal;
 use crate::tls::Caller;
@@ -24,6 +25,9 @@ use crate::tls::Caller;
 const RECEIVE_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long a reply may wait for later ones of its pipeline, so that they share a write.
 const MAX_REPLY_DELAY: Duration = Duration::from_millis(10);
+/// How many pipelined commands run before other tasks do. Those such as `PING` never wait, and
+/// with one thread a long pipeline of them would hold up consensus too.
+const COMMANDS_PER_TURN: usize = 64;
 
 const WRONG_PASSWORD: &str = "WRONGPASS invalid username-password pair or user is disabled.";
 /// Clients recognize this wording, and continue without a password.
@@ -85,10 +89,16 @@ impl Client {
             self.close_with(Reply::error("ERR max number of clients reached")).await;
             return Ok(());
         }
+        let mut pipelined = 0;
         loop {
             let is_authenticated = self.is_authenticated();
             let next = match self.parser.parse(&mut self.socket.input, is_authenticated) {
                 Ok(Some(words)) => {
+                    pipelined += usize::from(!self.socket.input.is_empty());
+                    if pipelined == COMMANDS_PER_TURN {
+                        pipelined = 0;
+                        next_turn().await;
+                    }
                     self.socket.make_room(is_authenticated).await?;
                     self.execute(words).await?
                 }

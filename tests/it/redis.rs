@@ -150,6 +150,29 @@ fn pipelines_keep_their_order_and_every_command_that_ran_is_answered() {
 }
 
 #[test]
+fn a_pipeline_that_never_waits_lets_other_connections_run() {
+    let mut cluster = prepare(1, &["--threads", "1"], |_, _| {}).started();
+    let [mut long, mut short] = [0, 0].map(|node| raw(&cluster, node));
+    for stream in [&mut long, &mut short] {
+        stream.write_all(b"PING\r\n").unwrap();
+        stream.read_exact(&mut [0; b"+PONG\r\n".len()]).unwrap();
+    }
+    // The node finds both requests when it wakes up, the long one first.
+    cluster.node(0).signal("STOP");
+    let status = format!("/proc/{}/status", cluster.node(0).id().unwrap());
+    wait_until("the node stops", || {
+        std::fs::read_to_string(&status).unwrap().contains("(stopped)")
+    });
+    let exists = format!("SCRIPT EXISTS {}\r\n", Script::new("return 1").get_hash());
+    long.write_all((exists.repeat(500) + "QUIT\r\n").as_bytes()).unwrap();
+    short.write_all(b"SCRIPT LOAD 'return 1'\r\n").unwrap();
+    cluster.node(0).signal("CONT");
+    let mut replies = String::new();
+    long.read_to_string(&mut replies).unwrap();
+    assert!(replies.ends_with(":1\r\n+OK\r\n"), "the other connection had no turn");
+}
+
+#[test]
 fn users_log_in_over_tls_and_a_reload_reaches_open_connections() {
     let mut cluster = prepare(1, &[], |file, _| {
         file["tls"] = json!({ "directory": "certs" });

@@ -7,8 +7,9 @@
 
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
+use std::future::poll_fn;
 use std::rc::Rc;
-use std::task::Waker;
+use std::task::{Poll, Waker};
 
 /// How many bytes one turn may take, and some more, as the buffer has room.
 pub const PORTION_BYTES: usize = 16 << 10;
@@ -31,6 +32,14 @@ pub fn wait_for_turn(waits: &Rc<Cell<bool>>, waker: &Waker) {
     if count == 1 {
         actix_web::rt::spawn(let_on());
     }
+}
+
+/// Waits for a turn. Unlike `yield_now`, it also waits if the task has been woken already.
+pub async fn next_turn() {
+    let waits = Rc::default();
+    let waker = poll_fn(|context| Poll::Ready(context.waker().clone())).await;
+    wait_for_turn(&waits, &waker);
+    poll_fn(|_| if waits.get() { Poll::Pending } else { Poll::Ready(()) }).await;
 }
 
 /// Lets one after the other go on, until none waits.
