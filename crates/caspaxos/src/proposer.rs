@@ -333,7 +333,46 @@ impl Proposer {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::MembershipRequest;
+    use crate::{
+        ChangeFunction, Failure, Lifetime, MembershipRequest, MemoryAcceptor, Reply, Version,
+    };
+    use identity::Nonce;
+    use kv::Command;
+
+    #[test]
+    fn a_full_disk_fails_a_function_by_what_it_does_to_the_current_value() {
+        let (a1, cluster) = (AcceptorId::from("a1"), ClusterId::new(7).unwrap());
+        let configuration = Configuration::uniform(Epoch(1), std::slice::from_ref(&a1), 1, 1);
+        let mut acceptor = MemoryAcceptor::of_founder(Nonce(1), cluster, configuration.clone());
+        let (id, now) = ("p1".parse().unwrap(), Instant::ZERO);
+        let mut proposer = Proposer::new(id, Some(cluster), configuration, Settings::default(), 1);
+        let mut run = |proposer: &mut Proposer, if_live: bool, command: Command| {
+            let function = ChangeFunction::new(move |current: &Version| {
+                (current.record.is_live() == if_live)
+                    .then(|| (command.clone(), Lifetime::Permanent))
+            });
+            let (key, mut effects) = (Key::try_from("k").unwrap(), Vec::new());
+            proposer.submit_function(now, 1, key, function, Instant::MAX, &mut effects);
+            let mut answer = None;
+            while let Some(effect) = effects.pop() {
+                if let Effect::Send { to: from, token, call, .. } = effect {
+                    let reply = acceptor.serve(&call).ok().map(|served| served.reply);
+                    proposer.handle(now, Event::Replied { token, from, reply }, &mut effects);
+                } else if let Effect::Answer { result, .. } = effect {
+                    answer = Some(result.map(|outcome| outcome.before.value));
+                }
+            }
+            answer.expect("it needs no timer")
+        };
+        assert_eq!(run(&mut proposer, false, Command::Set("a".into())), Ok(None));
+        let full = Event::TurnedAway { by: a1.clone(), reply: Reply::Full };
+        proposer.handle(now, full, &mut Vec::new());
+        assert_eq!(
+            run(&mut proposer, true, Command::Set("b".into())),
+            Err(Failure::Full(vec![a1]))
+        );
+        assert_eq!(run(&mut proposer, true, Command::Delete), Ok(Some("a".into())));
+    }
 
     #[test]
     fn a_member_is_not_wiped() {

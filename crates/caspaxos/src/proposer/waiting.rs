@@ -112,15 +112,19 @@ impl Pending {
         }
     }
 
-    /// Whether a full disk would reject it. A function is judged by what it does to an absent key.
-    fn adds_data(&self) -> bool {
+    /// Whether it is a client's untried change, which a full disk would reject on top of `current`.
+    fn needs_space(&self, current: &Version) -> bool {
+        matches!(self.asker, Asker::Client(_)) && self.is_untried() && self.adds_data(current)
+    }
+
+    fn adds_data(&self, current: &Version) -> bool {
         let adds = |command: &Command, lifetime| {
             !matches!(lifetime, Lifetime::Refresh(_))
                 && !matches!(command, Command::Get | Command::Delete | Command::CompareAndDelete(_))
         };
         match &self.intent {
             Intent::Computed(function) => {
-                let (command, lifetime) = function.command_for(&Version::default());
+                let (command, lifetime) = function.command_for(current);
                 adds(&command, lifetime)
             }
             _ => adds(&self.submission.command, self.lifetime()),
@@ -279,10 +283,11 @@ impl Waiting {
 
     /// Answers the clients for whose change there is no space, unless it was tried already.
     /// Deletes and refreshes go on until their deadline: they may have to wait for cleaning.
+    ///
+    /// A function is judged by what it does to an absent key, whose prepare would be rejected.
+    /// [`Waiting::apply`] judges it again by the value that the round finds.
     pub fn refuse_changes(&mut self, context: &mut Context) {
-        let is_change =
-            |pending: &Pending| matches!(pending.asker, Asker::Client(_)) && pending.adds_data();
-        self.fail(|pending| is_change(pending) && pending.is_untried(), context);
+        self.fail(|pending| pending.needs_space(&Version::default()), context);
     }
 
     /// Fails the writes that the restore mark does not admit.
@@ -351,7 +356,7 @@ impl Waiting {
         let mut requests = std::mem::take(&mut base.requests);
         let ignores_lineage = context.is_planted(Bug::ReappliesUnknown);
         let ignores_requests = context.is_planted(Bug::ForgetsRequests);
-        let index_floor = context.index_floor;
+        let (index_floor, is_full) = (context.index_floor, context.full_quorum().is_some());
         let limit = context.settings.commands_per_round;
         let mut outcomes = Vec::with_capacity(limit.min(self.0.len()));
         while outcomes.len() < limit.min(self.0.len()) {
@@ -367,6 +372,10 @@ impl Waiting {
                 outcome
             } else if let Some(Err(failure)) = settled {
                 pending.answer(Err(failure), context);
+                self.0.remove(outcomes.len());
+                continue;
+            } else if is_full && pending.needs_space(&current) {
+                pending.answer(Err(pending.failure(context)), context);
                 self.0.remove(outcomes.len());
                 continue;
             } else {
