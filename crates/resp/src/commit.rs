@@ -1,9 +1,9 @@
 //! Commits a batch so that each request takes effect at most once.
 //!
-//! A batch without scripts is one register operation: a read, or a change that the proposer
-//! applies to the current value. A batch with scripts is evaluated on a copy and committed by
-//! compare-and-swap. Either way its requests take effect together, at an instant within a register
-//! operation that began after they all arrived, which makes them linearizable.
+//! A batch without scripts is a change that the proposer applies to the current value. A batch with
+//! scripts is evaluated on a copy and committed by compare-and-swap. Without a write, a read
+//! suffices for both. The requests take effect together, at an instant within a register operation
+//! that began after they all arrived, which makes them linearizable.
 
 use kv::Refusal;
 
@@ -64,7 +64,8 @@ pub struct Failed {
     pub refusal: Refusal,
 }
 
-/// Commits `batch`. `guess` is a recent state of the key, which saves a read if the batch writes.
+/// Commits `batch`. `guess` is a recent state of the key. It can save an operation or replace it by
+/// a cheaper one, but no reply rests on it unchecked.
 ///
 /// # Errors
 /// The register failed, or other nodes kept changing the key.
@@ -73,13 +74,31 @@ pub async fn commit(
     guess: Option<State>,
     register: &impl Register,
 ) -> Result<Committed, Failed> {
+    match commit_together(batch, guess, register).await {
+        // A full disk still takes reads, renewals and deletes, which must not fail with the others.
+        Err(Failed { requests: 2.., refusal: Refusal::Full(_) }) if !register.is_overdue() => {
+            commit_together(&Batch::new(batch.requests()[..1].to_vec()), None, register).await
+        }
+        result => result,
+    }
+}
+
+async fn commit_together(
+    batch: &Batch,
+    guess: Option<State>,
+    register: &impl Register,
+) -> Result<Committed, Failed> {
     let all = |refusal| Failed { requests: batch.requests().len(), refusal };
     if !batch.has_script() {
-        let (before, state) = if batch.requests().iter().all(Request::is_read_only) {
-            read(register).await.map(|state| (state.clone(), state)).map_err(all)?
-        } else {
-            register.change(batch).await.map_err(all)?
-        };
+        // Clients that poll a held lock would otherwise take the key from its holder's node.
+        let stays = |guess: State| batch.evaluate_commands(&guess).write.is_none();
+        if batch.requests().iter().all(Request::is_read_only) || guess.is_some_and(stays) {
+            let state = read(register).await.map_err(all)?;
+            if let Evaluation { replies, write: None } = batch.evaluate_commands(&state) {
+                return Ok(Committed { replies, state });
+            }
+        }
+        let (before, state) = register.change(batch).await.map_err(all)?;
         return Ok(Committed { replies: batch.evaluate_commands(&before).replies, state });
     }
 

@@ -23,6 +23,8 @@ enum Fate {
     /// Another node increments the counter first.
     Overtaken,
     Fails,
+    /// It fails if it would store a value.
+    DiskFull,
     UnknownAndLost,
     UnknownAndApplied,
 }
@@ -77,12 +79,17 @@ impl Model {
         }
         let before = self.state.borrow().clone();
         match choose(&before) {
+            Some(Write::Set(..)) if fate == Fate::DiskFull => {
+                return Err(Refusal::Full("no space".into()));
+            }
             Some(_) if matches!(fate, Fate::Fails | Fate::UnknownAndLost) => {}
             Some(write) => store(&mut self.state.borrow_mut(), write),
             None => {}
         }
         match fate {
-            Fate::Succeeds | Fate::Overtaken => Ok((before, self.state.borrow().clone())),
+            Fate::Succeeds | Fate::Overtaken | Fate::DiskFull => {
+                Ok((before, self.state.borrow().clone()))
+            }
             Fate::Fails => Err(Refusal::Failed("no quorum".into())),
             Fate::UnknownAndLost | Fate::UnknownAndApplied => Err(Refusal::Unknown("late".into())),
         }
@@ -142,12 +149,45 @@ fn batches_take_as_few_operations_as_possible() {
 }
 
 #[test]
+fn polling_a_held_lock_only_reads() {
+    let (model, batch) = (Model::new(Vec::new()), Batch::new(vec![request("SET k 7 NX PX 50")]));
+    model.overtake();
+    let held = model.state.borrow().clone();
+    assert_eq!(model.commit(&batch, Some(held.clone())).ok().unwrap().replies, [Reply::Null]);
+    assert_eq!(model.calls.take(), ["read"]);
+
+    store(&mut model.state.borrow_mut(), Write::Delete);
+    assert_eq!(model.commit(&batch, Some(held)).ok().unwrap().replies, [Reply::OK]);
+    assert_eq!((model.calls.take(), model.counter()), (vec!["read", "change"], 7));
+}
+
+#[test]
 fn conflicts_end_at_the_attempt_limit_or_the_deadline() {
     for (is_overdue, swaps) in [(false, 64), (true, 1)] {
         let model = Model { is_overdue, ..Model::new(vec![Fate::Overtaken; 1000]) };
         let failed = model.commit(&Batch::new(vec![request(SCRIPT_INCR)]), None).err().unwrap();
         assert_eq!((failed.refusal, model.calls.borrow().len()), (Refusal::Overloaded, 1 + swaps));
         assert_eq!(model.counter(), model.foreign_increments.get());
+    }
+}
+
+#[test]
+fn a_full_disk_fails_only_the_requests_that_store_a_value() {
+    let release = "EVAL \"return redis.call('del', KEYS[1])\" 1 k";
+    for release in ["DEL k", release] {
+        let model = Model::new(vec![Fate::DiskFull; 100]);
+        model.overtake();
+        let lines = [INCR, GET, "PEXPIRE k 5000", release, "SET k 2 NX"];
+        let mut replies = Vec::new();
+        while replies.len() < lines.len() {
+            let rest = lines[replies.len()..].iter().map(|line| request(line));
+            match model.commit(&Batch::new(rest.collect()), None) {
+                Ok(committed) => replies.extend(committed.replies.iter().map(show)),
+                Err(failed) => replies.extend(vec!["full".to_owned(); failed.requests]),
+            }
+        }
+        assert_eq!(replies, ["full", "$1 1", ":1", ":1", "full"], "{release}");
+        assert_eq!(model.state.borrow().value, None);
     }
 }
 
@@ -181,7 +221,7 @@ proptest! {
         fates in vec(prop_oneof![
             3 => Just(Fate::Succeeds),
             3 => Just(Fate::Overtaken),
-            2 => select(&[Fate::Fails, Fate::UnknownAndLost, Fate::UnknownAndApplied][..]),
+            2 => select(&[Fate::Fails, Fate::DiskFull, Fate::UnknownAndLost, Fate::UnknownAndApplied][..]),
         ], 0..40),
         cut in 1..6_usize,
     ) {
@@ -211,7 +251,7 @@ proptest! {
             let applied = own() - own_before;
             match result {
                 Ok(Committed { replies, state }) => {
-                    prop_assert!(matches!(model.last_fate.get(), Fate::Succeeds | Fate::Overtaken));
+                    prop_assert!(matches!(model.last_fate.get(), Fate::Succeeds | Fate::Overtaken | Fate::DiskFull));
                     prop_assert_eq!(applied, increments);
                     let mut counter = model.counter() - increments;
                     for ((_, is_increment), reply) in waiters.into_iter().zip(replies) {
