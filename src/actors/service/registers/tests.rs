@@ -7,6 +7,9 @@ use std::time::Duration;
 
 use actix::Arbiter;
 use bytes::Bytes;
+use futures::poll;
+use resp::{Action, Reply, Request, Session};
+use tokio::task::LocalSet;
 use tokio::time::timeout;
 
 use crate::actors::registers::RegisterCondition::{Absent, Always, Index};
@@ -14,7 +17,8 @@ use crate::actors::registers::RegisterLifetime::{Keep, Millis, Permanent};
 use crate::actors::registers::RegisterWrite::{Delete, Renew, Set};
 use crate::actors::registers::{RegisterOutcome, RegisterState};
 use crate::actors::{
-    Acceptor, AcceptorAdmin, LinkTo, Proposer, ProposerKeyspace, ProposerView, Service, shard_of,
+    Acceptor, AcceptorAdmin, LinkTo, Proposer, ProposerKeyspace, ProposerView, RedisQueues,
+    Service, shard_of,
 };
 use crate::caspaxos::{AcceptorId, Configuration, Epoch, MemoryAcceptor, Settings};
 use crate::chaos::Chaos;
@@ -173,4 +177,35 @@ async fn requests_fail_below_level_3_and_during_a_restore() {
     raise(&admin, Raise::Restore(mark.end())).await;
     assert_eq!(service.probe_registers().await, Ok(()));
     assert_eq!(service.read_register(key).await.unwrap().value, None);
+}
+
+fn increment() -> Request {
+    match Session::new(1, Arc::default()).handle(vec!["INCR".into(), "k".into()], true) {
+        Action::Run(request) => request,
+        _ => panic!("it is a request"),
+    }
+}
+
+#[actix::test]
+async fn a_redis_client_that_leaves_holds_up_nobody() {
+    let queues = RedisQueues::new(start(3).0);
+    let mut first = Box::pin(queues.run(increment()));
+    assert!(poll!(&mut first).is_pending());
+    drop(first);
+    assert_eq!(queues.run(increment()).await, Ok(Reply::Integer(2)));
+}
+
+#[actix::test]
+async fn a_thread_that_stops_fails_its_waiting_redis_requests_and_frees_the_key() {
+    let (queues, thread) = (RedisQueues::new(start(3).0), LocalSet::new());
+    let [mut first, mut second] = [(); 2].map(|()| Box::pin(queues.run(increment())));
+    {
+        // The first request starts the key's task on this set, which never runs.
+        let _entered = thread.enter();
+        assert!(poll!(&mut first).is_pending());
+    }
+    assert!(poll!(&mut second).is_pending());
+    drop(thread);
+    assert_eq!((first.await, second.await), (Err(Refusal::Stopping), Err(Refusal::Stopping)));
+    assert_eq!(queues.run(increment()).await, Ok(Reply::Integer(1)));
 }
