@@ -35,7 +35,9 @@ fn start(level: u8) -> (Service, AcceptorAdmin) {
     let (id, cluster) = (AcceptorId::from("a1"), ClusterId::new(7).unwrap());
     let base = Configuration::uniform(Epoch(1), std::slice::from_ref(&id), 1, 1);
     let upgrade = base.step_to_raise(Raise::FeatureLevel(FeatureLevel::new(level)));
-    let configuration = base.after(upgrade.unwrap()).unwrap();
+    let mut configuration = base.after(upgrade.unwrap()).unwrap();
+    // A step from any later epoch expects that configuration in its register.
+    configuration.epoch = Epoch::FOUNDING;
     let store = MemoryAcceptor::of_founder(Nonce(1), cluster, configuration.clone());
     let (acceptor, _) = Acceptor::start_over(&id, Box::new(store)).unwrap();
     let name = "p1".parse().unwrap();
