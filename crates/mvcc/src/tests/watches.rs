@@ -255,3 +255,23 @@ fn the_hubs_of_a_replica_share_the_limit_on_watchers() {
     other.put("a");
     assert_eq!(other.read(), ["1: created", "1: [2]"]);
 }
+
+#[test]
+fn the_hubs_of_a_replica_share_the_limit_on_ranges_with_one_prefix() {
+    const RANGES: u16 = 4096;
+    let common = Common::default();
+    let mut members =
+        [(); 16].map(|()| Member::with(Hub::sharing(Limits::default(), common.clone())));
+    let is_accepted = |member: &mut Member, number: u16| {
+        let key = [&b"a"[..], &number.to_be_bytes()].concat().into();
+        member.watch(WatchCreateRequest { key, range_end: "z".into(), ..Default::default() });
+        member.read()[0].ends_with("created")
+    };
+    assert!((0..RANGES).all(|number| is_accepted(&mut members[usize::from(number % 16)], number)));
+    let [first, second, ..] = &mut members;
+    assert!(!is_accepted(second, RANGES));
+    assert!(is_accepted(second, 0), "a range that another hub has counts once");
+    first.hub.close(STREAM);
+    let accepted = (RANGES..2 * RANGES).take_while(|number| is_accepted(second, *number));
+    assert_eq!(accepted.count(), 255, "one of the first hub's ranges is still watched");
+}

@@ -1,13 +1,20 @@
 //! What the hubs of one replica have in common, so that their limits hold for all of them together.
 
-use std::sync::Arc;
+use std::collections::BTreeMap;
 use std::sync::atomic::AtomicUsize;
 use std::sync::atomic::Ordering::Relaxed;
+use std::sync::{Arc, Mutex, MutexGuard};
+
+use bytes::Bytes;
 
 use super::searches::Searches;
+use super::selector::Selector;
 
 /// Bounds the total size of the watched ranges.
 const MAX_SELECTOR_BYTES: usize = 64 << 20;
+/// An event is compared with each selector of a prefix in turn, so their number is bounded. Only
+/// ranges that are neither a key nor a prefix can reach this.
+const MAX_SELECTORS_PER_PREFIX: usize = 4096;
 
 /// Hubs that are given clones of one value share their [`Limits`](super::Limits).
 #[derive(Clone, Debug, Default)]
@@ -23,6 +30,15 @@ struct Totals {
     retained_bytes: AtomicUsize,
     /// The hubs that retain events.
     retainers: AtomicUsize,
+    selectors: Mutex<Selectors>,
+}
+
+/// The distinct selectors of all hubs.
+#[derive(Debug, Default)]
+struct Selectors {
+    /// How many hubs have each.
+    hubs: BTreeMap<Selector, usize>,
+    per_prefix: BTreeMap<Bytes, usize>,
 }
 
 impl Common {
@@ -43,6 +59,32 @@ impl Common {
         self.totals.selector_bytes.fetch_sub(selector_bytes, Relaxed);
     }
 
+    /// Counts a selector that is new to a hub, unless its prefix would have too many.
+    pub(super) fn try_add_selector(&self, selector: &Selector) -> bool {
+        let Selectors { hubs, per_prefix } = &mut *self.selectors();
+        if !hubs.contains_key(selector) {
+            // A copy, because the entry may outlive this selector's longer key.
+            let count = per_prefix.entry(Bytes::copy_from_slice(&selector.prefix)).or_default();
+            if *count == MAX_SELECTORS_PER_PREFIX {
+                return false;
+            }
+            *count += 1;
+        }
+        *hubs.entry(selector.clone()).or_default() += 1;
+        true
+    }
+
+    pub(super) fn remove_selector(&self, selector: &Selector) {
+        let Selectors { hubs, per_prefix } = &mut *self.selectors();
+        if count_down(hubs, selector) {
+            count_down(per_prefix, &selector.prefix);
+        }
+    }
+
+    fn selectors(&self) -> MutexGuard<'_, Selectors> {
+        self.totals.selectors.lock().expect("nothing panics while it holds the lock")
+    }
+
     /// How much of `max_bytes` a hub may retain that has `own_bytes`: what the others leave, and at
     /// least an equal share. The others give up their excess when they take the next changes.
     pub(super) fn retention_bytes(&self, own_bytes: usize, max_bytes: usize) -> usize {
@@ -60,6 +102,13 @@ impl Common {
             self.totals.retained_bytes.fetch_add(after_bytes.wrapping_sub(before_bytes), Relaxed);
         }
     }
+}
+
+/// Returns whether the count has reached zero, which removes it.
+fn count_down<K: Ord>(counts: &mut BTreeMap<K, usize>, key: &K) -> bool {
+    let count = counts.get_mut(key).expect("it was counted");
+    *count -= 1;
+    *count == 0 && counts.remove(key).is_some()
 }
 
 fn try_add(total: &AtomicUsize, amount: usize, max: usize) -> bool {

@@ -14,9 +14,6 @@ use crate::planted::{Bug, is_planted};
 
 /// The memory that a group needs for an event, apart from the encoding.
 const ENTRY_BYTES: usize = 96;
-/// An event is compared with each group of a prefix in turn, so their number is bounded. Only
-/// ranges that are neither a key nor a prefix can reach this.
-const MAX_GROUPS_PER_PREFIX: usize = 4096;
 
 pub(super) type GroupId = u64;
 
@@ -81,8 +78,11 @@ impl Groups {
         let siblings = self.by_prefix.get(&selector.prefix).map_or(&[][..], Vec::as_slice);
         let existing = siblings.iter().copied().find(|id| self.by_id[id].selector == selector);
         let added_bytes = if existing.is_some() { 0 } else { selector.size_bytes };
-        let has_room = existing.is_some() || siblings.len() < MAX_GROUPS_PER_PREFIX;
-        if !has_room || !self.common.try_add_watcher(added_bytes, max_watchers) {
+        if !self.common.try_add_watcher(added_bytes, max_watchers) {
+            return None;
+        }
+        if existing.is_none() && !self.common.try_add_selector(&selector) {
+            self.common.remove_watcher(added_bytes);
             return None;
         }
         let id = existing.unwrap_or_else(|| self.insert(selector, revision + 1));
@@ -113,6 +113,7 @@ impl Groups {
             return self.common.remove_watcher(0);
         }
         self.common.remove_watcher(group.selector.size_bytes);
+        self.common.remove_selector(&group.selector);
         let siblings = self.by_prefix.get_mut(&group.selector.prefix).expect("groups are indexed");
         siblings.retain(|sibling| *sibling != id);
         if siblings.is_empty() {

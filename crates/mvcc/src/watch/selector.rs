@@ -7,7 +7,7 @@ use etcd_proto::{Event, WatchCreateRequest};
 
 use crate::KeyRange;
 
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(super) struct Selector {
     pub range: KeyRange,
     /// A prefix of every key in the range.
