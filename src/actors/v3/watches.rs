@@ -1,7 +1,8 @@
 //! The v3 watch hubs of a member: one for each thread that has opened a stream.
 //!
 //! A hub that has streams gets one message for each applied batch. It is sent before any client
-//! has a response to that batch, so a later request follows it in the mailbox of every hub.
+//! has a response to that batch, so a later request follows it in the mailbox of every hub. The
+//! store never waits for a hub: one that is far behind gets only the revision.
 
 mod fan_out;
 
@@ -12,14 +13,17 @@ use std::time::Duration;
 
 use actix::Addr;
 use bytes::Bytes;
-use etcd_proto::Error;
 use etcd_proto::watch_request::RequestUnion;
+use etcd_proto::{Error, Event};
 use mvcc::Changes;
 use mvcc::watch::{Response, StreamId};
 use tokio::sync::mpsc;
 
 use self::fan_out::{Batch, FanOut, Hints, Input, Shared};
 use crate::raft::State;
+
+/// The size of the events that may wait for a hub. Beyond that, its watchers read the store.
+const MAX_BACKLOG_BYTES: usize = 32 << 20;
 
 /// A handle on the hubs, for any thread.
 #[derive(Clone)]
@@ -93,17 +97,29 @@ impl Watches {
     }
 
     fn advance(&self, revision: i64, compacted: i64, changes: Option<Arc<Changes>>) {
+        let bytes = changes.as_deref().map_or(0, size_bytes);
         let mut hubs = self.lock();
         (hubs.revision, hubs.compacted) = (revision, compacted);
         for hub in hubs.all.iter().filter(|it| it.streams > 0) {
-            let skip = Input::SkipTo { revision, compacted };
-            hub.actor.do_send(changes.clone().map_or(skip, Input::Publish));
+            hub.actor.do_send(match &changes {
+                Some(changes) if hub.hints.backlog_bytes.load(Relaxed) < MAX_BACKLOG_BYTES => {
+                    hub.hints.backlog_bytes.fetch_add(bytes, Relaxed);
+                    Input::Publish { changes: changes.clone(), bytes }
+                }
+                _ => Input::SkipTo { revision, compacted },
+            });
         }
     }
 
     fn lock(&self) -> MutexGuard<'_, Hubs> {
         self.hubs.lock().expect("nothing panics while it holds the lock")
     }
+}
+
+fn size_bytes(changes: &Changes) -> usize {
+    let events = changes.events.as_deref().unwrap_or_default();
+    let kvs = events.iter().flat_map(|Event { kv, prev_kv, .. }| kv.iter().chain(prev_kv));
+    size_of_val(events) + kvs.map(|kv| kv.key.len() + kv.value.len()).sum::<usize>()
 }
 
 /// One stream of watchers. Dropping it cancels them.
@@ -152,5 +168,39 @@ impl Drop for WatchStream {
     fn drop(&mut self) {
         self.actor.do_send(Input::Close(self.id));
         self.watches.lock().all[self.hub].streams -= 1;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use etcd_proto::{KeyValue, WatchCreateRequest};
+
+    use super::*;
+    use crate::store::Disk;
+
+    #[actix::test]
+    async fn a_hub_that_is_far_behind_holds_no_further_events() {
+        let directory = tempfile::tempdir().unwrap();
+        let disk = Disk::open(directory.path()).unwrap();
+        let watches = Watches::new(State::new(disk, Default::default()), None);
+        let value = Arc::<[u8]>::from(vec![0; 1 << 20]);
+        let put = |mod_revision| {
+            let (key, value) = ("k".into(), Bytes::from_owner(value.clone()));
+            let kv = Some(KeyValue { key, value, mod_revision, ..KeyValue::default() });
+            let mut changes = Changes::default();
+            changes.revision = mod_revision;
+            changes.events = Some(vec![Event { kv, ..Event::default() }]);
+            watches.publish(changes);
+        };
+        let mut stream = watches.open();
+        // The hub runs only while this task waits.
+        (1..=100).for_each(put);
+        assert_eq!(Arc::strong_count(&value) - 1, MAX_BACKLOG_BYTES >> 20);
+
+        let create = WatchCreateRequest { key: "k".into(), ..Default::default() };
+        stream.request(RequestUnion::CreateRequest(create)).await.unwrap();
+        assert_eq!(stream.next().await.unwrap().head.header.unwrap().revision, 100);
+        put(101);
+        assert_eq!(stream.next().await.unwrap().events.len(), 1);
     }
 }

@@ -4,11 +4,12 @@
 //! streams at a time and reads history on the blocking pool. Streams that wait for their turn get
 //! larger batches.
 
-use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::Relaxed;
+use std::sync::atomic::{AtomicBool, AtomicUsize};
 use std::sync::{Arc, LazyLock};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
+use actix::fut::wrap_future;
 use actix::{Actor, Addr, AsyncContext, Context, Handler, Message};
 use etcd_proto::Error;
 use etcd_proto::watch_request::RequestUnion;
@@ -30,6 +31,9 @@ const METRICS_INTERVAL: Duration = Duration::from_secs(1);
 const TURN_BYTES: usize = 512 << 10;
 /// Waking a stream costs about as much as sending this many bytes.
 const WAKEUP_BYTES: usize = 16 << 10;
+/// How long changes are taken before other tasks run. Other threads may write so fast that the
+/// mailbox is never empty.
+const TURN_TIME: Duration = Duration::from_millis(10);
 
 pub(super) type Batch = Result<Vec<Response>, Error>;
 
@@ -61,12 +65,14 @@ impl Shared {
 pub(super) struct Hints {
     pub has_watchers: AtomicBool,
     pub needs_previous: AtomicBool,
+    /// The size of the events in its mailbox.
+    pub backlog_bytes: AtomicUsize,
 }
 
 #[derive(Message)]
 #[rtype(result = "()")]
 pub(super) enum Input {
-    Publish(Arc<Changes>),
+    Publish { changes: Arc<Changes>, bytes: usize },
     SkipTo { revision: i64, compacted: i64 },
     Open(StreamId, mpsc::UnboundedSender<Batch>),
     Request(StreamId, RequestUnion),
@@ -85,6 +91,8 @@ pub(super) struct FanOut {
     streams: HashMap<StreamId, mpsc::UnboundedSender<Batch>>,
     /// Spent since the actor last yielded.
     turn_bytes: usize,
+    /// Spent on changes since the actor last paused.
+    turn_time: Duration,
     /// Its part of the metrics.
     reported: Counts,
 }
@@ -105,8 +113,13 @@ impl Handler<Input> for FanOut {
 
     fn handle(&mut self, input: Input, context: &mut Context<Self>) {
         match input {
-            Input::Publish(changes) => self.hub.publish(&changes),
-            Input::SkipTo { revision, compacted } => self.hub.skip_to(revision, compacted),
+            Input::Publish { changes, bytes } => {
+                self.advance(context, |hub| hub.publish(&changes));
+                self.hints.backlog_bytes.fetch_sub(bytes, Relaxed);
+            }
+            Input::SkipTo { revision, compacted } => {
+                self.advance(context, |hub| hub.skip_to(revision, compacted));
+            }
             Input::Open(id, sender) => {
                 self.streams.insert(id, sender);
                 self.hub.open(id);
@@ -142,9 +155,21 @@ impl FanOut {
             hints: hints.clone(),
             streams: HashMap::default(),
             turn_bytes: 0,
+            turn_time: Duration::ZERO,
             reported: Counts::default(),
         };
         (actor.start(), hints)
+    }
+
+    /// Takes a batch, and pauses the mailbox for one turn of the event loop if it is time to.
+    fn advance(&mut self, context: &mut Context<Self>, take: impl FnOnce(&mut Hub)) {
+        let began = Instant::now();
+        take(&mut self.hub);
+        self.turn_time += began.elapsed();
+        if self.turn_time >= TURN_TIME {
+            self.turn_time = Duration::ZERO;
+            context.wait(wrap_future(tokio::task::yield_now()));
+        }
     }
 
     /// Serves streams until none is ready or the turn is over.
