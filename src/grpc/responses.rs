@@ -36,8 +36,11 @@ pub async fn send_reply(
     };
     let mut error = None;
     match reply {
-        // It need not wait for room: it counts against HTTP/2's limit on streams until it is sent.
-        Reply::Message(small, None) => stream.send_data(small, false)?,
+        Reply::Message(small, None) => {
+            // Meanwhile the call stays in flight, so its connection is not closed as idle.
+            wait_for_room(&mut stream).await?;
+            stream.send_data(small, false)?;
+        }
         Reply::Message(large, Some(memory)) => {
             send_large(&mut stream, unsent.track(large, memory)).await?;
         }

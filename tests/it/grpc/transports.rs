@@ -35,12 +35,35 @@ fn connect(cluster: &Cluster) -> TcpStream {
     stream
 }
 
-fn read_until(stream: &mut TcpStream, expected: &[u8]) {
+fn read_until(stream: &mut TcpStream, expected: &[u8]) -> Vec<u8> {
     let (mut read, mut byte) = (Vec::new(), [0]);
     while !read.ends_with(expected) {
         stream.read_exact(&mut byte).unwrap();
         read.extend(byte);
     }
+    read
+}
+
+/// The body of a response to [`check_health`].
+const SERVING: &[u8] = b"\0\0\0\0\x02\x08\x01";
+
+/// Opens an HTTP/2 connection with these settings, and calls Health/Check on stream 1 with the
+/// fields in the order of gRPC's C core.
+fn check_health(cluster: &Cluster, settings: &[u8]) -> TcpStream {
+    let fields = b"\x04\x1c/grpc.health.v1.Health/Check\x40\x0a:authority\x07a:1,b:2\x83\x86\
+        \x5f\x10application/grpc";
+    let mut stream = connect(cluster);
+    for bytes in [
+        &b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"[..],
+        &[0, 0, settings.len() as u8, 4, 0, 0, 0, 0, 0],
+        settings,
+        &[0, 0, fields.len() as u8, 1, 4, 0, 0, 0, 1],
+        fields,
+        b"\0\0\x05\0\x01\0\0\0\x01\0\0\0\0\0",
+    ] {
+        stream.write_all(bytes).unwrap();
+    }
+    stream
 }
 
 #[tokio::test]
@@ -219,16 +242,7 @@ async fn requests_may_be_compressed_and_have_any_authority(cluster: &Cluster) {
         assert_eq!(stored.unwrap().value == put.value, status.is_none());
     }
 
-    // Health/Check with the fields in the order of gRPC's C core. The response is SERVING.
-    let fields = b"\x04\x1c/grpc.health.v1.Health/Check\x40\x0a:authority\x07a:1,b:2\x83\x86\
-        \x5f\x10application/grpc";
-    let mut stream = connect(cluster);
-    stream.write_all(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0").unwrap();
-    stream
-        .write_all(&[&[0, 0, fields.len() as u8, 1, 4, 0, 0, 0, 1][..], fields].concat())
-        .unwrap();
-    stream.write_all(b"\0\0\x05\0\x01\0\0\0\x01\0\0\0\0\0").unwrap();
-    read_until(&mut stream, b"\0\0\0\0\x02\x08\x01");
+    read_until(&mut check_health(cluster, b""), SERVING);
 }
 
 fn pings_are_acknowledged(cluster: &Cluster) {
@@ -275,6 +289,9 @@ async fn watching_connections_are_capped_and_idle_ones_make_room() {
     let address = own_address();
     let file = file_at(&address, Protocol::Raft, 1);
     let cluster = Cluster::with_command(Protocol::Raft, &file, address, limited).started();
+    // The oldest connection has no window yet, so it gets only the headers of its response.
+    let mut slow = check_health(&cluster, b"\0\x04\0\0\0\0");
+    read_until(&mut slow, b"\x01\x04\0\0\0\x01");
     let (mut watches, mut idle) = (Vec::new(), Vec::new());
     for number in 0..100 {
         let client = Client::connect(&cluster.url(0)).await.unwrap();
@@ -291,4 +308,9 @@ async fn watching_connections_are_capped_and_idle_ones_make_room() {
         assert_eq!(watch.next().await.unwrap().events.len(), 1);
     }
     assert!(idle[0].get("k").await.is_err());
+
+    let (window_update, goaway) = (b"\0\0\x04\x08\0\0\0\0\x01\0\0\x01\0", b"\0\0\x08\x07");
+    slow.write_all(window_update).unwrap();
+    let read = read_until(&mut slow, SERVING);
+    assert!(!read.windows(4).any(|it| it == goaway), "it was taken for idle: {read:?}");
 }
