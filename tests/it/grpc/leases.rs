@@ -1,16 +1,19 @@
 //! Renewals in bulk, leases in an outage, and Lock calls that fail.
 
+use std::process::Command;
 use std::time::{Duration, Instant};
 
 use ::client::v3::{Client, Status};
 use etcd_proto::{self as pb, Error};
 use futures::future::join_all;
+use gryadka::config::Threads;
 use serde_json::Value;
 
 use super::error;
-use crate::support::{Cluster, Protocol, request, wait_until};
+use crate::support::{Cluster, Protocol, file_at, own_address, program, request, wait_until};
 
 const TTL: i64 = 9_000;
+const RENEWALS: u64 = 3_000;
 
 async fn connect(cluster: &Cluster, node: usize, leases: &[i64]) -> Client {
     let client = Client::connect(&cluster.url(node)).await.unwrap();
@@ -35,31 +38,52 @@ async fn until_version(client: &Client, key: &'static str, version: i64) {
     reached.unwrap_or_else(|_| panic!("{key} does not reach version {version}"));
 }
 
+/// Sends many renewals on one stream, checks the responses, and returns how many entries the
+/// node's log has gained. Leases 1 and 1,500 exist.
+fn renew_through(cluster: &Cluster, node: usize) -> u64 {
+    let body: String = (1..=RENEWALS).map(|id| format!(r#"{{"ID":{id}}}"#)).collect();
+    let last_index = || cluster.ask(node, "/raft").unwrap()["log"]["lastIndex"].as_u64().unwrap();
+    let (url, before) = (format!("{}/v3/lease/keepalive", cluster.url(node)), last_index());
+    let response = request("POST", &url, Some(("application/json", body.as_bytes()))).unwrap();
+    assert_eq!(response.text().lines().count() as u64, RENEWALS);
+    for (id, line) in (1..).zip(response.text().lines()) {
+        let result = &serde_json::from_str::<Value>(line).unwrap()["result"];
+        assert_eq!(result["ID"], id.to_string(), "{line}");
+        assert_eq!(result["TTL"] == "9000", [1, 1_500].contains(&id), "{line}");
+    }
+    last_index().saturating_sub(before)
+}
+
+fn start_with_threads(nodes: usize, threads: &str) -> Cluster {
+    let address = own_address();
+    let command = || {
+        let mut node = Command::new(program("gryadka"));
+        node.env(Threads::VARIABLE, threads);
+        node
+    };
+    let file = file_at(&address, Protocol::Raft, nodes);
+    Cluster::with_command(Protocol::Raft, &file, address, command).started()
+}
+
 #[tokio::test]
 async fn renewals_of_one_stream_share_entries_and_are_answered_in_order() {
-    const RENEWALS: u64 = 3_000;
-    let cluster = Cluster::start(Protocol::Raft, 3);
+    let cluster = start_with_threads(3, "1");
     let leader = cluster.leader().unwrap();
     connect(&cluster, leader, &[1, 1_500]).await;
-    let body: String = (1..=RENEWALS).map(|id| format!(r#"{{"ID":{id}}}"#)).collect();
-    let last_index = || cluster.ask(leader, "/raft").unwrap()["log"]["lastIndex"].as_u64().unwrap();
-    let renew_through = |node| {
-        let url = format!("{}/v3/lease/keepalive", cluster.url(node));
-        let response = request("POST", &url, Some(("application/json", body.as_bytes()))).unwrap();
-        assert_eq!(response.text().lines().count() as u64, RENEWALS);
-        for (id, line) in (1..).zip(response.text().lines()) {
-            let result = &serde_json::from_str::<Value>(line).unwrap()["result"];
-            assert_eq!(result["ID"], id.to_string(), "{line}");
-            assert_eq!(result["TTL"] == "9000", [1, 1_500].contains(&id), "{line}");
-        }
-    };
-    let (term, before) = (cluster.term(), last_index());
-    renew_through(leader);
-    let entries = last_index() - before;
-    // A connection thread hands over 128 per turn, and each batch may find the log idle. After an
-    // election they are forwarded, and arrive at the pace of the machine.
-    assert!(entries <= RENEWALS / 64 || cluster.term() != term, "{entries} entries");
-    renew_through((leader + 1) % 3);
+    let term = cluster.term();
+    let entries = renew_through(&cluster, leader);
+    // After an election they are forwarded, and arrive at the pace of the machine.
+    assert!(entries <= RENEWALS / 256 || cluster.term() != term, "{entries} entries");
+    renew_through(&cluster, (leader + 1) % 3);
+}
+
+#[tokio::test]
+async fn renewals_leave_a_connection_thread_in_batches_and_are_answered_in_order() {
+    let cluster = start_with_threads(1, "4");
+    connect(&cluster, 0, &[1, 1_500]).await;
+    let entries = renew_through(&cluster, 0);
+    // The thread hands over 128 per turn, and each batch may find the log idle.
+    assert!(entries <= RENEWALS / 64, "{entries} entries");
 }
 
 #[tokio::test]
