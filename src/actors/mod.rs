@@ -15,7 +15,7 @@
 //!
 //! | file | what it has |
 //! |---|---|
-//! | `service` | what HTTP handlers call, and the messages to the actor of either protocol |
+//! | `service`, `local_view` | what HTTP handlers call, and the messages to the actor of either protocol |
 //! | `handoff` | carries requests from connection threads to a consensus loop, in batches |
 //! | `raft_loop` | runs those requests on a replica's loop, where a batch shares the work |
 //! | `proposer`, `acceptor`, `replica` | the actors |
@@ -44,6 +44,7 @@ mod failed_proposals;
 pub(crate) mod handoff;
 mod keyspace;
 mod load;
+mod local_view;
 mod location;
 pub(crate) mod memory;
 mod permit;
