@@ -7,16 +7,21 @@
 //!
 //! Nothing here is bounded: every item must hold an admission permit, or be bounded otherwise.
 
+mod pace;
+
 use std::any::Any;
 use std::cell::RefCell;
 use std::future::poll_fn;
 use std::mem::take;
 use std::pin::Pin;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::task::{Context, Poll, Wake, Waker};
+use std::task::{Context, Poll, Wake, Waker, ready};
 use std::thread::{self, ThreadId};
 
 use futures::{Stream, StreamExt};
+use tokio::time::{Instant, Sleep, sleep_until};
+
+use self::pace::{Counted, InFlight, MAX_WAIT, Pace};
 
 thread_local! {
     static THREAD: ThreadId = thread::current().id();
@@ -48,9 +53,11 @@ pub(crate) fn attach() {
 }
 
 fn new_queue<T>() -> (Handoff<T>, Inbox<T>) {
-    let state = Mutex::new(Queued { items: Vec::new(), receiver: None, is_closed: false });
-    let queue = Arc::new(Queue { home: THREAD.with(|id| *id), state });
-    (Handoff(queue.clone()), Inbox(queue))
+    let state = Queued { items: Vec::new(), wanted: 1, receiver: None, is_closed: false };
+    let (home, in_flight) = (THREAD.with(|id| *id), InFlight::default());
+    let pace = Pace::new(in_flight.clone());
+    let queue = Arc::new(Queue { home, in_flight, state: Mutex::new(state) });
+    (Handoff(queue.clone()), Inbox { queue, pace, timer: None })
 }
 
 /// Sends items to an [`Inbox`] from any thread. Those of one thread arrive in order.
@@ -70,14 +77,15 @@ impl<T: Send + 'static> Handoff<T> {
             with_turn(|turn| turn.outbox(&self.0).extend(item.take()));
         }
         if item.is_some() {
-            self.0.deliver(item);
+            self.0.deliver(item, false);
         }
     }
 
     /// Waits for a reply that the inbox's thread completes, sharing a wake-up with other replies.
     pub fn wait<F: Future + Unpin>(&self, reply: F) -> Relayed<F> {
         let home = if self.is_home() { None } else { with_turn(|turn| turn.wakers.clone()) };
-        Relayed { reply, home, relay: None }
+        let _counted = home.is_some().then(|| self.0.in_flight.enter());
+        Relayed { reply, home, relay: None, _counted }
     }
 
     fn is_home(&self) -> bool {
@@ -86,24 +94,42 @@ impl<T: Send + 'static> Handoff<T> {
 }
 
 /// Yields all items that have arrived, at least one at a time. It never ends.
-pub(crate) struct Inbox<T>(Arc<Queue<T>>);
+///
+/// While many requests of other threads are in flight, it waits for a larger batch: see [`Pace`].
+pub(crate) struct Inbox<T> {
+    queue: Arc<Queue<T>>,
+    pace: Pace,
+    /// Ends that wait.
+    timer: Option<Pin<Box<Sleep>>>,
+}
 
 impl<T> Stream for Inbox<T> {
     type Item = Vec<T>;
 
     fn poll_next(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Vec<T>>> {
-        let mut state = self.0.lock();
-        if state.items.is_empty() {
+        let Inbox { queue, pace, timer } = self.get_mut();
+        let mut state = queue.lock();
+        while state.items.len() < state.wanted {
             state.receiver = Some(context.waker().clone());
-            return Poll::Pending;
+            drop(state);
+            let Some(running) = timer else { return Poll::Pending };
+            ready!(running.as_mut().poll(context));
+            *timer = None;
+            pace.forget();
+            state = queue.lock();
+            state.wanted = 1;
         }
-        Poll::Ready(Some(take(&mut state.items)))
+        let (items, wanted) = (take(&mut state.items), pace.next_size());
+        state.wanted = wanted;
+        drop(state);
+        *timer = (wanted > 1).then(|| Box::pin(sleep_until(Instant::now() + MAX_WAIT)));
+        Poll::Ready(Some(items))
     }
 }
 
 impl<T> Drop for Inbox<T> {
     fn drop(&mut self) {
-        let mut state = self.0.lock();
+        let mut state = self.queue.lock();
         state.is_closed = true;
         let items = take(&mut state.items);
         // Dropping an item may send another.
@@ -114,11 +140,14 @@ impl<T> Drop for Inbox<T> {
 
 struct Queue<T> {
     home: ThreadId,
+    in_flight: InFlight,
     state: Mutex<Queued<T>>,
 }
 
 struct Queued<T> {
     items: Vec<T>,
+    /// The receiver is woken for this many items, which is at least one.
+    wanted: usize,
     receiver: Option<Waker>,
     is_closed: bool,
 }
@@ -128,14 +157,19 @@ impl<T> Queue<T> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn deliver(&self, items: impl IntoIterator<Item = T>) {
+    /// Unless the items `may_wait` for a larger batch, the receiver is woken now.
+    fn deliver(&self, items: impl IntoIterator<Item = T>, may_wait: bool) {
         let mut state = self.lock();
         if state.is_closed {
             // The items are dropped after the lock, as parameters are.
             return;
         }
         state.items.extend(items);
-        let receiver = state.receiver.take();
+        if !may_wait {
+            state.wanted = 1;
+        }
+        let is_due = state.items.len() >= state.wanted;
+        let receiver = state.receiver.take_if(|_| is_due);
         drop(state);
         receiver.into_iter().for_each(Waker::wake);
     }
@@ -183,7 +217,7 @@ trait Deliver: Any {
 
 impl<T: 'static> Deliver for Outbox<T> {
     fn deliver(self: Box<Self>) {
-        self.to.deliver(self.items);
+        self.to.deliver(self.items, true);
     }
 }
 
@@ -212,13 +246,14 @@ pub(crate) struct Relayed<F> {
     reply: F,
     home: Option<Handoff<Waker>>,
     relay: Option<Arc<Relay>>,
+    _counted: Option<Counted>,
 }
 
 impl<F: Future + Unpin> Future for Relayed<F> {
     type Output = F::Output;
 
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<F::Output> {
-        let Relayed { reply, home, relay } = &mut *self;
+        let Relayed { reply, home, relay, .. } = &mut *self;
         let Some(home) = home else { return Pin::new(reply).poll(context) };
         let task = context.waker();
         relay.take_if(|relay| !relay.task.will_wake(task));
@@ -288,6 +323,23 @@ mod tests {
         assert_eq!(with_turn(|turn| turn.outboxes.len()), Some(1), "the wakers wait together");
         let replies = tokio::task::spawn_blocking(|| client.join().unwrap()).await.unwrap();
         assert_eq!(replies, Vec::from_iter((0..20).map(|number| Ok(2 * number))));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn under_load_a_batch_waits_until_it_is_large_or_overdue() {
+        let (Handoff(queue), mut inbox) = new_queue();
+        let _load = Vec::from_iter((0..40).map(|_| queue.in_flight.enter()));
+        let mut deliver = |count, may_wait| {
+            queue.deliver(0..count, may_wait);
+            inbox.next().now_or_never().flatten().map(|batch| batch.len())
+        };
+        assert_eq!(deliver(1, true), Some(1), "the first one never waits");
+        assert_eq!([deliver(29, true), deliver(1, true)], [None, Some(30)]);
+        assert_eq!([deliver(1, true), deliver(1, false)], [None, Some(2)]);
+        assert_eq!(deliver(1, true), None);
+        assert_eq!(inbox.next().await, Some(vec![0]), "the timer ends the wait");
+        queue.deliver([7], true);
+        assert_eq!(inbox.next().now_or_never(), Some(Some(vec![7])));
     }
 
     #[test]

@@ -25,6 +25,8 @@ const STOPPED: &str = "the node stopped before it had a response";
 pub(crate) struct RaftLoop {
     replica: Replica,
     requests: Handoff<Request>,
+    /// Separate, so that a batch of reads does not wait for the clients of slower writes.
+    reads: Handoff<Request>,
 }
 
 enum Request {
@@ -49,8 +51,10 @@ impl RaftLoop {
     /// Starts serving requests on the current thread, which must be the replica's.
     pub fn start(replica: Replica) -> Self {
         let (requests, inbox) = handoff::channel();
+        let (reads, read_inbox) = handoff::channel();
         actix::spawn(serve(replica.clone(), inbox));
-        RaftLoop { replica, requests }
+        actix::spawn(serve(replica.clone(), read_inbox));
+        RaftLoop { replica, requests, reads }
     }
 
     /// The replica. Its futures must not be polled on another thread: see [`RaftLoop::run`].
@@ -74,8 +78,8 @@ impl RaftLoop {
     /// Waits until the replica has applied all writes that completed before the call.
     pub async fn catch_up(&self, timeout: Duration, permit: Permit) -> Result<Permit, Refusal> {
         let (reply, result) = oneshot::channel();
-        self.requests.send(Request::CatchUp(timeout, Client { permit, reply }));
-        let result = self.requests.wait(result).await;
+        self.reads.send(Request::CatchUp(timeout, Client { permit, reply }));
+        let result = self.reads.wait(result).await;
         Ok(result.map_err(|_| Refusal::Failed(STOPPED.into()))??.1)
     }
 
