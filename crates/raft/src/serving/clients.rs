@@ -16,7 +16,7 @@ use std::time::Duration;
 
 use futures::future::LocalBoxFuture;
 use tokio::sync::{mpsc, oneshot};
-use tokio::time::{Instant, timeout_at};
+use tokio::time::{Instant, sleep, timeout_at};
 
 use super::gathering::Gatherer;
 use super::serve::{to_answer, unexpected};
@@ -24,12 +24,16 @@ use crate::machine::command::{Command, IMPLICIT_LEVEL, Output};
 use crate::membership::admission::MemberRequest;
 use crate::message::{Call, ChangeError, Changed, Lane, MemberChange, Reply};
 use crate::replica::{Replica, WaitingRead};
+use crate::transport::reachability::DISTANT;
 use identity::Raise;
 use kv::v2::{Error, Event, Failure, Indexed, Write};
 use kv::{Answer, Key, LogPosition, Refusal, Submission};
 
 /// How long one question may look for a leader. Who waits longer asks again.
 const ROUND_TIMEOUT: Duration = Duration::from_millis(500);
+/// How long the next read index waits for the clients of a slow one to return. Otherwise they would
+/// just miss it, and every read would take two round trips.
+const RETURN_TIME: Duration = Duration::from_millis(1);
 /// How long a follower waits to apply a write that it forwarded. The write is done either way.
 const APPLY_TIMEOUT: Duration = Duration::from_secs(1);
 
@@ -244,8 +248,8 @@ impl Replica {
             gatherer.gather(|| false).await;
             let mut waiting = vec![first];
             waiting.extend(std::iter::from_fn(|| reads.try_recv().ok()));
-            gatherer.note(waiting.len());
-            let deadline = Instant::now() + ROUND_TIMEOUT.max(self.settings.election.1);
+            let began = Instant::now();
+            let deadline = began + ROUND_TIMEOUT.max(self.settings.election.1);
             let position = match self.at_leader(deadline, Lane::Read, |_| Call::ReadIndex).await {
                 // The leader may have counted this replica towards its quorum without asking.
                 Ok(Reply::ReadIndex(position)) if self.has_left_term(position.term) => {
@@ -255,9 +259,13 @@ impl Replica {
                 Ok(other) => Err(unexpected(&other)),
                 Err(refusal) => Err(refusal),
             };
+            gatherer.note(waiting.len() + reads.len());
             for read in waiting {
                 // Who has gone does not wait.
                 let _ = read.send(position.clone());
+            }
+            if position.is_ok() && gatherer.expects_company() && began.elapsed() >= DISTANT {
+                sleep(RETURN_TIME).await;
             }
         }
     }

@@ -30,13 +30,33 @@ impl Gatherer {
 
     /// As [`gather`].
     pub async fn gather(&self, is_full: impl Fn() -> bool) {
-        if self.lone_batches < Self::PATIENCE {
+        if self.expects_company() {
             gather(is_full).await;
         }
+    }
+
+    /// Whether a recent batch had several requests.
+    pub fn expects_company(&self) -> bool {
+        self.lone_batches < Self::PATIENCE
     }
 
     /// A batch of this many requests leaves.
     pub fn note(&mut self, requests: usize) {
         self.lone_batches = if requests > 1 { 0 } else { self.lone_batches.saturating_add(1) };
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_lone_client_soon_stops_waiting_for_company() {
+        let mut gatherer = Gatherer::default();
+        (0..Gatherer::PATIENCE).for_each(|_| gatherer.note(1));
+        assert!(!gatherer.expects_company());
+        gatherer.note(2);
+        gatherer.note(1);
+        assert!(gatherer.expects_company());
     }
 }
