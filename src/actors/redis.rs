@@ -1,7 +1,8 @@
 //! Runs Redis requests on this node's registers.
 //!
-//! All connection threads share one queue per key. The thread that finds a key idle starts a task,
-//! which commits batches until the queue is empty. [`resp::commit()`] makes the decisions.
+//! All connection threads share one queue per key. A request that finds its key idle commits in
+//! its connection's task. If others have arrived by then, a new task commits batches until the
+//! queue is empty. [`resp::commit()`] makes the decisions.
 
 mod register;
 mod scripts;
@@ -46,7 +47,8 @@ impl RedisQueues {
         self.scripts.cache()
     }
 
-    /// Runs a request. The thread must have a `LocalSet`. Dropping the future cancels nothing.
+    /// Runs a request. The thread must have a `LocalSet`. The future should run to its end:
+    /// dropping it may fail the requests that wait behind it.
     ///
     /// Every error but [`Refusal::Unknown`] means that nothing was changed.
     pub(crate) async fn run(self: &Arc<Self>, request: Request) -> Result<Reply, Refusal> {
@@ -58,10 +60,16 @@ impl RedisQueues {
             let mut evaluation = self.scripts.evaluate(&batch, &State::default(), deadline).await?;
             return Ok(evaluation.replies.remove(0));
         };
+        if self.lock().try_begin(&key, &request) {
+            let committer = Committer { node: self.clone(), key, is_done: false };
+            return committer.commit_first(request, deadline).await;
+        }
         let (reply, result) = oneshot::channel();
         let was_idle = self.lock().push(&key, request, Waiter { reply, deadline })?;
+        // The key may have become idle since.
         if was_idle {
-            tokio::task::spawn_local(Committer { node: self.clone(), key, is_done: false }.run());
+            let committer = Committer { node: self.clone(), key, is_done: false };
+            tokio::task::spawn_local(committer.run(None));
         }
         let stopped = |_| Err(Refusal::Unknown("the node stopped during the request".into()));
         result.await.unwrap_or_else(stopped)
@@ -72,7 +80,7 @@ impl RedisQueues {
     }
 }
 
-/// The task that empties one key's queue.
+/// Empties one key's queue.
 struct Committer {
     node: Arc<RedisQueues>,
     key: Key,
@@ -80,8 +88,25 @@ struct Committer {
 }
 
 impl Committer {
-    async fn run(mut self) {
-        let mut guess = None;
+    /// Commits the request that found the key idle, and leaves later ones to a task.
+    async fn commit_first(mut self, request: Request, deadline: Instant) -> Result<Reply, Refusal> {
+        let (RedisQueues { service, scripts, .. }, key) = (&*self.node, &self.key);
+        let register = KeyRegister { service, scripts, key, deadline };
+        let (result, guess) = match resp::commit(&Batch::new(vec![request]), None, &register).await
+        {
+            Ok(Committed { mut replies, state }) => (Ok(replies.remove(0)), Some(state)),
+            Err(Failed { refusal, .. }) => (Err(refusal), None),
+        };
+        if let Some((requests, waiters)) = self.take() {
+            tokio::task::spawn_local(async move {
+                let guess = self.commit(requests, waiters, guess).await;
+                self.run(guess).await;
+            });
+        }
+        result
+    }
+
+    async fn run(mut self, mut guess: Option<State>) {
         while let Some((requests, waiters)) = self.take() {
             guess = self.commit(requests, waiters, guess).await;
         }

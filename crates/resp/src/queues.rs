@@ -3,6 +3,7 @@
 //! A key has at most one batch in flight. Requests that arrive meanwhile form the next one, so
 //! that they do not compete with each other and never use a read that began before they arrived.
 
+use std::collections::hash_map::Entry;
 use std::collections::{HashMap, VecDeque};
 
 use kv::{Key, Refusal};
@@ -37,6 +38,19 @@ impl<Waiter> Default for Queues<Waiter> {
 }
 
 impl<Waiter> Queues<Waiter> {
+    /// Makes a request the batch in flight, if its key is idle and there is room. The caller must
+    /// then commit it, and [`take`](Queues::take) batches until there are none.
+    pub fn try_begin(&mut self, key: &Key, request: &Request) -> bool {
+        let bytes = cost(request);
+        if self.bytes + bytes > MAX_QUEUED_BYTES {
+            return false;
+        }
+        let Entry::Vacant(idle) = self.keys.entry(key.clone()) else { return false };
+        idle.insert(Queue { waiting: VecDeque::new(), bytes, in_flight_bytes: bytes });
+        self.bytes += bytes;
+        true
+    }
+
     /// Appends a request. Returns true if the key was idle: the caller must then [`take`] batches
     /// until there are none.
     ///

@@ -102,6 +102,11 @@ impl Activity {
     /// Whom the next stage, or a dismissal, wakes.
     pub(super) fn wakes(&self, waker: &Waker) {
         remember(&self.reader, waker);
+        self.wakes_when_dismissed(waker);
+    }
+
+    /// Whom a dismissal wakes.
+    pub(super) fn wakes_when_dismissed(&self, waker: &Waker) {
         if remember(&self.registered, waker) {
             self.idleness.register(waker);
         }

@@ -126,7 +126,7 @@ impl Connection {
     /// Resolves when it must close to make room for another.
     pub fn dismissed(&self) -> impl Future<Output = ()> {
         std::future::poll_fn(|context| {
-            self.activity.wakes(context.waker());
+            self.activity.wakes_when_dismissed(context.waker());
             if self.activity.is_dismissed() { Poll::Ready(()) } else { Poll::Pending }
         })
     }

@@ -210,6 +210,21 @@ fn queues_are_bounded_per_key_and_per_node() {
     }
 }
 
+#[test]
+fn a_request_that_skips_the_queue_occupies_its_key_and_counts_towards_the_bound() {
+    let key = |number: usize| Key::try_from(number.to_string().as_str()).unwrap();
+    let (mut queues, get) = (Queues::default(), request(GET));
+    assert!(queues.try_begin(&key(0), &get) && !queues.try_begin(&key(0), &get));
+    assert_eq!(queues.push(&key(0), get.clone(), "next"), Ok(false));
+    assert_eq!(queues.take(&key(0)).unwrap().1, ["next"]);
+    assert!(queues.take(&key(0)).is_none());
+
+    let begun = (0..100_000).take_while(|number| queues.try_begin(&key(*number), &get)).count();
+    assert!(begun > 60_000, "{begun}");
+    assert_eq!(queues.push(&key(begun), get.clone(), "late"), Err(Refusal::Overloaded));
+    assert!(queues.take(&key(0)).is_none() && queues.try_begin(&key(begun), &get));
+}
+
 proptest! {
     #![proptest_config(seeded())]
 
