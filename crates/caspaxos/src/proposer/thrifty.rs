@@ -12,7 +12,7 @@ use std::time::Duration;
 use super::super::{AcceptorId, RegisterRequest};
 use super::context::Context;
 use super::round::Round;
-use super::work::Phase;
+use super::work::{Acceptors, Phase};
 
 /// An answer within this time does not take long.
 const PROMPT: Duration = Duration::from_millis(2);
@@ -32,20 +32,16 @@ impl Context {
 
     /// Splits the acceptors of a phase into those to ask now, which owe an answer from now
     /// on, and the others.
-    pub(super) fn ask_first(
-        &mut self,
-        accepts: bool,
-        asks_all: bool,
-    ) -> (Vec<AcceptorId>, Vec<AcceptorId>) {
+    pub(super) fn ask_first(&mut self, accepts: bool, asks_all: bool) -> (Acceptors, Acceptors) {
         let (prepare, accept) = (&self.configuration.prepare, &self.configuration.accept);
-        let mut all = if accepts { accept } else { prepare }.acceptors.clone();
+        let mut all = Acceptors::from(&if accepts { accept } else { prepare }.acceptors[..]);
         // While they change, all of them are asked.
         let is_settled = prepare.acceptors == accept.acceptors;
         let is_near = self.fastest_round_trip.is_none_or(|fastest| fastest < DISTANT);
         let Some(nearest) =
             self.settings.nearest.as_ref().filter(|_| is_settled && is_near && !asks_all)
         else {
-            return (all, Vec::new());
+            return (all, Acceptors::new());
         };
         let needed = prepare.size.max(accept.size);
         let first = all.iter().position(|id| id == nearest);
@@ -58,7 +54,7 @@ impl Context {
             since.is_some_and(|(_, since)| now.saturating_sub(*since) > timeout)
         };
         all.sort_by_key(is_silent);
-        let spare = all.split_off(needed.min(all.len()));
+        let spare = all.drain(needed.min(all.len())..).collect();
         for id in &all {
             if !awaited.iter().any(|(awaited, _)| awaited == id) {
                 awaited.push((id.clone(), now));

@@ -1,8 +1,13 @@
 //! The state of the work on one key, and of its round.
 
+use smallvec::SmallVec;
+
 use super::super::{AcceptorId, Ballot, Instant, Quorum, RegisterValue, Version};
 use super::waiting::Waiting;
 use kv::Outcome;
+
+/// Acceptors of one round. The usual three need no allocation.
+pub type Acceptors = SmallVec<[AcceptorId; 3]>;
 
 /// What a round is doing.
 #[derive(Clone, Debug, Default)]
@@ -39,7 +44,7 @@ pub struct Work {
     /// Acceptors that will not agree in this round.
     pub lost: Vec<AcceptorId>,
     /// Acceptors whose answer is not needed unless another's fails.
-    pub left_out: Vec<AcceptorId>,
+    pub left_out: Acceptors,
     /// When they were asked after all.
     pub asked_rest_at: Option<Instant>,
     /// In this round, or in the last one while it backs off, an acceptor told
@@ -77,13 +82,13 @@ pub struct Reading {
     /// How many of the waiting commands the read will answer.
     pub asking: usize,
     /// Who has answered.
-    pub answered: Vec<AcceptorId>,
+    pub answered: Acceptors,
     /// The highest ballot that was reported.
     pub highest: Ballot,
     /// The version under it.
     pub version: Version,
     /// Who reported it.
-    pub holders: Vec<AcceptorId>,
+    pub holders: Acceptors,
     /// Who reported a lower ballot, and which.
     pub outdated: Vec<(Ballot, AcceptorId)>,
     /// A quorum has answered differently; it waits until then for the rest.
@@ -110,7 +115,7 @@ impl Reading {
     /// The read as if only the acceptors that reported this lower ballot had replied.
     pub fn only(&self, ballot: Ballot, version: Version) -> Reading {
         let holders = self.outdated.iter().filter(|(it, _)| *it == ballot);
-        let holders: Vec<AcceptorId> = holders.map(|(_, id)| id.clone()).collect();
+        let holders: Acceptors = holders.map(|(_, id)| id.clone()).collect();
         let (asking, answered) = (self.asking, holders.clone());
         Reading { asking, answered, highest: ballot, version, holders, ..Reading::default() }
     }
