@@ -19,11 +19,14 @@ enum Call {
     Sync,
 }
 
+/// The call to stop in, where to report that, and what resumes it.
+type Stop = (Call, Sender<()>, Receiver<()>);
+
 /// Counts reads, and stops the next thread that makes a call.
 #[derive(Default)]
 struct Probe {
     reads: AtomicUsize,
-    stop: Mutex<Option<(Call, Sender<()>, Receiver<()>)>>,
+    stop: Mutex<Option<Stop>>,
 }
 
 impl Probe {
