@@ -9,7 +9,6 @@ use actix::Arbiter;
 use bytes::Bytes;
 use futures::poll;
 use resp::{Action, Reply, Request, Session};
-use tokio::task::LocalSet;
 use tokio::time::timeout;
 
 use crate::actors::registers::RegisterCondition::{Absent, Always, Index};
@@ -199,15 +198,12 @@ async fn a_redis_client_that_leaves_holds_up_nobody() {
 
 #[actix::test]
 async fn a_thread_that_stops_fails_its_waiting_redis_requests_and_frees_the_key() {
-    let (queues, thread) = (RedisQueues::new(start(3).0), LocalSet::new());
+    let queues = RedisQueues::new(start(3).0);
     let [mut first, mut second] = [(); 2].map(|()| Box::pin(queues.run(increment())));
-    {
-        // The first request starts the key's task on this set, which never runs.
-        let _entered = thread.enter();
-        assert!(poll!(&mut first).is_pending());
-    }
+    assert!(poll!(&mut first).is_pending());
     assert!(poll!(&mut second).is_pending());
-    drop(thread);
-    assert_eq!((first.await, second.await), (Err(Refusal::Stopping), Err(Refusal::Stopping)));
-    assert_eq!(queues.run(increment()).await, Ok(Reply::Integer(1)));
+    // The first request commits in its own future, which ends with its thread.
+    drop(first);
+    assert_eq!(second.await, Err(Refusal::Stopping));
+    assert_eq!(queues.run(increment()).await, Ok(Reply::Integer(2)), "only the first counts");
 }
