@@ -412,6 +412,9 @@ impl Connection {
         if let Some(name) = &request.name {
             sending = sending.insert_header((NAME_HEADER, name.as_str()));
         }
+        if request.is_patient {
+            sending = sending.insert_header(("Prefer", format!("wait={}", ttl::seconds(timeout))));
+        }
         if request.wants_bytes {
             sending = sending.insert_header((header::ACCEPT, BYTES));
         }

@@ -15,6 +15,16 @@ use crate::kv::{MAX_LISTING_BYTES, Refusal};
 /// that started later would risk an unknown outcome instead of a rejection.
 const MIN_RUN_TIME: Duration = Duration::from_millis(1500);
 
+/// The longest timeout that a client may ask for.
+const MAX_WAIT: Duration = Duration::from_secs(60);
+
+impl Admission {
+    /// Lengthens the timeout to `wait`, within [`MAX_WAIT`].
+    pub(super) fn extended_to(self, wait: Duration) -> Admission {
+        Admission { timeout: self.timeout.max(wait.min(MAX_WAIT)), ..self }
+    }
+}
+
 impl Service {
     /// How long a command with a value of this size may take.
     pub(super) fn timeout_for(bytes: usize) -> Duration {
@@ -135,6 +145,14 @@ mod tests {
         assert_eq!(service.admit_command(bytes, timeout).await.err(), Some(Refusal::Overloaded));
         assert!((timeout - MIN_RUN_TIME..timeout).contains(&arrived.elapsed()));
         assert_eq!(service.admit_command(100, timeout).await.unwrap().1, timeout);
+    }
+
+    #[actix_web::test]
+    async fn a_client_can_only_lengthen_a_timeout_and_only_so_far() {
+        let service = service();
+        for (wait, timeout) in [(Duration::ZERO, Service::TIMEOUT), (Duration::MAX, MAX_WAIT)] {
+            assert_eq!(service.admit_refresh().await.unwrap().extended_to(wait).timeout, timeout);
+        }
     }
 
     #[actix_web::test]

@@ -2,6 +2,7 @@
 //! it; until then, plain ones run as commands on single keys.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use tokio::sync::Semaphore;
 
@@ -27,11 +28,16 @@ impl Service {
         self.enabled_keyspace().is_some()
     }
 
-    /// Applies a write. Unless it is plain, the caller has checked the feature level.
-    pub(crate) async fn write(&self, write: Write) -> Result<Indexed<Event>, Failure> {
+    /// Applies a write. Unless it is plain, the caller has checked the feature level. A renewal
+    /// may take as long as its client will `wait`, because an unknown outcome extends no lock.
+    pub(crate) async fn write(
+        &self,
+        write: Write,
+        wait: Option<Duration>,
+    ) -> Result<Indexed<Event>, Failure> {
         if self.has_keyspace() || !write.is_plain() {
             let admission = match write.is_renewal() {
-                true => self.admit_refresh().await?,
+                true => self.admit_refresh().await?.extended_to(wait.unwrap_or_default()),
                 false => self.admit(write.size_bytes()).await?,
             };
             return self.keyspace()?.write(write, admission).await;

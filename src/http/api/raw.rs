@@ -79,7 +79,7 @@ async fn put(
 
 async fn put_with_ttl(state: &ClientState, write: Write) -> Result<HttpResponse, ApiError> {
     state.require_keyspace().await?;
-    let result = state.service.write(write).await;
+    let result = state.service.write(write, None).await;
     if !matches!(result, Err(Failure::Refused(_))) {
         state.check_no_restore_began(false)?;
     }

@@ -26,7 +26,7 @@ use crate::actors::memory::{REQUESTS, Reservation};
 use crate::http::connection::sending;
 use crate::http::request::body::{self, MAX_FORM_BYTES};
 use crate::http::request::form::Form;
-use crate::http::request::guard;
+use crate::http::request::{guard, prefer};
 use crate::http::resources::not_here;
 use crate::http::{ClientState, Protocol};
 use crate::kv::Consistency;
@@ -95,12 +95,16 @@ async fn handle(
     let no_value = parameters.no_value_on_success;
     let write = parameters.into_write(name, &form, request)?;
     let action = write.operation.action();
-    let event = apply(state, write).await;
+    let event = apply(request, state, write).await;
     state.metrics.operations().count(Some(action), event.is_ok());
     Ok(answerer.event(&event?, no_value))
 }
 
-async fn apply(state: &ClientState, write: Write) -> Result<Indexed<Event>, EtcdError> {
+async fn apply(
+    request: &HttpRequest,
+    state: &ClientState,
+    write: Write,
+) -> Result<Indexed<Event>, EtcdError> {
     let is_delete = write.operation == Operation::Delete;
     if write.dir && !is_delete && state.protocol == Protocol::Caspaxos {
         return Err(EtcdError::Invalid { code: 209, cause: NO_DIRECTORIES.into() });
@@ -110,7 +114,8 @@ async fn apply(state: &ClientState, write: Write) -> Result<Indexed<Event>, Etcd
     }
     let prefix = (is_delete && !write.recursive).then(|| format!("{}/", write.name));
     let code = if write.dir { ErrorCode::DirectoryNotEmpty } else { ErrorCode::NotAFile };
-    let mut result = state.service.write(write).await;
+    let wait = write.refresh.then(|| prefer::wait(request.headers())).flatten();
+    let mut result = state.service.write(write, wait).await;
     if !matches!(result, Err(Failure::Refused(_))) {
         state.check_no_restore_began(false)?;
     }

@@ -8,4 +8,5 @@ pub mod etag;
 pub mod form;
 pub mod guard;
 pub mod idempotency;
+pub mod prefer;
 pub mod write_options;

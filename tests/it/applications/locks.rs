@@ -3,12 +3,17 @@
 use std::fs;
 use std::path::Path;
 use std::process::Command;
+use std::time::{Duration, Instant};
 
 use rustix::process::{Pid, Signal, kill_process};
+use tokio::time::timeout;
 
+use super::proxies::impatient;
 use super::{command, output, run, spawn, wait_for_output};
 use crate::support::fake::Fake;
-use crate::support::{Cluster, Process, Protocol, get, start, wait_for_end, wait_until};
+use crate::support::{
+    Cluster, Process, Protocol, TIMEOUT, get, put, start, wait_for_end, wait_until,
+};
 
 on_all_servers! {
     holders_take_turns_with_growing_tokens
@@ -120,6 +125,22 @@ fn a_lock_outlives_a_node(protocol: Protocol) {
     holder.signal("USR1");
     assert_eq!(wait_for_end(&mut holder).code(), Some(7), "{}", holder.log());
     assert!(wait_for_end(&mut waiter).success(), "{}", waiter.log());
+}
+
+#[actix::test]
+async fn a_lock_is_acquired_and_renewed_although_ordinary_writes_time_out() {
+    const TTL: Duration = Duration::from_secs(300);
+    const SYNC: Duration = Duration::from_millis(3100);
+    let mut cluster = Cluster::start(Protocol::Raft, 1);
+    let _strace = cluster.inject_into_syncs(0, &format!("delay_exit={}", SYNC.as_micros()));
+    let url = cluster.url(0);
+    wait_until("a write times out", || put(&format!("{url}/k"), b"v").status == 504);
+    let mut lock = impatient(&url).lock("l", "v", TTL);
+    let first = timeout(TIMEOUT, lock.acquire()).await.unwrap().unwrap();
+    let renewed = timeout(TIMEOUT, lock.renewed()).await.unwrap().unwrap();
+    assert!(renewed.token == first.token && renewed.valid_until > first.valid_until);
+    // The time that the renewal took does not count.
+    assert!(renewed.valid_until.into_std() <= Instant::now() - SYNC + TTL / 10 * 9);
 }
 
 #[test]

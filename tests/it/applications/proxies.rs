@@ -56,7 +56,7 @@ fn read_request(client: &TcpStream) -> io::Result<String> {
 }
 
 /// A connection that soon gives up on a request, but never on the cluster.
-fn impatient(url: &str) -> Connection {
+pub fn impatient(url: &str) -> Connection {
     let retries = Retries { tries: u32::MAX, within: TIMEOUT };
     Connection::new(url, Duration::from_secs(1)).with_retries(Some(retries))
 }

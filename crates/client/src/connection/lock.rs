@@ -110,13 +110,13 @@ impl Lock {
         loop {
             let current = self.reader.entry(&self.key).await?;
             self.writer.follow(&self.reader);
-            let (sent, mine) = (Moment::now(), Expected::Value(self.claim.as_bytes()));
+            let sent = Moment::now();
             let written = match current {
                 Some(entry) if entry.is_directory => {
                     return Err(self.reader.error(&Method::GET, ErrorKind::IsDirectory));
                 }
                 Some(entry) if entry.value != self.claim => return Ok(None),
-                Some(_) => self.writer.refresh(&self.key, Some(mine), self.ttl).await,
+                Some(_) => self.confirm_claim().await,
                 None => {
                     self.may_hold = true;
                     self.writer.create_with_ttl(&self.key, &self.claim, self.ttl).await
@@ -137,6 +137,18 @@ impl Lock {
             self.reader.follow(&self.writer);
             outage.back_off(&self.reader, error).await?;
         }
+    }
+
+    /// Renews a claim whose creation was not confirmed. That may have been only slow, so this waits
+    /// for as long as the lease would be of use, within the caller's retry time.
+    async fn confirm_claim(&mut self) -> Result<Written, ClientError> {
+        let within = self.reader.retries.map(|retries| retries.within).unwrap_or_default();
+        let timeout = within.min(self.ttl / 2).max(self.writer.request_timeout);
+        let mut patient = self.writer.fork_with_timeout(timeout);
+        patient.follow(&self.writer);
+        let written = patient.renew(&self.key, &self.claim, self.ttl).await;
+        self.writer.follow(&patient);
+        written
     }
 
     /// Returns a lease of which more than half is left, or `None` if the nodes are too slow.

@@ -14,8 +14,8 @@ use futures::future::LocalBoxFuture;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until};
 
+use super::Connection;
 use super::lease::{Lease, LockLost, Moment};
-use super::{Connection, Expected};
 use crate::{ClientError, Written};
 
 const RETRY_AFTER: Duration = Duration::from_millis(25);
@@ -111,8 +111,7 @@ impl Renewer {
         let mut connection = self.connection_to(node);
         let (key, claim, ttl) = (self.key.clone(), self.claim.clone(), self.ttl);
         let response = async move {
-            let written = connection.refresh(&key, Some(Expected::Value(claim.as_bytes())), ttl);
-            let written = written.await;
+            let written = connection.renew(&key, &claim, ttl).await;
             (connection, written)
         };
         let response = response.boxed_local();
@@ -123,12 +122,10 @@ impl Renewer {
         if let Some(place) = self.idle.iter().position(|idle| idle.current == node) {
             return self.idle.swap_remove(place);
         }
-        let mut connection = self.nodes.fork();
+        let mut connection = self.nodes.fork_with_timeout(self.ttl);
         // Asking for the cluster ID first would double the latency. The request can only affect
         // this holder's own key, and the ID in its response is checked.
         (connection.current, connection.is_verified) = (node, true);
-        connection.request_timeout = self.ttl;
-        connection.reconnect(self.ttl);
         connection
     }
 

@@ -23,6 +23,8 @@ pub struct Request {
     /// Whether a value alone is wanted instead of JSON.
     pub wants_bytes: bool,
     pub is_for_directory: bool,
+    /// Whether the node should wait for the outcome as long as the client does.
+    pub is_patient: bool,
     pub max_response_bytes: usize,
 }
 
@@ -36,6 +38,7 @@ impl Request {
             name: None,
             wants_bytes: false,
             is_for_directory: false,
+            is_patient: false,
             max_response_bytes: MAX_ANSWER_BYTES,
         }
     }

@@ -46,12 +46,34 @@ impl Connection {
         expected: Option<Expected<'_>>,
         ttl: Duration,
     ) -> Result<Written, ClientError> {
-        let mut form = match expected {
-            Some(expected) => expected.parameters(),
-            None => vec![("prevExist", "true".into())],
-        };
-        form.extend([("refresh", "true".into()), parameter(ttl)]);
-        let form = Some(encoded(form));
-        self.mutate(Request { form, ..Request::of(Method::PUT, path(key)) }).await
+        self.mutate(refresh(key, expected, ttl)).await
     }
+
+    /// Restarts the TTL of a lock. The node is asked not to give up before this connection does:
+    /// on a slow disk it would otherwise report every renewal as unknown, although all commit.
+    pub(super) async fn renew(
+        &mut self,
+        key: &str,
+        claim: &str,
+        ttl: Duration,
+    ) -> Result<Written, ClientError> {
+        let request = refresh(key, Some(Expected::Value(claim.as_bytes())), ttl);
+        self.mutate(Request { is_patient: true, ..request }).await
+    }
+
+    /// A separate connection to the current node, whose requests may take `timeout`.
+    pub(super) fn fork_with_timeout(&self, timeout: Duration) -> Connection {
+        let mut connection = Connection { request_timeout: timeout, ..self.fork() };
+        connection.reconnect(timeout);
+        connection
+    }
+}
+
+fn refresh(key: &str, expected: Option<Expected<'_>>, ttl: Duration) -> Request {
+    let mut form = match expected {
+        Some(expected) => expected.parameters(),
+        None => vec![("prevExist", "true".into())],
+    };
+    form.extend([("refresh", "true".into()), parameter(ttl)]);
+    Request { form: Some(encoded(form)), ..Request::of(Method::PUT, path(key)) }
 }
