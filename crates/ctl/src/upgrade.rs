@@ -76,8 +76,8 @@ pub async fn finish_upgrade(endpoints: &[Endpoint]) -> Result<(), ControlError> 
             )));
         }
     }
-    ask(endpoints, &pin, UPGRADE, Some(json!({ "featureLevel": level }))).await?;
-    say(&format!("the cluster is at feature level {level}"));
+    let shown = ask(endpoints, &pin, UPGRADE, Some(json!({ "featureLevel": level }))).await?;
+    say(&format!("the cluster is at feature level {}", shown["featureLevel"]));
     Ok(())
 }
 

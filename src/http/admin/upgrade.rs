@@ -32,13 +32,18 @@ pub async fn level(state: web::Data<ClientState>) -> Result<HttpResponse, ApiErr
     Ok(HttpResponse::Ok().json(shown))
 }
 
-/// `POST /v2/admin/upgrade`.
+/// `POST /v2/admin/upgrade`. The request that finished an earlier upgrade stays safe to repeat: it
+/// succeeds and shows the cluster's level. No upgrade ends at the base level, so that is rejected.
 pub async fn raise_level(
     payload: web::Payload,
     state: web::Data<ClientState>,
 ) -> Result<HttpResponse, ApiError> {
-    let PostedLevel { feature_level } = read(payload).await?;
-    state.upgrader().raise(Raise::FeatureLevel(feature_level)).await?;
+    let PostedLevel { mut feature_level } = read(payload).await?;
+    let upgrader = state.upgrader();
+    if feature_level > FeatureLevel::BASE {
+        feature_level = feature_level.max(upgrader.level().await?);
+    }
+    upgrader.raise(Raise::FeatureLevel(feature_level)).await?;
     Ok(HttpResponse::Ok().json(show(feature_level)))
 }
 
