@@ -210,6 +210,23 @@ mod tests {
     }
 
     #[test]
+    fn a_node_of_the_v2_api_is_a_line() {
+        let parse = |line: &str| Entry::parse(line.as_bytes());
+        for (node, line) in [
+            (
+                r#"{"key":"/a","value":"1","expiration":"2030-01-01T00:00:00Z","ttl":9}"#,
+                r#"{"key":"/a","value":"1","ttl":9}"#,
+            ),
+            (r#"{"key":"/a","value":"1","expiration":null}"#, r#"{"key":"/a","value":"1"}"#),
+            (r#"{"key":"/d","dir":true,"nodes":[{"key":"/d/a"}]}"#, r#"{"key":"/d","dir":true}"#),
+        ] {
+            assert_eq!(parse(node).unwrap(), parse(line).unwrap());
+        }
+        let permanent = parse(r#"{"key":"a","value":"1","expiration":"2030-01-01T00:00:00Z"}"#);
+        assert!(permanent.unwrap_err().contains("no ttl"));
+    }
+
+    #[test]
     fn unknown_fields_are_named() {
         for (line, field) in [
             (r#"{"key":"a","value":"1","TTL":600}"#, "`TTL`"),

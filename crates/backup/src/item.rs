@@ -7,6 +7,7 @@ use std::time::Duration;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
+use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
 
 use kv::Key;
@@ -66,7 +67,7 @@ impl Item {
     }
 }
 
-/// The line of an [`Item`].
+/// The line of an [`Item`]. A node of the v2 API is such a line too.
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub(super) struct Saved {
@@ -85,6 +86,12 @@ pub(super) struct Saved {
     created_index: u64,
     #[serde(default)]
     modified_index: u64,
+    /// Of a v2 node. It repeats `ttl`, by the clock of another machine.
+    #[serde(default, skip_serializing)]
+    expiration: Option<IgnoredAny>,
+    /// The children of a v2 directory. Each needs a line of its own.
+    #[serde(default, skip_serializing, rename = "nodes")]
+    _nodes: IgnoredAny,
 }
 
 impl Saved {
@@ -96,11 +103,26 @@ impl Saved {
             None => (None, None, true),
         };
         let ttl = ttl.map(|ttl| NonZeroU64::new(ttl.as_secs()).unwrap_or(NonZeroU64::MIN));
-        Saved { key, value, base64, dir, ttl, lossy, created_index, modified_index }
+        let (expiration, _nodes) = (None, IgnoredAny);
+        Saved {
+            key,
+            value,
+            base64,
+            dir,
+            ttl,
+            lossy,
+            created_index,
+            modified_index,
+            expiration,
+            _nodes,
+        }
     }
 
     pub(super) fn into_item(self) -> Result<Item, &'static str> {
-        let Saved { key, value, base64, dir, ttl, lossy, created_index, modified_index } = self;
+        if self.expiration.is_some() && self.ttl.is_none() {
+            return Err("it has an expiration but no ttl; add ttl, or remove expiration");
+        }
+        let Saved { key, value, base64, dir, ttl, lossy, created_index, modified_index, .. } = self;
         let value = match (value, base64.map(|text| STANDARD.decode(text))) {
             (None, None) if dir => None,
             _ if dir => return Err("a directory cannot have a value"),
