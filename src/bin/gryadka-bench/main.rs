@@ -159,7 +159,7 @@ struct Rows {
     /// redis-get, redis-incr, redis-incr-own-keys, redis-incr-hot. Others: watch, memory,
     /// compaction, idle, large-values, increments
     #[structopt(name = "WORKLOADS", default_value = "all")]
-    workloads: Selection,
+    workloads: Vec<Selection>,
     /// Also run the groups grpc, v2 and redis with these comma-separated numbers of connection
     /// threads
     #[structopt(long, require_delimiter = true, value_name = "N")]
@@ -208,7 +208,13 @@ impl Rows {
         let data_bytes = u64::from(self.megabytes) * 1_000_000;
         let scale = Scale::new(self.connections.get(), self.watchers.get(), data_bytes);
         let mut results = RowResults::default();
-        let outcome = results.add(&self.workloads, &options, scale, &threads).await;
+        let outcome = async {
+            for selection in &self.workloads {
+                results.add(selection, &options, scale, &threads).await?;
+            }
+            Ok(())
+        };
+        let outcome = outcome.await;
         files.write_json(&results)?;
         files.print(&results.markdown()).and(outcome)
     }

@@ -229,6 +229,37 @@ const ROWS: &[Row] = &[
         beside: Beside::Nothing,
         goals: |subject| both(subject, Goal::AtMost(1.0)),
     },
+    Row::beside(Subject::EtcdV3, Metric::GrpcPut, "gRPC put/s, 64 clients; beside etcd v3", |_| {
+        Some(Goal::AtLeast(2.0))
+    }),
+    Row::beside(Subject::EtcdV3, Metric::GrpcPutP99, "gRPC put p99, ms; beside etcd v3", |_| {
+        Some(Goal::AtMost(0.5))
+    }),
+    Row::beside(
+        Subject::EtcdV3,
+        Metric::GrpcPutCpu,
+        "server CPU per put, µs; beside etcd v3",
+        |_| Some(Goal::AtMost(0.333)),
+    ),
+    Row::beside(
+        Subject::EtcdV3,
+        Metric::GrpcRange,
+        "gRPC linearizable range/s; beside etcd v3",
+        |_| Some(Goal::AtLeast(1.5)),
+    ),
+    Row::beside(
+        Subject::EtcdV3,
+        Metric::GrpcRangeP99,
+        "gRPC range p99, ms; beside etcd v3",
+        |_| Some(Goal::AtMost(0.5)),
+    ),
+    Row::beside(
+        Subject::EtcdV3,
+        Metric::GrpcRangeCpu,
+        "server CPU per range, µs; beside etcd v3",
+        |_| Some(Goal::AtMost(0.333)),
+    ),
+    Row::alone(Metric::GrpcErrors, "failed puts or ranges", |_| Some(Goal::AtMost(0.0))),
     Row::beside(Subject::EtcdV3, Metric::Events, "v3 watch events/s; beside etcd v3", |_| {
         Some(Goal::AtLeast(2.0))
     }),

@@ -20,7 +20,7 @@ mod wrk;
 pub use cluster::{ClusterSize, Place, RunningCluster, Subject};
 pub use error::BenchError;
 pub use growth::{Accumulation, Dimension, Growth, GrowthOptions, measure_growth};
-pub use rows::{RowResults, Scale, Selection};
+pub use rows::{RowResults, Scale, Selection, Workload};
 pub use soak::{Soak, SoakOptions, soak};
 pub use table::{Options, Table, measure};
 pub use wrk::{Figure, Load, Work};

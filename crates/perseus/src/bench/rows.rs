@@ -6,6 +6,7 @@ use std::str::FromStr;
 use std::time::{Duration, Instant};
 
 use client::v3::Status;
+use serde::Deserialize;
 use serde::ser::{Serialize, SerializeSeq, Serializer};
 
 use super::grpc::{self, Clients};
@@ -20,8 +21,14 @@ const LARGE_VALUE_BYTES: usize = 64 << 10;
 const IDLE_FACTOR: u32 = 6;
 
 /// What produces a group of rows in the [`Table`].
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-enum Workload {
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+#[non_exhaustive]
+pub enum Workload {
+    /// gRPC puts: rate, p99 latency and server CPU.
+    Put,
+    /// The same for linearizable reads of one key.
+    Range,
     /// Events delivered to many v3 watchers.
     Watch,
     /// Resident memory with many v3 keys.
@@ -32,10 +39,21 @@ enum Workload {
     Idle,
     /// HTTP writes of 64 KiB values.
     LargeValues,
+    /// Writes through the v2 API.
+    V2Put,
     /// The read-increment-write loop.
     Increments,
 }
 
+impl FromStr for Workload {
+    type Err = serde_json::Error;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        serde_json::from_value(text.into())
+    }
+}
+
+/// The workloads that are not rows of [`speed`].
 const WORKLOADS: &[(&str, Workload)] = &[
     ("watch", Workload::Watch),
     ("memory", Workload::Memory),
@@ -75,13 +93,24 @@ impl FromStr for Selection {
 }
 
 impl Workload {
+    /// The row of [`speed`] that measures it, if there is one.
+    fn row(self) -> Option<&'static Row> {
+        let name = match self {
+            Self::Put => "put",
+            Self::Range => "range",
+            Self::V2Put => "v2-put",
+            _ => return None,
+        };
+        ROWS.iter().find(|row| row.name == name)
+    }
+
     fn runs_on(self, subject: Subject) -> bool {
         use Subject::{Caspaxos, EtcdV2, EtcdV3, Raft};
         let subjects: &[Subject] = match self {
-            Self::Watch | Self::Memory | Self::Idle => &[Raft, EtcdV3],
+            Self::Put | Self::Range | Self::Watch | Self::Memory | Self::Idle => &[Raft, EtcdV3],
             Self::Compaction => &[Raft],
             Self::LargeValues => &[Raft, EtcdV2],
-            Self::Increments => &[Caspaxos, Raft, EtcdV2],
+            Self::V2Put | Self::Increments => &[Caspaxos, Raft, EtcdV2],
         };
         subjects.contains(&subject.now())
     }
@@ -137,7 +166,7 @@ impl RowResults {
 impl Serialize for RowResults {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let mut all = serializer.serialize_seq(None)?;
-        self.samples.iter().try_for_each(|sample| all.serialize_element(sample))?;
+        speed::json(&self.samples).iter().try_for_each(|it| all.serialize_element(it))?;
         self.table
             .iter()
             .flat_map(Table::cells)
@@ -148,12 +177,18 @@ impl Serialize for RowResults {
 
 impl Table {
     /// Adds a workload's rows, alternating between the subjects that it applies to.
-    async fn add(
+    pub async fn add(
         &mut self,
         workload: Workload,
         options: &Options,
         scale: Scale,
     ) -> Result<(), BenchError> {
+        if let Some(row) = workload.row() {
+            let mut samples = Vec::new();
+            let measured = speed::measure(&[row], options, &[], &mut samples).await;
+            speed::note(&samples, self);
+            return measured;
+        }
         let mut subjects = options.place.with_before(&options.subjects);
         subjects.retain(|subject| workload.runs_on(*subject));
         let is_timed = !matches!(workload, Workload::Memory | Workload::Compaction);
@@ -180,6 +215,7 @@ struct Run<'a> {
 impl Run<'_> {
     async fn measure(&self, workload: Workload) -> Result<Results, BenchError> {
         match workload {
+            Workload::Put | Workload::Range | Workload::V2Put => unreachable!("it has a row"),
             Workload::Watch => self.watch().await.map_err(grpc::failed),
             Workload::Memory => self.memory().await.map_err(grpc::failed),
             Workload::Compaction => self.compaction().await.map_err(grpc::failed),

@@ -4,6 +4,7 @@
 //! cores to spare, the rate is at most the inverse of the busiest thread's time per operation.
 //! In each round, every server is started once and runs all rows that apply to it.
 
+mod cells;
 mod goals;
 mod http2;
 mod redis;
@@ -15,6 +16,7 @@ mod sample;
 use std::num::NonZeroUsize;
 use std::time::Duration;
 
+pub(super) use cells::{json, note};
 pub(super) use report::markdown;
 pub(super) use rows::{ROWS, Row};
 pub(super) use sample::Sample;

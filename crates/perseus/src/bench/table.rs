@@ -59,6 +59,13 @@ pub enum Metric {
     /// Durable writes of one node through the v2 API, each second.
     V2Put,
     // The rows in `goals.rs` describe the rest.
+    GrpcPut,
+    GrpcPutP99,
+    GrpcPutCpu,
+    GrpcRange,
+    GrpcRangeP99,
+    GrpcRangeCpu,
+    GrpcErrors,
     Events,
     EventCpu,
     V3Memory,
@@ -209,7 +216,7 @@ impl Table {
     pub(super) fn median(&self, metric: Metric, subject: Subject) -> Option<f64> {
         let figures = &self.cell(metric, subject)?.figures;
         match metric {
-            Metric::HotErrors => figures.iter().copied().reduce(f64::max),
+            Metric::HotErrors | Metric::GrpcErrors => figures.iter().copied().reduce(f64::max),
             _ => median(figures),
         }
     }
