@@ -172,8 +172,11 @@ def compare(work: Path, baseline: Json, current: Json, is_quiet: bool = False) -
 def main(work: Path, manual: Path) -> None:
     # Collections would take most of the time, and find no cycles.
     gc.disable()
-    older, newer, current = (merge(work / f"json-{it}") for it in ("f643916", "0b5c327", "current"))
-    results = {"compatible with 0b5c327": compare(work, newer, current) == 0}
+    older, current = (merge(work / f"json-{it}") for it in ("f643916", "current"))
+    results = {
+        f"compatible with {it}": compare(work, merge(work / f"json-{it}"), current) == 0
+        for it in ("0b5c327", "ac5bc9ee")
+    }
     # Most of these enums are re-exported, so this also shows that the merged files are understood.
     code = compare(work, older, current, is_quiet=True)
     results["the variants added since f643916 are noticed"] = code == INCOMPATIBLE

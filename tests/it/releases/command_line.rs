@@ -36,18 +36,27 @@ fn options(help: &str) -> Vec<String> {
     let declares = |line: &&str| line.starts_with("    -") || line.starts_with("        --");
     let declarations = help.lines().filter(declares).map(|line| {
         let declaration = line.trim().split("  ").next().unwrap().replace(", ", ",");
-        declaration.split_once(" <").map_or(declaration.clone(), |(names, _)| format!("{names}="))
+        declaration.split_once(' ').map_or(declaration.clone(), |(names, _)| format!("{names}="))
     });
     let variables = help.split("[env:").skip(1);
-    let variables = variables.map(|rest| format!("${}", rest.split('=').next().unwrap().trim()));
+    let variables =
+        variables.map(|rest| format!("${}", rest.split(['=', ']']).next().unwrap().trim()));
     declarations.chain(variables).collect()
 }
 
 #[test]
 fn every_command_and_option_of_f643916_exists() {
-    let pinned = include_str!("command_line_f643916.txt").lines();
-    let pinned: Vec<_> = pinned.filter(|line| !line.starts_with('#')).collect();
-    assert_eq!(pinned.len(), 61);
+    assert_commands_exist(include_str!("command_line_f643916.txt"), 61);
+}
+
+#[test]
+fn every_command_and_option_of_ac5bc9ee_exists() {
+    assert_commands_exist(include_str!("command_line_ac5bc9ee.txt"), 30);
+}
+
+fn assert_commands_exist(pinned: &str, count: usize) {
+    let pinned: Vec<_> = pinned.lines().filter(|line| !line.starts_with('#')).collect();
+    assert_eq!(pinned.len(), count);
     for line in pinned {
         let (expected_usage, expected_options) = line.split_once(" | ").unwrap();
         let words = expected_usage.split(' ').take_while(|word| !word.starts_with(['<', '[', '-']));
@@ -55,7 +64,9 @@ fn every_command_and_option_of_f643916_exists() {
         let help = run(Path::new(ROOT), &format!("{command} --help"), 0);
         // Some commands now take --endpoints instead.
         let optional = expected_usage.replace(" --cluster <CLUSTER.json>", "");
-        assert!([expected_usage, &*optional].contains(&&*usage(&help)), "{line}: {help}");
+        let repeated = format!("{expected_usage}...");
+        let accepted = [expected_usage, &optional, &repeated];
+        assert!(accepted.contains(&&*usage(&help)), "{line}: {help}");
         let found = options(&help);
         for option in expected_options.split(' ') {
             assert!(found.iter().any(|it| it == option), "{command}: no {option} in {found:?}");
@@ -64,11 +75,11 @@ fn every_command_and_option_of_f643916_exists() {
 }
 
 #[test]
-fn every_script_of_f643916_exists() {
+fn every_released_script_exists() {
     let scripts = "autoconfig_remote_servers.sh bench campaign chaos-client.sh check client.sh \
         concurrent-suite.sh example.sh gryadka import-gryadka.sh init-proposer.sh init-redis.sh \
-        lab node-control.sh package raftexample raftkvd start_server.sh stop_server.sh suite.sh \
-        test.sh";
+        lab lint node-control.sh package raftexample raftkvd start_server.sh stop_server.sh \
+        suite.sh test.sh";
     for name in scripts.split(' ') {
         let mode = fs::metadata(format!("{ROOT}/bin/{name}")).expect(name).permissions().mode();
         assert_ne!(mode & 0o100, 0, "{name} is not executable");

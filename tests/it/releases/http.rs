@@ -1,8 +1,8 @@
 //! Routes, JSON fields and metrics of earlier releases.
 //!
-//! Each line of `http/*.jsonl` is a request and the shape of the response that f643916 gave.
-//! A response may gain parts, but must not lose any. To record the shapes, set
-//! `GRYADKA_RECORD_FROM` to a directory with the binaries of that release.
+//! Each line of `http/*.jsonl` is a request and the shape of the responses that f643916 and
+//! ac5bc9ee gave. A response may gain parts, but must not lose any. To add the shapes of another
+//! release, set `GRYADKA_RECORD_FROM` to a directory with its binaries.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -18,9 +18,10 @@ use crate::support::{
 };
 
 on_both_protocols! {
-    routes_and_fields_of_f643916_remain
-    metrics_and_peer_fields_of_f643916_remain
+    released_routes_and_fields_remain
+    released_metrics_and_peer_fields_remain
     request_forms_of_900dea8_are_accepted
+    every_earlier_upgrade_can_be_finished_again
 }
 
 /// The status, header names, JSON fields with their types, and metrics with their labels.
@@ -124,7 +125,7 @@ fn replay(cluster: &Cluster, fixture: &str) {
             (0..cluster.size()).flat_map(|node| shape(&send(cluster, node, &request))).collect()
         };
         if recording_from().is_some() {
-            let exchange = Exchange { response: observe(), request };
+            let exchange = Exchange { response: &response | &observe(), request };
             recorded += &(serde_json::to_string(&exchange).unwrap() + "\n");
             continue;
         }
@@ -143,11 +144,11 @@ fn replay(cluster: &Cluster, fixture: &str) {
     }
 }
 
-fn routes_and_fields_of_f643916_remain(protocol: Protocol) {
+fn released_routes_and_fields_remain(protocol: Protocol) {
     replay(&start(protocol, 1), "one-node");
 }
 
-fn metrics_and_peer_fields_of_f643916_remain(protocol: Protocol) {
+fn released_metrics_and_peer_fields_remain(protocol: Protocol) {
     let cluster = start(protocol, 3);
     for url in cluster.urls() {
         write(&format!("{url}/k"), b"v");
@@ -181,6 +182,18 @@ fn request_forms_of_900dea8_are_accepted(protocol: Protocol) {
             let answer = request(method, &format!("{base}{path}"), body).unwrap();
             assert_eq!(answer.status, status, "{path} as {content_type}: {}", answer.text());
         }
+    }
+}
+
+fn every_earlier_upgrade_can_be_finished_again(protocol: Protocol) {
+    let cluster = Cluster::start(protocol, 1);
+    let shown = || send(&cluster, 0, "client GET /v2/admin/upgrade").json();
+    let newest = shown()["newestFeatureLevel"].as_u64().unwrap();
+    for level in 2..=newest {
+        let line = format!(r#"client POST /v2/admin/upgrade {{"featureLevel":{level}}}"#);
+        let response = send(&cluster, 0, &line);
+        assert_eq!(response.status, 200, "{}", response.text());
+        assert_eq!([&response.json()["featureLevel"], &shown()["featureLevel"]], [newest; 2]);
     }
 }
 
