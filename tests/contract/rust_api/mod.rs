@@ -74,7 +74,11 @@ const _: () = {
     is_unwind_safe::<gryadka::tls::Tls>();
 };
 
+mod functions_ac5bc9ee;
 mod functions_f643916;
+mod only_0b5c327;
 mod paths_900dea8;
+mod paths_ac5bc9ee;
 mod paths_f643916;
+mod types_ac5bc9ee;
 mod types_f643916;
