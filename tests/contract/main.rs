@@ -1,6 +1,8 @@
 //! What every store and every disk must do, asked of each of them; and what every
 //! module must not.
 
+#[path = "../it/support/directory.rs"]
+mod directory;
 mod disks;
 mod layers;
 mod openraft_suite;
@@ -10,6 +12,8 @@ mod redis_server;
 mod rust_api;
 mod snapshot_files;
 mod stores;
+
+use directory::directory;
 
 /// This would not compile if the library chose an allocator for the programs that use it.
 #[global_allocator]

@@ -24,7 +24,7 @@ struct Builder(fn(&Path) -> Disk);
 
 impl StoreBuilder<Types, LogStore, StateMachine, TempDir> for Builder {
     async fn build(&self) -> Result<(TempDir, LogStore, StateMachine), StorageError<Types>> {
-        let directory = tempfile::tempdir().unwrap();
+        let directory = crate::directory();
         let store = Store::open((self.0)(&directory.path().join("disk")), Nonce(1), None).unwrap();
         let (path, cluster) = (directory.path().join("snapshots"), ClusterId::new(7));
         let snapshots =
@@ -68,7 +68,7 @@ fn on_files() {
 /// take far less than a message that holds them is counted for.
 #[test]
 fn entries_from_the_disk_fit_in_a_message() {
-    let directory = tempfile::tempdir().unwrap();
+    let directory = crate::directory();
     let disk = Disk::open(directory.path()).unwrap();
     let commands = vec![(Key::try_from("k").unwrap(), Command::Delete.into()); 256];
     let entry = |index| Entry {

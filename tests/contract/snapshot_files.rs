@@ -53,7 +53,7 @@ fn names(directory: &TempDir) -> Vec<String> {
 
 #[test]
 fn what_was_written_is_read() {
-    let directory = tempfile::tempdir().unwrap();
+    let directory = crate::directory();
     let large = vec![(b"a".to_vec(), vec![1; 1 << 20]), (b"b".to_vec(), vec![2; 100_000])];
     for records in [records(0), records(1), records(100_000), large] {
         let file = write(directory.path(), "1-2-3", &records);
@@ -67,7 +67,7 @@ fn what_was_written_is_read() {
 /// When this test fails, the format changed: raise its version.
 #[test]
 fn the_format_is_that_of_version_2() {
-    let directory = tempfile::tempdir().unwrap();
+    let directory = crate::directory();
     let file = write(directory.path(), "good", &[(b"key".to_vec(), b"value".to_vec())]);
     let bytes = fs::read(&file.path).unwrap();
     let hex: String = bytes.iter().map(|byte| format!("{byte:02x}")).collect();
@@ -80,7 +80,7 @@ fn the_format_is_that_of_version_2() {
 
 /// A small file, and a path beside it for what becomes of it.
 fn small() -> (TempDir, Vec<u8>, PathBuf) {
-    let directory = tempfile::tempdir().unwrap();
+    let directory = crate::directory();
     let file = write(directory.path(), "good", &records(4));
     let path = directory.path().join("bad");
     (directory, fs::read(&file.path).unwrap(), path)
@@ -127,7 +127,7 @@ fn more_than_the_file_is_found() {
 fn blocks_out_of_place_are_found() {
     /// What stands before the content of a frame.
     const HEAD_BYTES: usize = 12;
-    let directory = tempfile::tempdir().unwrap();
+    let directory = crate::directory();
     let block = |key: &str| (key.as_bytes().to_vec(), vec![7; (64 << 10) - 1]);
     let file = write(directory.path(), "good", &["a", "b", "c"].map(block));
     let content = fs::read(&file.path).unwrap();
@@ -168,7 +168,7 @@ fn the_message_names_the_file_the_byte_and_the_remedy() {
 
 #[test]
 fn unfinished_files_go_at_the_start() {
-    let directory = tempfile::tempdir().unwrap();
+    let directory = crate::directory();
     write(directory.path(), "good", &records(1));
     // As when the process is killed.
     std::mem::forget(SnapshotWriter::create(directory.path(), "abandoned", b"").unwrap());
@@ -183,7 +183,7 @@ fn unfinished_files_go_at_the_start() {
 
 #[test]
 fn a_file_that_cannot_be_finished_goes_at_once() {
-    let directory = tempfile::tempdir().unwrap();
+    let directory = crate::directory();
     drop(SnapshotWriter::create(directory.path(), "abandoned", b"").unwrap());
     assert_eq!(names(&directory), [""; 0]);
     let mut receiver = SnapshotReceiver::new(directory.path());
@@ -197,7 +197,7 @@ fn a_file_that_cannot_be_finished_goes_at_once() {
 
 #[test]
 fn a_directory_is_that_of_one_replica() {
-    let directory = tempfile::tempdir().unwrap();
+    let directory = crate::directory();
     let open = || Snapshots::open(directory.path(), OwnCluster::default(), Blocking::AtOnce);
     let first = open().unwrap();
     let receiver = &mut SnapshotReceiver::new(directory.path());
@@ -220,7 +220,7 @@ fn a_directory_is_that_of_one_replica() {
 
 #[test]
 fn names_stay_in_the_directory() {
-    let directory = tempfile::tempdir().unwrap();
+    let directory = crate::directory();
     for name in [
         "",
         ".",
@@ -244,7 +244,7 @@ fn names_stay_in_the_directory() {
 
 #[test]
 fn a_file_can_be_read_from_anywhere() {
-    let directory = tempfile::tempdir().unwrap();
+    let directory = crate::directory();
     let file = write(directory.path(), "good", &records(400));
     let content = fs::read(&file.path).unwrap();
     // It may be replaced while it is sent.
@@ -267,7 +267,7 @@ struct Transfer {
 impl Transfer {
     fn new() -> Self {
         let (_directory, content, _) = small();
-        let directory = tempfile::tempdir().unwrap();
+        let directory = crate::directory();
         let receiver = SnapshotReceiver::new(directory.path());
         Transfer { content, directory, receiver }
     }

@@ -27,7 +27,7 @@ fn name(directory: &Path, addresses: [&str; 3]) {
 }
 
 fn a_node_is_found_where_its_name_leads(protocol: Protocol, hosts: &[Host; 3]) {
-    let directory = tempfile::tempdir().expect("a directory");
+    let directory = crate::support::directory();
     let directory = directory.path();
     let former = hosts.each_ref().map(|host| host.address.as_str());
     name(directory, former);

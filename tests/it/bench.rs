@@ -11,7 +11,7 @@ use serde_json::Value;
 
 #[test]
 fn a_round_measures_each_work_and_leaves_nothing() {
-    let directory = tempfile::tempdir().expect("a directory");
+    let directory = crate::support::directory();
     let subjects = "caspaxos,etcd-v2,limits";
     let arguments = ["--rounds", "1", "--duration", "1s", "--keys", "500", "--subjects", subjects];
     let (table, cells) = measured(&arguments, directory.path());
@@ -32,7 +32,7 @@ fn a_round_measures_each_work_and_leaves_nothing() {
 
 #[test]
 fn a_selected_workload_is_measured_over_grpc() {
-    let directory = tempfile::tempdir().expect("a directory");
+    let directory = crate::support::directory();
     let arguments = ["rows", "memory", "--keys", "100", "--duration", "10ms", "--connections", "2"];
     let (table, _) = measured(&arguments, directory.path());
     let [_, _, row] = table.lines().collect::<Vec<_>>()[..] else { panic!("{table}") };
@@ -56,7 +56,7 @@ fn measured(arguments: &[&str], directory: &Path) -> (String, Value) {
 
 #[test]
 fn growth_is_measured_and_drawn() {
-    let directory = tempfile::tempdir().expect("a directory");
+    let directory = crate::support::directory();
     let svg = directory.path().join("growth.svg");
     let svg_path = svg.to_str().expect("a plain path");
     let programs = program("gryadka");
@@ -87,7 +87,7 @@ fn growth_is_measured_and_drawn() {
 #[test]
 fn a_curve_that_breaks_off_leaves_the_others_alone() {
     let _held = PORTS.lock().unwrap_or_else(PoisonError::into_inner);
-    let directory = tempfile::tempdir().expect("a directory");
+    let directory = crate::support::directory();
     let mut bench = Command::new(program("gryadka-bench"));
     bench.args(["growth", "--rounds", "1", "--duration", "1s", "--dimensions", "nodes"]);
     // There is neither wrk nor etcd.
@@ -104,7 +104,7 @@ fn a_curve_that_breaks_off_leaves_the_others_alone() {
 
 #[test]
 fn a_soak_tells_of_each_window() {
-    let directory = tempfile::tempdir().expect("a directory");
+    let directory = crate::support::directory();
     let arguments = ["soak", "raft", "--windows", "3", "--window", "1s", "--keys", "100"];
     let (table, soak) = measured(&arguments, directory.path());
     let windows = soak["windows"].as_array().expect("windows");

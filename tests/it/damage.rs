@@ -160,7 +160,7 @@ fn damage_is_told_or_changes_nothing(protocol: Protocol) {
     println!("{protocol:?}: {:?}", names(&store));
     drop(cluster);
 
-    let scratch = tempfile::tempdir_in("/dev/shm").expect("a directory in memory");
+    let scratch = crate::support::memory_directory();
     let damaged = scratch.path().join("damaged");
     stopped.write(&damaged);
     let whole = content(&damaged).expect("it is whole");

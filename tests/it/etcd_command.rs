@@ -34,7 +34,7 @@ write a
 
 #[test]
 fn the_documented_commands_replace_etcd_and_bring_it_back() {
-    let (dir, host) = (tempfile::tempdir().unwrap(), own_address());
+    let (dir, host) = (crate::support::directory(), own_address());
     let root = dir.path().display();
     let (client, peer) = (format!("http://{host}:12379"), format!("http://{host}:12380"));
     let settings = format!(
@@ -135,7 +135,7 @@ impl Site<'_> {
 
 #[test]
 fn a_member_with_etcds_tls_rules_is_joined_reset_moved_renewed_and_forced_to_go_on_alone() {
-    let dir = tempfile::tempdir().unwrap();
+    let dir = crate::support::directory();
     let site = Site { dir: dir.path(), host: own_address() };
     let host = &site.host;
     site.issue("ca", "server");

@@ -11,9 +11,8 @@ use crate::support::elections::Elections;
 use crate::support::fake::{Behaviour, Fake};
 use crate::support::hosts::with_hosts;
 use crate::support::load::Load;
-use crate::support::{Cluster, Protocol, wait_for_end, wait_until, wrk};
+use crate::support::{Cluster, Protocol, shipped_timeouts, wait_for_end, wait_until, wrk};
 use gryadka::perseus::lab::Host;
-use serde_json::json;
 
 /// The listener to its peers of the first replica; those of the others are above it.
 const PEER_PORT: usize = 8101;
@@ -31,7 +30,7 @@ fn wait_for_the_others(writers: &Load, gone: usize) {
 
 #[test]
 fn the_leader_is_killed_again_and_again() {
-    let mut cluster = Cluster::replicas(json!({}));
+    let mut cluster = Cluster::replicas(shipped_timeouts());
     let writers = Load::writers(&cluster).measuring_faults();
     let mut gaps = Vec::new();
     for _ in 0..rounds(2, 20) {
@@ -53,7 +52,7 @@ fn the_leader_is_killed_again_and_again() {
 
 #[test]
 fn a_rolling_restart_fails_no_request() {
-    let mut cluster = Cluster::replicas(json!({}));
+    let mut cluster = Cluster::replicas(shipped_timeouts());
     let writers = Load::retrying_writers(&cluster).measuring_faults();
     let mut gaps = Vec::new();
     for _ in 0..rounds(1, 10) {
@@ -88,7 +87,7 @@ fn errors_without_a_fault_or_an_election_are_not_excused() {
 
 #[test]
 fn an_election_is_observed_only_around_it() {
-    let mut cluster = Cluster::replicas(json!({}));
+    let mut cluster = Cluster::replicas(shipped_timeouts());
     let (elections, before) = (Elections::watch(&cluster), Instant::now());
     let leader = cluster.leader().expect("one leads");
     cluster.kill(leader);
@@ -101,7 +100,7 @@ fn an_election_is_observed_only_around_it() {
 #[test]
 #[ignore = "bin/campaign leader-loss runs this, because it needs an idle machine"]
 fn a_busy_cluster_keeps_its_leader() {
-    let cluster = Cluster::replicas(json!({}));
+    let cluster = Cluster::replicas(shipped_timeouts());
     let term = cluster.term();
     for mut load in [0, 1, 2].map(|node| wrk(&cluster, node, "60s", 1000)) {
         assert!(wait_for_end(&mut load).success(), "{}", load.log());

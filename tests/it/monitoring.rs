@@ -62,7 +62,7 @@ fn expressions(board: &Value) -> Vec<String> {
 
 #[test]
 fn a_prometheus_reads_all_that_the_board_shows() {
-    let (address, directory) = (own_address(), tempfile::tempdir().unwrap());
+    let (address, directory) = (own_address(), crate::support::directory());
     let clusters = [Protocol::Caspaxos, Protocol::Raft].map(|protocol| Cluster::start(protocol, 3));
     let prometheus = prometheus(directory.path(), &address, &[&clusters[0], &clusters[1]]);
     wait_until("it listens", || prometheus.log().contains("Server is ready"));
@@ -104,7 +104,7 @@ fn a_prometheus_reads_all_that_the_board_shows() {
 
 #[test]
 fn a_log_for_programs_has_an_object_a_line() {
-    let directory = tempfile::tempdir().unwrap();
+    let directory = crate::support::directory();
     let mut command = Command::new(program("raftkvd"));
     command.current_dir(directory.path()).args(["--log-format", "json", "--host", &own_address()]);
     command.args(["--cluster", &format!("http://{}:9021", own_address())]);

@@ -27,7 +27,7 @@ on_both_protocols! {
 /// Runs the node with a deployment of this text; its status and what it said. It has
 /// made nothing.
 fn run_with(deployment: &str) -> (Option<i32>, String) {
-    let dir = tempfile::tempdir().unwrap();
+    let dir = crate::support::directory();
     std::fs::write(dir.path().join("p1.json"), deployment).unwrap();
     let (status, said) = run_in(dir.path());
     let left: Vec<_> = std::fs::read_dir(dir.path()).unwrap().collect();
@@ -139,7 +139,7 @@ fn a_client_of_http_1_0_ends_no_connection_but_its_own() {
 /// 448 descriptors leave 32 connections to each listener.
 fn idle_connections_make_room_and_leave_descriptors_for_the_node(protocol: Protocol) {
     let address = crate::support::own_address();
-    let dir = tempfile::tempdir().unwrap();
+    let dir = crate::support::directory();
     let text = deployment(protocol, &address).to_string();
     std::fs::write(dir.path().join("p1.json"), text).unwrap();
     let mut limited = Command::new("bash");
@@ -198,7 +198,7 @@ fn event_loops_share_the_keys_of_a_proposer() {
     let address = crate::support::own_address();
     let mut file = deployment(Protocol::Caspaxos, &address);
     file["actors"]["proposer"]["shards"] = 3.into();
-    let dir = tempfile::tempdir().unwrap();
+    let dir = crate::support::directory();
     std::fs::write(dir.path().join("p1.json"), file.to_string()).unwrap();
     let launch = || {
         let mut command = Command::new(program("gryadka"));

@@ -211,7 +211,7 @@ fn start_fake(fault: Fault) -> (Fake, TempDir) {
 
 /// A cluster file of one node.
 fn alone_at(client: &str) -> TempDir {
-    let dir = tempfile::tempdir().unwrap();
+    let dir = crate::support::directory();
     let file = json!({
         "cluster": "test",
         "nodes": { "p1": { "listen": { "client": client } } },

@@ -15,7 +15,7 @@ use tempfile::TempDir;
 /// The scripts and a cluster file, on an address of their own.
 fn checkout(config: &str) -> TempDir {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
-    let dir = tempfile::tempdir().unwrap();
+    let dir = crate::support::directory();
     fs::create_dir(dir.path().join("configs")).unwrap();
     fs::create_dir(dir.path().join("bin")).unwrap();
     for entry in fs::read_dir(root.join("bin")).unwrap().flatten() {

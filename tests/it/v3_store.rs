@@ -27,12 +27,7 @@ fn put(key: String, value_bytes: usize) -> Request {
 #[tokio::test]
 async fn a_follower_returns_a_large_deletion_and_all_members_compact_it() {
     let (keys, value_bytes) = rounds((1_000, 2_500), (1_000_000, 100));
-    // Only the campaign has the machine to itself.
-    let election_ms = rounds(1_000, 150);
-    let mut cluster = Cluster::replicas(json!({
-        "auto_compaction": { "retention": "1s" },
-        "election_ms": { "min": election_ms, "max": 2 * election_ms },
-    }));
+    let mut cluster = Cluster::replicas(json!({ "auto_compaction": { "retention": "1s" } }));
     let (follower, term) = ((cluster.leader().unwrap() + 1) % 3, cluster.term());
     let client = Client::connect(&cluster.url(follower)).await.unwrap().with_timeout(TIMEOUT);
     for batch in 0..keys / 100 {

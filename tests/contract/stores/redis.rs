@@ -37,17 +37,19 @@ fn scripts_that_are_flushed_during_batches_change_nothing() {
     let server = RedisServer::start(&[]);
     let mut subject = RedisSubject::new(server.clone());
     let is_done = std::sync::atomic::AtomicBool::new(false);
+    let flushes = std::sync::atomic::AtomicUsize::new(0);
     std::thread::scope(|scope| {
         let flusher = scope.spawn(|| {
-            let (mut flushes, deadline) = (0, Instant::now() + PATIENCE);
+            let deadline = Instant::now() + PATIENCE;
             // The deadline ends it when the test fails.
             while Instant::now() < deadline && !is_done.load(std::sync::atomic::Ordering::Relaxed) {
                 server.lock().unwrap().command("SCRIPT FLUSH");
-                flushes += 1;
+                flushes.fetch_add(1, std::sync::atomic::Ordering::Relaxed);
             }
-            flushes
         });
-        for counter in 1..100 {
+        let has_flushed = || flushes.load(std::sync::atomic::Ordering::Relaxed) > 10;
+        for counter in (1..).take_while(|counter| *counter < 100 || !has_flushed()) {
+            assert!(!flusher.is_finished(), "the scripts are no longer flushed");
             let calls: Vec<_> =
                 (0..50).map(|number| prepare(&format!("k{number}"), ballot(counter))).collect();
             for reply in subject.serve(&calls) {
@@ -55,7 +57,6 @@ fn scripts_that_are_flushed_during_batches_change_nothing() {
             }
         }
         is_done.store(true, std::sync::atomic::Ordering::Relaxed);
-        assert!(flusher.join().unwrap() > 10);
     });
 }
 

@@ -104,7 +104,7 @@ pub fn identity() -> AcceptorIdentity {
 
 impl EmbeddedSubject {
     pub fn new() -> Self {
-        let directory = tempfile::tempdir().unwrap();
+        let directory = crate::directory();
         let store = admitted(EmbeddedStore::open(directory.path(), identity()).unwrap());
         EmbeddedSubject { directory, store }
     }
@@ -139,7 +139,7 @@ pub fn crash_image(directory: &Path) -> TempDir {
             }
         }
     }
-    let image = tempfile::tempdir().unwrap();
+    let image = crate::directory();
     copy(directory, image.path().into());
     image
 }

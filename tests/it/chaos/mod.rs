@@ -184,7 +184,7 @@ fn raft(cluster: &Cluster, node: usize) -> Value {
 
 /// Each second another matrix: everything is a little unsure, and one way is cut.
 fn whatever_is_dropped_no_answer_is_wrong(protocol: Protocol) {
-    let cluster = Cluster::start_with_chaos(protocol, 3);
+    let cluster = Cluster::with_chaos_and(protocol, 3, crate::support::shipped_timeouts());
     let load = Load::start(&cluster, 6);
     load.wait_for_answers(100);
     load.excuse_all();
@@ -296,7 +296,7 @@ fn chaos_is_refused_where_it_is_not_asked_for(protocol: Protocol) {
 #[test]
 fn who_asks_from_another_machine_is_refused() {
     with_hosts("chaos::who_asks_from_another_machine_is_refused", |[here, there, _]| {
-        let dir = tempfile::tempdir().expect("a directory");
+        let dir = crate::support::directory();
         let node = |host: &Host, name: &str, chaos: Value| {
             let listen = |port: u16| format!("{}:{port}", host.address);
             let deployment = json!({

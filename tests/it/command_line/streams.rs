@@ -61,7 +61,7 @@ fn lines_are_read_as_people_save_them() {
 
 #[test]
 fn a_writer_puts_selected_lines_back() {
-    let (dir, address) = (tempfile::tempdir().unwrap(), crate::support::own_address());
+    let (dir, address) = (crate::support::directory(), crate::support::own_address());
     let line = format!(
         r#"export GRYADKA_ENDPOINTS={address}:8001 GRYADKA_TIMEOUT=100s
         GRYADKA_TOKEN=$(gryadkactl user shop users.json --role write); export GRYADKA_TOKEN

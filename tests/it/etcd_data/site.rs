@@ -38,7 +38,7 @@ fn etcd_program(name: &str) -> PathBuf {
 
 impl Site {
     pub fn new(size: u8) -> Site {
-        Site { dir: tempfile::tempdir().unwrap(), host: own_address(), size }
+        Site { dir: crate::support::directory(), host: own_address(), size }
     }
 
     pub fn path(&self, name: &str) -> PathBuf {

@@ -88,7 +88,7 @@ async fn renewals_leave_a_connection_thread_in_batches_and_are_answered_in_order
 
 #[tokio::test]
 async fn an_outage_neither_shortens_a_lease_nor_leaves_a_failed_waiter_queued() {
-    let mut cluster = Cluster::start(Protocol::Raft, 3);
+    let mut cluster = Cluster::replicas(crate::support::shipped_timeouts());
     let node = (cluster.leader().unwrap() + 1) % 3;
     let others = [(node + 1) % 3, (node + 2) % 3];
     let granted = Instant::now();

@@ -14,7 +14,7 @@ use crate::support::{Cluster, Protocol, get, own_address, program, request, star
 
 #[tokio::test]
 async fn advertised_urls_limits_probes_and_metrics_follow_etcds_settings() {
-    let (dir, host) = (tempfile::tempdir().unwrap(), own_address());
+    let (dir, host) = (crate::support::directory(), own_address());
     let [url, other, peer, probes] =
         [2379, 2378, 2380, 2381].map(|it| format!("http://{host}:{it}"));
     let flags = format!(

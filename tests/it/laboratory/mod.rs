@@ -38,7 +38,7 @@ fn experiment(way: &str, fault: &str, directory: &Path) -> (Output, Results) {
 
 #[test]
 fn a_store_that_is_right_is_not_called_wrong() {
-    let directory = tempfile::tempdir().unwrap();
+    let directory = crate::support::directory();
     let command = || {
         let mut command = command("right", "kill", directory.path());
         command.args(["--target", "caspaxos"]);
@@ -67,7 +67,7 @@ fn a_store_that_is_wrong_is_called_so_first_of_all() {
         // On a busy machine a client may read nothing that was forgotten. Others see what
         // was read, and judge the history by that alone.
         let mut tries = (0..5).map(|_| {
-            let directory = tempfile::tempdir().unwrap();
+            let directory = crate::support::directory();
             let (output, results) = experiment(way, fault, directory.path());
             let history = directory.path().join(format!("out/histories/{way}-{fault}-1.edn"));
             let mut check = Command::new(env!("CARGO_BIN_EXE_perseus"));
@@ -105,7 +105,7 @@ fn shows_what_was_wrong(report: &str) {
 
 #[test]
 fn all_that_the_laboratory_started_ends_with_it() {
-    let directory = tempfile::tempdir().unwrap();
+    let directory = crate::support::directory();
     let mut perseus = command("right", "kill", directory.path()).spawn().unwrap();
     let nodes = || {
         let path = directory.path().join("out/run/right");
@@ -124,7 +124,7 @@ fn all_that_the_laboratory_started_ends_with_it() {
 
 #[test]
 fn an_outage_is_not_measured_shorter_than_it_is() {
-    let directory = tempfile::tempdir().unwrap();
+    let directory = crate::support::directory();
     let (_, results) = experiment("silent", "none", directory.path());
     for node in &results.runs[0].nodes {
         let silence = node.silence_ms[1];
@@ -136,7 +136,7 @@ fn an_outage_is_not_measured_shorter_than_it_is() {
 /// Every round trip is longer than a heartbeat interval.
 #[test]
 fn both_protocols_serve_across_regions() {
-    let directory = tempfile::tempdir().unwrap();
+    let directory = crate::support::directory();
     let mut perseus = Command::new(env!("CARGO_BIN_EXE_perseus"));
     perseus.args(["regions", "--target", "caspaxos", "--target", "raft", "--duration", "1s"]);
     perseus.args(["--round-trips", "70ms,70ms,140ms", "--out"]).arg(directory.path());

@@ -11,7 +11,7 @@ use crate::support::{program, wait_until};
 
 #[test]
 fn concurrent_user_changes_all_reach_the_linked_file() {
-    let root = tempfile::tempdir().unwrap();
+    let root = crate::support::directory();
     let directory = root.path();
     symlink("real/users.json", directory.join("link.json")).unwrap();
     std::thread::scope(|scope| {

@@ -58,7 +58,7 @@ fn the_last_disk_is_verified_and_moves_to_a_new_address(protocol: Protocol) {
 
 #[test]
 fn a_member_on_a_volume_is_rebuilt_with_its_certificate() {
-    let (root, volume) = (tempfile::tempdir().unwrap(), tempfile::tempdir_in("/dev/shm").unwrap());
+    let (root, volume) = (tempfile::tempdir().unwrap(), crate::support::memory_directory());
     let (directory, host) = (root.path(), own_address());
     symlink(&volume, directory.join("raftkvd-3")).unwrap();
     Authority::open(&directory.join("certs/ca.pem")).unwrap();

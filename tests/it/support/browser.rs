@@ -27,7 +27,7 @@ pub struct Browser {
 impl Browser {
     /// Opens a page.
     pub fn open(url: &str) -> Browser {
-        let profile = tempfile::tempdir().expect("a directory");
+        let profile = super::directory();
         let mut command = Command::new("chromedriver");
         // Browsers leave files where temporary ones are.
         command.arg("--port=0").env("TMPDIR", profile.path());

@@ -6,9 +6,11 @@
 
 pub mod browser;
 pub mod campaign;
+mod directory;
 pub mod elections;
 pub mod fake;
 pub mod hosts;
+mod http;
 pub mod load;
 pub mod recorded;
 pub mod redis_server;
@@ -19,6 +21,9 @@ use std::process::{Command, ExitStatus};
 use std::sync::atomic::{AtomicU16, Ordering};
 use std::time::{Duration, Instant};
 
+pub use self::http::*;
+pub use directory::{directory, memory_directory};
+use gryadka::config::RaftSettings;
 use gryadka::identity::ClusterId;
 use gryadka::perseus::cluster::{Cluster as Processes, ClusterError, ends_with_stdin, etcd};
 pub use gryadka::perseus::cluster::{Process, Protocol, cluster_file};
@@ -90,7 +95,7 @@ pub fn program(name: &str) -> PathBuf {
 /// A directory with the scripts, the shipped configurations and the matrix in it, as in a
 /// clone of the repository.
 pub fn checkout() -> TempDir {
-    let dir = tempfile::tempdir().expect("a directory");
+    let dir = directory();
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     let mut copy = Command::new("cp");
     copy.arg("-r").args(["bin", "configs", "matrix"].map(|name| root.join(name))).arg(dir.path());
@@ -145,8 +150,7 @@ pub struct Cluster {
 }
 
 impl Cluster {
-    /// Starts `count` nodes with embedded stores and the settings that are
-    /// shipped, and waits until each of them serves.
+    /// Starts `count` nodes with embedded stores, and waits until each of them serves.
     pub fn start(protocol: Protocol, count: usize) -> Cluster {
         let address = own_address();
         Cluster::of_file(protocol, &file_at(&address, protocol, count), address)
@@ -154,8 +158,16 @@ impl Cluster {
 
     /// The same, with nodes that may be upset.
     pub fn start_with_chaos(protocol: Protocol, count: usize) -> Cluster {
+        Cluster::with_chaos_and(protocol, count, serde_json::json!({}))
+    }
+
+    /// The same, with these settings on Raft.
+    pub fn with_chaos_and(protocol: Protocol, count: usize, raft: serde_json::Value) -> Cluster {
         let address = own_address();
         let mut file = file_at(&address, protocol, count);
+        if protocol == Protocol::Raft {
+            file["raft"] = raft;
+        }
         (1..=count).for_each(|i| file["nodes"][format!("p{i}")]["chaos"] = true.into());
         Cluster::of_file(protocol, &file, address)
     }
@@ -199,7 +211,7 @@ impl Cluster {
         Cluster::with_command(protocol, file, address, || Command::new(program("gryadka")))
     }
 
-    /// The same, with another command for each.
+    /// The same, with another command for each. Raft gets long timeouts unless the file has some.
     pub fn with_command(
         protocol: Protocol,
         file: &serde_json::Value,
@@ -207,8 +219,9 @@ impl Cluster {
         command: impl Fn() -> Command,
     ) -> Cluster {
         let size = file["nodes"].as_object().map_or(1, |nodes| nodes.len());
+        let file = with_long_timeouts(file.clone());
         Cluster::new(protocol, address, |dir| {
-            Processes::new(file, dir, |number| {
+            Processes::new(&file, dir, |number| {
                 in_directory(threads::mix(command(), number, size), dir)
             })
         })
@@ -219,7 +232,7 @@ impl Cluster {
         address: String,
         nodes: impl FnOnce(&Path) -> Result<Processes, ClusterError>,
     ) -> Cluster {
-        let dir = tempfile::tempdir().expect("a directory");
+        let dir = directory();
         let processes = nodes(dir.path()).unwrap_or_else(|error| panic!("{error}"));
         Cluster { protocol, processes, dir, address }
     }
@@ -328,6 +341,23 @@ impl Cluster {
     }
 }
 
+/// Keeps a busy machine from causing elections, and idle replicas from using it. A failover still
+/// fits into the deadline of a request.
+fn with_long_timeouts(mut file: serde_json::Value) -> serde_json::Value {
+    let has_timeouts = ["heartbeat_ms", "election_ms"].iter().any(|it| !file["raft"][it].is_null());
+    if file["replicas"].is_object() && !has_timeouts && !campaign::is_campaign() {
+        file["raft"]["heartbeat_ms"] = 200.into();
+        file["raft"]["election_ms"] = serde_json::json!({ "min": 1_000, "max": 2_000 });
+    }
+    file
+}
+
+/// The `raft` settings for a test that is about failover, or that needs many elections.
+pub fn shipped_timeouts() -> serde_json::Value {
+    let RaftSettings { heartbeat_ms, election_ms, .. } = RaftSettings::default();
+    serde_json::json!({ "heartbeat_ms": heartbeat_ms, "election_ms": election_ms })
+}
+
 fn in_directory(mut command: Command, directory: &Path) -> Command {
     command.current_dir(directory);
     command
@@ -351,105 +381,4 @@ pub fn move_to_redis(file: &mut serde_json::Value, address: &str, first_port: u1
     for (acceptor, port) in acceptors.values_mut().zip(first_port..) {
         *acceptor = serde_json::json!({ "storage": { "host": address, "port": port } });
     }
-}
-
-/// What a server answered.
-#[derive(Debug, Clone)]
-pub struct Answer {
-    pub status: u16,
-    pub headers: Vec<(String, String)>,
-    pub body: Vec<u8>,
-}
-
-impl Answer {
-    pub fn text(&self) -> &str {
-        std::str::from_utf8(&self.body).expect("a text")
-    }
-
-    pub fn json(&self) -> serde_json::Value {
-        serde_json::from_slice(&self.body).unwrap_or_else(|_| panic!("not JSON: {self:?}"))
-    }
-
-    pub fn header(&self, name: &str) -> Option<&str> {
-        let found = self.headers.iter().find(|(given, _)| given.eq_ignore_ascii_case(name));
-        found.map(|(_, value)| value.as_str())
-    }
-}
-
-/// One request on a connection of its own; any status is an answer.
-pub fn request(
-    method: &str,
-    url: &str,
-    body: Option<(&str, &[u8])>,
-) -> Result<Answer, ureq::Error> {
-    request_with(method, url, &[], body)
-}
-
-/// The same with headers.
-pub fn request_with(
-    method: &str,
-    url: &str,
-    headers: &[(&str, &str)],
-    body: Option<(&str, &[u8])>,
-) -> Result<Answer, ureq::Error> {
-    let agent: ureq::Agent = ureq::Agent::config_builder()
-        .http_status_as_error(false)
-        .allow_non_standard_methods(true)
-        .timeout_global(Some(Duration::from_secs(20)))
-        .build()
-        .into();
-    let mut builder = ureq::http::Request::builder().method(method).uri(url);
-    for (name, value) in headers {
-        builder = builder.header(*name, *value);
-    }
-    let mut response = match body {
-        None => agent.run(builder.body(()).expect("a request"))?,
-        Some((content_type, bytes)) => {
-            let builder = builder.header("content-type", content_type);
-            agent.run(builder.body(bytes).expect("a request"))?
-        }
-    };
-    let headers = response.headers().iter();
-    let headers =
-        headers.map(|(name, value)| (name.to_string(), value.to_str().unwrap_or("").to_string()));
-    Ok(Answer {
-        status: response.status().as_u16(),
-        headers: headers.collect(),
-        body: response.body_mut().with_config().limit(64 << 20).read_to_vec()?,
-    })
-}
-
-pub const FORM: &str = "application/x-www-form-urlencoded";
-
-/// A request to the v2 API with a form.
-pub fn form_request(method: &str, url: &str, form: &str) -> Answer {
-    request(method, url, Some((FORM, form.as_bytes())))
-        .unwrap_or_else(|error| panic!("{url}: {error}"))
-}
-
-/// A GET that must be answered. A node that stood still for longer than a request may take
-/// to arrive has not read it, and is asked again.
-pub fn get(url: &str) -> Answer {
-    let ask = || request("GET", url, None).unwrap_or_else(|error| panic!("{url}: {error}"));
-    let answer = ask();
-    if answer.status == 408 { ask() } else { answer }
-}
-
-/// Writes a value, and again while the node says that it cannot: on a busy machine another
-/// one may come to lead. How long the try took that was done.
-pub fn write(url: &str, value: &[u8]) -> Duration {
-    let mut began = Instant::now();
-    wait_until(&format!("{url} is written"), || {
-        began = Instant::now();
-        let answer = put(url, value);
-        assert!([204, 503, 504].contains(&answer.status), "{answer:?}");
-        answer.status == 204
-    });
-    began.elapsed()
-}
-
-/// A PUT of raw bytes that must be answered.
-pub fn put(url: &str, body: &[u8]) -> Answer {
-    let body = Some(("application/octet-stream", body));
-    request("PUT", url, body).unwrap_or_else(|error| panic!("{url}: {error}"))
 }

@@ -34,7 +34,7 @@ impl RedisServer {
 
     /// The same at an address that nobody else uses.
     pub fn at(host: &str, port: u16, arguments: &[&str]) -> RedisServer {
-        let directory = tempfile::tempdir().unwrap();
+        let directory = super::directory();
         let mut command = ends_with_stdin("redis-server");
         command.args(["--port", &port.to_string(), "--bind", host, "--dir"]).arg(directory.path());
         command.args(["--appendonly", "yes", "--appendfsync", "always", "--save", ""]);
@@ -87,7 +87,14 @@ impl RedisServer {
 
     fn try_command(&self, words: &str) -> ::redis::RedisResult<::redis::Value> {
         let client = ::redis::Client::open((&*self.address.host, self.address.port))?;
-        let mut connection = client.get_connection_with_timeout(PATIENCE)?;
+        // A read with a timeout fails when a signal arrives, as when another test's child exits.
+        let interrupted = std::io::Error::from(rustix::io::Errno::INTR).to_string();
+        let mut connection = loop {
+            match client.get_connection_with_timeout(PATIENCE) {
+                Err(error) if error.to_string().contains(&interrupted) => {}
+                connection => break connection?,
+            }
+        };
         let mut words = words.split(' ');
         let mut command = ::redis::cmd(words.next().unwrap());
         words.for_each(|word| {

@@ -10,8 +10,6 @@ mod history;
 use std::sync::Arc;
 use std::thread::JoinHandle;
 
-use serde_json::json;
-
 use crate::chaos::matrix::Matrix;
 use crate::support::campaign::rounds;
 use crate::support::{Cluster, Protocol, file_at, own_address, wait_until};
@@ -54,8 +52,9 @@ impl Run {
         let address = own_address();
         let mut file = file_at(&address, Protocol::Raft, 3);
         (1..=3).for_each(|i| file["nodes"][format!("p{i}")]["chaos"] = true.into());
-        file["raft"] =
-            json!({ "snapshot_entries": rounds(40, 500), "keep_entries": rounds(40, 500) });
+        file["raft"] = crate::support::shipped_timeouts();
+        file["raft"]["snapshot_entries"] = rounds(40, 500).into();
+        file["raft"]["keep_entries"] = rounds(40, 500).into();
         let cluster = Cluster::of_file(Protocol::Raft, &file, address);
         let clients = Arc::new(Clients::new(cluster.urls()));
         let shared = clients.clone();

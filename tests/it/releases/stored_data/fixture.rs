@@ -64,7 +64,7 @@ pub fn run(command: &mut Command, code: i32) -> String {
 impl Fixture {
     pub fn unpack(release: &Path, kind: &str) -> Fixture {
         let (directory, archive) =
-            (TempDir::new().unwrap(), release.join(format!("{kind}.tar.xz")));
+            (crate::support::directory(), release.join(format!("{kind}.tar.xz")));
         run(Command::new("tar").arg("-xJf").arg(archive).current_dir(&directory), 0);
         let read = |name| fs::read(directory.path().join(name)).unwrap();
         let start = serde_json::from_slice(&read("start.json")).unwrap();
@@ -191,7 +191,7 @@ pub fn index(method: &str, url: &str, key: &str, query: &str) -> u64 {
 pub fn check_values(url: &str, expected: &Expected) -> BTreeMap<String, u64> {
     let listing = send("GET", &format!("{url}/v2/keys/?recursive=true")).json();
     let (mut listed, mut indices) = (leaves(&listing["node"]), BTreeMap::new());
-    let (values, mut checksums) = (TempDir::new().unwrap(), String::new());
+    let (values, mut checksums) = (crate::support::directory(), String::new());
     let read = |key: &str, status| {
         let response = send("GET", &format!("{url}/{}", escape(key)));
         assert_eq!(response.status, status, "{url}: {key}");
