@@ -42,6 +42,11 @@ groups:
         expr: gryadka_disk_full{job=~"gryadka.*"} == 1
         annotations:
           summary: "{{ $labels.instance }} is rejecting writes: its disk is full"
+      - alert: GryadkaTombstoneBacklog
+        # Raise the ten minutes if collection.retain_ms is longer than five.
+        expr: max by (job) (gryadka_deleted_keys{job=~"gryadka.*"}) > 10000 and max by (job) (gryadka_deleted_keys_oldest_seconds{job=~"gryadka.*"}) > 600
+        annotations:
+          summary: "{{ $labels.job }}: {{ $value }} deleted keys are not being collected; see GET /collector"
       - alert: GryadkaRestoreUnfinished
         expr: min by (job) (gryadka_restoring{job=~"gryadka.*"}) == 1
         for: 15m

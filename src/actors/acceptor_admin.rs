@@ -2,6 +2,7 @@
 
 mod merged;
 mod nodes;
+mod sweeps;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

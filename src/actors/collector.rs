@@ -1,21 +1,37 @@
-//! Removes the registers of deleted keys behind the clients' backs.
+//! Removes the registers of deleted keys in the background.
 //!
-//! Every proposer's node has a collector. Each looks at what one acceptor holds
-//! of deleted keys, leaves those alone that were deleted lately, and has its
-//! proposer collect the others, collection by collection. Two that work at once get into
-//! each other's way and no further: the collection of one of them comes to nothing.
+//! Every proposer's node has a collector. It raises a watermark four times per retention period,
+//! and after each one it sweeps the tombstones of the acceptor that has the most. The proposer
+//! decides what is safe to remove; the collector only sets the pace, and holds no more than a few
+//! pages of keys. It stands by while another node raises watermarks. Two that work concurrently
+//! only repeat each other's work.
 
-use std::collections::HashMap;
+use std::cell::{Cell, RefCell};
 use std::sync::{Arc, Mutex};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
+use futures::stream::{FuturesUnordered, StreamExt};
 use rand::Rng;
 use serde::Serialize;
+use tokio::sync::Notify;
+use tokio::time::{Instant, sleep};
 
 use super::acceptor_admin::AcceptorAdmin;
-use crate::caspaxos::{AcceptorId, Age, CollectedKeys, ListKind};
+use crate::caspaxos::{AcceptorId, AcceptorStatus, Age, Collected, ListPage, TombstoneFloor};
 use crate::config::CollectionSettings;
 use crate::kv::Key;
+
+/// How many watermarks are raised per retention period. Each costs a pass over all tombstones.
+const WATERMARKS_PER_RETENTION: u32 = 4;
+/// How far a watermark lies above the ballots that were seen, to cover those that were not.
+const LEAP: u64 = 1 << 22;
+const BATCH_KEYS: usize = 256;
+/// The batches in flight. Clients' calls wait behind them, so only a sweep that is late has more.
+const BATCHES: usize = 4;
+const BATCHES_WHEN_LATE: usize = 16;
+const TIMEOUT: Duration = Duration::from_secs(3);
+/// A sweep is abandoned after this many pages in a row have failed.
+const PAGE_TRIES: u32 = 8;
 
 /// How far a collector has come, since its node started.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize)]
@@ -27,9 +43,10 @@ pub struct CollectorStatus {
     pub left: u64,
     /// Batches.
     pub collections: u64,
-    /// Deleted keys that some acceptor holds, as of the last look.
+    /// The most deleted keys that a responding acceptor holds.
     pub backlog: u64,
-    /// For how long it has known the oldest of them, in seconds.
+    /// For how long the oldest of them may have waited, in seconds. Near 0 while another node
+    /// collects.
     pub oldest_seconds: u64,
     /// What keeps it from collecting, if something does.
     pub waits_for: Option<String>,
@@ -50,142 +67,245 @@ impl CollectorView {
     }
 }
 
-/// A deleted key that was seen.
-struct Seen {
-    /// Tells this deletion from a later one.
-    modified_index: u64,
-    since: Instant,
-    /// The look at which it was seen last.
-    look: u64,
-}
-
 /// The collector of a node.
 pub struct Collector {
     acceptors: AcceptorAdmin,
     settings: CollectionSettings,
     view: CollectorView,
-    seen: HashMap<Key, Seen>,
-    looks: u64,
-    /// The age of the acceptors as of the last look, and own collections since.
-    age: Age,
-    /// How many collections in a row came to nothing.
-    failures: u32,
+}
+
+/// What the two loops of a running collector share.
+#[derive(Default)]
+struct Progress {
+    /// The number of tombstones at each acceptor; empty while collection has to wait.
+    dead: RefCell<Vec<(AcceptorId, u64)>>,
+    /// Signals a new watermark.
+    raised: Notify,
+    /// What the proposer would remove.
+    due: Cell<Option<TombstoneFloor>>,
+    /// Covers all tombstones that were listed.
+    highest: Cell<TombstoneFloor>,
+    /// The cluster's own dead registers, which are never removed.
+    reserved: Cell<u64>,
+    /// The tombstones from before this time are gone; `None` without a backlog.
+    clean_until: Cell<Option<Instant>>,
+}
+
+/// Decides which node raises the next watermark, and when.
+#[derive(Default)]
+struct Turn {
+    /// The highest age that was seen or asked for; `None` before the first look.
+    age: Option<Age>,
+    /// No watermark is raised before this.
+    next_at: Option<Instant>,
+    rival_seen_at: Option<Instant>,
 }
 
 impl Collector {
-    /// The most deleted keys that it has its eye on.
-    const MAX_SEEN: usize = 100_000;
-    /// How long a collection may take.
-    const BATCH_TIMEOUT: Duration = Duration::from_secs(2);
-    /// After failures it pauses longer, up to so many intervals.
-    const LONGEST_PAUSE: u32 = 64;
-
     /// A collector that has seen nothing yet.
     pub fn new(
         acceptors: AcceptorAdmin,
         settings: CollectionSettings,
         view: CollectorView,
     ) -> Self {
-        let (seen, age) = (HashMap::new(), Age::default());
-        Collector { acceptors, settings, view, seen, looks: 0, age, failures: 0 }
+        Collector { acceptors, settings, view }
     }
 
     /// Collects until the node ends.
-    pub async fn run(mut self) {
+    pub async fn run(self) {
+        let progress = Progress::default();
+        futures::join!(self.keep_raising(&progress), self.keep_sweeping(&progress));
+    }
+
+    fn interval(&self) -> Duration {
+        Duration::from_millis(self.settings.interval_ms.get())
+    }
+
+    fn retain(&self) -> Duration {
+        Duration::from_millis(self.settings.retain_ms)
+    }
+
+    /// The time between watermarks.
+    fn period(&self) -> Duration {
+        (self.retain() / WATERMARKS_PER_RETENTION).max(self.interval())
+    }
+
+    async fn keep_raising(&self, progress: &Progress) {
+        let mut turn = Turn::default();
         loop {
-            let interval = Duration::from_millis(self.settings.interval_ms.get());
-            let pauses = Self::LONGEST_PAUSE.min(1 << self.failures.min(16));
             // Not in step with the other nodes' collectors.
             let jitter = rand::rng().random_range(0.5..1.5);
-            tokio::time::sleep((interval * pauses).mul_f64(jitter)).await;
-            let waits_for = self.collect().await.err();
-            self.view.update(|status| status.waits_for = waits_for);
+            sleep(self.interval().mul_f64(jitter)).await;
+            let waits_for = self.raise_if_due(&mut turn, progress).await.err();
+            let oldest = progress.clean_until.get().map_or(0, |since| since.elapsed().as_secs());
+            self.view.update(|it| (it.waits_for, it.oldest_seconds) = (waits_for, oldest));
         }
     }
 
-    /// Looks once, and collects all that is due. An error says what it waits
-    /// for.
-    async fn collect(&mut self) -> Result<(), String> {
+    /// An error says what collection waits for.
+    async fn raise_if_due(&self, turn: &mut Turn, progress: &Progress) -> Result<(), String> {
+        let statuses = self.look(progress).await.inspect_err(|_| drop(progress.dead.take()))?;
+        let fences = statuses.iter().map(|(_, status)| &status.fence);
+        let Some(newest) = fences.max_by_key(|fence| fence.age) else { return Ok(()) };
+        if turn.age.is_some_and(|age| age < newest.age)
+            && newest.collected.watermark_since().is_some()
+        {
+            turn.rival_seen_at = Some(Instant::now());
+            progress.clean_until.set(progress.clean_until.get().and(turn.rival_seen_at));
+        }
+        turn.age = turn.age.max(Some(newest.age));
+        let is_within = |at: Option<Instant>, time| at.is_some_and(|at| at.elapsed() < time);
+        // A backlog that has just appeared may be only the promises of writes in flight.
+        let is_old = progress.clean_until.get().is_some_and(|it| it.elapsed() >= self.period());
+        if is_within(turn.rival_seen_at, (self.period() + self.interval()) * 2) {
+            return Err("another node's collector is at work".into());
+        } else if !is_old || turn.next_at.is_some_and(|at| Instant::now() < at) {
+            return Ok(());
+        }
+        turn.age = turn.age.max(Some(newest.age.next_in(newest.epoch)));
+        let seen = progress.highest.get().max(newest.floor);
+        let floor = TombstoneFloor { counter: seen.counter.saturating_add(LEAP), ..seen };
+        let raised = self.acceptors.raise_watermark(floor, self.retain(), TIMEOUT).await;
+        let pause = if raised.is_some() { self.period() } else { self.period() / 2 };
+        turn.next_at = Instant::now().checked_add(pause);
+        progress.due.set(raised.ok_or("an acceptor did not raise its age")?.due);
+        progress.raised.notify_one();
+        Ok(())
+    }
+
+    /// Updates the backlog from the acceptors that respond. Fails unless all of them serve.
+    async fn look(&self, progress: &Progress) -> Result<Vec<(AcceptorId, AcceptorStatus)>, String> {
+        let statuses = self.acceptors.statuses().await;
+        let dead = statuses.iter().filter_map(|(_, status)| Some(status.as_ref()?.dead));
+        if let Some(most) = dead.max() {
+            let backlog = most.saturating_sub(progress.reserved.get());
+            self.view.update(|status| status.backlog = backlog);
+            let since = progress.clean_until.get().unwrap_or_else(Instant::now);
+            progress.clean_until.set((backlog > 0).then_some(since));
+        }
         if !self.acceptors.configuration().is_settled() {
             return Err("a change of acceptors is under way".into());
         }
-        let statuses = self.acceptors.statuses().await;
-        let (mut backlog, mut holder, known) = (0, None, self.age);
-        for (id, status) in &statuses {
-            let Some(status) = status else {
-                // When it is back it may have an older deletion of a key than the others.
-                self.seen.clear();
-                return Err(format!("acceptor {id} does not answer"));
-            };
-            self.age = self.age.max(status.fence.age);
-            if status.dead >= backlog {
-                (backlog, holder) = (status.dead, Some(id.clone()));
-            }
-        }
-        self.view.update(|status| status.backlog = backlog);
-        match holder.filter(|_| backlog > 0) {
-            Some(holder) => self.look(holder).await?,
-            None => self.seen.clear(),
-        }
-        let oldest = self.seen.values().map(|seen| seen.since.elapsed()).max();
-        let oldest_seconds = oldest.unwrap_or_default().as_secs();
-        self.view.update(|status| status.oldest_seconds = oldest_seconds);
-        if self.age > known && self.looks > 1 {
-            return Err("another node's collector is at work".into());
-        }
-        let due = self.due();
-        for keys in due.chunks(CollectedKeys::MAX_KEYS) {
-            let keys = keys.to_vec();
-            for (key, _) in &keys {
-                self.seen.remove(key);
-            }
-            let collected = self.acceptors.collect(keys, Self::BATCH_TIMEOUT).await;
-            self.view.update(|status| {
-                status.collected += collected.removed as u64;
-                status.left += collected.left as u64;
-                status.collections += 1;
-                status.backlog = status.backlog.saturating_sub(collected.removed as u64);
-            });
-            if collected.removed == 0 {
-                self.failures += 1;
-                return Err("the last collection removed no keys".into());
-            }
-            self.failures = 0;
-            self.age = self.age.next_in(self.acceptors.configuration().epoch);
-            tokio::time::sleep(Duration::from_millis(self.settings.pause_ms)).await;
-        }
-        Ok(())
+        let serving = statuses.into_iter().map(|(id, status)| match status {
+            Some(status) if status.is_confirmed && status.cluster.is_some() => Ok((id, status)),
+            Some(_) => Err(format!("acceptor {id} is not serving")),
+            None => Err(format!("acceptor {id} does not answer")),
+        });
+        let serving: Vec<_> = serving.collect::<Result<_, _>>()?;
+        progress.dead.replace(serving.iter().map(|(id, it)| (id.clone(), it.dead)).collect());
+        Ok(serving)
     }
 
-    /// Notes which deleted keys an acceptor holds.
-    async fn look(&mut self, holder: AcceptorId) -> Result<(), String> {
-        self.looks += 1;
-        let (now, look, mut after) = (Instant::now(), self.looks, None);
+    async fn keep_sweeping(&self, progress: &Progress) {
         loop {
-            let kind = ListKind::Dead;
-            let page = self.acceptors.page(holder.clone(), None, kind, after).await?;
-            for entry in page.entries.into_iter().filter(|entry| !entry.key.is_reserved()) {
-                let modified_index = entry.record.modified_index;
-                let new = Seen { modified_index, since: now, look };
-                let seen = self.seen.entry(entry.key).or_insert(new);
-                if seen.modified_index != modified_index {
-                    (seen.modified_index, seen.since) = (modified_index, now);
+            progress.raised.notified().await;
+            let (began, mut swept, mut total) = (Instant::now(), Vec::new(), Collected::default());
+            let (is_due, mut is_complete) = (progress.due.get().is_some(), true);
+            while let Some(holder) = self.next_holder(&swept, progress).await {
+                is_complete &= self.sweep(&holder, began, &mut total, progress).await;
+                swept.push(holder);
+                if began.elapsed() > self.period() {
+                    break;
                 }
-                seen.look = look;
+                // The counts are fresh again after this.
+                sleep(self.interval() * 2).await;
             }
-            after = page.more_after;
-            if after.is_none() || self.seen.len() >= Self::MAX_SEEN {
-                break;
+            if is_due && is_complete && total.left <= total.removed.max(BATCH_KEYS) {
+                let clean = began.checked_sub(self.retain() + self.period());
+                progress.clean_until.update(|since| since.and(since.max(clean)));
             }
         }
-        self.seen.retain(|_, seen| seen.look == look);
-        Ok(())
     }
 
-    /// The keys that were deleted long enough ago, with the indices of the deletions.
-    fn due(&self) -> Vec<(Key, u64)> {
-        let retain = Duration::from_millis(self.settings.retain_ms);
-        let due = self.seen.iter().filter(|(_, seen)| seen.since.elapsed() >= retain);
-        due.map(|(key, seen)| (key.clone(), seen.modified_index)).collect()
+    /// The acceptor with the most tombstones, unless one that was swept has about as many.
+    async fn next_holder(&self, swept: &[AcceptorId], progress: &Progress) -> Option<AcceptorId> {
+        self.wait_for_acceptors(progress).await;
+        let dead = progress.dead.borrow();
+        let known = dead.iter().filter(|(id, _)| swept.contains(id)).map(|(_, count)| *count).max();
+        let (id, most) = dead.iter().max_by_key(|(_, count)| *count)?;
+        known.is_none_or(|known| *most > known + known / 16).then(|| id.clone())
     }
+
+    async fn wait_for_acceptors(&self, progress: &Progress) {
+        while progress.dead.borrow().is_empty() {
+            sleep(self.interval() / 4).await;
+        }
+    }
+
+    /// Passes over the tombstones of one acceptor. Returns whether it reached their end.
+    async fn sweep(
+        &self,
+        holder: &AcceptorId,
+        began: Instant,
+        total: &mut Collected,
+        progress: &Progress,
+    ) -> bool {
+        let (mut batches, mut keys, mut after) = (FuturesUnordered::new(), Vec::new(), None);
+        let is_complete = loop {
+            let is_late = began.elapsed() > self.period() / 2;
+            let Some(page) = self.page(holder, after, is_late, progress).await else { break false };
+            after = page.more_after.clone();
+            keys.extend(due_keys(page, progress));
+            while keys.len() >= BATCH_KEYS || (after.is_none() && !keys.is_empty()) {
+                let batch = keys.drain(..keys.len().min(BATCH_KEYS)).collect();
+                batches.push(self.acceptors.sweep(batch, TIMEOUT));
+                while batches.len() >= if is_late { BATCHES_WHEN_LATE } else { BATCHES } {
+                    self.count(batches.next().await.unwrap_or_default(), total);
+                }
+            }
+            if after.is_none() {
+                break true;
+            }
+        };
+        while let Some(collected) = batches.next().await {
+            self.count(collected, total);
+        }
+        is_complete
+    }
+
+    /// Waits out a link that is down, so that the sweep continues where it was.
+    async fn page(
+        &self,
+        holder: &AcceptorId,
+        after: Option<Key>,
+        is_late: bool,
+        progress: &Progress,
+    ) -> Option<ListPage> {
+        for failures in 0..PAGE_TRIES {
+            if failures > 0 || (after.is_some() && !is_late) {
+                sleep(Duration::from_millis(self.settings.pause_ms)).await;
+            }
+            self.wait_for_acceptors(progress).await;
+            if let Ok(page) = self.acceptors.tombstones(holder.clone(), after.clone()).await {
+                let reserved = page.entries.iter().filter(|entry| entry.key.is_reserved());
+                // They sort first.
+                if after.is_none() {
+                    progress.reserved.set(reserved.count() as u64);
+                }
+                return Some(page);
+            }
+        }
+        None
+    }
+
+    fn count(&self, collected: Collected, total: &mut Collected) {
+        total.removed += collected.removed;
+        total.left += collected.left;
+        self.view.update(|status| {
+            status.collected += collected.removed as u64;
+            status.left += collected.left as u64;
+            status.collections += 1;
+        });
+    }
+}
+
+/// The keys of a page that are due. The next watermark will cover the others.
+fn due_keys(page: ListPage, progress: &Progress) -> impl Iterator<Item = Key> {
+    let entries = page.entries.into_iter().filter(|entry| !entry.key.is_reserved());
+    entries.filter_map(|entry| {
+        let (counter, index) = (entry.accepted.counter, entry.record.modified_index);
+        let floor = TombstoneFloor { counter, index };
+        progress.highest.update(|highest| highest.max(floor));
+        progress.due.get().is_some_and(|due| due.max(floor) == due).then_some(entry.key)
+    })
 }

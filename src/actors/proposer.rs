@@ -8,6 +8,7 @@ pub(super) mod keyspace;
 mod listings;
 mod messages;
 pub(super) mod shards;
+pub(super) mod sweeps;
 mod watchers;
 
 use std::collections::{BTreeMap, HashMap};
@@ -49,6 +50,7 @@ struct Client {
 enum Operator {
     OfStep(oneshot::Sender<Result<Epoch, ReconfigurationError>>),
     OfCollection(oneshot::Sender<Collected>),
+    OfWatermark(oneshot::Sender<sweeps::Raised>),
 }
 
 struct ListingUnderWay {

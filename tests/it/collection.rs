@@ -240,6 +240,10 @@ fn collection_waits_for_an_acceptor_that_is_down() {
     wait_until("it says whom it waits for", || {
         get(&collector).json()["waitsFor"] == "acceptor a3 does not answer"
     });
+    wait_until("the backlog and its age are visible", || {
+        let status = get(&collector).json();
+        status["backlog"].as_u64() >= Some(1) && status["oldestSeconds"].as_u64() >= Some(1)
+    });
     let acceptors = get(&format!("{}/acceptors", cluster.admin_url(0))).json();
     // A key that was asked for and never written may be among them.
     assert!(acceptors[0]["status"]["deleted"].as_u64() >= Some(1), "{acceptors}");

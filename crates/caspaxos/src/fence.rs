@@ -104,6 +104,15 @@ impl CollectedKeys {
         self.0.first().is_some_and(|before| *before <= age.0)
     }
 
+    /// If the age is a watermark, which names no keys: the last age that may have named some.
+    #[doc(hidden)]
+    pub fn watermark_since(&self) -> Option<Age> {
+        match self.0[..] {
+            [before] => Some(Age(before)),
+            _ => None,
+        }
+    }
+
     /// Whether the key may be one of them. A proposer's own fence has no keys: then
     /// any key may be.
     pub fn may_hold(&self, key: &Key) -> bool {

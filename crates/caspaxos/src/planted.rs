@@ -57,7 +57,28 @@ pub enum Bug {
     /// Expiry takes any lease with the same TTL for the one that was timed, even a renewal.
     #[cfg(feature = "planted-bugs")]
     RenewalKeepsCountdown,
+    /// A sweep removes what each acceptor holds, although they disagree.
+    #[cfg(feature = "planted-bugs")]
+    SweepsWithoutAgreement,
+    /// A sweep removes a tombstone whose index is above the floor.
+    #[cfg(feature = "planted-bugs")]
+    SweepsAnyIndex,
+    /// An attempt that has outlived two watermarks is still settled as excluded.
+    #[cfg(feature = "planted-bugs")]
+    TrustsSweptLineage,
 }
+
+/// Whether a bug is planted whose variant exists only with the feature.
+macro_rules! is_planted {
+    ($planted:expr, $bug:ident) => {{
+        #[cfg(feature = "planted-bugs")]
+        let bug = Some($crate::Bug::$bug);
+        #[cfg(not(feature = "planted-bugs"))]
+        let bug = None;
+        bug.is_some_and(|bug| $planted.is(bug))
+    }};
+}
+pub(crate) use is_planted;
 
 /// The bug that is planted in a proposer or an acceptor, if one is.
 #[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]

@@ -25,7 +25,8 @@
 //! ([`cluster`]): to find out which one it is ([`identification`]), to make sure
 //! that an acceptor's store is no old copy ([`confirmation`]), a step to another
 //! configuration ([`reconfiguration`]) and the removal of deleted registers
-//! ([`collection`]). An optional fifth expires keys and serves watches ([`observer`]).
+//! ([`collection`], or in bulk [`sweeping`]). An optional fifth expires keys and serves watches
+//! ([`observer`]).
 
 mod admission;
 mod backing_off;
@@ -41,6 +42,7 @@ mod observer;
 mod reconfiguration;
 mod round;
 mod settings;
+mod sweeping;
 mod thrifty;
 mod turns;
 mod waiting;
@@ -67,6 +69,7 @@ use identification::Identification;
 use observer::Observer;
 use reconfiguration::Reconfiguration;
 use round::Round;
+use sweeping::Sweeping;
 use waiting::{Asker, Pending};
 use work::{Phase, Work};
 
@@ -85,6 +88,7 @@ pub struct Proposer {
     confirmations: BTreeMap<AcceptorId, Confirmation>,
     reconfiguration: Option<Reconfiguration>,
     collection: Option<Collection>,
+    sweeping: Sweeping,
     observer: Option<Box<Observer>>,
 }
 
@@ -103,6 +107,7 @@ impl fmt::Debug for Proposer {
             .field("confirmations", &self.confirmations)
             .field("reconfiguration", &self.reconfiguration)
             .field("collection", &self.collection)
+            .field("sweeping", &self.sweeping)
             .finish_non_exhaustive()
     }
 }
@@ -135,6 +140,7 @@ impl Proposer {
             index_floor: configuration.index_floor(),
             configuration,
             age: Age::default(),
+            watermarks_since: Age::default(),
             floor: TombstoneFloor::default(),
             has_written: false,
             cached: Cache::new(settings.cached_bytes),
@@ -157,6 +163,7 @@ impl Proposer {
             confirmations: BTreeMap::new(),
             reconfiguration: None,
             collection: None,
+            sweeping: Sweeping::default(),
             observer: None,
         }
     }
@@ -272,7 +279,7 @@ impl Proposer {
             Event::Reconfigure { id, step, deadline } => self.reconfigure(id, step, deadline),
             Event::Collect { id, keys, deadline } => self.collect(id, keys, deadline),
             Event::TimerFired { token } => match self.task_of(&token) {
-                Some(task) => self.on_task_timer(task),
+                Some(task) => self.on_task_timer(task, &token),
                 None => self.in_round(&token, |round| round.on_timer()),
             },
         }

@@ -19,8 +19,8 @@ pub struct CollectionSettings {
     /// given. So long the outcome of a request with an `Idempotency-Key` is
     /// remembered at least.
     pub retain_ms: u64,
-    /// The pause between two batches, in milliseconds; 50 unless given. Each
-    /// batch makes the rounds under way begin anew.
+    /// The pause between two pages of tombstones, in milliseconds; 50 unless given.
+    /// A collector that is late does not pause.
     pub pause_ms: u64,
 }
 

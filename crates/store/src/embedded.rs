@@ -262,7 +262,10 @@ impl Registers for DiskRegisters {
         let was_leased = register.value.lineage.lease().is_some();
         let (written, told) = step(register);
         let Some(changed) = written else {
-            read.into_iter().for_each(|register| self.known.insert(key.clone(), register));
+            // The index of the disk knows that a register is absent.
+            if let Some(register) = read.filter(|register| !register.is_new()) {
+                self.known.insert(key.clone(), register);
+            }
             return Ok(told);
         };
         let (name, level) = (key.as_str(), changed.value.feature_level());
@@ -281,7 +284,10 @@ impl Registers for DiskRegisters {
             (true, false) => self.writes.remove(Space::Acceptor, leased()),
             _ => {}
         }
-        self.known.insert(key.clone(), changed);
+        match changed.is_new() {
+            true => drop(self.known.take(key)),
+            false => self.known.insert(key.clone(), changed),
+        }
         Ok(told)
     }
 

@@ -6,6 +6,7 @@ use actix::{Context, Handler};
 use serde_json::{Map, Value, json};
 
 use super::super::admin::{Collect, Describe, Follow, Inquire, Reconfigure, Siblings};
+use super::sweeps::Raised;
 use super::{Operator, Proposer};
 use crate::caspaxos::{
     AcceptorId, Collected, CommandId, Configuration, Epoch, Event, Fence, OldCopy,
@@ -128,8 +129,12 @@ impl Proposer {
     }
 
     pub(super) fn collected(&mut self, id: CommandId, collected: Collected) {
-        if let Some(Operator::OfCollection(answer)) = self.operators.remove(&id) {
-            let _ = answer.send(collected);
+        match self.operators.remove(&id) {
+            Some(Operator::OfCollection(answer)) => drop(answer.send(collected)),
+            Some(Operator::OfWatermark(answer)) if collected.left == 0 => {
+                let _ = answer.send(Raised { due: self.core.due_floor() });
+            }
+            Some(Operator::OfWatermark(_) | Operator::OfStep(_)) | None => {}
         }
     }
 }

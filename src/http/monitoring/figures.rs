@@ -196,7 +196,7 @@ const FIGURES: &[Figure] = &[
     figure(Kind::Gauge, "gryadka_configuration_settled", "configuration/settled", &[], "1 if no membership change is in progress."),
     figure(Kind::Counter, "gryadka_collected_keys_total", "collector/collected", &[], "Tombstones garbage-collected from all acceptors."),
     figure(Kind::Gauge, "gryadka_deleted_keys", "collector/backlog", &[], "Tombstones awaiting garbage collection."),
-    figure(Kind::Gauge, "gryadka_deleted_keys_oldest_seconds", "collector/oldestSeconds", &[], "Time since the collector first saw the oldest remaining tombstone."),
+    figure(Kind::Gauge, "gryadka_deleted_keys_oldest_seconds", "collector/oldestSeconds", &[], "How long the oldest remaining tombstone may have waited; near 0 while another node collects."),
     // Raft.
     figure(Kind::Gauge, "etcd_server_has_leader", "hasLeader", &[], "1 if this replica leads or has recently heard from a leader."),
     figure(Kind::Gauge, "etcd_server_is_leader", "isLeader", &[], "1 if this replica is the leader."),

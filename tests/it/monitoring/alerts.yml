@@ -12,6 +12,11 @@ tests:
       - {series: 'gryadka_member_serving{job="gryadka",instance="p1",member="a3"}', values: 0+0x20}
       - {series: 'gryadka_member_serving{job="gryadka",instance="p3",member="a1"}', values: 0+0x20}
       - {series: 'gryadka_request_duration_seconds_count{job="gryadka",instance="p3",outcome="unknown"}', values: 0+9x20}
+      - {series: 'gryadka_deleted_keys{job="gryadka",instance="p1"}', values: 0+9000x20}
+      - {series: 'gryadka_deleted_keys_oldest_seconds{job="gryadka",instance="p1"}', values: 60+60x20}
+      # No alert for many tombstones that are collected in time.
+      - {series: 'gryadka_deleted_keys{job="gryadka-dev",instance="d"}', values: 900000+0x20}
+      - {series: 'gryadka_deleted_keys_oldest_seconds{job="gryadka-dev",instance="d"}', values: 90+0x20}
       # No alerts for one failed request, a single node, or a real etcd.
       - {series: 'gryadka_request_duration_seconds_count{job="gryadka",instance="p1",outcome="failed"}', values: 0+0x7 1+0x12}
       - {series: 'up{job="gryadka-dev",instance="d"}', values: 1+0x20}
@@ -25,3 +30,4 @@ tests:
           - {labels: '{alertname="GryadkaNoFaultTolerance"}', value: 1}
           - {labels: '{alertname="GryadkaMemberNotServing"}', value: 1}
           - {labels: '{alertname="GryadkaUnknownOutcomes"}', value: 1}
+          - {labels: '{alertname="GryadkaTombstoneBacklog"}', value: 1}

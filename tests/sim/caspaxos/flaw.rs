@@ -29,7 +29,7 @@ pub enum Flaw {
 
 impl Flaw {
     /// All of them.
-    pub const ALL: [Flaw; 29] = [
+    pub const ALL: [Flaw; 32] = [
         Flaw::Proposer(Bug::CachedPromiseSurvivesTimeout),
         Flaw::Proposer(Bug::ReadsFromOne),
         Flaw::Proposer(Bug::ReappliesUnknown),
@@ -37,6 +37,9 @@ impl Flaw {
         Flaw::Proposer(Bug::CachedPromiseSurvivesConfiguration),
         Flaw::Proposer(Bug::CollectsWithoutAges),
         Flaw::Proposer(Bug::ForgetsPromises),
+        Flaw::Proposer(Bug::SweepsWithoutAgreement),
+        Flaw::Proposer(Bug::SweepsAnyIndex),
+        Flaw::Proposer(Bug::TrustsSweptLineage),
         Flaw::Proposer(Bug::HidesValues),
         Flaw::Proposer(Bug::AdmitsAnyStore),
         Flaw::Proposer(Bug::IgnoresDrift),
@@ -85,6 +88,9 @@ impl Flaw {
             Flaw::Proposer(Bug::ChecksHoldOnReceipt | Bug::ChecksBatchOnReceipt) => Focus::Restores,
             Flaw::Proposer(Bug::HidesValues) => Focus::FromFiveToThree,
             Flaw::Proposer(Bug::CollectsWithoutAges | Bug::ForgetsPromises) => Focus::Collections,
+            Flaw::Proposer(
+                Bug::SweepsWithoutAgreement | Bug::SweepsAnyIndex | Bug::TrustsSweptLineage,
+            ) => Focus::Sweeps,
             Flaw::Nothing
             | Flaw::Proposer(_)
             | Flaw::Acceptor(_)

@@ -71,6 +71,7 @@ fn every_seed_is_linearizable_and_goes_on_after_faults() {
         ("disks that were lost", seen.disks_lost * 4),
         ("admissions that came after the loss of a disk", seen.late_admissions * 4),
         ("collected keys", seen.collected * 4),
+        ("swept keys", seen.swept * 4),
         ("acceptors of an earlier cluster", seen.strangers),
         ("acceptors with an old copy of their disk", seen.old_copies * 4),
         ("old copies that were found out", seen.old_copies_found * 4),
@@ -231,6 +232,21 @@ fn finds_a_collection_without_ages() {
 #[test]
 fn finds_a_collected_register_that_forgets_its_promise() {
     is_found(Flaw::Proposer(Bug::ForgetsPromises));
+}
+
+#[test]
+fn finds_a_sweep_of_acceptors_that_disagree() {
+    is_found(Flaw::Proposer(Bug::SweepsWithoutAgreement));
+}
+
+#[test]
+fn finds_a_sweep_above_the_floor_of_indices() {
+    is_found(Flaw::Proposer(Bug::SweepsAnyIndex));
+}
+
+#[test]
+fn finds_a_command_that_is_applied_again_after_a_sweep() {
+    is_found(Flaw::Proposer(Bug::TrustsSweptLineage));
 }
 
 fn shows_as(bug: Bug, sign: &str) {

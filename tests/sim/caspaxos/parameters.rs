@@ -57,6 +57,8 @@ pub enum Focus {
     FromFiveToThree,
     /// Deleted registers are collected.
     Collections,
+    /// Tombstones rest long enough to be swept, while messages are lost and commands linger.
+    Sweeps,
     /// An acceptor loses its disk while acceptors come and go.
     DiskLoss,
     /// Acceptors leave after a collection, and are wiped to come back.
@@ -145,7 +147,7 @@ impl Parameters {
         weights[0] += random.random_range(1..8);
         weights[1] += 1;
         let collects = match focus {
-            Focus::Collections | Focus::Wipes => true,
+            Focus::Collections | Focus::Sweeps | Focus::Wipes => true,
             Focus::BallotsComeAgain | Focus::FromFiveToThree | Focus::UnevenQuorums => false,
             Focus::Anything
             | Focus::Changes
@@ -283,6 +285,19 @@ impl Parameters {
                 let pause = Span(2_000, 20_000);
                 self.changes.iter_mut().for_each(|changes| changes.pause = pause);
             }
+            Focus::Sweeps => {
+                (self.keys, self.clients, self.operations) = (2, 4, 40);
+                (self.fault, self.crash_point) = (None, 0.0);
+                (self.think, self.deadline) = (Span(0, 60_000), Span(100_000, 500_000));
+                (self.network.loss, self.network.slow) = (*pick(random, &[0.03, 0.1]), 0.0);
+                (self.network.delay, self.fsync) = (Span(50, 300), Span(50, 100));
+                // A command whose replies are lost rests until its register is swept.
+                let rest = Duration::from_millis(100);
+                (self.settings.round_timeout, self.settings.longest_backoff) = (rest, rest);
+                self.settings.round_trip = rest / 2;
+                self.collection = Some(Span(1_000, 4_000));
+                self.weights = [2, 2, 1, 0, 0, 6, 0, 2, 0];
+            }
             Focus::Collections => {
                 self.keys = 1;
                 self.proposers = 4;
@@ -303,7 +318,7 @@ impl Parameters {
 
     fn draw_changes(random: &mut SmallRng, focus: Focus) -> Option<Changes> {
         let sizes = match focus {
-            Focus::BallotsComeAgain | Focus::Collections => return None,
+            Focus::BallotsComeAgain | Focus::Collections | Focus::Sweeps => return None,
             Focus::Anything | Focus::Coordination | Focus::Restores if random.random_bool(0.55) => {
                 return None;
             }
@@ -323,6 +338,7 @@ impl Parameters {
             | Focus::BallotsComeAgain
             | Focus::Changes
             | Focus::Collections
+            | Focus::Sweeps
             | Focus::Coordination
             | Focus::Restores => 0.3,
         };

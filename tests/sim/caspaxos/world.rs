@@ -18,6 +18,7 @@ use super::proposer::SimProposer;
 use super::statistics::Statistics;
 
 mod asking;
+mod collecting;
 mod counting;
 mod disk_loss;
 mod faults;
@@ -137,6 +138,8 @@ pub struct World {
     keys: Vec<Key>,
     running: BTreeMap<CommandId, PendingOperation>,
     operator: Operator,
+    /// The collections that are sweeps.
+    sweeps: BTreeSet<CommandId>,
     disk_loss: DiskLoss,
     locking: Locking,
     counting: Counting,
@@ -188,6 +191,7 @@ impl World {
             proposers: Vec::new(),
             running: BTreeMap::new(),
             operator,
+            sweeps: BTreeSet::new(),
             disk_loss: DiskLoss::default(),
             locking: Locking::default(),
             counting: Counting::default(),

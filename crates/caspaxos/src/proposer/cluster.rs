@@ -14,7 +14,7 @@ use super::identification::Identification;
 use super::reconfiguration::{Progress, Reconfiguration};
 use super::waiting::{Asker, Pending, Waiting};
 use super::work::Phase;
-use kv::{Key, Outcome};
+use kv::{Cache, Key, Outcome};
 
 /// What a reply or a timer belongs to that is of no round.
 pub enum Task {
@@ -23,6 +23,7 @@ pub enum Task {
     Confirmation(AcceptorId),
     Reconfiguration,
     Collection,
+    Sweeping,
     Observer,
 }
 
@@ -38,6 +39,8 @@ impl Proposer {
             Some(Task::Reconfiguration)
         } else if self.observer.as_ref().is_some_and(|observer| observer.is_meant(token)) {
             Some(Task::Observer)
+        } else if self.sweeping.is_meant(token) {
+            Some(Task::Sweeping)
         } else {
             let collection = self.collection.as_ref();
             collection.filter(|collection| collection.is_meant(token)).map(|_| Task::Collection)
@@ -117,12 +120,21 @@ impl Proposer {
                 gone.map(|(key, work)| (key, &mut work.waiting)).collect();
             gone.sort_unstable_by_key(|(key, _)| *key);
             gone.into_iter().for_each(|(_, waiting)| waiting.give_up_tried(context));
+            let since = fence.collected.watermark_since();
+            if since.is_some() {
+                // The ages of an epoch start at a multiple of 2^32.
+                let count = (fence.age.0 - context.age.0).min(fence.age.0 % (1 << 32));
+                let works = self.works.iter_mut().filter(|(key, _)| !key.is_reserved());
+                works.for_each(|(_, work)| work.waiting.note_watermarks(count));
+            }
+            context.watermarks_since = since.unwrap_or(fence.age);
             context.age = fence.age;
             context.floor = context.floor.max(fence.floor);
             context.pass(context.floor.counter);
         }
         if is_older || !context.is_planted(Bug::CachedPromiseSurvivesConfiguration) {
-            context.cached.clear();
+            // A new one, since clearing would keep the memory of its table.
+            context.cached = Cache::new(context.settings.cached_bytes);
         }
         if let Some(configuration) = configuration {
             assert_eq!(configuration.validate(), Ok(()), "rule 11: quorums meet");
@@ -132,6 +144,7 @@ impl Proposer {
             context.effects.push(Effect::Configured(configuration.clone()));
             // Who took note of an acceptor may know by now that another one has its name.
             self.confirmations.clear();
+            self.sweeping.follow_configuration(context);
         }
         self.begin_anew(|phase| !matches!(phase, Phase::BackingOff));
         true
@@ -155,6 +168,7 @@ impl Proposer {
         let context = &mut self.context;
         match task {
             Task::Identification => self.on_identity_reply(from, reply),
+            Task::Sweeping => self.on_sweeping_reply(token, from, reply),
             Task::Observer => {
                 let Some(observer) = &mut self.observer else { return };
                 observer.on_reply(token.round, &from, reply, context);
@@ -175,9 +189,10 @@ impl Proposer {
         }
     }
 
-    pub(super) fn on_task_timer(&mut self, task: Task) {
+    pub(super) fn on_task_timer(&mut self, task: Task, token: &Token) {
         match task {
             Task::Identification => self.on_identity_timer(),
+            Task::Sweeping => self.sweeping.on_timer(token.round, &mut self.context),
             Task::Observer => {
                 self.observer.iter_mut().for_each(|it| it.on_timer(&mut self.context))
             }
@@ -258,16 +273,18 @@ impl Proposer {
         let all = keys.len();
         // A key that somebody works on would only be disturbed.
         keys.retain(|(key, _)| !self.works.contains_key(key) && !key.is_reserved());
-        let may_start = self.context.cluster.is_some()
-            && self.context.configuration.is_settled()
-            && self.reconfiguration.is_none()
-            && self.collection.is_none();
-        if may_start && !keys.is_empty() {
+        if self.may_collect() && self.collection.is_none() && !keys.is_empty() {
             self.collection = Some(Collection::start(id, keys, deadline, &mut self.context));
         } else {
             let collected = Collected { removed: 0, left: all };
             self.context.effects.push(Effect::Collected { id, collected });
         }
+    }
+
+    pub(super) fn may_collect(&self) -> bool {
+        self.context.cluster.is_some()
+            && self.context.configuration.is_settled()
+            && self.reconfiguration.is_none()
     }
 
     fn go_on_collecting(&mut self, progress: CollectionProgress) {

@@ -12,6 +12,7 @@ use super::super::{
 };
 use super::contest::Contest;
 use super::settings::Counts;
+use super::sweeping::GRACE_WATERMARKS;
 use identity::{ClusterId, RestoreMark};
 use kv::{Cache, Key, Outcome, Record, Weighed};
 
@@ -57,6 +58,8 @@ pub struct Context {
     pub index_floor: u64,
     /// Up to where it knows of collected registers.
     pub age: Age,
+    /// All ages after this one, up to `age`, were watermarks.
+    pub watermarks_since: Age,
     /// Where absent registers stand.
     pub floor: TombstoneFloor,
     /// Whether a value was sent since the acceptors were marked.
@@ -144,6 +147,11 @@ impl Context {
         let (full, Configuration { prepare, accept, .. }) = (&self.full[..], &self.configuration);
         let is_missed = |quorum: &Quorum| quorum.is_out_of_reach_without(full);
         (!full.is_empty() && (is_missed(prepare) || is_missed(accept))).then_some(full)
+    }
+
+    /// No tombstone has been removed that was written under this age or a later one.
+    pub fn keeps_tombstones_since(&self) -> Age {
+        self.watermarks_since.max(Age(self.age.0.saturating_sub(GRACE_WATERMARKS)))
     }
 
     /// Reports a chosen value to the observer, if it may need it.

@@ -30,6 +30,7 @@ use identity::FeatureLevel;
 use kv::Key;
 use watching::Watching;
 
+pub use commands::settling_command;
 pub use mirror::WatcherId;
 pub use settings::ObserverSettings;
 pub use watching::Notice;

@@ -6,12 +6,13 @@ use std::time::Duration;
 
 use smallvec::SmallVec;
 
-use super::super::planted::Bug;
+use super::super::planted::{Bug, is_planted};
 use super::super::{
     Annotation, Ballot, Change, ChangeFunction, CommandId, Effect, Failure, Fate, Instant, Lease,
     Leases, Lifetime, Lineage, RegisterValue, Version,
 };
 use super::context::{Context, Report};
+use super::sweeping::GRACE_WATERMARKS;
 use identity::RestoreMark;
 use kv::v2::Action;
 use kv::{Command, Outcome, Record, Submission, apply};
@@ -25,6 +26,8 @@ pub enum Asker {
     Reconfiguration,
     /// The observer, under this number.
     Observer(u64),
+    /// Nobody waits for the result.
+    Nobody,
 }
 
 /// What a command does beyond its effect on the record.
@@ -64,6 +67,8 @@ pub struct Pending {
     /// A value was met that remembers the request: an earlier try of it took
     /// effect, or may do so.
     is_remembered: bool,
+    /// How many watermarks were raised since it was first tried.
+    watermarks: u64,
     /// It was answered while a round had it in hand; its place is kept until
     /// the round is over.
     is_answered: bool,
@@ -84,6 +89,7 @@ impl Pending {
             deadline,
             attempts: SmallVec::new(),
             is_remembered: false,
+            watermarks: 0,
             is_answered: false,
         }
     }
@@ -100,7 +106,7 @@ impl Pending {
     fn writes_a_key(&self) -> bool {
         match self.asker {
             Asker::Client(_) => !self.submission.is_read(),
-            Asker::Observer(_) => matches!(self.intent, Intent::Expire(_)),
+            Asker::Observer(_) | Asker::Nobody => matches!(self.intent, Intent::Expire(_)),
             Asker::Reconfiguration => false,
         }
     }
@@ -185,6 +191,7 @@ impl Pending {
                 context.reports.push(Report::Ended(id, has_changed));
             }
             Asker::Reconfiguration => context.decision = Some(result),
+            Asker::Nobody => {}
         }
     }
 
@@ -204,15 +211,18 @@ impl Pending {
 
     /// What became of its attempts, as far as `base` descends from them: its
     /// outcome, `Unknown`, or `None` when it is to be applied to `base`.
-    fn settle(&mut self, base: &Lineage) -> Option<Result<Outcome, Failure>> {
+    fn settle(&mut self, base: &Lineage, context: &Context) -> Option<Result<Outcome, Failure>> {
         let with_fate = |fate| self.attempts.iter().find(|it| base.fate_of(it.change) == fate);
         if let Some(included) = with_fate(Fate::Included) {
             // It need not be the last attempt.
             self.leases = included.leases.clone();
             return Some(Ok(included.outcome.clone()));
         }
-        let is_lost =
-            with_fate(Fate::Forgotten).is_some() || self.attempts.len() >= Self::MAX_ATTEMPTS;
+        // After the grace period, a sweep may have removed the register that included an attempt.
+        let is_lost = (self.watermarks > GRACE_WATERMARKS
+            && !is_planted!(context.planted, TrustsSweptLineage))
+            || with_fate(Fate::Forgotten).is_some()
+            || self.attempts.len() >= Self::MAX_ATTEMPTS;
         is_lost.then_some(Err(Failure::Unknown))
     }
 }
@@ -309,6 +319,12 @@ impl Waiting {
         self.fail(|pending| !pending.is_untried(), context);
     }
 
+    /// This many watermarks were raised.
+    pub fn note_watermarks(&mut self, count: u64) {
+        let tried = self.0.iter_mut().filter(|pending| !pending.is_untried());
+        tried.for_each(|pending| pending.watermarks = pending.watermarks.saturating_add(count));
+    }
+
     /// Expires, and takes out all that are answered; only between rounds.
     pub fn sweep(&mut self, context: &mut Context) {
         self.expire(context);
@@ -361,7 +377,7 @@ impl Waiting {
         let mut outcomes = Vec::with_capacity(limit.min(self.0.len()));
         while outcomes.len() < limit.min(self.0.len()) {
             let pending = &mut self.0[outcomes.len()];
-            let settled = pending.settle(&base.lineage).filter(|_| !ignores_lineage);
+            let settled = pending.settle(&base.lineage, context).filter(|_| !ignores_lineage);
             let (submission, lifetime) = (&pending.submission, pending.lifetime());
             let remembered =
                 || lifetime.recall(&requests, &current, submission).filter(|_| !ignores_requests);

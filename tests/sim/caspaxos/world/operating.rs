@@ -60,7 +60,7 @@ impl Operator {
         Operator { is_down: false, wanted, proposer: 0, doing, attempt: 0, ids: FIRST_ID }
     }
 
-    fn next_id(&mut self) -> CommandId {
+    pub(super) fn next_id(&mut self) -> CommandId {
         self.ids += 1;
         self.ids
     }
@@ -382,32 +382,6 @@ impl World {
 
     // ---- collection ----
 
-    pub(super) fn plan_collection(&mut self) {
-        if let Some(span) = self.parameters.collection {
-            let after = span.draw(&mut self.random);
-            self.plan(after, Happening::Collects);
-        }
-    }
-
-    /// Some proposer collects what some acceptor shows as dead.
-    pub(super) fn on_collects(&mut self) -> Result<(), String> {
-        if self.is_settling {
-            return Ok(());
-        }
-        self.plan_collection();
-        let acceptor = self.random.random_range(0..self.acceptors.len());
-        let Some(proposer) = self.any_proposer() else { return Ok(()) };
-        let keys = self.acceptors[acceptor].dead_keys();
-        if keys.is_empty() || self.acceptors[acceptor].is_down() {
-            return Ok(());
-        }
-        let id = self.operator.next_id();
-        let timeout = self.random.random_range(5_000..100_000);
-        let deadline = Duration::from_micros(self.now + timeout);
-        let life = self.proposers[proposer].life;
-        self.give(proposer, life, Event::Collect { id, keys, deadline })
-    }
-
     /// The proposer that the operator reads: mostly the one that has come
     /// furthest, at times any.
     fn proposer_for_operator(&mut self) -> Option<usize> {
@@ -424,7 +398,7 @@ impl World {
     }
 
     /// A proposer that is up, if there is one.
-    fn any_proposer(&mut self) -> Option<usize> {
+    pub(super) fn any_proposer(&mut self) -> Option<usize> {
         let up: Vec<usize> =
             (0..self.proposers.len()).filter(|each| !self.proposers[*each].is_down).collect();
         (!up.is_empty()).then(|| up[self.random.random_range(0..up.len())])

@@ -33,6 +33,8 @@ pub struct Resuming<'a> {
     /// Whether the mirror has everything that was chosen before the watch arrived.
     pub is_current: bool,
     pub age: Age,
+    /// The tombstones of this age and later ones still exist.
+    pub kept_since: Age,
     pub now: Instant,
 }
 
@@ -157,8 +159,8 @@ impl Resuming<'_> {
         if from.digest == current.digest || is_recorded(self.mirror) {
             return true;
         }
-        let has_tombstones =
-            from.age == self.age && !self.mirror.views[self.scope].lacks_tombstones;
+        let has_tombstones = (self.kept_since..=self.age).contains(&from.age)
+            && !self.mirror.views[self.scope].lacks_tombstones;
         let changes = match self.bookmarks.snapshot(from) {
             _ if !self.is_current => return false,
             Some(listed) => self.changes_since(listed),

@@ -130,8 +130,9 @@ impl Watching {
     fn try_start(&mut self, id: WatcherId, is_current: bool, context: &Context) -> bool {
         let Watching { mirror, bookmarks, watchers, .. } = self;
         let Watcher { watch, scope, position } = watchers.get_mut(&id).expect("it was added");
-        let (age, now) = (context.age, context.now);
-        let mut resuming = Resuming { mirror, bookmarks, watch, scope, is_current, age, now };
+        let (age, kept_since, now) = (context.age, context.keeps_tombstones_since(), context.now);
+        let mut resuming =
+            Resuming { mirror, bookmarks, watch, scope, is_current, age, kept_since, now };
         match resuming.start() {
             None => return false,
             Some(Ok((start, started))) => {

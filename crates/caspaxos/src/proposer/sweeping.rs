@@ -1,0 +1,357 @@
+//! Removes tombstones in bulk, with no state per tombstone and no new age per batch.
+//!
+//! A [collection](super::collection) raises the age for each batch, which restarts every round in
+//! the cluster. Here one age covers all tombstones that exist when it is raised:
+//!
+//! 1. A **watermark** is an age that names no keys, with a floor above the ballots in use. Once all
+//!    acceptors have raised it, none accepts or promises a ballot below that floor again. So a
+//!    ballot below it also proves that a tombstone is older than the watermark.
+//! 2. A **sweep** reads a key from all acceptors. If each has either the same tombstone, below the
+//!    watermark, or no value, then no older value exists or can still arrive. Each acceptor then
+//!    removes the register, unless it has promised a ballot above the watermark. Acceptors that
+//!    disagree are repaired by an ordinary round, and a later sweep removes the key.
+//!
+//! A watermark is due only after [`GRACE_WATERMARKS`] later ones. The latest floor must cover the
+//! tombstone's index, so that the key's indices go on. A command whose attempt has outlived more
+//! watermarks than that no longer trusts a lineage that excludes the attempt, because the register
+//! that included it may be gone. The same holds for a watcher's cursor.
+//!
+//! Keys are independent, and every step can be lost or repeated: a lost message leaves one key for
+//! the next sweep.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::time::Duration;
+
+use super::Proposer;
+use super::context::Context;
+use super::observer::settling_command;
+use super::waiting::{Asker, Pending};
+use super::work::note;
+use crate::planted::is_planted;
+use crate::{
+    AcceptorId, Ballot, Bug, Collected, CollectedKeys, CommandId, Effect, Epoch, Fence, Instant,
+    MembershipRequest, Observed, RegisterRequest, Reply, Request, Token, TombstoneFloor,
+};
+use kv::{Key, Record};
+
+/// How many later watermarks must be complete before one is due.
+pub const GRACE_WATERMARKS: u64 = 3;
+/// No repair starts while the proposer works on this many keys.
+const MAX_WORKS: usize = 4096;
+
+/// A watermark that is being raised.
+#[derive(Clone, Debug)]
+struct Raising {
+    id: CommandId,
+    round: u64,
+    fence: Fence,
+    retain: Duration,
+    aged: Vec<AcceptorId>,
+}
+
+/// One key of a sweep.
+#[derive(Clone, Debug, Default)]
+struct Item {
+    /// The ballot that each acceptor has accepted.
+    read: Vec<(AcceptorId, Ballot)>,
+    is_live: bool,
+    highest_index: u64,
+    removed: Vec<AcceptorId>,
+}
+
+/// What to do with a key that all acceptors have reported.
+#[derive(PartialEq, Eq, Debug)]
+enum Verdict {
+    Remove,
+    Repair,
+    Leave,
+}
+
+impl Item {
+    fn verdict(&self, due: TombstoneFloor, context: &Context) -> Verdict {
+        let mut accepted = self.read.iter().map(|(_, ballot)| *ballot).filter(|it| !it.is_zero());
+        let newest = accepted.clone().max().unwrap_or(Ballot::ZERO);
+        let is_clean = !self.is_live && accepted.all(|ballot| ballot == newest);
+        if newest.counter > due.counter {
+            Verdict::Leave
+        } else if !is_clean && !is_planted!(context.planted, SweepsWithoutAgreement) {
+            Verdict::Repair
+        } else if self.highest_index > due.index && !is_planted!(context.planted, SweepsAnyIndex) {
+            Verdict::Leave
+        } else {
+            Verdict::Remove
+        }
+    }
+}
+
+/// A batch of keys that is being swept.
+#[derive(Clone, Debug)]
+struct Sweep {
+    id: CommandId,
+    due: TombstoneFloor,
+    deadline: Instant,
+    items: BTreeMap<Key, Item>,
+    /// The keys that are not removed so far count as left.
+    collected: Collected,
+}
+
+/// The watermarks and sweeps of a proposer, under one configuration.
+#[derive(Clone, Debug, Default)]
+pub struct Sweeping {
+    epoch: Epoch,
+    acceptors: Vec<AcceptorId>,
+    raising: Option<Raising>,
+    /// The counters of the watermarks that are not due yet, and when they were complete.
+    watermarks: VecDeque<(Instant, u64)>,
+    /// The counter of the newest watermark that is due, with the index of the latest one.
+    due: Option<TombstoneFloor>,
+    /// By round.
+    sweeps: BTreeMap<u64, Sweep>,
+    /// When a sweep last got a reply.
+    replied_at: Instant,
+}
+
+impl Sweeping {
+    pub fn is_meant(&self, token: &Token) -> bool {
+        self.sweeps.contains_key(&token.round)
+            || self.raising.as_ref().is_some_and(|raising| raising.round == token.round)
+    }
+
+    /// Ends everything if the configuration has changed: the acceptors may be others.
+    pub fn follow_configuration(&mut self, context: &mut Context) {
+        if self.epoch != context.configuration.epoch {
+            self.end_raising(false, context);
+            while let Some((&round, _)) = self.sweeps.first_key_value() {
+                self.end_sweep(round, context);
+            }
+            let (epoch, acceptors) =
+                (context.configuration.epoch, context.configuration.acceptors());
+            let acceptors = acceptors.cloned().collect();
+            *self = Sweeping { epoch, acceptors, ..Sweeping::default() };
+        }
+    }
+
+    fn end_raising(&mut self, is_raised: bool, context: &mut Context) -> Option<Raising> {
+        let raising = self.raising.take()?;
+        let collected = Collected { removed: 0, left: usize::from(!is_raised) };
+        context.effects.push(Effect::Collected { id: raising.id, collected });
+        Some(raising)
+    }
+
+    fn end_sweep(&mut self, round: u64, context: &mut Context) {
+        if let Some(Sweep { id, collected, .. }) = self.sweeps.remove(&round) {
+            context.effects.push(Effect::Collected { id, collected });
+        }
+    }
+
+    /// Returns the fence once every acceptor has raised its age for this very watermark.
+    fn on_raised(
+        &mut self,
+        from: AcceptorId,
+        reply: Option<Reply>,
+        context: &mut Context,
+    ) -> Option<Fence> {
+        if !matches!(reply, Some(Reply::FenceRaised { is_aged: true, .. })) {
+            self.end_raising(false, context);
+            return None;
+        }
+        let aged = &mut self.raising.as_mut()?.aged;
+        note(aged, from);
+        if aged.len() < self.acceptors.len() {
+            return None;
+        }
+        let Raising { fence, retain, .. } = self.end_raising(true, context)?;
+        let mut counter = self.due.map(|due| due.counter);
+        while self.watermarks.len() as u64 >= GRACE_WATERMARKS
+            && let Some(&(raised_at, older)) = self.watermarks.front()
+            && context.now - raised_at >= retain
+        {
+            counter = Some(older);
+            self.watermarks.pop_front();
+        }
+        self.due = counter.map(|counter| TombstoneFloor { counter, index: fence.floor.index });
+        self.watermarks.push_back((context.now, fence.floor.counter));
+        Some(fence)
+    }
+
+    /// Returns whether the key needs a repair.
+    fn on_swept(
+        &mut self,
+        token: &Token,
+        from: AcceptorId,
+        reply: Option<Reply>,
+        context: &mut Context,
+    ) -> bool {
+        self.replied_at = context.now;
+        let all = self.acceptors.len();
+        let Some(sweep) = self.sweeps.get_mut(&token.round) else { return false };
+        let Some(item) = sweep.items.get_mut(&token.key) else { return false };
+        let verdict = match reply {
+            Some(
+                Reply::WasRead { accepted, record }
+                | Reply::Observed(Observed::WasRead(accepted, record, _)),
+            ) => {
+                if !note_read(item, from, accepted, &record) || item.read.len() < all {
+                    return false;
+                }
+                item.verdict(sweep.due, context)
+            }
+            Some(Reply::Removed { is_gone: true }) => {
+                note(&mut item.removed, from);
+                if item.removed.len() < all {
+                    return false;
+                }
+                sweep.collected.removed += 1;
+                sweep.collected.left -= 1;
+                Verdict::Leave
+            }
+            _ => Verdict::Leave,
+        };
+        if verdict == Verdict::Remove {
+            let forgets_promises = context.is_planted(Bug::ForgetsPromises);
+            let floor = if forgets_promises { u64::MAX } else { sweep.due.counter };
+            for (to, accepted) in &item.read {
+                let remove = RegisterRequest::Remove { accepted: *accepted, floor };
+                let request = Request::Register(token.key.clone(), remove);
+                context.effects.push(context.caller().send(to, token, request));
+            }
+            return false;
+        }
+        sweep.items.remove(&token.key);
+        if sweep.items.is_empty() {
+            self.end_sweep(token.round, context);
+        }
+        verdict == Verdict::Repair
+    }
+
+    /// A sweep ends at its deadline, or once no sweep gets replies: the rest were lost.
+    pub fn on_timer(&mut self, round: u64, context: &mut Context) {
+        let Some(sweep) = self.sweeps.get(&round) else {
+            self.end_raising(false, context);
+            return;
+        };
+        let patience = (context.settings.round_timeout / 2).max(context.round_trip * 4);
+        match sweep.deadline.min(self.replied_at + patience).checked_sub(context.now) {
+            Some(after) if !after.is_zero() => {
+                context.set_timer(Token { key: Key::configuration(), round }, after);
+            }
+            _ => self.end_sweep(round, context),
+        }
+    }
+
+    fn ask_all(&self, token: &Token, request: &Request, context: &mut Context) {
+        let caller = context.caller();
+        let asked = self.acceptors.iter().map(|to| caller.send(to, token, request.clone()));
+        context.effects.extend(asked);
+    }
+}
+
+/// Returns `false` for a duplicate.
+fn note_read(item: &mut Item, from: AcceptorId, accepted: Ballot, record: &Record) -> bool {
+    let is_new = item.read.iter().all(|(id, _)| *id != from);
+    if is_new {
+        item.read.push((from, accepted));
+        item.is_live |= record.is_live();
+        item.highest_index = item.highest_index.max(record.modified_index);
+    }
+    is_new
+}
+
+impl Proposer {
+    /// Raises a watermark to at least `floor`, which makes those due that are `retain` old. It ends
+    /// with an [`Effect::Collected`], whose `left` is 0 if it succeeded.
+    #[doc(hidden)]
+    pub fn raise_watermark(
+        &mut self,
+        now: Instant,
+        id: CommandId,
+        floor: TombstoneFloor,
+        retain: Duration,
+        timeout: Duration,
+        effects: &mut Vec<Effect>,
+    ) {
+        self.step(now, effects, |proposer| {
+            let may_start = proposer.may_collect() && proposer.sweeping.raising.is_none();
+            let Proposer { sweeping, context, .. } = proposer;
+            if !may_start {
+                let collected = Collected { removed: 0, left: 1 };
+                return context.effects.push(Effect::Collected { id, collected });
+            }
+            sweeping.follow_configuration(context);
+            let own = TombstoneFloor { counter: context.last.counter, ..context.floor };
+            let age = context.age.next_in(sweeping.epoch);
+            // A proposer may miss watermarks, as long as it can count them.
+            let since =
+                if age.0 == context.age.0 + 1 { context.watermarks_since } else { context.age };
+            let fence = Fence {
+                epoch: sweeping.epoch,
+                configuration: None,
+                age,
+                floor: floor.max(own),
+                collected: CollectedKeys::of(since, std::iter::empty()),
+            };
+            let token = Token { key: Key::configuration(), round: context.next_round() };
+            let raise = MembershipRequest::RaiseFence { fence: fence.clone() };
+            sweeping.ask_all(&token, &Request::Membership(raise), context);
+            let (round, aged) = (token.round, Vec::new());
+            sweeping.raising = Some(Raising { id, round, fence, retain, aged });
+            context.set_timer(token, timeout);
+        });
+    }
+
+    /// The highest ballot counter and index of the tombstones that a sweep would remove now.
+    #[doc(hidden)]
+    pub fn due_floor(&self) -> Option<TombstoneFloor> {
+        self.sweeping.due
+    }
+
+    /// Removes the registers of these keys from all acceptors, as far as they are dead and due.
+    /// It ends with an [`Effect::Collected`]. Several sweeps may run concurrently.
+    #[doc(hidden)]
+    pub fn sweep(
+        &mut self,
+        now: Instant,
+        id: CommandId,
+        keys: Vec<Key>,
+        timeout: Duration,
+        effects: &mut Vec<Effect>,
+    ) {
+        self.step(now, effects, |proposer| {
+            let due = proposer.sweeping.due.filter(|_| proposer.may_collect());
+            let Proposer { sweeping, context, .. } = proposer;
+            let collected = Collected { removed: 0, left: keys.len() };
+            let keys = keys.into_iter().filter(|key| !key.is_reserved());
+            let items: BTreeMap<Key, Item> = keys.map(|key| (key, Item::default())).collect();
+            let Some(due) = due.filter(|_| !items.is_empty()) else {
+                return context.effects.push(Effect::Collected { id, collected });
+            };
+            let round = context.next_round();
+            for key in items.keys() {
+                let read = Request::Register(key.clone(), RegisterRequest::Read);
+                sweeping.ask_all(&Token { key: key.clone(), round }, &read, context);
+            }
+            let deadline = now + timeout;
+            sweeping.sweeps.insert(round, Sweep { id, due, deadline, items, collected });
+            sweeping.replied_at = now;
+            sweeping.on_timer(round, context);
+        });
+    }
+
+    pub(super) fn on_sweeping_reply(
+        &mut self,
+        token: &Token,
+        from: AcceptorId,
+        reply: Option<Reply>,
+    ) {
+        let Proposer { sweeping, context, .. } = self;
+        if token.key.is_reserved() {
+            if let Some(fence) = sweeping.on_raised(from, reply, context) {
+                self.follow(&fence);
+            }
+        } else if sweeping.on_swept(token, from, reply, context) && self.works.len() < MAX_WORKS {
+            let deadline = context.now + context.settings.round_timeout * 4;
+            let repair = Pending::new(Asker::Nobody, settling_command().into(), deadline);
+            self.submit(token.key.clone(), repair);
+        }
+    }
+}
