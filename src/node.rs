@@ -174,10 +174,12 @@ impl Node {
             peer_state.acceptor = Some((id.clone(), address));
             arbiters.push(arbiter);
         }
+        let mut countdowns = None;
         if let Some(proposer) = &actors.proposer {
             let own = peer_state.acceptor.clone();
             let running = start_proposer(deployment, proposer, own, &disk, &chaos, threads)?;
             peer_state.proposers = running.proposers;
+            countdowns = Some(running.countdowns);
             arbiters.extend(running.arbiters);
             services.push(running.clients.service.clone());
             if deployment.serving() == Some(Serving::Proposer) {
@@ -215,9 +217,12 @@ impl Node {
             let clients = Clients::new(deployment, &security, &pool, state);
             listeners = listen_as_etcd(&front, (peer_state, disk, replica), &clients)?;
             actix::spawn(reload_when_replaced(deployment.node.clone(), front));
-        } else if let Some(disk) = disk.opened() {
-            // Only an acceptor or a replica opens the disk, and only they are called by peers.
-            listeners.extend(listen_for_peers(deployment, &security, &pool, peer_state, disk)?);
+        } else if disk.opened().is_some() || countdowns.is_some() {
+            // Peers call an acceptor or a replica, which open the disk, or ask for countdowns.
+            let disk = disk.opened();
+            listeners.extend(listen_for_peers(
+                deployment, &security, &pool, peer_state, disk, countdowns,
+            )?);
         }
         if let Some(mut state) = clients {
             if options.await_restore {

@@ -68,6 +68,7 @@ pub use admin::{ConfigurationKeeper, ProposerView, Siblings};
 pub use collector::{Collector, CollectorStatus, CollectorView};
 pub(crate) use load::start_load;
 pub use location::Location;
+pub(crate) use proposer::countdowns::Countdowns;
 pub(crate) use proposer::keyspace::ProposerKeyspace;
 pub use proposer::{LinkTo, Preempted, Proposer};
 pub(crate) use raft_loop::RaftLoop;

@@ -3,6 +3,7 @@
 
 mod admin;
 mod commands;
+pub(super) mod countdowns;
 mod failures;
 pub(super) mod keyspace;
 mod listings;
@@ -50,7 +51,7 @@ struct Client {
 enum Operator {
     OfStep(oneshot::Sender<Result<Epoch, ReconfigurationError>>),
     OfCollection(oneshot::Sender<Collected>),
-    OfWatermark(oneshot::Sender<sweeps::Raised>),
+    Watermark(oneshot::Sender<sweeps::Raised>),
 }
 
 struct ListingUnderWay {

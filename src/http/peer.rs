@@ -1,5 +1,6 @@
 //! The peer API: batches of calls from other nodes.
 
+pub(crate) mod countdowns;
 mod once;
 
 use std::collections::BTreeMap;
@@ -33,6 +34,9 @@ use crate::tls::Caller;
 /// that all others would wait for them: that is decoded on another thread.
 const SMALL_BYTES: usize = 64 << 10;
 
+const NOT_A_NODE: &str =
+    "not a node certificate: it needs serverAuth in extendedKeyUsage and must not name a user\n";
+
 static DECODER: Decoder = Decoder::new();
 
 /// What the peer API knows of its node.
@@ -62,7 +66,7 @@ pub async fn batch(
     // Where nodes have certificates, each speaks for itself, and nobody else at all.
     let caller = request.conn_data::<Caller>();
     if caller.is_some_and(|caller| !caller.is_any_node()) {
-        return HttpResponse::Forbidden().body("not a node certificate: it needs serverAuth in extendedKeyUsage and must not name a user\n");
+        return HttpResponse::Forbidden().body(NOT_A_NODE);
     }
     let read = body::read_reserved(&PEERS, request.headers(), payload, MAX_REQUEST_BYTES).await;
     let (body, held) = match read {

@@ -1,6 +1,6 @@
 //! CASPaxos on a node: its acceptor, and its proposer with the links.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::sync::Arc;
 use std::thread::JoinHandle;
@@ -11,15 +11,18 @@ use rand::seq::IndexedRandom;
 use super::disk::NodeDisk;
 use super::error::StartError;
 use crate::actors::{
-    Acceptor, AcceptorAdmin, Collector, CollectorView, ConfigurationKeeper, LinkTo, Location,
-    Preempted, Proposer, ProposerKeyspace, ProposerView, Service, Siblings, StoreProblems,
+    Acceptor, AcceptorAdmin, Collector, CollectorView, ConfigurationKeeper, Countdowns, LinkTo,
+    Location, Preempted, Proposer, ProposerKeyspace, ProposerView, Service, Siblings,
+    StoreProblems,
 };
 use crate::caspaxos::{AcceptorAddress, AcceptorId, Configuration, Settings};
 use crate::chaos::Chaos;
 use crate::config::{AcceptorPlace, AcceptorRef, Deployment, ProposerActor};
 use crate::http::{ClientState, Configurations, Metrics, Protocol};
 use crate::kv::Consistency;
-use crate::rpc::{AcceptorDestination, AcceptorLink, AcceptorRoute, PeerClient, ServeAcceptor};
+use crate::rpc::{
+    AcceptorDestination, AcceptorLink, AcceptorRoute, CountdownClient, PeerClient, ServeAcceptor,
+};
 use crate::store::{AcceptorIdentity, EmbeddedStore, RedisError, RedisStore, read_configuration};
 
 /// Starts the acceptor of this node, on an event loop of its own.
@@ -46,6 +49,8 @@ pub struct RunningProposer {
     pub clients: ClientState,
     /// For what others ask the acceptor of this node for.
     pub proposers: Vec<Recipient<Preempted>>,
+    /// For peers that have restarted.
+    pub countdowns: Countdowns,
     /// The event loops of all shards but the first.
     pub arbiters: Vec<Arbiter>,
 }
@@ -98,6 +103,7 @@ pub fn start_proposer(
         .with_founders(links.founding);
     let keyspace = ProposerKeyspace::start(acceptors.clone(), links.own.is_some());
     let service = service.with_handoffs(keyspace.open_inboxes()).with_keyspace(Arc::new(keyspace));
+    let countdowns = learn_countdowns(deployment, &acceptors, chaos);
     let collector = CollectorView::default();
     actix::spawn(Collector::new(acceptors.clone(), proposer.collection, collector.clone()).run());
     let clients = ClientState {
@@ -114,7 +120,28 @@ pub fn start_proposer(
         disk: disk.opened(),
         metrics: Metrics::new(disk.opened().as_ref(), deployment.slow()),
     };
-    Ok(RunningProposer { clients, proposers, arbiters })
+    Ok(RunningProposer { clients, proposers, countdowns, arbiters })
+}
+
+/// Asks the nodes of the deployment for their countdowns, and those that joined later.
+fn learn_countdowns(
+    deployment: &Deployment,
+    acceptors: &AcceptorAdmin,
+    chaos: &Chaos,
+) -> Countdowns {
+    let (countdowns, configuration) = (Countdowns::of(acceptors), acceptors.configuration());
+    let own = deployment.actors.acceptor.as_ref().map(|acceptor| &acceptor.id);
+    let others = configuration.acceptors().filter(|id| Some(*id) != own);
+    let joined = others.filter_map(|id| match configuration.addresses.get(id)?.0.parse() {
+        Ok(Location::Peer(url)) => Some(url.to_string()),
+        Ok(Location::Redis { .. }) | Err(_) => None,
+    });
+    let peers = deployment.peers.values().map(ToString::to_string).chain(joined);
+    for url in peers.collect::<BTreeSet<String>>() {
+        let peer = CountdownClient::new(&deployment.cluster, &url, chaos.clone());
+        actix::spawn(countdowns.clone().learn_from(peer));
+    }
+    countdowns
 }
 
 /// Starts the proposers that share the keys: the first one on this event loop, with

@@ -31,6 +31,7 @@ use self::http1::{Apis, Routes, Site};
 use super::error::StartError;
 use super::security::Security;
 use super::threads::{PerThread, Pool};
+use crate::actors::Countdowns;
 use crate::config::{Deployment, Listen, NodeOptions, Users};
 use crate::grpc;
 use crate::http::{self, ClientState, PeerState};
@@ -47,12 +48,19 @@ pub fn listen_for_peers(
     security: &Security,
     pool: &Pool,
     state: PeerState,
-    disk: Disk,
+    disk: Option<Disk>,
+    countdowns: Option<Countdowns>,
 ) -> Result<Option<Listener>, StartError> {
     let Some(address) = deployment.listen.peer else { return Ok(None) };
     let state = web::Data::new(state);
     let routes = Routes::Peers(Box::new(move |config| {
-        config.app_data(state.clone()).app_data(disk.clone()).configure(http::peer_routes);
+        config.app_data(state.clone()).configure(http::peer_routes);
+        if let Some(disk) = &disk {
+            config.app_data(disk.clone());
+        }
+        if let Some(countdowns) = &countdowns {
+            http::countdowns::add(config, countdowns.clone());
+        }
     }));
     let tls = security.tls.clone().map(|tls| (tls, Callers::Certified));
     let site = Site::new(address, tls.is_some(), routes);

@@ -23,6 +23,7 @@
 mod acceptor;
 mod batch;
 mod client;
+mod countdowns;
 mod discovery;
 mod link;
 mod pool;
@@ -42,6 +43,7 @@ pub use batch::{
     WIRE_VERSION, WireError, decode, decode_batch, encode, encode_in, encode_replies,
 };
 pub use client::PeerClient;
+pub(crate) use countdowns::{COUNTDOWNS_PATH, CountdownClient, CountdownPage, CountdownRequest};
 pub(crate) use discovery::MEMBERS_PATH;
 #[doc(hidden)]
 pub use discovery::discover;

@@ -174,6 +174,24 @@ fn an_unread_key_expires_after_all_nodes_restarted(cluster: &mut Cluster) {
     wait_until("the key expires", || client.get("s").status() == 404);
 }
 
+fn a_rolling_restart_continues_countdowns(cluster: &mut Cluster) {
+    const TTL: u64 = 3600;
+    let left = |cluster: &Cluster, node| {
+        body(Client::at(cluster, node).get("quota"))["node"]["ttl"].as_u64().expect("a TTL")
+    };
+    Client::at(cluster, 0).write("PUT", &format!("quota?value=1&ttl={TTL}"));
+    wait_until("the key has aged", || (0..3).all(|node| left(cluster, node) < TTL - 3));
+    for node in 0..3 {
+        cluster.kill(node);
+        let restarted = Instant::now();
+        cluster.launch(node);
+        cluster.wait_ready(node);
+        wait_until("the node has counted more than its own uptime", || {
+            TTL - left(cluster, node) > restarted.elapsed().as_secs() + 1
+        });
+    }
+}
+
 fn coordinate(file: &Value, address: String) {
     let mut cluster = Cluster::of_file(Protocol::Caspaxos, file, address);
     let clients = [0, 1, 2].map(|node| Client::at(&cluster, node));
@@ -182,6 +200,7 @@ fn coordinate(file: &Value, address: String) {
     a_prefix_watch_resumes_by_index(&cluster, "kept", false);
     a_prefix_watch_resumes_by_index(&cluster, "reconnected", true);
     a_cursor_shows_a_recursive_delete_at_another_node(&clients);
+    a_rolling_restart_continues_countdowns(&mut cluster);
     a_key_expires_after_its_writer_died(&mut cluster);
     an_unread_key_expires_after_all_nodes_restarted(&mut cluster);
 }

@@ -88,6 +88,8 @@ pub use message::{
 };
 pub use page::{KeyRange, ListEntry, ListKind, ListPage, ListRequest, PageBuilder};
 pub use planted::Bug;
+#[doc(hidden)]
+pub use proposer::Countdown;
 pub use proposer::{Counts, Load, Notice, ObserverSettings, Proposer, Settings, WatcherId};
 pub use register::RegisterValue;
 pub use registers::{MemoryRegisters, Registers};

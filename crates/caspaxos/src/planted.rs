@@ -66,6 +66,12 @@ pub enum Bug {
     /// An attempt that has outlived two watermarks is still settled as excluded.
     #[cfg(feature = "planted-bugs")]
     TrustsSweptLineage,
+    /// A command takes a key for overdue without a margin for clock drift.
+    #[cfg(feature = "planted-bugs")]
+    OverdueIgnoresDrift,
+    /// A peer's countdown is applied to whichever lease the key has by now.
+    #[cfg(feature = "planted-bugs")]
+    LearnsCountdownByKey,
 }
 
 /// Whether a bug is planted whose variant exists only with the feature.

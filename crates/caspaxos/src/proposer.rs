@@ -44,6 +44,8 @@ mod round;
 mod settings;
 mod sweeping;
 mod thrifty;
+#[cfg(test)]
+mod timing_tests;
 mod turns;
 mod waiting;
 mod work;
@@ -73,7 +75,7 @@ use sweeping::Sweeping;
 use waiting::{Asker, Pending};
 use work::{Phase, Work};
 
-pub use observer::{Notice, ObserverSettings, WatcherId};
+pub use observer::{Countdown, Notice, ObserverSettings, WatcherId};
 pub use settings::{Counts, Load, Settings};
 
 /// A proposer. See the module's text.
@@ -286,9 +288,15 @@ impl Proposer {
     }
 
     /// Adds a command to those that wait on a key, and begins a round if none is
-    /// under way.
+    /// under way. If a client's key is overdue, its expiry goes first.
     fn submit(&mut self, key: Key, pending: Pending) {
         let work = self.works.entry(key.clone()).or_default();
+        if let (Some(observer), Some(deadline)) = (&mut self.observer, pending.client_deadline())
+            && self.context.expires_on_access()
+        {
+            let deletes = observer.expiry.start_overdue(&key, deadline, &mut self.context);
+            deletes.into_iter().for_each(|delete| work.waiting.push(delete));
+        }
         work.waiting.push(pending);
         if matches!(work.phase, Phase::Idle) {
             Round { key: &key, work, context: &mut self.context }.begin();

@@ -24,7 +24,7 @@ const PAGE_TIME: Duration = Duration::from_millis(500);
 
 impl AcceptorAdmin {
     pub(in crate::actors) fn shards(&self) -> Shards<'_> {
-        Shards { proposers: &self.shards, handoffs: &[] }
+        Shards::new(&self.shards)
     }
 
     pub(in crate::actors) fn restore_mark(&self) -> RestoreMark {

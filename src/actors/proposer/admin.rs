@@ -131,10 +131,10 @@ impl Proposer {
     pub(super) fn collected(&mut self, id: CommandId, collected: Collected) {
         match self.operators.remove(&id) {
             Some(Operator::OfCollection(answer)) => drop(answer.send(collected)),
-            Some(Operator::OfWatermark(answer)) if collected.left == 0 => {
+            Some(Operator::Watermark(answer)) if collected.left == 0 => {
                 let _ = answer.send(Raised { due: self.core.due_floor() });
             }
-            Some(Operator::OfWatermark(_) | Operator::OfStep(_)) | None => {}
+            Some(Operator::Watermark(_) | Operator::OfStep(_)) | None => {}
         }
     }
 }

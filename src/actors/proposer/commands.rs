@@ -29,10 +29,13 @@ impl ClientCommand for Submit {
 
 impl ClientCommand for SubmitTimed {
     fn submit_to(self, proposer: &mut Proposer, now: Duration) {
-        let SubmitTimed { key, operation, timeout, answer, permit } = self;
+        let SubmitTimed { key, operation, timeout, answer, permit, overdue } = self;
         let (id, deadline) = (proposer.next_serial(), now + timeout);
         proposer.clients.insert(id, Client { answer: Responder::Timed(answer), _permit: permit });
         let Proposer { core, effects, .. } = proposer;
+        overdue
+            .into_iter()
+            .for_each(|lease| core.expire(now, key.clone(), lease, deadline, effects));
         match operation {
             Operation::Command(submission, lifetime, run) => {
                 let event = Event::Submitted { id, key, submission, deadline };

@@ -54,7 +54,8 @@ impl ProposerKeyspace {
     }
 
     fn shards(&self) -> Shards<'_> {
-        Shards { handoffs: &self.handoffs, ..self.acceptors.shards() }
+        let published = Some(&*self.published);
+        Shards { handoffs: &self.handoffs, published, ..self.acceptors.shards() }
     }
 
     /// Deletes the keys below a name one by one, then the key of that name.

@@ -11,10 +11,11 @@ use crate::actors::handoff::Inbox;
 use crate::actors::keyspace::Admission;
 use crate::actors::permit::Permit;
 use crate::actors::subscription::Sink;
-use crate::caspaxos::{ChangeFunction, Lease, Leases, Lifetime, ObserverSettings};
+use crate::caspaxos::{ChangeFunction, Countdown, Lease, Leases, Lifetime, ObserverSettings};
 use crate::identity::RestoreMark;
 use crate::kv::v2::{Failure, Indexed, Node, Ttl, Watch};
 use crate::kv::{Answer, Command, Key, Listed, Refusal, Submission};
+use crate::rpc::CountdownPage;
 
 /// What a [`SubmitTimed`] does.
 pub(super) enum Operation {
@@ -39,6 +40,8 @@ pub(crate) struct SubmitTimed {
     pub answer: oneshot::Sender<Result<(Answer, Leases), Refusal>>,
     /// `None` for the reads of a backup, which limits its own concurrency.
     pub permit: Option<Permit>,
+    /// The leases of the key that the first shard found overdue, if this is another one.
+    pub overdue: Vec<Lease>,
 }
 
 /// Makes a proposer take commands from this inbox.
@@ -52,6 +55,10 @@ pub(super) struct Published {
     pub is_enabled: AtomicBool,
     pub tracked: AtomicU64,
     pub expired: AtomicU64,
+    /// Whether a key is overdue, or about to be.
+    pub expires_soon: AtomicBool,
+    /// For how long the oldest expiry has waited to start.
+    pub expiry_lag_ms: AtomicU64,
 }
 
 /// Makes a proposer expire keys and serve watches.
@@ -70,6 +77,27 @@ pub(super) struct Remaining {
     pub lease: Lease,
     pub answer: oneshot::Sender<Ttl>,
 }
+
+/// Asks which leases of a key have run out.
+#[derive(Message)]
+#[rtype(result = "()")]
+pub(super) struct Overdue {
+    pub key: Key,
+    pub answer: oneshot::Sender<Vec<Lease>>,
+}
+
+/// Asks for the countdowns of the next keys, and where to continue.
+#[derive(Message)]
+#[rtype(result = "()")]
+pub(super) struct ListCountdowns {
+    pub after: Option<Key>,
+    pub answer: oneshot::Sender<CountdownPage>,
+}
+
+/// Countdowns that another node has reported.
+#[derive(Message)]
+#[rtype(result = "()")]
+pub(super) struct LearnCountdowns(pub Vec<Countdown>);
 
 /// Has the first shard time the lease that a command left at another shard, and fill in the
 /// remaining times.

@@ -1,6 +1,7 @@
 //! The client's side of a command on one key: it builds the command, hands it to the key's
 //! proposer and turns the outcome into a node or an event. All of it runs on the caller's thread.
 
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use actix::{Addr, Handler, Message};
@@ -8,7 +9,9 @@ use tokio::sync::oneshot;
 
 use super::Proposer;
 use super::commands::ClientCommand;
-use super::messages::{OpenInbox, Operation, Remaining, SubmitTimed, TimeLeases};
+use super::messages::{
+    OpenInbox, Operation, Overdue, Published, Remaining, SubmitTimed, TimeLeases,
+};
 use crate::actors::handoff::{self, Handoff};
 use crate::actors::keyspace::Admission;
 use crate::actors::service::{Service, shard_of};
@@ -19,15 +22,28 @@ use crate::kv::{Answer, Command, Key, Refusal, Submission, Verdict};
 
 pub(super) const STOPPED: &str = "the node stopped before the request finished";
 
+/// While expiry lags by more than this, a write that creates a key with a TTL is answered later.
+const TOLERATED_LAG_MS: u64 = 1000;
+/// The delay is this fraction of the further lag, up to the limit.
+const LAG_PER_DELAY: u64 = 50;
+const MAX_DELAY_MS: u64 = 100;
+
 /// The proposers of a node. The first one lists, expires and watches for all.
 #[derive(Clone, Copy)]
 pub(crate) struct Shards<'a> {
     pub proposers: &'a [Addr<Proposer>],
     /// One for each proposer, or none to use their mailboxes.
     pub handoffs: &'a [Handoff<SubmitTimed>],
+    /// `None` unless the commands come from clients.
+    pub(super) published: Option<&'a Published>,
 }
 
-impl Shards<'_> {
+impl<'a> Shards<'a> {
+    /// Reaches them through their mailboxes.
+    pub fn new(proposers: &'a [Addr<Proposer>]) -> Self {
+        Shards { proposers, handoffs: &[], published: None }
+    }
+
     /// A new hand-off to each proposer.
     pub(super) fn open_inboxes<C: ClientCommand>(self) -> Vec<Handoff<C>> {
         let open = |proposer: &Addr<Proposer>| {
@@ -51,7 +67,12 @@ impl Shards<'_> {
         let (answer, result) = oneshot::channel();
         let shard = shard_of(&key, self.proposers.len());
         let untimed = (shard > 0).then(|| key.clone());
-        let command = SubmitTimed { key, operation, timeout, answer, permit };
+        let mut overdue = Vec::new();
+        if shard > 0 && self.published.is_some_and(|it| it.expires_soon.load(Ordering::Relaxed)) {
+            let asked = Box::pin(self.ask_first(|answer| Overdue { key: key.clone(), answer }));
+            overdue = asked.await?;
+        }
+        let command = SubmitTimed { key, operation, timeout, answer, permit, overdue };
         let result = match self.handoffs.get(shard) {
             Some(handoff) => {
                 handoff.send(command);
@@ -68,7 +89,20 @@ impl Shards<'_> {
             let timed = Box::pin(self.ask_first(move |answer| TimeLeases { key, leases, answer }));
             leases = timed.await.unwrap_or(leases);
         }
+        if let (None, Some(lease)) = (leases.before, leases.after)
+            && let Some(delay) = self.back_pressure(lease)
+        {
+            Box::pin(tokio::time::sleep(delay)).await;
+        }
         Ok((answer.unless_refused()?, leases))
+    }
+
+    /// How long to hold back the client that created a lease, so that expiry can catch up.
+    fn back_pressure(self, lease: Lease) -> Option<Duration> {
+        let lag_ms = self.published?.expiry_lag_ms.load(Ordering::Relaxed);
+        let delay_ms = (lag_ms.checked_sub(TOLERATED_LAG_MS)? / LAG_PER_DELAY).min(MAX_DELAY_MS);
+        // A short lock must stay usable.
+        Some(Duration::from_millis(delay_ms).min(lease.ttl() / 10))
     }
 
     pub(super) async fn ask_first<M, T>(

@@ -40,7 +40,7 @@ impl Handler<RaiseWatermark> for Proposer {
     fn handle(&mut self, message: RaiseWatermark, ctx: &mut Context<Self>) {
         let RaiseWatermark { floor, retain, timeout, answer } = message;
         let id = self.next_serial();
-        self.operators.insert(id, Operator::OfWatermark(answer));
+        self.operators.insert(id, Operator::Watermark(answer));
         self.core.raise_watermark(self.now(), id, floor, retain, timeout, &mut self.effects);
         self.handle_events([], ctx);
     }

@@ -7,7 +7,7 @@ use std::time::Duration;
 use actix::{AsyncContext, Context, Handler, Message};
 
 use super::Proposer;
-use super::messages::{Remaining, StartObserving, StartWatch, TimeLeases, Watcher};
+use super::messages::{Overdue, Remaining, StartObserving, StartWatch, TimeLeases, Watcher};
 use crate::actors::subscription::Notification;
 use crate::caspaxos::{Event, Notice, WatcherId};
 use crate::identity::FeatureLevel;
@@ -36,6 +36,10 @@ impl Proposer {
         let (tracked, expired) = self.core.ttl_counts();
         self.published.tracked.store(tracked, Ordering::Relaxed);
         self.published.expired.store(expired, Ordering::Relaxed);
+        let lag = self.core.expiry_lag();
+        self.published.expires_soon.store(lag.is_some(), Ordering::Relaxed);
+        let lag_ms = lag.unwrap_or_default().as_millis() as u64;
+        self.published.expiry_lag_ms.store(lag_ms, Ordering::Relaxed);
         let mut shared = Shared::new();
         for notice in self.core.take_notices() {
             match notice {
@@ -103,6 +107,14 @@ impl Handler<Remaining> for Proposer {
 
     fn handle(&mut self, Remaining { key, lease, answer }: Remaining, _: &mut Context<Self>) {
         let _ = answer.send(self.core.remaining(self.now(), &key, lease));
+    }
+}
+
+impl Handler<Overdue> for Proposer {
+    type Result = ();
+
+    fn handle(&mut self, Overdue { key, answer }: Overdue, _: &mut Context<Self>) {
+        let _ = answer.send(self.core.overdue(self.now(), &key));
     }
 }
 

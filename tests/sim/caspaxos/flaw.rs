@@ -29,7 +29,7 @@ pub enum Flaw {
 
 impl Flaw {
     /// All of them.
-    pub const ALL: [Flaw; 32] = [
+    pub const ALL: [Flaw; 34] = [
         Flaw::Proposer(Bug::CachedPromiseSurvivesTimeout),
         Flaw::Proposer(Bug::ReadsFromOne),
         Flaw::Proposer(Bug::ReappliesUnknown),
@@ -47,6 +47,8 @@ impl Flaw {
         Flaw::Proposer(Bug::ExpiryResetsIndex),
         Flaw::Proposer(Bug::KeptWriteDefeatsExpiry),
         Flaw::Proposer(Bug::RenewalKeepsCountdown),
+        Flaw::Proposer(Bug::OverdueIgnoresDrift),
+        Flaw::Proposer(Bug::LearnsCountdownByKey),
         Flaw::Proposer(Bug::IgnoresFeedGaps),
         Flaw::Proposer(Bug::ChecksHoldOnReceipt),
         Flaw::Proposer(Bug::ChecksBatchOnReceipt),
@@ -83,6 +85,8 @@ impl Flaw {
                 | Bug::ExpiryResetsIndex
                 | Bug::KeptWriteDefeatsExpiry
                 | Bug::RenewalKeepsCountdown
+                | Bug::OverdueIgnoresDrift
+                | Bug::LearnsCountdownByKey
                 | Bug::IgnoresFeedGaps,
             ) => Focus::Coordination,
             Flaw::Proposer(Bug::ChecksHoldOnReceipt | Bug::ChecksBatchOnReceipt) => Focus::Restores,

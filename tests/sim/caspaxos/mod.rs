@@ -60,6 +60,7 @@ fn every_seed_is_linearizable_and_goes_on_after_faults() {
         ("upgrades", seen.upgrades * 4),
         ("leases", seen.leases_granted),
         ("writes that kept a countdown", seen.countdowns_kept),
+        ("countdowns that a peer reported", seen.countdowns_learned * 4),
         ("events of watches", seen.events_watched),
         ("expiries", seen.expiries_watched * 4),
         ("restores", seen.restores * 4),
@@ -276,6 +277,16 @@ fn finds_a_counter_that_outruns_its_expiry() {
 #[test]
 fn finds_expiry_that_mistakes_a_renewal_for_a_kept_countdown() {
     shows_as(Bug::RenewalKeepsCountdown, "early expiry of the counter");
+}
+
+#[test]
+fn finds_a_command_that_expires_a_key_too_early() {
+    shows_as(Bug::OverdueIgnoresDrift, "early expiry");
+}
+
+#[test]
+fn finds_a_learned_countdown_that_shortens_a_later_lease() {
+    shows_as(Bug::LearnsCountdownByKey, "early expiry");
 }
 
 #[test]

@@ -66,6 +66,8 @@ seeds::statistics! {
     leases_granted,
     /// Increments that left the countdown running.
     countdowns_kept,
+    /// Countdowns that a peer reported.
+    countdowns_learned,
     watches_started,
     events_watched,
     expiries_watched,

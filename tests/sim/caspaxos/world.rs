@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
 
-use caspaxos::{AcceptorId, Bug, Call, CommandId, Event, Reply, Token};
+use caspaxos::{AcceptorId, Bug, Call, CommandId, Countdown, Event, Reply, Token};
 use kv::{Command, Key, Record, Submission};
 use linearizability::{History, OperationId};
 use rand::rngs::SmallRng;
@@ -19,6 +19,7 @@ use super::statistics::Statistics;
 
 mod asking;
 mod collecting;
+mod countdowns;
 mod counting;
 mod disk_loss;
 mod faults;
@@ -69,6 +70,8 @@ enum Happening {
     LockerWakes(usize),
     CounterWakes(usize),
     WatcherWakes(usize),
+    CountdownsAreAsked,
+    CountdownsArrive(usize, Vec<Countdown>),
     /// The client that writes the keys of restores.
     WriterWakes,
     RestorerWakes {
@@ -372,6 +375,8 @@ impl World {
             Happening::LockerWakes(locker) => self.on_locker(locker),
             Happening::CounterWakes(client) => self.on_counter(client),
             Happening::WatcherWakes(watcher) => self.on_watcher(watcher),
+            Happening::CountdownsAreAsked => self.on_countdowns_asked(),
+            Happening::CountdownsArrive(to, page) => self.on_countdowns(to, page),
             Happening::WriterWakes => self.on_writer(),
             Happening::RestorerWakes { turn } => self.on_restorer(turn),
             Happening::OperatorWakes { attempt } => self.on_operator(attempt),

@@ -149,6 +149,12 @@ impl Context {
         (!full.is_empty() && (is_missed(prepare) || is_missed(accept))).then_some(full)
     }
 
+    /// Whether a command expires the overdue key that it meets. During a restore or on full disks
+    /// the delete may be rejected, and reads must not wait for that.
+    pub fn expires_on_access(&self) -> bool {
+        self.restore_mark.admits(None) && self.full_quorum().is_none()
+    }
+
     /// No tombstone has been removed that was written under this age or a later one.
     pub fn keeps_tombstones_since(&self) -> Age {
         self.watermarks_since.max(Age(self.age.0.saturating_sub(GRACE_WATERMARKS)))

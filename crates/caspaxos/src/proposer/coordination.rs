@@ -1,7 +1,9 @@
 //! The proposer's interface for TTLs, watches and restores. All of it needs feature level 2.
 
+use std::time::Duration;
+
 use super::Proposer;
-use super::observer::{Notice, Observer, ObserverSettings, WatcherId};
+use super::observer::{Countdown, Notice, Observer, ObserverSettings, WatcherId, settling_command};
 use super::waiting::{Asker, Intent, Pending};
 use crate::{
     Age, ChangeFunction, CommandId, Effect, Event, Instant, Lease, Leases, Lifetime, Version,
@@ -74,6 +76,59 @@ impl Proposer {
         });
     }
 
+    /// For how long the oldest expiry has waited to start; `None` if no key is about to be overdue.
+    #[doc(hidden)]
+    pub fn expiry_lag(&self) -> Option<Duration> {
+        let (expiry, now) = (&self.observer.as_ref()?.expiry, self.context.now);
+        expiry.expires_soon(now).then(|| now.saturating_sub(expiry.first_due().unwrap_or(now)))
+    }
+
+    /// The leases of a key that have run out, for [`Proposer::expire`].
+    #[doc(hidden)]
+    pub fn overdue(&mut self, now: Instant, key: &Key) -> Vec<Lease> {
+        self.context.now = self.context.now.max(now);
+        self.observer.as_ref().map_or(Vec::new(), |it| it.expiry.overdue(key, &self.context))
+    }
+
+    /// Deletes the key, ahead of later commands, if it still has a lease that another proposer of
+    /// this node found overdue.
+    #[doc(hidden)]
+    pub fn expire(
+        &mut self,
+        now: Instant,
+        key: Key,
+        lease: Lease,
+        deadline: Instant,
+        effects: &mut Vec<Effect>,
+    ) {
+        if self.context.expires_on_access() {
+            let pending = Pending::new(Asker::Nobody, settling_command().into(), deadline);
+            let pending = pending.with_intent(Intent::Expire(Box::new(lease)));
+            self.step(now, effects, |proposer| proposer.submit(key, pending));
+        }
+    }
+
+    /// A page of the running countdowns, and the key after which the next one starts.
+    #[doc(hidden)]
+    pub fn countdowns(&self, now: Instant, after: Option<&Key>) -> (Vec<Countdown>, Option<Key>) {
+        self.observer.as_ref().map(|it| it.expiry.countdowns(after, now)).unwrap_or_default()
+    }
+
+    /// Takes over the countdowns of another proposer, however long ago it reported them.
+    #[doc(hidden)]
+    pub fn learn_countdowns(
+        &mut self,
+        now: Instant,
+        page: Vec<Countdown>,
+        effects: &mut Vec<Effect>,
+    ) {
+        self.step(now, effects, |Proposer { observer, context, .. }| {
+            let Some(observer) = observer else { return };
+            page.into_iter().for_each(|it| observer.expiry.on_countdown(it, context));
+            observer.has_news = true;
+        });
+    }
+
     /// The leases that an answered command found and left.
     pub fn take_leases(&mut self, id: CommandId) -> Leases {
         self.context.leases.remove(&id).unwrap_or_default()
@@ -81,8 +136,8 @@ impl Proposer {
 
     /// The time that a lease has left on this proposer's clock.
     pub fn remaining(&self, now: Instant, key: &Key, lease: Lease) -> Ttl {
-        let seen_at = self.observer.as_ref().and_then(|it| it.expiry.seen_at(key, lease));
-        let left = lease.ttl().saturating_sub(now.saturating_sub(seen_at.unwrap_or(now)));
+        let ends_at = self.observer.as_ref().and_then(|it| it.expiry.ends_at(key, lease));
+        let left = ends_at.map_or(lease.ttl(), |ends_at| ends_at.saturating_sub(now));
         // A key that is overdue still exists, and clients take 0 for "no TTL".
         Ttl::from_millis((left.as_millis() as u64).max(1))
     }
@@ -163,7 +218,7 @@ impl Proposer {
                 || !self.context.reports.is_empty()
                 || observer.is_behind(&self.context))
         {
-            for (key, pending) in observer.advance(&mut self.context) {
+            for (key, pending) in observer.advance(self.works.len(), &mut self.context) {
                 self.submit(key, pending);
             }
         }

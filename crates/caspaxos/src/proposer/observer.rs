@@ -31,6 +31,7 @@ use kv::Key;
 use watching::Watching;
 
 pub use commands::settling_command;
+pub use expiry::Countdown;
 pub use mirror::WatcherId;
 pub use settings::ObserverSettings;
 pub use watching::Notice;
@@ -113,8 +114,9 @@ impl Observer {
         }
     }
 
-    /// Takes in the reports of rounds and starts everything that is due.
-    pub fn advance(&mut self, context: &mut Context) -> Commands {
+    /// Takes in the reports of rounds and starts everything that is due. The proposer works on
+    /// `works` keys.
+    pub fn advance(&mut self, works: usize, context: &mut Context) -> Commands {
         let mut commands = Commands::new();
         for report in std::mem::take(&mut context.reports) {
             self.on_report(report, context);
@@ -132,7 +134,7 @@ impl Observer {
         if self.epoch.is_some() {
             // Rounds would reject the deletes while clients are held off.
             if context.restore_mark.admits(None) {
-                due.push(self.expiry.start_due(&mut commands, context));
+                due.push(self.expiry.start_due(works, &mut commands, context));
             }
             due.push(self.watching.learning.start_due(&mut commands, context));
             let lease_interval = self.expiry.poll_interval(context.now);

@@ -102,6 +102,11 @@ impl Pending {
         Pending { run, ..self }
     }
 
+    /// Its deadline, if it is a client's command.
+    pub fn client_deadline(&self) -> Option<Instant> {
+        matches!(self.asker, Asker::Client(_)).then_some(self.deadline)
+    }
+
     /// Whether it is subject to the restore mark.
     fn writes_a_key(&self) -> bool {
         match self.asker {

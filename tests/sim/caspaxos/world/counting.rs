@@ -66,7 +66,12 @@ impl World {
     /// Half of the seeds with locks have the counter too, and all that look for its bugs.
     fn has_counter(&self) -> bool {
         match self.flaw {
-            Flaw::Proposer(Bug::KeptWriteDefeatsExpiry | Bug::RenewalKeepsCountdown) => true,
+            Flaw::Proposer(
+                Bug::KeptWriteDefeatsExpiry
+                | Bug::RenewalKeepsCountdown
+                | Bug::OverdueIgnoresDrift
+                | Bug::LearnsCountdownByKey,
+            ) => true,
             flaw => flaw == Flaw::Nothing && self.seed % 4 >= 2,
         }
     }

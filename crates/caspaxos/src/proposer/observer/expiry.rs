@@ -7,6 +7,11 @@
 //!
 //! Versions that keep a countdown count as one: they share the timer of the first that was seen,
 //! and its delete applies to any of them. So no rate of such writes can postpone an expiry.
+//!
+//! A client's command does not wait for the timer of an overdue key: the delete joins its round.
+//! A proposer that restarts takes over the time that its peers have counted ([`countdowns`]).
+
+mod countdowns;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -16,13 +21,20 @@ use rand::Rng;
 use super::commands::{Commands, pending, settling_command};
 use super::recent::Recent;
 use super::settings::ObserverSettings;
+use crate::planted::is_planted;
 use crate::proposer::context::Context;
-use crate::proposer::waiting::Intent;
+use crate::proposer::waiting::{Intent, Pending};
 use crate::{AcceptorId, Ballot, Bug, Hint, Instant, Lease};
 use kv::Key;
 
-/// The most deletes in flight.
+pub use countdowns::Countdown;
+
+/// The most deletes in flight, plus one for each other key that the proposer works on. So expiry
+/// gets at least the writers' share of the acceptors.
 const MAX_RUNNING: usize = 256;
+/// While deletes queue up, those of other proposers' leases wait this much longer than its own.
+/// Otherwise all proposers would compete for the same keys.
+const OWN_LEAD: Duration = Duration::from_secs(2);
 /// The most versions tracked per key.
 const MAX_CANDIDATES: usize = 8;
 const ENDED_BYTES: usize = 2 << 20;
@@ -33,8 +45,12 @@ struct Candidate {
     /// The index of the first one that was seen.
     index: u64,
     lease: Option<Lease>,
-    seen_at: Instant,
+    /// From then on the lease has certainly run out.
+    overdue_at: Instant,
+    /// When its timer fires; `None` without a lease.
     due: Option<Instant>,
+    /// Whether this proposer wrote the lease.
+    is_own: bool,
     /// The highest ballot under which it was reported.
     accepted: Ballot,
     /// One bit for each acceptor that reported that ballot.
@@ -60,12 +76,15 @@ struct Tracked {
     candidates: Vec<Candidate>,
     /// The highest index known to be chosen.
     chosen: u64,
-    is_running: bool,
+    /// The number of its deletes in flight.
+    running: u8,
 }
 
 impl Tracked {
-    fn due(&self) -> Option<Instant> {
-        self.candidates.iter().filter_map(|each| each.due).min().filter(|_| !self.is_running)
+    /// Its first timer, and whether that is for a lease of this proposer.
+    fn due(&self) -> Option<(Instant, bool)> {
+        let timers = self.candidates.iter().filter_map(|each| Some((each.due?, each.is_own)));
+        timers.min().filter(|_| self.running == 0)
     }
 
     fn choose(&mut self, index: u64, lease: Option<Lease>) {
@@ -98,7 +117,8 @@ impl Tracked {
 pub struct Expiry {
     settings: ObserverSettings,
     keys: BTreeMap<Key, Tracked>,
-    timers: BTreeSet<(Instant, Key)>,
+    /// Those for the leases of other proposers, and those for its own.
+    timers: [BTreeSet<(Instant, Key)>; 2],
     running: BTreeMap<u64, (Key, Lease)>,
     /// The chosen indices of keys that lost their TTL, to ignore the hints of slower acceptors.
     ended: Recent<Key, u64>,
@@ -115,19 +135,38 @@ impl Expiry {
         (self.keys.len() as u64, self.expired)
     }
 
-    pub fn seen_at(&self, key: &Key, lease: Lease) -> Option<Instant> {
+    /// When the TTL ends on this clock, without the margin for drift.
+    pub fn ends_at(&self, key: &Key, lease: Lease) -> Option<Instant> {
         let mut candidates = self.keys.get(key)?.candidates.iter();
-        candidates.find(|each| each.has_countdown_of(lease)).map(|each| each.seen_at)
+        let candidate = candidates.find(|each| each.has_countdown_of(lease))?;
+        Some(candidate.overdue_at.saturating_sub(self.margin(lease)))
     }
 
     pub fn first_due(&self) -> Option<Instant> {
-        self.timers.first().map(|(due, _)| *due)
+        self.timers.iter().filter_map(|timers| Some(timers.first()?.0)).min()
+    }
+
+    /// Whether a key may be overdue by the next poll.
+    pub fn expires_soon(&self, now: Instant) -> bool {
+        let horizon = now + self.settings.takeover * 2 + self.settings.poll;
+        !self.running.is_empty() || self.first_due().is_some_and(|due| due <= horizon)
+    }
+
+    /// The leases of a key that have run out.
+    pub fn overdue(&self, key: &Key, context: &Context) -> Vec<Lease> {
+        let has_run_out = |candidate: &Candidate, lease| {
+            let ignores_drift = is_planted!(context.planted, OverdueIgnoresDrift);
+            let early = if ignores_drift { self.margin(lease) } else { Duration::ZERO };
+            candidate.overdue_at <= context.now + early
+        };
+        let candidates = self.keys.get(key).into_iter().flat_map(|tracked| &tracked.candidates);
+        candidates.filter_map(|it| it.lease.filter(|lease| has_run_out(it, *lease))).collect()
     }
 
     /// Polling is fast around an expiry, to notice when another proposer has done it.
     pub fn poll_interval(&self, now: Instant) -> Duration {
-        match self.timers.first() {
-            Some((due, _)) if *due <= now + self.settings.poll => self.settings.fast_poll,
+        match self.first_due() {
+            Some(due) if due <= now + self.settings.poll => self.settings.fast_poll,
             Some(_) => self.settings.poll,
             None => self.settings.idle_poll,
         }
@@ -186,39 +225,77 @@ impl Expiry {
         if key.is_reserved() || (lease.is_none() && !self.keys.contains_key(key)) {
             return None;
         }
-        let due = lease.map(|lease| context.now + self.wait_for(lease, context));
-        let (seen_at, accepted) = (context.now, Ballot::ZERO);
-        Some(Candidate { index, lease, seen_at, due, accepted, holders: 0 })
-    }
-
-    fn wait_for(&self, lease: Lease, context: &mut Context) -> Duration {
-        let margin = match context.is_planted(Bug::IgnoresDrift) {
-            true => Duration::ZERO,
-            false => (lease.ttl() / 1_000_000).saturating_mul(self.settings.drift_ppm),
-        };
-        let stagger = match lease.ballot.proposer == context.last.proposer {
+        let wait =
+            lease.map_or(Duration::ZERO, |lease| match context.is_planted(Bug::IgnoresDrift) {
+                true => lease.ttl(),
+                false => lease.ttl() + self.margin(lease),
+            });
+        let is_own = lease.is_none_or(|lease| lease.ballot.proposer == context.last.proposer);
+        let stagger = match is_own {
             true => Duration::ZERO,
             false => self.settings.takeover.mul_f64(context.random.random_range(1.0..2.0)),
         };
-        lease.ttl() + margin + stagger
+        let (overdue_at, accepted) = (context.now + wait, Ballot::ZERO);
+        let due = lease.map(|_| overdue_at + stagger);
+        Some(Candidate { index, lease, overdue_at, due, is_own, accepted, holders: 0 })
     }
 
-    /// Starts the deletes that are due. Returns when the next one is.
-    pub fn start_due(&mut self, commands: &mut Commands, context: &mut Context) -> Option<Instant> {
-        while self.running.len() < MAX_RUNNING {
-            let (due, key) = self.timers.first()?.clone();
-            if due > context.now {
-                return Some(due);
-            }
+    fn margin(&self, lease: Lease) -> Duration {
+        (lease.ttl() / 1_000_000).saturating_mul(self.settings.drift_ppm)
+    }
+
+    /// Starts the deletes that are due, while the proposer works on `works` keys. Returns when the
+    /// next one is.
+    pub fn start_due(
+        &mut self,
+        works: usize,
+        commands: &mut Commands,
+        context: &mut Context,
+    ) -> Option<Instant> {
+        let limit = MAX_RUNNING + works.saturating_sub(self.running.len());
+        // On a slow disk, a delete must outlast its prepare.
+        let deadline = context.now + self.settings.timeout.max(context.round_trip * 8);
+        while self.running.len() < limit {
+            let firsts = self.timers.iter().zip([OWN_LEAD, Duration::ZERO]);
+            let firsts = firsts.filter_map(|(timers, lead)| Some((timers.first()?, lead)));
+            let ripe = firsts.filter(|((due, _), _)| *due <= context.now);
+            let Some((first, _)) = ripe.min_by_key(|((due, _), lead)| *due + *lead) else {
+                return self.first_due();
+            };
+            let (due, key) = first.clone();
             let candidate = self.keys[&key].candidates.iter().find(|it| it.due == Some(due));
             let lease = candidate.and_then(|it| it.lease).expect("a timer belongs to a lease");
-            self.update(&key, |tracked| tracked.is_running = true);
-            let (id, deadline) = (context.next_round(), context.now + self.settings.timeout);
-            self.running.insert(id, (key.clone(), lease));
-            let intent = Intent::Expire(Box::new(lease));
-            commands.push((key, pending(id, settling_command(), intent, deadline)));
+            let delete = self.start(&key, lease, deadline, context);
+            commands.push((key, delete));
         }
         None
+    }
+
+    /// Starts the deletes that must precede a client's command, unless they are in flight.
+    pub fn start_overdue(
+        &mut self,
+        key: &Key,
+        deadline: Instant,
+        context: &mut Context,
+    ) -> Vec<Pending> {
+        if !self.expires_soon(context.now) || self.keys.get(key).is_none_or(|it| it.running > 0) {
+            return Vec::new();
+        }
+        let overdue = self.overdue(key, context).into_iter();
+        overdue.map(|lease| self.start(key, lease, deadline, context)).collect()
+    }
+
+    fn start(
+        &mut self,
+        key: &Key,
+        lease: Lease,
+        deadline: Instant,
+        context: &mut Context,
+    ) -> Pending {
+        self.update(key, |tracked| tracked.running += 1);
+        let id = context.next_round();
+        self.running.insert(id, (key.clone(), lease));
+        pending(id, settling_command(), Intent::Expire(Box::new(lease)), deadline)
     }
 
     pub fn on_ended(&mut self, id: u64, has_changed: Option<bool>, now: Instant) {
@@ -226,7 +303,7 @@ impl Expiry {
         self.expired += u64::from(has_changed == Some(true));
         let retry_at = now + self.settings.poll;
         self.update(&key, |tracked| {
-            tracked.is_running = false;
+            tracked.running -= 1;
             let candidates = &mut tracked.candidates;
             let Some(at) = candidates.iter().position(|it| it.has_countdown_of(lease)) else {
                 return;
@@ -248,12 +325,14 @@ impl Expiry {
         change(tracked);
         let after = tracked.due();
         if before != after {
-            if let Some(due) = before {
-                self.timers.remove(&(due, key.clone()));
+            if let Some((due, is_own)) = before {
+                self.timers[usize::from(is_own)].remove(&(due, key.clone()));
             }
-            self.timers.extend(after.map(|due| (due, key.clone())));
+            if let Some((due, is_own)) = after {
+                self.timers[usize::from(is_own)].insert((due, key.clone()));
+            }
         }
-        if after.is_none() && !tracked.is_running {
+        if after.is_none() && tracked.running == 0 {
             self.ended.insert(key.clone(), tracked.chosen, key.as_str().len());
             self.keys.remove(key);
         }

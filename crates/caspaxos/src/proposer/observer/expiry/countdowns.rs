@@ -1,0 +1,71 @@
+//! Hands running countdowns to a proposer that has restarted.
+//!
+//! A countdown has a unique name, and the peer has timed it from a moment after its client sent
+//! the request. Counting the rest from the arrival of the peer's report only adds the time in
+//! transit, so nothing expires early.
+
+use std::ops::Bound;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+use super::Expiry;
+use crate::planted::is_planted;
+use crate::proposer::context::Context;
+use crate::{Instant, Lease};
+use kv::Key;
+
+const PAGE_BYTES: usize = 256 << 10;
+/// At least what a countdown takes besides its key.
+const COUNTDOWN_BYTES: usize = 128;
+
+/// A running countdown.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[doc(hidden)]
+pub struct Countdown {
+    key: Key,
+    lease: Lease,
+    /// The time until it is overdue, including the margin for drift.
+    left: Duration,
+}
+
+impl Expiry {
+    /// The countdowns of the next keys, and the key after which to continue.
+    pub fn countdowns(&self, after: Option<&Key>, now: Instant) -> (Vec<Countdown>, Option<Key>) {
+        let (mut page, mut bytes) = (Vec::new(), 0);
+        let from = after.map_or(Bound::Unbounded, Bound::Excluded);
+        for (key, tracked) in self.keys.range::<Key, _>((from, Bound::Unbounded)) {
+            for candidate in &tracked.candidates {
+                let left = candidate.overdue_at.saturating_sub(now);
+                page.extend(candidate.lease.map(|lease| Countdown {
+                    key: key.clone(),
+                    lease,
+                    left,
+                }));
+                bytes += COUNTDOWN_BYTES + key.as_str().len();
+            }
+            if bytes >= PAGE_BYTES {
+                return (page, Some(key.clone()));
+            }
+        }
+        (page, None)
+    }
+
+    /// Times a peer's countdown, or shortens its own timer for it.
+    pub fn on_countdown(&mut self, countdown: Countdown, context: &mut Context) {
+        let Countdown { key, mut lease, left } = countdown;
+        if is_planted!(context.planted, LearnsCountdownByKey) {
+            let known = self.keys.get(&key).and_then(|it| it.candidates.last()?.lease);
+            lease = known.unwrap_or(lease);
+        }
+        let index = lease.version_index();
+        let Some(new) = self.candidate(&key, index, Some(lease), context) else { return };
+        let overdue_at = context.now.saturating_add(left);
+        self.update(&key, |tracked| {
+            let Some(candidate) = tracked.add(new) else { return };
+            let gain = candidate.overdue_at.saturating_sub(overdue_at);
+            candidate.overdue_at -= gain;
+            candidate.due = candidate.due.map(|due| due.saturating_sub(gain));
+        });
+    }
+}

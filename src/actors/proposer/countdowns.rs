@@ -1,0 +1,69 @@
+//! Exchanges running countdowns with other nodes, so that a restart does not start TTLs again.
+
+use std::time::Duration;
+
+use actix::{Addr, Context, Handler};
+
+use super::Proposer;
+use super::messages::{LearnCountdowns, ListCountdowns};
+use super::shards::Shards;
+use crate::actors::AcceptorAdmin;
+use crate::kv::Key;
+use crate::rpc::{CountdownClient, CountdownPage};
+
+const FIRST_RETRY: Duration = Duration::from_millis(100);
+const LONGEST_RETRY: Duration = Duration::from_secs(10);
+
+/// The countdowns of this node, which its first shard keeps.
+#[derive(Clone)]
+pub(crate) struct Countdowns([Addr<Proposer>; 1]);
+
+impl Countdowns {
+    pub fn of(acceptors: &AcceptorAdmin) -> Self {
+        Countdowns([acceptors.shards().proposers[0].clone()])
+    }
+
+    /// The page after a key; `None` when the node stops.
+    pub async fn page(&self, after: Option<Key>) -> Option<CountdownPage> {
+        Shards::new(&self.0).ask_first(|answer| ListCountdowns { after, answer }).await.ok()
+    }
+
+    /// Takes over all countdowns of a peer, once it can be reached.
+    pub async fn learn_from(self, peer: CountdownClient) {
+        let (mut after, mut pause) = (None, FIRST_RETRY);
+        loop {
+            match peer.page(after.clone()).await {
+                Ok((countdowns, more_after)) => {
+                    let is_taken = self.0[0].send(LearnCountdowns(countdowns)).await.is_ok();
+                    // That includes the end, which is `None`.
+                    if !is_taken || more_after <= after {
+                        return;
+                    }
+                    (after, pause) = (more_after, FIRST_RETRY);
+                }
+                Err(why) => {
+                    log::debug!("cannot learn the countdowns of a peer yet: {why}");
+                    tokio::time::sleep(pause).await;
+                    pause = LONGEST_RETRY.min(pause * 2);
+                }
+            }
+        }
+    }
+}
+
+impl Handler<ListCountdowns> for Proposer {
+    type Result = ();
+
+    fn handle(&mut self, ListCountdowns { after, answer }: ListCountdowns, _: &mut Context<Self>) {
+        let _ = answer.send(self.core.countdowns(self.now(), after.as_ref()));
+    }
+}
+
+impl Handler<LearnCountdowns> for Proposer {
+    type Result = ();
+
+    fn handle(&mut self, LearnCountdowns(page): LearnCountdowns, ctx: &mut Context<Self>) {
+        self.core.learn_countdowns(self.now(), page, &mut self.effects);
+        self.handle_events([], ctx);
+    }
+}
