@@ -25,11 +25,13 @@ pub enum Flaw {
     RescansNothing,
     /// The operator rescans one key of all.
     RescansOneKey,
+    /// A Redis command whose outcome is unknown is reported as failed.
+    HidesUnknownCommits,
 }
 
 impl Flaw {
     /// All of them.
-    pub const ALL: [Flaw; 34] = [
+    pub const ALL: [Flaw; 35] = [
         Flaw::Proposer(Bug::CachedPromiseSurvivesTimeout),
         Flaw::Proposer(Bug::ReadsFromOne),
         Flaw::Proposer(Bug::ReappliesUnknown),
@@ -64,6 +66,7 @@ impl Flaw {
         Flaw::ComesBackEmpty,
         Flaw::RescansNothing,
         Flaw::RescansOneKey,
+        Flaw::HidesUnknownCommits,
     ];
 
     pub fn reuses_ballots(self) -> bool {
@@ -89,6 +92,7 @@ impl Flaw {
                 | Bug::LearnsCountdownByKey
                 | Bug::IgnoresFeedGaps,
             ) => Focus::Coordination,
+            Flaw::HidesUnknownCommits => Focus::Coordination,
             Flaw::Proposer(Bug::ChecksHoldOnReceipt | Bug::ChecksBatchOnReceipt) => Focus::Restores,
             Flaw::Proposer(Bug::HidesValues) => Focus::FromFiveToThree,
             Flaw::Proposer(Bug::CollectsWithoutAges | Bug::ForgetsPromises) => Focus::Collections,

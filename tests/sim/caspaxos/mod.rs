@@ -61,6 +61,7 @@ fn every_seed_is_linearizable_and_goes_on_after_faults() {
         ("leases", seen.leases_granted),
         ("writes that kept a countdown", seen.countdowns_kept),
         ("countdowns that a peer reported", seen.countdowns_learned * 4),
+        ("replies to Redis clients", seen.redis_replies),
         ("events of watches", seen.events_watched),
         ("expiries", seen.expiries_watched * 4),
         ("restores", seen.restores * 4),
@@ -287,6 +288,12 @@ fn finds_a_command_that_expires_a_key_too_early() {
 #[test]
 fn finds_a_learned_countdown_that_shortens_a_later_lease() {
     shows_as(Bug::LearnsCountdownByKey, "early expiry");
+}
+
+#[test]
+fn finds_a_redis_increment_that_fails_and_counts() {
+    let flaw = Flaw::HidesUnknownCommits;
+    seeds::assert_shows(flaw, 5_000, &["counter is too high"], |seed| run_quietly(seed, flaw));
 }
 
 #[test]

@@ -68,6 +68,7 @@ seeds::statistics! {
     countdowns_kept,
     /// Countdowns that a peer reported.
     countdowns_learned,
+    redis_replies,
     watches_started,
     events_watched,
     expiries_watched,

@@ -27,6 +27,7 @@ mod locking;
 mod messages;
 mod operating;
 mod proposers;
+mod redis;
 mod restoring;
 mod strangers;
 mod watching;
@@ -35,6 +36,7 @@ use counting::Counting;
 use disk_loss::DiskLoss;
 use locking::{DRIFT_PPM, Locking};
 use operating::Operator;
+use redis::Redis;
 use restoring::Restoring;
 use watching::Watcher;
 
@@ -69,6 +71,7 @@ enum Happening {
     ClientWakes(usize),
     LockerWakes(usize),
     CounterWakes(usize),
+    RedisClientWakes(usize),
     WatcherWakes(usize),
     CountdownsAreAsked,
     CountdownsArrive(usize, Vec<Countdown>),
@@ -146,6 +149,7 @@ pub struct World {
     disk_loss: DiskLoss,
     locking: Locking,
     counting: Counting,
+    redis: Redis,
     restoring: Restoring,
     watchers: Vec<Watcher>,
     invariants: Invariants,
@@ -198,6 +202,7 @@ impl World {
             disk_loss: DiskLoss::default(),
             locking: Locking::default(),
             counting: Counting::default(),
+            redis: Redis::default(),
             restoring: Restoring::default(),
             watchers: Vec::new(),
             invariants: Invariants::default(),
@@ -377,6 +382,7 @@ impl World {
             Happening::WatcherWakes(watcher) => self.on_watcher(watcher),
             Happening::CountdownsAreAsked => self.on_countdowns_asked(),
             Happening::CountdownsArrive(to, page) => self.on_countdowns(to, page),
+            Happening::RedisClientWakes(client) => self.on_redis_client(client),
             Happening::WriterWakes => self.on_writer(),
             Happening::RestorerWakes { turn } => self.on_restorer(turn),
             Happening::OperatorWakes { attempt } => self.on_operator(attempt),

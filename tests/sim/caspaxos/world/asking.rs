@@ -99,6 +99,9 @@ impl World {
         if self.restoring.awaits(id) {
             return self.on_restore_answer(id, result);
         }
+        if self.redis.awaits(id) {
+            return self.on_redis_answer(id, result);
+        }
         if self.counting.awaits(id) {
             return self.on_counter_answer(id, result);
         }

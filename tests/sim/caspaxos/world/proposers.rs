@@ -78,7 +78,7 @@ impl World {
             Event::Submitted { id, .. } => CommandOptions {
                 lifetime: self.locking.lifetime_of(id),
                 run: self.restoring.run_of(id),
-                function: self.counting.function_of(id),
+                function: self.counting.function_of(id).or_else(|| self.redis.function_of(id)),
             },
             _ => CommandOptions::default(),
         };
