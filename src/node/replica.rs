@@ -72,7 +72,7 @@ pub async fn start_replica(
     let address = view.clone().start();
     let submit = vec![address.clone().recipient()];
     actix::spawn(feed.clone().keep_prompt(replica.clone()));
-    actix::spawn(v3_feed.leases.clone().expire(replica.clone(), id));
+    actix::spawn(v3_feed.leases.timers.clone().expire(replica.clone()));
     let raft = RaftLoop::start(replica.clone());
     let keyspace = ReplicaKeyspace {
         raft: raft.clone(),

@@ -23,6 +23,12 @@ impl Alarms {
         self.active.iter().any(|it| it.alarm() == alarm)
     }
 
+    /// Whether any member has raised the corruption alarm.
+    #[doc(hidden)]
+    pub fn is_corrupt(&self) -> bool {
+        self.has(AlarmType::Corrupt)
+    }
+
     /// Returns whether that changed anything.
     pub(crate) fn apply(&mut self, request: AlarmRequest) -> Result<bool, Error> {
         let alarm = AlarmMember { member_id: request.member_id, alarm: request.alarm };

@@ -46,6 +46,7 @@
 //! | `v3` | v3 commands, and the pace of physical compaction |
 //! | `batches` | commands that share their way to an entry |
 //! | `expiring` | which replica proposes the end of a TTL, and when |
+//! | `leases` | the same for v3 leases |
 //! | `run` | start, and what a replica does by itself |
 //!
 //! A file imports only from those above it. Files are grouped by job into `support`, `storage`,
@@ -119,6 +120,8 @@ pub use planted::ReplyBug;
 pub use replica::Replica;
 pub use run::StartError;
 pub use serving::gathering::gather;
+#[doc(hidden)]
+pub use serving::leases::LeaseTimers;
 pub use serving::progress::Lag;
 pub use serving::raising::MAX_INDEX_FLOOR;
 #[doc(hidden)]

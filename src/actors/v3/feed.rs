@@ -21,13 +21,13 @@ pub(crate) struct V3Feed {
 }
 
 impl V3Feed {
-    /// Starts the lessor for a store that is not yet applying entries. `activity` is notified of
+    /// Observes a store that is not yet applying entries. `activity` is notified of
     /// changes while there are watchers.
     pub fn attach(store: &mut Store, activity: Arc<Notify>, options: &EtcdOptions) -> Self {
         let watches = Watches::new(store.state().clone(), options.watch_progress_interval);
         let feed = V3Feed {
             watches,
-            leases: Leases::start(),
+            leases: Leases::new(),
             contenders: Arc::default(),
             auth_changes: watch::Sender::new(()),
             activity,
@@ -46,7 +46,7 @@ impl Observer for V3Feed {
             self.contenders.applied(&changes.tags);
         }
         if !changes.leases.is_empty() {
-            self.leases.change(std::mem::take(&mut changes.leases));
+            self.leases.timers.change(std::mem::take(&mut changes.leases));
         }
         if !self.watches.has_watchers() {
             return self.watches.skip_to(changes.revision, changes.compacted);
@@ -59,7 +59,7 @@ impl Observer for V3Feed {
 
     fn reset(&mut self, revision: i64, compacted: i64, leases: Vec<Lease>) {
         self.auth_changes.send_replace(());
-        self.leases.reset(leases);
+        self.leases.timers.reset(&leases);
         self.watches.skip_to(revision, compacted);
     }
 

@@ -63,7 +63,7 @@ pub async fn time_to_live(
     let (lease, keys) = call.v3().read_leases(read).await??;
     keys.iter().try_for_each(|key| call.authorize(Role::Read, key, &[]))?;
     let (ttl, granted_ttl) = match lease {
-        Some(lease) => (call.v3().leases().remaining(lease).await?.as_secs() as i64, lease.ttl),
+        Some(lease) => (call.v3().leases().timers.remaining(&lease).as_secs() as i64, lease.ttl),
         None => (-1, 0),
     };
     Ok(LeaseTimeToLiveResponse { header: Some(call.header()), id, ttl, granted_ttl, keys })

@@ -20,7 +20,7 @@ use tokio::task::{AbortHandle, LocalSet};
 use tokio::time::{Instant, sleep};
 
 use super::network::{Caller, Line};
-use super::v3::{Services, expire};
+use super::v3::Services;
 use super::watcher::Watcher;
 use super::world::World;
 
@@ -164,7 +164,7 @@ pub fn start(world: &Rc<World>, id: ReplicaId) {
                     if let Some(life) = life.upgrade() {
                         let _ = life.replica.set(replica.clone());
                         if let Some(services) = life.v3.clone() {
-                            life.spawn(expire(services, replica.clone(), id));
+                            life.spawn(services.timers.expire(replica.clone()));
                         }
                     }
                     match replica.ended().await {

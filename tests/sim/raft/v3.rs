@@ -20,7 +20,7 @@ use tokio::task::spawn_local;
 use tokio::time::{sleep, timeout};
 
 pub use model::Model;
-pub use services::{Services, expire};
+pub use services::Services;
 
 use super::faults::{change_members, disturb, pause_replicas};
 use super::world::World;

@@ -9,6 +9,7 @@ pub mod following;
 pub mod gathering;
 pub mod leader;
 pub mod leadership;
+pub mod leases;
 pub mod progress;
 pub mod raising;
 pub mod receiving;

@@ -26,8 +26,8 @@ use crate::raft::world::World;
 
 const THINK: Span = Span(1, 60);
 const TIMEOUT: Duration = Duration::from_millis(200);
-/// The second span makes a renewal race with the expiry.
-const RENEWAL_INTERVALS: [Span; 2] = [Span(100, 700), Span(1_950, 2_080)];
+/// The second span makes a renewal race with the expiry, which an idle lessor finds late.
+const RENEWAL_INTERVALS: [Span; 2] = [Span(100, 700), Span(1_950, 2_280)];
 /// Transactions write all but the last.
 const KEYS: [&str; 5] = ["a", "b/1", "b/2", "c", "d"];
 

@@ -1,29 +1,24 @@
-//! The watch hub and lessor of a replica, driven as their actors drive them.
+//! The watch hub and the lease timers of a replica, fed as a node feeds them.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
-use futures::future::{join, join_all};
 use mvcc::watch::{Delivery, Hub, Limits, StreamId};
-use mvcc::{Changes, Command, Lease, Lessor, Observer};
-use raft::{Bug, Clock, Replica, ReplicaId, Store};
+use mvcc::{Changes, Lease, Lessor, Observer};
+use raft::{Bug, Clock, LeaseTimers, Store};
 use rand::Rng;
 use seeds::pick;
-use tokio::time::{Instant, sleep};
 
 use crate::raft::world::World;
 
-const ROUND_TIMEOUT: Duration = Duration::from_millis(500);
 /// The grace period of the replicas that have one.
 const GRACE: Duration = Duration::from_millis(500);
-/// A longer time without a quorum is an outage.
-const MAX_GAP: Duration = Duration::from_millis(400);
 
 #[derive(Clone)]
 pub struct Services {
     actors: Arc<Mutex<Actors>>,
-    clock: Clock,
+    pub timers: LeaseTimers,
 }
 
 pub struct Actors {
@@ -31,7 +26,6 @@ pub struct Actors {
     /// What the store has applied and the hub has not yet seen.
     mailbox: VecDeque<Changes>,
     deliveries: BTreeMap<StreamId, Vec<Delivery>>,
-    lessor: Lessor,
 }
 
 impl Services {
@@ -44,10 +38,10 @@ impl Services {
         let has_grace =
             world.random().random_bool(0.5) || bug == Some(mvcc::Bug::ElectionsKeepLeases);
         let grace = if has_grace { GRACE } else { Duration::ZERO };
-        let (hub, lessor) =
-            (Hub::new(limits, bug), Lessor::new(grace, bug).skipping_outages(MAX_GAP));
-        let actors = Actors { hub, mailbox: VecDeque::new(), deliveries: BTreeMap::new(), lessor };
-        let services = Services { actors: Arc::new(Mutex::new(actors)), clock };
+        let timers = LeaseTimers::new(Lessor::new(grace, bug), clock);
+        let hub = Hub::new(limits, bug);
+        let actors = Actors { hub, mailbox: VecDeque::new(), deliveries: BTreeMap::new() };
+        let services = Services { actors: Arc::new(Mutex::new(actors)), timers };
         store.observe_v3(services.clone());
         services.lock().run();
         services
@@ -76,9 +70,7 @@ impl Actors {
 impl Observer for Services {
     fn changed(&mut self, mut changes: Changes) {
         let mut actors = self.lock();
-        for (id, lease) in changes.leases.drain(..) {
-            actors.lessor.set(id, lease, self.clock.now());
-        }
+        self.timers.change(std::mem::take(&mut changes.leases));
         changes.events = changes.events.filter(|_| actors.hub.has_watchers());
         actors.mailbox.push_back(changes);
     }
@@ -87,35 +79,10 @@ impl Observer for Services {
         let (mut actors, mut skip) = (self.lock(), Changes::default());
         (skip.revision, skip.compacted) = (revision, compacted);
         actors.mailbox.push_back(skip);
-        actors.lessor.reset(&leases, self.clock.now());
+        self.timers.reset(&leases);
     }
 
     fn needs_previous(&mut self) -> bool {
         self.lock().hub.needs_previous()
-    }
-}
-
-/// Counts leases down and expires them.
-pub async fn expire(services: Services, replica: Replica, id: ReplicaId) {
-    join(confirm_quorum(&services, &replica), propose_expiries(&services, &replica, id)).await;
-}
-
-async fn confirm_quorum(services: &Services, replica: &Replica) {
-    loop {
-        sleep(Lessor::ROUND_INTERVAL).await;
-        if let Some(ago) = replica.since_quorum() {
-            services.lock().lessor.confirm_quorum(ago, services.clock.now());
-        }
-    }
-}
-
-/// Proposes expiries whenever the replica believes that it leads.
-async fn propose_expiries(services: &Services, replica: &Replica, id: ReplicaId) {
-    loop {
-        sleep(Lessor::ROUND_INTERVAL).await;
-        let due = services.lock().lessor.round(replica.leader() == Some(id), services.clock.now());
-        let deadline = Instant::now() + ROUND_TIMEOUT;
-        let propose = async |due| replica.execute_v3(&Command::CountDown(due), deadline).await;
-        join_all(due.into_iter().map(propose)).await;
     }
 }

@@ -1,0 +1,97 @@
+//! Runs the pure [`Lessor`] of a replica, which counts v3 leases down.
+
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use futures::future::{LocalBoxFuture, join, join_all};
+use mvcc::{Command, Lease, Lessor};
+use tokio::time::{Instant, sleep};
+
+use crate::replica::Replica;
+use crate::support::clock::Clock;
+use crate::support::lock::lock;
+
+/// The pause after a round with nothing to do. New leases do not wake the task.
+const IDLE_INTERVAL: Duration = Duration::from_millis(250);
+const ROUND_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// A handle on the countdown of all leases, for any thread.
+#[derive(Clone)]
+pub struct LeaseTimers {
+    lessor: Arc<Mutex<Lessor>>,
+    clock: Clock,
+}
+
+impl LeaseTimers {
+    /// Time passes for the leases once [`LeaseTimers::expire`] runs.
+    pub fn new(lessor: Lessor, clock: Clock) -> Self {
+        LeaseTimers { lessor: Arc::new(Mutex::new(lessor)), clock }
+    }
+
+    /// Records applied grants, renewals, checkpoints and revocations.
+    pub fn change(&self, leases: Vec<(i64, Option<Lease>)>) {
+        self.with(|lessor, now| leases.into_iter().for_each(|(id, it)| lessor.set(id, it, now)));
+    }
+
+    /// See [`Lessor::reset`].
+    pub fn reset(&self, leases: &[Lease]) {
+        self.with(|lessor, now| lessor.reset(leases, now));
+    }
+
+    /// The time that a stored lease has left, as this replica counts it.
+    pub fn remaining(&self, lease: &Lease) -> Duration {
+        self.with(|lessor, now| lessor.remaining(lease, now))
+    }
+
+    /// Counts leases down and expires them. It never ends.
+    pub fn expire(self, replica: Replica) -> LocalBoxFuture<'static, ()> {
+        // A healthy replica hears from a quorum within every election timeout.
+        let max_gap = replica.election_timeout() + 2 * IDLE_INTERVAL;
+        self.with(|lessor, now| {
+            *lessor = std::mem::take(lessor).skipping_outages(max_gap);
+            // Leases that were loaded meanwhile have deadlines on the previous clock.
+            lessor.restart(now);
+        });
+        Box::pin(async move {
+            join(self.confirm_quorum(&replica), self.propose_expiries(&replica)).await;
+        })
+    }
+
+    /// Reads the clock under the lock, so that the lessor's time never goes back.
+    fn with<T>(&self, work: impl FnOnce(&mut Lessor, Duration) -> T) -> T {
+        let mut lessor = lock(&self.lessor);
+        work(&mut lessor, self.clock.now())
+    }
+
+    /// Lets the lessor's time pass while this replica has a quorum.
+    async fn confirm_quorum(&self, replica: &Replica) {
+        loop {
+            let asked = Instant::now();
+            if let Some(ago) = replica.since_quorum() {
+                self.with(|lessor, now| lessor.confirm_quorum(ago + asked.elapsed(), now));
+            }
+            sleep(IDLE_INTERVAL).await;
+        }
+    }
+
+    /// Proposes expiries and checkpoints whenever this replica leads. Clients cannot renew during
+    /// a restore, so its leases only start to count once it ends.
+    async fn propose_expiries(&self, replica: &Replica) {
+        let (mut has_failed, mut was_restoring) = (false, false);
+        loop {
+            let is_restoring = replica.state.restore_mark().unfinished().is_some();
+            if std::mem::replace(&mut was_restoring, is_restoring) && !is_restoring {
+                self.with(Lessor::restart);
+            }
+            // As in etcd, nothing is deleted from data that may be corrupt.
+            let may_expire = !is_restoring && !replica.state.pin_v3().alarms().is_corrupt();
+            let leads = may_expire && !has_failed && replica.leader() == Some(replica.settings.id);
+            let due = self.with(|lessor, now| lessor.round(leads, now));
+            let pause = if due.is_empty() { IDLE_INTERVAL } else { Lessor::ROUND_INTERVAL };
+            let deadline = Instant::now() + ROUND_TIMEOUT;
+            let propose = async |due| replica.execute_v3(&Command::CountDown(due), deadline).await;
+            has_failed = join_all(due.into_iter().map(propose)).await.iter().any(Result::is_err);
+            sleep(pause).await;
+        }
+    }
+}
