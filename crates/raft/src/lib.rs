@@ -42,9 +42,10 @@
 //! | `callers` | what another replica cannot honestly say |
 //! | `serve` | what other replicas ask, and what is asked of the leader |
 //! | `following` | how a follower learns of commits without delay |
+//! | `batches` | the way of every command to an entry |
+//! | `dispatch` | the way of every message from another replica |
 //! | `clients` | what clients ask |
 //! | `v3` | v3 commands, and the pace of physical compaction |
-//! | `batches` | commands that share their way to an entry |
 //! | `expiring` | which replica proposes the end of a TTL, and when |
 //! | `leases` | the same for v3 leases |
 //! | `run` | start, and what a replica does by itself |

@@ -1,35 +1,51 @@
-//! Commands that arrive together share one future, one timer and one channel on their way to an
-//! entry, at the member that received them and at the leader.
+//! The way of every command to an entry, from the member that received it.
 //!
-//! Each command keeps its own outcome. One that the first attempt did not append goes on alone.
+//! Commands that arrive together share one future, one timer and one channel; a lone command is a
+//! batch of one. Each keeps its own outcome, and is sent again only if it was not appended.
 
 use std::time::Duration;
 
-use futures::future::{LocalBoxFuture, join, join_all};
-use tokio::time::Instant;
+use futures::future::{LocalBoxFuture, join_all};
+use tokio::time::{Instant, timeout_at};
 
-use super::clients::{to_call, to_output};
-use super::serve::to_answer;
-use super::writes::Written;
+use super::leader::PAUSE;
+use super::serve::{NO_LEADER, unexpected};
+use super::writes;
 use crate::machine::command::{Command, Output};
-use crate::message::{Call, Message, Reply};
+use crate::message::{Call, Reply};
 use crate::replica::Replica;
 use crate::transport::peers::RpcError;
 use identity::ReplicaId;
-use kv::Refusal;
 use kv::v2::Indexed;
+use kv::{Answer, LogPosition, Refusal};
 
 /// A batch goes into one entry whole, so it is small compared to an entry's limits.
 const MAX_COMMANDS: usize = 64;
 const MAX_BYTES: usize = 64 << 10;
+const _: () = assert!(MAX_COMMANDS < writes::MAX_COMMANDS && MAX_BYTES < writes::ENTRY_BYTES);
 /// A command gives up at most this fraction of its timeout to share the deadline of a batch.
 const SLACK_DIVISOR: u32 = 64;
-
-const NO_LEADER: &str = "no leader with a quorum is known";
+/// How long a follower waits to apply a write that it forwarded. The write is done either way.
+const APPLY_TIMEOUT: Duration = Duration::from_secs(1);
+/// Keep-alives wait by the thousand. Frequent retries would starve the election that they wait for.
+const KEEP_ALIVE_PAUSE: Duration = Duration::from_millis(250);
 
 type Executed = Result<Indexed<Output>, Refusal>;
-/// The outcome of a command, or why it was certainly not appended and may be tried again.
-type Attempt = Result<Executed, String>;
+type Attempt = Result<Executed, NotAppended>;
+
+/// A command is certainly not in any log, and may be sent again.
+#[derive(Clone)]
+struct NotAppended {
+    /// The leader, according to the replica that was asked.
+    hint: Option<ReplicaId>,
+    why: String,
+}
+
+impl NotAppended {
+    fn no_leader(hint: Option<ReplicaId>) -> Self {
+        NotAppended { hint, why: NO_LEADER.into() }
+    }
+}
 
 /// Commands for [`Replica::execute_all`], and what the caller keeps for each.
 #[non_exhaustive]
@@ -72,6 +88,11 @@ fn may_share(command: &Command) -> bool {
 }
 
 impl Replica {
+    /// Runs one command.
+    pub(crate) async fn execute(&self, command: Command, deadline: Instant) -> Executed {
+        self.execute_all(vec![command], deadline).await.remove(0)
+    }
+
     /// Runs the commands of a [`CommandBatch`], and waits until this replica can render their
     /// responses or the deadline passes.
     #[doc(hidden)]
@@ -81,52 +102,68 @@ impl Replica {
         deadline: Instant,
     ) -> LocalBoxFuture<'_, Vec<Executed>> {
         Box::pin(async move {
-            let has_responses_to_render = !commands.iter().all(Command::is_renewal);
-            let results = match <[Command; 1]>::try_from(commands) {
-                Ok([command]) => vec![self.execute(command, deadline).await],
-                Err(commands) => self.execute_together(commands, deadline).await,
-            };
-            let revision = |executed: &&Indexed<Output>| match &executed.value {
-                Output::V3(Ok(output)) => output.revision,
-                _ => 0,
-            };
-            let newest = results.iter().flatten().max_by_key(revision);
-            if let Some(newest) = newest.filter(|_| has_responses_to_render) {
-                self.await_revision(newest, deadline).await;
+            let results = self.commit_all(&commands, deadline).await;
+            if !commands.iter().all(Command::is_renewal) {
+                self.await_revisions(&results, deadline).await;
             }
             results
         })
     }
 
-    async fn execute_together(&self, commands: Vec<Command>, deadline: Instant) -> Vec<Executed> {
-        let is_auth_enabled = self.state.is_auth_enabled();
-        let mark = |it: Command| if is_auth_enabled { it.authenticated() } else { it };
+    /// Offers commands to one leader after another, until each has an outcome or time is up.
+    async fn commit_all(&self, commands: &[Command], deadline: Instant) -> Vec<Executed> {
+        let is_authenticated = self.state.is_auth_enabled();
         if let Err(refusal) = self.wait_until_confirmed(deadline).await {
             return vec![Err(refusal); commands.len()];
         }
-        let attempts: Vec<Attempt> = match self.leader() {
-            Some(leader) if leader == self.settings.id => {
-                let written = self.write_all(commands.clone(), deadline).await;
-                written.into_iter().map(|it| it.map_err(|_| NO_LEADER.into())).collect()
+        let mut leader = self.leader();
+        let mut attempts =
+            self.attempt(leader, commands.to_vec(), is_authenticated, deadline).await;
+        while let Some(rejected) = attempts.iter().find_map(|attempt| attempt.as_ref().err()) {
+            let is_keep_alive = commands.iter().all(Command::is_keep_alive);
+            let pause = if is_keep_alive { KEEP_ALIVE_PAUSE } else { PAUSE };
+            leader = self.next_leader(leader, rejected.hint, pause, deadline).await;
+            if Instant::now() >= deadline {
+                break;
             }
-            Some(leader) => {
-                let marked = commands.iter().cloned().map(mark).collect();
-                Box::pin(self.forward_all(leader, marked, deadline)).await
-            }
-            None => vec![Err(NO_LEADER.into()); commands.len()],
-        };
-        if attempts.iter().all(Result::is_ok) {
-            return attempts.into_iter().flatten().collect();
+            let open = commands.iter().zip(&attempts).filter(|(_, attempt)| attempt.is_err());
+            let open = open.map(|(command, _)| command.clone()).collect();
+            let again = Box::pin(self.attempt(leader, open, is_authenticated, deadline)).await;
+            attempts.iter_mut().filter(|it| it.is_err()).zip(again).for_each(|(it, new)| *it = new);
         }
-        let finish = async |(command, attempt): (Command, Attempt)| match attempt {
-            Ok(executed) => executed,
-            Err(why) if Instant::now() >= deadline => Err(Refusal::Failed(why)),
-            Err(_) => self.forward(mark(command), deadline).await,
-        };
-        join_all(commands.into_iter().zip(attempts).map(finish)).await
+        let fail = |rejected: NotAppended| Err(Refusal::Failed(rejected.why));
+        attempts.into_iter().map(|attempt| attempt.unwrap_or_else(fail)).collect()
     }
 
-    /// Sends commands to the leader once, then waits until local reads show their effects.
+    /// Offers commands once: to `leader` if that is another replica, and otherwise to this one.
+    /// `is_authenticated` says whether this member required a login when it received them.
+    async fn attempt(
+        &self,
+        leader: Option<ReplicaId>,
+        commands: Vec<Command>,
+        is_authenticated: bool,
+        deadline: Instant,
+    ) -> Vec<Attempt> {
+        if let Some(leader) = leader.filter(|id| *id != self.settings.id) {
+            let mark = |it: Command| if is_authenticated { it.authenticated() } else { it };
+            let marked = commands.into_iter().map(mark).collect();
+            return Box::pin(self.forward_all(leader, marked, deadline)).await;
+        }
+        let written = match !is_authenticated && self.state.is_auth_enabled() {
+            false => self.write_all(commands, deadline).await,
+            // Authentication was enabled while they waited.
+            true => {
+                let write = async |command| match self.accept_forwarded(command) {
+                    Ok(command) => self.write(command, deadline).await,
+                    Err(refusal) => Ok(Err(refusal)),
+                };
+                join_all(commands.into_iter().map(write)).await
+            }
+        };
+        written.into_iter().map(|it| it.map_err(|it| NotAppended::no_leader(it.0))).collect()
+    }
+
+    /// Sends commands to the leader, then waits until local reads show their effects.
     async fn forward_all(
         &self,
         leader: ReplicaId,
@@ -134,85 +171,79 @@ impl Replica {
         deadline: Instant,
     ) -> Vec<Attempt> {
         let count = commands.len();
-        let Some(url) = self.url_of(leader) else { return vec![Err(NO_LEADER.into()); count] };
+        let Some(url) = self.url_of(leader) else {
+            let why = format!("member {leader} is the leader, but its address is not known yet");
+            return vec![Err(NotAppended { hint: None, why }); count];
+        };
+        // Only linearizable reads show a keep-alive.
+        let is_visible = !commands.iter().all(Command::is_keep_alive);
         let timeout = deadline.saturating_duration_since(Instant::now());
         let calls = commands.into_iter().map(|it| to_call(it, timeout.as_millis() as u32));
         let replies = self.peers.forward_all((leader, &url), calls.collect(), timeout);
         let replies = self.while_it_leads(leader, async { Ok(replies.await) }).await;
         let replies = replies.unwrap_or_else(|error| vec![Err(error); count]);
-        let attempt = |reply| match reply {
-            Ok(Reply::NotLeader { .. }) => Err(NO_LEADER.into()),
-            Ok(Reply::Refused(why)) | Err(RpcError::NotSent(why)) => Err(why),
-            Err(RpcError::MaybeDelivered(why)) => Ok(Err(Refusal::Unknown(why))),
-            Ok(reply) => Ok(to_output(reply)),
-        };
-        let attempts: Vec<Attempt> = replies.into_iter().map(attempt).collect();
+        let attempts: Vec<Attempt> = replies.into_iter().map(to_attempt).collect();
         let positions = attempts.iter().flatten().flatten().filter_map(|output| output.position);
-        if let Some(last) = positions.max_by_key(|position| position.index) {
+        if let Some(last) = positions.max_by_key(|position| position.index).filter(|_| is_visible) {
             self.await_own_write(last, deadline).await;
         }
         attempts
     }
 
-    /// As [`Replica::serve`] for each message, side by side.
-    #[doc(hidden)]
-    pub fn serve_all(
-        &self,
-        from: ReplicaId,
-        messages: Vec<Message>,
-    ) -> LocalBoxFuture<'_, Vec<Reply>> {
-        Box::pin(async move {
-            let mut replies: Vec<Option<Reply>> = vec![None; messages.len()];
-            let (mut batches, mut others, mut admitted) = (Vec::new(), Vec::new(), None);
-            for (at, Message { cluster, call }) in messages.into_iter().enumerate() {
-                // The check is the same for all commands of one sender and cluster.
-                let is_command = matches!(call, Call::Submit { .. } | Call::Execute { .. });
-                if is_command && admitted.is_none() {
-                    admitted = self.refusal_of(from, cluster, &call).is_none().then_some(cluster);
-                }
-                let is_admitted = admitted == Some(cluster);
-                let (command, timeout_ms, is_submit) = match call {
-                    Call::Submit { key, submission, timeout_ms } if is_admitted => {
-                        (Command::Submit(key, submission), timeout_ms, true)
-                    }
-                    Call::Execute { command, timeout_ms } if is_admitted && may_share(&command) => {
-                        (command, timeout_ms, false)
-                    }
-                    call => {
-                        let reply = self.serve(from, Message { cluster, call });
-                        others.push(async move { (at, reply.await) });
-                        continue;
-                    }
-                };
-                let timeout = Duration::from_millis(timeout_ms.into());
-                match self.accept_forwarded(command) {
-                    Ok(it) => CommandBatch::add(&mut batches, it, timeout, (at, is_submit)),
-                    Err(refusal) => replies[at] = Some(to_reply(Ok(Err(refusal)), is_submit)),
-                }
+    /// Waits until local reads show a forwarded write, unless a full disk keeps its entry out.
+    async fn await_own_write(&self, position: LogPosition, deadline: Instant) {
+        if !self.state.is_disk_full() {
+            let deadline = deadline.min(Instant::now() + APPLY_TIMEOUT);
+            let _ = timeout_at(deadline, self.apply_committed(position)).await;
+        }
+    }
+
+    /// Waits until this replica has the revisions of v3 commands, which are done either way.
+    async fn await_revisions(&self, results: &[Executed], deadline: Instant) {
+        let revisions = results.iter().flatten().filter_map(|executed| match &executed.value {
+            Output::V3(Ok(output)) => Some((output.revision, executed.position?.index)),
+            _ => None,
+        });
+        if let Some((revision, index)) = revisions.max()
+            && revision > self.state.v3_status().revision
+        {
+            let _ = timeout_at(deadline, self.state.applied(index)).await;
+        }
+    }
+
+    /// The command to append for a forwarded one.
+    pub(super) fn accept_forwarded(&self, command: Command) -> Result<Command, Refusal> {
+        match command {
+            Command::Authenticated(write) => Ok(Command::from(*write)),
+            // Its sender lags, and has admitted the client without a login.
+            _ if command.is_unsigned_write() && self.state.is_auth_enabled() => {
+                let why = "authentication has been enabled; send the request again, with a login";
+                Err(Refusal::Failed(why.into()))
             }
-            if !batches.is_empty() {
-                self.note_forwarder(from);
-            }
-            let write = async |batch: CommandBatch<(usize, bool)>| {
-                let written = self.write_all(batch.commands, Instant::now() + batch.timeout).await;
-                batch.tags.into_iter().zip(written)
-            };
-            let (written, others) =
-                join(join_all(batches.into_iter().map(write)), join_all(others)).await;
-            for ((at, is_submit), written) in written.into_iter().flatten() {
-                replies[at] = Some(to_reply(written, is_submit));
-            }
-            others.into_iter().for_each(|(at, reply)| replies[at] = Some(reply));
-            replies.into_iter().map(|reply| reply.expect("every call was served")).collect()
-        })
+            _ => Ok(command),
+        }
     }
 }
 
-fn to_reply(written: Written, is_submit: bool) -> Reply {
-    match written {
-        Ok(result) if is_submit => Reply::Submitted(result.and_then(to_answer)),
-        Ok(result) => Reply::Executed(result.map(Box::new)),
-        Err(not_leader) => not_leader.into(),
+fn to_call(command: Command, timeout_ms: u32) -> Call {
+    match command {
+        Command::Submit(key, submission) => Call::Submit { key, submission, timeout_ms },
+        command => Call::Execute { command, timeout_ms },
+    }
+}
+
+fn to_attempt(reply: Result<Reply, RpcError>) -> Attempt {
+    match reply {
+        Ok(Reply::NotLeader { leader }) => Err(NotAppended::no_leader(leader)),
+        Ok(Reply::Refused(why)) | Err(RpcError::NotSent(why)) => {
+            Err(NotAppended { hint: None, why })
+        }
+        Err(RpcError::MaybeDelivered(why)) => Ok(Err(Refusal::Unknown(why))),
+        Ok(Reply::Executed(result)) => Ok(result.map(|output| *output)),
+        Ok(Reply::Submitted(result)) => Ok(result.map(|Answer { outcome, index, position }| {
+            Indexed::new(Output::Submitted(outcome), index, position)
+        })),
+        Ok(other) => Ok(Err(unexpected(&other))),
     }
 }
 

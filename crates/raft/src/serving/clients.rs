@@ -34,8 +34,6 @@ const ROUND_TIMEOUT: Duration = Duration::from_millis(500);
 /// How long the next read index waits for the clients of a slow one to return. Otherwise they would
 /// just miss it, and every read would take two round trips.
 const RETURN_TIME: Duration = Duration::from_millis(1);
-/// How long a follower waits to apply a write that it forwarded. The write is done either way.
-const APPLY_TIMEOUT: Duration = Duration::from_secs(1);
 
 impl Replica {
     /// Runs a command, if it can be done before the deadline.
@@ -64,18 +62,7 @@ impl Replica {
         Box::pin(async move { to_event(self.execute(Command::Write(write), deadline).await?) })
     }
 
-    /// As [`Replica::write_node`], but leaves the parents implicit if the feature level permits it.
-    #[doc(hidden)]
-    pub fn write_node_implicitly(
-        &self,
-        write: Write,
-        deadline: Instant,
-    ) -> LocalBoxFuture<'_, Result<Indexed<Event>, Failure>> {
-        let command = self.implicit_write(write);
-        Box::pin(async move { to_event(self.execute(command, deadline).await?) })
-    }
-
-    /// The command of [`Replica::write_node_implicitly`].
+    /// The command for a write that leaves its parents implicit, if the feature level permits it.
     #[doc(hidden)]
     pub fn implicit_write(&self, write: Write) -> Command {
         static WARNING: Once = Once::new();
@@ -100,47 +87,6 @@ impl Replica {
             };
             Ok(Indexed::new(errors, output.index, output.position))
         })
-    }
-
-    /// Has the leader commit and apply a command.
-    pub(crate) async fn execute(
-        &self,
-        command: Command,
-        deadline: Instant,
-    ) -> Result<Indexed<Output>, Refusal> {
-        let is_authenticated = command.is_unsigned_write() && self.state.is_auth_enabled();
-        self.wait_until_confirmed(deadline).await?;
-        // Most commands come to the leader, which has nobody to look for.
-        if self.leader() == Some(self.settings.id)
-            && let Ok(result) = self.write(command.clone(), deadline).await
-        {
-            return result;
-        }
-        let command = if is_authenticated { command.authenticated() } else { command };
-        Box::pin(self.forward(command, deadline)).await
-    }
-
-    /// Sends a command to the leader, then waits until local reads show its effect.
-    pub(super) async fn forward(
-        &self,
-        command: Command,
-        deadline: Instant,
-    ) -> Result<Indexed<Output>, Refusal> {
-        let call = |timeout_ms| to_call(command.clone(), timeout_ms);
-        let output = to_output(self.at_leader(deadline, Lane::Forward, call).await?)?;
-        // Only linearizable reads show a keep-alive.
-        if let Some(position) = output.position.filter(|_| !command.is_keep_alive()) {
-            self.await_own_write(position, deadline).await;
-        }
-        Ok(output)
-    }
-
-    /// Waits until local reads show a forwarded write, unless a full disk keeps its entry out.
-    pub(super) async fn await_own_write(&self, position: LogPosition, deadline: Instant) {
-        if !self.state.is_disk_full() {
-            let deadline = deadline.min(Instant::now() + APPLY_TIMEOUT);
-            let _ = timeout_at(deadline, self.apply_committed(position)).await;
-        }
     }
 
     /// Changes the members, if it can be done before the deadline.
@@ -268,26 +214,6 @@ impl Replica {
                 sleep(RETURN_TIME).await;
             }
         }
-    }
-}
-
-/// The call that forwards a command.
-pub(super) fn to_call(command: Command, timeout_ms: u32) -> Call {
-    match command {
-        Command::Submit(key, submission) => Call::Submit { key, submission, timeout_ms },
-        command => Call::Execute { command, timeout_ms },
-    }
-}
-
-/// What the leader's reply says of a forwarded command.
-pub(super) fn to_output(reply: Reply) -> Result<Indexed<Output>, Refusal> {
-    match reply {
-        Reply::Executed(result) => result.map(|output| *output),
-        Reply::Submitted(result) => {
-            let Answer { outcome, index, position } = result?;
-            Ok(Indexed::new(Output::Submitted(outcome), index, position))
-        }
-        other => Err(unexpected(&other)),
     }
 }
 

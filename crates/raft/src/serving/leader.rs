@@ -24,7 +24,7 @@ use kv::v2::Indexed;
 use kv::{LogPosition, Refusal};
 
 /// How long to wait before somebody else is asked who leads.
-const PAUSE: Duration = Duration::from_millis(20);
+pub const PAUSE: Duration = Duration::from_millis(20);
 
 /// How many entries go to a distant quorum per round trip, if commands keep coming.
 const ENTRIES_PER_ROUND_TRIP: u32 = 10;
@@ -292,7 +292,23 @@ impl Replica {
         self.pause_for(PAUSE, deadline).await;
     }
 
-    pub(crate) async fn pause_for(&self, pause: Duration, deadline: Instant) {
+    /// Whom to ask after `asked` has rejected a request: a new hint at once, and otherwise the
+    /// known leader after a pause.
+    pub(super) async fn next_leader(
+        &self,
+        asked: Option<ReplicaId>,
+        hint: Option<ReplicaId>,
+        pause: Duration,
+        deadline: Instant,
+    ) -> Option<ReplicaId> {
+        if hint.is_some() && hint != asked && hint != Some(self.settings.id) {
+            return hint;
+        }
+        self.pause_for(pause, deadline).await;
+        self.leader()
+    }
+
+    async fn pause_for(&self, pause: Duration, deadline: Instant) {
         let before = self.elected();
         let changed = self.until_elected(|leader| leader != before);
         // Either way it was long enough.

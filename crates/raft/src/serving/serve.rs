@@ -5,15 +5,13 @@ mod heartbeats;
 
 use std::time::Duration;
 
-use futures::future::LocalBoxFuture;
 use openraft::EntryPayload;
 use openraft::raft::AppendEntriesResponse;
 use tokio::time::{Instant, sleep};
 
-use super::leader::REPLY_LEVEL;
-use super::writes::Written;
+use super::leader::{PAUSE, REPLY_LEVEL};
 use crate::machine::command::{Command, Output};
-use crate::message::{Announcement, Call, Lane, Message, Reply};
+use crate::message::{Announcement, Call, Lane, Reply};
 use crate::replica::Replica;
 use crate::support::lock::lock;
 use crate::transport::peers::RpcError;
@@ -25,29 +23,17 @@ use kv::{Answer, Refusal};
 
 /// How long a leader that was deposed may take to answer what it has done.
 const LAST_ANSWERS: Duration = Duration::from_millis(150);
-/// Keep-alives wait by the thousand. Frequent retries would starve the election that they wait for.
-const KEEP_ALIVE_PAUSE: Duration = Duration::from_millis(250);
-/// So many marks of a member a full replica takes no note of: those of ten minutes.
+/// A full replica records only every this many generations of a member: one in ten minutes.
 const MARKS_MISSED: u64 = 600;
 /// How long the note of a member may take.
 const PUBLISH_TIMEOUT: Duration = Duration::from_secs(2);
 
-impl Replica {
-    /// Answers another replica. A caller that is refused changes nothing.
-    pub fn serve(
-        &self,
-        from: ReplicaId,
-        Message { cluster, call }: Message,
-    ) -> LocalBoxFuture<'_, Reply> {
-        Box::pin(async move {
-            match self.refusal_of(from, cluster, &call) {
-                None => self.answer(from, call).await.unwrap_or_else(|refusal| refusal),
-                Some(refusal) => refusal,
-            }
-        })
-    }
+/// Why a request fails while no replica accepts it as the leader.
+pub const NO_LEADER: &str = "no leader with a quorum is known";
 
-    async fn answer(&self, from: ReplicaId, call: Call) -> Result<Reply, Reply> {
+impl Replica {
+    /// Serves an admitted call, unless it is a command for the state machine.
+    pub(super) async fn answer(&self, from: ReplicaId, call: Call) -> Result<Reply, Reply> {
         let deadline = |timeout_ms: u32| Instant::now() + Duration::from_millis(timeout_ms.into());
         // It goes on following its leader, and catches up once there is space.
         if self.state.is_disk_full() && !self.has_space_for(from, &call) {
@@ -76,19 +62,11 @@ impl Replica {
                 self.thrifty.note_reader(Instant::now(), from);
                 Reply::ReadIndex(self.read_index_for(from).await?)
             }
-            Call::Submit { key, submission, timeout_ms } => {
-                let command = Command::Submit(key, submission);
-                let written = self.write_for(from, command, deadline(timeout_ms)).await?;
-                Reply::Submitted(written.and_then(to_answer))
-            }
             Call::Execute { command: Command::Members(request), timeout_ms } => {
                 let changed = Box::pin(self.serve_member_request(&request, deadline(timeout_ms)));
                 Reply::Changed(changed.await?)
             }
-            Call::Execute { command, timeout_ms } => {
-                let written = self.write_for(from, command, deadline(timeout_ms)).await?;
-                Reply::Executed(written.map(Box::new))
-            }
+            Call::Submit { .. } | Call::Execute { .. } => unreachable!("commands go in batches"),
             Call::Change { change, timeout_ms } => {
                 Reply::Changed(self.change_members(&change, deadline(timeout_ms)).await?)
             }
@@ -117,33 +95,11 @@ impl Replica {
         })
     }
 
-    /// Runs a forwarded command.
-    async fn write_for(&self, from: ReplicaId, command: Command, deadline: Instant) -> Written {
-        self.note_forwarder(from);
-        match self.accept_forwarded(command) {
-            Ok(command) => self.write(command, deadline).await,
-            Err(refusal) => Ok(Err(refusal)),
-        }
-    }
-
     /// The sender of a command waits to apply it, so its entries are not delayed.
     pub(super) fn note_forwarder(&self, from: ReplicaId) {
         match self.state.feature_level() >= REPLY_LEVEL {
             true => self.thrifty.note_writer(Instant::now(), from),
             false => self.thrifty.note_reader(Instant::now(), from),
-        }
-    }
-
-    /// The command to append for a forwarded one.
-    pub(super) fn accept_forwarded(&self, command: Command) -> Result<Command, Refusal> {
-        match command {
-            Command::Authenticated(write) => Ok(Command::from(*write)),
-            // Its sender lags, and has admitted the client without a login.
-            _ if command.is_unsigned_write() && self.state.is_auth_enabled() => {
-                let why = "authentication has been enabled; send the request again, with a login";
-                Err(Refusal::Failed(why.into()))
-            }
-            _ => Ok(command),
         }
     }
 
@@ -178,8 +134,6 @@ impl Replica {
         loop {
             let timeout = deadline.saturating_duration_since(Instant::now());
             let call = call(timeout.as_millis() as u32);
-            let is_keep_alive =
-                matches!(&call, Call::Execute { command, .. } if command.is_keep_alive());
             let reply = match leader.filter(|leader| *leader != me) {
                 None => Ok(Box::pin(self.answer(me, call)).await.unwrap_or_else(|reply| reply)),
                 Some(leader) => match self.url_of(leader) {
@@ -193,23 +147,12 @@ impl Replica {
                 },
             };
             let (hint, why) = match reply {
-                Ok(Reply::NotLeader { leader }) => {
-                    (leader, "no leader with a quorum is known".into())
-                }
+                Ok(Reply::NotLeader { leader }) => (leader, NO_LEADER.into()),
                 Ok(Reply::Refused(why)) | Err(RpcError::NotSent(why)) => (None, why),
                 Err(RpcError::MaybeDelivered(why)) => return Err(Refusal::Unknown(why)),
                 Ok(reply) => return Ok(reply),
             };
-            // A new hint is followed at once, anything else after a pause.
-            if hint.is_some() && hint != leader && hint != Some(me) {
-                leader = hint;
-            } else {
-                match is_keep_alive {
-                    true => self.pause_for(KEEP_ALIVE_PAUSE, deadline).await,
-                    false => self.pause(deadline).await,
-                }
-                leader = self.leader();
-            }
+            leader = self.next_leader(leader, hint, PAUSE, deadline).await;
             if Instant::now() >= deadline {
                 return Err(Refusal::Failed(why));
             }
@@ -243,9 +186,9 @@ impl Replica {
         }
     }
 
-    /// Has the leader note a member. Who is none, or not the one that it was, is
-    /// told so without an entry: strangers do not write to the log. What is applied
-    /// here may be old, and then the member asks again.
+    /// Has the leader record a member's publication. An unknown member, or one whose data has
+    /// changed, is rejected without an entry, so that strangers cannot fill the Raft log. If the
+    /// state here is outdated, the member asks again.
     pub(crate) async fn note(
         &self,
         publication: Publication,
@@ -271,7 +214,7 @@ fn refused(why: impl ToString) -> Reply {
     Reply::Refused(why.to_string())
 }
 
-/// Of a leader that answers something else nobody knows what it did.
+/// After an unexpected response, the outcome is unknown.
 pub fn unexpected(reply: &impl std::fmt::Debug) -> Refusal {
     Refusal::Unknown(format!("unexpected response from the leader: {reply:?}"))
 }

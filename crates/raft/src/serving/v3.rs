@@ -6,7 +6,7 @@ use std::time::Duration;
 use futures::future::LocalBoxFuture;
 use openraft::async_runtime::Instant as _;
 use openraft::async_runtime::watch::WatchReceiver;
-use tokio::time::{Instant, sleep, timeout_at};
+use tokio::time::{Instant, sleep};
 
 use super::serve::unexpected;
 use crate::machine::command::{Command, Output};
@@ -43,23 +43,7 @@ impl Replica {
         proposal: Proposal,
         deadline: Instant,
     ) -> LocalBoxFuture<'_, Executed> {
-        Box::pin(async move {
-            let has_response_to_render = !proposal.is_renewal();
-            let executed = self.execute(Command::V3(proposal), deadline).await?;
-            if has_response_to_render {
-                self.await_revision(&executed, deadline).await;
-            }
-            to_v3_output(executed)
-        })
-    }
-
-    /// Waits until this replica has the revision of a v3 command, which is done either way.
-    pub(super) async fn await_revision(&self, executed: &Indexed<Output>, deadline: Instant) {
-        if let (Output::V3(Ok(output)), Some(position)) = (&executed.value, executed.position)
-            && output.revision > self.state.v3_status().revision
-        {
-            let _ = timeout_at(deadline, self.state.applied(position.index)).await;
-        }
+        Box::pin(async move { to_v3_output(self.execute(Command::V3(proposal), deadline).await?) })
     }
 
     /// The current term. Unlike [`Replica::metrics`], it is cheap enough for every response.

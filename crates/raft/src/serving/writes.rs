@@ -32,11 +32,11 @@ pub struct WaitingWrite {
 }
 
 /// An entry takes no more commands once it has this many.
-const MAX_COMMANDS: usize = 256;
+pub const MAX_COMMANDS: usize = 256;
 /// This many keep-alives count as one command: each changes only one small row.
 const KEEP_ALIVES_PER_COMMAND: usize = 16;
 /// An entry takes no more commands once they reach this many bytes.
-const ENTRY_BYTES: usize = 256 << 10;
+pub const ENTRY_BYTES: usize = 256 << 10;
 /// How many commands of an entry may rewrite a stored value, which may have 1 MiB.
 const MAX_REWRITES: usize = 8;
 

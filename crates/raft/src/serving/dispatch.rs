@@ -1,0 +1,87 @@
+//! Where the messages of other replicas arrive. Forwarded commands are batched again here.
+
+use std::time::Duration;
+
+use futures::future::{LocalBoxFuture, join, join_all};
+use tokio::time::Instant;
+
+use super::batches::CommandBatch;
+use super::serve::to_answer;
+use super::writes::Written;
+use crate::machine::command::Command;
+use crate::message::{Call, Message, Reply};
+use crate::replica::Replica;
+use identity::ReplicaId;
+
+impl Replica {
+    /// Answers another replica. A caller that is refused changes nothing.
+    pub fn serve(&self, from: ReplicaId, message: Message) -> LocalBoxFuture<'_, Reply> {
+        Box::pin(async move { self.serve_all(from, vec![message]).await.remove(0) })
+    }
+
+    /// As [`Replica::serve`] for each message, side by side.
+    #[doc(hidden)]
+    pub fn serve_all(
+        &self,
+        from: ReplicaId,
+        messages: Vec<Message>,
+    ) -> LocalBoxFuture<'_, Vec<Reply>> {
+        Box::pin(async move {
+            let mut replies: Vec<Option<Reply>> = vec![None; messages.len()];
+            let (mut batches, mut others, mut admitted) = (Vec::new(), Vec::new(), None);
+            for (at, Message { cluster, call }) in messages.into_iter().enumerate() {
+                // The check is the same for all commands of one sender and cluster.
+                let is_command = matches!(call, Call::Submit { .. } | Call::Execute { .. });
+                if !(is_command && admitted == Some(cluster))
+                    && let Some(refusal) = self.refusal_of(from, cluster, &call)
+                {
+                    replies[at] = Some(refusal);
+                    continue;
+                }
+                let (command, timeout_ms, is_submit) = match call {
+                    Call::Submit { key, submission, timeout_ms } => {
+                        (Command::Submit(key, submission), timeout_ms, true)
+                    }
+                    Call::Execute { command, timeout_ms }
+                        if !matches!(command, Command::Members(_)) =>
+                    {
+                        (command, timeout_ms, false)
+                    }
+                    call => {
+                        let reply = Box::pin(self.answer(from, call));
+                        others.push(async move { (at, reply.await.unwrap_or_else(|it| it)) });
+                        continue;
+                    }
+                };
+                admitted = Some(cluster);
+                let timeout = Duration::from_millis(timeout_ms.into());
+                match self.accept_forwarded(command) {
+                    Ok(it) => CommandBatch::add(&mut batches, it, timeout, (at, is_submit)),
+                    Err(refusal) => replies[at] = Some(to_reply(Ok(Err(refusal)), is_submit)),
+                }
+            }
+            if !batches.is_empty() {
+                self.note_forwarder(from);
+            }
+            let write = async |batch: CommandBatch<(usize, bool)>| {
+                let written = self.write_all(batch.commands, Instant::now() + batch.timeout).await;
+                batch.tags.into_iter().zip(written)
+            };
+            let (written, others) =
+                join(join_all(batches.into_iter().map(write)), join_all(others)).await;
+            for ((at, is_submit), written) in written.into_iter().flatten() {
+                replies[at] = Some(to_reply(written, is_submit));
+            }
+            others.into_iter().for_each(|(at, reply)| replies[at] = Some(reply));
+            replies.into_iter().map(|reply| reply.expect("every call was served")).collect()
+        })
+    }
+}
+
+fn to_reply(written: Written, is_submit: bool) -> Reply {
+    match written {
+        Ok(result) if is_submit => Reply::Submitted(result.and_then(to_answer)),
+        Ok(result) => Reply::Executed(result.map(Box::new)),
+        Err(not_leader) => not_leader.into(),
+    }
+}
