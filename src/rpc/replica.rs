@@ -171,9 +171,9 @@ impl ReplicaLinks {
 
 fn resend(lane: Lane) -> Resend {
     match lane {
-        Lane::Log | Lane::Control | Lane::Read => Resend::Freely,
         Lane::Forward => Resend::InSession,
-        Lane::Members | Lane::Snapshot => Resend::Never,
+        lane if lane.may_repeat() => Resend::Freely,
+        _ => Resend::Never,
     }
 }
 

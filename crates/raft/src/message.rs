@@ -291,6 +291,14 @@ pub enum Lane {
     Snapshot,
 }
 
+impl Lane {
+    /// Whether its calls may be served twice. Links resend them, and the simulator copies them.
+    #[doc(hidden)]
+    pub fn may_repeat(self) -> bool {
+        matches!(self, Lane::Log | Lane::Control | Lane::Read)
+    }
+}
+
 /// What a message takes, in a batch as in memory: the length of its texts and
 /// values, and for each number in it as much as the items take that small numbers
 /// can make up.

@@ -1,10 +1,11 @@
-//! Clients that ask one thing after the other.
+//! Clients that send one batch of commands after the other, most of them batches of one.
 
 use std::rc::Rc;
 
+use futures::future::join_all;
 use kv::{Answer, Compare, Key, Record, Refusal, RequestId, Submission};
 use linearizability::{End, Observation, Seen};
-use raft::ReplicaId;
+use raft::{MachineCommand, ReplicaId, to_answer};
 use rand::Rng;
 use rand::rngs::SmallRng;
 use rand::seq::IteratorRandom;
@@ -19,37 +20,41 @@ const LATE: Duration = Duration::from_millis(20);
 
 /// How many operations all clients start.
 const MAX_OPERATIONS: u64 = 500;
+/// The most commands that a client sends together.
+const MAX_BATCH: u32 = 4;
 /// How often a request is asked for again.
 const MAX_RETRIES: u32 = 3;
 /// After so many operations of unknown end on each key, clients rest.
 const MAX_UNKNOWN: u64 = 40;
 
-/// A client asks one thing after the other.
+/// A client waits for the outcomes of one batch before it sends the next.
 pub async fn ask(world: Rc<World>, client: u64) {
-    let mut seen = Record::default();
-    let mut count = 0;
+    let (mut seen, mut number) = (Record::default(), client * 1_000_000);
     while !world.is_over() && can_be_judged(&world) {
+        let is_batch = world.random().random_bool(world.parameters.batches);
+        let count = if is_batch { world.random().random_range(2..=MAX_BATCH) } else { 1 };
         let pause = world.parameters.think.draw(&mut world.random());
-        sleep(pause).await;
-        let key = world.keys.iter().choose(&mut *world.random()).expect("there is a key").clone();
-        count += 1;
-        let number = client * 1_000_000 + count;
-        let command = draw_command(
-            &mut world.random(),
-            &world.parameters.weights,
-            &seen,
-            number,
-            draw_compare,
-        );
-        let is_named = world.random().random_bool(world.parameters.named);
-        let name = RequestId::numbered(&format!("c{client}"), number).ok();
-        let submission = Submission::new(command, name.filter(|_| is_named));
+        sleep(pause * count).await;
         let timeout = world.parameters.timeout.draw(&mut world.random());
         let id = any_machine(&world);
-        if let Some(record) = submit(&world, client, id, key, submission, timeout).await {
-            seen = record;
-        }
+        let batch = (0..count).map(|slot| {
+            number += 1;
+            // A request id names a client that has one request in flight.
+            let client = client * u64::from(MAX_BATCH) + u64::from(slot);
+            let (key, submission) = draw_request(&world, client, number, &seen);
+            submit(&world, client, id, key, submission, timeout)
+        });
+        let records = join_all(batch).await;
+        seen = records.into_iter().flatten().next_back().unwrap_or(seen);
     }
+}
+
+fn draw_request(world: &World, client: u64, number: u64, seen: &Record) -> (Key, Submission) {
+    let random = &mut *world.random();
+    let key = world.keys.iter().choose(random).expect("there is a key").clone();
+    let command = draw_command(random, &world.parameters.weights, seen, number, draw_compare);
+    let name = RequestId::numbered(&format!("c{client}"), number).ok();
+    (key, Submission::new(command, name.filter(|_| random.random_bool(world.parameters.named))))
 }
 
 fn any_machine(world: &World) -> ReplicaId {
@@ -143,9 +148,16 @@ async fn ask_once(
         let replica = life.replica.get().ok_or_else(down)?.clone();
         let (key, submission) = (key.clone(), submission.clone());
         world.note(|| format!("client {client} asks {id}: {submission:?} {key}"));
+        let inbox = life.inbox.clone();
         life.spawn(async move {
+            let result = if submission.is_read() {
+                replica.submit(key, submission, deadline).await
+            } else {
+                let command = MachineCommand::Submit(key, submission);
+                inbox.execute(&replica, command, timeout).await.and_then(to_answer)
+            };
             // A client that is gone changes nothing.
-            let _ = answer.send(replica.submit(key, submission, deadline).await);
+            let _ = answer.send(result);
         });
     }
     let answer = answered.await;

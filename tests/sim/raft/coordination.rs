@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use kv::v2::{Event, Failure, Operation, Write};
 use kv::{Compare, RequestId};
-use raft::ReplicaId;
+use raft::{MachineCommand, ReplicaId, to_event};
 use rand::Rng;
 use rand::seq::IteratorRandom;
 use seeds::pick;
@@ -118,10 +118,17 @@ async fn send(world: &World, mut write: Write) -> Option<Event> {
         if let Some(life) = &world.machines.borrow()[&id].life
             && let Some(replica) = life.replica.get().cloned()
         {
-            let (write, deadline) = (write.clone(), Instant::now() + TIMEOUT);
-            life.spawn(
-                async move { drop(response.send(replica.write_node(write, deadline).await)) },
-            );
+            let command = match world.random().random_bool(world.parameters.implicit) {
+                true => replica.implicit_write(write.clone()),
+                false => MachineCommand::Write(write.clone()),
+            };
+            let is_implicit = matches!(command, MachineCommand::ImplicitWrite(_));
+            world.count(|counts| counts.implicit_writes += u64::from(is_implicit));
+            let inbox = life.inbox.clone();
+            life.spawn(async move {
+                let executed = inbox.execute(&replica, command, TIMEOUT).await;
+                drop(response.send(executed.map_err(Failure::from).and_then(to_event)));
+            });
         } else {
             continue;
         }

@@ -4,9 +4,10 @@ use std::path::PathBuf;
 use std::rc::Rc;
 use std::time::Duration;
 
-use raft::{Changed, MemberChange, ReplicaId};
+use raft::{Admission, ChangeError, MemberChange, MemberRequest, Replica, ReplicaId};
 use rand::Rng;
 use rand::seq::IteratorRandom;
+use seeds::pick;
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::spawn_local;
 use tokio::time::{Instant, sleep};
@@ -156,50 +157,76 @@ pub async fn change_members(world: Rc<World>, directory: PathBuf) {
             replica.state().members().membership.nodes().map(|(id, _)| *id).collect()
         };
         let kind = world.random().random_range(0..3);
+        let learner = world.learners.borrow().iter().copied().find(|id| members.contains(id));
         if kind == 0 && members.len() < MAX_MEMBERS && next <= LAST_ID {
-            let add = MemberChange::Add { id: next, peer_url: url(next) };
             // It may be started before or after it is added, or not at all yet.
             if world.random().random_bool(0.7) {
                 world.add_machine(next, &directory, None);
-                change(&world, asked, add).await;
+                add(&world, asked, next).await;
             } else {
-                change(&world, asked, add).await;
+                add(&world, asked, next).await;
                 world.add_machine(next, &directory, None);
             }
             next += 1;
         } else if kind == 1 && members.len() > 1 {
             let id = *members.iter().choose(&mut *world.random()).expect("there is one");
-            change(&world, asked, MemberChange::Remove { id }).await;
+            let remove = async move |replica: Replica, deadline| {
+                replica.change(MemberChange::Remove { id }, deadline).await.map(drop)
+            };
+            let is_done = change(&world, asked, format!("remove {id}"), remove).await;
+            world.count(|counts| counts.members_removed += u64::from(is_done));
+        } else if let Some(id) = learner.filter(|_| world.random().random_bool(0.5)) {
+            world.learners.borrow_mut().remove(&id);
+            let promote = async move |replica: Replica, deadline| {
+                replica.request_change(MemberRequest::Promote { id }, deadline).await
+            };
+            let is_done = change(&world, asked, format!("promote {id}"), promote).await;
+            world.count(|counts| counts.learners_promoted += u64::from(is_done));
         } else {
             hand_over(&world);
         }
     }
 }
 
-/// Asks a replica to change the members.
-async fn change(world: &Rc<World>, asked: ReplicaId, change: MemberChange) {
+/// Adds a member in one of the ways that the APIs offer.
+async fn add(world: &World, asked: ReplicaId, id: ReplicaId) {
+    use Admission::{Automatic, Learner, Voter};
+    let admission = *pick(&mut world.random(), &[Automatic, Automatic, Voter, Learner, Learner]);
+    world.learners.borrow_mut().extend((admission == Learner).then_some(id));
+    let add = async move |replica: Replica, deadline| {
+        let peer_url = url(id);
+        if admission == Automatic {
+            return replica.change(MemberChange::Add { id, peer_url }, deadline).await.map(drop);
+        }
+        replica.request_change(MemberRequest::Add { id, peer_url, admission }, deadline).await
+    };
+    let is_done = change(world, asked, format!("add {id} as {admission:?}"), add).await;
+    world.count(|counts| {
+        counts.members_added += u64::from(is_done);
+        counts.learners_added += u64::from(is_done && admission == Learner);
+    });
+}
+
+/// Asks a replica to change the members. Returns whether that was acknowledged.
+async fn change(
+    world: &World,
+    asked: ReplicaId,
+    what: String,
+    change: impl AsyncFnOnce(Replica, Instant) -> Result<(), ChangeError> + 'static,
+) -> bool {
     let (answer, answered) = oneshot::channel();
     {
         let machines = world.machines.borrow();
-        let Some(life) = &machines[&asked].life else { return };
-        let Some(replica) = life.replica.get().cloned() else { return };
-        let change = change.clone();
+        let Some(life) = &machines[&asked].life else { return false };
+        let Some(replica) = life.replica.get().cloned() else { return false };
         life.spawn(async move {
             // An operator who is gone changes nothing.
-            let _ = answer.send(replica.change(change, Instant::now() + TIMEOUT).await);
+            let _ = answer.send(change(replica, Instant::now() + TIMEOUT).await);
         });
     }
     let answer = answered.await;
-    world.note(|| format!("{asked} was asked to {change:?}: {answer:?}"));
-    if let Ok(Ok(done)) = answer {
-        world.count(|counts| match (&change, done) {
-            (MemberChange::Add { .. }, Changed::Done | Changed::Learner { .. }) => {
-                counts.members_added += 1;
-            }
-            (MemberChange::Remove { .. }, _) => counts.members_removed += 1,
-            (MemberChange::Update { .. }, _) => unreachable!("simulated members do not move"),
-        });
-    }
+    world.note(|| format!("{asked} was asked to {what}: {answer:?}"));
+    matches!(answer, Ok(Ok(())))
 }
 
 /// Has the leader hand over.

@@ -4,7 +4,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use kv::Command;
-use raft::ReplicaId;
+use raft::{Admission, ReplicaId};
 use tokio::time::{Instant, sleep};
 
 use super::clients::submit;
@@ -59,8 +59,8 @@ async fn read_all(world: &Rc<World>, members: &[ReplicaId]) -> Result<(), String
     Ok(())
 }
 
-/// The members, if all of them vote and hold the same, and nobody else runs
-/// who was one.
+/// The voters, if all members hold the same, only lasting learners do not vote, and no removed
+/// member runs.
 fn agreement(world: &World) -> Result<Vec<ReplicaId>, String> {
     let machines = world.machines.borrow();
     let leader = machines.keys().copied().find(|id| world.leads(*id));
@@ -68,7 +68,9 @@ fn agreement(world: &World) -> Result<Vec<ReplicaId>, String> {
     let members = machines[&leader].replica().ok_or("the leader is down")?.state().members();
     let membership = members.membership.membership();
     let voters: Vec<ReplicaId> = membership.voter_ids().collect();
-    if membership.get_joint_config().len() != 1 || membership.nodes().count() != voters.len() {
+    let mut others = membership.nodes().filter(|(id, _)| !voters.contains(id));
+    let is_catching_up = others.any(|(_, member)| member.admission() != Admission::Learner);
+    if membership.get_joint_config().len() != 1 || is_catching_up {
         return Err(format!("the members are still changing: {membership:?}"));
     }
     // Who was removed asks the members that it knows, if any of them is left.
@@ -85,7 +87,7 @@ fn agreement(world: &World) -> Result<Vec<ReplicaId>, String> {
         return Err(format!("replica {id} has left though nobody removed it"));
     }
     let mut states = Vec::new();
-    for id in &voters {
+    for (id, _) in membership.nodes() {
         let replica = machines[id].replica().ok_or_else(|| format!("replica {id} is down"))?;
         states.push((id, replica.state().hash().map_err(|error| error.to_string())?));
     }

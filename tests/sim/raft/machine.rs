@@ -19,6 +19,7 @@ use tokio::sync::mpsc;
 use tokio::task::{AbortHandle, LocalSet};
 use tokio::time::{Instant, sleep};
 
+use super::inbox::Inbox;
 use super::network::{Caller, Line};
 use super::v3::Services;
 use super::watcher::Watcher;
@@ -51,6 +52,7 @@ pub struct Life {
     pub number: u64,
     pub disk: Disk,
     pub watcher: Watcher,
+    pub inbox: Inbox,
     /// Only in seeds that use etcd v3.
     pub v3: Option<Services>,
     pauses: mpsc::UnboundedSender<Duration>,
@@ -142,7 +144,8 @@ pub fn start(world: &Rc<World>, id: ReplicaId) {
     let v3 = world.parameters.uses_v3.then(|| Services::attach(world, &mut store, clock));
     check_v3(world, store.state());
     let (replica, storage) = (OnceCell::new(), (disk.clone(), watcher.clone()));
-    let life = Rc::new(Life { number, disk, watcher, v3, pauses, tasks, runner, replica });
+    let inbox = Inbox::default();
+    let life = Rc::new(Life { number, disk, watcher, inbox, v3, pauses, tasks, runner, replica });
     machine.generations = store.log().lock().expect("no panic").generations.clone();
     let cluster = OwnCluster::new(store.cluster());
     let directory = &machine.directory;

@@ -2,7 +2,7 @@
 //!
 //! Replicas with all their parts, openraft among them, run in one process on
 //! virtual time. A seed decides the cluster, what clients ask, what the network
-//! loses, delays, reorders and cuts, who crashes when and what its disk keeps,
+//! loses, copies, delays, reorders and cuts, who crashes when and what its disk keeps,
 //! and which members come and go. Whatever happens, the clients' history must
 //! be linearizable and the invariants must hold; once the faults end all
 //! members must come to hold the same. Bugs that are planted must be found.
@@ -23,6 +23,7 @@ mod coordination;
 mod faults;
 mod filling;
 mod healing;
+mod inbox;
 mod invariants;
 mod lasting;
 mod leases;
@@ -64,6 +65,12 @@ fn every_seed_is_linearizable_and_comes_together_again() {
         ("other disks that were refused", seen.refused),
         ("members added", seen.members_added),
         ("members removed", seen.members_removed),
+        ("learners added", seen.learners_added),
+        ("copies of messages", seen.messages_copied),
+        ("forwarded batches", seen.forwarded_batches),
+        ("forwarded writes of users", seen.forwarded_logins),
+        ("implicit writes", seen.implicit_writes),
+        ("v3 commands that users or alarms rejected", seen.v3_rejections),
         ("hand-overs", seen.hand_overs),
         ("full disks", seen.filled_disks),
         ("unknown", seen.unknown),
@@ -103,7 +110,7 @@ fn replay() {
 #[test]
 fn a_seed_repeats_itself() {
     for seed in [0, 1, 2, 4] {
-        let (first, second) = (run(seed, None, false), run(seed, None, false));
+        let (first, second) = (run(seed, None, true), run(seed, None, true));
         assert_eq!(first.statistics, second.statistics, "seed {seed}");
         assert_eq!(first.digest, second.digest, "seed {seed}");
     }

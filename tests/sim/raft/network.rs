@@ -1,4 +1,4 @@
-//! The network between the replicas: it loses, delays, reorders and cuts.
+//! The network between the replicas: it batches, loses, copies, delays, reorders and cuts.
 
 use std::cell::RefCell;
 use std::collections::BTreeSet;
@@ -9,6 +9,7 @@ use futures::future::BoxFuture;
 use raft::{Call, Lane, Message, Peers, ReplicaId, Reply, RpcError};
 use rand::Rng;
 use tokio::sync::{mpsc, oneshot};
+use tokio::task::spawn_local;
 use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 
 use super::parameters::NetworkParameters;
@@ -16,6 +17,8 @@ use super::world::World;
 
 /// A connection that is silent for so long is given up.
 const CONNECTION_TIMEOUT: Duration = Duration::from_secs(2);
+/// How often a link ends a batch before the next call.
+const SPLITS: f64 = 0.1;
 
 /// One life of a replica: it ends with a crash.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -28,10 +31,13 @@ pub struct Caller {
 pub struct Envelope {
     from: Caller,
     to: ReplicaId,
+    lane: Lane,
     call: Message,
-    /// Dropped when no reply will come.
-    reply: oneshot::Sender<Result<Reply, RpcError>>,
+    waiter: Waiter,
 }
+
+/// Dropped when no reply will come.
+type Waiter = oneshot::Sender<Result<Reply, RpcError>>;
 
 /// A replica's way to the others.
 pub struct Line {
@@ -44,7 +50,7 @@ impl Peers for Line {
         &self,
         to: ReplicaId,
         _: &str,
-        _: Lane,
+        lane: Lane,
         call: Message,
         timeout: Duration,
     ) -> BoxFuture<'static, Result<Reply, RpcError>> {
@@ -52,8 +58,8 @@ impl Peers for Line {
         Box::pin(async move {
             let deadline = Instant::now() + timeout.min(CONNECTION_TIMEOUT);
             let lost = Err(RpcError::MaybeDelivered(format!("replica {to} did not answer")));
-            let (reply, replied) = oneshot::channel();
-            if network.send(Envelope { from, to, call, reply }).is_err() {
+            let (waiter, replied) = oneshot::channel();
+            if network.send(Envelope { from, to, lane, call, waiter }).is_err() {
                 return lost;
             }
             match timeout_at(deadline, replied).await {
@@ -131,73 +137,110 @@ enum Fate {
     Lost,
 }
 
-/// Carries all calls of all replicas.
+/// Carries all calls of all replicas. As on a link, those of one turn and lane share their fate.
 pub async fn carry(world: Rc<World>, mut calls: mpsc::UnboundedReceiver<Envelope>) {
-    while let Some(envelope) = calls.recv().await {
-        tokio::task::spawn_local(deliver(world.clone(), envelope));
+    let mut turn = Vec::new();
+    while calls.recv_many(&mut turn, usize::MAX).await > 0 {
+        let mut envelopes = turn.drain(..).peekable();
+        while let Some(Envelope { from, to, lane, call, waiter }) = envelopes.next() {
+            let (mut calls, mut waiters) = (vec![call], vec![waiter]);
+            while let Some(next) = envelopes.next_if(|next| {
+                (next.from, next.to, next.lane) == (from, to, lane)
+                    && !world.random().random_bool(SPLITS)
+            }) {
+                calls.push(next.call);
+                waiters.push(next.waiter);
+            }
+            spawn_local(deliver(world.clone(), (from, to, lane), calls, waiters));
+        }
     }
 }
 
-async fn deliver(world: Rc<World>, Envelope { from, to, call, reply }: Envelope) {
+async fn deliver(
+    world: Rc<World>,
+    (from, to, lane): (Caller, ReplicaId, Lane),
+    calls: Vec<Message>,
+    waiters: Vec<Waiter>,
+) {
     if !world.lives(from) {
         return;
     }
     world.observe(from.id);
-    if let Call::Vote(rpc) = &call.call {
-        // Who asks for votes has its own.
-        world.votes(from.id, &rpc.vote);
+    for Message { call, .. } in &calls {
+        if let Call::Vote(rpc) = call {
+            // Who asks for votes has its own.
+            world.votes(from.id, &rpc.vote);
+        }
+        world.note(|| format!("{} -> {to}: {}", from.id, name(call)));
     }
-    world.note(|| format!("{} -> {to}: {}", from.id, name(&call.call)));
+    let copies = world.network.parameters.borrow().copies;
+    if lane.may_repeat() && world.random().random_bool(copies) {
+        spawn_local(deliver_copy(world.clone(), from.id, to, calls.clone()));
+    }
     match world.network.draw(&world, from.id, to, true) {
         Fate::Arrives(delay) => sleep(delay).await,
         Fate::Late(delay) => {
-            tell_of_loss(&world, to, reply).await;
+            tell_of_loss(&world, to, waiters).await;
             sleep(delay).await;
             // Nobody waits for what comes of it.
-            drop(world.serve(to, from.id, call));
+            drop(world.serve(to, from.id, calls));
             return;
         }
-        Fate::Lost => return tell_of_loss(&world, to, reply).await,
+        Fate::Lost => return tell_of_loss(&world, to, waiters).await,
     }
-    let Some(serving) = world.serve(to, from.id, call) else {
-        // Nobody listens there.
-        let _ = reply.send(Err(RpcError::NotSent(format!("replica {to} is down"))));
-        return;
+    let Some(serving) = world.serve(to, from.id, calls) else {
+        return fail(waiters, &RpcError::NotSent(format!("replica {to} is down")));
     };
     // A replica that crashes answers nothing.
-    let Ok(answer) = serving.await else {
-        return tell_of_loss(&world, to, reply).await;
+    let Ok(replies) = serving.await else {
+        return tell_of_loss(&world, to, waiters).await;
     };
-    if let Reply::Refused(_) | Reply::OtherCluster { .. } = &answer {
-        world.note(|| format!("{to} turns {} away: {answer:?}", from.id));
+    for reply in &replies {
+        if let Reply::Refused(_) | Reply::OtherCluster { .. } = reply {
+            world.note(|| format!("{to} turns {} away: {reply:?}", from.id));
+        }
     }
     match world.network.draw(&world, to, from.id, false) {
-        Fate::Late(_) | Fate::Lost => tell_of_loss(&world, to, reply).await,
+        Fate::Late(_) | Fate::Lost => tell_of_loss(&world, to, waiters).await,
         Fate::Arrives(delay) => {
             sleep(delay).await;
             if world.lives(from) {
-                // Who waited may have given up.
-                let _ = reply.send(Ok(answer));
+                waiters.into_iter().zip(replies).for_each(|(it, reply)| drop(it.send(Ok(reply))));
             }
         }
     }
 }
 
+/// The copy whose reply is not used. It may arrive before the other one, or long after it.
+async fn deliver_copy(world: Rc<World>, from: ReplicaId, to: ReplicaId, calls: Vec<Message>) {
+    let (Fate::Arrives(mut delay) | Fate::Late(mut delay)) =
+        world.network.draw(&world, from, to, true)
+    else {
+        return;
+    };
+    if world.random().random_bool(0.5) {
+        delay += world.network.parameters.borrow().slow_delay.draw(&mut world.random());
+    }
+    sleep(delay).await;
+    world.note(|| format!("{from} -> {to}: a copy of {}", name(&calls[0].call)));
+    world.count(|counts| counts.messages_copied += 1);
+    drop(world.serve(to, from, calls));
+}
+
 /// A connection that breaks may be noticed at once.
-async fn tell_of_loss(
-    world: &World,
-    to: ReplicaId,
-    reply: oneshot::Sender<Result<Reply, RpcError>>,
-) {
+async fn tell_of_loss(world: &World, to: ReplicaId, waiters: Vec<Waiter>) {
     let is_told = {
         let told = world.network.parameters.borrow().told;
         world.random().random_bool(told)
     };
     if is_told {
         sleep(Duration::from_millis(1)).await;
-        // Who waited may have given up.
-        let _ = reply.send(Err(RpcError::MaybeDelivered(format!("the way to replica {to} broke"))));
+        fail(waiters, &RpcError::MaybeDelivered(format!("the way to replica {to} broke")));
     }
+}
+
+fn fail(waiters: Vec<Waiter>, error: &RpcError) {
+    waiters.into_iter().for_each(|waiter| drop(waiter.send(Err(error.clone()))));
 }
 
 /// A call in a trace.

@@ -23,6 +23,8 @@ pub struct NetworkParameters {
     pub loss: f64,
     /// How often a message arrives though its sender has given it up.
     pub late: f64,
+    /// How often a message that links may resend arrives twice.
+    pub copies: f64,
     /// How often who waits is told at once that no reply will come.
     pub told: f64,
     pub delay: Span,
@@ -37,6 +39,7 @@ impl NetworkParameters {
         NetworkParameters {
             loss: 0.0,
             late: 0.0,
+            copies: 0.0,
             told: 1.0,
             delay: Span(1, 3),
             slow: 0.0,
@@ -150,6 +153,10 @@ pub struct Parameters {
     pub timeout: Span,
     /// How often a change has a name, under which it may be asked for again.
     pub named: f64,
+    /// How often a client sends several commands together.
+    pub batches: f64,
+    /// How often a v2 write leaves its parents implicit.
+    pub implicit: f64,
     /// How often each kind of command is chosen.
     pub weights: [u32; 9],
     pub snapshot_entries: u64,
@@ -164,6 +171,8 @@ pub struct Parameters {
     pub coordinates: bool,
     /// Whether clients use etcd v3 instead.
     pub uses_v3: bool,
+    /// Whether an operator changes users and alarms meanwhile.
+    pub has_operator: bool,
     /// Whether restores and merges run, if clients do neither.
     pub restores: bool,
 }
@@ -183,6 +192,7 @@ impl Parameters {
             network: NetworkParameters {
                 loss: *pick(random, &[0.0, 0.0, 0.01, 0.05, 0.15]),
                 late: *pick(random, &[0.0, 0.01, 0.05]),
+                copies: *pick(random, &[0.0, 0.02, 0.1]),
                 told: *pick(random, &[0.0, 0.5, 1.0]),
                 delay: Span(1, *pick(random, &[2, 5, 20])),
                 slow: *pick(random, &[0.0, 0.01, 0.1]),
@@ -198,6 +208,8 @@ impl Parameters {
             think: Span(1, *pick(random, &[5, 20, 100])),
             timeout: Span(50, *pick(random, &[200, 500, 1_000])),
             named: *pick(random, &[0.0, 0.5, 1.0]),
+            batches: *pick(random, &[0.1, 0.3, 0.8]),
+            implicit: *pick(random, &[0.0, 0.5, 1.0]),
             weights,
             snapshot_entries: random.random_range(10..=80),
             snapshot_bytes: *pick(random, &[1 << 20, 1 << 20, 4_000]),
@@ -210,6 +222,7 @@ impl Parameters {
             },
             coordinates: bug.map_or_else(|| random.random_bool(0.25), concerns_ttls),
             uses_v3: bug.map_or(seed % 5 == 4, |bug| bug.v3().is_some()),
+            has_operator: bug.is_none() && seed % 10 == 4,
             restores: bug.map_or(seed % 5 == 2, concerns_restores),
         };
         if drawn.uses_v3 || bug.is_some_and(|bug| concerns_ttls(bug) || concerns_restores(bug)) {

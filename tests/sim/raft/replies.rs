@@ -81,10 +81,13 @@ async fn ask(world: &Rc<World>, id: ReplicaId, command: Command, timeout: Durati
 fn a_minority_serves_no_reads_while_its_leader_still_has_a_lease() {
     let script = async |world: &Rc<World>, [old, follower, new, a, b]: [ReplicaId; 5]| {
         separate(world, &[old, follower], &[new, a, b]);
-        let call = |cluster, call| world.serve(new, old, Message { cluster, call }).expect("runs");
-        let Ok(Reply::Identity(identity)) = call(None, Call::Identify).await else { panic!() };
+        let call = async |cluster, call| {
+            let serving = world.serve(new, old, vec![Message { cluster, call }]).expect("it runs");
+            serving.await.expect("it replies").remove(0)
+        };
+        let Reply::Identity(identity) = call(None, Call::Identify).await else { panic!() };
         let transfer = TransferLeaderRequest::new(replica(world, old).metrics().vote, new, None);
-        call(identity.cluster, Call::TransferLeader(transfer)).await.expect("it replies");
+        call(identity.cluster, Call::TransferLeader(transfer)).await;
         until("the majority has a leader", || world.leads(new)).await;
         assert!(ask(world, new, Command::Add(1), SHORT).await);
         ask(world, follower, Command::Get, SHORT).await;

@@ -37,7 +37,15 @@ seeds::statistics! {
     messages,
     messages_lost,
     messages_late,
+    messages_copied,
+    /// Several commands that reached a leader together.
+    forwarded_batches,
+    /// Forwarded writes whose member required a login.
+    forwarded_logins,
     members_added,
+    /// Members that were added to remain learners, and their promotions.
+    learners_added,
+    learners_promoted,
     members_removed,
     hand_overs,
     locks,
@@ -46,12 +54,15 @@ seeds::statistics! {
     /// Expiries that a follower proposed because the leader did not.
     forwarded_expiries,
     recursive_deletes,
+    implicit_writes,
     /// Restores, merges and aborts that were finished.
     restores,
     /// Batches that the tool gave up on.
     abandoned_batches,
     pauses,
     v3_transactions,
+    /// Commands that permissions or alarms rejected.
+    v3_rejections,
     v3_events,
     v3_progress_responses,
     v3_history_pages,

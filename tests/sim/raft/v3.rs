@@ -1,10 +1,12 @@
-//! etcd v3 under faults: transactions, compaction, watches and leases.
+//! etcd v3 under faults: transactions, compaction, watches, leases, users and alarms.
 //!
 //! The replicas run the shipped state machine, watch hub and lessor. An independent [`Model`]
 //! applies each entry just before the first replica does, and every response is compared with it.
 
+mod access;
 mod clients;
 mod model;
+mod operator;
 mod outage;
 mod services;
 mod watchers;
@@ -16,7 +18,7 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use raft::ReplicaId;
-use tokio::task::spawn_local;
+use tokio::task::{JoinHandle, spawn_local};
 use tokio::time::{sleep, timeout};
 
 pub use model::Model;
@@ -34,6 +36,8 @@ const CATCH_UP_DEADLINE: Duration = Duration::from_secs(30);
 pub async fn exercise(world: &Rc<World>, directory: &Path) -> Option<Vec<ReplicaId>> {
     let healed = Rc::new(OnceCell::new());
     let watchers = [(); 3].map(|()| spawn_local(watchers::follow(world.clone(), healed.clone())));
+    let has_operator = world.parameters.has_operator;
+    let operator = has_operator.then(|| spawn_local(operator::operate(world.clone())));
     let works = vec![
         spawn_local(clients::transact(world.clone())),
         spawn_local(clients::transact(world.clone())),
@@ -55,6 +59,7 @@ pub async fn exercise(world: &Rc<World>, directory: &Path) -> Option<Vec<Replica
     }
     outage::outlast(world).await;
     let members = world.heal_after(Vec::new()).await?;
+    operator.inspect(JoinHandle::abort);
     healed.get_or_init(|| members.clone());
     match timeout(CATCH_UP_DEADLINE, join_all(watchers)).await {
         Ok(results) if results.iter().all(Result::is_ok) => {}
@@ -63,6 +68,7 @@ pub async fn exercise(world: &Rc<World>, directory: &Path) -> Option<Vec<Replica
     }
     let model = world.model.borrow();
     world.count(|counts| {
+        counts.v3_rejections += model.rejections;
         counts.v3_expiries += model.expiries;
         counts.v3_outdated_expiries += model.outdated_expiries;
     });

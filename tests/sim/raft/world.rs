@@ -1,7 +1,7 @@
 //! All that happens in one seed.
 
 use std::cell::{Cell, RefCell, RefMut};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::path::Path;
 use std::rc::Rc;
@@ -51,6 +51,8 @@ pub struct World {
     /// Who is to crash for a moment.
     blinking: mpsc::UnboundedSender<ReplicaId>,
     pub machines: RefCell<BTreeMap<ReplicaId, Machine>>,
+    /// Members that were added as learners, and whose promotion nobody has requested.
+    pub learners: RefCell<BTreeSet<ReplicaId>>,
     pub keys: Vec<Key>,
     pub history: RefCell<History>,
     pub leases: Arc<Mutex<Leases>>,
@@ -62,7 +64,7 @@ pub struct World {
     has_failed: Notify,
 }
 
-/// What happened, as a number and, if asked for, as text.
+/// What happened, as text and as a number, if asked for.
 #[derive(Default)]
 struct Trace {
     digest: DefaultHasher,
@@ -72,7 +74,7 @@ struct Trace {
 /// What a seed came to.
 pub struct Run {
     pub statistics: Statistics,
-    /// The same for two runs in which the same happened.
+    /// The same for two printed runs in which the same happened.
     pub digest: u64,
     pub result: Result<(), String>,
 }
@@ -99,6 +101,7 @@ pub async fn run(
         calls,
         blinking,
         machines: RefCell::default(),
+        learners: RefCell::default(),
         keys: keys.collect::<Result<_, _>>().expect("these are good keys"),
         history: RefCell::default(),
         leases: Arc::default(),
@@ -271,10 +274,9 @@ impl World {
 
     /// Notes what happens.
     pub fn note(&self, what: impl FnOnce() -> String) {
-        let line = format!("{:>6} {}", self.now(), what());
-        let mut trace = self.trace.borrow_mut();
-        line.hash(&mut trace.digest);
-        if trace.is_printed {
+        if self.trace.borrow().is_printed {
+            let line = format!("{:>6} {}", self.now(), what());
+            line.hash(&mut self.trace.borrow_mut().digest);
             println!("{line}");
         }
     }
@@ -309,6 +311,11 @@ impl World {
         {
             self.fail(format!("replica {id} has stopped: {error}"));
         }
+        let learners = self.learners.borrow();
+        if let Some(voter) = metrics.membership_config.voter_ids().find(|it| learners.contains(it))
+        {
+            self.fail(format!("learner {voter} votes without a promotion"));
+        }
         if metrics.state.is_leader() {
             let term = metrics.current_term;
             let leads = self.check(|invariants| invariants.one_leader_a_term.leads(term, id));
@@ -330,34 +337,42 @@ impl World {
         }
     }
 
-    /// Has a replica serve a call, if it runs.
+    /// Has a replica serve a batch of calls, if it runs.
     pub fn serve(
         self: &Rc<Self>,
         to: ReplicaId,
         from: ReplicaId,
-        message: Message,
-    ) -> Option<oneshot::Receiver<Reply>> {
+        messages: Vec<Message>,
+    ) -> Option<oneshot::Receiver<Vec<Reply>>> {
         let machines = self.machines.borrow();
         let life = machines.get(&to)?.life.as_ref()?;
         let replica = life.replica.get()?.clone();
         let (answer, answered) = oneshot::channel();
-        if let Call::Execute { command: MachineCommand::CountDown(_), .. } = message.call {
-            self.count(|counts| counts.forwarded_expiries += 1);
+        let (mut candidates, mut commands) = (Vec::new(), 0);
+        for (at, Message { call, .. }) in messages.iter().enumerate() {
+            commands += u32::from(matches!(call, Call::Submit { .. } | Call::Execute { .. }));
+            match call {
+                Call::Vote(rpc) => candidates.push((at, rpc.vote)),
+                Call::Execute { command: MachineCommand::CountDown(_), .. } => {
+                    self.count(|counts| counts.forwarded_expiries += 1);
+                }
+                Call::Execute { command: MachineCommand::Authenticated(_), .. } => {
+                    self.count(|counts| counts.forwarded_logins += 1);
+                }
+                _ => {}
+            }
         }
-        let vote = match &message.call {
-            Call::Vote(rpc) => Some(rpc.vote),
-            _ => None,
-        };
+        self.count(|counts| counts.forwarded_batches += u64::from(commands > 1));
         let world = self.clone();
         life.spawn(async move {
-            let reply = replica.serve_all(from, vec![message]).await.remove(0);
-            if let (Some(candidate), Reply::Voted(voted)) = (vote, &reply)
-                && voted.vote_granted
-            {
-                world.votes(to, &candidate);
+            let replies = replica.serve_all(from, messages).await;
+            for (at, candidate) in candidates {
+                if matches!(&replies[at], Reply::Voted(voted) if voted.vote_granted) {
+                    world.votes(to, &candidate);
+                }
             }
             // Who asked may have crashed.
-            let _ = answer.send(reply);
+            let _ = answer.send(replies);
         });
         Some(answered)
     }

@@ -11,21 +11,23 @@ use etcd_proto::{
     RequestOp, TxnRequest,
 };
 use kv::Refusal;
-use mvcc::Command;
-use raft::{Replica, ReplicaId};
+use mvcc::{Command, Principal, Proposal};
+use raft::{MachineCommand, Replica, ReplicaId, to_v3_output};
 use rand::Rng;
 use seeds::pick;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout};
 
+use super::access::USER;
 use super::model::{Outcome, TTL};
 use crate::raft::coordination::{knowing_a_leader, pause};
+use crate::raft::inbox::Inbox;
 use crate::raft::network::Caller;
 use crate::raft::parameters::Span;
 use crate::raft::world::World;
 
 const THINK: Span = Span(1, 60);
-const TIMEOUT: Duration = Duration::from_millis(200);
+pub const TIMEOUT: Duration = Duration::from_millis(200);
 /// The second span makes a renewal race with the expiry, which an idle lessor finds late.
 const RENEWAL_INTERVALS: [Span; 2] = [Span(100, 700), Span(1_950, 2_280)];
 /// Transactions write all but the last.
@@ -101,9 +103,9 @@ async fn write(world: &World, known: &[KeyValue]) -> Option<Outcome> {
     // Above the number of keys, so that as a limit it has no effect.
     let id = 100 + world.tick() as i64;
     let txn = draw_txn(world, id, known);
-    let result = ask(world, async move |replica, deadline| {
+    let result = ask(world, async move |replica, inbox| {
         let _keeps_history = replica.state().v3();
-        let output = replica.execute_v3(&Command::Txn(txn.clone()), deadline).await?;
+        let output = propose(&replica, &inbox, &Command::Txn(txn.clone())).await?;
         Ok(output.map(|output| replica.state().v3().txn_response(&txn, &output)))
     });
     let outcome = match result.await? {
@@ -134,8 +136,8 @@ async fn read(world: &World) {
     let past = (least - world.random().random_range(0..5)).max(1);
     let Some(id) = knowing_a_leader(world) else { return };
     let Some(life) = world.machines.borrow()[&id].life.as_ref().map(|it| it.number) else { return };
-    let read = ask_replica(world, id, async move |replica, deadline| {
-        replica.catch_up(deadline).await?;
+    let read = ask_replica(world, id, async move |replica, _| {
+        replica.catch_up(Instant::now() + TIMEOUT).await?;
         let reader = replica.state().v3();
         Ok([0, past].map(|revision| reader.range(&RangeRequest { revision, ..all_keys() })))
     });
@@ -158,13 +160,30 @@ async fn read(world: &World) {
 /// Sends a command whose effect the model checks in the replicas' state.
 pub async fn execute(world: &World, command: Command) {
     world.note(|| format!("a client sends {command:?}"));
-    ask(world, async move |replica, deadline| replica.execute_v3(&command, deadline).await).await;
+    ask(world, async move |replica, inbox| propose(&replica, &inbox, &command).await).await;
+}
+
+/// As a node does, it signs a command only if its replica knows that authentication is enabled.
+/// The operator's commands are always signed, so that the model need not tell them apart.
+async fn propose(
+    replica: &Replica,
+    inbox: &Inbox,
+    command: &Command,
+) -> Result<Result<mvcc::Output, Error>, Refusal> {
+    let mut proposal = Proposal::new(command).expect("it is valid");
+    let auth = replica.state().pin_v3().auth().clone();
+    if auth.is_enabled() || matches!(command, Command::Auth(_) | Command::Alarm(_)) {
+        let epoch = auth.account(USER).map_or(0, |account| account.epoch);
+        let is_member = !matches!(command, Command::Txn(_));
+        proposal = proposal.signed(&Principal { name: USER.into(), epoch, is_member });
+    }
+    to_v3_output(inbox.execute(replica, MachineCommand::V3(proposal), TIMEOUT).await?)
 }
 
 /// Runs a request in any replica. `None` if there is no response.
-async fn ask<T: 'static>(
+pub async fn ask<T: 'static>(
     world: &World,
-    request: impl AsyncFnOnce(Replica, Instant) -> Result<T, Refusal> + 'static,
+    request: impl AsyncFnOnce(Replica, Inbox) -> Result<T, Refusal> + 'static,
 ) -> Option<Result<T, Refusal>> {
     ask_replica(world, knowing_a_leader(world)?, request).await
 }
@@ -172,15 +191,15 @@ async fn ask<T: 'static>(
 async fn ask_replica<T: 'static>(
     world: &World,
     id: ReplicaId,
-    request: impl AsyncFnOnce(Replica, Instant) -> Result<T, Refusal> + 'static,
+    request: impl AsyncFnOnce(Replica, Inbox) -> Result<T, Refusal> + 'static,
 ) -> Option<Result<T, Refusal>> {
     let (response, result) = oneshot::channel();
     {
         let machine = &world.machines.borrow()[&id];
         let replica = machine.replica()?.clone();
-        machine.life.as_ref()?.spawn(async move {
-            drop(response.send(request(replica, Instant::now() + TIMEOUT).await));
-        });
+        let life = machine.life.as_ref()?;
+        let inbox = life.inbox.clone();
+        life.spawn(async move { drop(response.send(request(replica, inbox).await)) });
     }
     timeout(2 * TIMEOUT, result).await.ok()?.ok()
 }

@@ -16,6 +16,8 @@ use openraft::EntryPayload;
 use raft::{Entry, MachineCommand, State};
 use tokio::time::Instant;
 
+use super::access::Access;
+
 /// The TTL of all simulated leases, and the shortest possible.
 pub const TTL: Duration = Duration::from_secs(2);
 
@@ -40,6 +42,8 @@ pub struct Model {
     applied: BTreeMap<u64, (i64, u64)>,
     /// By transaction ID. `None` if its client was told that it failed.
     outcomes: BTreeMap<i64, Option<Outcome>>,
+    pub access: Access,
+    pub rejections: u64,
     pub compactions: BTreeSet<i64>,
     /// The highest revision in any response so far.
     pub acknowledged: i64,
@@ -75,7 +79,11 @@ impl Model {
         if let EntryPayload::Normal(raft::Request::Execute(commands)) = &entry.payload {
             for command in commands.iter() {
                 if let MachineCommand::V3(proposal) = command {
-                    self.execute(proposal.command().expect("clients send valid commands"))?;
+                    let command = proposal.command().expect("clients send valid commands");
+                    match self.access.admits(proposal, &command) {
+                        true => self.execute(command)?,
+                        false => self.rejections += 1,
+                    }
                 }
             }
         }
@@ -92,6 +100,8 @@ impl Model {
             Command::Put(_) | Command::Grant(_) | Command::Renew(_) => {}
             Command::Compact(revision) => _ = self.compactions.insert(revision),
             Command::CountDown(countdown) => self.expire(countdown)?,
+            Command::Auth(command) => self.access.change(command.change.expect("it is valid")),
+            Command::Alarm(request) => self.access.set_alarm(&request),
             other => unreachable!("no client sends {other:?}"),
         }
         self.end_revision();

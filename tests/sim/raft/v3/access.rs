@@ -1,0 +1,62 @@
+//! The model's users and alarms. A user has the root role, or no permission at all.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use etcd_proto::alarm_request::AlarmAction;
+use etcd_proto::{AlarmRequest, AlarmType};
+use mvcc::{AuthChange, Command, Proposal};
+
+/// The name of a user and of a role.
+pub const ROOT: &str = "root";
+/// The user who runs transactions.
+pub const USER: &str = "client";
+
+#[derive(Default)]
+pub struct Access {
+    is_enabled: bool,
+    /// Whether each user has the root role.
+    users: BTreeMap<String, bool>,
+    pub alarms: BTreeSet<AlarmType>,
+}
+
+impl Access {
+    /// Whether authentication can be enabled.
+    pub fn has_users(&self) -> bool {
+        self.is_root(ROOT) && self.users.contains_key(USER)
+    }
+
+    fn is_root(&self, name: &str) -> bool {
+        self.users.get(name) == Some(&true)
+    }
+
+    /// Transactions are signed by [`USER`], and all other commands by a member.
+    pub fn admits(&self, proposal: &Proposal, command: &Command) -> bool {
+        let is_permitted = match command {
+            Command::CountDown(_) | Command::Auth(_) | Command::Alarm(_) => return true,
+            Command::Txn(_) => proposal.needs_access_control() && self.is_root(USER),
+            _ => proposal.needs_access_control(),
+        };
+        let is_alarmed = self.alarms.contains(&AlarmType::Corrupt)
+            || (self.alarms.contains(&AlarmType::Nospace) && proposal.may_grow());
+        (is_permitted || !self.is_enabled) && (!is_alarmed || matches!(command, Command::Renew(_)))
+    }
+
+    pub fn change(&mut self, change: AuthChange) {
+        match change {
+            AuthChange::SetEnabled(is_enabled) => self.is_enabled = is_enabled,
+            AuthChange::AddUser(user) => {
+                self.users.entry(String::from_utf8_lossy(&user.name).into()).or_default();
+            }
+            AuthChange::GrantRole(it) => _ = self.users.entry(it.user).and_modify(|it| *it = true),
+            AuthChange::RevokeRole(it) => _ = self.users.insert(it.name, false),
+            other => unreachable!("no operator sends {other:?}"),
+        }
+    }
+
+    pub fn set_alarm(&mut self, request: &AlarmRequest) {
+        match request.action() {
+            AlarmAction::Activate => self.alarms.insert(request.alarm()),
+            _ => self.alarms.remove(&request.alarm()),
+        };
+    }
+}
