@@ -17,7 +17,7 @@
 //! |---|---|
 //! | `service`, `local_view` | what HTTP handlers call, and the messages to the actor of either protocol |
 //! | `handoff` | carries requests from connection threads to a consensus loop, in batches |
-//! | `raft_loop` | runs those requests on a replica's loop, where a batch shares the work |
+//! | `raft_loop` | the replica's requests, and the handle that sends them |
 //! | `proposer`, `acceptor`, `replica` | the actors |
 //! | `admin`, `acceptor_admin` | messages from operators to a proposer, and who sends them |
 //! | `keyspace` | the interface of both protocols for TTLs, directories and watches |
@@ -71,7 +71,6 @@ pub use location::Location;
 pub(crate) use proposer::countdowns::Countdowns;
 pub(crate) use proposer::keyspace::ProposerKeyspace;
 pub use proposer::{LinkTo, Preempted, Proposer};
-pub(crate) use raft_loop::RaftLoop;
 pub(crate) use redis::RedisQueues;
 pub(crate) use replica::keyspace::{Feed, ReplicaKeyspace};
 pub use replica::{Replica, start_replica_storage};

@@ -1,4 +1,4 @@
-//! The replica actor: takes what clients and other replicas ask. And its storage
+//! The replica actor, which receives the requests of clients and other replicas, and its storage
 //! thread.
 
 pub(super) mod keyspace;
@@ -9,24 +9,72 @@ use std::sync::LazyLock;
 use std::thread::JoinHandle;
 use std::time::Duration;
 
-use actix::{Actor, AsyncContext, Context, Handler, ResponseFuture, WrapFuture};
+use actix::{
+    Actor, Addr, AsyncContext, Context, Handler, ResponseFuture, StreamHandler, WrapFuture,
+};
 use serde_json::{Value, json};
 use tokio::sync::mpsc::Receiver;
 use tokio::time::Instant;
 
 use super::acceptor::end_with_broken_disk;
 use super::failed_proposals::FAILED_PROPOSALS;
-use super::raft_loop::name_silent;
+use super::raft_loop::{Client, RaftLoop, Request, name_silent};
 use super::service::{ChangeMembers, List, LocalView, MemberView, RaiseNumber, Service, Submit};
 use crate::identity::FeatureLevel;
 use crate::kv::v2::Node;
 use crate::kv::{Answer, Key, Listed, Record, Refusal, Scope};
-use crate::raft::{self, ChangeError, Job, Reply, Store};
+use crate::raft::{self, ChangeError, CommandBatch, Job, Reply, Store};
 use crate::rpc::ServeReplica;
 
 /// The actor through which a node's replica is asked.
 #[derive(Clone)]
 pub struct Replica(pub raft::Replica);
+
+impl Replica {
+    /// Starts the actor on the current thread, with a handle that sends it requests in batches.
+    pub(crate) fn start_with_handle(self) -> (Addr<Self>, RaftLoop) {
+        let (handle, inboxes) = RaftLoop::new(self.0.clone());
+        let address = Replica::create(|ctx| {
+            inboxes.into_iter().for_each(|inbox| _ = ctx.add_stream(inbox));
+            self
+        });
+        (address, handle)
+    }
+
+    /// Starts the requests of one turn. They share the work: one read index for all reads, and one
+    /// task for each batch of commands. The actor's context would poll all of its futures whenever
+    /// one is woken, so they are not spawned there.
+    fn begin(&self, requests: Vec<Request>) {
+        let (mut writes, mut reads) = (Vec::new(), Vec::<(Duration, Vec<Client<()>>)>::new());
+        for request in requests {
+            match request {
+                Request::Execute(command, timeout, client) => {
+                    CommandBatch::add(&mut writes, command, timeout, client);
+                }
+                Request::CatchUp(timeout, client) => match reads.last_mut() {
+                    Some((shared, clients)) if *shared == timeout => clients.push(client),
+                    _ => reads.push((timeout, vec![client])),
+                },
+                Request::Run(work) => work(self.0.clone()),
+            }
+        }
+        for CommandBatch { commands, tags: clients, timeout, .. } in writes {
+            let (replica, deadline) = (self.0.clone(), deadline(timeout));
+            actix::spawn(async move {
+                let results = replica.execute_all(commands, deadline).await;
+                FAILED_PROPOSALS.inc_by(results.iter().filter(|it| it.is_err()).count() as u64);
+                clients.into_iter().zip(results).for_each(|(client, it)| client.respond(it));
+            });
+        }
+        for (timeout, clients) in reads {
+            let (replica, deadline) = (self.0.clone(), deadline(timeout));
+            actix::spawn(async move {
+                let result = replica.catch_up(deadline).await;
+                clients.into_iter().for_each(|client| client.respond(result.clone()));
+            });
+        }
+    }
+}
 
 impl Actor for Replica {
     type Context = Context<Self>;
@@ -48,21 +96,23 @@ fn deadline(timeout: Duration) -> Instant {
     Instant::now() + timeout
 }
 
+impl StreamHandler<Vec<Request>> for Replica {
+    fn handle(&mut self, requests: Vec<Request>, _: &mut Context<Self>) {
+        self.begin(requests);
+    }
+}
+
+/// A batch of one, for a [`Service`] that is assembled from public parts.
 impl Handler<Submit> for Replica {
     type Result = ();
 
     fn handle(&mut self, message: Submit, _: &mut Context<Self>) {
-        let replica = self.0.clone();
+        let (actor, Submit { key, submission, timeout, answer, permit }) = (self.clone(), message);
         actix::spawn(async move {
-            let Submit { key, submission, timeout, answer, permit } = message;
-            let is_read = submission.is_read();
-            // A client that went away has no use for it.
-            let result = replica.submit(key, submission, deadline(timeout)).await;
-            if result.is_err() && !is_read {
-                FAILED_PROPOSALS.inc();
-            }
-            let _ = answer.send(result.map_err(|refusal| name_silent(&replica, refusal)));
-            drop(permit);
+            let (request, answered) = Request::submit(&actor.0, key, submission, timeout, permit);
+            actor.begin(vec![request]);
+            // The client may have gone.
+            let _ = answer.send(answered.await);
         });
     }
 }

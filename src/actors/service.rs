@@ -21,6 +21,7 @@ pub use super::local_view::{LocalView, MemberView};
 use super::memory::Queue;
 pub use super::permit::Permit;
 use super::quorum_monitor::QuorumMonitor;
+use super::raft_loop::RaftLoop;
 use super::subscription::Subscriptions;
 use super::v3::V3;
 use crate::config::EtcdOptions;
@@ -84,10 +85,7 @@ pub(crate) struct RaiseNumber(pub Raise);
 /// at once, and what else it offers.
 #[derive(Clone)]
 pub struct Service {
-    /// Actors that share the keys, as [`shard_of`] says.
-    submit: Arc<[Recipient<Submit>]>,
-    /// Batched ways to the same actors, which are used instead if there are any.
-    handoffs: Arc<[Handoff<Submit>]>,
+    route: Route,
     list: Recipient<List>,
     replica: Option<Local>,
     raise: Option<Recipient<RaiseNumber>>,
@@ -106,6 +104,14 @@ pub struct Service {
     is_closed: Arc<AtomicBool>,
     awaits_restore: bool,
     before_adding: Option<Arc<Precondition>>,
+}
+
+/// How commands on single keys reach the protocol. Several actors share the keys by [`shard_of`].
+#[derive(Clone)]
+enum Route {
+    Mailboxes(Arc<[Recipient<Submit>]>),
+    Proposers(Arc<[Handoff<Submit>]>),
+    Replica(RaftLoop),
 }
 
 /// Says what is missing, unless it holds.
@@ -133,8 +139,7 @@ impl Service {
     /// all of them.
     pub fn new(submit: Vec<Recipient<Submit>>, list: Recipient<List>) -> Self {
         Service {
-            submit: submit.into(),
-            handoffs: Arc::default(),
+            route: Route::Mailboxes(submit.into()),
             list,
             replica: None,
             raise: None,
@@ -156,13 +161,12 @@ impl Service {
 
     /// The same, but that this actor serves all keys.
     pub fn through(&self, submit: Recipient<Submit>) -> Self {
-        Service { submit: [submit].into(), handoffs: Arc::default(), ..self.clone() }
+        Service { route: Route::Mailboxes([submit].into()), ..self.clone() }
     }
 
     /// Sends commands in batches: one handoff for each of the actors, in their order.
     pub(crate) fn with_handoffs(self, handoffs: Vec<Handoff<Submit>>) -> Self {
-        assert_eq!(handoffs.len(), self.submit.len());
-        Service { handoffs: handoffs.into(), ..self }
+        Service { route: Route::Proposers(handoffs.into()), ..self }
     }
 
     /// Serves stale reads from this node's replica, and lets clients see the members
@@ -210,20 +214,22 @@ impl Service {
     ) -> Result<Answer, Refusal> {
         let submission = submission.into();
         let (permit, timeout) = self.admit_command(submission.size_bytes(), timeout).await?;
-        if let Some(v3) = &self.v3 {
-            return v3.raft_loop().submit(key, submission, timeout, permit).await?.unless_refused();
-        }
         let is_read = submission.is_read();
-        let (answer, result) = oneshot::channel();
-        let shard = shard_of(&key, self.submit.len());
-        let submit = Submit { key, submission, timeout, answer, permit };
-        let result = match self.handoffs.get(shard) {
-            Some(handoff) => {
+        let message = |key, submission, permit| {
+            let (answer, result) = oneshot::channel();
+            (Submit { key, submission, timeout, answer, permit }, result)
+        };
+        let result = match &self.route {
+            Route::Replica(raft) => Ok(raft.submit(key, submission, timeout, permit).await),
+            Route::Proposers(handoffs) => {
+                let (submit, result) = message(key, submission, permit);
+                let handoff = &handoffs[shard_of(&submit.key, handoffs.len())];
                 handoff.send(submit);
                 handoff.wait(result).await
             }
-            None => {
-                self.submit[shard].do_send(submit);
+            Route::Mailboxes(actors) => {
+                let (submit, result) = message(key, submission, permit);
+                actors[shard_of(&submit.key, actors.len())].do_send(submit);
                 result.await
             }
         };

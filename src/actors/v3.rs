@@ -102,10 +102,6 @@ impl V3 {
         self.0.raft.replica()
     }
 
-    pub(super) fn raft_loop(&self) -> &RaftLoop {
-        &self.0.raft
-    }
-
     /// Runs work on the replica's own event loop: see [`RaftLoop::run`].
     pub(crate) fn on_loop<T, Work>(
         &self,

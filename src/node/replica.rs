@@ -10,9 +10,7 @@ use serde_json::json;
 use super::directories::snapshot_dir;
 use super::disk::NodeDisk;
 use super::error::StartError;
-use crate::actors::{
-    self, Feed, RaftLoop, ReplicaKeyspace, Service, V3Feed, start_replica_storage,
-};
+use crate::actors::{self, Feed, ReplicaKeyspace, Service, V3Feed, start_replica_storage};
 use crate::chaos::Chaos;
 use crate::config::{Deployment, EtcdOptions, NodeOptions, RaftActor, ReadDefault};
 use crate::http::{ClientState, Configurations, Metrics, Protocol};
@@ -69,11 +67,10 @@ pub async fn start_replica(
         Replica::start_with(settings, own, (state, log), jobs, snapshots, others, !etcd.is_etcd);
     let replica = started.await.map_err(|error| StartError::Replica { id, error })?;
     let view = actors::Replica(replica.clone());
-    let address = view.clone().start();
+    let (address, raft) = view.clone().start_with_handle();
     let submit = vec![address.clone().recipient()];
     actix::spawn(feed.clone().keep_prompt(replica.clone()));
     actix::spawn(v3_feed.leases.timers.clone().expire(replica.clone()));
-    let raft = RaftLoop::start(replica.clone());
     let keyspace = ReplicaKeyspace {
         raft: raft.clone(),
         feed,

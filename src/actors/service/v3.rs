@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 
-use super::Service;
+use super::{Route, Service};
 use crate::actors::permit::Permit;
 use crate::actors::raft_loop::RaftLoop;
 use crate::actors::v3::{Limits, V3, V3Feed};
@@ -23,8 +23,9 @@ impl Service {
     }
 
     pub(crate) fn with_v3(self, raft: RaftLoop, cluster: OwnCluster, feed: V3Feed) -> Self {
-        let v3 = V3::new(raft, cluster, feed, self.etcd.clone(), self.clone());
-        Service { v3: Some(v3), ..self }
+        let service = Service { route: Route::Replica(raft.clone()), ..self };
+        let v3 = V3::new(raft, cluster, feed, service.etcd.clone(), service.clone());
+        Service { v3: Some(v3), ..service }
     }
 
     /// The etcd v3 keyspace; `None` unless the protocol is Raft.
