@@ -53,9 +53,8 @@ use crate::raft::{self, Replica};
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(4);
 /// How long another member may take to become the leader in place of this one.
 const HAND_OVER_TIMEOUT: Duration = Duration::from_secs(1);
-/// The status of a process whose replica cannot go on (`EX_SOFTWARE` of
-/// sysexits).
-const BROKEN_STATUS: i32 = 70;
+/// The status of a process that has found an invariant broken (`EX_SOFTWARE` of sysexits).
+pub(crate) const BROKEN_STATUS: i32 = 70;
 /// How long answers may take to leave the node after that.
 const FLUSH_TIMEOUT: Duration = Duration::from_millis(100);
 

@@ -1,5 +1,6 @@
 //! What the programs have in common: arguments, the log, signals, exit codes.
 
+mod panics;
 mod tracing_events;
 
 use std::env;
@@ -13,6 +14,7 @@ use structopt::StructOpt;
 use structopt::clap::{App, ArgMatches, ErrorKind};
 use tokio::signal::unix::{SignalKind, signal};
 
+use self::panics::end_on_panic;
 #[doc(hidden)]
 pub use self::tracing_events::log_tracing_events;
 use crate::client;
@@ -261,16 +263,6 @@ fn allow_descriptors() {
     if let Err(error) = rlimit::increase_nofile_limit(u64::MAX) {
         log::warn!("could not raise the open file limit: {error}");
     }
-}
-
-/// A panic is a broken invariant. Without this it would end one actor or one
-/// thread, and the node would live on as half a node.
-fn end_on_panic() {
-    let report = std::panic::take_hook();
-    std::panic::set_hook(Box::new(move |panic| {
-        report(panic);
-        std::process::abort();
-    }));
 }
 
 /// Waits for SIGTERM, Ctrl-C or, if asked, the end of standard input; says

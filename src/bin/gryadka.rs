@@ -28,7 +28,7 @@ EXIT CODES:
     0   clean shutdown
     1   failed to run
     2   invalid arguments or files
-    70  a Raft invariant was violated
+    70  a consensus or storage invariant was violated
     74  disk failure"
 )]
 struct Arguments {

@@ -71,6 +71,7 @@ pub const BATCH_BYTES: usize = 1 << 20;
 /// the largest there is, an entry that swaps a value of 1 MiB when it finds
 /// another. A client says both in one form (3 MiB, percent-encoded).
 pub const MAX_REQUEST_BYTES: usize = 5 << 20;
+const _: () = assert!(BATCH_BYTES + crate::raft::MAX_ENTRY_BYTES < MAX_REQUEST_BYTES);
 
 /// The most numbers in a batch: each call counts for more than four bytes a number.
 const MAX_BATCH_NUMBERS: usize = BATCH_BYTES / 4;

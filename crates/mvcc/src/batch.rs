@@ -78,6 +78,8 @@ impl<'a, R: Rows> Batch<'a, R> {
     /// The rows to commit atomically, and what changed; `None` if nothing did.
     pub fn finish(self) -> Option<(Vec<RowWrite>, Changes)> {
         let meta @ Meta { revision, compacted, .. } = self.machine.meta;
+        assert!(revision >= self.before.revision, "revisions only rise");
+        assert!(compacted >= self.before.compacted, "compacted revisions stay compacted");
         let controls = self.machine.controls.writes_since(&self.controls_before);
         let has_changed_access = !controls.is_empty();
         if meta == self.before && self.changes.leases.is_empty() && !has_changed_access {

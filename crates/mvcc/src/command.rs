@@ -18,7 +18,8 @@ use crate::validation::{
 /// The longest TTL, as in etcd.
 const MAX_TTL_SECONDS: i64 = 9_000_000_000;
 /// An import has room for the largest key and value, with their revisions and some leases.
-const MAX_IMPORT_BYTES: usize = 7 << 18;
+pub const MAX_IMPORT_BYTES: usize = 7 << 18;
+const _: () = assert!(MAX_IMPORT_BYTES > MAX_REQUEST_BYTES);
 /// No import or skip goes beyond this, so that counting on cannot overflow.
 pub const MAX_REVISION: i64 = 1 << 61;
 

@@ -49,6 +49,8 @@ pub use alarms::Alarms;
 pub use auth::{Account, Auth, AuthChange, AuthCommand, AuthData, Principal, Rights};
 pub use batch::Batch;
 pub use changes::{Changes, Observer};
+#[doc(hidden)]
+pub use command::MAX_IMPORT_BYTES;
 pub use command::{Command, CountDown, Import, Lease, Output, Proposal};
 pub use compactor::Compactor;
 pub use cursor::RangeCursor;

@@ -126,6 +126,8 @@ pub use serving::leases::LeaseTimers;
 pub use serving::progress::Lag;
 pub use serving::raising::MAX_INDEX_FLOOR;
 #[doc(hidden)]
+pub use serving::writes::MAX_ENTRY_BYTES;
+#[doc(hidden)]
 pub use serving::{batches::CommandBatch, clients::to_event, serve::to_answer, v3::to_v3_output};
 pub use settings::Settings;
 pub use storage::job::{Job, Jobs};

@@ -27,7 +27,7 @@ EXIT CODES:
     0   clean shutdown, or removed from the cluster
     1   failed to run
     2   invalid or unsupported settings
-    70  a Raft invariant was violated
+    70  a consensus or storage invariant was violated
     74  disk failure";
 
 /// Deployers read the first line to learn which API they get.

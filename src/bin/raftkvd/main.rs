@@ -47,7 +47,7 @@ EXIT CODES:
     0   clean shutdown, or removed from the cluster
     1   failed to run
     2   invalid or unusable arguments
-    70  a Raft invariant was violated
+    70  a consensus or storage invariant was violated
     74  disk failure"
 )]
 struct Arguments {

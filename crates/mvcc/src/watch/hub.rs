@@ -131,9 +131,13 @@ impl Hub {
         let missed = shared.revision + 1;
         if revision >= missed {
             let rewinds = is_planted(shared.bug, Bug::SnapshotRewindsWatchers);
-            let advance = |next: i64| if rewinds { missed } else { next.max(missed) };
             shared.groups.restart(revision, |(stream, id)| {
-                streams.update(stream, |stream| stream.wake(id, advance));
+                streams.update(stream, |stream| {
+                    if rewinds {
+                        stream.forget_cursor(id);
+                    }
+                    stream.wake(id, |next| next.max(missed));
+                });
             });
         }
         (shared.revision, shared.compacted) = (revision, compacted);

@@ -165,8 +165,15 @@ impl Stream {
     /// Makes a watcher pending, with the cursor that `advance` derives from its current one.
     pub fn wake(&mut self, id: WatchId, advance: impl FnOnce(i64) -> i64) {
         let watcher = self.watchers.get_mut(&id).expect("canceled watchers leave their group");
-        watcher.next = advance(watcher.next);
-        self.pending.insert((watcher.next, id));
+        let next = advance(watcher.next);
+        assert!(next >= watcher.next, "a cursor goes back from {} to {next}", watcher.next);
+        watcher.next = next;
+        self.pending.insert((next, id));
+    }
+
+    /// For a planted bug: an idle watcher loses its cursor.
+    pub fn forget_cursor(&mut self, id: WatchId) {
+        self.watchers.entry(id).and_modify(|watcher| watcher.next = 0);
     }
 
     pub fn fetched(&mut self, Page(contents): Page, shared: &mut Shared) {

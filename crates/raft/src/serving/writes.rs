@@ -15,8 +15,9 @@ use tokio::time::{Instant, timeout};
 use super::gathering::Gatherer;
 use crate::machine::command::{Command, Output};
 use crate::message::NotLeader;
-use kv::Refusal;
+use crate::storage::log::CHUNK_BYTES;
 use kv::v2::Indexed;
+use kv::{Key, MAX_VALUE_BYTES, Refusal};
 
 /// What became of a command, if this replica leads.
 pub type Written = Result<Result<Indexed<Output>, Refusal>, NotLeader>;
@@ -37,6 +38,11 @@ pub const MAX_COMMANDS: usize = 256;
 const KEEP_ALIVES_PER_COMMAND: usize = 16;
 /// An entry takes no more commands once they reach this many bytes.
 pub const ENTRY_BYTES: usize = 256 << 10;
+/// The largest command compares one value of a key and stores another.
+const MAX_COMMAND_BYTES: usize = Key::MAX_BYTES + 2 * MAX_VALUE_BYTES;
+/// The names and values in the largest entry, which bounds a message with entries too.
+pub const MAX_ENTRY_BYTES: usize = ENTRY_BYTES + MAX_COMMAND_BYTES;
+const _: () = assert!(mvcc::MAX_IMPORT_BYTES < MAX_COMMAND_BYTES && CHUNK_BYTES < MAX_ENTRY_BYTES);
 /// How many commands of an entry may rewrite a stored value, which may have 1 MiB.
 const MAX_REWRITES: usize = 8;
 
@@ -118,7 +124,6 @@ async fn next_group(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use kv::Key;
     use kv::v2::{Operation, Write};
 
     /// Sends a command, whose client waits for as long as the result is kept.

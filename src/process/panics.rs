@@ -1,0 +1,108 @@
+//! A panic ends the process. Otherwise it would end one actor or thread, and leave half a node.
+//!
+//! If it comes from the code that replicates or stores data, an invariant is broken, and the node
+//! must stay down: restarted, it could spread the damage. So it exits with the status that the
+//! systemd unit does not restart. Any other panic aborts.
+
+use crate::node::BROKEN_STATUS;
+
+/// Parts of the paths of that code. A panic is judged by its place, so that no assertion, `expect`
+/// or index there is overlooked, openraft's included.
+const GUARDED_SOURCES: [&str; 8] = [
+    "crates/caspaxos/src/",
+    "crates/raft/src/",
+    "/openraft-",
+    "crates/mvcc/src/",
+    "crates/tree/src/",
+    "crates/store/src/",
+    "crates/disk/src/",
+    "crates/log/src/",
+];
+
+pub(super) fn end_on_panic() {
+    let report = std::panic::take_hook();
+    std::panic::set_hook(Box::new(move |panic| {
+        report(panic);
+        let file = panic.location().map_or("", |location| location.file());
+        if GUARDED_SOURCES.iter().any(|source| file.contains(source)) {
+            std::process::exit(BROKEN_STATUS);
+        }
+        std::process::abort();
+    }));
+}
+
+#[cfg(test)]
+mod tests {
+    use std::os::unix::process::ExitStatusExt;
+    use std::path::Path;
+    use std::process::Command;
+    use std::time::Duration;
+
+    use tokio::sync::oneshot;
+
+    use super::*;
+    use crate::caspaxos::{AcceptorId, Configuration, Epoch, Event, Proposer, Settings};
+    use crate::identity::Nonce;
+    use crate::kv::{self, Key};
+    use crate::raft::{Job, Store, Vote};
+    use crate::store::{Disk, Space, Writes};
+
+    const CASE: &str = "GRYADKA_TEST_PANIC";
+
+    fn break_invariant(case: &str) {
+        match case {
+            "raft" => {
+                let disk = Disk::open(Path::new("data")).unwrap();
+                let mut store = Store::open(disk, Nonce(1), None).unwrap();
+                for term in [2, 1] {
+                    let vote = Job::SaveVote(Vote::new(term, 1), oneshot::channel().0);
+                    store.run(vec![vote]).unwrap();
+                }
+            }
+            "caspaxos" => {
+                let acceptors = Configuration::uniform(Epoch(1), &[AcceptorId::from("a1")], 1, 1);
+                let id = "p1".parse().unwrap();
+                let mut proposer = Proposer::new(id, None, acceptors, Settings::default(), 1);
+                for now in [2, 1].map(Duration::from_secs) {
+                    let (key, submission) = (Key::try_from("k").unwrap(), kv::Command::Get.into());
+                    let event = Event::Submitted { id: 1, key, submission, deadline: 2 * now };
+                    proposer.handle(now, event, &mut Vec::new());
+                }
+            }
+            "store" => Writes::default().remove(Space::Log, ""),
+            _ => panic!("elsewhere"),
+        }
+    }
+
+    #[test]
+    fn a_broken_invariant_exits_with_70_and_another_panic_aborts() {
+        if let Ok(case) = std::env::var(CASE) {
+            end_on_panic();
+            return break_invariant(&case);
+        }
+        let name =
+            "process::panics::tests::a_broken_invariant_exits_with_70_and_another_panic_aborts";
+        for (case, message, code, signal) in [
+            ("raft", "is older", Some(70), None),
+            ("caspaxos", "time goes back", Some(70), None),
+            ("store", "a key of 0", Some(70), None),
+            ("other", "elsewhere", None, Some(6)),
+        ] {
+            let directory = tempfile::tempdir().unwrap();
+            std::fs::create_dir(directory.path().join("data")).unwrap();
+            let mut child = Command::new(std::env::current_exe().unwrap());
+            child.args(["--exact", name, "--nocapture"]).env(CASE, case).current_dir(&directory);
+            let output = child.output().unwrap();
+            let stderr = String::from_utf8_lossy(&output.stderr);
+            assert!(stderr.contains(message), "{case}: {stderr}");
+            assert_eq!((output.status.code(), output.status.signal()), (code, signal), "{case}");
+        }
+    }
+
+    #[test]
+    fn the_guarded_crates_exist() {
+        for source in GUARDED_SOURCES.iter().filter(|it| it.starts_with("crates/")) {
+            assert!(Path::new(env!("CARGO_MANIFEST_DIR")).join(source).is_dir(), "{source}");
+        }
+    }
+}
