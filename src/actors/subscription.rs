@@ -6,7 +6,7 @@
 use std::collections::{HashMap, VecDeque};
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::task::{Context, Poll, Waker};
 use std::time::{Instant, SystemTime};
 
@@ -15,6 +15,7 @@ use bytes::Bytes;
 use super::memory::V2_WATCHERS;
 use crate::kv::Refusal;
 use crate::kv::v2::{Cursor, Event};
+use crate::raft::lock;
 
 /// The most watchers on a node.
 pub(crate) const MAX_WATCHERS: usize = 65_536;
@@ -91,10 +92,6 @@ impl Queue {
     fn fits(&self, bytes: usize) -> bool {
         self.events.len() < MAX_QUEUED_EVENTS && self.bytes + bytes <= MAX_QUEUED_BYTES
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().expect("a panic exits the process")
 }
 
 /// Counts of a node's watchers.

@@ -10,7 +10,7 @@ use std::cell::LazyCell;
 use std::collections::{BTreeMap, HashMap};
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicUsize};
-use std::sync::{Arc, Mutex, MutexGuard, Weak};
+use std::sync::{Arc, Mutex, Weak};
 use std::thread::ThreadId;
 use std::time::SystemTime;
 
@@ -19,6 +19,7 @@ use actix::{Actor, Addr, AsyncContext, Context, Handler, Message};
 use super::subscription::{Notification, Sink};
 use crate::kv::Refusal;
 use crate::kv::v2::{Error, ErrorCode, Event, Failure, History, Indexed, Since, Watch};
+use crate::raft::lock;
 
 /// How far a thread's actor may be behind the publisher, which never waits for it. Beyond that,
 /// its watchers end.
@@ -42,10 +43,6 @@ struct Status {
     backlog_bytes: AtomicUsize,
     /// Events were skipped, and its watchers have not been ended yet.
     has_gap: AtomicBool,
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().expect("a panic exits the process")
 }
 
 impl WatchHub {

@@ -5,9 +5,11 @@
 //! session (it restarted, evicted it, or runs an older release) responds 404 and serves nothing.
 
 use std::collections::VecDeque;
-use std::sync::{Mutex, MutexGuard};
+use std::sync::Mutex;
 
 use tokio::sync::watch;
+
+use crate::raft::lock;
 
 /// In a request, asks for a new session; in the response, names it.
 pub const SESSION_HEADER: &str = "gryadka-session";
@@ -54,7 +56,7 @@ impl<Response> Sessions<Response> {
 
     /// Opens a session.
     pub fn open(&self) -> u64 {
-        let (mut sessions, session) = (self.lock(), rand::random());
+        let (mut sessions, session) = (lock(&self.0), rand::random());
         sessions.push_front((Ticket { session, number: 0 }, watch::channel(None).1));
         sessions.truncate(MAX_SESSIONS);
         session
@@ -62,7 +64,7 @@ impl<Response> Sessions<Response> {
 
     /// Records that a batch has arrived.
     pub fn arrive(&self, ticket: Ticket) -> Arrival<Response> {
-        let mut sessions = self.lock();
+        let mut sessions = lock(&self.0);
         let is_current = |(latest, _): &Latest<Response>| {
             latest.session == ticket.session && latest.number <= ticket.number
         };
@@ -74,10 +76,6 @@ impl<Response> Sessions<Response> {
         sessions.remove(place);
         sessions.push_front((ticket, receiver));
         Arrival::First(sender)
-    }
-
-    fn lock(&self) -> MutexGuard<'_, VecDeque<Latest<Response>>> {
-        self.0.lock().expect("nothing panics while it is held")
     }
 }
 

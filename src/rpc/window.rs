@@ -5,12 +5,12 @@
 
 use std::time::{Duration, Instant};
 
+use crate::raft::DISTANT;
+
 /// The window of a nearby link.
 const NEAR_BATCHES: usize = 2;
 /// The window of a distant link.
 pub const MAX_BATCHES: usize = 16;
-/// A link is distant if no batch has returned sooner than this.
-const DISTANT: Duration = Duration::from_millis(10);
 /// How many batches a distant link sends per round trip.
 const BATCHES_PER_ROUND_TRIP: u32 = 12;
 

@@ -5,9 +5,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::Path;
 
-/// Files that do not keep to it yet.
-const UNFINISHED: [&str; 0] = [];
-
 /// A module or an item, from its crate on.
 type ItemPath = Vec<String>;
 
@@ -167,8 +164,7 @@ fn modules_import_from_below_and_never_in_a_circle() {
     let mut wrong = BTreeSet::new();
     let mut imports: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
     for (module, Module { file, uses, .. }) in &modules {
-        let is_finished = !UNFINISHED.iter().any(|start| file.starts_with(start));
-        let Some(own) = layer(module).filter(|_| is_finished) else { continue };
+        let Some(own) = layer(module) else { continue };
         let homes = uses.iter().filter_map(|path| home(path, &modules));
         for home in homes.filter(|home| *home != module) {
             imports.entry(file).or_default().insert(&modules[home].file);

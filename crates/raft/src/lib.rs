@@ -9,6 +9,7 @@
 //! | file | what it decides |
 //! |---|---|
 //! | `runtime`, `watch` | tokio, made to repeat itself for the simulator |
+//! | `levels` | what needs feature level 3 |
 //! | `clock` | how fast TTLs count down |
 //! | `admission` | when a new member gets its vote |
 //! | `command` | the interface to state machines: commands, outputs, events |
@@ -102,12 +103,12 @@ mod types;
 #[doc(hidden)]
 pub use machine::command::UnsignedWrite;
 pub use machine::command::{
-    AUTH_LEVEL, Command as MachineCommand, Observer, Output as MachineOutput, RestoreBatch,
+    Command as MachineCommand, Observer, Output as MachineOutput, RestoreBatch,
 };
 pub use machine::rows::TREE_LEVEL;
 pub use machine::state::{Applied, Members, State, StateHash};
 pub use machine::state_machine::{SnapshotBuilder, StateMachine};
-pub use membership::admission::{Admission, LEARNER_LEVEL, MAX_LEARNERS, MemberRequest};
+pub use membership::admission::{Admission, MAX_LEARNERS, MemberRequest};
 pub use membership::generations::{KnownGenerations, ReplicaGenerations};
 #[doc(hidden)]
 pub use membership::origin::Origin;
@@ -138,9 +139,14 @@ pub use storage::snapshot::{Blocking, Snapshots};
 pub use storage::store::Seeding;
 pub use storage::store::Store;
 pub use support::clock::Clock;
+pub use support::levels::{AUTH_LEVEL, LEARNER_LEVEL};
 pub use support::runtime::Runtime;
+#[doc(hidden)]
+pub use support::{lock::lock, throttle::Throttle};
 pub use transport::peers::{End, OwnPeers, Peers, RpcError};
 pub use transport::reachability::Contact;
+#[doc(hidden)]
+pub use transport::reachability::DISTANT;
 pub use types::{
     Entry, LogId, Member, Profile, Publication, Published, Request, Response, SnapshotMeta,
     StoredMembership, Types, Vote,

@@ -21,7 +21,7 @@ use super::storage::job::Jobs;
 use super::storage::log::SharedLog;
 use super::storage::snapshot::Snapshots;
 use super::support::lock::lock;
-use super::support::told::Told;
+use super::support::throttle::Throttle;
 use super::support::watch;
 use super::transport::peers::{End, OwnPeers};
 use super::transport::reachability::{Contact, QuorumCheck};
@@ -86,10 +86,10 @@ pub struct Inner {
     pub(super) has_caught_up: AtomicBool,
     /// Why it takes no part yet.
     pub(super) why_it_waits: Mutex<String>,
-    pub(super) told_why_it_waits: Told,
-    pub(super) told_of_stranger: Told,
-    pub(super) told_of_snapshot: Told,
-    pub(super) told_of_full: Told,
+    pub(super) told_why_it_waits: Throttle,
+    pub(super) told_of_stranger: Throttle,
+    pub(super) told_of_snapshot: Throttle,
+    pub(super) told_of_full: Throttle,
 }
 
 impl Replica {

@@ -23,7 +23,7 @@ use super::storage::log_store::LogStore;
 use super::storage::snapshot::Snapshots;
 use super::support::lock::lock;
 use super::support::runtime::Runtime;
-use super::support::told::Told;
+use super::support::throttle::Throttle;
 use super::transport::network::Network;
 use super::transport::peers::{End, OwnPeers, Peers};
 use super::transport::reachability::QuorumCheck;
@@ -149,10 +149,10 @@ impl Replica {
                 heard: Mutex::default(),
                 has_caught_up: false.into(),
                 why_it_waits: Mutex::new("no cluster yet: contacting the other members".into()),
-                told_why_it_waits: Told::default(),
-                told_of_stranger: Told::default(),
-                told_of_snapshot: Told::default(),
-                told_of_full: Told::default(),
+                told_why_it_waits: Throttle::default(),
+                told_of_stranger: Throttle::default(),
+                told_of_snapshot: Throttle::default(),
+                told_of_full: Throttle::default(),
             }));
             if checks_address {
                 replica.check_address().await?;

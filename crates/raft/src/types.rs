@@ -7,7 +7,8 @@ use serde::{Deserialize, Serialize};
 use super::support::runtime::Runtime;
 use crate::machine::command::{Command, Output};
 use crate::machine::rows::TREE_LEVEL;
-use crate::membership::admission::{Admission, LEARNER_LEVEL};
+use crate::membership::admission::Admission;
+use crate::support::levels::LEARNER_LEVEL;
 use identity::{FeatureLevel, Nonce, Raise, ReplicaId};
 use kv::{Key, Outcome, Submission};
 

@@ -1,11 +1,13 @@
 //! What a member remembers about its Lock and Campaign calls, until each has won or withdrawn.
 
 use std::collections::{BTreeSet, HashMap};
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
 use etcd_proto::{Error, KeyValue};
 use tokio::sync::{Semaphore, oneshot};
+
+use crate::raft::lock;
 
 /// How many contenders there may be. One counts once more for each KiB of its key.
 const MAX_CONTENDERS: usize = 1 << 17;
@@ -43,7 +45,7 @@ impl Default for Contenders {
 
 impl Contenders {
     pub(super) fn register(self: &Arc<Self>, key: Bytes) -> Result<Registration, Error> {
-        let mut state = self.lock();
+        let mut state = lock(&self.state);
         if state.weight + weight(&key) > MAX_CONTENDERS {
             return Err(Error::TooManyRequests);
         }
@@ -56,16 +58,12 @@ impl Contenders {
 
     /// Reports the tags and revisions of applied puts, whichever member proposed them.
     pub(super) fn applied(&self, tags: &[(u64, i64)]) {
-        let mut state = self.lock();
+        let mut state = lock(&self.state);
         for (tag, revision) in tags {
             if let Some(sender) = state.puts.remove(tag) {
                 let _ = sender.send(*revision);
             }
         }
-    }
-
-    fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().expect("nothing panics while it holds the lock")
     }
 }
 
@@ -86,7 +84,7 @@ pub(super) struct Registration {
 impl Registration {
     /// Records that the call has failed after putting the key at this revision.
     pub fn fail(&self, revision: i64) {
-        let mut state = self.contenders.lock();
+        let mut state = lock(&self.contenders.state);
         let failures = &mut state.keys.get_mut(&self.key).expect("it is registered").failures;
         failures.insert(revision);
         if failures.len() > MAX_FAILURES {
@@ -96,7 +94,7 @@ impl Registration {
 
     /// Whether failed calls made the latest put of the key, and whether they made all of them.
     pub fn failed_puts(&self, kv: &KeyValue) -> (bool, bool) {
-        let state = self.contenders.lock();
+        let state = lock(&self.contenders.state);
         let failures = &state.keys[&self.key].failures;
         let count = failures.range(kv.create_revision..=kv.mod_revision).count();
         (failures.contains(&kv.mod_revision), count as i64 == kv.version)
@@ -105,7 +103,7 @@ impl Registration {
 
 impl Drop for Registration {
     fn drop(&mut self) {
-        let mut state = self.contenders.lock();
+        let mut state = lock(&self.contenders.state);
         state.weight -= weight(&self.key);
         state.puts.remove(&self.tag);
         let calls = state.keys.get_mut(&self.key).expect("it is registered");
@@ -148,7 +146,7 @@ mod tests {
         let registered: Vec<_> = (0..MAX_CONTENDERS).map_while(register).collect();
         assert_eq!(registered.len(), MAX_CONTENDERS / 9);
         drop(registered);
-        let state = contenders.lock();
+        let state = lock(&contenders.state);
         assert_eq!((state.weight, state.puts.len(), state.keys.len()), (0, 0, 0));
     }
 }

@@ -1,13 +1,15 @@
 //! Hashes and checks passwords with bcrypt, as etcd does, on a few blocking threads.
 
 use std::collections::HashSet;
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::{Arc, Mutex};
 
 use bcrypt::{HashParts, Version};
 use bytes::Bytes;
 use etcd_proto::{Code, Error};
 use ring::hmac::{self, HMAC_SHA256, Key};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+
+use crate::raft::lock;
 
 /// One hash takes seconds at this cost, and each step doubles that.
 const MAX_COST: u32 = 16;
@@ -107,10 +109,6 @@ async fn run<T: Send + 'static>(
         work()
     });
     task.await.map_err(|_| Error::Stopped)
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().expect("nothing panics while it holds the lock")
 }
 
 fn invalid(why: impl ToString) -> Error {

@@ -7,7 +7,7 @@
 mod fan_out;
 
 use std::sync::atomic::Ordering::Relaxed;
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::{Arc, Mutex};
 use std::thread::{self, ThreadId};
 use std::time::Duration;
 
@@ -21,6 +21,7 @@ use tokio::sync::mpsc;
 
 use self::fan_out::{Batch, FanOut, Hints, Input, Shared};
 use crate::raft::State;
+use crate::raft::lock;
 
 /// The size of the events that may wait for a hub. Beyond that, its watchers read the store.
 const MAX_BACKLOG_BYTES: usize = 32 << 20;
@@ -55,7 +56,7 @@ impl Watches {
 
     /// Opens a stream at the hub of this thread.
     pub fn open(&self) -> WatchStream {
-        let (thread, mut hubs) = (thread::current().id(), self.lock());
+        let (thread, mut hubs) = (thread::current().id(), lock(&self.hubs));
         let hub = hubs.all.iter().position(|it| it.thread == thread).unwrap_or_else(|| {
             let (actor, hints) = FanOut::launch(self.shared.clone());
             hubs.all.push(Entry { thread, actor, hints, streams: 0 });
@@ -81,11 +82,11 @@ impl Watches {
     }
 
     pub fn has_watchers(&self) -> bool {
-        self.lock().all.iter().any(|it| it.hints.has_watchers.load(Relaxed))
+        lock(&self.hubs).all.iter().any(|it| it.hints.has_watchers.load(Relaxed))
     }
 
     pub(super) fn needs_previous(&self) -> bool {
-        self.lock().all.iter().any(|it| it.hints.needs_previous.load(Relaxed))
+        lock(&self.hubs).all.iter().any(|it| it.hints.needs_previous.load(Relaxed))
     }
 
     pub(super) fn publish(&self, changes: Changes) {
@@ -98,7 +99,7 @@ impl Watches {
 
     fn advance(&self, revision: i64, compacted: i64, changes: Option<Arc<Changes>>) {
         let bytes = changes.as_deref().map_or(0, size_bytes);
-        let mut hubs = self.lock();
+        let mut hubs = lock(&self.hubs);
         (hubs.revision, hubs.compacted) = (revision, compacted);
         for hub in hubs.all.iter().filter(|it| it.streams > 0) {
             hub.actor.do_send(match &changes {
@@ -109,10 +110,6 @@ impl Watches {
                 _ => Input::SkipTo { revision, compacted },
             });
         }
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Hubs> {
-        self.hubs.lock().expect("nothing panics while it holds the lock")
     }
 }
 
@@ -167,7 +164,7 @@ impl WatchStream {
 impl Drop for WatchStream {
     fn drop(&mut self) {
         self.actor.do_send(Input::Close(self.id));
-        self.watches.lock().all[self.hub].streams -= 1;
+        lock(&self.watches.hubs).all[self.hub].streams -= 1;
     }
 }
 

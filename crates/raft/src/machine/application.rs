@@ -5,13 +5,14 @@ use std::sync::Arc;
 use openraft::EntryPayload;
 use openraft::entry::RaftEntry;
 
-use super::command::{Command, Output, RESTORE_LEVEL, RestoreBatch};
+use super::command::{Command, Output, RestoreBatch};
 use super::resident::Resident;
 use super::rows::RESTORE_MARK;
 use super::state::{State, Summary};
 use super::transaction::{Effects, Transaction};
 use super::v3_rows::{Current, add_rows, broken};
 use crate::planted::{Bug, skips_restore_check};
+use crate::support::levels::LEVEL_3;
 use crate::types::{Entry, Published, Request, Response};
 use disk::StoreError;
 use kv::v2::{Error, Failure, Operation, Write};
@@ -126,9 +127,9 @@ impl<'a> Application<'a> {
         Ok(Response::Executed(outputs))
     }
 
-    /// Below [`RESTORE_LEVEL`] it admits everything, as the replicas of older releases do.
+    /// Below [`LEVEL_3`] it admits everything, as the replicas of older releases do.
     fn admits(&self, command: &Command) -> bool {
-        self.summary.level < RESTORE_LEVEL
+        self.summary.level < LEVEL_3
             || command.is_admitted(self.summary.restore)
             || skips_restore_check(self.bug, matches!(command, Command::Restore(..)))
     }
@@ -301,7 +302,7 @@ mod tests {
             V3(v3(mvcc::Command::Renew(1))),
             V3(v3(mvcc::Command::CountDown(lease_expiry))),
         ];
-        for (level, is_admitted) in [(FeatureLevel::new(2), true), (RESTORE_LEVEL, false)] {
+        for (level, is_admitted) in [(FeatureLevel::new(2), true), (LEVEL_3, false)] {
             let mut replica = Replica::new();
             replica.respond(Request::Raise(Raise::FeatureLevel(level)));
             replica.respond(Request::Raise(Raise::Restore(RestoreMark::AWAITED)));
@@ -322,7 +323,7 @@ mod tests {
             let run = RestoreStep::Start { after, backup }.target();
             let ends = [RestoreStep::Finish { run }, RestoreStep::supersede(run)];
             let mut replica = Replica::new();
-            replica.respond(Request::Raise(Raise::FeatureLevel(RESTORE_LEVEL)));
+            replica.respond(Request::Raise(Raise::FeatureLevel(LEVEL_3)));
             for mark in [after, run, ends[0].target(), ends[1].target()] {
                 replica.respond(Request::Raise(Raise::Restore(mark)));
                 let command = super::Command::Restore(run, batch.clone());

@@ -19,20 +19,12 @@
 use serde::{Deserialize, Serialize};
 
 use super::rows::TREE_LEVEL;
-use crate::membership::admission::{LEARNER_LEVEL, MemberRequest};
+use crate::membership::admission::MemberRequest;
+use crate::support::levels::{AUTH_LEVEL, LEARNER_LEVEL, LEVEL_3};
 use identity::{FeatureLevel, RestoreMark};
 use kv::v2::{Error, Event, Failure, Write};
 use kv::{Key, Outcome, Submission};
 use tree::Countdown;
-
-/// From this level on, replicas check each command against the restore mark when they apply it.
-pub(crate) const RESTORE_LEVEL: FeatureLevel = FeatureLevel::new(3);
-
-/// From this level on, the v3 keyspace may have users, roles and alarms.
-pub const AUTH_LEVEL: FeatureLevel = FeatureLevel::new(3);
-
-/// From this level on, a write may leave its parents implicit.
-pub(crate) const IMPLICIT_LEVEL: FeatureLevel = FeatureLevel::new(3);
 
 /// What each write of a [`Command::Load`] counts besides its name and value.
 const LOADED_BYTES: usize = 32;
@@ -141,11 +133,11 @@ impl Command {
     pub(crate) fn feature_level(&self) -> FeatureLevel {
         match self {
             Command::Submit(..) => FeatureLevel::BASE,
-            Command::Restore(..) => RESTORE_LEVEL,
+            Command::Restore(..) => LEVEL_3,
             Command::V3(proposal) if proposal.needs_access_control() => AUTH_LEVEL,
             Command::Authenticated(_) => AUTH_LEVEL,
             Command::Members(_) => LEARNER_LEVEL,
-            Command::ImplicitWrite(_) => IMPLICIT_LEVEL,
+            Command::ImplicitWrite(_) => LEVEL_3,
             Command::Write(_) | Command::CountDown(_) | Command::V3(_) | Command::Load(_) => {
                 TREE_LEVEL
             }

@@ -2,10 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
-use identity::{FeatureLevel, Nonce, ReplicaId};
+use identity::{Nonce, ReplicaId};
 
-/// The feature level of every admission but [`Admission::Automatic`], and of [`MemberRequest`].
-pub const LEARNER_LEVEL: FeatureLevel = FeatureLevel::new(3);
 /// The most members that may wait for a promotion. The leader sends its log to each.
 pub const MAX_LEARNERS: usize = 32;
 

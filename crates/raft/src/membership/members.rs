@@ -14,11 +14,12 @@ use openraft::metrics::RaftMetrics;
 use openraft::{ChangeMembers, Membership};
 use tokio::time::{Instant, sleep, timeout_at};
 
-use super::admission::{Admission, LEARNER_LEVEL, MAX_LEARNERS, MemberRequest};
+use super::admission::{Admission, MAX_LEARNERS, MemberRequest};
 use crate::machine::rows::TREE_LEVEL;
 use crate::machine::state::Members;
 use crate::message::{Call, ChangeError, Changed, Lane, MemberChange, NotLeader};
 use crate::replica::Replica;
+use crate::support::levels::LEARNER_LEVEL;
 use crate::transport::peers::RpcError;
 use crate::types::{Member, Types};
 use identity::ReplicaId;

@@ -20,10 +20,11 @@ use tokio::time::{Instant, sleep, timeout_at};
 
 use super::gathering::Gatherer;
 use super::serve::{to_answer, unexpected};
-use crate::machine::command::{Command, IMPLICIT_LEVEL, Output};
+use crate::machine::command::{Command, Output};
 use crate::membership::admission::MemberRequest;
 use crate::message::{Call, ChangeError, Changed, Lane, MemberChange, Reply};
 use crate::replica::{Replica, WaitingRead};
+use crate::support::levels::LEVEL_3;
 use crate::transport::reachability::DISTANT;
 use identity::Raise;
 use kv::v2::{Error, Event, Failure, Indexed, Write};
@@ -66,7 +67,7 @@ impl Replica {
     #[doc(hidden)]
     pub fn implicit_write(&self, write: Write) -> Command {
         static WARNING: Once = Once::new();
-        if let Err(too_low) = self.state.feature_level().require(IMPLICIT_LEVEL) {
+        if let Err(too_low) = self.state.feature_level().require(LEVEL_3) {
             WARNING.call_once(|| log::warn!("implicit directories are not in effect: {too_low}"));
             return Command::Write(write);
         }

@@ -7,10 +7,10 @@ use futures::future::LocalBoxFuture;
 use openraft::raft::AppendEntriesRequest;
 use tokio::time::{Instant, sleep_until};
 
-use super::leader::REPLY_LEVEL;
 use crate::message::{Call, Lane};
 use crate::planted::{ReplyBug, has_reply_bug};
 use crate::replica::Replica;
+use crate::support::levels::LEVEL_3;
 use crate::support::lock::lock;
 use crate::transport::thrifty::WATCHES_LATELY;
 use crate::types::LogId;
@@ -28,7 +28,7 @@ impl Replica {
     pub fn expedite(&self) -> LocalBoxFuture<'_, ()> {
         Box::pin(async move {
             let leader = || self.leader().filter(|id| *id != self.settings.id);
-            if self.state.feature_level() < REPLY_LEVEL {
+            if self.state.feature_level() < LEVEL_3 {
                 for _ in 0..READS {
                     let next = Instant::now() + READ_INTERVAL;
                     if leader().is_some() {

@@ -12,14 +12,15 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, timeout_at};
 
 use super::writes::{InFlight, WaitingWrite, Written, append_groups};
-use crate::machine::command::{Command, Output, RESTORE_LEVEL};
+use crate::machine::command::{Command, Output};
 use crate::machine::state::position;
 use crate::message::NotLeader;
 use crate::planted::{Bug, ReplyBug, has_reply_bug, is_planted};
 use crate::replica::Replica;
+use crate::support::levels::LEVEL_3;
 use crate::transport::reachability::{DISTANT, is_quorum};
 use crate::types::{Request, Response, Types};
-use identity::{FeatureLevel, ReplicaId};
+use identity::ReplicaId;
 use kv::v2::Indexed;
 use kv::{LogPosition, Refusal};
 
@@ -28,10 +29,6 @@ pub const PAUSE: Duration = Duration::from_millis(20);
 
 /// How many entries go to a distant quorum per round trip, if commands keep coming.
 const ENTRIES_PER_ROUND_TRIP: u32 = 10;
-
-/// From this level on, every follower learns of a commit from the reply to its request, and checks
-/// a read index against its own term.
-pub(super) const REPLY_LEVEL: FeatureLevel = FeatureLevel::new(3);
 
 type Proposed = Result<ClientWriteResponse<Types>, RaftError<Types, ClientWriteError<Types>>>;
 
@@ -93,7 +90,7 @@ impl Replica {
             },
         };
         let queue = if self.is_small_renewal(&command) { &self.renewals } else { &self.writes };
-        let unchecked = (self.state.feature_level() < RESTORE_LEVEL).then(|| command.clone());
+        let unchecked = (self.state.feature_level() < LEVEL_3).then(|| command.clone());
         let hold = || unchecked.as_ref().and_then(|command| self.check_hold(command).err());
         if let Some(why) = hold() {
             return Ok(Err(Refusal::Failed(why)));
@@ -114,7 +111,7 @@ impl Replica {
         let level = self.state.feature_level();
         let is_plain =
             |command: &Command| command.feature_level() <= level && !command.is_renewal();
-        if level >= RESTORE_LEVEL && commands.iter().all(is_plain) && self.who_is_full().is_none() {
+        if level >= LEVEL_3 && commands.iter().all(is_plain) && self.who_is_full().is_none() {
             return self.enqueue(&self.writes, commands, deadline).await;
         }
         join_all(commands.into_iter().map(|command| self.write(command, deadline))).await
@@ -262,7 +259,7 @@ impl Replica {
 
     fn is_quorum_with(&self, other: ReplicaId) -> bool {
         let me = self.settings.id;
-        if other == me || self.state.feature_level() < REPLY_LEVEL || self.quorum.is_silent() {
+        if other == me || self.state.feature_level() < LEVEL_3 || self.quorum.is_silent() {
             return false;
         }
         let metrics = self.raft.server_metrics();

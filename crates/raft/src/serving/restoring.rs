@@ -1,14 +1,15 @@
 //! Batches of restores, and what stands in for the checks at apply below feature level 3.
 //!
-//! From [`RESTORE_LEVEL`] on, every replica checks each command against the restore mark when it
+//! From [`LEVEL_3`] on, every replica checks each command against the restore mark when it
 //! applies it. Below that level it must apply whatever is committed, as older replicas do, so the
 //! checks can only run as close to the append as possible.
 
 use futures::future::LocalBoxFuture;
 use tokio::time::Instant;
 
-use crate::machine::command::{Command, Output, RESTORE_LEVEL, RestoreBatch};
+use crate::machine::command::{Command, Output, RestoreBatch};
 use crate::replica::Replica;
+use crate::support::levels::LEVEL_3;
 use identity::RestoreMark;
 use kv::Refusal;
 use kv::v2::Indexed;
@@ -23,10 +24,10 @@ impl Replica {
         deadline: Instant,
     ) -> LocalBoxFuture<'_, Result<Indexed<Output>, Refusal>> {
         Box::pin(async move {
-            if self.state.feature_level() < RESTORE_LEVEL {
+            if self.state.feature_level() < LEVEL_3 {
                 self.catch_up(deadline).await?;
             }
-            if self.state.feature_level() >= RESTORE_LEVEL {
+            if self.state.feature_level() >= LEVEL_3 {
                 return self.execute(Command::Restore(run, batch), deadline).await;
             }
             let mark = self.state.restore_mark();
@@ -41,7 +42,7 @@ impl Replica {
         })
     }
 
-    /// Below [`RESTORE_LEVEL`], the leader checks a command before it appends it and after it has
+    /// Below [`LEVEL_3`], the leader checks a command before it appends it and after it has
     /// applied it. Unlike the member that received the command, the leader cannot lag.
     pub(crate) fn check_hold(&self, command: &Command) -> Result<(), String> {
         let mark = self.state.restore_mark();

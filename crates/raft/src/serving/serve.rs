@@ -9,10 +9,11 @@ use openraft::EntryPayload;
 use openraft::raft::AppendEntriesResponse;
 use tokio::time::{Instant, sleep};
 
-use super::leader::{PAUSE, REPLY_LEVEL};
+use super::leader::PAUSE;
 use crate::machine::command::{Command, Output};
 use crate::message::{Announcement, Call, Lane, Reply};
 use crate::replica::Replica;
+use crate::support::levels::LEVEL_3;
 use crate::support::lock::lock;
 use crate::transport::peers::RpcError;
 use crate::transport::reachability::Contact;
@@ -97,7 +98,7 @@ impl Replica {
 
     /// The sender of a command waits to apply it, so its entries are not delayed.
     pub(super) fn note_forwarder(&self, from: ReplicaId) {
-        match self.state.feature_level() >= REPLY_LEVEL {
+        match self.state.feature_level() >= LEVEL_3 {
             true => self.thrifty.note_writer(Instant::now(), from),
             false => self.thrifty.note_reader(Instant::now(), from),
         }

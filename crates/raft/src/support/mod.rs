@@ -1,7 +1,8 @@
 //! A deterministic runtime and small synchronization utilities.
 
 pub mod clock;
+pub mod levels;
 pub mod lock;
 pub mod runtime;
-pub mod told;
+pub mod throttle;
 pub mod watch;

@@ -27,7 +27,7 @@ use crate::message::{Call, Lane, Reply, SnapshotChunk, SnapshotReply};
 use crate::storage::compaction::Retention;
 use crate::storage::snapshot::Snapshots;
 use crate::support::lock::lock;
-use crate::support::told::Told;
+use crate::support::throttle::Throttle;
 use crate::support::watch;
 use crate::types::{Member, Types, Vote};
 use identity::{ClusterId, ReplicaId};
@@ -52,7 +52,7 @@ pub struct Network {
     /// The index of the entry that was appended last.
     pub appended: watch::Sender<Option<u64>>,
     /// Whether the log has said that no snapshot can be written.
-    pub told_of_snapshot: Arc<Told>,
+    pub told_of_snapshot: Arc<Throttle>,
 }
 
 /// The way to one replica, on one lane.

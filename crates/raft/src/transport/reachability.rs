@@ -19,7 +19,7 @@ use crate::support::lock::lock;
 use crate::types::Member;
 use identity::ReplicaId;
 
-/// A member is distant from this round trip on, as a link is.
+/// A member or a link is distant if its shortest round trip takes this long.
 pub const DISTANT: Duration = Duration::from_millis(10);
 
 /// What a replica knows of who can call whom.

@@ -1,0 +1,17 @@
+//! What a replica may do from which feature level on.
+
+use identity::FeatureLevel;
+
+/// From this level on:
+///
+/// - Replicas check each command against the restore mark when they apply it.
+/// - A write may leave its parents implicit.
+/// - Every follower learns of a commit from the reply to its request, and checks a read index
+///   against its own term.
+pub const LEVEL_3: FeatureLevel = FeatureLevel::new(3);
+
+/// From this level on, the v3 keyspace may have users, roles and alarms.
+pub const AUTH_LEVEL: FeatureLevel = LEVEL_3;
+
+/// From this level on, a member may be added as a voter or as a lasting learner, and be promoted.
+pub const LEARNER_LEVEL: FeatureLevel = LEVEL_3;
