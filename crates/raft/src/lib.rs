@@ -119,6 +119,8 @@ pub use message::{
 pub use planted::Bug;
 #[cfg(feature = "planted-bugs")]
 pub use planted::ReplyBug;
+#[doc(hidden)]
+pub use planted::ShortcutBug;
 pub use replica::Replica;
 pub use run::StartError;
 pub use serving::gathering::gather;

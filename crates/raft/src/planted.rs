@@ -1,6 +1,8 @@
 //! Bugs that the simulator plants to show that it finds them. Without the
 //! feature `planted-bugs`, which only tests turn on, none has any effect.
 
+use std::cell::Cell;
+
 /// A way to break the rules of this module, each taken from a real system.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Bug {
@@ -65,6 +67,33 @@ pub enum ReplyBug {
     CommitsEarlierLog,
     /// A commit is applied to the log of a later term.
     CommitsLaterLog,
+}
+
+/// A way to break the rules by which openraft's messages are answered or hidden. [`Bug`] cannot be
+/// extended, so these are planted in all replicas of a thread.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[non_exhaustive]
+pub enum ShortcutBug {
+    /// Entries are acknowledged while the disk is busy, as if they were heartbeats.
+    AcknowledgesEarly,
+    /// openraft hears of the conflict of a message that overtook its predecessor.
+    ReportsEarlyConflicts,
+}
+
+thread_local! {
+    static SHORTCUT_BUG: Cell<Option<ShortcutBug>> = const { Cell::new(None) };
+}
+
+impl ShortcutBug {
+    /// Replaces the bug of this thread.
+    pub fn plant(bug: Option<Self>) {
+        SHORTCUT_BUG.set(bug);
+    }
+
+    /// Whether it has an effect on this thread.
+    pub fn is_planted(self) -> bool {
+        cfg!(feature = "planted-bugs") && SHORTCUT_BUG.get() == Some(self)
+    }
 }
 
 impl Bug {

@@ -1,19 +1,21 @@
-//! What a follower may conclude from a reply of the leader. Random faults hardly ever produce
-//! these schedules, so each is a script that must pass, and must fail with its planted bug.
+//! The decisions that we make in openraft's stead. Random faults hardly ever produce the schedules
+//! that test them, so each is a script that must pass, and must fail with its planted bug.
 
+use std::fmt::Debug;
 use std::rc::Rc;
 use std::time::Duration;
 
-use futures::future::join;
-use kv::Command;
+use futures::future::{join, join_all};
+use kv::{Command, Key};
 use openraft::raft::TransferLeaderRequest;
-use raft::{Bug, Call, Job, Message, ReplicaId, Reply, ReplyBug};
+use raft::{Bug, Call, Job, Message, ReplicaId, Reply, ReplyBug, ShortcutBug};
 use tokio::time::{Instant, sleep};
 
 use super::clients::submit;
 use super::healing::heal;
 use super::machine::{LONGEST_ELECTION, Replica, crash, start};
 use super::network::Cut;
+use super::parameters::Span;
 use super::runner::run_script;
 use super::world::World;
 
@@ -21,14 +23,33 @@ const SEEDS: u64 = 3;
 const SHORT: Duration = Duration::from_millis(150);
 const LONG: Duration = Duration::from_secs(2);
 
+trait Plant: Copy + Debug + Sync {
+    /// Prepares a run on this thread, and returns the bug for the replicas' settings.
+    fn plant(self, is_planted: bool) -> Option<Bug>;
+}
+
+impl Plant for ReplyBug {
+    fn plant(self, is_planted: bool) -> Option<Bug> {
+        is_planted.then_some(Bug::Reply(self))
+    }
+}
+
+impl Plant for ShortcutBug {
+    fn plant(self, is_planted: bool) -> Option<Bug> {
+        ShortcutBug::plant(is_planted.then_some(self));
+        None
+    }
+}
+
 /// Runs a script on an idle cluster. It gets the leader, and then the followers in the order in
 /// which they campaign.
 fn check<const MEMBERS: usize>(
-    bug: ReplyBug,
+    bug: impl Plant,
     sign: &str,
     script: impl AsyncFn(&Rc<World>, [ReplicaId; MEMBERS]) + Sync,
 ) {
-    let run = |seed, bug| {
+    let run = |seed, is_planted| {
+        let bug = bug.plant(is_planted);
         let run = run_script(seed, bug, false, async |world, directory| {
             let members = world.start_without_faults(directory, MEMBERS as u64).await;
             let mut members = members.expect("it starts");
@@ -39,8 +60,8 @@ fn check<const MEMBERS: usize>(
         });
         (run.statistics, run.result)
     };
-    assert_eq!(seeds::run_many(0..SEEDS, |seed| run(seed, None)).1, None);
-    seeds::assert_shows(bug, SEEDS, &[sign], |seed| run(seed, Some(Bug::Reply(bug))));
+    assert_eq!(seeds::run_many(0..SEEDS, |seed| run(seed, false)).1, None);
+    seeds::assert_shows(bug, SEEDS, &[sign], |seed| run(seed, true));
 }
 
 fn replica(world: &World, id: ReplicaId) -> Replica {
@@ -149,4 +170,40 @@ fn a_reply_commits_nothing_that_its_receiver_has_appended_as_a_later_leader() {
         assert!(join(ask(world, follower, Command::Add(1), LONG), elections).await.0);
     };
     check(ReplyBug::CommitsLaterLog, "applies", script);
+}
+
+#[test]
+fn a_follower_with_a_busy_disk_acknowledges_no_entries() {
+    let script = async |world: &Rc<World>, [old, busy, other]: [ReplicaId; 3]| {
+        hang_at(world, busy, Some(|job| matches!(job, Job::Append(..))));
+        separate(world, &[other], &[old, busy]);
+        ask(world, old, Command::Add(1), SHORT).await;
+        crash(world, busy);
+        hang_at(world, busy, None);
+        separate(world, &[old], &[busy, other]);
+        start(world, busy);
+        assert!(ask(world, other, Command::Get, 3 * LONG).await);
+    };
+    check(ShortcutBug::AcknowledgesEarly, "applies", script);
+}
+
+/// A follower waits for a message that was overtaken, but not for as long as these take.
+#[test]
+fn an_overtaken_message_does_not_look_like_a_lost_log() {
+    let script = async |world: &Rc<World>, [leader, ..]: [ReplicaId; 3]| {
+        world.network.parameters.borrow_mut().delay = Span(10, 10);
+        // Until the probes have shown the distance.
+        sleep(LONG).await;
+        {
+            let mut network = world.network.parameters.borrow_mut();
+            (network.slow, network.slow_delay) = (0.05, Span(250, 250));
+        }
+        let write = async |number: u32| {
+            sleep(number * Duration::from_millis(10)).await;
+            let key = Key::try_from(format!("overtaken-{number}").as_str()).expect("a valid key");
+            submit(world, number.into(), leader, key, Command::Add(1).into(), LONG).await
+        };
+        join_all((0..40).map(write)).await;
+    };
+    check(ShortcutBug::ReportsEarlyConflicts, "is broken", script);
 }

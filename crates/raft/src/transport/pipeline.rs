@@ -23,6 +23,7 @@ use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, StreamAppendRe
 
 use super::thrifty::Thrifty;
 use crate::message::entry_bytes;
+use crate::planted::ShortcutBug;
 use crate::support::watch;
 use crate::types::{LogId, Types};
 use identity::ReplicaId;
@@ -92,7 +93,10 @@ impl<'f, F: Follower, S: Stream<Item = Request> + Unpin> Pipeline<'f, F, S> {
             let mut pipeline = pipeline?;
             let (sent, response) = pipeline.next_response().await?;
             pipeline.in_flight_bytes -= sent.bytes;
-            if sent.is_early && matches!(response, Ok(AppendEntriesResponse::Conflict)) {
+            if sent.is_early
+                && matches!(response, Ok(AppendEntriesResponse::Conflict))
+                && !ShortcutBug::ReportsEarlyConflicts.is_planted()
+            {
                 return None;
             }
             let goes_on = matches!(response, Ok(AppendEntriesResponse::Success));

@@ -13,6 +13,7 @@ use openraft::error::RaftError;
 use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse};
 use tokio::time::timeout;
 
+use crate::planted::ShortcutBug;
 use crate::replica::Replica;
 use crate::support::lock::lock;
 use crate::transport::reachability::UNREACHED_ELECTIONS;
@@ -39,7 +40,7 @@ impl Replica {
             self.await_predecessor(&rpc).await;
         }
         let mut appending = pin!(self.raft.append_entries(rpc));
-        if is_heartbeat && is_acknowledged() {
+        if (is_heartbeat && is_acknowledged()) || ShortcutBug::AcknowledgesEarly.is_planted() {
             match timeout(self.settings.heartbeat / PATIENCE_DIVISOR, &mut appending).await {
                 Ok(response) => return response,
                 Err(_) if self.still_follows(vote).await => {
