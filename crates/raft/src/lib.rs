@@ -2,7 +2,8 @@
 //! an Understandable Consensus Algorithm*; "the dissertation" is Ongaro's).
 //!
 //! The rules of the paper are openraft's work: terms and votes, the order of
-//! the log, commitment, pre-vote, joint membership, leader transfer. This
+//! the log, commitment, pre-vote, joint membership, leader transfer. The
+//! [exceptions](#where-we-decide-in-openrafts-stead) are listed below. This
 //! crate is what the paper leaves to an implementer, and what openraft asks
 //! for:
 //!
@@ -82,6 +83,32 @@
 //!    generation of its store, and nobody who answered knows a later one: an older
 //!    copy has forgotten votes and entries. `announcing` says which copies that
 //!    cannot notice.
+//!
+//! # Where we decide in openraft's stead
+//!
+//! Each of these rests on the behavior of the pinned release of openraft: check them when it
+//! changes. `tests/sim/raft/replies.rs` finds the planted bugs.
+//!
+//! 1. **A reply counts as a commit** (`following`). A follower gives openraft a heartbeat that no
+//!    leader sent, and openraft commits by position. The reply proves that the entry is committed.
+//!    The entry at that position is the same one if this log comes from the leader of the entry's
+//!    term, and this replica has not left that term (§5.3). A read index proves a commit only once
+//!    an entry of its term is applied. Bugs: `CommitsEarlierLog`, `CommitsLaterLog`,
+//!    `CommitsReadIndex`.
+//! 2. **A read index needs no heartbeat round** if the leader and the asking follower are a quorum
+//!    (`leader`). The leader is still in its term when it replies, and the follower checks
+//!    afterwards that it is too. So no later leader existed when the read began. openraft's lease
+//!    only supplies the index. Bug: `AnyFollowerIsQuorum`.
+//! 3. **A heartbeat is answered while the disk is busy** (`serve/heartbeats`). The same vote and
+//!    position were acknowledged before, so they are durable, and the vote is checked again. The
+//!    answer promises nothing new. Bug: `AcknowledgesEarly`.
+//! 4. **Some replies are hidden** (`pipeline`): the conflict of a message that may have overtaken
+//!    another, and a reply that openraft would also count for a later message. To openraft they are
+//!    lost, which Raft tolerates. Bug: `ReportsEarlyConflicts`.
+//! 5. **A message without entries is replaced by the next one** (`thrifty`). openraft counts the
+//!    reply for all messages taken so far. That is sound because the one sent is the last one
+//!    taken, so the reply is newer than all of them. Bug: `SendsOlderMessage`, which a unit test
+//!    finds.
 //!
 //! # What is left out
 //!

@@ -78,6 +78,8 @@ pub enum ShortcutBug {
     AcknowledgesEarly,
     /// openraft hears of the conflict of a message that overtook its predecessor.
     ReportsEarlyConflicts,
+    /// A message without entries is sent, although later ones were taken while it waited.
+    SendsOlderMessage,
 }
 
 thread_local! {

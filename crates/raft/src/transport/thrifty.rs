@@ -2,8 +2,8 @@
 //!
 //! A quorum is enough: the followers that are not needed for one get their entries in
 //! larger batches, which costs them and the leader fewer messages and fewer writes. It
-//! only delays messages, each for [`MAX_DELAY`] at most, so it bears on no rule of the
-//! protocol. A follower is relied on only as long as it acknowledges what is committed,
+//! delays messages, each for [`MAX_DELAY`] at most. Only [`Thrifty::next_message`], which drops
+//! some, bears on safety. A follower is relied on only as long as it acknowledges what is committed,
 //! at once. One that serves clients gets its entries at once: they wait for what is
 //! committed to be applied there.
 //!
@@ -23,6 +23,7 @@ use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse};
 use tokio::time::{Instant, timeout_at};
 
 use crate::machine::state::Members;
+use crate::planted::ShortcutBug;
 use crate::support::lock::lock;
 use crate::types::Types;
 use identity::ReplicaId;
@@ -165,7 +166,9 @@ impl Thrifty {
             && (self.has_queued_commands.load(Ordering::Relaxed) || !self.needs_commits(now, to))
             && let Ok(Some(next)) = timeout_at(now + MAX_DELAY, messages.next()).await
         {
-            message = next;
+            if !ShortcutBug::SendsOlderMessage.is_planted() {
+                message = next;
+            }
         }
         Some(message)
     }
@@ -376,5 +379,24 @@ mod tests {
         thrifty.note_heartbeat_sent(now + MOMENT, 3);
         thrifty.note_heartbeat_end(now + MOMENT, 3, false);
         assert_eq!(thrifty.heartbeat_due(now + MOMENT, 2), None, "3 did not answer");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn the_message_that_is_sent_is_the_last_one_taken() {
+        let sends_the_last = async || {
+            let message = |index| AppendEntriesRequest::<Types> {
+                vote: crate::types::Vote::new(1, 1),
+                prev_log_id: None,
+                entries: Vec::new(),
+                leader_commit: Some(crate::types::LogId::new_term_index(1, index)),
+            };
+            let mut messages = futures::stream::iter([1, 2, 3].map(message)).fuse();
+            let sent = thrifty(1, &[1, 2, 3]).next_message(2, &mut messages).await.unwrap();
+            sent.leader_commit.unwrap().index == 3 - messages.count().await as u64
+        };
+        assert!(sends_the_last().await);
+        ShortcutBug::plant(Some(ShortcutBug::SendsOlderMessage));
+        assert_eq!(sends_the_last().await, !cfg!(feature = "planted-bugs"));
+        ShortcutBug::plant(None);
     }
 }
