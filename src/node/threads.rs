@@ -3,23 +3,22 @@
 //! Each runs an event loop of its own. A connection stays on the thread that it was placed on, so
 //! its state needs no locks.
 
-mod balance;
 mod per_thread;
 
 use std::io;
-use std::sync::{Arc, LazyLock, Mutex, MutexGuard};
+use std::sync::{Arc, LazyLock, Mutex};
 use std::thread::JoinHandle;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use prometheus::{CounterVec, IntGauge, IntGaugeVec, register_counter_vec, register_int_gauge_vec};
 use tokio::runtime::RuntimeMetrics;
 use tokio::sync::mpsc;
 
-use self::balance::{Balance, Ticket};
 pub use self::per_thread::PerThread;
 use super::error::StartError;
 use crate::actors::handoff;
 use crate::config::Threads;
+use crate::raft::lock;
 
 /// How often the load of the threads is measured.
 const SAMPLE_INTERVAL: Duration = Duration::from_millis(250);
@@ -84,9 +83,8 @@ impl Pool {
             gauges.push(CONNECTIONS.with_label_values(&[&name]));
             runtimes.push((runtime, BUSY_SECONDS.with_label_values(&[&name])));
         }
-        let balancer = Balancer::new(count, gauges);
-        actix::spawn(balancer.clone().measure(runtimes));
-        Ok(Pool { threads, balancer })
+        actix::spawn(measure(runtimes));
+        Ok(Pool { threads, balancer: Balancer::new(count, gauges) })
     }
 
     /// The number of threads beside the caller's.
@@ -144,62 +142,69 @@ fn start_thread(
     Ok((handle, started.recv().map_err(io::Error::other)??))
 }
 
-/// Chooses a thread for each new connection. All listeners of a pool share it.
+/// Reads the busy time that each runtime records anyway, so requests pay nothing for it.
+async fn measure(runtimes: Vec<(RuntimeMetrics, prometheus::Counter)>) {
+    let mut totals = vec![Duration::ZERO; runtimes.len()];
+    loop {
+        tokio::time::sleep(SAMPLE_INTERVAL).await;
+        for ((runtime, counter), previous) in runtimes.iter().zip(&mut totals) {
+            let total = runtime.worker_total_busy_duration(0);
+            counter.inc_by(total.saturating_sub(std::mem::replace(previous, total)).as_secs_f64());
+        }
+    }
+}
+
+/// Gives each new connection to the thread with the fewest. All listeners of a pool share it.
 #[derive(Clone)]
-pub struct Balancer(Arc<(Mutex<Balance>, Vec<IntGauge>)>);
+pub struct Balancer {
+    connections: Arc<Mutex<Vec<usize>>>,
+    gauges: Arc<[IntGauge]>,
+}
 
 impl Balancer {
     fn new(threads: usize, gauges: Vec<IntGauge>) -> Balancer {
-        Balancer(Arc::new((Mutex::new(Balance::new(threads)), gauges)))
+        Balancer { connections: Arc::new(Mutex::new(vec![0; threads])), gauges: gauges.into() }
     }
 
     pub fn place(&self) -> Placement {
-        let ticket = self.balance().place(Instant::now());
-        self.count(ticket.thread, 1);
-        Placement { ticket, balancer: self.clone() }
-    }
-
-    fn balance(&self) -> MutexGuard<'_, Balance> {
-        self.0.0.lock().expect("a panic exits the process")
-    }
-
-    fn count(&self, thread: usize, change: i64) {
-        if let Some(gauge) = self.0.1.get(thread) {
-            gauge.add(change);
-        }
-    }
-
-    /// Reads the busy time that each runtime records anyway, so requests pay nothing for it.
-    async fn measure(self, runtimes: Vec<(RuntimeMetrics, prometheus::Counter)>) {
-        let mut totals = vec![Duration::ZERO; runtimes.len()];
-        loop {
-            let began = Instant::now();
-            tokio::time::sleep(SAMPLE_INTERVAL).await;
-            for (thread, (runtime, counter)) in runtimes.iter().enumerate() {
-                let total = runtime.worker_total_busy_duration(0);
-                let busy = total.saturating_sub(std::mem::replace(&mut totals[thread], total));
-                counter.inc_by(busy.as_secs_f64());
-                self.balance().observe(thread, busy, began.elapsed());
-            }
-        }
+        let mut connections = lock(&self.connections);
+        let thread = (0..connections.len()).min_by_key(|it| connections[*it]).unwrap_or(0);
+        connections[thread] += 1;
+        self.gauges.get(thread).inspect(|gauge| gauge.inc());
+        Placement { thread, balancer: self.clone() }
     }
 }
 
 /// Counts a connection on its thread until it is dropped.
 pub struct Placement {
-    ticket: Ticket,
+    thread: usize,
     balancer: Balancer,
 }
 
 impl Placement {
     pub fn thread(&self) -> usize {
-        self.ticket.thread
+        self.thread
     }
 }
 
 impl Drop for Placement {
     fn drop(&mut self) {
-        self.balancer.balance().release(self.ticket);
-        self.balancer.count(self.ticket.thread, -1);
+        lock(&self.balancer.connections)[self.thread] -= 1;
+        self.balancer.gauges.get(self.thread).inspect(|gauge| gauge.dec());
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_connection_goes_to_the_thread_with_the_fewest() {
+        let balancer = Balancer::new(3, Vec::new());
+        let mut open = Vec::from_iter((0..5).map(|_| balancer.place()));
+        assert_eq!(Vec::from_iter(open.iter().map(Placement::thread)), [0, 1, 2, 0, 1]);
+        open.retain(|placement| placement.thread() != 1);
+        let later = [(); 3].map(|()| balancer.place());
+        assert_eq!(later.each_ref().map(Placement::thread), [1, 1, 2]);
     }
 }
