@@ -3,8 +3,9 @@
 use std::io::{BufRead, BufReader};
 use std::path::Path;
 use std::process::{Command, Stdio};
+use std::time::Instant;
 
-use crate::support::{Process, get, program, request, start, wait_until};
+use crate::support::{Process, TIMEOUT, get, program, request, start, wait_until};
 
 /// A base port that no other run of this test has, below the ports that the
 /// system gives to outgoing connections.
@@ -49,7 +50,7 @@ fn value_of_key0(dir: &Path, base_port: &str) -> u64 {
 
 #[test]
 fn it_counts_on_all_nodes_leaves_nothing_and_keeps_its_data() {
-    let dir = tempfile::tempdir().unwrap();
+    let dir = crate::support::directory();
     let path = dir.path().canonicalize().unwrap();
     let base_port = base_port(0);
     let mut before = 0;
@@ -79,7 +80,7 @@ fn it_counts_on_all_nodes_leaves_nothing_and_keeps_its_data() {
 
 #[test]
 fn the_nodes_die_with_a_parent_that_is_killed() {
-    let dir = tempfile::tempdir().unwrap();
+    let dir = crate::support::directory();
     let path = dir.path().canonicalize().unwrap();
     let mut parent =
         demo(&path, &["--base-port", &base_port(1)]).stdout(Stdio::piped()).spawn().unwrap();
@@ -93,7 +94,7 @@ fn the_nodes_die_with_a_parent_that_is_killed() {
 
 #[test]
 fn a_taken_port_is_said_with_2_and_nothing_is_left() {
-    let dir = tempfile::tempdir().unwrap();
+    let dir = crate::support::directory();
     let path = dir.path().canonicalize().unwrap();
     let base_port = base_port(2);
     let port = base_port.parse::<u16>().unwrap() + 2;
@@ -107,7 +108,7 @@ fn a_taken_port_is_said_with_2_and_nothing_is_left() {
 
 #[test]
 fn a_second_demonstration_neither_joins_nor_harms_the_first() {
-    let (first, second) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let (first, second) = (crate::support::directory(), crate::support::directory());
     let first = first.path().canonicalize().unwrap();
     let base_port = base_port(3);
     let arguments = ["--base-port", &base_port];
@@ -115,6 +116,7 @@ fn a_second_demonstration_neither_joins_nor_harms_the_first() {
     let mut lines = BufReader::new(running.stdout.take().unwrap()).lines();
     let mut next = |start: &str| lines.find(|line| line.as_ref().unwrap().starts_with(start));
     assert!(next("1\t").is_some());
+    let began = Instant::now();
     // In its directory, and from another one on its ports.
     for (dir, needle) in
         [(first.as_path(), "data/demo is in use"), (second.path(), "cannot be used")]
@@ -125,8 +127,13 @@ fn a_second_demonstration_neither_joins_nor_harms_the_first() {
         assert!(said.contains(needle), "{said}");
         assert!(!String::from_utf8_lossy(&output.stdout).contains("three nodes"));
     }
-    let line = next("3\t").unwrap().unwrap();
-    assert!(line.split('\t').all(|count| count != "0"), "{line}");
+    // Its lines so far may be older than the second demonstrations.
+    let mut is_served = |second: u64| {
+        let line = next(&format!("{second}\t")).expect("the first one runs").unwrap();
+        line.split('\t').all(|count| count != "0")
+    };
+    let now = began.elapsed().as_secs() + 2;
+    assert!((now..now + TIMEOUT.as_secs()).any(&mut is_served), "a node no longer serves");
     Command::new("kill").arg("-INT").arg(running.id().to_string()).status().unwrap();
     assert!(running.wait().unwrap().success());
     assert_eq!(processes_in(&first), 0);
@@ -134,7 +141,7 @@ fn a_second_demonstration_neither_joins_nor_harms_the_first() {
 
 #[test]
 fn a_node_that_is_killed_is_told_of_and_the_others_go_on() {
-    let dir = tempfile::tempdir().unwrap();
+    let dir = crate::support::directory();
     let path = dir.path().canonicalize().unwrap();
     let mut command = demo(&path, &["--base-port", &base_port(4), "--duration", "5s"]);
     let mut running = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();

@@ -109,7 +109,8 @@ fn clients_wait_for_a_restore_on_raft() {
 #[test]
 fn the_search_for_a_key_continues_across_requests() {
     let cluster = Cluster::start(Protocol::Raft, 1);
-    let name = "a &+%".repeat(180);
+    // Each byte below the slash costs a lookup per directory; the others need escaping too.
+    let name = format!("a &+%{}", ":;=?@".repeat(179));
     let directory =
         |number| format!("{}\n", json!({ "key": format!("{name}{number}"), "dir": true }));
     let directories: String = (0..1500).map(directory).collect();
