@@ -1,5 +1,5 @@
 //! `generated/` is checked in, so that a build needs no protobuf compiler. After changing
-//! `proto/`, run `UPDATE=1 cargo test -p etcd-proto --test generated`.
+//! `proto/`, run `UPDATE=1 cargo test --workspace --test generated`.
 
 use std::collections::BTreeMap;
 use std::error::Error;
@@ -36,6 +36,6 @@ fn the_checked_in_code_is_current() {
     generate(fresh.path()).unwrap();
     assert!(
         contents(fresh.path()) == contents(Path::new(CHECKED_IN)),
-        "{CHECKED_IN}/ is out of date; run UPDATE=1 cargo test -p etcd-proto --test generated"
+        "{CHECKED_IN}/ is out of date; run UPDATE=1 cargo test --workspace --test generated"
     );
 }
