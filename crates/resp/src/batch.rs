@@ -1,6 +1,6 @@
 //! Evaluates the requests that wait for one key, in order, on a copy of its value.
 
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, MutexGuard};
 
 use bytes::Bytes;
 
@@ -13,12 +13,25 @@ use crate::script::meter::Abort;
 
 /// Requests on one key that commit together. Clones share them.
 #[derive(Clone, Debug)]
-pub struct Batch(Arc<Vec<Request>>);
+pub struct Batch(Arc<Shared>);
+
+#[derive(Debug)]
+struct Shared {
+    requests: Vec<Request>,
+    /// The states that the current change has met, each with its one evaluation.
+    trials: Mutex<Vec<(State, Result<Evaluation, TooLong>)>>,
+}
+
+/// The reply to a request that was withdrawn.
+#[doc(hidden)]
+pub const WITHDRAWN: Reply = Reply::Error(Bytes::from_static(
+    b"TRYAGAIN the command was not applied, because it waited too long or its client had gone",
+));
 
 /// What a batch does to a given state.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Evaluation {
-    /// The replies to the first requests, at least one. Slow scripts leave the rest unevaluated.
+    /// The replies to the first requests, at least one. The rest belong in another batch.
     pub replies: Vec<Reply>,
     /// What must be committed before the replies are sent.
     pub write: Option<Write>,
@@ -31,26 +44,31 @@ pub struct TooLong;
 impl Batch {
     /// A batch of these requests, in the order of their arrival.
     pub fn new(requests: Vec<Request>) -> Batch {
-        Batch(Arc::new(requests))
+        Batch(Arc::new(Shared { requests, trials: Mutex::default() }))
     }
 
     /// Its requests.
     pub fn requests(&self) -> &[Request] {
-        &self.0
+        &self.0.requests
     }
 
     /// Whether evaluating it runs Lua.
     pub fn has_script(&self) -> bool {
-        self.0.iter().any(Request::has_script)
+        self.requests().iter().any(Request::has_script)
     }
 
     /// The size of the largest new value that its commands may store.
     pub fn value_bytes(&self) -> usize {
-        let sizes = self.0.iter().flat_map(|request| &request.steps).map(|step| match step {
+        let scripted = match self.trials().first() {
+            Some((_, Ok(Evaluation { write: Some(Write::Set(value, _)), .. }))) => value.len(),
+            _ => 0,
+        };
+        let steps = self.requests().iter().flat_map(|request| &request.steps);
+        let sizes = steps.map(|step| match step {
             Step::Command(command) => command.value_bytes(),
             Step::Eval(_) | Step::Load(_) => 0,
         });
-        sizes.max().unwrap_or(0)
+        sizes.fold(scripted, usize::max)
     }
 
     /// A batch without scripts as CASPaxos's change function.
@@ -59,14 +77,71 @@ impl Batch {
         self.evaluate_commands(&state).write
     }
 
-    /// Evaluates all of a batch without scripts.
+    /// Any batch as CASPaxos's change function. `state` has the key's full TTL, whose countdown was
+    /// started by the change `started`. `evaluate` runs scripts within the quick budget.
+    ///
+    /// Withdrawals and scripts depend on time, yet a proposer may try one state twice and later
+    /// find either attempt chosen. So each state is evaluated once.
+    #[doc(hidden)]
+    pub fn change_at(
+        &self,
+        mut state: State,
+        started: u64,
+        evaluate: impl FnOnce(&State) -> Result<Evaluation, TooLong>,
+    ) -> Option<Write> {
+        let mut trials = self.trials();
+        let known = trials.iter().position(|(tried, _)| is_same(tried, &state));
+        let position = known.unwrap_or_else(|| {
+            if let Some((earlier, _)) = trials.first().filter(|(it, _)| started <= it.index) {
+                state.ttl_ms = state.ttl_ms.map(|full| earlier.ttl_ms.unwrap_or(full));
+            }
+            let evaluation = match self.has_script() {
+                true => evaluate(&state),
+                false => Ok(self.evaluate_commands(&state)),
+            };
+            trials.push((state, evaluation));
+            trials.len() - 1
+        });
+        trials[position].1.as_ref().ok()?.write.clone()
+    }
+
+    /// Prepares a change that is expected to find `state`.
+    pub(crate) fn expect(&self, state: State, evaluation: Evaluation) {
+        *self.trials() = vec![(state, Ok(evaluation))];
+    }
+
+    /// The replies of the change that found `before`, or `None` if its scripts were too long.
+    pub(crate) fn replies_at(&self, before: &State) -> Option<Vec<Reply>> {
+        let trial = self.trials().drain(..).find(|(tried, _)| is_same(tried, before));
+        match trial.map(|(_, evaluation)| evaluation) {
+            evaluation if self.has_script() => Some(evaluation?.ok()?.replies),
+            Some(Ok(Evaluation { replies, .. }))
+                if self.requests().iter().any(Request::reads_ttl) =>
+            {
+                // Only `before` has the remaining time.
+                let was_withdrawn = |position| replies.get(position) == Some(&WITHDRAWN);
+                Some(self.evaluate_unless(before, None, was_withdrawn).ok()?.replies)
+            }
+            Some(evaluation) => Some(evaluation.ok()?.replies),
+            None => Some(self.evaluate_commands(before).replies),
+        }
+    }
+
+    /// How many requests the current change may have run.
+    pub(crate) fn tried(&self) -> usize {
+        let trials = self.trials();
+        let evaluations = trials.iter().filter_map(|(_, evaluation)| evaluation.as_ref().ok());
+        evaluations.map(|it| it.replies.len()).max().unwrap_or(self.requests().len())
+    }
+
+    fn trials(&self) -> MutexGuard<'_, Vec<(State, Result<Evaluation, TooLong>)>> {
+        self.0.trials.lock().expect("a panic ends the process")
+    }
+
+    /// Evaluates a batch without scripts.
     pub(crate) fn evaluate_commands(&self, state: &State) -> Evaluation {
-        let mut draft = Draft::new(state);
-        let replies = self
-            .0
-            .iter()
-            .map(|request| run(request, &mut draft, None).expect("only scripts have a budget"));
-        Evaluation { replies: replies.collect(), write: draft.into_write(state) }
+        let is_withdrawn = |position: usize| self.requests()[position].is_withdrawn();
+        self.evaluate_unless(state, None, is_withdrawn).expect("only scripts have a budget")
     }
 
     /// Evaluates the batch, or as much of it as fits the interpreter's time for one batch.
@@ -74,28 +149,51 @@ impl Batch {
     /// # Errors
     /// The interpreter's budget is not the full one, and a script needs more.
     pub fn evaluate(&self, state: &State, lua: &mut Interpreter) -> Result<Evaluation, TooLong> {
-        let (mut draft, mut replies) = (Draft::new(state), Vec::with_capacity(self.0.len()));
-        let end = lua.now() + lua.budget().batch_time;
-        for request in self.0.iter() {
-            if !request.has_script() {
-                replies.push(run(request, &mut draft, None)?);
-                continue;
-            }
-            if !replies.is_empty() && lua.now() > end {
+        self.evaluate_unless(state, Some(lua), |position| self.requests()[position].is_withdrawn())
+    }
+
+    fn evaluate_unless(
+        &self,
+        state: &State,
+        mut lua: Option<&mut Interpreter>,
+        is_withdrawn: impl Fn(usize) -> bool,
+    ) -> Result<Evaluation, TooLong> {
+        let (mut draft, mut replies) =
+            (Draft::new(state), Vec::with_capacity(self.requests().len()));
+        let end = lua.as_ref().map(|lua| lua.now() + lua.budget().batch_time);
+        for (position, request) in self.requests().iter().enumerate() {
+            let created = (state.value.is_none() && draft.value().is_some()).then(|| draft.clone());
+            let reply = match lua.as_deref_mut().filter(|_| request.has_script()) {
+                _ if is_withdrawn(position) => WITHDRAWN,
+                _ if request.watched.is_some_and(|index| !draft.is_at(index)) => Reply::NullArray,
+                None => run(request, &mut draft, None)?,
+                Some(lua) if position > 0 && Some(lua.now()) > end => break,
+                Some(lua) if request.size_bytes > lua.budget().request_bytes => {
+                    return Err(TooLong);
+                }
+                Some(lua) => match run_scripts(request, &mut draft, lua) {
+                    // A page fault or the hypervisor may have taken the time. That must not put a
+                    // lock's script in the queue of the long ones.
+                    Err(TooLong) if lua.ran_out_of_time() => run_scripts(request, &mut draft, lua)?,
+                    reply => reply?,
+                },
+            };
+            // Creating and deleting a key in one batch would write nothing, so `WATCH` would miss
+            // a value that clients have seen.
+            if let Some(created) = created.filter(|_| draft.value().is_none()) {
+                draft = created;
                 break;
             }
-            if request.size_bytes > lua.budget().request_bytes {
-                return Err(TooLong);
-            }
-            replies.push(match run_scripts(request, &mut draft, lua) {
-                // A page fault or the hypervisor may have taken the time. That must not put a
-                // lock's script in the queue of the long ones.
-                Err(TooLong) if lua.ran_out_of_time() => run_scripts(request, &mut draft, lua)?,
-                reply => reply?,
-            });
+            replies.push(reply);
         }
         Ok(Evaluation { replies, write: draft.into_write(state) })
     }
+}
+
+/// Values that were never chosen can share an index, so the contents are compared too.
+fn is_same(one: &State, other: &State) -> bool {
+    (one.index, &one.value, one.ttl_ms.is_some())
+        == (other.index, &other.value, other.ttl_ms.is_some())
 }
 
 fn run_scripts(

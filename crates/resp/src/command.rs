@@ -14,6 +14,11 @@ pub(crate) enum Command {
     /// Needs no key: `PING`, or an error that a transaction reports in its place.
     Constant(Reply),
     Get,
+    /// With the first and the last offset. Negative ones count from the end.
+    GetRange(i64, i64),
+    /// Reads, and gives an existing key this lifetime. Redis checks the TTL only if there is one.
+    GetEx(Result<Lifetime, Reply>),
+    Type,
     /// With the number of times that the key was named.
     MGet(usize),
     Exists(usize),
@@ -71,8 +76,8 @@ impl Command {
         use Command::*;
         let (read, write) = match self {
             Constant(_) => (false, false),
-            Get | MGet(_) | Exists(_) | Ttl { .. } => (true, false),
-            Set { returns: SetReply::Previous, .. } | GetDel | Add(_) => (true, true),
+            Get | GetRange(..) | Type | MGet(_) | Exists(_) | Ttl { .. } => (true, false),
+            Set { returns: SetReply::Previous, .. } | GetDel | GetEx(_) | Add(_) => (true, true),
             Set { .. } | Del | Expire { .. } | Persist => (false, true),
         };
         Access { read, write }
@@ -94,6 +99,20 @@ impl Command {
         match self {
             Command::Constant(reply) => reply.clone(),
             Command::Get => bulk(draft.value().cloned()),
+            Command::GetRange(first, last) => {
+                Reply::Bulk(range(draft.value().cloned().unwrap_or_default(), *first, *last))
+            }
+            Command::GetEx(_) if !exists => Reply::Null,
+            Command::GetEx(Err(error)) => error.clone(),
+            Command::GetEx(Ok(lifetime)) => {
+                match lifetime {
+                    Lifetime::Keep => {}
+                    Lifetime::Permanent if draft.ttl_ms().is_none() => {}
+                    Lifetime::Permanent | Lifetime::Millis(_) => draft.set_lifetime(*lifetime),
+                }
+                bulk(draft.value().cloned())
+            }
+            Command::Type => Reply::Status(if exists { "string" } else { "none" }.into()),
             Command::MGet(times) => Reply::Array(vec![bulk(draft.value().cloned()); *times]),
             Command::Exists(times) => Reply::Integer(if exists { *times as i64 } else { 0 }),
             Command::Ttl { unit_ms } => Reply::Integer(match draft.ttl_ms() {
@@ -138,6 +157,16 @@ impl Command {
             }
         }
     }
+}
+
+fn range(value: Bytes, first: i64, last: i64) -> Bytes {
+    let length = value.len() as i64;
+    let offset = |at: i64| if at < 0 { (length + at).max(0) } else { at };
+    let (start, end) = (offset(first), offset(last).min(length - 1));
+    if start > end || (first < 0 && last < first) {
+        return Bytes::new();
+    }
+    value.slice(start as usize..=end as usize)
 }
 
 fn add(step: i64, draft: &mut Draft) -> Reply {

@@ -1,9 +1,10 @@
 //! Commits a batch so that each request takes effect at most once.
 //!
 //! A batch without scripts is a change that the proposer applies to the current value. A batch with
-//! scripts is evaluated on a copy and committed by compare-and-swap. Without a write, a read
-//! suffices for both. The requests take effect together, at an instant within a register operation
-//! that began after they all arrived, which makes them linearizable.
+//! scripts is first evaluated on a copy. If it stores a value, it is such a change too, and is
+//! evaluated again if the key has changed; a renewal or a delete is a compare-and-swap. Without a
+//! write, a read suffices. The requests take effect together, at an instant within a register
+//! operation that began after they all arrived, which makes them linearizable.
 
 use kv::Refusal;
 
@@ -46,6 +47,12 @@ pub trait Register {
 
     /// Whether the batch's deadline has passed.
     fn is_overdue(&self) -> bool;
+
+    /// Whether [`Register::change`] applies [`Batch::change_at`] instead, and so takes scripts.
+    #[doc(hidden)]
+    fn changes_with_scripts(&self) -> bool {
+        false
+    }
 }
 
 /// A batch whose outcome is known.
@@ -89,6 +96,7 @@ async fn commit_together(
     register: &impl Register,
 ) -> Result<Committed, Failed> {
     let all = |refusal| Failed { requests: batch.requests().len(), refusal };
+    let tried = |refusal| Failed { requests: batch.tried(), refusal };
     if !batch.has_script() {
         // Clients that poll a held lock would otherwise take the key from its holder's node.
         let stays = |guess: State| batch.evaluate_commands(&guess).write.is_none();
@@ -98,8 +106,9 @@ async fn commit_together(
                 return Ok(Committed { replies, state });
             }
         }
-        let (before, state) = register.change(batch).await.map_err(all)?;
-        return Ok(Committed { replies: batch.evaluate_commands(&before).replies, state });
+        let (before, state) = register.change(batch).await.map_err(tried)?;
+        let replies = batch.replies_at(&before).expect("only scripts have a budget");
+        return Ok(Committed { replies, state });
     }
 
     let mut is_current = guess.is_none();
@@ -113,6 +122,19 @@ async fn commit_together(
             None if is_current => return Ok(Committed { replies, state }),
             // A guess predates the requests, and only a write would validate it.
             None => read(register).await.map_err(all)?,
+            // Between distant nodes, a compare-and-swap on a busy key would nearly always lose.
+            Some(Write::Set(..)) if register.changes_with_scripts() => {
+                batch.expect(state, Evaluation { replies, write });
+                let (before, state) = register.change(batch).await.map_err(tried)?;
+                match batch.replies_at(&before) {
+                    Some(replies) => return Ok(Committed { replies, state }),
+                    None if before.index != state.index => {
+                        return Err(all(Refusal::Unknown("the script's reply was lost".into())));
+                    }
+                    None if register.is_overdue() => break,
+                    None => state,
+                }
+            }
             Some(write) => {
                 let expected = state.value.is_some().then_some(state.index);
                 match register.swap(expected, write).await {

@@ -44,18 +44,24 @@ pub(crate) struct Draft {
     lifetime: Lifetime,
     /// What [`Lifetime::Keep`] stands for.
     kept_ms: Option<u64>,
-    is_changed: bool,
+    /// The modified index, until the draft is changed.
+    index: Option<u64>,
 }
 
 impl Draft {
     pub fn new(state: &State) -> Draft {
         let kept_ms = state.ttl_ms.filter(|_| state.value.is_some());
         let lifetime = if kept_ms.is_some() { Lifetime::Keep } else { Lifetime::Permanent };
-        Draft { value: state.value.clone(), lifetime, kept_ms, is_changed: false }
+        Draft { value: state.value.clone(), lifetime, kept_ms, index: Some(state.index) }
     }
 
     pub fn value(&self) -> Option<&Bytes> {
         self.value.as_ref()
+    }
+
+    /// Whether nothing has changed the key since it had this modified index.
+    pub fn is_at(&self, index: u64) -> bool {
+        self.index == Some(index)
     }
 
     pub fn ttl_ms(&self) -> Option<u64> {
@@ -75,19 +81,20 @@ impl Draft {
         if lifetime != Lifetime::Keep {
             self.lifetime = lifetime;
         }
-        self.is_changed = true;
+        self.index = None;
     }
 
     /// Returns the deleted value.
     pub fn delete(&mut self) -> Option<Bytes> {
+        let value = self.value.take()?;
         self.set_lifetime(Lifetime::Permanent);
-        self.value.take()
+        Some(value)
     }
 
     /// The write that turns `before`, which the draft began with, into the draft.
     pub fn into_write(self, before: &State) -> Option<Write> {
         match (self.value, self.lifetime) {
-            _ if !self.is_changed => None,
+            _ if self.index.is_some() => None,
             (None, _) => before.value.is_some().then_some(Write::Delete),
             (value, Lifetime::Millis(ms)) if value == before.value => Some(Write::Renew(ms)),
             (Some(value), lifetime) => Some(Write::Set(value, lifetime)),

@@ -3,6 +3,10 @@
 //! Redis keys are arbitrary bytes. Each becomes one path segment below [`KEY_PREFIX`], in which
 //! `%XX` stands for a byte that is unprintable or that the v2 API would interpret: `/`, and `_` or
 //! `.` at the start. A key's prefixes escape to prefixes of its name, so roles can name them.
+//!
+//! The keys of database `N` above 0 lie in the directory `.dbN`, which is not the name of any key.
+
+use std::borrow::Cow;
 
 use kv::Key;
 
@@ -12,16 +16,31 @@ use crate::reply::Reply;
 pub const KEY_PREFIX: &str = "redis/";
 /// The empty key, which would otherwise name the directory.
 const EMPTY: &str = "%";
+/// How many databases there are, as in Redis's default configuration.
+pub(crate) const DATABASES: u8 = 16;
 
-/// The name of the register for `key`.
+/// What the names of a database's keys begin with.
+pub(crate) fn prefix_of(database: u8) -> Cow<'static, str> {
+    match database {
+        0 => KEY_PREFIX.into(),
+        _ => format!("{KEY_PREFIX}.db{database}/").into(),
+    }
+}
+
+/// The name of the register for `key` in database 0.
 ///
 /// # Errors
 /// The name would exceed [`Key::MAX_BYTES`].
 pub fn escape_key(key: &[u8]) -> Result<Key, Reply> {
+    escape_key_in(0, key)
+}
+
+pub(crate) fn escape_key_in(database: u8, key: &[u8]) -> Result<Key, Reply> {
     const DIGITS: &[u8; 16] = b"0123456789ABCDEF";
     let key = &key[..key.len().min(Key::MAX_BYTES)];
-    let mut name = String::with_capacity(KEY_PREFIX.len() + key.len());
-    name.push_str(KEY_PREFIX);
+    let prefix = prefix_of(database);
+    let mut name = String::with_capacity(prefix.len() + key.len());
+    name.push_str(&prefix);
     if key.is_empty() {
         name.push_str(EMPTY);
     }
@@ -38,12 +57,12 @@ pub fn escape_key(key: &[u8]) -> Result<Key, Reply> {
         Reply::error(format!(
             "ERR the key is longer than {} bytes, counting 3 for each '/', '%', space or \
              unprintable byte",
-            Key::MAX_BYTES - KEY_PREFIX.len()
+            Key::MAX_BYTES - prefix.len()
         ))
     })
 }
 
-/// The Redis key that a register holds, or `None` if no key has this name.
+/// The key of database 0 that a register holds, or `None` if no key has this name.
 pub fn unescape_key(name: &str) -> Option<Vec<u8>> {
     let escaped = name.strip_prefix(KEY_PREFIX)?;
     if escaped == EMPTY {
@@ -57,4 +76,16 @@ pub fn unescape_key(name: &str) -> Option<Vec<u8>> {
         key.extend_from_slice(plain.as_bytes());
     }
     (escape_key(&key).ok()?.as_str() == name).then_some(key)
+}
+
+/// The database and the key that a register holds, or `None` if no key has this name.
+#[doc(hidden)]
+pub fn locate_key(name: &str) -> Option<(u8, Vec<u8>)> {
+    let Some((number, escaped)) = name.strip_prefix(KEY_PREFIX)?.split_once('/') else {
+        return Some((0, unescape_key(name)?));
+    };
+    let database = number.strip_prefix(".db")?.parse().ok()?;
+    let is_canonical =
+        (1..DATABASES).contains(&database) && name.starts_with(&*prefix_of(database));
+    Some((database, unescape_key(&[KEY_PREFIX, escaped].concat())?)).filter(|_| is_canonical)
 }

@@ -12,6 +12,9 @@ pub(crate) const MAX_WORDS: usize = 1024;
 /// What a word or an element of a reply counts besides its contents.
 pub(crate) const WORD_OVERHEAD_BYTES: usize = 32;
 pub(crate) const MAX_CLIENT_NAME_BYTES: usize = 1024;
+/// Also bounds the name of a channel.
+pub(crate) const MAX_PATTERN_BYTES: usize = 512;
+pub(crate) const MAX_SUBSCRIPTIONS: usize = 64;
 pub(crate) const MAX_TRANSACTION_COMMANDS: usize = 1024;
 /// Redis rejects a TTL whose deadline overflows. This leaves room for dates until 2109.
 pub(crate) const MAX_TTL_MS: i64 = i64::MAX - (1 << 42);

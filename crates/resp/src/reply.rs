@@ -1,10 +1,8 @@
 //! Replies, and their encoding in RESP2 and RESP3.
 
-use std::fmt::Write;
+use std::fmt::{Display, Write};
 
 use bytes::{Bytes, BytesMut};
-use redis_protocol::resp2::encode::encode_borrowed;
-use redis_protocol::resp2::types::BorrowedFrame;
 
 use crate::limits::WORD_OVERHEAD_BYTES;
 
@@ -78,9 +76,12 @@ impl Reply {
         match (self, protocol) {
             (Reply::Status(text), _) => put_line(b'+', text, out),
             (Reply::Error(text), _) => put_line(b'-', text, out),
-            (Reply::Integer(number), _) => put_frame(&BorrowedFrame::Integer(*number), 0, out),
+            (Reply::Integer(number), _) => put_header(':', number, out),
             (Reply::Bulk(text), _) | (Reply::Text(text), Protocol::Resp2) => {
-                put_frame(&BorrowedFrame::BulkString(text), text.len(), out);
+                out.reserve(WORD_OVERHEAD_BYTES + text.len());
+                put_header('$', text.len(), out);
+                out.extend_from_slice(text);
+                out.extend_from_slice(b"\r\n");
             }
             (Reply::Text(text), Protocol::Resp3) => {
                 put_header('=', "txt:".len() + text.len(), out);
@@ -107,18 +108,21 @@ impl Reply {
             }
         }
     }
+
+    /// Appends an array that belongs to a subscription, which RESP3 marks as a push.
+    #[doc(hidden)]
+    pub fn encode_push(&self, protocol: Protocol, out: &mut BytesMut) {
+        let start = out.len();
+        self.encode(protocol, out);
+        if protocol == Protocol::Resp3 {
+            out[start] = b'>';
+        }
+    }
 }
 
 /// A client's word as printable text of bounded length, for an error.
 pub(crate) fn quoted(word: &[u8]) -> String {
     format!("'{}'", word[..word.len().min(128)].escape_ascii())
-}
-
-fn put_frame(frame: &BorrowedFrame, content_bytes: usize, out: &mut BytesMut) {
-    let start = out.len();
-    out.resize(start + WORD_OVERHEAD_BYTES + content_bytes, 0);
-    let length = encode_borrowed(&mut out[start..], frame, false).expect("the frame fits");
-    out.truncate(start + length);
 }
 
 /// Scripts choose the text, and a line break in it would forge the next reply.
@@ -128,6 +132,6 @@ fn put_line(kind: u8, text: &[u8], out: &mut BytesMut) {
     out.extend_from_slice(b"\r\n");
 }
 
-fn put_header(kind: char, length: usize, out: &mut BytesMut) {
-    write!(out, "{kind}{length}\r\n").expect("the buffer grows");
+fn put_header(kind: char, number: impl Display, out: &mut BytesMut) {
+    write!(out, "{kind}{number}\r\n").expect("the buffer grows");
 }

@@ -1,5 +1,9 @@
 //! What runs atomically: a command, a script or a transaction.
 
+use std::fmt;
+use std::panic::RefUnwindSafe;
+use std::sync::Arc;
+
 use bytes::Bytes;
 use kv::Key;
 
@@ -23,6 +27,17 @@ pub(crate) struct Eval {
     /// All equal.
     pub keys: Vec<Bytes>,
     pub arguments: Vec<Bytes>,
+    pub database: u8,
+}
+
+/// Whether a request must no longer take effect.
+#[derive(Clone)]
+struct Withdrawal(Arc<dyn Fn() -> bool + Send + Sync + RefUnwindSafe>);
+
+impl fmt::Debug for Withdrawal {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Withdrawal")
+    }
 }
 
 /// A command, script or transaction on at most one key.
@@ -33,6 +48,9 @@ pub struct Request {
     pub(crate) steps: Vec<Step>,
     pub(crate) size_bytes: usize,
     pub(crate) rights: Access,
+    /// It runs only if its key still has this modified index.
+    pub(crate) watched: Option<u64>,
+    withdrawal: Option<Withdrawal>,
 }
 
 impl Request {
@@ -44,11 +62,37 @@ impl Request {
             _ => 0,
         };
         let size_bytes = size_bytes + script_bytes;
-        Request { name, key, steps: vec![step], size_bytes, rights: Access::ALL }
+        Request { name, key, steps: vec![step], size_bytes, ..Request::transaction() }
     }
 
     pub(crate) fn transaction() -> Self {
-        Request { name: "exec", key: None, steps: Vec::new(), size_bytes: 0, rights: Access::ALL }
+        Request {
+            name: "exec",
+            key: None,
+            steps: Vec::new(),
+            size_bytes: 0,
+            rights: Access::ALL,
+            watched: None,
+            withdrawal: None,
+        }
+    }
+
+    /// Keeps the request from running on any state of its key that is found after `condition` has
+    /// become true. A late release could otherwise free the lock of the next holder.
+    #[doc(hidden)]
+    pub fn withdraw_when(
+        &mut self,
+        condition: impl Fn() -> bool + Send + Sync + RefUnwindSafe + 'static,
+    ) {
+        self.withdrawal = Some(Withdrawal(Arc::new(condition)));
+    }
+
+    pub(crate) fn is_withdrawn(&self) -> bool {
+        self.withdrawal.as_ref().is_some_and(|withdrawal| withdrawal.0())
+    }
+
+    pub(crate) fn reads_ttl(&self) -> bool {
+        self.steps.iter().any(|step| matches!(step, Step::Command(Command::Ttl { .. })))
     }
 
     pub(crate) fn is_transaction(&self) -> bool {

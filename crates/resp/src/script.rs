@@ -4,9 +4,15 @@
 //! leaves nothing behind for the next one. A hook counts its instructions and checks the time, and
 //! the allocator bounds its memory. Hooks do not interrupt C functions, so each one that is exposed
 //! takes time in proportion to memory at worst; the others are guarded or replaced.
+//!
+//! An error that Redis would also raise can be caught, and leaves the script's earlier writes in
+//! place. Anything that Redis has and this server lacks ends the request without any of its writes.
 
+mod bit;
 pub(crate) mod cache;
 mod convert;
+mod host;
 pub(crate) mod interpreter;
+mod json;
 pub(crate) mod meter;
 mod pattern;

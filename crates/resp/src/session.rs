@@ -1,16 +1,24 @@
-//! A connection's state: its protocol, its name and its open transaction.
+//! A connection's state: its protocol, database, subscriptions, watched key and open transaction.
+//!
+//! Many clients pipeline the commands that set up a connection, or ignore their errors. So after
+//! such a command is rejected, the commands that would rely on it are rejected too.
+
+mod scripts;
 
 use std::sync::Arc;
 
 use bytes::Bytes;
+use kv::Key;
 
 use crate::command::Command;
 use crate::handshake::{Client, Hello, Login, Sentinel};
-use crate::key::escape_key;
-use crate::limits::{MAX_REQUEST_BYTES, MAX_SCRIPT_BYTES, MAX_TRANSACTION_COMMANDS};
+use crate::key::{DATABASES, escape_key_in};
+use crate::limits::{MAX_REQUEST_BYTES, MAX_TRANSACTION_COMMANDS};
 use crate::reply::{Protocol, Reply};
-use crate::request::{Eval, Request, Step};
-use crate::script::cache::{Script, ScriptCache, parse_digest};
+use crate::request::{Request, Step};
+use crate::scan::Scan;
+use crate::script::cache::ScriptCache;
+use crate::subscriptions::Subscriptions;
 use crate::syntax::{self, Rejection, is};
 
 /// What the caller does about a command.
@@ -29,6 +37,42 @@ pub enum Action {
     Run(Request),
 }
 
+/// What a server does about a command. It extends [`Action`], whose variants are a stable API.
+#[doc(hidden)]
+pub enum Task {
+    Action(Action),
+    /// Sends this if the node can serve.
+    Ping(Reply),
+    /// Responds to `ROLE`.
+    Role,
+    /// Authorizes the request, reads its key, and calls [`Session::watched`] if both succeed.
+    Watch(Request),
+    Scan(Scan),
+    /// Counts the selected keys.
+    Count(Scan),
+    /// Sends these with [`Reply::encode_push`].
+    Push(Vec<Reply>),
+    /// Sends this and closes the connection.
+    Close(Reply),
+}
+
+impl From<Reply> for Task {
+    fn from(reply: Reply) -> Task {
+        Task::Action(Action::Reply(reply))
+    }
+}
+
+#[derive(Default)]
+enum Watch {
+    #[default]
+    Nothing,
+    /// Its index is being read. If that fails, so does `EXEC`.
+    Reading(Key),
+    At(Key, u64),
+    /// `WATCH` was rejected, so `EXEC` will fail.
+    Failed,
+}
+
 enum Transaction {
     Open(Request),
     /// A command was rejected, so `EXEC` will fail.
@@ -39,13 +83,31 @@ enum Transaction {
 pub struct Session {
     client: Client,
     transaction: Option<Transaction>,
+    watch: Watch,
+    /// `None` after a rejected `SELECT`.
+    database: Option<u8>,
+    /// A rejected command whose effect the client would rely on for as long as it is connected.
+    lacks: Option<&'static str>,
+    subscriptions: Subscriptions,
+    has_begun: bool,
+    is_sentinel: bool,
     scripts: Arc<ScriptCache>,
 }
 
 impl Session {
     /// A new connection. `HELLO` reports its `id`.
     pub fn new(id: u64, scripts: Arc<ScriptCache>) -> Session {
-        Session { client: Client::new(id), transaction: None, scripts }
+        Session {
+            client: Client::new(id),
+            transaction: None,
+            watch: Watch::Nothing,
+            database: Some(0),
+            lacks: None,
+            subscriptions: Subscriptions::default(),
+            has_begun: false,
+            is_sentinel: false,
+            scripts,
+        }
     }
 
     /// The encoding for the reply to the last command.
@@ -63,12 +125,21 @@ impl Session {
 
     /// Handles one command. Unless `is_authenticated`, only `AUTH`, `HELLO` and `QUIT` work.
     pub fn handle(&mut self, words: Vec<Bytes>, is_authenticated: bool) -> Action {
-        self.dispatch(&words, is_authenticated).unwrap_or_else(|rejection| {
-            if let Some(transaction) = &mut self.transaction {
-                *transaction = Transaction::Failed;
+        match self.task(words, is_authenticated) {
+            Task::Action(action) => action,
+            Task::Ping(reply) | Task::Close(reply) => Action::Reply(reply),
+            Task::Role | Task::Watch(_) | Task::Scan(_) | Task::Count(_) | Task::Push(_) => {
+                self.subscriptions = Subscriptions::default();
+                Action::Reply(Reply::error("ERR this server does not support the command"))
             }
-            Action::Reply(rejection.into_reply())
-        })
+        }
+    }
+
+    /// Like [`Session::handle`], for a caller that serves all commands.
+    #[doc(hidden)]
+    pub fn task(&mut self, words: Vec<Bytes>, is_authenticated: bool) -> Task {
+        self.dispatch(&words, is_authenticated)
+            .unwrap_or_else(|rejection| self.reject(&words, rejection.into_reply()))
     }
 
     /// Completes the `AUTH` or `HELLO` whose credentials were right.
@@ -76,33 +147,109 @@ impl Session {
         login.hello.map_or(Reply::OK, |hello| self.client.greet(hello))
     }
 
-    fn dispatch(&mut self, words: &[Bytes], is_authenticated: bool) -> Result<Action, Rejection> {
+    /// Completes the `WATCH` whose key has this modified index.
+    #[doc(hidden)]
+    pub fn watched(&mut self, index: u64) -> Reply {
+        if let Watch::Reading(key) = &self.watch {
+            self.watch = Watch::At(key.clone(), index);
+        }
+        Reply::OK
+    }
+
+    /// Whether the client takes this node for a Sentinel: `SENTINEL` was its first command, apart
+    /// from those that Sentinels and servers have in common.
+    #[doc(hidden)]
+    pub fn is_sentinel(&self) -> bool {
+        self.is_sentinel
+    }
+
+    #[doc(hidden)]
+    pub fn is_subscribed(&self) -> bool {
+        self.subscriptions.count() > 0
+    }
+
+    /// The pushes that an announcement causes on this connection.
+    #[doc(hidden)]
+    pub fn messages(&self, channel: &'static str, text: &Bytes) -> Vec<Reply> {
+        self.subscriptions.messages(channel, text)
+    }
+
+    /// Fails whatever would rely on a rejected command.
+    fn reject(&mut self, words: &[Bytes], error: Reply) -> Task {
+        let has = |position, keyword| words.get(position).is_some_and(|it: &Bytes| is(it, keyword));
+        self.has_begun |= syntax::identify(words).is_err();
+        if let Some(transaction) = &mut self.transaction {
+            *transaction = Transaction::Failed;
+        }
+        if has(0, "watch") {
+            self.watch = Watch::Failed;
+        } else if has(0, "select") && !(self.database == Some(0) && has(1, "0")) {
+            self.database = None;
+        } else if has(0, "reset") {
+            self.lacks = Some("RESET");
+        } else if has(0, "client") && has(1, "tracking") && has(2, "on") {
+            self.lacks = Some("CLIENT TRACKING");
+        } else if has(0, "client") && has(1, "reply") && (has(2, "off") || has(2, "skip")) {
+            // The client would take each reply for that of another command.
+            return Task::Close(error);
+        }
+        error.into()
+    }
+
+    fn dispatch(&mut self, words: &[Bytes], is_authenticated: bool) -> Result<Task, Rejection> {
         let name = syntax::identify(words)?;
         if !is_authenticated && !matches!(name, "auth" | "hello" | "quit") {
             return Err(Rejection::argument("NOAUTH Authentication required."));
         }
-        let error = |text: &str| Action::Reply(Reply::error(text));
+        if !self.has_begun && !matches!(name, "auth" | "hello" | "ping" | "info") {
+            (self.has_begun, self.is_sentinel) = (true, name == "sentinel");
+        }
+        let is_listening = self.is_subscribed() && self.protocol() == Protocol::Resp2;
+        let is_queuing = self.transaction.is_some();
+        let error = |text: &str| Task::from(Reply::error(text));
         Ok(match (name, &words[1..]) {
-            ("quit", _) => Action::Quit,
-            ("multi", _) if self.transaction.is_some() => {
-                error("ERR MULTI calls can not be nested")
+            ("quit", _) => Task::Action(Action::Quit),
+            (_, names) if name.ends_with("subscribe") && !is_queuing => {
+                Task::Push(self.subscriptions.change(name, names)?)
             }
+            ("ping", text) if is_listening => {
+                let text = Reply::Bulk(text.first().cloned().unwrap_or_default());
+                Reply::Array(vec![Reply::bulk("pong"), text]).into()
+            }
+            _ if is_listening => Err(Rejection::argument(format!(
+                "ERR Can't execute '{name}': only (P)SUBSCRIBE / (P)UNSUBSCRIBE / PING / QUIT are \
+                 allowed in this context"
+            )))?,
+            ("multi", _) if is_queuing => error("ERR MULTI calls can not be nested"),
             ("multi", _) => {
-                self.transaction = Some(Transaction::Open(Request::transaction()));
-                Action::Reply(Reply::OK)
+                self.transaction = Some(self.begin());
+                Reply::OK.into()
             }
-            ("exec", _) => match self.transaction.take() {
-                Some(Transaction::Open(request)) => Action::Run(request),
-                Some(Transaction::Failed) => {
-                    error("EXECABORT Transaction discarded because of previous errors.")
-                }
-                None => error("ERR EXEC without MULTI"),
+            ("exec", _) if !is_queuing => error("ERR EXEC without MULTI"),
+            ("exec", _) => match self.end() {
+                Some(request) => Task::Action(Action::Run(request)),
+                None => error("EXECABORT Transaction discarded because of previous errors."),
             },
-            ("discard", _) => match self.transaction.take() {
-                Some(_) => Action::Reply(Reply::OK),
-                None => error("ERR DISCARD without MULTI"),
-            },
-            _ if self.transaction.is_some() => Action::Reply(self.queue(name, words)?),
+            ("discard", _) if !is_queuing => error("ERR DISCARD without MULTI"),
+            ("watch", _) if is_queuing => error("ERR WATCH inside MULTI is not allowed"),
+            _ if is_queuing && name != "discard" => self.queue(name, words)?.into(),
+            ("discard" | "unwatch", _) => {
+                self.end();
+                Reply::OK.into()
+            }
+            ("watch", keys) => self.watch(keys, words)?,
+            _ => self.dispatch_alone(name, words, is_authenticated)?,
+        })
+    }
+
+    /// Handles a command that has no part in a transaction.
+    fn dispatch_alone(
+        &mut self,
+        name: &'static str,
+        words: &[Bytes],
+        is_authenticated: bool,
+    ) -> Result<Task, Rejection> {
+        Ok(Task::Action(match (name, &words[1..]) {
             ("auth", [user @ .., password]) => {
                 let (user, password) = (user.first().cloned(), password.clone());
                 Action::Auth(Login { user, password, hello: None })
@@ -110,38 +257,108 @@ impl Session {
             ("hello", arguments) => match Hello::parse(arguments)? {
                 (hello, Some(login)) => Action::Auth(Login { hello: Some(hello), ..login }),
                 (hello, None) if is_authenticated => Action::Reply(self.client.greet(hello)),
-                (_, None) => error(
+                (_, None) => Action::Reply(Reply::error(
                     "NOAUTH HELLO must be called with the client already authenticated, otherwise \
                      the HELLO AUTH <user> <pass> option can be used to authenticate the client \
                      and select the RESP protocol version at the same time",
-                ),
+                )),
             },
+            ("select", [number]) => {
+                let number =
+                    u8::try_from(syntax::integer(number)?).ok().filter(|it| *it < DATABASES);
+                let out_of_range = || Rejection::argument("ERR DB index is out of range");
+                self.database = Some(number.ok_or_else(out_of_range)?);
+                Action::Reply(Reply::OK)
+            }
             ("client", [first, rest @ ..]) => Action::Reply(self.client.run(first, rest)?),
             ("info", sections) => Action::Info(sections.to_vec()),
             ("sentinel", [first, rest @ ..]) => Action::Sentinel(Sentinel::parse(first, rest)?),
             ("script", [first, rest @ ..]) => self.script(first, rest, words)?,
+            ("role", _) => return Ok(Task::Role),
+            ("dbsize", _) => return Ok(Task::Count(Scan::all(self.database()?))),
+            ("scan", [cursor, options @ ..]) => {
+                return Ok(Task::Scan(Scan::parse(self.database()?, cursor, options)?));
+            }
             _ => {
                 let request = self.request(name, words)?;
                 match &request.steps[..] {
+                    [Step::Command(Command::Constant(reply))] if name == "ping" => {
+                        return Ok(Task::Ping(reply.clone()));
+                    }
                     [Step::Command(Command::Constant(reply))] => Action::Reply(reply.clone()),
                     _ => Action::Run(request),
                 }
             }
-        })
+        }))
+    }
+
+    /// The selected database, unless the connection is not as its client has set it up.
+    fn database(&self) -> Result<u8, Rejection> {
+        let (command, remedy) = match (self.lacks, self.database) {
+            (None, Some(database)) => return Ok(database),
+            (Some(command), _) => (command, "connect again without it"),
+            (None, None) => ("SELECT", "select a database from 0 to 15"),
+        };
+        Err(Rejection::unsupported(format!("ERR this connection's {command} failed; {remedy}")))
+    }
+
+    fn register(&self, key: &[u8]) -> Result<Key, Rejection> {
+        escape_key_in(self.database()?, key).map_err(Rejection::Unsupported)
+    }
+
+    fn watch(&mut self, keys: &[Bytes], words: &[Bytes]) -> Result<Task, Rejection> {
+        syntax::single_key(keys)?;
+        let key = self.register(&keys[0])?;
+        match &self.watch {
+            Watch::At(watched, _) if *watched == key => return Ok(Reply::OK.into()),
+            Watch::At(..) => return Err(Rejection::SecondKey),
+            // The client may be repeating the command that failed.
+            Watch::Reading(unread) if *unread == key => {}
+            Watch::Reading(_) | Watch::Failed => {
+                return Err(Rejection::unsupported("ERR an earlier WATCH failed; send UNWATCH"));
+            }
+            Watch::Nothing => self.watch = Watch::Reading(key.clone()),
+        }
+        Ok(Task::Watch(Request::new("watch", Some(key), Step::Command(Command::Get), words)))
+    }
+
+    fn begin(&self) -> Transaction {
+        let mut request = Request::transaction();
+        match &self.watch {
+            Watch::Nothing => {}
+            Watch::At(key, index) => {
+                (request.key, request.watched) = (Some(key.clone()), Some(*index))
+            }
+            Watch::Reading(_) | Watch::Failed => return Transaction::Failed,
+        }
+        Transaction::Open(request)
+    }
+
+    /// Ends the watch and the transaction, which it returns unless that has failed.
+    fn end(&mut self) -> Option<Request> {
+        self.watch = Watch::Nothing;
+        match self.transaction.take()? {
+            Transaction::Open(request) => Some(request),
+            Transaction::Failed => None,
+        }
     }
 
     fn request(&self, name: &'static str, words: &[Bytes]) -> Result<Request, Rejection> {
         let (step, key) = if matches!(name, "eval" | "evalsha") {
             self.eval(name, words)?
         } else {
-            syntax::parse(name, words).map(|(command, key)| (Step::Command(command), key))?
+            let (command, key) = syntax::parse(name, words, self.database.unwrap_or(DATABASES))?;
+            (Step::Command(command), key)
         };
-        let key = key.map(|key| escape_key(key)).transpose().map_err(Rejection::Unsupported)?;
+        let key = key.map(|key| self.register(key)).transpose()?;
         Ok(Request::new(name, key, step, words))
     }
 
     fn queue(&mut self, name: &'static str, words: &[Bytes]) -> Result<Reply, Rejection> {
         let request = match self.request(name, words) {
+            _ if name == "unwatch" => {
+                Request::new(name, None, Step::Command(Command::Constant(Reply::OK)), words)
+            }
             Err(Rejection::Argument(error)) => {
                 Request::new(name, None, Step::Command(Command::Constant(error)), words)
             }
@@ -162,61 +379,5 @@ impl Session {
             open.steps.extend(request.steps);
         }
         Ok(Reply::Status(Bytes::from_static(b"QUEUED")))
-    }
-
-    fn eval<'a>(
-        &self,
-        name: &str,
-        words: &'a [Bytes],
-    ) -> Result<(Step, Option<&'a Bytes>), Rejection> {
-        let count = usize::try_from(syntax::integer(&words[2])?)
-            .map_err(|_| Rejection::argument("ERR Number of keys can't be negative"))?;
-        let (keys, arguments) = words[3..].split_at_checked(count).ok_or_else(|| {
-            Rejection::argument("ERR Number of keys can't be greater than number of args")
-        })?;
-        let key = syntax::single_key(keys)?;
-        let script = match name {
-            "eval" => self.identify_script(&words[1])?,
-            _ => self.find_script(&words[1]).ok_or_else(|| {
-                Rejection::argument("NOSCRIPT No matching script. Please use EVAL.")
-            })?,
-        };
-        let eval = Eval { script, keys: keys.to_vec(), arguments: arguments.to_vec() };
-        Ok((Step::Eval(Box::new(eval)), key))
-    }
-
-    fn script(&self, first: &[u8], rest: &[Bytes], words: &[Bytes]) -> Result<Action, Rejection> {
-        if is(first, "load") {
-            let [source] = rest else { return Err(Rejection::Arity("script|load")) };
-            let step = Step::Load(self.identify_script(source)?);
-            Ok(Action::Run(Request::new("script", None, step, words)))
-        } else if !is(first, "exists") {
-            Err(Rejection::subcommand("SCRIPT", first, "LOAD and EXISTS"))
-        } else if rest.is_empty() {
-            Err(Rejection::Arity("script|exists"))
-        } else {
-            let exists = |name: &Bytes| Reply::Integer(self.find_script(name).is_some().into());
-            Ok(Action::Reply(Reply::Array(rest.iter().map(exists).collect())))
-        }
-    }
-
-    fn identify_script(&self, source: &Bytes) -> Result<Script, Rejection> {
-        if source.len() > MAX_SCRIPT_BYTES {
-            let text = format!("ERR the script is larger than {MAX_SCRIPT_BYTES} bytes");
-            return Err(Rejection::unsupported(text));
-        }
-        Ok(self.scripts.identify(source))
-    }
-
-    /// Within a transaction, an earlier `EVAL` has not run yet and so has cached nothing.
-    fn find_script(&self, name: &[u8]) -> Option<Script> {
-        let digest = parse_digest(name)?;
-        self.scripts.find(&digest).or_else(|| {
-            let Some(Transaction::Open(open)) = &self.transaction else { return None };
-            open.steps.iter().find_map(|step| match step {
-                Step::Eval(eval) if eval.script.digest == digest => Some(eval.script.clone()),
-                _ => None,
-            })
-        })
     }
 }

@@ -24,6 +24,7 @@ const COMMANDS: &[(&str, usize, usize)] = &[
     ("incrby", 3, 3),
     ("auth", 2, 3),
     ("client", 2, ANY),
+    ("dbsize", 1, 1),
     ("decr", 2, 2),
     ("decrby", 3, 3),
     ("discard", 1, 1),
@@ -31,21 +32,35 @@ const COMMANDS: &[(&str, usize, usize)] = &[
     ("exec", 1, 1),
     ("expire", 3, ANY),
     ("getdel", 2, 2),
+    ("getex", 2, ANY),
+    ("getrange", 4, 4),
+    ("getset", 3, 3),
     ("hello", 1, ANY),
     ("info", 1, ANY),
     ("mget", 2, ANY),
+    ("mset", 3, ANY),
+    ("msetnx", 3, ANY),
     ("multi", 1, 1),
     ("persist", 2, 2),
     ("ping", 1, 2),
     ("psetex", 4, 4),
+    ("psubscribe", 2, ANY),
+    ("punsubscribe", 1, ANY),
     ("quit", 1, ANY),
+    ("role", 1, 1),
+    ("scan", 2, ANY),
     ("script", 2, ANY),
     ("select", 2, 2),
     ("sentinel", 2, ANY),
     ("setex", 4, 4),
     ("setnx", 3, 3),
+    ("subscribe", 2, ANY),
     ("ttl", 2, 2),
+    ("type", 2, 2),
     ("unlink", 2, ANY),
+    ("unsubscribe", 1, ANY),
+    ("unwatch", 1, 1),
+    ("watch", 2, ANY),
 ];
 
 /// Why words are not a command. The kinds differ in what becomes of a transaction or script.
@@ -56,7 +71,7 @@ pub(crate) enum Rejection {
     Arity(&'static str),
     /// Redis may accept it. Whatever fails because of it changes nothing.
     Unsupported(Reply),
-    /// Likewise, and a script cannot catch it.
+    /// Likewise.
     SecondKey,
 }
 
@@ -109,20 +124,30 @@ pub(crate) fn identify(words: &[Bytes]) -> Result<&'static str, Rejection> {
     }
 }
 
-/// Parses the words that [`identify`] has named. Returns the command and its key.
+/// Parses the words that [`identify`] has named. Returns the command and its key in `database`.
 pub(crate) fn parse<'a>(
     name: &'static str,
     words: &'a [Bytes],
+    database: u8,
 ) -> Result<(Command, Option<&'a Bytes>), Rejection> {
     let constant = |reply| Ok((Command::Constant(reply), None));
     let command = match (name, &words[1..]) {
         ("ping", []) => return constant(Reply::Status(Bytes::from_static(b"PONG"))),
         ("ping" | "echo", [text]) => return constant(Reply::Bulk(text.clone())),
-        ("select", [number]) if integer(number)? == 0 => return constant(Reply::OK),
+        ("select", [number]) if integer(number)? == i64::from(database) => {
+            return constant(Reply::OK);
+        }
         ("select", _) => {
-            return Err(Rejection::unsupported("ERR DB index is out of range: only 0 exists"));
+            let text = "ERR a transaction or script cannot select another database";
+            return Err(Rejection::unsupported(text));
         }
         ("get", _) => Command::Get,
+        ("getrange", [_, first, last]) => Command::GetRange(integer(first)?, integer(last)?),
+        ("getex", [_, options @ ..]) => get_with_lifetime(options)?,
+        ("getset", [_, value]) => set(value, None, Lifetime::Permanent, SetReply::Previous)?,
+        ("type", _) => Command::Type,
+        ("mset", pairs) => set_pairs(name, pairs, None, SetReply::Status)?,
+        ("msetnx", pairs) => set_pairs(name, pairs, Some(false), SetReply::Count)?,
         ("getdel", _) => Command::GetDel,
         ("mget", keys) => single_key(keys).map(|_| Command::MGet(keys.len()))?,
         ("exists", keys) => single_key(keys).map(|_| Command::Exists(keys.len()))?,
@@ -179,8 +204,42 @@ fn set(
     Ok(Command::Set { value: value.clone(), if_exists, lifetime, returns })
 }
 
+fn set_pairs(
+    name: &'static str,
+    pairs: &[Bytes],
+    if_exists: Option<bool>,
+    returns: SetReply,
+) -> Result<Command, Rejection> {
+    if !pairs.len().is_multiple_of(2) {
+        return Err(Rejection::Argument(Rejection::Arity(name).into_reply()));
+    }
+    if pairs.iter().step_by(2).any(|key| *key != pairs[0]) {
+        return Err(Rejection::SecondKey);
+    }
+    set(&pairs[pairs.len() - 1], if_exists, Lifetime::Permanent, returns)
+}
+
+fn get_with_lifetime(options: &[Bytes]) -> Result<Command, Rejection> {
+    let expiring = |ttl, unit_ms| lifetime("getex", ttl, unit_ms).map_err(Rejection::into_reply);
+    Ok(Command::GetEx(match options {
+        [] => Ok(Lifetime::Keep),
+        [option] if is(option, "persist") => Ok(Lifetime::Permanent),
+        [option, ttl] if is(option, "ex") => expiring(ttl, 1000),
+        [option, ttl] if is(option, "px") => expiring(ttl, 1),
+        [option, _] if is(option, "exat") || is(option, "pxat") => return Err(absolute_deadline()),
+        _ => return Err(syntax_error()),
+    }))
+}
+
+pub(crate) fn syntax_error() -> Rejection {
+    Rejection::argument("ERR syntax error")
+}
+
+fn absolute_deadline() -> Rejection {
+    Rejection::unsupported("ERR absolute deadlines are not supported; use EX or PX")
+}
+
 fn set_with_options(value: &Bytes, options: &[Bytes]) -> Result<Command, Rejection> {
-    let syntax_error = || Rejection::argument("ERR syntax error");
     let (mut if_exists, mut returns) = (None, SetReply::Status);
     let (mut keeps_ttl, mut ttl) = (false, None::<(&Bytes, i64)>);
     let mut options = options.iter();
@@ -200,8 +259,7 @@ fn set_with_options(value: &Bytes, options: &[Bytes]) -> Result<Command, Rejecti
             }
             ttl = Some((options.next().ok_or_else(syntax_error)?, unit_ms));
         } else if is(option, "exat") || is(option, "pxat") {
-            let text = "ERR absolute deadlines are not supported; use EX or PX";
-            return Err(Rejection::unsupported(text));
+            return Err(absolute_deadline());
         } else {
             return Err(syntax_error());
         }

@@ -4,6 +4,7 @@ mod commands;
 mod commits;
 mod protocol;
 mod scripts;
+mod sessions;
 
 use std::sync::{Arc, LazyLock};
 use std::time::Instant;
@@ -77,9 +78,12 @@ impl Server {
     }
 
     fn send(&mut self, words: Vec<Bytes>) -> String {
-        let mut request = match self.session.handle(words, true) {
-            Action::Reply(reply) => return show(&reply),
-            Action::Run(request) => request,
+        let mut request = match self.session.task(words, true) {
+            Task::Action(Action::Reply(reply)) | Task::Ping(reply) => return show(&reply),
+            Task::Action(Action::Run(request)) => request,
+            Task::Watch(_) => return show(&self.session.watched(self.state.index)),
+            Task::Push(replies) => return Vec::from_iter(replies.iter().map(show)).join(" "),
+            Task::Close(_) => return "closed".into(),
             _ => panic!("the caller handles this command"),
         };
         if let Err(denied) = request.authorize(self.rights.0, self.rights.1) {

@@ -11,18 +11,18 @@ use crate::reply::Reply;
 pub(super) fn to_word(value: &Value) -> Option<Bytes> {
     match value {
         Value::String(text) => Some(Bytes::copy_from_slice(&text.as_bytes())),
-        Value::Integer(number) => Some(format_number(*number as f64).into()),
-        Value::Number(number) => Some(format_number(*number).into()),
+        Value::Integer(number) => Some(format_number(*number as f64, 17).into()),
+        Value::Number(number) => Some(format_number(*number, 17).into()),
         _ => None,
     }
 }
 
-/// C's `%.17g`.
-fn format_number(number: f64) -> String {
-    if number.fract() == 0.0 && number.abs() < 1e15 {
+/// C's `%g` with a precision of 14 or more.
+pub(super) fn format_number(number: f64, precision: i32) -> String {
+    if number.fract() == 0.0 && number.abs() < 1e14 {
         return number.to_string();
     }
-    let scientific = format!("{number:.16e}");
+    let scientific = format!("{number:.*e}", precision as usize - 1);
     let Some((digits, exponent)) = scientific.split_once('e') else {
         return scientific.to_lowercase();
     };
@@ -31,7 +31,9 @@ fn format_number(number: f64) -> String {
         false => text.to_owned(),
     };
     match exponent.parse::<i32>().expect("an exponent") {
-        exponent @ -4..17 => trim(&format!("{number:.*}", (16 - exponent) as usize)),
+        exponent if (-4..precision).contains(&exponent) => {
+            trim(&format!("{number:.*}", (precision - 1 - exponent) as usize))
+        }
         exponent => format!("{}e{exponent:+03}", trim(digits)),
     }
 }

@@ -1,4 +1,4 @@
-//! A reusable Lua state, and the functions through which scripts reach their key.
+//! A reusable Lua state.
 
 use std::cell::RefCell;
 use std::collections::HashMap;
@@ -8,41 +8,26 @@ use std::time::Instant;
 
 use bytes::Bytes;
 use mlua::chunk::ChunkMode;
-use mlua::{
-    Function, HookTriggers, Lua, LuaOptions, LuaString, MultiValue, StdLib, Table, Value, VmState,
-};
+use mlua::{Function, HookTriggers, Lua, LuaOptions, LuaString, StdLib, Table, Value, VmState};
 
-use super::cache::{Digest, Script, ScriptCache, digest, hex};
-use super::convert::{ReplyBuilder, to_value, to_word};
+use super::cache::{Digest, Script, ScriptCache, hex};
+use super::convert::{ReplyBuilder, to_word};
+use super::host::{Context, host};
 use super::meter::{Abort, Meter};
-use super::pattern::{Capture, Matcher, Stop};
 use crate::command::Access;
 use crate::draft::Draft;
 use crate::limits::Budget;
 use crate::reply::Reply;
 use crate::request::Eval;
-use crate::syntax::{self, Rejection};
 
 const CHUNK_NAME: &str = "@user_script";
 /// Small, because one instruction can compare megabytes.
 const HOOK_INSTRUCTIONS: u32 = 16;
-/// What a `redis.call` or a search counts besides its bytes.
-const CALL_INSTRUCTIONS: u64 = 20;
-const PATTERN_STEPS_PER_INSTRUCTION: usize = 8;
 const COMPILED_BYTES_PER_INSTRUCTION: usize = 4;
 /// These keep the heap small, and so each collection short.
 const MAX_COMPILED_SCRIPTS: usize = 256;
 const MAX_COMPILED_BYTES: usize = 128 << 10;
 const MAX_GARBAGE_BYTES: usize = 256 << 10;
-
-/// What the running script may touch.
-struct Context {
-    draft: Draft,
-    key: Option<Bytes>,
-    rights: Access,
-    /// Whether it has tried something that Redis may support.
-    was_refused: bool,
-}
 
 /// Runs scripts, one request at a time. Keep one per thread: it holds their compiled form.
 pub struct Interpreter {
@@ -78,8 +63,8 @@ impl Interpreter {
     ) -> mlua::Result<Self> {
         let lua = Lua::new_with(StdLib::STRING | StdLib::TABLE | StdLib::MATH, LuaOptions::new())?;
         let meter = Rc::new(Meter::new(clock));
-        let context =
-            Context { draft: Draft::default(), key: None, rights: Access::ALL, was_refused: false };
+        let (draft, rights) = (Draft::default(), Access::ALL);
+        let context = Context { draft, key: None, database: 0, rights, was_refused: false };
         let context = Rc::new(RefCell::new(context));
         let prelude = lua.load(include_str!("prelude.lua")).set_name("=redis");
         let (environment, globals, protected_call) = prelude.call(host(&lua, &meter, &context)?)?;
@@ -155,8 +140,9 @@ impl Interpreter {
             Ok(function) => function,
             Err(error) => return Ok(error),
         };
-        let key = eval.keys.first().cloned();
-        self.context.replace(Context { draft: draft.clone(), key, rights, was_refused: false });
+        let (key, database) = (eval.keys.first().cloned(), eval.database);
+        let context = Context { draft: draft.clone(), key, database, rights, was_refused: false };
+        self.context.replace(context);
         let result = self.call(function, eval);
         let changed = std::mem::take(&mut self.context.borrow_mut().draft);
         self.meter.check()?;
@@ -252,87 +238,4 @@ fn compile_error(error: mlua::Error) -> Reply {
         other => other.to_string(),
     };
     Reply::error(format!("ERR Error compiling script (new function): {message}"))
-}
-
-/// The functions that the prelude builds on. It checks the types of their arguments.
-fn host(lua: &Lua, meter: &Rc<Meter>, context: &Rc<RefCell<Context>>) -> mlua::Result<Table> {
-    let host = lua.create_table()?;
-    let (own_meter, context) = (meter.clone(), context.clone());
-    let run = move |lua: &Lua, arguments: MultiValue| {
-        let reply = command(&arguments, &mut context.borrow_mut(), &own_meter)?;
-        own_meter.charge_bytes(reply.size_bytes())?;
-        Ok((reply.is_error(), to_value(lua, &reply)?))
-    };
-    host.set("command", lua.create_function(run)?)?;
-
-    let own_meter = meter.clone();
-    let charge = move |_: &Lua, instructions: f64| Ok(own_meter.charge(instructions as u64)?);
-    host.set("charge", lua.create_function(charge)?)?;
-
-    let own_meter = meter.clone();
-    host.set("search", lua.create_function(move |lua, query| search(lua, query, &own_meter))?)?;
-
-    let own_meter = meter.clone();
-    let sha1hex = move |_: &Lua, text: LuaString| {
-        own_meter.charge((text.as_bytes().len() / PATTERN_STEPS_PER_INSTRUCTION) as u64)?;
-        Ok(hex(&digest(&text.as_bytes())))
-    };
-    host.set("sha1hex", lua.create_function(sha1hex)?)?;
-    Ok(host)
-}
-
-/// Runs a command on the script's copy of its key.
-fn command(arguments: &MultiValue, context: &mut Context, meter: &Meter) -> Result<Reply, Abort> {
-    let lengths = arguments.iter().filter_map(Value::as_string).map(|text| text.as_bytes().len());
-    meter.charge(CALL_INSTRUCTIONS)?;
-    meter.charge_bytes(lengths.sum())?;
-    let Some(words) = arguments.iter().map(to_word).collect::<Option<Vec<_>>>() else {
-        return Ok(Reply::error("ERR Lua redis lib command arguments must be strings or integers"));
-    };
-    let parsed = syntax::identify(&words).and_then(|name| syntax::parse(name, &words));
-    let parsed = parsed.and_then(|(command, key)| match key {
-        Some(key) if Some(key) != context.key.as_ref() => Err(Rejection::SecondKey),
-        _ => Ok(command),
-    });
-    match parsed {
-        Ok(command) if context.rights.permits(command.access()) => {
-            Ok(command.apply(&mut context.draft))
-        }
-        Ok(_) => Ok(Access::denied()),
-        Err(second @ Rejection::SecondKey) => Err(meter.stop(Abort::Refused(second.into_reply()))),
-        Err(rejection) => {
-            context.was_refused |= matches!(rejection, Rejection::Unsupported(_));
-            Ok(rejection.into_reply())
-        }
-    }
-}
-
-/// `string.find`, except that a malformed pattern gives `false` and a message.
-fn search(
-    lua: &Lua,
-    (text, pattern, init, is_plain): (LuaString, LuaString, i64, bool),
-    meter: &Meter,
-) -> mlua::Result<MultiValue> {
-    meter.charge(CALL_INSTRUCTIONS)?;
-    let (text, steps) = (text.as_bytes(), meter.instructions_left() as usize);
-    let length = text.len() as i64;
-    let from = if init < 0 { length + init } else { init - 1 }.clamp(0, length) as usize;
-    let steps = steps * PATTERN_STEPS_PER_INSTRUCTION;
-    let mut matcher = Matcher::new(&text, steps);
-    let found = matcher.find(&pattern.as_bytes(), from, is_plain);
-    meter.charge(((steps - matcher.steps) / PATTERN_STEPS_PER_INSTRUCTION) as u64)?;
-    let position = |offset: usize| Value::Number(offset as f64);
-    let mut values = match found {
-        Ok(Some((start, end))) => vec![position(start + 1), position(end)],
-        Ok(None) => return Ok(MultiValue::from_vec(vec![Value::Nil])),
-        Err(Stop::OutOfSteps) => return Err(meter.stop(Abort::Exhausted("instruction")).into()),
-        Err(Stop::Malformed(why)) => return lua.pack_multi((false, why)),
-    };
-    for capture in matcher.captures {
-        values.push(match capture {
-            Capture::Text(start, end) => Value::String(lua.create_string(&text[start..end])?),
-            Capture::Position(offset) | Capture::Open(offset) => position(offset + 1),
-        });
-    }
-    Ok(MultiValue::from_vec(values))
 }

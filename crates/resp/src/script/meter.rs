@@ -69,6 +69,11 @@ impl Meter {
         self.abort.borrow().clone().map_or(Ok(()), Err)
     }
 
+    /// Ends the request because of something that Redis has and this server lacks.
+    pub fn refuse(&self, why: &str) -> Abort {
+        self.stop(Abort::Refused(Reply::error(format!("ERR {why}; nothing was changed"))))
+    }
+
     pub fn stop(&self, abort: Abort) -> Abort {
         self.abort.borrow_mut().get_or_insert(abort).clone()
     }

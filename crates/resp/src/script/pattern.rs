@@ -5,6 +5,8 @@
 
 const MAX_CAPTURES: usize = 32;
 const MAX_DEPTH: usize = 200;
+/// The error of a pattern that Lua itself might match.
+pub(super) const TOO_COMPLEX: &str = "pattern too complex";
 
 #[derive(Clone, Copy, PartialEq, Debug)]
 pub(super) enum Capture {
@@ -70,7 +72,7 @@ impl<'a> Matcher<'a> {
     /// Matches all of `pattern` at `at`. Without a match, the captures stay as they were.
     fn matches(&mut self, mut at: usize, mut pattern: &[u8], depth: usize) -> End {
         if depth > MAX_DEPTH {
-            return Err(Stop::Malformed("pattern too complex"));
+            return Err(Stop::Malformed(TOO_COMPLEX));
         }
         loop {
             self.spend(1)?;

@@ -1,10 +1,10 @@
 -- Builds what scripts can see. They cannot reach this file's own globals.
 --
 -- Left out: whatever loads code, or reaches environments or the collector; coroutines, which
--- catch errors; and math.random, whose state is shared.
+-- catch errors; and math.random, whose state is shared. Using what is left out ends the request.
 
 local host = ...
-local command, charge, search = host.command, host.charge, host.search
+local command, charge, search, refuse = host.command, host.charge, host.search, host.refuse
 local concat, sub = table.concat, string.sub
 
 local MAX_INTEGER = 2 ^ 30
@@ -21,12 +21,39 @@ local function refuse_write()
   error("Attempt to modify a readonly table", 2)
 end
 
+-- Redis has the members that `lacking` names. Other names give nil, or what `otherwise` does.
+local function lack(members, prefix, lacking, otherwise)
+  local is_lacking = {}
+  for name in string.gmatch(lacking, "%S+") do is_lacking[name] = true end
+  return setmetatable(members, {
+    __index = function(_, name)
+      if is_lacking[name] then refuse("scripts on this server cannot use " .. prefix .. name) end
+      return otherwise and otherwise(name)
+    end,
+  })
+end
+
+local is_library = {}
+
 -- A userdata, because rawset and table.insert would bypass a table's metatable.
 local function read_only(members)
   local proxy = newproxy(true)
   local meta = getmetatable(proxy)
   meta.__index, meta.__newindex, meta.__metatable = members, refuse_write, false
+  is_library[proxy] = true
   return proxy
+end
+
+-- In Redis, the libraries are tables.
+local function on_tables(action)
+  return function(list, ...)
+    if is_library[list] then refuse("scripts on this server can only index a library") end
+    return action(list, ...)
+  end
+end
+
+local function type_of(...)
+  return is_library[...] and "table" or type(...)
 end
 
 -- Arguments
@@ -41,8 +68,9 @@ end
 local function integer(value, default)
   if value == nil then value = default end
   local number = tonumber(value)
-  if not (number and number > -MAX_INTEGER and number < MAX_INTEGER) then
-    error("bad argument (number below 2^30 expected)", 3)
+  if not number then error("bad argument (number expected, got " .. type(value) .. ")", 3) end
+  if not (number > -MAX_INTEGER and number < MAX_INTEGER) then
+    refuse("positions and counts in a script must be below 2^30")
   end
   return (math.modf(number))
 end
@@ -204,11 +232,14 @@ end
 
 -- Redis
 
-local redis = {}
+local redis = {
+  LOG_DEBUG = 0, LOG_VERBOSE = 1, LOG_NOTICE = 2, LOG_WARNING = 3,
+  REDIS_VERSION = "7.0.15", REDIS_VERSION_NUM = 0x07000f,
+}
 
 local function check_words(count)
   if count > MAX_COMMAND_WORDS then
-    error("a command in a script has at most " .. MAX_COMMAND_WORDS .. " words", 3)
+    refuse("a command in a script has at most " .. MAX_COMMAND_WORDS .. " words")
   end
 end
 
@@ -244,34 +275,103 @@ function redis.sha1hex(value)
   return host.sha1hex(text(value))
 end
 
+function redis.log(level, ...)
+  if select("#", ...) == 0 then error("redis.log() requires two arguments or more.", 0) end
+  level = tonumber(level) or error("First argument must be a number (log level).", 0)
+  if not (level > -1 and level < 4) then error("Invalid debug level.", 0) end
+  local parts = pack(...)
+  for at = 1, parts.n do parts[at] = sub(tostring(parts[at]), 1, 128) end
+  host.log(concat(parts, " "))
+end
+
 -- Only a script's effects are ever replicated.
 function redis.replicate_commands()
   return true
 end
 
+-- JSON
+
+local function converted(value, failure)
+  if failure then error(failure, 0) end
+  return value
+end
+
+local cjson = { null = host.null }
+
+function cjson.encode(...)
+  if select("#", ...) ~= 1 then error("bad argument to 'encode' (expected 1 argument)", 2) end
+  return converted(host.encode(...))
+end
+
+function cjson.decode(...)
+  if select("#", ...) ~= 1 then error("bad argument to 'decode' (expected 1 argument)", 2) end
+  return converted(host.decode(text(...)))
+end
+
+-- Bits
+
+local function number(value)
+  return tonumber(value or false) or error("bad argument (number expected, got " .. type(value) .. ")", 3)
+end
+
+local bit = {}
+
+for name in string.gmatch("tobit bnot bswap", "%S+") do
+  bit[name] = function(value) return host[name](number(value), 0) end
+end
+
+for name in string.gmatch("lshift rshift arshift rol ror", "%S+") do
+  bit[name] = function(value, count) return host[name](number(value), number(count)) end
+end
+
+for name in string.gmatch("band bor bxor", "%S+") do
+  bit[name] = function(first, ...)
+    local result, others = host.tobit(number(first), 0), pack(...)
+    for at = 1, others.n do result = host[name](result, number(others[at])) end
+    return result
+  end
+end
+
+function bit.tohex(value, digits)
+  digits = bit.tobit(digits or 8)
+  local hex = string.format(digits < 0 and "%08X" or "%08x", bit.tobit(value) % 2 ^ 32)
+  return sub(hex, 9 - math.min(math.abs(digits), 8))
+end
+
 -- Globals
 
+local maths = pick(math, [[
+  abs acos asin atan atan2 ceil cos cosh deg exp floor fmod frexp huge ldexp log log10 max min
+  mod modf pi pow rad sin sinh sqrt tan tanh
+]], {})
+
 local globals = pick(_G, [[
-  _VERSION assert error getmetatable ipairs next pairs rawequal rawget rawset select setmetatable
-  tonumber tostring type
+  _VERSION assert error getmetatable ipairs rawequal rawset select setmetatable tonumber tostring
 ]], {
+  next = on_tables(next),
+  pairs = on_tables(pairs),
+  rawget = on_tables(rawget),
+  type = type_of,
   pcall = guarded_pcall,
   xpcall = guarded_xpcall,
   unpack = guarded_unpack,
-  redis = read_only(redis),
-  string = read_only(strings),
-  table = read_only(tables),
-  math = read_only(pick(math, [[
-    abs acos asin atan atan2 ceil cos cosh deg exp floor fmod frexp huge ldexp log log10 max min
-    modf pi pow rad sin sinh sqrt tan tanh
-  ]], {})),
+  bit = read_only(bit),
+  cjson = read_only(lack(cjson, "cjson.", [[
+    _NAME _VERSION decode_invalid_numbers decode_max_depth encode_invalid_numbers
+    encode_keep_buffer encode_max_depth encode_number_precision encode_sparse_array new
+  ]])),
+  math = read_only(lack(maths, "math.", "random randomseed")),
+  redis = read_only(lack(redis, "redis.", [[
+    REPL_ALL REPL_AOF REPL_NONE REPL_REPLICA REPL_SLAVE acl_check_cmd breakpoint debug set_repl
+    setresp
+  ]])),
+  string = read_only(lack(strings, "string.", "dump gfind")),
+  table = read_only(lack(tables, "table.", "foreach foreachi setn")),
 })
 
-setmetatable(globals, {
-  __index = function(_, name)
-    error("Script attempted to access nonexistent global variable '" .. name .. "'", 2)
-  end,
-})
+lack(globals, "", "_G cmsgpack collectgarbage coroutine gcinfo load loadstring struct", function(name)
+  error("Script attempted to access nonexistent global variable '" .. name .. "'", 0)
+end)
 
 local string_meta = getmetatable("")
 string_meta.__index, string_meta.__metatable = strings, false

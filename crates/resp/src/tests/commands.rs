@@ -107,17 +107,47 @@ fn batches_keep_the_countdown_unless_they_replace_it() {
 }
 
 #[test]
+fn other_ways_to_read_and_write_a_string() {
+    Server::new().check(
+        "TYPE k => +none
+        GETRANGE k 0 -1 => $0
+        GETEX k EX 0 => $-1
+        MSETNX k a k hello => :1
+        MSETNX k b => :0
+        TYPE k => +string
+        GETRANGE k 1 3 => $3 ell
+        GETRANGE k -3 99 => $3 llo
+        GETRANGE k 0 -99 => $1 h
+        GETRANGE k -1 -5 => $0
+        GETRANGE k 9 9223372036854775807 => $0
+        GETEX k EX 0 => -ERR invalid expire time in 'getex' command
+        GETEX k PERSIST EX 5 => -ERR syntax error
+        GETEX k PX 900 => $5 hello
+        GETEX k => $5 hello
+        PTTL k => :900
+        GETEX k PERSIST => $5 hello
+        PTTL k => :-1
+        GETEX k EX 5 => $5 hello
+        GETSET k b => $5 hello
+        PTTL k => :-1
+        MSET k c k => -ERR wrong number of arguments for 'mset' command
+        MSET k c => +OK
+        GET k => $1 c",
+    );
+}
+
+#[test]
 fn refusals_change_nothing() {
     let mut server = Server::new();
     server.check(
         "DEL k j => -ERR this server supports one key...
         MGET k j => -ERR this server supports one key...
         EVAL 'return 1' 2 k j => -ERR this server supports one key...
-        MSET k 1 => -ERR unknown command 'MSET': this server supports only...
-        WATCH k => -ERR unknown command...
+        MSET k 1 j 1 => -ERR this server supports one key...
+        HSET k a 1 => -ERR unknown command 'HSET': this server supports only...
+        GETEX k PXAT 5 => -ERR absolute deadlines are not supported...
         SET k 1 EXAT 5 => -ERR absolute deadlines are not supported...
         EXPIRE k 1 GT => -ERR GT and LT are not supported...
-        SELECT 1 => -ERR DB index is out of range...
         SCRIPT FLUSH => -ERR unknown subcommand 'FLUSH'...
         SENTINEL FAILOVER x => -ERR unknown subcommand 'FAILOVER'...",
     );
@@ -153,8 +183,9 @@ fn transactions() {
         INCR j => -ERR this server supports one key...
         EXEC => -EXECABORT...
         MULTI => +OK
-        SELECT 1 => -ERR DB index...
+        SELECT 1 => -ERR a transaction or script cannot select another database
         EXEC => -EXECABORT...
+        SELECT 0 => +OK
         MULTI => +OK
         INCR k => +QUEUED
         EVAL \"redis.call('get', 'j')\" 1 k => +QUEUED
@@ -255,6 +286,10 @@ fn key_names() {
     for name in ["other", "redis/", "redis/%41", "redis/%2f", "redis/a/b", "redis/%é", "redis/a%"]
     {
         assert_eq!(unescape_key(name), None, "{name}");
+    }
+    assert_eq!(locate_key("redis/.db15/%2Ea"), Some((15, b".a".to_vec())));
+    for name in ["redis/.db1", "redis/.db0/a", "redis/.db01/a", "redis/.db16/a", "redis/.db1/a/b"] {
+        assert_eq!(locate_key(name), None, "{name}");
     }
     assert!(escape_key(&[b'k'; 4090]).is_ok());
     for key in [&[b'k'; 4091][..], &[b'k'; 9000], &[0; 1364]] {

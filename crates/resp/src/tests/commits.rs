@@ -2,6 +2,7 @@
 
 use std::cell::{Cell, RefCell};
 use std::pin::pin;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Context, Poll, Waker};
 
 use kv::{Key, Refusal};
@@ -39,6 +40,8 @@ struct Model {
     foreign_increments: Cell<i64>,
     last_fate: Cell<Fate>,
     is_overdue: bool,
+    /// Whether it evaluates scripts within a change, as a server does.
+    takes_scripts: bool,
 }
 
 impl Model {
@@ -52,6 +55,7 @@ impl Model {
             foreign_increments: Cell::new(0),
             last_fate: Cell::new(Fate::Succeeds),
             is_overdue: false,
+            takes_scripts: true,
         }
     }
 
@@ -95,6 +99,11 @@ impl Model {
         }
     }
 
+    fn evaluate_part(&self, batch: &Batch, state: &State) -> Result<Evaluation, TooLong> {
+        let batch = Batch::new(batch.requests().iter().take(self.cut).cloned().collect());
+        batch.evaluate(state, &mut self.lua.borrow_mut())
+    }
+
     fn commit(&self, batch: &Batch, guess: Option<State>) -> Result<Committed, Failed> {
         match pin!(commit(batch, guess, self)).poll(&mut Context::from_waker(Waker::noop())) {
             Poll::Ready(result) => result,
@@ -109,7 +118,10 @@ impl Register for Model {
     }
 
     async fn change(&self, batch: &Batch) -> Result<(State, State), Refusal> {
-        self.operate("change", |state| batch.change(state.value.as_ref(), state.ttl_ms.is_some()))
+        self.operate("change", |state| match self.takes_scripts {
+            true => batch.change_at(state.clone(), 0, |state| self.evaluate_part(batch, state)),
+            false => batch.change(state.value.as_ref(), state.ttl_ms.is_some()),
+        })
     }
 
     async fn swap(&self, expected: Option<u64>, write: Write) -> Result<Swap, Refusal> {
@@ -119,12 +131,15 @@ impl Register for Model {
     }
 
     async fn evaluate(&self, batch: &Batch, state: &State) -> Result<Evaluation, Refusal> {
-        let batch = Batch::new(batch.requests().iter().take(self.cut).cloned().collect());
-        Ok(batch.evaluate(state, &mut self.lua.borrow_mut()).unwrap())
+        Ok(self.evaluate_part(batch, state).unwrap())
     }
 
     fn is_overdue(&self) -> bool {
         self.is_overdue
+    }
+
+    fn changes_with_scripts(&self) -> bool {
+        self.takes_scripts
     }
 }
 
@@ -136,8 +151,8 @@ fn batches_take_as_few_operations_as_possible() {
         (&["SET k 1 NX PX 5"], false, &["change"]),
         (&["DEL k"], false, &["change"]),
         (&[INCR, GET, INCR], false, &["change"]),
-        (&[SCRIPT_INCR, INCR], false, &["read", "swap"]),
-        (&[SCRIPT_INCR, SCRIPT_INCR], true, &["swap"]),
+        (&[SCRIPT_INCR, INCR], false, &["read", "change"]),
+        (&[SCRIPT_INCR, SCRIPT_INCR], true, &["change"]),
         (&[SCRIPT_GET], false, &["read"]),
         (&[SCRIPT_GET], true, &["read"]),
     ] {
@@ -164,11 +179,51 @@ fn polling_a_held_lock_only_reads() {
 #[test]
 fn conflicts_end_at_the_attempt_limit_or_the_deadline() {
     for (is_overdue, swaps) in [(false, 64), (true, 1)] {
-        let model = Model { is_overdue, ..Model::new(vec![Fate::Overtaken; 1000]) };
+        let model =
+            Model { is_overdue, takes_scripts: false, ..Model::new(vec![Fate::Overtaken; 1000]) };
         let failed = model.commit(&Batch::new(vec![request(SCRIPT_INCR)]), None).err().unwrap();
         assert_eq!((failed.refusal, model.calls.borrow().len()), (Refusal::Overloaded, 1 + swaps));
         assert_eq!(model.counter(), model.foreign_increments.get());
     }
+}
+
+#[test]
+fn a_script_that_stores_a_value_never_loses_a_race() {
+    let model = Model::new(vec![Fate::Overtaken; 1000]);
+    let committed = model.commit(&Batch::new(vec![request(SCRIPT_INCR)]), None).ok().unwrap();
+    assert_eq!(
+        (committed.replies, model.calls.take()),
+        (vec![Reply::Integer(3)], vec!["read", "change"])
+    );
+}
+
+#[test]
+fn a_script_that_is_too_long_for_the_proposer_is_not_tried_there_again() {
+    let (batch, state) = (Batch::new(vec![request(SCRIPT_INCR)]), State::default());
+    assert_eq!(batch.change_at(state.clone(), 0, |_| Err(TooLong)), None);
+    assert_eq!(batch.change_at(state.clone(), 0, |_| panic!("it is known")), None);
+    assert_eq!(batch.replies_at(&state), None);
+}
+
+#[test]
+fn a_withdrawn_release_leaves_the_next_holder_alone() {
+    let has_gone = Arc::new(AtomicBool::new(false));
+    let (mut release, shared) = (request("DEL k"), has_gone.clone());
+    release.withdraw_when(move || shared.load(Ordering::Relaxed));
+    let held = |by: &'static str, index| State { value: Some(by.into()), index, ttl_ms: Some(9) };
+    let attempts = || {
+        has_gone.store(false, Ordering::Relaxed);
+        let batch = Batch::new(vec![release.clone(), request("PTTL k")]);
+        let attempt = |state| batch.change_at(state, 0, |_| panic!("there is no script"));
+        assert_eq!(attempt(held("a", 1)), Some(Write::Delete));
+        has_gone.store(true, Ordering::Relaxed);
+        assert_eq!((attempt(held("a", 1)), attempt(held("b", 3))), (Some(Write::Delete), None));
+        batch
+    };
+    // The replies belong to whichever attempt was chosen.
+    assert_eq!(attempts().replies_at(&held("a", 1)).unwrap(), [1, -2].map(Reply::Integer));
+    let later = State { ttl_ms: Some(4), ..held("b", 3) };
+    assert_eq!(attempts().replies_at(&later).unwrap(), [WITHDRAWN, Reply::Integer(4)]);
 }
 
 #[test]
@@ -239,8 +294,9 @@ proptest! {
             2 => select(&[Fate::Fails, Fate::DiskFull, Fate::UnknownAndLost, Fate::UnknownAndApplied][..]),
         ], 0..40),
         cut in 1..6_usize,
+        takes_scripts: bool,
     ) {
-        let (model, key) = (Model { cut, ..Model::new(fates) }, Key::try_from("k").unwrap());
+        let (model, key) = (Model { cut, takes_scripts, ..Model::new(fates) }, Key::try_from("k").unwrap());
         let (mut queues, mut arrivals, mut guess) = (Queues::default(), arrivals.into_iter(), None);
         let (mut sent, mut finished) = (0, 0);
         while finished < sent || arrivals.len() > 0 {

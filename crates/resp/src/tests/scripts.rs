@@ -76,10 +76,51 @@ fn failing_scripts_keep_their_writes_and_refused_ones_do_not() {
 }
 
 #[test]
+fn what_only_redis_has_changes_nothing_even_if_the_script_catches_it() {
+    let mut server = Server::new();
+    let lacking = "_G load loadstring coroutine collectgarbage cmsgpack struct string.dump ('').dump \
+        ('').gfind math.random table.foreach redis.setresp cjson.new pairs(redis) unpack({},2^31) \
+        redis.pcall('pexpireat',KEYS[1],1) redis.pcall('TIME') redis.pcall('set',KEYS[1],1,'exat',1) \
+        cjson.decode(('['):rep(99)) ('a'):rep(300):find(('a?'):rep(300))";
+    for expression in lacking.split_whitespace() {
+        let source =
+            format!("redis.call('incr', KEYS[1]) pcall(function() return {expression} end)");
+        assert!(server.eval(&source).starts_with("-ERR"), "{expression}");
+        assert_eq!(server.state, State::default(), "{expression}");
+    }
+    // Libraries probe for the commands of later releases, which Redis 7.0 lacks too.
+    server.check_scripts(
+        "redis.pcall('delex', KEYS[1]) return {redis.call('incr', KEYS[1]), redis.nosuch} => *1 :1",
+    );
+}
+
+/// The replies are those of Redis 7.0.15.
+#[test]
+fn json_bits_and_logs() {
+    Server::with(Budget::QUICK, frozen_clock).check_scripts(
+        r#"return cjson.encode({1, 2.5, nil, {}, true, cjson.null}) => $25 [1,2.5,null,{},true,null]
+        return cjson.encode({a = '/\127\1', b = 1e15, c = 0.1, [1.5] = true}) => $51 {"a":"\/\u007f\u0001","1.5":true,"c":0.1,"b":1e+15}
+        return cjson.encode(1700000000123456) => $19 1.7000000001235e+15
+        return cjson.encode({[20] = 1}) => -ERR Cannot serialise table: excessively sparse array...
+        return cjson.encode(0 / 0) => -ERR Cannot serialise number: must not be NaN or Inf...
+        local t = {} t[1] = t return cjson.encode(t) => -ERR cjson nests at most...
+        local t = cjson.decode(' {"a": [007, 0x10, null], "b": {}} ') return {t.a[1], t.a[2], t.a[3] == cjson.null, #t.b} => *4 :7 :16 :1 :0
+        return cjson.decode([["\ud83d\ude00\u00e9\t!"]]) == '😀é\t!' => :1
+        return cjson.decode(cjson.encode('\255\0"')) == '\255\0"' => :1
+        for _, bad in ipairs({'', '01ab-c', '[1,]', '{"a" 1}', '1 2', [["\ud83d"]], [["\u1]]}) do assert(not pcall(cjson.decode, bad), bad) end => $-1
+        return {bit.band(7, '14', 12), bit.bor(1, 2), bit.bxor(5, 1), bit.bnot(0), bit.tobit(2 ^ 32 + 2.5)} => *5 :4 :3 :4 :-1 :2
+        return {bit.lshift(1, 33), bit.rshift(-1, 28), bit.arshift(-16, 2), bit.rol(2 ^ 31, 1), bit.ror(2, 1), bit.bswap(1)} => *6 :2 :15 :-4 :1 :1 :16777216
+        return bit.tohex(-1, -4) .. bit.tohex(255) => $12 FFFF000000ff
+        return {(pcall(bit.band, 'x')), (pcall(bit.lshift, 1)), (pcall(redis.log, 9, 'x'))} => *3 $-1 $-1 $-1
+        redis.log(redis.LOG_WARNING, 'taken', 1, {}) return type(redis) => $5 table"#,
+    );
+}
+
+#[test]
 fn scripts_leave_nothing_behind() {
     let mut server = Server::new();
-    let missing = "_G os io debug package require load loadstring dofile loadfile getfenv setfenv \
-                   newproxy coroutine collectgarbage print module";
+    let missing =
+        "os io debug package require dofile loadfile getfenv setfenv newproxy print module";
     for name in missing.split_whitespace() {
         let reply = server.eval(&format!("return {name}"));
         assert!(reply.contains(&format!("nonexistent global variable '{name}'")), "{reply}");
@@ -92,7 +133,6 @@ fn scripts_leave_nothing_behind() {
         table.insert(math, 1) => -ERR...
         setmetatable(string, {}) => -ERR...
         return {getmetatable(''), getmetatable(redis)} => *2 $-1 $-1
-        return not (string.dump or ('').dump or ('').gfind or math.random or table.foreach) => :1
         KEYS[1], ARGV.x = 'j', 1 setmetatable(ARGV, {__index = error}) => $-1
         return {KEYS[1], ARGV.x} => *1 $1 k
         return setmetatable({}, {__index = function() while true do end end}) => *0",
@@ -122,6 +162,9 @@ fn limits_cannot_be_evaded() {
         "return ('a'):rep(5e4):gsub('', ('%0'):rep(1e3))",
         "local s, t = ('x'):rep(1e6), {} for i = 1, 99 do t[i] = s end return table.concat(t)",
         "table.insert({}, -1e9, 1)",
+        "local t = {} for i = 1, 40 do t = {t, t} end pcall(cjson.encode, t)",
+        "local s, t = ('x'):rep(1e6), {} for i = 1, 99 do t[i] = s end pcall(cjson.encode, t)",
+        "pcall(cjson.decode, '[' .. ('[],'):rep(1e6))",
         &format!("{SPARSE} while true do table.sort(t, rawequal) table.remove(t, 1) end"),
         "local s = ('x'):rep(1e7) redis.pcall('echo', s, s, s, s, s, s, s, s)",
     ] {

@@ -13,9 +13,11 @@ use resp::{
 
 use super::Target;
 
-const SEEDS: [&str; 5] = [
+const SEEDS: [&str; 7] = [
     "*5\r\n$3\r\nSET\r\n$3\r\na/b\r\n$1\r\nv\r\n$2\r\nPX\r\n$3\r\n100\r\n*1\r\n$4\r\nPING\r\n",
     "HELLO 3 SETNAME n\r\nMULTI\r\nINCRBY k -5\r\nEXPIRE k 9 NX\r\nMGET k k\r\nEXEC\r\n",
+    "SELECT 3\nWATCH k\nMULTI\nGETRANGE k -2 9\nEXEC\nSCAN 0 MATCH [a-c]*\nPSUBSCRIBE [-+]s*\n",
+    "EVAL 'return cjson.encode({cjson.decode(ARGV[1]), bit.rol(1, 9)})' 0 '{\"\\u00e9\":[1e3,null]}'\n",
     "SCRIPT LOAD 'return 1'\nEVALSHA e0e1f9fabfc9d4800c877a703b823ac0578ff8db 0\n",
     "EVAL \"return {redis.call('set', KEYS[1], ARGV[1] / 3, 'GET'), pcall(error)}\" 1 \"\\xff\" 1\n",
     "EVAL \"return ARGV[1]:gsub('(%a+)[^%d]-%b()', '%1'):rep(2), unpack(ARGV, 1, 9)\" 0 'a (b)'\n",

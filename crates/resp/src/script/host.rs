@@ -1,0 +1,144 @@
+//! The functions through which scripts reach their key, and the others that are written in Rust.
+
+use std::cell::RefCell;
+use std::rc::Rc;
+
+use bytes::Bytes;
+use mlua::{Lua, LuaString, MultiValue, Table, Value};
+
+use super::cache::{digest, hex};
+use super::convert::{to_value, to_word};
+use super::meter::{Abort, Meter};
+use super::pattern::{Capture, Matcher, Stop, TOO_COMPLEX};
+use super::{bit, json};
+use crate::command::Access;
+use crate::draft::Draft;
+use crate::reply::{Reply, quoted};
+use crate::syntax::{self, Rejection};
+
+/// What a `redis.call` or a search counts besides its bytes.
+const CALL_INSTRUCTIONS: u64 = 20;
+const PATTERN_STEPS_PER_INSTRUCTION: usize = 8;
+
+/// What the running script may touch.
+pub(super) struct Context {
+    pub draft: Draft,
+    pub key: Option<Bytes>,
+    pub database: u8,
+    pub rights: Access,
+    /// Whether it has tried a command that a later Redis or a module may have.
+    pub was_refused: bool,
+}
+
+/// The functions that the prelude builds on. It checks the types of their arguments.
+pub(super) fn host(
+    lua: &Lua,
+    meter: &Rc<Meter>,
+    context: &Rc<RefCell<Context>>,
+) -> mlua::Result<Table> {
+    let host = lua.create_table()?;
+    let (own_meter, context) = (meter.clone(), context.clone());
+    let run = move |lua: &Lua, arguments: MultiValue| {
+        let reply = command(&arguments, &mut context.borrow_mut(), &own_meter)?;
+        own_meter.charge_bytes(reply.size_bytes())?;
+        Ok((reply.is_error(), to_value(lua, &reply)?))
+    };
+    host.set("command", lua.create_function(run)?)?;
+
+    let own_meter = meter.clone();
+    let charge = move |_: &Lua, instructions: f64| Ok(own_meter.charge(instructions as u64)?);
+    host.set("charge", lua.create_function(charge)?)?;
+
+    let own_meter = meter.clone();
+    host.set("search", lua.create_function(move |lua, query| search(lua, query, &own_meter))?)?;
+
+    let own_meter = meter.clone();
+    let sha1hex = move |_: &Lua, text: LuaString| {
+        own_meter.charge((text.as_bytes().len() / PATTERN_STEPS_PER_INSTRUCTION) as u64)?;
+        Ok(hex(&digest(&text.as_bytes())))
+    };
+    host.set("sha1hex", lua.create_function(sha1hex)?)?;
+
+    let own_meter = meter.clone();
+    let refuse = move |_: &Lua, why: LuaString| -> mlua::Result<()> {
+        Err(own_meter.refuse(&why.to_string_lossy()).into())
+    };
+    host.set("refuse", lua.create_function(refuse)?)?;
+
+    let log = |_: &Lua, line: LuaString| {
+        log::debug!("a Redis script logs {}", quoted(&line.as_bytes()));
+        Ok(())
+    };
+    host.set("log", lua.create_function(log)?)?;
+
+    json::add(lua, &host, meter)?;
+    bit::add(lua, &host)?;
+    Ok(host)
+}
+
+/// Runs a command on the script's copy of its key.
+fn command(arguments: &MultiValue, context: &mut Context, meter: &Meter) -> Result<Reply, Abort> {
+    let lengths = arguments.iter().filter_map(Value::as_string).map(|text| text.as_bytes().len());
+    meter.charge(CALL_INSTRUCTIONS)?;
+    meter.charge_bytes(lengths.sum())?;
+    let Some(words) = arguments.iter().map(to_word).collect::<Option<Vec<_>>>() else {
+        return Ok(Reply::error("ERR Lua redis lib command arguments must be strings or integers"));
+    };
+    let parsed =
+        syntax::identify(&words).and_then(|name| syntax::parse(name, &words, context.database));
+    let parsed = parsed.and_then(|(command, key)| match key {
+        Some(key) if Some(key) != context.key.as_ref() => Err(Rejection::SecondKey),
+        _ => Ok(command),
+    });
+    match parsed {
+        Ok(command) if context.rights.permits(command.access()) => {
+            Ok(command.apply(&mut context.draft))
+        }
+        Ok(_) => Ok(Access::denied()),
+        Err(second @ Rejection::SecondKey) => Err(meter.stop(Abort::Refused(second.into_reply()))),
+        // A script that caught this would go on to commit half of its work.
+        Err(Rejection::Unsupported(error)) if words.first().is_some_and(|it| is_in_redis(it)) => {
+            Err(meter.stop(Abort::Refused(error)))
+        }
+        Err(rejection) => {
+            context.was_refused |= matches!(rejection, Rejection::Unsupported(_));
+            Ok(rejection.into_reply())
+        }
+    }
+}
+
+/// Whether scripts can call a command of this name in Redis 7.0.
+fn is_in_redis(name: &[u8]) -> bool {
+    include_str!("redis-commands.txt").split_ascii_whitespace().any(|it| syntax::is(name, it))
+}
+
+/// `string.find`, except that a malformed pattern gives `false` and a message.
+fn search(
+    lua: &Lua,
+    (text, pattern, init, is_plain): (LuaString, LuaString, i64, bool),
+    meter: &Meter,
+) -> mlua::Result<MultiValue> {
+    meter.charge(CALL_INSTRUCTIONS)?;
+    let (text, steps) = (text.as_bytes(), meter.instructions_left() as usize);
+    let length = text.len() as i64;
+    let from = if init < 0 { length + init } else { init - 1 }.clamp(0, length) as usize;
+    let steps = steps * PATTERN_STEPS_PER_INSTRUCTION;
+    let mut matcher = Matcher::new(&text, steps);
+    let found = matcher.find(&pattern.as_bytes(), from, is_plain);
+    meter.charge(((steps - matcher.steps) / PATTERN_STEPS_PER_INSTRUCTION) as u64)?;
+    let position = |offset: usize| Value::Number(offset as f64);
+    let mut values = match found {
+        Ok(Some((start, end))) => vec![position(start + 1), position(end)],
+        Ok(None) => return Ok(MultiValue::from_vec(vec![Value::Nil])),
+        Err(Stop::OutOfSteps) => return Err(meter.stop(Abort::Exhausted("instruction")).into()),
+        Err(Stop::Malformed(why @ TOO_COMPLEX)) => return Err(meter.refuse(why).into()),
+        Err(Stop::Malformed(why)) => return lua.pack_multi((false, why)),
+    };
+    for capture in matcher.captures {
+        values.push(match capture {
+            Capture::Text(start, end) => Value::String(lua.create_string(&text[start..end])?),
+            Capture::Position(offset) | Capture::Open(offset) => position(offset + 1),
+        });
+    }
+    Ok(MultiValue::from_vec(values))
+}
