@@ -235,8 +235,9 @@ impl Round<'_> {
         if is_late || !(is_full || reading.can_still_be_held_by(accept, &work.lost)) {
             return self.begin_change();
         }
-        // The newest value may be on its way to the others.
-        let timeout = context.settings.read_timeout;
+        // The newest value may be on its way to the others, who get time for a round trip. A
+        // write-back would take the key from its writer and make other readers disagree too.
+        let timeout = context.settings.read_timeout.max((context.now - work.began_at) * 3 / 2);
         reading.read_deadline.get_or_insert(context.now + timeout);
         self.ask_the_rest();
         let token = self.token();
