@@ -14,7 +14,7 @@ use crate::kv::v2::{
 };
 use crate::kv::{Consistency, Key, Outcome, Refusal};
 
-/// The eventual result of a request. Dropping it must not cancel a write.
+/// The eventual result of a request. A write whose future is dropped may still take effect.
 pub(crate) type Reply<'a, T> = LocalBoxFuture<'a, Result<Indexed<T>, Failure>>;
 
 /// What an admitted request may use.
@@ -112,7 +112,7 @@ pub(crate) trait Registers {
     /// Reads from a quorum without a permit, and so learns the feature level and the restore mark.
     fn catch_up(&self) -> LocalBoxFuture<'_, Result<(), Refusal>>;
 
-    /// Runs an operation. Dropping the future does not cancel it.
+    /// Runs an operation. It may take effect even if the future is dropped.
     fn run(
         &self,
         key: Key,

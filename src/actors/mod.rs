@@ -27,6 +27,7 @@
 //! | `v3` | the etcd v3 keyspace, its watch hub and its lessor |
 //! | `upgrade` | raises the feature level and the index floor |
 //! | `collector` | removes what acceptors hold of deleted keys |
+//! | `pauses` | notices that the process was paused, so that old requests are not taken for new |
 //! | `load` | starts the load generator that a deployment file asks for |
 //! | `memory` | the budgets for requests, responses and events in transit |
 //! | `admission_limit`, `permit`, `timers`, `location`, `store_problems` | what they need |
@@ -47,6 +48,7 @@ mod load;
 mod local_view;
 mod location;
 pub(crate) mod memory;
+pub(crate) mod pauses;
 mod permit;
 mod proposer;
 mod quorum_monitor;

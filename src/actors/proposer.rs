@@ -21,6 +21,7 @@ use tokio::sync::oneshot;
 
 use self::messages::{Lister, Published, Watcher};
 use super::admin::{ConfigurationKeeper, Follow, ProposerView};
+use super::pauses::Moment;
 use super::service::Permit;
 use super::timers::Timers;
 use crate::caspaxos::{
@@ -45,6 +46,9 @@ struct Client {
     answer: Responder,
     /// Held until the command is answered.
     _permit: Option<Permit>,
+    /// The key of a write that is withdrawn if its client goes or the process pauses, and when the
+    /// write arrived.
+    write: Option<(Key, Moment)>,
 }
 
 /// Somebody who waits for the end of what concerns the whole cluster.
@@ -104,6 +108,8 @@ pub struct Proposer {
     unidentified: Option<(Unidentified, RepeatedWarning)>,
     /// When the actor will look at its timers next, if it will.
     wakes_at: Option<Duration>,
+    /// When it next looks for abandoned writes.
+    withdraws_at: Duration,
 }
 
 /// Ballots that others have asked the acceptor of this node for.
@@ -153,6 +159,7 @@ impl Proposer {
                 refusing: HashMap::new(),
                 unidentified: None,
                 wakes_at: None,
+                withdraws_at: Duration::ZERO,
             };
             proposer.link(&configuration, ctx);
             proposer.handle_events([Event::Started], ctx);
@@ -198,6 +205,7 @@ impl Proposer {
     /// Feeds events to the core and runs the effects of all of them.
     fn handle_events(&mut self, events: impl IntoIterator<Item = Event>, ctx: &mut Context<Self>) {
         let now = self.now();
+        self.withdraw_abandoned(now);
         let mut effects = std::mem::take(&mut self.effects);
         for event in events {
             self.core.handle(now, event, &mut effects);

@@ -30,6 +30,12 @@ impl Lease {
         Duration::from_millis(self.ttl_ms)
     }
 
+    /// The index of the change that started the countdown.
+    #[doc(hidden)]
+    pub fn start_index(&self) -> u64 {
+        self.index
+    }
+
     /// Equal for all versions that share a countdown.
     pub(crate) fn countdown(&self) -> (u64, Ballot) {
         (self.index, self.ballot)

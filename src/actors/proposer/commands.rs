@@ -7,8 +7,12 @@ use actix::{AsyncContext, Context, Handler, StreamHandler};
 use super::messages::{OpenInbox, Operation, SubmitTimed};
 use super::{Client, Proposer, Responder};
 use crate::actors::handoff;
+use crate::actors::pauses::Moment;
 use crate::actors::service::Submit;
 use crate::caspaxos::Event;
+
+/// How often the proposer looks for abandoned writes, at most.
+const WITHDRAWAL_INTERVAL: Duration = Duration::from_millis(25);
 
 /// A message with a client's command.
 pub(crate) trait ClientCommand: Send + 'static {
@@ -20,7 +24,8 @@ impl ClientCommand for Submit {
     fn submit_to(self, proposer: &mut Proposer, now: Duration) {
         let Submit { key, submission, timeout, answer, permit } = self;
         let (id, deadline) = (proposer.next_serial(), now + timeout);
-        let client = Client { answer: Responder::Plain(answer), _permit: Some(permit) };
+        let write = (!submission.is_read()).then(|| (key.clone(), Moment::now()));
+        let client = Client { answer: Responder::Plain(answer), _permit: Some(permit), write };
         proposer.clients.insert(id, client);
         let event = Event::Submitted { id, key, submission, deadline };
         proposer.core.handle(now, event, &mut proposer.effects);
@@ -31,7 +36,11 @@ impl ClientCommand for SubmitTimed {
     fn submit_to(self, proposer: &mut Proposer, now: Duration) {
         let SubmitTimed { key, operation, timeout, answer, permit, overdue } = self;
         let (id, deadline) = (proposer.next_serial(), now + timeout);
-        proposer.clients.insert(id, Client { answer: Responder::Timed(answer), _permit: permit });
+        // A function may serve many clients, and leaves out those that have gone.
+        let is_write = matches!(&operation, Operation::Command(it, ..) if !it.is_read());
+        let write = is_write.then(|| (key.clone(), Moment::now()));
+        let client = Client { answer: Responder::Timed(answer), _permit: permit, write };
+        proposer.clients.insert(id, client);
         let Proposer { core, effects, .. } = proposer;
         overdue
             .into_iter()
@@ -49,12 +58,32 @@ impl ClientCommand for SubmitTimed {
 }
 
 impl Proposer {
+    /// Keeps abandoned writes from being tried again: a late delete could free the lock of the
+    /// next holder. It must precede the events that let rounds go on.
+    pub(super) fn withdraw_abandoned(&mut self, now: Duration) {
+        if now < self.withdraws_at {
+            return;
+        }
+        self.withdraws_at = now + WITHDRAWAL_INTERVAL;
+        for (id, client) in &self.clients {
+            let Some((key, arrived)) = &client.write else { continue };
+            let has_gone = match &client.answer {
+                Responder::Plain(answer) => answer.is_closed(),
+                Responder::Timed(answer) => answer.is_closed(),
+            };
+            if has_gone || arrived.precedes_pause() {
+                self.core.withdraw(now, *id, key, &mut self.effects);
+            }
+        }
+    }
+
     fn submit_all<C: ClientCommand>(
         &mut self,
         commands: impl IntoIterator<Item = C>,
         ctx: &mut Context<Self>,
     ) {
         let now = self.now();
+        self.withdraw_abandoned(now);
         commands.into_iter().for_each(|command| command.submit_to(self, now));
         self.handle_events([], ctx);
     }

@@ -17,6 +17,7 @@ use futures::Stream;
 use tokio::time::Instant;
 
 use super::idleness::Idleness;
+use super::presence::Since;
 
 /// How long a connection may go without a request that is answered. It is longer
 /// than an idle connection is kept.
@@ -32,6 +33,9 @@ pub struct Activity {
     has_more: Cell<bool>,
     /// Whether a response without a known end is being sent.
     pub(super) is_streaming: Cell<bool>,
+    /// Whether the client has closed its side, as of the last attempt to read.
+    pub(super) has_closed: Cell<bool>,
+    since: Cell<Since>,
     /// Who reads, or was not let read.
     reader: RefCell<Option<Waker>>,
     pub(super) idleness: Arc<Idleness>,
@@ -64,6 +68,8 @@ impl Activity {
             stage: Cell::new(Stage::waiting()),
             has_more: Cell::new(false),
             is_streaming: Cell::new(false),
+            has_closed: Cell::new(false),
+            since: Cell::new(Since::now()),
             reader: RefCell::default(),
             idleness: Arc::new(Idleness::new()),
             registered: RefCell::default(),
@@ -93,10 +99,16 @@ impl Activity {
 
     /// The request was answered, for the last time on this connection or not.
     pub fn end(&self, is_last: bool) {
+        self.since.set(Since::now());
         self.enter(match is_last {
             true => Stage::Ended,
             false => Stage::waiting(),
         });
+    }
+
+    /// Whether the client has stopped waiting for the response.
+    pub(crate) fn is_abandoned(&self) -> bool {
+        self.has_closed.get() && self.since.get().is_old()
     }
 
     /// Whom the next stage, or a dismissal, wakes.

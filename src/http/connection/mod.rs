@@ -5,5 +5,6 @@ pub mod connections;
 mod idleness;
 pub mod persistence;
 pub mod portions;
+pub(crate) mod presence;
 pub mod sending;
 pub mod turns;

@@ -34,6 +34,7 @@ use tokio_rustls::server::TlsStream;
 use tokio_util::either::Either;
 
 use super::activity::{Activity, Stage, TIMEOUT};
+use super::presence::has_closed;
 use super::turns::{PORTION_BYTES, Turn, wait_for_turn};
 
 /// How long it is waited, after the last answer, that nothing comes any more.
@@ -214,6 +215,8 @@ impl AsyncRead for Portions {
         if this.activity.is_streaming.get() {
             return this.poll_disconnect(cx);
         }
+        // The HTTP server tries to read whenever it wakes up, before it resumes a handler.
+        this.activity.has_closed.set(has_closed(this.tcp()));
         match this.may_read(cx) {
             Some(true) => {}
             Some(false) => return Poll::Pending,

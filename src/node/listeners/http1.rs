@@ -11,6 +11,8 @@ use actix_service::map_config;
 use actix_web::dev::{
     AppConfig, RequestHead, Service, ServiceFactory, ServiceRequest, ServiceResponse,
 };
+use actix_web::error::InternalError;
+use actix_web::http::{Method, Uri};
 use actix_web::{App, Error, web};
 use futures::FutureExt;
 use futures::future::{Either, LocalBoxFuture};
@@ -20,17 +22,20 @@ use super::hosts;
 use crate::config::Users;
 use crate::grpc::{self, gateway};
 use crate::http::admin::page::V3_READS;
+use crate::http::connection::presence;
 use crate::http::root_access::RequireRoot;
 use crate::http::{
     self, Access, Activity, ApiError, Authorization, ClientState, Connections, Guard, Portions,
     Recorder, Route,
 };
+use crate::kv::Refusal;
 use crate::node::threads::PerThread;
 
 /// How long a connection may take to end.
 const DISCONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long an idle connection is kept open.
 const KEEP_ALIVE: Duration = Duration::from_secs(75);
+const ABANDONED: &str = "the client closed its connection before the write was done";
 
 /// What the client APIs use on one thread. Requests on different threads then share few
 /// reference counts.
@@ -138,7 +143,12 @@ impl Checks {
         // The gateway records metrics per v3 method.
         let began = (v3.is_none() && self.recorder.is_some()).then(Instant::now);
         let persistence = http::Persistence::of(request.head());
-        let response = match (self.check(&request, v3.is_some()), v3) {
+        let write = writes_keys(request.head(), v3.is_some()).then(|| request.uri().clone());
+        let checked = match write.is_some() && activity.is_abandoned() {
+            true => Err(Refusal::Failed(ABANDONED.into()).into()),
+            false => self.check(&request, v3.is_some()),
+        };
+        let response = match (checked, v3) {
             (Ok(()), None) => Either::Left(routes.call(request)),
             (Ok(()), Some(v3)) => {
                 Either::Right(gateway::respond(v3.clone(), request).map(Ok).boxed_local())
@@ -148,7 +158,17 @@ impl Checks {
                 Either::Right(futures::future::ok(request.into_response(response)).boxed_local())
             }
         };
-        response.map(move |mut response| {
+        async move {
+            let mut response = tokio::select! {
+                biased;
+                response = response => response,
+                // Dropping the handler keeps the protocol from trying the write again.
+                () = presence::until(|| activity.is_abandoned()), if write.is_some() => {
+                    let path = write.as_ref().map_or("", Uri::path);
+                    let response = http::refuse(path, Refusal::Unknown(ABANDONED.into()).into());
+                    Err(InternalError::from_response(ABANDONED, response).into())
+                }
+            };
             if let (Ok(response), Some(recorder), Some(began)) = (&response, &self.recorder, began)
             {
                 recorder.record(response, began);
@@ -158,7 +178,20 @@ impl Checks {
             });
             activity.end(is_last);
             response
-        })
+        }
+    }
+}
+
+/// Whether a request may change keys or leases. Operators' requests run to their end instead.
+fn writes_keys(head: &RequestHead, is_v3: bool) -> bool {
+    let path = head.uri.path();
+    match head.method {
+        _ if is_v3 => ["/kv/put", "/kv/deleterange", "/kv/txn", "/lease/revoke"]
+            .iter()
+            .any(|method| path.ends_with(method)),
+        Method::GET | Method::HEAD => false,
+        Method::PUT if !path.starts_with("/v2/") => true,
+        _ => path.starts_with("/v2/keys") || path == "/change",
     }
 }
 

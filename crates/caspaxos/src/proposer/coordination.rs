@@ -67,6 +67,15 @@ impl Proposer {
         self.step(now, effects, |proposer| proposer.submit(key, pending));
     }
 
+    /// Fails a command whose client has gone, so that it is not applied to any value that is found
+    /// from now on. An accept that was sent already may still be chosen.
+    #[doc(hidden)]
+    pub fn withdraw(&mut self, now: Instant, id: CommandId, key: &Key, effects: &mut Vec<Effect>) {
+        self.step(now, effects, |proposer| {
+            proposer.at_work(key, |round| round.work.waiting.withdraw(id, round.context));
+        });
+    }
+
     /// Starts timing a lease that another proposer of this node found chosen, without waiting for
     /// the feeds to report it.
     #[doc(hidden)]

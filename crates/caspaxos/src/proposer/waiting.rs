@@ -290,6 +290,11 @@ impl Waiting {
         }
     }
 
+    /// Fails a client's command as if its deadline had passed.
+    pub fn withdraw(&mut self, id: CommandId, context: &mut Context) {
+        self.fail(|pending| matches!(pending.asker, Asker::Client(own) if own == id), context);
+    }
+
     /// Answers the ones whose deadline has passed.
     pub fn expire(&mut self, context: &mut Context) {
         let now = context.now;

@@ -1,0 +1,81 @@
+//! Notices that the whole process was paused, as by SIGSTOP, a suspended VM or heavy swapping.
+//!
+//! A request that waited through a pause looks new, although its client may have given up long ago.
+
+use std::sync::LazyLock;
+use std::sync::atomic::AtomicU64;
+use std::sync::atomic::Ordering::SeqCst;
+use std::time::Duration;
+
+use rustix::time::{ClockId, clock_gettime};
+use tokio::sync::Notify;
+
+const TICK: Duration = Duration::from_millis(250);
+/// The shortest gap between ticks that counts as a pause.
+const PAUSE_MS: u64 = 1000;
+/// How long the system may take to deliver what was sent during a pause.
+pub(crate) const BACKLOG: Duration = TICK;
+
+static TICKED_MS: AtomicU64 = AtomicU64::new(0);
+static RESUMED_MS: AtomicU64 = AtomicU64::new(0);
+static SETTLED: Notify = Notify::const_new();
+
+/// A moment, on a clock that also runs while the machine is suspended.
+#[derive(Clone, Copy)]
+pub(crate) struct Moment(u64);
+
+impl Moment {
+    pub fn now() -> Moment {
+        LazyLock::force(&HAS_TICKS);
+        Moment(now_ms())
+    }
+
+    /// Whether the process has been paused since.
+    pub fn precedes_pause(self) -> bool {
+        resumed_ms() > self.0
+    }
+
+    /// Whether it has been paused since, or within `margin` before.
+    pub fn is_near_pause(self, margin: Duration) -> bool {
+        let resumed = resumed_ms();
+        resumed > 0 && resumed + margin.as_millis() as u64 > self.0
+    }
+}
+
+/// Resolves when [`BACKLOG`] has passed after a pause.
+pub(crate) async fn settled() {
+    SETTLED.notified().await;
+}
+
+/// The ticks have a thread of their own, so that a busy event loop is not taken for a pause.
+static HAS_TICKS: LazyLock<bool> = LazyLock::new(|| {
+    TICKED_MS.store(now_ms(), SeqCst);
+    let ticks = || loop {
+        std::thread::sleep(TICK);
+        let now = now_ms();
+        let previous = TICKED_MS.load(SeqCst);
+        if now.saturating_sub(previous) > PAUSE_MS {
+            RESUMED_MS.store(now, SeqCst);
+        }
+        TICKED_MS.store(now, SeqCst);
+        if previous == RESUMED_MS.load(SeqCst) {
+            SETTLED.notify_waiters();
+        }
+    };
+    let started = std::thread::Builder::new().name("pauses".into()).spawn(ticks);
+    started.inspect_err(|error| log::error!("pauses will go unnoticed: {error}")).is_ok()
+});
+
+/// When the latest pause ended. Other threads may wake up before the one that ticks.
+fn resumed_ms() -> u64 {
+    let now = now_ms();
+    match *HAS_TICKS && now.saturating_sub(TICKED_MS.load(SeqCst)) > PAUSE_MS {
+        true => now,
+        false => RESUMED_MS.load(SeqCst),
+    }
+}
+
+fn now_ms() -> u64 {
+    let time = clock_gettime(ClockId::Boottime);
+    time.tv_sec as u64 * 1000 + time.tv_nsec as u64 / 1_000_000
+}
