@@ -227,6 +227,7 @@ impl Node {
             if options.await_restore {
                 state.await_restore();
             }
+            state.service.set_redis_address(options.redis);
             let clients = Clients::new(deployment, &security, &pool, state);
             listeners.extend(options.redis.map(|at| clients.listen_for_redis(at)).transpose()?);
             listeners.extend(clients.listen()?);

@@ -4,6 +4,7 @@
 //! its connection's task. If others have arrived by then, a new task commits batches until the
 //! queue is empty. [`resp::commit()`] makes the decisions.
 
+mod guesses;
 mod register;
 mod scripts;
 
@@ -13,6 +14,7 @@ use std::time::Instant;
 use resp::{Batch, Committed, Failed, Queues, Reply, Request, ScriptCache, State};
 use tokio::sync::oneshot;
 
+use self::guesses::Guesses;
 use self::register::KeyRegister;
 use self::scripts::Scripts;
 use super::service::Service;
@@ -35,12 +37,14 @@ impl Waiter {
 pub(crate) struct RedisQueues {
     service: Service,
     queues: Mutex<Queues<Waiter>>,
+    guesses: Guesses,
     scripts: Scripts,
 }
 
 impl RedisQueues {
     pub(crate) fn new(service: Service) -> Arc<RedisQueues> {
-        Arc::new(RedisQueues { service, queues: Mutex::default(), scripts: Scripts::start() })
+        let (guesses, scripts) = (Guesses::new(), Scripts::start());
+        Arc::new(RedisQueues { service, queues: Mutex::default(), guesses, scripts })
     }
 
     pub(crate) fn scripts(&self) -> Arc<ScriptCache> {
@@ -69,10 +73,28 @@ impl RedisQueues {
         // The key may have become idle since.
         if was_idle {
             let committer = Committer { node: self.clone(), key, is_done: false };
-            tokio::task::spawn_local(committer.run(None));
+            tokio::task::spawn_local(committer.run());
         }
         let stopped = |_| Err(Refusal::Unknown("the node stopped during the request".into()));
         result.await.unwrap_or_else(stopped)
+    }
+
+    /// Commits a batch that has the key to itself on this node.
+    async fn commit(
+        &self,
+        key: &Key,
+        batch: &Batch,
+        deadline: Instant,
+    ) -> Result<Vec<Reply>, Failed> {
+        let register =
+            KeyRegister { service: &self.service, scripts: &self.scripts, key, deadline };
+        let may_write = !batch.requests().iter().all(Request::is_read_only);
+        let guess = may_write.then(|| self.guesses.take(key)).flatten();
+        let Committed { replies, state } = resp::commit(batch, guess, &register).await?;
+        if may_write {
+            self.guesses.put(key, state);
+        }
+        Ok(replies)
     }
 
     fn lock(&self) -> MutexGuard<'_, Queues<Waiter>> {
@@ -90,25 +112,19 @@ struct Committer {
 impl Committer {
     /// Commits the request that found the key idle, and leaves later ones to a task.
     async fn commit_first(mut self, request: Request, deadline: Instant) -> Result<Reply, Refusal> {
-        let (RedisQueues { service, scripts, .. }, key) = (&*self.node, &self.key);
-        let register = KeyRegister { service, scripts, key, deadline };
-        let (result, guess) = match resp::commit(&Batch::new(vec![request]), None, &register).await
-        {
-            Ok(Committed { mut replies, state }) => (Ok(replies.remove(0)), Some(state)),
-            Err(Failed { refusal, .. }) => (Err(refusal), None),
-        };
+        let result = self.node.commit(&self.key, &Batch::new(vec![request]), deadline).await;
         if let Some((requests, waiters)) = self.take() {
             tokio::task::spawn_local(async move {
-                let guess = self.commit(requests, waiters, guess).await;
-                self.run(guess).await;
+                self.commit(requests, waiters).await;
+                self.run().await;
             });
         }
-        result
+        result.map(|mut replies| replies.remove(0)).map_err(|failed| failed.refusal)
     }
 
-    async fn run(mut self, mut guess: Option<State>) {
+    async fn run(mut self) {
         while let Some((requests, waiters)) = self.take() {
-            guess = self.commit(requests, waiters, guess).await;
+            self.commit(requests, waiters).await;
         }
     }
 
@@ -118,14 +134,8 @@ impl Committer {
         next
     }
 
-    /// Commits one batch and responds. Returns the key's state afterwards, if it is known.
-    async fn commit(
-        &self,
-        mut requests: Vec<Request>,
-        mut waiters: Vec<Waiter>,
-        guess: Option<State>,
-    ) -> Option<State> {
-        let (RedisQueues { service, scripts, .. }, key) = (&*self.node, &self.key);
+    /// Commits one batch and responds.
+    async fn commit(&self, mut requests: Vec<Request>, mut waiters: Vec<Waiter>) {
         let now = Instant::now();
         let overdue = waiters.iter().take_while(|waiter| waiter.deadline <= now).count();
         requests.drain(..overdue);
@@ -133,24 +143,20 @@ impl Committer {
             let why = "the request timed out behind earlier ones on its key";
             waiter.respond(Err(Refusal::Failed(why.into())));
         }
-        let deadline = waiters.last()?.deadline;
+        let Some(deadline) = waiters.last().map(|waiter| waiter.deadline) else { return };
         let batch = Batch::new(requests);
-        let register = KeyRegister { service, scripts, key, deadline };
-        let result = resp::commit(&batch, guess, &register).await;
+        let result = self.node.commit(&self.key, &batch, deadline).await;
 
-        let ended =
-            result.as_ref().map_or_else(|failed| failed.requests, |done| done.replies.len());
+        let ended = result.as_ref().map_or_else(|failed| failed.requests, Vec::len);
         if ended < waiters.len() {
-            self.node.lock().put_back(key, &batch, waiters.split_off(ended));
+            self.node.lock().put_back(&self.key, &batch, waiters.split_off(ended));
         }
         match result {
-            Ok(Committed { replies, state }) => {
+            Ok(replies) => {
                 waiters.into_iter().zip(replies).for_each(|(each, reply)| each.respond(Ok(reply)));
-                Some(state)
             }
             Err(Failed { refusal, .. }) => {
                 waiters.into_iter().for_each(|each| each.respond(Err(refusal.clone())));
-                None
             }
         }
     }

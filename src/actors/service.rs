@@ -29,8 +29,8 @@ use crate::identity::{FeatureLevel, Raise};
 use crate::kv::{Answer, Command, Consistency, Key, Listed, Record, Refusal, Scope, Submission};
 use crate::raft::{ChangeError, Changed, MemberChange};
 
-/// A command for the protocol actor. It carries its own way back, so that a
-/// client that goes away cancels nothing, and the permit it was let in with.
+/// A command for the protocol actor. It carries its way back and the permit it was let in with.
+/// If its client goes away, a write may still take effect but is not tried again.
 #[derive(Message)]
 #[rtype(result = "()")]
 pub struct Submit {
@@ -103,6 +103,7 @@ pub struct Service {
     queue: Arc<Queue>,
     is_closed: Arc<AtomicBool>,
     awaits_restore: bool,
+    redis_address: Option<std::net::SocketAddr>,
     before_adding: Option<Arc<Precondition>>,
 }
 
@@ -155,6 +156,7 @@ impl Service {
             queue: Arc::default(),
             is_closed: Arc::default(),
             awaits_restore: false,
+            redis_address: None,
             before_adding: None,
         }
     }

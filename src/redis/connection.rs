@@ -1,23 +1,30 @@
-//! Runs a connection's commands one after another, and decides when the connection ends.
+//! Reads a connection's commands one after another, and decides when the connection ends.
+
+mod commands;
 
 use std::future::pending;
 use std::io;
 use std::rc::Rc;
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use bytes::Bytes;
-use resp::{Action, Parser, Reply, Request, Session};
+use resp::{Parser, Reply, Session};
+use tokio::sync::broadcast::Receiver;
 use tokio::time::{Instant, sleep_until};
 
-use super::login::{self, Login};
+use self::commands::{REVOKED, explain};
+use super::login::Login;
+use super::peers::Announcement;
 use super::quorum::OutageWatch;
 use super::server::Server;
 use super::socket::Socket;
+use crate::actors::pauses::{self, BACKLOG, Moment};
 use crate::http::Stream;
 use crate::http::connection::connections::Connection;
+use crate::http::connection::presence::Since;
 use crate::http::connection::turns::next_turn;
-use crate::http::outcome::Outcome;
-use crate::kv::Refusal;
 use crate::tls::Caller;
 
 /// How long a client may take to log in, or to send a request or a large transaction.
@@ -28,12 +35,6 @@ const MAX_REPLY_DELAY: Duration = Duration::from_millis(10);
 /// How many pipelined commands run before other tasks do. Those such as `PING` never wait, and
 /// with one thread a long pipeline of them would hold up consensus too.
 const COMMANDS_PER_TURN: usize = 64;
-
-const WRONG_PASSWORD: &str = "WRONGPASS invalid username-password pair or user is disabled.";
-/// Clients recognize this wording, and continue without a password.
-const NO_USERS: &str = "ERR AUTH <password> called without any password configured for the \
-                        default user. Are you sure your configuration is correct?";
-const REVOKED: &str = "NOAUTH this connection's user was removed or its token replaced";
 
 /// Serves a client until either side closes the connection.
 pub(crate) async fn serve(
@@ -49,6 +50,10 @@ pub(crate) async fn serve(
         parser: Parser::default(),
         session: server.api.new_session(),
         outages: server.api.quorum.watch(),
+        announcements: None,
+        since: Since::now(),
+        has_gone: Arc::default(),
+        fresh_since: Some(Moment::now()),
         deadline: None,
         unsent_since: None,
         slot,
@@ -72,6 +77,13 @@ struct Client {
     session: Session,
     login: Option<Login>,
     outages: OutageWatch,
+    /// Present while it has subscriptions.
+    announcements: Option<Receiver<Announcement>>,
+    since: Since,
+    /// Whether the client has stopped waiting. Its queued request shares it.
+    has_gone: Arc<AtomicBool>,
+    /// Unless the process has paused since, no input has waited while the node was away.
+    fresh_since: Option<Moment>,
     /// When the client must have sent what the node is waiting for.
     deadline: Option<Instant>,
     /// When the first command finished whose reply is being held back.
@@ -122,6 +134,12 @@ impl Client {
 
     /// Sends the replies so far, and waits for more input.
     async fn receive(&mut self) -> io::Result<Next> {
+        let is_incomplete = !self.socket.input.is_empty() || self.parser.held_bytes() > 0;
+        // After an absence, input is fresh again once all that was waiting has been read.
+        let now = Moment::now();
+        let is_fresh = self.fresh_since.is_some_and(|since| !since.is_near_pause(BACKLOG))
+            || !(is_incomplete || self.socket.has_input());
+        self.fresh_since = is_fresh.then_some(now);
         let is_sent = self.socket.try_send().await?;
         self.unsent_since = None;
         let is_authenticated = self.is_authenticated();
@@ -132,7 +150,6 @@ impl Client {
                 Ok(holds_memory) => holds_memory,
                 Err(refusal) => return Ok(self.close_with(explain(&refusal).1).await),
             };
-        let is_incomplete = !self.socket.input.is_empty() || self.parser.held_bytes() > 0;
         let is_awaited = is_incomplete || holds_memory || !is_authenticated;
         self.deadline =
             is_awaited.then(|| self.deadline.unwrap_or_else(|| Instant::now() + RECEIVE_TIMEOUT));
@@ -144,8 +161,16 @@ impl Client {
             }
         };
         if is_authenticated {
+            // Pools keep thousands of idle connections, for which only the watchers' cap has room.
+            let _ = self.slot.join_watchers();
             self.slot.set_busy(false);
         }
+        let announced = async {
+            match &mut self.announcements {
+                Some(announcements) if is_sent => announcements.recv().await,
+                Some(_) | None => pending().await,
+            }
+        };
         let read_bytes = tokio::select! {
             biased;
             () = self.slot.dismissed() => 0,
@@ -156,6 +181,13 @@ impl Client {
             }
             read = self.socket.read() => read?,
             () = self.outages.must_leave(), if is_sent && !is_incomplete => 0,
+            () = pauses::settled() => return Ok(Next::Continue),
+            announcement = announced => {
+                // A client that has missed some learns more by connecting again.
+                let Ok(announcement) = announcement else { return Ok(Next::Close) };
+                self.announce(&announcement);
+                return Ok(Next::Continue);
+            }
         };
         if is_authenticated {
             self.slot.set_busy(true);
@@ -167,31 +199,14 @@ impl Client {
         if self.is_revoked() {
             return Ok(self.close_with(Reply::error(REVOKED)).await);
         }
-        let (is_authenticated, mut may_have_written) = (self.is_authenticated(), false);
-        let api = &self.server.api;
-        let reply = match self.session.handle(words, is_authenticated) {
-            Action::Reply(reply) => reply,
-            Action::Quit => return Ok(self.close_with(Reply::OK).await),
-            Action::Auth(credentials) => self.log_in(credentials),
-            Action::Info(sections) => api.identity.info(&sections, &api.metrics),
-            Action::Sentinel(query) => {
-                api.identity.sentinel(query, &api.quorum, &self.socket.stream).await
-            }
-            Action::Run(request) => {
-                may_have_written = !request.is_read_only();
-                self.commit(request).await
-            }
-        };
+        let task = self.session.task(words, self.is_authenticated());
+        if let Next::Close = self.perform(task).await {
+            return Ok(Next::Close);
+        }
+        self.since = Since::now();
         // Neither failed logins nor the commands of an open transaction gain time.
         if self.is_authenticated() && self.session.held_bytes() == 0 {
             self.deadline = None;
-        }
-        if self.socket.push(reply, self.session.protocol()).await.is_err() {
-            let error = match may_have_written {
-                true => "UNKNOWN the command ran, but there is no memory for its reply",
-                false => "TRYAGAIN there is no memory for the reply",
-            };
-            self.push_short(Reply::error(error)).await;
         }
         if !self.socket.input.is_empty() {
             let now = Instant::now();
@@ -203,47 +218,12 @@ impl Client {
         Ok(Next::Continue)
     }
 
-    /// Runs a command, a script or a transaction.
-    async fn commit(&mut self, mut request: Request) -> Reply {
-        let (name, began) = (request.name(), Instant::now());
-        self.socket.shrink_input(request.size_bytes());
-        let result = match self.authorize(&mut request) {
-            Err(denial) => Ok(denial),
-            Ok(()) if self.outages.is_failing() => {
-                Err(Refusal::Failed("this node cannot serve commands; use another one".into()))
-            }
-            Ok(()) => self.server.api.queues.run(request).await,
-        };
-        let (outcome, reply) = match result {
-            Ok(reply) if reply.is_error() => (Outcome::Refused, reply),
-            Ok(reply) => (Outcome::Done, reply),
-            Err(refusal) => explain(&refusal),
-        };
-        self.outages.record(matches!(outcome, Outcome::Failed | Outcome::Unknown));
-        self.server.metrics.record(name, outcome, began.elapsed());
-        reply
-    }
-
-    fn authorize(&self, request: &mut Request) -> Result<(), Reply> {
-        let Some(users) = &self.server.users else { return Ok(()) };
-        let users = users.borrow();
-        let user = self.login.as_ref().and_then(|login| login.user(&users));
-        login::authorize(request, user.ok_or_else(|| Reply::error(REVOKED))?)
-    }
-
-    /// As in Redis, a failed attempt leaves an earlier login in place.
-    fn log_in(&mut self, credentials: resp::Login) -> Reply {
-        let name = credentials.user.as_deref();
-        match &self.server.users {
-            Some(users) => match Login::by_token(&users.borrow(), name, &credentials.password) {
-                Some(login) => self.login = Some(login),
-                None => return Reply::error(WRONG_PASSWORD),
-            },
-            None if name.is_none() => return Reply::error(NO_USERS),
-            None if login::is_default(name) => {}
-            None => return Reply::error(WRONG_PASSWORD),
+    fn announce(&mut self, announcement: &Announcement) {
+        for (channel, text) in self.server.api.discovery.announce(announcement, &self.socket.stream)
+        {
+            self.socket
+                .push_messages(self.session.messages(channel, &text), self.session.protocol());
         }
-        self.session.authenticated(credentials)
     }
 
     async fn close_with(&mut self, reply: Reply) -> Next {
@@ -255,19 +235,4 @@ impl Client {
         // Only large replies can fail.
         let _ = self.socket.push(reply, self.session.protocol()).await;
     }
-}
-
-/// Some clients resend a command after `TRYAGAIN`, `READONLY`, `LOADING` or `CLUSTERDOWN`. None
-/// knows `UNKNOWN`, so that reaches the application.
-fn explain(refusal: &Refusal) -> (Outcome, Reply) {
-    let (outcome, code) = match refusal {
-        Refusal::Unknown(_) | Refusal::Superseded => {
-            (Outcome::Unknown, "UNKNOWN the command may or may not take effect:")
-        }
-        Refusal::Failed(_) | Refusal::Stopping | Refusal::Overloaded | Refusal::Full(_) => {
-            (Outcome::Failed, "TRYAGAIN")
-        }
-        Refusal::TooLarge(_) | Refusal::IdReused => (Outcome::Refused, "ERR"),
-    };
-    (outcome, Reply::error(format!("{code} {refusal}")))
 }

@@ -1,18 +1,22 @@
-//! The replies to `SENTINEL` and `INFO`. Every node poses as a Sentinel that monitors one master,
-//! the node itself, and knows no replicas or other Sentinels.
+//! Sentinel's discovery protocol. Every node poses as a Sentinel that monitors one master, the node
+//! itself, and knows the other nodes as Sentinels.
 
-use std::fmt::Write;
+use std::collections::VecDeque;
 use std::net::{IpAddr, SocketAddr};
+use std::sync::{Arc, Mutex, MutexGuard};
 
 use bytes::Bytes;
-use resp::{REDIS_VERSION, Reply, Sentinel};
+use resp::{Reply, Sentinel};
 
+use super::peers::{Address, Announcement, Peers};
 use super::quorum::Quorum;
-use crate::http::{Metrics, Stream};
+use crate::http::Stream;
 use crate::tls::Tls;
 
 /// The names in `SENTINEL MASTERS` besides the cluster's. The second is Redis's own default.
 const MASTER_NAMES: [&str; 2] = ["gryadka", "mymaster"];
+const MAX_ASKED_NAMES: usize = 32;
+const MAX_NAME_BYTES: usize = 128;
 
 /// What a node says about itself.
 pub(crate) struct Identity {
@@ -25,41 +29,137 @@ pub(crate) struct Identity {
     pub tls: Option<Tls>,
 }
 
-impl Identity {
-    pub(super) async fn sentinel(&self, query: Sentinel, quorum: &Quorum, via: &Stream) -> Reply {
-        let host = async || quorum.confirm().await.then(|| self.host_on(via));
+/// A node's part in discovery.
+pub(super) struct Discovery {
+    pub identity: Identity,
+    pub peers: Arc<Peers>,
+    quorum: Arc<Quorum>,
+    /// The latest names by which clients have asked for the master. Any name is accepted.
+    asked: Mutex<VecDeque<String>>,
+}
+
+impl Discovery {
+    pub fn new(identity: Identity, peers: Arc<Peers>, quorum: Arc<Quorum>) -> Discovery {
+        Discovery { identity, peers, quorum, asked: Mutex::default() }
+    }
+
+    pub async fn sentinel(&self, query: Sentinel, via: &Stream) -> Reply {
+        if let Sentinel::MasterAddress(name) | Sentinel::Master(name) = &query {
+            self.remember(name);
+        }
+        let own = async || self.quorum.confirm().await.then(|| self.own_address(via));
         match query {
-            Sentinel::Sentinels(_) | Sentinel::Replicas(_) => Reply::Array(Vec::new()),
-            Sentinel::MasterAddress(_) => host().await.map_or(Reply::NullArray, |host| {
-                Reply::Array(vec![Reply::bulk(host), Reply::bulk(self.address.port().to_string())])
+            Sentinel::Replicas(_) => Reply::Array(Vec::new()),
+            Sentinel::Sentinels(_) => {
+                let peers = self.peers.list().await.into_iter();
+                Reply::Array(
+                    peers.map(|(name, at)| instance("sentinel", name.into(), &at, [])).collect(),
+                )
+            }
+            Sentinel::MasterAddress(_) => own().await.map_or(Reply::NullArray, |own| {
+                Reply::Array(vec![Reply::bulk(own.host), Reply::bulk(own.port.to_string())])
             }),
-            Sentinel::Master(name) => match host().await {
-                Some(host) => self.master(name, &host),
+            Sentinel::Master(name) => match own().await {
+                Some(own) => self.master(name, &own),
                 None => Reply::error("ERR No such master with that name: this node has no quorum"),
             },
             Sentinel::Masters => {
-                let Some(host) = host().await else { return Reply::Array(Vec::new()) };
-                let own = Some(self.cluster.as_str()).filter(|name| !MASTER_NAMES.contains(name));
-                let names = MASTER_NAMES.into_iter().chain(own);
-                Reply::Array(names.map(|name| self.master(name.to_owned().into(), &host)).collect())
+                let Some(own) = own().await else { return Reply::Array(Vec::new()) };
+                Reply::Array(
+                    self.names().into_iter().map(|it| self.master(it.into(), &own)).collect(),
+                )
             }
         }
     }
 
-    fn master(&self, name: Bytes, host: &str) -> Reply {
-        let fields = [
-            ("name", name),
-            ("ip", host.to_owned().into()),
-            ("port", self.address.port().to_string().into()),
-            ("flags", "master".into()),
-            ("role-reported", "master".into()),
-            ("num-slaves", "0".into()),
-            ("num-other-sentinels", "0".into()),
-            ("quorum", "1".into()),
-        ];
-        Reply::Map(fields.map(|(name, value)| (Reply::bulk(name), Reply::Bulk(value))).into())
+    /// The reply to `ROLE`. A node that cannot serve poses as a replica that has lost its master.
+    pub fn role(&self, is_serving: bool, via: &Stream) -> Reply {
+        if is_serving {
+            return Reply::Array(vec![
+                Reply::bulk("master"),
+                Reply::Integer(0),
+                Reply::Array(Vec::new()),
+            ]);
+        }
+        let Address { host, port } = self.own_address(via);
+        let (port, state) = (Reply::Integer(port.into()), Reply::bulk("connect"));
+        Reply::Array(vec![Reply::bulk("slave"), Reply::bulk(host), port, state, Reply::Integer(-1)])
     }
 
+    /// The channels and texts of an announcement, for each name of the master.
+    pub fn announce(
+        &self,
+        announcement: &Announcement,
+        via: &Stream,
+    ) -> Vec<(&'static str, Bytes)> {
+        let show = |Address { host, port }: &Address| format!("{host} {port}");
+        let own = show(&self.own_address(via));
+        let (mut names, mut messages) = (self.names(), Vec::new());
+        names.extend(self.asked().iter().cloned());
+        for name in names {
+            let mut add = |channel, text: String| messages.push((channel, text.into()));
+            match announcement {
+                Announcement::SelfDown => add("+sdown", format!("master {name} {own}")),
+                Announcement::PeerDown(old) => {
+                    add("+sdown", format!("master {name} {}", show(old)));
+                    add("+switch-master", format!("{name} {} {own}", show(old)));
+                }
+            }
+        }
+        messages
+    }
+
+    fn names(&self) -> Vec<String> {
+        let own = Some(self.identity.cluster.as_str()).filter(|name| !MASTER_NAMES.contains(name));
+        MASTER_NAMES.into_iter().chain(own).map(str::to_owned).collect()
+    }
+
+    fn remember(&self, name: &[u8]) {
+        // Spaces separate the fields of an announcement.
+        if name.len() > MAX_NAME_BYTES || !name.iter().all(u8::is_ascii_graphic) {
+            return;
+        }
+        let (name, mut asked) = (String::from_utf8_lossy(name).into_owned(), self.asked());
+        if !self.names().contains(&name) {
+            asked.retain(|other| *other != name);
+            asked.push_front(name);
+            asked.truncate(MAX_ASKED_NAMES);
+        }
+    }
+
+    fn asked(&self) -> MutexGuard<'_, VecDeque<String>> {
+        self.asked.lock().expect("a panic ends the process")
+    }
+
+    fn own_address(&self, via: &Stream) -> Address {
+        Address { host: self.identity.host_on(via), port: self.identity.address.port() }
+    }
+
+    fn master(&self, name: Bytes, address: &Address) -> Reply {
+        let fields = [
+            ("role-reported", "master".into()),
+            ("config-epoch", "0".into()),
+            ("num-slaves", "0".into()),
+            ("num-other-sentinels", self.peers.count().to_string().into()),
+            ("quorum", "1".into()),
+        ];
+        instance("master", name, address, fields)
+    }
+}
+
+fn instance(
+    flags: &'static str,
+    name: Bytes,
+    Address { host, port }: &Address,
+    more: impl IntoIterator<Item = (&'static str, Bytes)>,
+) -> Reply {
+    let (host, port) = (host.clone().into(), port.to_string().into());
+    let fields = [("name", name), ("ip", host), ("port", port), ("flags", flags.into())];
+    let fields = fields.into_iter().chain(more);
+    Reply::Map(fields.map(|(name, value)| (Reply::bulk(name), Reply::Bulk(value))).collect())
+}
+
+impl Identity {
     /// The host to announce to the client of this connection.
     fn host_on(&self, stream: &Stream) -> String {
         let (local, server_name) = match stream {
@@ -82,39 +182,6 @@ impl Identity {
         let advertised = self.host.as_deref().filter(|_| !self.address.ip().is_loopback());
         let mut hosts = [advertised, Some(local.as_str()), server_name].into_iter().flatten();
         hosts.find(|host| is_certified(host)).or(advertised).unwrap_or(&local).to_owned()
-    }
-
-    /// The reply to `INFO` with these arguments.
-    pub(super) fn info(&self, wanted: &[Bytes], metrics: &Metrics) -> Reply {
-        let server = format!(
-            "redis_version:{REDIS_VERSION}\r\nredis_mode:standalone\r\narch_bits:{}\r\n\
-             process_id:{}\r\ntcp_port:{}\r\nuptime_in_seconds:{}\r\n\
-             gryadka_version:{}\r\ngryadka_cluster:{}\r\ngryadka_node:{}",
-            usize::BITS,
-            std::process::id(),
-            self.address.port(),
-            metrics.age().as_secs(),
-            env!("CARGO_PKG_VERSION"),
-            self.cluster,
-            self.node,
-        );
-        let is_named = |name: &str| wanted.iter().any(|it| it.eq_ignore_ascii_case(name.as_ref()));
-        let is_all =
-            wanted.is_empty() || ["default", "all", "everything"].into_iter().any(is_named);
-        let mut text = String::new();
-        for (section, fields) in [
-            ("Server", server.as_str()),
-            ("Memory", "maxmemory_policy:noeviction"),
-            ("Persistence", "loading:0"),
-            ("Replication", "role:master\r\nconnected_slaves:0"),
-            ("Cluster", "cluster_enabled:0"),
-        ] {
-            if is_all || is_named(section) {
-                let gap = if text.is_empty() { "" } else { "\r\n" };
-                let _ = write!(text, "{gap}# {section}\r\n{fields}\r\n");
-            }
-        }
-        Reply::Text(text.into())
     }
 }
 

@@ -53,14 +53,14 @@ pub(super) fn authorize(request: &mut Request, user: &User) -> Result<(), Reply>
 }
 
 /// As in the other APIs, but `:` separates the parts of a name too. Whoever may use the register
-/// through v2 may also use it here.
-fn may_use(user: &User, register: &Key) -> bool {
+/// through v2 may also use it here. A prefix applies in every database.
+pub(super) fn may_use(user: &User, register: &Key) -> bool {
     let Some(own) = &user.keys else { return true };
-    let is_own = |key: Vec<u8>| {
+    let is_own = |(_, key): (u8, Vec<u8>)| {
         let rest = key.strip_prefix(own.as_bytes());
         rest.is_some_and(|rest| matches!(rest.first(), None | Some(b'/' | b':')))
     };
-    user.may_use(register.as_str()) || resp::unescape_key(register.as_str()).is_some_and(is_own)
+    user.may_use(register.as_str()) || resp::locate_key(register.as_str()).is_some_and(is_own)
 }
 
 #[cfg(test)]

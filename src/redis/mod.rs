@@ -5,11 +5,13 @@
 //! | file | what it has |
 //! |---|---|
 //! | `server` | what the connections of a node, and of one thread, share |
-//! | `connection` | runs a connection's commands in order, and decides when it ends |
+//! | `connection` | reads a connection's commands in order, and decides when it ends |
+//! | `connection::commands` | runs one command, unless it was abandoned |
 //! | `socket` | buffers requests and replies within the memory budget |
 //! | `login` | who the client is, and which keys it may use |
 //! | `quorum` | whether this node can serve |
-//! | `discovery` | the replies to `SENTINEL` and `INFO` |
+//! | `discovery`, `peers` | Sentinel's replies and announcements, and the other nodes that they name |
+//! | `info`, `scan` | the replies to `INFO`, `SCAN` and `DBSIZE` |
 //! | `metrics` | command latency and outcomes |
 //!
 //! Clients resend what a closed connection left unanswered. So the node closes a connection only
@@ -18,9 +20,12 @@
 
 mod connection;
 mod discovery;
+mod info;
 mod login;
 mod metrics;
+mod peers;
 mod quorum;
+mod scan;
 mod server;
 mod socket;
 

@@ -1,9 +1,8 @@
-//! Whether this node can serve, for discovery and for sending clients elsewhere.
+//! Whether this node can serve, for discovery, health checks and sending clients elsewhere.
 //!
 //! One probe at a time, a linearizable read, stands for all connections. A probe that is overdue
-//! stops the node from naming itself; a probe that fails also closes idle connections. Once the
-//! node has named itself to a Sentinel client, it probes often and an overdue probe closes them
-//! too: such clients know other nodes, while the rest would only reconnect to this one.
+//! stops the node from naming itself. A probe that fails begins an outage, which fails health checks
+//! and closes idle connections.
 //!
 //! Safety never depends on any of this, since every command goes through a quorum.
 
@@ -40,6 +39,7 @@ pub(super) struct Quorum {
     outages: watch::Sender<Outages>,
     probe_now: Notify,
     has_sentinel_clients: AtomicBool,
+    has_served: AtomicBool,
     is_stopping: AtomicBool,
 }
 
@@ -50,28 +50,22 @@ impl Quorum {
             outages: watch::Sender::default(),
             probe_now: Notify::new(),
             has_sentinel_clients: AtomicBool::new(false),
+            has_served: AtomicBool::new(false),
             is_stopping: AtomicBool::new(false),
         }
     }
 
-    /// Probes while there are connections.
+    /// Probes for as long as the node runs.
     pub async fn monitor(self: Arc<Self>, probe: impl AsyncFn() -> Result<(), Refusal>) {
         let mut peak = MAX_PATIENCE / 4;
         loop {
-            let mut interval = INTERVAL;
-            if self.outages.receiver_count() == 0 {
-                // Forget a failure, which may be long over when the next client connects.
-                self.is_reachable.send_if_modified(|it| !std::mem::replace(it, true));
-                self.set_outage(false);
-            } else {
-                let latency = self.check(probe(), (4 * peak).max(MIN_PATIENCE)).await;
-                if let Some(latency) = latency {
-                    peak = latency.max(peak * 7 / 8).min(MAX_PATIENCE / 4);
-                }
-                if latency.is_none() || self.has_sentinel_clients.load(Relaxed) {
-                    interval = SHORT_INTERVAL;
-                }
+            let latency = self.check(probe(), (4 * peak).max(MIN_PATIENCE)).await;
+            if let Some(latency) = latency {
+                peak = latency.max(peak * 7 / 8).min(MAX_PATIENCE / 4);
             }
+            let is_urgent = self.connections() > 0
+                && (latency.is_none() || self.has_sentinel_clients.load(Relaxed));
+            let interval = if is_urgent { SHORT_INTERVAL } else { INTERVAL };
             let _ = timeout(interval, self.probe_now.notified()).await;
         }
     }
@@ -87,13 +81,13 @@ impl Quorum {
             Ok(result) => result,
             Err(_) => {
                 self.is_reachable.send_replace(false);
-                if self.has_sentinel_clients.load(Relaxed) && self.set_outage(true) {
-                    log::warn!("closing idle Redis connections: no quorum within {patience:.1?}");
-                }
                 probe.await
             }
         };
-        if let (true, Err(refusal)) = (self.set_outage(result.is_err()), &result) {
+        self.has_served.fetch_or(result.is_ok(), Relaxed);
+        if let (true, Err(refusal)) = (self.set_outage(result.is_err()), &result)
+            && self.connections() > 0
+        {
             log::warn!("closing idle Redis connections: {refusal}");
         }
         self.is_reachable.send_replace(result.is_ok());
@@ -117,7 +111,7 @@ impl Quorum {
     }
 
     /// Whether the node should name itself to a Sentinel client. Only a probe that ends after
-    /// the call can say yes. The caller must hold an [`OutageWatch`].
+    /// the call can say yes.
     pub async fn confirm(&self) -> bool {
         let mut is_reachable = self.is_reachable.subscribe();
         if !*is_reachable.borrow_and_update() {
@@ -129,6 +123,24 @@ impl Quorum {
             && !self.is_stopping.load(Relaxed);
         self.has_sentinel_clients.fetch_or(is_confirmed, Relaxed);
         is_confirmed
+    }
+
+    /// Whether the latest probe that has ended found a quorum.
+    pub fn is_serving(&self) -> bool {
+        self.has_served.load(Relaxed) && !self.outages.borrow().is_ongoing
+    }
+
+    /// Resolves when the node next stops naming itself.
+    pub async fn lost(&self) {
+        let mut is_reachable = self.is_reachable.subscribe();
+        for awaited in [true, false] {
+            let _ = is_reachable.wait_for(|it| *it == awaited).await;
+        }
+    }
+
+    /// The number of open connections.
+    pub fn connections(&self) -> usize {
+        self.outages.receiver_count()
     }
 
     /// Registers a connection.
@@ -199,7 +211,7 @@ mod tests {
     }
 
     #[actix_web::test]
-    async fn sentinel_clients_are_sent_away_before_their_second_timeout() {
+    async fn the_node_stops_naming_itself_before_a_second_timeout() {
         let (quorum, latency) = start();
         let mut pooled = quorum.watch();
         assert!(quorum.confirm().await);
@@ -207,8 +219,10 @@ mod tests {
         latency.set(2 * PROBE_TIMEOUT);
         sleep(Duration::from_millis(260)).await;
         assert_eq!(quorum.confirm().now_or_never(), Some(false));
+        assert!(quorum.is_serving() && !must_leave(&mut pooled));
+        sleep(PROBE_TIMEOUT).await;
         let mut newcomer = quorum.watch();
-        assert!(must_leave(&mut pooled) && !must_leave(&mut newcomer));
+        assert!(!quorum.is_serving() && must_leave(&mut pooled) && !must_leave(&mut newcomer));
         newcomer.record(true);
         assert!(newcomer.is_failing() && must_leave(&mut newcomer));
 
@@ -220,9 +234,10 @@ mod tests {
     }
 
     #[actix_web::test]
-    async fn other_clients_stay_until_a_probe_fails() {
+    async fn clients_stay_until_a_probe_fails() {
         let (quorum, latency) = start();
         let mut pooled = quorum.watch();
+        assert!(quorum.confirm().await);
         latency.set(PROBE_TIMEOUT - INTERVAL);
         assert!(timeout(10 * PROBE_TIMEOUT, pooled.must_leave()).await.is_err());
         latency.set(2 * PROBE_TIMEOUT);

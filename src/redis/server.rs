@@ -4,37 +4,58 @@ use std::cell::RefCell;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
 
 use resp::Session;
+use tokio::time::timeout;
 
-use super::discovery::Identity;
+use super::discovery::{Discovery, Identity};
 use super::metrics::CommandMetrics;
+use super::peers::Peers;
 use super::quorum::Quorum;
-use crate::actors::RedisQueues;
+use super::scan::Scans;
+use crate::actors::{RedisQueues, Service};
 use crate::config::Users;
 use crate::http::{ClientState, Metrics};
 
+/// How long a health check waits for an outage to turn out to be over.
+const RECOVERY_TIMEOUT: Duration = Duration::from_millis(250);
+
 /// A node's Redis API.
 pub(crate) struct Api {
+    pub(super) service: Service,
     pub(super) queues: Arc<RedisQueues>,
     pub(super) quorum: Arc<Quorum>,
-    pub(super) identity: Identity,
+    pub(super) discovery: Discovery,
+    pub(super) scans: Scans,
     pub(super) metrics: Metrics,
-    next_id: AtomicU64,
+    /// How many connections there have been.
+    pub(super) sessions: AtomicU64,
 }
 
 impl Api {
-    /// Starts monitoring the quorum on the caller's event loop.
+    /// Starts monitoring the quorum and the other nodes on the caller's event loop.
     pub fn start(state: &ClientState, identity: Identity) -> Arc<Api> {
         let (quorum, service) = (Arc::new(Quorum::new()), state.service.clone());
         actix::spawn(quorum.clone().monitor(async move || service.probe_registers().await));
+        let mut others = state.machines.clone();
+        others.remove(&state.node);
         Arc::new(Api {
+            service: state.service.clone(),
             queues: RedisQueues::new(state.service.clone()),
+            discovery: Discovery::new(identity, Peers::start(others, &quorum), quorum.clone()),
             quorum,
-            identity,
+            scans: Scans::new(state.service.clone()),
             metrics: state.metrics.clone(),
-            next_id: AtomicU64::new(1),
+            sessions: AtomicU64::new(0),
         })
+    }
+
+    /// Whether the node passes health checks.
+    pub(super) async fn is_serving(&self) -> bool {
+        self.quorum.is_serving()
+            || timeout(RECOVERY_TIMEOUT, Box::pin(self.service.probe_registers())).await
+                == Ok(Ok(()))
     }
 
     /// Sends clients to other nodes. Commands in flight still get their replies.
@@ -43,7 +64,7 @@ impl Api {
     }
 
     pub(super) fn new_session(&self) -> Session {
-        Session::new(self.next_id.fetch_add(1, Ordering::Relaxed), self.queues.scripts())
+        Session::new(self.sessions.fetch_add(1, Ordering::Relaxed) + 1, self.queues.scripts())
     }
 }
 

@@ -12,10 +12,12 @@ use std::time::Duration;
 use bytes::{Buf, BufMut, BytesMut};
 use resp::{MAX_REQUEST_BYTES, Protocol, Reply};
 use tokio::io::{AsyncReadExt, AsyncWrite, AsyncWriteExt};
+use tokio::net::TcpStream;
 use tokio::time::{Instant, timeout};
 
 use crate::actors::Service;
 use crate::actors::memory::{self, BACKLOG, READ_RESPONSES, REQUESTS, Reservation, SMALL_BYTES};
+use crate::http::connection::presence::has_closed;
 use crate::http::{SEND_TIMEOUT, Stream};
 use crate::kv::Refusal;
 
@@ -108,6 +110,29 @@ impl Socket {
         match self.output.len() - start <= SMALL_BYTES || self.try_reserve_output() {
             true => Ok(()),
             false => Box::pin(self.wait_for_memory(start)).await,
+        }
+    }
+
+    /// Appends messages of a subscription, which are small.
+    pub fn push_messages(&mut self, messages: Vec<Reply>, protocol: Protocol) {
+        messages.iter().for_each(|message| message.encode_push(protocol, &mut self.output));
+    }
+
+    /// Whether the client has closed its side.
+    pub fn has_closed(&self) -> bool {
+        has_closed(self.tcp())
+    }
+
+    /// Whether input is waiting, here or in the system.
+    pub fn has_input(&self) -> bool {
+        !self.input.is_empty()
+            || rustix::io::ioctl_fionread(self.tcp()).is_ok_and(|bytes| bytes > 0)
+    }
+
+    fn tcp(&self) -> &TcpStream {
+        match &self.stream {
+            Stream::Left(tcp) => tcp,
+            Stream::Right(tls) => tls.get_ref().0,
         }
     }
 

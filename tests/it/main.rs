@@ -3,6 +3,7 @@
 #[macro_use]
 mod support;
 
+mod abandoned;
 mod addresses;
 mod applications;
 mod backup;

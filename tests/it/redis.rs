@@ -1,6 +1,9 @@
 //! The Redis listener of real nodes. `bin/campaign redis-differential` compares the commands
 //! themselves with Redis.
 
+mod discovery;
+mod keys;
+
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpStream;
 use std::process::Command;
@@ -20,7 +23,7 @@ const FIRST_PORT: usize = 8051;
 const MASTER: &str = "SENTINEL GET-MASTER-ADDR-BY-NAME gryadka";
 
 /// Nodes that listen for Redis clients, not yet started.
-fn prepare(count: usize, flags: &[&str], edit: impl FnOnce(&mut Value, &str)) -> Cluster {
+pub fn prepare(count: usize, flags: &[&str], edit: impl FnOnce(&mut Value, &str)) -> Cluster {
     let address = own_address();
     let mut file = file_at(&address, Protocol::Caspaxos, count);
     for node in 0..count {
@@ -35,7 +38,7 @@ fn prepare(count: usize, flags: &[&str], edit: impl FnOnce(&mut Value, &str)) ->
     })
 }
 
-fn listener(cluster: &Cluster, node: usize) -> String {
+pub fn listener(cluster: &Cluster, node: usize) -> String {
     format!("{}:{}", cluster.address, FIRST_PORT + node)
 }
 
@@ -183,9 +186,10 @@ fn users_log_in_over_tls_and_a_reload_reaches_open_connections() {
     operate(&cluster, "user eve users.json --role read");
     let token = operate(&cluster, "user shop users.json --role write --keys shop");
     cluster.launch(0);
-    let pem = |name: &str| std::fs::read(cluster.dir.path().join("certs").join(name)).unwrap();
+    let (certs, address) = (cluster.dir.path().join("certs"), listener(&cluster, 0));
+    let pem = |name: &str| std::fs::read(certs.join(name)).unwrap();
     let connect = |credentials: &str, client_tls| {
-        let url = format!("rediss://{credentials}{}/?protocol=resp3", listener(&cluster, 0));
+        let url = format!("rediss://{credentials}{address}/?protocol=resp3");
         let url = if credentials.is_empty() { url.replace("resp3", "resp2") } else { url };
         let certificates = TlsCertificates { client_tls, root_cert: Some(pem("ca.pem")) };
         open(&Client::build_with_tls(url, certificates).unwrap())
@@ -197,6 +201,7 @@ fn users_log_in_over_tls_and_a_reload_reaches_open_connections() {
 
     wait_until("the node serves", || ask(&mut shop, "SET shop:1 v") == "OK");
     assert_eq!(ask(&mut shop, "GET shopping"), "NOPERM");
+    assert_eq!(ask(&mut shop, "WATCH shopping"), "NOPERM");
     assert_eq!(ask(&mut eve, "GET shop:1"), "v");
     assert_eq!(ask(&mut eve, "DEL shop:1"), "NOPERM");
     let delete = Script::new("return redis.call('del', KEYS[1])");
@@ -216,39 +221,10 @@ fn users_log_in_over_tls_and_a_reload_reaches_open_connections() {
     wait_until("the old token is revoked", || ask(&mut shop, "GET shop:1") == "NOAUTH");
     assert_eq!(ask(&mut shop, "PING"), "closed");
     wait_until("eve may write", || ask(&mut eve, "DEL shop:1") == "1");
-}
-
-#[test]
-fn only_a_node_with_a_quorum_names_itself_and_keeps_its_clients() {
-    let mut cluster = prepare(3, &[], |_, _| {}).started();
-    // A busy machine can look like an outage, which closes the connection.
-    let wait_for_master = |cluster: &Cluster, node, is_named: bool| {
-        let own = (cluster.address.clone(), FIRST_PORT + node);
-        wait_until("discovery follows the quorum", || {
-            query(&mut connect(cluster, node), MASTER) == Ok(is_named.then(|| own.clone()))
-        });
-    };
-    for node in 0..3 {
-        assert_eq!(ask(&mut connect(&cluster, node), "INCR n"), (node + 1).to_string());
-    }
-    (0..3).for_each(|node| wait_for_master(&cluster, node, true));
-    let mut idle = raw(&cluster, 0);
-    wait_for_master(&cluster, 0, true);
-
-    [1, 2].into_iter().for_each(|node| cluster.node(node).signal("STOP"));
-    wait_for_master(&cluster, 0, false);
-    assert_eq!(idle.read(&mut [0]).unwrap(), 0);
-    let (mut stream, mut replies) = (raw(&cluster, 0), String::new());
-    stream.write_all(b"INCR n\r\nINCR n\r\nSENTINEL MASTERS\r\n").unwrap();
-    stream.read_to_string(&mut replies).unwrap();
-    let codes: Vec<_> = replies.lines().filter_map(|line| line.split(' ').next()).collect();
-    assert!(matches!(codes[..], ["-UNKNOWN" | "-TRYAGAIN", "-TRYAGAIN", "*0"]), "{replies}");
-
-    cluster.node(1).signal("CONT");
-    wait_for_master(&cluster, 0, true);
-    wait_until("the counter is readable", || {
-        let count = ask(&mut connect(&cluster, 1), "GET n");
-        count == "3" || count == "4" && codes[0] == "-UNKNOWN"
-    });
-    cluster.node(2).signal("CONT");
+    assert_eq!(["SET a 1", "SET shop:2 1"].map(|line| ask(&mut eve, line)), ["OK", "OK"]);
+    let token = operate(&cluster, "user shop users.json --role read --keys shop");
+    cluster.node(0).signal("HUP");
+    let mut shop = connect(&format!("shop:{token}@"), None);
+    assert_eq!(query(&mut shop, "SCAN 0"), Ok((0, vec!["shop:2".to_owned()])));
+    assert_eq!([&mut shop, &mut eve].map(|user| ask(user, "DBSIZE")), ["1", "2"]);
 }

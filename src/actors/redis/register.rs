@@ -4,7 +4,7 @@ use std::time::Instant;
 
 use resp::{Batch, Evaluation, Lifetime, Register, State, Swap, Write};
 
-use super::scripts::Scripts;
+use super::scripts::{Scripts, evaluate_quickly};
 use crate::actors::registers::{
     RegisterCondition, RegisterLifetime, RegisterOutcome, RegisterState, RegisterWrite,
 };
@@ -25,8 +25,12 @@ impl Register for KeyRegister<'_> {
 
     async fn change(&self, batch: &Batch) -> Result<(State, State), Refusal> {
         let (key, bytes, batch) = (self.key.clone(), batch.value_bytes(), batch.clone());
-        let changed = self.service.change_register(key, bytes, move |value, has_ttl| {
-            batch.change(value, has_ttl).map(to_register_write)
+        let cache = batch.has_script().then(|| self.scripts.cache());
+        let changed = self.service.change_register(key, bytes, move |state, started| {
+            let evaluate = |state: &State| {
+                evaluate_quickly(cache.as_ref().expect("the batch has a script"), &batch, state)
+            };
+            batch.change_at(to_state(state), started, evaluate).map(to_register_write)
         });
         changed.await.map(|(before, after)| (to_state(before), to_state(after)))
     }
@@ -46,6 +50,10 @@ impl Register for KeyRegister<'_> {
 
     fn is_overdue(&self) -> bool {
         Instant::now() >= self.deadline
+    }
+
+    fn changes_with_scripts(&self) -> bool {
+        true
     }
 }
 

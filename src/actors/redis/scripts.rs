@@ -59,7 +59,7 @@ impl Scripts {
         state: &State,
         deadline: Instant,
     ) -> Result<Evaluation, Refusal> {
-        if let Ok(evaluation) = self.evaluate_here(batch, state) {
+        if let Ok(evaluation) = evaluate_quickly(&self.cache, batch, state) {
             return Ok(evaluation);
         }
         let (result, evaluated) = oneshot::channel();
@@ -72,16 +72,21 @@ impl Scripts {
         let evaluated = tokio::time::timeout_at(deadline.into(), evaluated).await;
         evaluated.map_err(|_| Refusal::Overloaded)?.map_err(|_| no_thread())
     }
+}
 
-    fn evaluate_here(&self, batch: &Batch, state: &State) -> Result<Evaluation, TooLong> {
-        QUICK.with_borrow_mut(|quick| {
-            quick.take_if(|(cache, _)| !Arc::ptr_eq(cache, &self.cache));
-            let (_, lua) = quick.get_or_insert_with(|| {
-                (self.cache(), Interpreter::new(Budget::QUICK, self.cache(), thread_clock))
-            });
-            batch.evaluate(state, lua)
-        })
-    }
+/// Evaluates on the calling thread.
+pub(super) fn evaluate_quickly(
+    cache: &Arc<ScriptCache>,
+    batch: &Batch,
+    state: &State,
+) -> Result<Evaluation, TooLong> {
+    QUICK.with_borrow_mut(|quick| {
+        quick.take_if(|(own, _)| !Arc::ptr_eq(own, cache));
+        let (_, lua) = quick.get_or_insert_with(|| {
+            (cache.clone(), Interpreter::new(Budget::QUICK, cache.clone(), thread_clock))
+        });
+        batch.evaluate(state, lua)
+    })
 }
 
 /// Advances only while this thread runs, so that a busy machine does not make a script long.

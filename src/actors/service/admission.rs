@@ -27,7 +27,7 @@ impl Admission {
 
 impl Service {
     /// How long a command with a value of this size may take.
-    pub(super) fn timeout_for(bytes: usize) -> Duration {
+    pub(crate) fn timeout_for(bytes: usize) -> Duration {
         Self::TIMEOUT + Self::TIME_PER_BYTE * bytes as u32
     }
 

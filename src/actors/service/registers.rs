@@ -5,9 +5,8 @@
 #[cfg(test)]
 mod tests;
 
+use std::net::SocketAddr;
 use std::sync::Arc;
-
-use bytes::Bytes;
 
 use super::Service;
 use crate::actors::keyspace::{Admission, Registers};
@@ -22,6 +21,15 @@ use crate::kv::{Command, Key, MAX_VALUE_BYTES, Outcome, Refusal, Verdict};
 const NEEDED_LEVEL: FeatureLevel = FeatureLevel::new(3);
 
 impl Service {
+    /// Where this node listens for Redis clients. The other nodes ask for it.
+    pub(crate) fn redis_address(&self) -> Option<SocketAddr> {
+        self.redis_address
+    }
+
+    pub(crate) fn set_redis_address(&mut self, address: Option<SocketAddr>) {
+        self.redis_address = address;
+    }
+
     /// A linearizable read.
     pub(crate) async fn read_register(&self, key: Key) -> Result<RegisterState, Refusal> {
         let read = RegisterOperation::Command(Command::Get, Lifetime::Permanent);
@@ -55,8 +63,9 @@ impl Service {
         })
     }
 
-    /// Applies the write that `change` chooses, given the current value and whether it has a TTL.
-    /// Returns the states before and after. `size_bytes` estimates the value that it may write.
+    /// Applies the write that `change` chooses, given the current state with its full TTL and the
+    /// index of the change that started the countdown. Returns the states before and after.
+    /// `size_bytes` estimates the value that it may write.
     ///
     /// `change` runs on the proposer's loop, so it must be quick and must not panic. It may be
     /// called several times, but only its result for the returned state takes effect.
@@ -64,12 +73,18 @@ impl Service {
         &self,
         key: Key,
         size_bytes: usize,
-        change: impl Fn(Option<&Bytes>, bool) -> Option<RegisterWrite> + Send + Sync + 'static,
+        change: impl Fn(RegisterState, u64) -> Option<RegisterWrite> + Send + Sync + 'static,
     ) -> Result<(RegisterState, RegisterState), Refusal> {
         let change = Arc::new(change);
         let shared = change.clone();
         let function = ChangeFunction::new(move |current| {
-            let write = shared(current.record.value.as_ref(), current.lease().is_some())?;
+            let (record, lease) = (&current.record, current.lease());
+            let state = RegisterState {
+                value: record.value.clone(),
+                index: record.modified_index,
+                ttl_ms: lease.map(|lease| lease.ttl().as_millis() as u64),
+            };
+            let write = shared(state, lease.map_or(0, |lease| lease.start_index()))?;
             let fits = write.value_bytes() <= MAX_VALUE_BYTES;
             fits.then(|| write.into_command(RegisterCondition::Always))
         });
@@ -78,7 +93,7 @@ impl Service {
         let (outcome, leases) = self.run_on_register(key, operation, bytes).await?;
         let (before, after) = RegisterState::around(outcome, &leases);
         if before.index == after.index
-            && let Some(skipped) = change(before.value.as_ref(), before.ttl_ms.is_some())
+            && let Some(skipped) = change(before.clone(), 0)
             && skipped.value_bytes() > MAX_VALUE_BYTES
         {
             return Err(too_large());

@@ -97,7 +97,7 @@ pub async fn live() -> HttpResponse {
 /// `GET /version`.
 pub async fn version(state: web::Data<ClientState>) -> HttpResponse {
     let (server, cluster) = etcd_versions(&state);
-    HttpResponse::Ok().json(json!({
+    let mut shown = json!({
         "etcdserver": server,
         "etcdcluster": cluster,
         "gryadka": env!("CARGO_PKG_VERSION"),
@@ -107,7 +107,11 @@ pub async fn version(state: web::Data<ClientState>) -> HttpResponse {
         "node": state.node,
         "protocol": state.protocol,
         "pid": std::process::id(),
-    }))
+    });
+    if let Some(address) = state.service.redis_address() {
+        shown["redis"] = address.to_string().into();
+    }
+    HttpResponse::Ok().json(shown)
 }
 
 /// The server and cluster versions, by which etcd's clients choose an API.

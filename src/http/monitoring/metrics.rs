@@ -119,6 +119,11 @@ impl Metrics {
         self.requests.with_label_values(&labels)
     }
 
+    /// All of these histograms.
+    pub(crate) fn latencies(&self) -> Vec<MetricFamily> {
+        self.requests.collect()
+    }
+
     /// Logs a slow request that has no URL to show.
     pub(crate) fn warn_if_slow(&self, [api, method, outcome]: [&str; 3], took: Duration) {
         if took >= self.slow && api != "admin" {
@@ -141,7 +146,7 @@ impl Metrics {
     }
 
     /// The value of a gauge without labels, wherever it was registered.
-    pub(super) fn gauge(&self, name: &str) -> Option<f64> {
+    pub(crate) fn gauge(&self, name: &str) -> Option<f64> {
         let family = self.gather().into_iter().find(|family| family.name() == name)?;
         Some(family.get_metric().first()?.get_gauge().get_value())
     }

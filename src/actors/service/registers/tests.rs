@@ -6,7 +6,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use actix::Arbiter;
-use bytes::Bytes;
 use futures::poll;
 use resp::{Action, Reply, Request, Session};
 use tokio::time::timeout;
@@ -116,9 +115,8 @@ async fn a_key_that_is_rewritten_without_pause_expires_in_any_shard() {
     let (service, _) = start(3);
     for key in [key_of_shard(0), key_of_shard(1)] {
         done(service.write_register(key.clone(), Absent, Set("a".into(), Millis(100))).await);
-        let rewrite = |value: Option<&Bytes>, has_ttl: bool| {
-            value.filter(|_| has_ttl).map(|value| Set(value.clone(), Keep))
-        };
+        let rewrite =
+            |state: RegisterState, _| state.ttl_ms.and(state.value).map(|it| Set(it, Keep));
         let expiry = async {
             loop {
                 let (before, after) =

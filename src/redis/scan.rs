@@ -1,0 +1,99 @@
+//! `SCAN` and `DBSIZE`, from the pages of a directory listing.
+//!
+//! A page continues after a name, but clients need a number. So the node remembers the names of its
+//! latest cursors.
+
+use std::collections::BTreeMap;
+use std::sync::{Mutex, MutexGuard};
+
+use resp::{Reply, Scan};
+
+use super::login::may_use;
+use crate::actors::Service;
+use crate::config::User;
+use crate::kv::v2::{Failure, Page, PageRequest};
+use crate::kv::{Consistency, Refusal};
+
+const MAX_CURSORS: usize = 4096;
+/// A smaller page would cost the acceptors as much.
+const MIN_PAGE_KEYS: usize = 500;
+/// Bounds the reply, and the work of matching a pattern.
+const MAX_PAGE_BYTES: usize = 256 << 10;
+
+pub(super) struct Scans {
+    service: Service,
+    /// In the order of their creation.
+    cursors: Mutex<BTreeMap<u64, String>>,
+}
+
+impl Scans {
+    pub fn new(service: Service) -> Scans {
+        Scans { service, cursors: Mutex::default() }
+    }
+
+    /// The next page of the keys that `user` may read.
+    pub async fn scan(&self, scan: &Scan, user: Option<&User>) -> Result<Reply, Refusal> {
+        let after = self.cursors().get(&scan.cursor).cloned();
+        let Some(after) = after.or((scan.cursor == 0).then(String::new)) else {
+            let text = "ERR invalid cursor: it is too old, or belongs to another node";
+            return Ok(Reply::error(text));
+        };
+        self.service.probe_registers().await?;
+        let (keys, next) = self.page(scan, after, user).await?;
+        let cursor = next.map_or(0, |after| self.remember(after));
+        Ok(Reply::Array(vec![Reply::bulk(cursor.to_string()), Reply::Array(keys)]))
+    }
+
+    /// Counts the keys that `user` may read, page by page.
+    pub async fn count(&self, scan: &Scan, user: Option<&User>) -> Result<Reply, Refusal> {
+        self.service.probe_registers().await?;
+        let (mut count, mut next) = (0, Some(String::new()));
+        while let Some(after) = next {
+            let page = self.page(scan, after, user).await?;
+            (count, next) = (count + page.0.len(), page.1);
+        }
+        Ok(Reply::Integer(count as i64))
+    }
+
+    async fn page(
+        &self,
+        scan: &Scan,
+        after: String,
+        user: Option<&User>,
+    ) -> Result<(Vec<Reply>, Option<String>), Refusal> {
+        let mut request = PageRequest::new(scan.directory());
+        (request.after, request.max_bytes) = (after, MAX_PAGE_BYTES);
+        request.limit = scan.count.max(MIN_PAGE_KEYS);
+        let (scan, user) = (scan.clone(), user.cloned());
+        let select = move |page: Page| {
+            let registers = page.nodes.into_iter().filter(|node| !node.dir).map(|node| node.key);
+            let keys = registers
+                .filter(|register| user.as_ref().is_none_or(|user| may_use(user, register)))
+                .filter_map(|register| resp::locate_key(register.as_str()))
+                .filter(|(_, key)| scan.selects(key));
+            (keys.map(|(_, key)| Reply::bulk(key)).collect(), page.next)
+        };
+        match self.service.page(request, Consistency::Linearizable, select).await {
+            Ok(page) => Ok(page.value),
+            Err(Failure::Refused(refusal)) => Err(refusal),
+            Err(Failure::Rejected(error)) => Err(Refusal::Failed(error.cause)),
+        }
+    }
+
+    /// The numbers start at random, so that another node's cursor is not mistaken for one of these.
+    /// They stay below 2^53, which JavaScript can hold.
+    fn remember(&self, after: String) -> u64 {
+        let mut cursors = self.cursors();
+        let latest = cursors.last_key_value().map(|(cursor, _)| *cursor);
+        let cursor = latest.unwrap_or_else(|| rand::random::<u64>() >> 12) + 1;
+        cursors.insert(cursor, after);
+        if cursors.len() > MAX_CURSORS {
+            cursors.pop_first();
+        }
+        cursor
+    }
+
+    fn cursors(&self) -> MutexGuard<'_, BTreeMap<u64, String>> {
+        self.cursors.lock().expect("a panic ends the process")
+    }
+}
