@@ -9,10 +9,13 @@ set -euo pipefail
 source "$(dirname "${BASH_SOURCE[0]}")/lib/run.sh"
 
 help_if_asked "$@"
-install_packages redis-server:redis-server node:nodejs npm:npm
+install_packages redis-server:redis-server node:nodejs npm:npm php:php-cli ruby:ruby
+[[ -d /usr/share/php/Predis ]] || install_packages php-predis:php-predis
+php -m | grep -qx redis || install_packages php-redis:php-redis
+ruby -rredis -e '' 2>/dev/null || install_packages ruby-redis:ruby-redis
 install_python redis==8.2.1 django==5.2.20
 npm install --silent --ignore-scripts --no-audit --no-fund --save-exact --prefix "$CAMPAIGN_VENV" \
   ioredis@6.2.0 redlock@4.2.0 redlock5@npm:redlock@5.0.0-beta.2 redis-semaphore@5.8.0 \
-  rate-limiter-flexible@11.7.1
+  rate-limiter-flexible@11.7.1 redis@5.12.5
 run_isolated redis_clients.py --node "$(command -v node)" \
   --modules "$(absolute "$CAMPAIGN_VENV")/node_modules" "$@"

@@ -1,7 +1,8 @@
 """Unmodified Redis libraries, with their clients spread over the nodes.
 
 The setups are one real Redis, which shows that the expectations are right, and three nodes,
-addressed directly or through Sentinel's discovery. Node's libraries are in redis_clients.js.
+addressed directly or through Sentinel's discovery. Node's libraries are in redis_clients.js,
+and those that also lose their node in redis_workers.py.
 """
 
 import argparse
@@ -21,6 +22,7 @@ from redis.client import Redis
 from redis.exceptions import LockNotOwnedError, RedisError
 from redis_discovery import discover
 from redis_verdicts import Hold, overlaps
+from redis_workers import contend, leave_failed_node
 from stores import HOST, Store
 
 SETUPS = ["redis", "direct", "sentinel"]
@@ -173,14 +175,18 @@ def main() -> None:
     parser.add_argument("--setups", nargs="+", choices=SETUPS, default=SETUPS)
     options = parser.parse_args()
     node = [options.node, Path(__file__).with_suffix(".js")]
-    environment = {**os.environ, "NODE_PATH": options.modules}
+    os.environ["NODE_PATH"] = options.modules
     with workspace() as directory:
         for setup in options.setups:
             with servers(setup, directory) as (ports, first):
                 wait_for("the servers", lambda ports=ports: all(map(is_serving, ports)))
                 check_python(setup, ports)
+                contend(options.node, setup, ports)
                 arguments = [setup, str(first), *map(str, ports)]
-                subprocess.run([*node, *arguments], env=environment, check=True, timeout=300)
+                subprocess.run([*node, *arguments], check=True, timeout=300)
+        if "sentinel" in options.setups:
+            with Store("caspaxos", directory, serves_redis=True) as store:
+                leave_failed_node(options.node, store)
 
 
 if __name__ == "__main__":

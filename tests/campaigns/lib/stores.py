@@ -167,7 +167,8 @@ class Store:
     def _firewall(self, action: str, node: int) -> None:
         inbound = f"--dport {self.peer_ports[node]}"
         # Includes acknowledgements, so connections that the node opened stall in both directions.
-        outbound = f"! --sport {self.ports[node]} -m owner --gid-owner {self.ports[node]}"
+        served = ",".join(map(str, [self.ports[node], *self.redis_ports[node : node + 1]]))
+        outbound = f"-m multiport ! --sports {served} -m owner --gid-owner {self.ports[node]}"
         for rule in (inbound, outbound):
             command = f"iptables --wait {action} OUTPUT -p tcp {rule} -j DROP"
             subprocess.run(command.split(), check=True)

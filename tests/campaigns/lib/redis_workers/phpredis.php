@@ -1,0 +1,35 @@
+<?php
+// phpredis as a worker of redis_workers.py.
+require __DIR__ . "/serve.php";
+
+function discover(array $ports): int
+{
+    foreach ($ports as $port) {
+        try {
+            if ($master = (new RedisSentinel("127.0.0.1", $port, 1, null, 0, 1))->getMasterAddrByName("mymaster")) {
+                return (int) $master[1];
+            }
+        } catch (RedisException) {
+            continue;
+        }
+    }
+    throw new RedisException("no master");
+}
+
+function connect(string $setup, array $ports): Redis
+{
+    $client = new Redis();
+    $client->connect("127.0.0.1", $setup == "sentinel" ? discover($ports) : $ports[0], 1, null, 0, 1);
+    $client->select(1);
+    return $client;
+}
+
+serve([
+    "add" => function ($client) {
+        $client->watch("count");
+        $count = (int) $client->get("count");
+        return (bool) $client->multi()->set("count", $count + 1)->exec();
+    },
+    "lock" => fn ($client, $token) => $client->set("lock", $token, ["NX", "PX" => 60000]),
+    "eval" => fn ($client, $token) => (bool) $client->eval(getenv("RELEASE"), ["lock", $token], 1),
+]);

@@ -1,0 +1,31 @@
+<?php
+// Predis as a worker of redis_workers.py.
+require "Predis/autoload.php";
+require __DIR__ . "/serve.php";
+
+function connect(string $setup, array $ports): Predis\Client
+{
+    $urls = array_map(fn ($port) => "tcp://127.0.0.1:$port?timeout=1&read_write_timeout=1", $ports);
+    if ($setup != "sentinel") {
+        return new Predis\Client($urls[0], ["parameters" => ["database" => 1]]);
+    }
+    $parameters = ["database" => 1, "timeout" => 1, "read_write_timeout" => 1];
+    $options = ["replication" => "sentinel", "service" => "mymaster", "parameters" => $parameters];
+    $client = new Predis\Client($urls, $options);
+    // A resent command could count twice.
+    $client->getConnection()->setRetryLimit(0);
+    // Transactions need a plain connection.
+    return new Predis\Client($client->getConnection()->getMaster());
+}
+
+serve([
+    "add" => function ($client) {
+        $client->watch("count");
+        $count = (int) $client->get("count");
+        $client->multi();
+        $client->set("count", $count + 1);
+        return (bool) $client->exec();
+    },
+    "lock" => fn ($client, $token) => (bool) $client->set("lock", $token, "NX", "PX", 60000),
+    "eval" => fn ($client, $token) => (bool) $client->eval(getenv("RELEASE"), 1, "lock", $token),
+]);
