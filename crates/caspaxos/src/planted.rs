@@ -72,6 +72,9 @@ pub enum Bug {
     /// A peer's countdown is applied to whichever lease the key has by now.
     #[cfg(feature = "planted-bugs")]
     LearnsCountdownByKey,
+    /// A withdrawn command is reported as failed, although an accept for it was sent.
+    #[cfg(feature = "planted-bugs")]
+    WithdrawalHidesAttempts,
 }
 
 /// Whether a bug is planted whose variant exists only with the feature.

@@ -27,11 +27,15 @@ pub enum Flaw {
     RescansOneKey,
     /// A Redis command whose outcome is unknown is reported as failed.
     HidesUnknownCommits,
+    /// A Redis batch is evaluated again for its replies, although a request was withdrawn since.
+    ForgetsEvaluations,
+    /// A Redis transaction commits whatever became of the key that it watched.
+    IgnoresWatch,
 }
 
 impl Flaw {
     /// All of them.
-    pub const ALL: [Flaw; 35] = [
+    pub const ALL: [Flaw; 38] = [
         Flaw::Proposer(Bug::CachedPromiseSurvivesTimeout),
         Flaw::Proposer(Bug::ReadsFromOne),
         Flaw::Proposer(Bug::ReappliesUnknown),
@@ -67,7 +71,14 @@ impl Flaw {
         Flaw::RescansNothing,
         Flaw::RescansOneKey,
         Flaw::HidesUnknownCommits,
+        Flaw::ForgetsEvaluations,
+        Flaw::IgnoresWatch,
+        Flaw::Proposer(Bug::WithdrawalHidesAttempts),
     ];
+
+    pub fn is_in_redis(self) -> bool {
+        matches!(self, Flaw::HidesUnknownCommits | Flaw::ForgetsEvaluations | Flaw::IgnoresWatch)
+    }
 
     pub fn reuses_ballots(self) -> bool {
         matches!(self, Flaw::ReusesBallots | Flaw::AcceptorAndReusesBallots(_))
@@ -92,7 +103,9 @@ impl Flaw {
                 | Bug::LearnsCountdownByKey
                 | Bug::IgnoresFeedGaps,
             ) => Focus::Coordination,
-            Flaw::HidesUnknownCommits => Focus::Coordination,
+            Flaw::HidesUnknownCommits | Flaw::ForgetsEvaluations | Flaw::IgnoresWatch => {
+                Focus::Coordination
+            }
             Flaw::Proposer(Bug::ChecksHoldOnReceipt | Bug::ChecksBatchOnReceipt) => Focus::Restores,
             Flaw::Proposer(Bug::HidesValues) => Focus::FromFiveToThree,
             Flaw::Proposer(Bug::CollectsWithoutAges | Bug::ForgetsPromises) => Focus::Collections,

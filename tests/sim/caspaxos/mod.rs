@@ -297,6 +297,24 @@ fn finds_a_redis_increment_that_fails_and_counts() {
 }
 
 #[test]
+fn finds_a_withdrawn_redis_increment_that_counts() {
+    let flaw = Flaw::ForgetsEvaluations;
+    let symptoms = ["counter is too high", "increment was lost"];
+    seeds::assert_shows(flaw, 5_000, &symptoms, |seed| run_quietly(seed, flaw));
+}
+
+#[test]
+fn finds_a_redis_transaction_that_ignores_its_watch() {
+    let flaw = Flaw::IgnoresWatch;
+    seeds::assert_shows(flaw, 5_000, &["increment was lost"], |seed| run_quietly(seed, flaw));
+}
+
+#[test]
+fn finds_a_withdrawn_command_that_fails_and_takes_effect() {
+    is_found(Flaw::Proposer(Bug::WithdrawalHidesAttempts));
+}
+
+#[test]
 fn finds_a_watch_that_ignores_a_gap_in_a_feed() {
     shows_as(Bug::IgnoresFeedGaps, "missed the final value");
 }

@@ -69,6 +69,8 @@ enum Happening {
         event: Event,
     },
     ClientWakes(usize),
+    /// The client of this command closes its connection to this proposer.
+    ClientLeaves(usize, CommandId),
     LockerWakes(usize),
     CounterWakes(usize),
     RedisClientWakes(usize),
@@ -377,6 +379,7 @@ impl World {
             Happening::Event { proposer, life, event } => self.give(proposer, life, event),
             Happening::GroupEnds { acceptor, life } => self.on_group_end(acceptor, life),
             Happening::ClientWakes(client) => self.on_client(client),
+            Happening::ClientLeaves(proposer, id) => self.withdraw(proposer, id),
             Happening::LockerWakes(locker) => self.on_locker(locker),
             Happening::CounterWakes(client) => self.on_counter(client),
             Happening::WatcherWakes(watcher) => self.on_watcher(watcher),

@@ -292,7 +292,11 @@ impl Waiting {
 
     /// Fails a client's command as if its deadline had passed.
     pub fn withdraw(&mut self, id: CommandId, context: &mut Context) {
-        self.fail(|pending| matches!(pending.asker, Asker::Client(own) if own == id), context);
+        let is_meant = |pending: &Pending| matches!(pending.asker, Asker::Client(own) if own == id);
+        if is_planted!(context.planted, WithdrawalHidesAttempts) {
+            self.0.iter_mut().filter(|it| is_meant(it)).for_each(|it| it.attempts.clear());
+        }
+        self.fail(is_meant, context);
     }
 
     /// Answers the ones whose deadline has passed.

@@ -14,6 +14,7 @@ use seeds::draw_command;
 impl World {
     /// How often a request is asked for again.
     const MAX_RETRIES: u32 = 3;
+    const COMMANDS_PER_WITHDRAWAL: u64 = 16;
 
     pub(super) fn on_client(&mut self, client: usize) -> Result<(), String> {
         let asks_again = self.clients[client].again.is_some();
@@ -81,9 +82,23 @@ impl World {
         });
         self.running.insert(id, running);
         self.proposers[proposer].serving.insert(id);
+        if id.is_multiple_of(Self::COMMANDS_PER_WITHDRAWAL) {
+            let patience = self.random.random_range(0..=timeout / 4);
+            self.plan(patience, Happening::ClientLeaves(proposer, id));
+        }
         let deadline = Duration::from_micros(self.now + timeout);
         let life = self.proposers[proposer].life;
         self.give(proposer, life, Event::Submitted { id, key, submission, deadline })
+    }
+
+    /// The history still gets the proposer's verdict, so that it is checked.
+    pub(super) fn withdraw(&mut self, proposer: usize, id: CommandId) -> Result<(), String> {
+        let (host, mut effects) = (&mut self.proposers[proposer], Vec::new());
+        let is_served = host.serving.contains(&id) && self.now >= host.sleeps_until;
+        let Some(running) = self.running.get(&id).filter(|_| is_served) else { return Ok(()) };
+        let now = host.local_time(Duration::from_micros(self.now));
+        host.core().withdraw(now, id, &running.key, &mut effects);
+        effects.into_iter().try_for_each(|effect| self.run_effect(proposer, effect))
     }
 
     pub(super) fn on_answer(

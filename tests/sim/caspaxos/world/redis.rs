@@ -1,12 +1,14 @@
 //! Redis clients, whose batches of commands and scripts go through [`resp::commit`].
 //!
 //! They increment and read one counter. Each increment must return another number, no reply may
-//! be older than one that preceded its request, and a failed increment must not count.
+//! be older than one that preceded its request, and a failed increment must not count. Some
+//! increments are transactions with `WATCH`, and some requests are withdrawn between two attempts.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::poll_fn;
 use std::rc::Rc;
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, LazyLock};
 use std::task::{Context, Poll, Waker};
 use std::time::{Duration, Instant};
@@ -18,7 +20,7 @@ use kv::{Command, Compare, Key, Outcome, Record, Refusal, Verdict};
 use rand::Rng;
 use resp::{
     Action, Batch, Budget, Committed, Evaluation, Failed, Interpreter, Register, Reply, Request,
-    ScriptCache, Session, State, Swap, Write,
+    ScriptCache, Session, State, Swap, WITHDRAWN, Write,
 };
 
 use super::{Flaw, Happening, World};
@@ -47,8 +49,8 @@ struct Exchange {
     is_overdue: bool,
 }
 
-#[derive(Clone, Default)]
-struct SimRegister(Rc<RefCell<Exchange>>);
+#[derive(Clone)]
+struct SimRegister(Rc<RefCell<Exchange>>, Flaw);
 
 impl SimRegister {
     async fn run(
@@ -76,9 +78,13 @@ impl Register for SimRegister {
     }
 
     async fn change(&self, batch: &Batch) -> Result<(State, State), Refusal> {
-        let batch = batch.clone();
+        let (batch, remembers) = (batch.clone(), self.changes_with_scripts());
         let function = ChangeFunction::new(move |current| {
-            let write = batch.change(current.record.value.as_ref(), false)?;
+            let evaluate = |state: &State| LUA.with_borrow_mut(|lua| batch.evaluate(state, lua));
+            let write = match remembers {
+                true => batch.change_at(state_of(current.record.clone()), 0, evaluate)?,
+                false => batch.change(current.record.value.as_ref(), false)?,
+            };
             Some((Command::Set(value_of(write)), Lifetime::Permanent))
         });
         let Outcome { before, after, .. } = self.run(Command::Delete, Some(function)).await?;
@@ -101,6 +107,10 @@ impl Register for SimRegister {
 
     fn is_overdue(&self) -> bool {
         self.0.borrow().is_overdue
+    }
+
+    fn changes_with_scripts(&self) -> bool {
+        self.1 != Flaw::ForgetsEvaluations
     }
 }
 
@@ -144,6 +154,7 @@ impl Redis {
             Reply::Integer(count) => *count,
             Reply::Bulk(text) => String::from_utf8_lossy(text).parse().unwrap_or(-1),
             Reply::Null => 0,
+            Reply::Array(replies) => return self.check(&replies[1], is_increment, least),
             other => return Err(format!("an unexpected Redis reply: {other:?}")),
         };
         if count < least + i64::from(is_increment) || (is_increment && !self.returned.insert(count))
@@ -165,12 +176,26 @@ fn request(words: &[&'static str]) -> Request {
     }
 }
 
+/// Writes the successor of the value in `seen`, and reads it back.
+fn transaction(seen: &State, is_watched: bool) -> Request {
+    let mut session = Session::new(1, SCRIPTS.with(Arc::clone));
+    let count = seen.value.as_ref().and_then(|it| str::from_utf8(it).ok()?.parse().ok());
+    let set = format!("SET n {}", count.unwrap_or(0) + 1);
+    let words = |line: &str| line.split(' ').map(|word| word.to_owned().into()).collect();
+    if is_watched {
+        session.task(words("WATCH n"), true);
+        session.watched(seen.index);
+    }
+    match ["MULTI", &set, "GET n", "EXEC"].map(|line| session.handle(words(line), true)) {
+        [.., Action::Run(request)] => request,
+        _ => panic!("EXEC is a request"),
+    }
+}
+
 impl World {
     /// They run in the seeds with locks that lack the counter with a TTL.
     pub(super) fn plan_redis_clients(&mut self) {
-        if self.flaw == Flaw::HidesUnknownCommits
-            || (self.flaw == Flaw::Nothing && self.seed % 4 < 2)
-        {
+        if self.flaw.is_in_redis() || (self.flaw == Flaw::Nothing && self.seed % 4 < 2) {
             (0..CLIENTS).for_each(|client| self.plan(0, Happening::RedisClientWakes(client)));
         }
     }
@@ -187,10 +212,20 @@ impl World {
         let count = self.random.random_range(1..=3);
         let drawn: Vec<&[&str]> =
             (0..count).map(|_| *seeds::pick(&mut self.random, &commands)).collect();
-        let increments: Vec<bool> = drawn.iter().map(|words| words[0] != "GET").collect();
+        let mut requests: Vec<Request> = drawn.into_iter().map(request).collect();
+        if let Some(seen) = self.redis.guesses.get(&self.random.random_range(0..CLIENTS)) {
+            let position = self.random.random_range(0..=count);
+            requests.insert(position, transaction(seen, self.flaw != Flaw::IgnoresWatch));
+        }
+        for request in &mut requests {
+            let (asked, patience) = (AtomicU32::new(0), self.random.random_range(1..12));
+            request.withdraw_when(move || asked.fetch_add(1, Ordering::Relaxed) >= patience);
+        }
+        let increments: Vec<bool> = requests.iter().map(|it| !it.is_read_only()).collect();
         self.redis.possible += increments.iter().filter(|it| **it).count() as i64;
-        let batch = Batch::new(drawn.into_iter().map(request).collect());
-        let (guess, register) = (self.redis.guesses.remove(&proposer), SimRegister::default());
+        let batch = Batch::new(requests);
+        let guess = self.redis.guesses.remove(&proposer);
+        let register = SimRegister(Rc::default(), self.flaw);
         let shared = register.clone();
         let deadline = self.now + self.random.random_range(10_000..100_000);
         self.continue_commit(Commit {
@@ -263,7 +298,10 @@ impl World {
         self.statistics.redis_replies += replies.len() as u64;
         let mut least = commit.least;
         for (reply, is_increment) in replies.iter().zip(&commit.increments) {
-            least = self.redis.check(reply, *is_increment, least)?;
+            match [WITHDRAWN, Reply::NullArray].contains(reply) {
+                true => self.redis.possible -= i64::from(*is_increment),
+                false => least = self.redis.check(reply, *is_increment, least)?,
+            }
         }
         Ok(())
     }
