@@ -32,7 +32,8 @@ async function main() {
   await client.on("error", () => {}).connect();
   for await (const line of createInterface({ input: process.stdin })) {
     const [action, token] = line.split(" ");
-    const result = await actions[action](client, token).then(
+    const run = (connection) => actions[action](connection, token);
+    const result = await (setup === "sentinel" ? client.use(run) : run(client)).then(
       (isDone) => (isDone ? "yes" : "no"),
       (error) => `error ${JSON.stringify(error.message)}`,
     );

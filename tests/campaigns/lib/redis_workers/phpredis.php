@@ -6,7 +6,7 @@ function discover(array $ports): int
 {
     foreach ($ports as $port) {
         try {
-            if ($master = (new RedisSentinel("127.0.0.1", $port, 1, null, 0, 1))->getMasterAddrByName("mymaster")) {
+            if ($master = (new RedisSentinel("127.0.0.1", $port, 5, null, 0, 5))->getMasterAddrByName("mymaster")) {
                 return (int) $master[1];
             }
         } catch (RedisException) {
@@ -19,7 +19,7 @@ function discover(array $ports): int
 function connect(string $setup, array $ports): Redis
 {
     $client = new Redis();
-    $client->connect("127.0.0.1", $setup == "sentinel" ? discover($ports) : $ports[0], 1, null, 0, 1);
+    $client->connect("127.0.0.1", $setup == "sentinel" ? discover($ports) : $ports[0], 5, null, 0, 5);
     $client->select(1);
     return $client;
 }

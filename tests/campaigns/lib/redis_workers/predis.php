@@ -5,11 +5,11 @@ require __DIR__ . "/serve.php";
 
 function connect(string $setup, array $ports): Predis\Client
 {
-    $urls = array_map(fn ($port) => "tcp://127.0.0.1:$port?timeout=1&read_write_timeout=1", $ports);
+    $urls = array_map(fn ($port) => "tcp://127.0.0.1:$port?timeout=5&read_write_timeout=5", $ports);
     if ($setup != "sentinel") {
         return new Predis\Client($urls[0], ["parameters" => ["database" => 1]]);
     }
-    $parameters = ["database" => 1, "timeout" => 1, "read_write_timeout" => 1];
+    $parameters = ["database" => 1, "timeout" => 5, "read_write_timeout" => 5];
     $options = ["replication" => "sentinel", "service" => "mymaster", "parameters" => $parameters];
     $client = new Predis\Client($urls, $options);
     // A resent command could count twice.

@@ -2,10 +2,10 @@
 require "redis"
 
 setup, *ports = ARGV
-nodes = ports.map { |port| { host: "127.0.0.1", port: port.to_i, timeout: 1 } }
+nodes = ports.map { |port| { host: "127.0.0.1", port: port.to_i, timeout: 5 } }
 place = setup == "sentinel" ? { url: "redis://mymaster", sentinels: nodes } : nodes.first
 # A resent command could count twice.
-client = Redis.new(place.merge(db: 1, timeout: 1, reconnect_attempts: 0))
+client = Redis.new(place.merge(db: 1, timeout: 5, reconnect_attempts: 0))
 actions = {
   "add" => lambda { |_|
     client.watch("count") do
