@@ -1,7 +1,7 @@
 //! The way from any thread to the replica actor, on whose event loop all of Raft's futures run.
 //!
 //! The requests of one turn arrive as one message. A request carries its permit and gets it back
-//! with the reply, so a client that leaves cancels nothing and frees nothing early.
+//! with the reply, so a client that leaves frees nothing early.
 
 use std::pin::pin;
 use std::time::Duration;
@@ -72,6 +72,10 @@ impl<T> Client<T> {
     ) -> (Self, impl Future<Output = Result<(T, Permit), Refusal>> + Unpin) {
         let (reply, result) = oneshot::channel();
         (Client { permit, reply }, result.map(move |it| it.map_err(|_| stopped(STOPPED.into()))?))
+    }
+
+    pub(super) fn has_gone(&self) -> bool {
+        self.reply.is_closed()
     }
 
     pub(super) fn respond(self, result: Result<T, Refusal>) {

@@ -18,6 +18,7 @@ use tokio::time::Instant;
 
 use super::acceptor::end_with_broken_disk;
 use super::failed_proposals::FAILED_PROPOSALS;
+use super::pauses::Moment;
 use super::raft_loop::{Client, RaftLoop, Request, name_silent};
 use super::service::{ChangeMembers, List, LocalView, MemberView, RaiseNumber, Service, Submit};
 use crate::identity::FeatureLevel;
@@ -61,7 +62,9 @@ impl Replica {
         for CommandBatch { commands, tags: clients, timeout, .. } in writes {
             let (replica, deadline) = (self.0.clone(), deadline(timeout));
             actix::spawn(async move {
-                let results = replica.execute_all(commands, deadline).await;
+                let arrived = Moment::now();
+                let is_withdrawn = |at: usize| clients[at].has_gone() || arrived.precedes_pause();
+                let results = replica.execute_all(commands, deadline, &is_withdrawn).await;
                 FAILED_PROPOSALS.inc_by(results.iter().filter(|it| it.is_err()).count() as u64);
                 clients.into_iter().zip(results).for_each(|(client, it)| client.respond(it));
             });

@@ -4,7 +4,7 @@ use std::cell::Cell;
 use std::future::poll_fn;
 use std::pin::pin;
 use std::rc::Rc;
-use std::task::{Context, Poll, ready};
+use std::task::{Context, Poll, Waker, ready};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -234,6 +234,10 @@ async fn respond(
         requires_leader: route.requires_leader,
         deadline: route.deadline,
     };
+    // A call that waited at a paused node arrives together with its cancellation.
+    if let Poll::Ready(reset) = response.poll_reset(&mut Context::from_waker(Waker::noop())) {
+        return Err(reset?.into());
+    }
     let result = {
         let calling = pin!(route.endpoint.call(&metadata, requests));
         tokio::select! {

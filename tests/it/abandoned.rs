@@ -8,7 +8,7 @@ use std::net::{Shutdown, TcpStream};
 use std::time::Duration;
 
 use crate::redis::{listener, prepare};
-use crate::support::{Cluster, TIMEOUT, form_request, get, wait_until};
+use crate::support::{Cluster, Protocol, TIMEOUT, form_request, get, wait_until};
 
 const LOCK: &str = "/v2/keys/redis/lock";
 const REDIS_RELEASE: &str = "DEL lock\r\n";
@@ -94,6 +94,21 @@ fn releases_end_with_their_clients(mut cluster: Cluster, node: usize, clients: &
 
     others.into_iter().for_each(|other| cluster.node(other).signal("CONT"));
     streams.into_iter().for_each(assert_rejected);
+    assert_eq!(holder(&cluster), "a");
+}
+
+#[test]
+fn a_replica_without_a_leader_stops_trying_when_the_client_leaves() {
+    let mut cluster = Cluster::start(Protocol::Raft, 3);
+    acquire(&cluster, 0, "value=a");
+    [1, 2].into_iter().for_each(|node| cluster.kill(node));
+    wait_until("nobody leads", || cluster.ask(0, "/raft").is_some_and(|it| it["leader"].is_null()));
+    let gone = pooled(&cluster.host(0), HTTP_RELEASE);
+    send(&gone, HTTP_RELEASE);
+    std::thread::sleep(GRACE);
+    leave(&gone);
+    assert_rejected(gone);
+    cluster.launch(1);
     assert_eq!(holder(&cluster), "a");
 }
 

@@ -28,7 +28,9 @@ async fn increment(world: &World, id: ReplicaId, keys: &[Key]) -> Vec<Result<Rec
     let (keys, (answer, answered)) = (keys.to_vec(), oneshot::channel());
     life.spawn(async move {
         let add = |key: &Key| MachineCommand::Submit(key.clone(), Command::Add(1).into());
-        let results = replica.execute_all(keys.iter().map(add).collect(), Instant::now() + TIMEOUT);
+        let results =
+            replica
+                .execute_all(keys.iter().map(add).collect(), Instant::now() + TIMEOUT, &|_| false);
         let results = results.await.into_iter().map(|it| Ok(to_answer(it?)?.outcome.after));
         let results: Vec<Result<Record, Refusal>> = results.collect();
         for (key, record) in keys.iter().zip(&results) {

@@ -37,7 +37,9 @@ impl Inbox {
 
     async fn run(self, replica: Replica) {
         let batches = self.0.take().into_iter().map(async |batch| {
-            let results = replica.execute_all(batch.commands, Instant::now() + batch.timeout).await;
+            // The client of every second command leaves before a retry.
+            let (deadline, is_withdrawn) = (Instant::now() + batch.timeout, |at| at % 2 == 1);
+            let results = replica.execute_all(batch.commands, deadline, &is_withdrawn).await;
             batch.tags.into_iter().zip(results).for_each(|(client, it)| drop(client.send(it)));
         });
         join_all(batches).await;

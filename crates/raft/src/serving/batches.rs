@@ -29,6 +29,7 @@ const SLACK_DIVISOR: u32 = 64;
 const APPLY_TIMEOUT: Duration = Duration::from_secs(1);
 /// Keep-alives wait by the thousand. Frequent retries would starve the election that they wait for.
 const KEEP_ALIVE_PAUSE: Duration = Duration::from_millis(250);
+const WITHDRAWN: &str = "the client had gone, or this member was paused, before a leader was found";
 
 type Executed = Result<Indexed<Output>, Refusal>;
 type Attempt = Result<Executed, NotAppended>;
@@ -90,19 +91,21 @@ fn may_share(command: &Command) -> bool {
 impl Replica {
     /// Runs one command.
     pub(crate) async fn execute(&self, command: Command, deadline: Instant) -> Executed {
-        self.execute_all(vec![command], deadline).await.remove(0)
+        self.execute_all(vec![command], deadline, &|_| false).await.remove(0)
     }
 
     /// Runs the commands of a [`CommandBatch`], and waits until this replica can render their
-    /// responses or the deadline passes.
+    /// responses or the deadline passes. A command at a position that `is_withdrawn` is not sent
+    /// again: a late delete could free the lock of the next holder.
     #[doc(hidden)]
-    pub fn execute_all(
-        &self,
+    pub fn execute_all<'a>(
+        &'a self,
         commands: Vec<Command>,
         deadline: Instant,
-    ) -> LocalBoxFuture<'_, Vec<Executed>> {
+        is_withdrawn: &'a dyn Fn(usize) -> bool,
+    ) -> LocalBoxFuture<'a, Vec<Executed>> {
         Box::pin(async move {
-            let results = self.commit_all(&commands, deadline).await;
+            let results = self.commit_all(&commands, deadline, is_withdrawn).await;
             if !commands.iter().all(Command::is_renewal) {
                 self.await_revisions(&results, deadline).await;
             }
@@ -111,7 +114,12 @@ impl Replica {
     }
 
     /// Offers commands to one leader after another, until each has an outcome or time is up.
-    async fn commit_all(&self, commands: &[Command], deadline: Instant) -> Vec<Executed> {
+    async fn commit_all(
+        &self,
+        commands: &[Command],
+        deadline: Instant,
+        is_withdrawn: &dyn Fn(usize) -> bool,
+    ) -> Vec<Executed> {
         let is_authenticated = self.state.is_auth_enabled();
         if let Err(refusal) = self.wait_until_confirmed(deadline).await {
             return vec![Err(refusal); commands.len()];
@@ -123,7 +131,12 @@ impl Replica {
             let is_keep_alive = commands.iter().all(Command::is_keep_alive);
             let pause = if is_keep_alive { KEEP_ALIVE_PAUSE } else { PAUSE };
             leader = self.next_leader(leader, rejected.hint, pause, deadline).await;
-            if Instant::now() >= deadline {
+            for (position, attempt) in attempts.iter_mut().enumerate() {
+                if attempt.is_err() && is_withdrawn(position) {
+                    *attempt = Ok(Err(Refusal::Failed(WITHDRAWN.into())));
+                }
+            }
+            if Instant::now() >= deadline || attempts.iter().all(Result::is_ok) {
                 break;
             }
             let open = commands.iter().zip(&attempts).filter(|(_, attempt)| attempt.is_err());
