@@ -12,10 +12,11 @@ use super::super::{
 };
 use super::contest::Contest;
 use super::settings::Counts;
-use super::sweeping::GRACE_WATERMARKS;
 use identity::{ClusterId, RestoreMark};
 use kv::{Cache, Key, Outcome, Record, Weighed};
 
+/// How many later watermarks must be complete before one is due.
+pub const GRACE_WATERMARKS: u64 = 3;
 /// No proposer counts this far: a million ballots a second take 146,000 years.
 const MAX_COUNTER: u64 = 1 << 62;
 

@@ -23,7 +23,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 use super::Proposer;
-use super::context::Context;
+use super::context::{Context, GRACE_WATERMARKS};
 use super::observer::settling_command;
 use super::waiting::{Asker, Pending};
 use super::work::note;
@@ -34,8 +34,6 @@ use crate::{
 };
 use kv::{Key, Record};
 
-/// How many later watermarks must be complete before one is due.
-pub const GRACE_WATERMARKS: u64 = 3;
 /// No repair starts while the proposer works on this many keys.
 const MAX_WORKS: usize = 4096;
 

@@ -11,8 +11,7 @@ use super::super::{
     Annotation, Ballot, Change, ChangeFunction, CommandId, Effect, Failure, Fate, Instant, Lease,
     Leases, Lifetime, Lineage, RegisterValue, Version,
 };
-use super::context::{Context, Report};
-use super::sweeping::GRACE_WATERMARKS;
+use super::context::{Context, GRACE_WATERMARKS, Report};
 use identity::RestoreMark;
 use kv::v2::Action;
 use kv::{Command, Outcome, Record, Submission, apply};
