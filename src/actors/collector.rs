@@ -29,7 +29,7 @@ const BATCH_KEYS: usize = 256;
 /// The batches in flight. Clients' calls wait behind them, so only a sweep that is late has more.
 const BATCHES: usize = 4;
 const BATCHES_WHEN_LATE: usize = 16;
-const TIMEOUT: Duration = Duration::from_secs(3);
+const TIMEOUT: Duration = Duration::from_secs(5);
 /// A sweep is abandoned after this many pages in a row have failed.
 const PAGE_TRIES: u32 = 8;
 

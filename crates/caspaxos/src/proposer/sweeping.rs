@@ -87,7 +87,10 @@ impl Item {
 struct Sweep {
     id: CommandId,
     due: TombstoneFloor,
+    began: Instant,
     deadline: Instant,
+    /// The acceptors that have replied, and how long the slowest of them took.
+    heard: (Vec<AcceptorId>, Duration),
     items: BTreeMap<Key, Item>,
     /// The keys that are not removed so far count as left.
     collected: Collected,
@@ -183,6 +186,10 @@ impl Sweeping {
         self.replied_at = context.now;
         let all = self.acceptors.len();
         let Some(sweep) = self.sweeps.get_mut(&token.round) else { return false };
+        if !sweep.heard.0.contains(&from) {
+            sweep.heard.0.push(from.clone());
+            sweep.heard.1 = context.now - sweep.began;
+        }
         let Some(item) = sweep.items.get_mut(&token.key) else { return false };
         let verdict = match reply {
             Some(
@@ -222,14 +229,17 @@ impl Sweeping {
         verdict == Verdict::Repair
     }
 
-    /// A sweep ends at its deadline, or once no sweep gets replies: the rest were lost.
+    /// A sweep ends at its deadline, or once all acceptors have replied to it and no sweep gets
+    /// replies any more: the rest were lost.
     pub fn on_timer(&mut self, round: u64, context: &mut Context) {
         let Some(sweep) = self.sweeps.get(&round) else {
             self.end_raising(false, context);
             return;
         };
-        let patience = (context.settings.round_timeout / 2).max(context.round_trip * 4);
-        match sweep.deadline.min(self.replied_at + patience).checked_sub(context.now) {
+        let (heard, took) = &sweep.heard;
+        let patience = (context.settings.round_timeout / 2).max(*took * 2);
+        let since = if heard.len() < self.acceptors.len() { context.now } else { self.replied_at };
+        match sweep.deadline.min(since + patience).checked_sub(context.now) {
             Some(after) if !after.is_zero() => {
                 context.set_timer(Token { key: Key::configuration(), round }, after);
             }
@@ -328,9 +338,9 @@ impl Proposer {
                 let read = Request::Register(key.clone(), RegisterRequest::Read);
                 sweeping.ask_all(&Token { key: key.clone(), round }, &read, context);
             }
-            let deadline = now + timeout;
-            sweeping.sweeps.insert(round, Sweep { id, due, deadline, items, collected });
-            sweeping.replied_at = now;
+            let (began, deadline, heard) = (now, now + timeout, Default::default());
+            let sweep = Sweep { id, due, began, deadline, heard, items, collected };
+            sweeping.sweeps.insert(round, sweep);
             sweeping.on_timer(round, context);
         });
     }
@@ -347,7 +357,8 @@ impl Proposer {
                 self.follow(&fence);
             }
         } else if sweeping.on_swept(token, from, reply, context) && self.works.len() < MAX_WORKS {
-            let deadline = context.now + context.settings.round_timeout * 4;
+            // About one attempt, because retries would congest slow acceptors.
+            let deadline = context.now + context.settings.round_timeout.max(context.round_trip * 4);
             let repair = Pending::new(Asker::Nobody, settling_command().into(), deadline);
             self.submit(token.key.clone(), repair);
         }

@@ -14,6 +14,7 @@
 mod countdowns;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use rand::Rng;
@@ -32,6 +33,9 @@ pub use countdowns::Countdown;
 /// The most deletes in flight, plus one for each other key that the proposer works on. So expiry
 /// gets at least the writers' share of the acceptors.
 const MAX_RUNNING: usize = 256;
+/// Bounds the congestion window. Without one, deletes that time out and are sent again can keep
+/// slow acceptors from ever answering in time.
+const WINDOW: RangeInclusive<usize> = 16..=8192;
 /// While deletes queue up, those of other proposers' leases wait this much longer than its own.
 /// Otherwise all proposers would compete for the same keys.
 const OWN_LEAD: Duration = Duration::from_secs(2);
@@ -120,6 +124,8 @@ pub struct Expiry {
     /// Those for the leases of other proposers, and those for its own.
     timers: [BTreeSet<(Instant, Key)>; 2],
     running: BTreeMap<u64, (Key, Lease)>,
+    /// Limits `running`. It grows with each delete that succeeds, and shrinks with each that fails.
+    window: usize,
     /// The chosen indices of keys that lost their TTL, to ignore the hints of slower acceptors.
     ended: Recent<Key, u64>,
     expired: u64,
@@ -128,7 +134,8 @@ pub struct Expiry {
 impl Expiry {
     pub fn new(settings: ObserverSettings) -> Self {
         let (keys, timers, running) = Default::default();
-        Expiry { settings, keys, timers, running, ended: Recent::new(ENDED_BYTES), expired: 0 }
+        let (window, ended) = (MAX_RUNNING, Recent::new(ENDED_BYTES));
+        Expiry { settings, keys, timers, running, window, ended, expired: 0 }
     }
 
     pub fn counts(&self) -> (u64, u64) {
@@ -252,7 +259,7 @@ impl Expiry {
         commands: &mut Commands,
         context: &mut Context,
     ) -> Option<Instant> {
-        let limit = MAX_RUNNING + works.saturating_sub(self.running.len());
+        let limit = self.window.min(MAX_RUNNING + works.saturating_sub(self.running.len()));
         // On a slow disk, a delete must outlast its prepare.
         let deadline = context.now + self.settings.timeout.max(context.round_trip * 8);
         while self.running.len() < limit {
@@ -301,6 +308,11 @@ impl Expiry {
     pub fn on_ended(&mut self, id: u64, has_changed: Option<bool>, now: Instant) {
         let Some((key, lease)) = self.running.remove(&id) else { return };
         self.expired += u64::from(has_changed == Some(true));
+        let window = match has_changed {
+            Some(_) => self.window + 1,
+            None => self.window.min(self.running.len()),
+        };
+        self.window = window.clamp(*WINDOW.start(), *WINDOW.end());
         let retry_at = now + self.settings.poll;
         self.update(&key, |tracked| {
             tracked.running -= 1;
