@@ -101,14 +101,23 @@ impl CollectedKeys {
 
     /// Whether a proposer of this age has missed no other collection.
     pub fn are_next_after(&self, age: Age) -> bool {
-        self.0.first().is_some_and(|before| *before <= age.0)
+        let before = self.watermark_since().map(|since| since.0).or(self.0.first().copied());
+        before.is_some_and(|before| before <= age.0)
+    }
+
+    /// A watermark that follows the age `before`. All ages after `since` were watermarks too.
+    ///
+    /// Releases up to 0.3.0 cannot count watermarks. They read this as a collection of two unused
+    /// keys, so a proposer of theirs that has missed one gives up its unsettled attempts.
+    pub(crate) fn of_watermark(before: Age, since: Age) -> CollectedKeys {
+        CollectedKeys(vec![before.0, WATERMARK, since.0])
     }
 
     /// If the age is a watermark, which names no keys: the last age that may have named some.
     #[doc(hidden)]
     pub fn watermark_since(&self) -> Option<Age> {
         match self.0[..] {
-            [before] => Some(Age(before)),
+            [_, WATERMARK, since] => Some(Age(since)),
             _ => None,
         }
     }
@@ -119,6 +128,9 @@ impl CollectedKeys {
         self.0.is_empty() || self.0.contains(&hash(key))
     }
 }
+
+/// Stands in the place of a key's hash.
+const WATERMARK: u64 = u64::MAX;
 
 fn hash(key: &Key) -> u64 {
     xxhash_rust::xxh3::xxh3_64(key.as_str().as_bytes())
@@ -158,5 +170,15 @@ mod tests {
         assert_eq!(known, expected);
         known.raise(&fence(2, 1));
         assert_eq!(known, expected);
+    }
+
+    #[test]
+    fn an_earlier_release_notices_a_missed_watermark() {
+        let watermark = CollectedKeys::of_watermark(Age(9), Age(2));
+        assert_eq!(watermark.watermark_since(), Some(Age(2)));
+        assert!(watermark.are_next_after(Age(2)) && !watermark.are_next_after(Age(1)));
+        // It compares its own age with the first number.
+        assert_eq!(watermark.0[0], 9);
+        assert_eq!(CollectedKeys(vec![7]).watermark_since(), None);
     }
 }

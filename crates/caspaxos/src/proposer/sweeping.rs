@@ -296,7 +296,7 @@ impl Proposer {
                 configuration: None,
                 age,
                 floor: floor.max(own),
-                collected: CollectedKeys::of(since, std::iter::empty()),
+                collected: CollectedKeys::of_watermark(context.age, since),
             };
             let token = Token { key: Key::configuration(), round: context.next_round() };
             let raise = MembershipRequest::RaiseFence { fence: fence.clone() };
