@@ -62,7 +62,7 @@ impl<'a> Shards<'a> {
     ) -> Result<(Answer, Leases), Refusal> {
         let is_read = matches!(&operation, Operation::Command(it, ..) if it.is_read());
         let stopped = if is_read { Refusal::Failed } else { Refusal::Unknown };
-        let timeout = admission.map_or(Service::TIMEOUT, |admission| admission.timeout);
+        let mut timeout = admission.map_or(Service::TIMEOUT, |admission| admission.timeout);
         let permit = admission.map(|admission| admission.permit.clone());
         let (answer, result) = oneshot::channel();
         let shard = shard_of(&key, self.proposers.len());
@@ -70,7 +70,9 @@ impl<'a> Shards<'a> {
         let mut overdue = Vec::new();
         if shard > 0 && self.published.is_some_and(|it| it.expires_soon.load(Ordering::Relaxed)) {
             let asked = Box::pin(self.ask_first(|answer| Overdue { key: key.clone(), answer }));
+            let began = tokio::time::Instant::now();
             overdue = asked.await?;
+            timeout = timeout.saturating_sub(began.elapsed());
         }
         let command = SubmitTimed { key, operation, timeout, answer, permit, overdue };
         let result = match self.handoffs.get(shard) {
