@@ -91,7 +91,9 @@ impl Browser {
     pub fn console(&self) -> Vec<String> {
         let lines = self.command("se/log", &json!({ "type": "browser" }));
         let lines = lines.as_array().expect("lines").iter();
-        lines.map(|line| line["message"].as_str().unwrap_or_default().to_owned()).collect()
+        let lines = lines.map(|line| line["message"].as_str().unwrap_or_default().to_owned());
+        // Chromium's own pages log here too.
+        lines.filter(|line| !line.starts_with("chrome://")).collect()
     }
 
     fn element(&self, selector: &str) -> String {
