@@ -165,7 +165,9 @@ impl Batch {
             let created = (state.value.is_none() && draft.value().is_some()).then(|| draft.clone());
             let reply = match lua.as_deref_mut().filter(|_| request.has_script()) {
                 _ if is_withdrawn(position) => WITHDRAWN,
-                _ if request.watched.is_some_and(|index| !draft.is_at(index)) => Reply::NullArray,
+                _ if request.watched.is_some_and(|version| !draft.is_at(version)) => {
+                    Reply::NullArray
+                }
                 None => run(request, &mut draft, None)?,
                 Some(lua) if position > 0 && Some(lua.now()) > end => break,
                 Some(lua) if request.size_bytes > lua.budget().request_bytes => {

@@ -7,10 +7,20 @@ use bytes::Bytes;
 pub struct State {
     /// `None` if the key is absent.
     pub value: Option<Bytes>,
-    /// Changes with every write, and never repeats.
+    /// Changes with every write. No two values of the key share one.
     pub index: u64,
     /// The time that the key has left, if it expires.
     pub ttl_ms: Option<u64>,
+}
+
+/// What `WATCH` compares: whether the key exists, and its index. The index alone would not do,
+/// because an absent key reports the floor of collected keys, which its next value may share.
+pub(crate) type Version = (bool, u64);
+
+impl State {
+    pub(crate) fn version(&self) -> Version {
+        (self.value.is_some(), self.index)
+    }
 }
 
 /// When a written key expires.
@@ -44,24 +54,24 @@ pub(crate) struct Draft {
     lifetime: Lifetime,
     /// What [`Lifetime::Keep`] stands for.
     kept_ms: Option<u64>,
-    /// The modified index, until the draft is changed.
-    index: Option<u64>,
+    /// `None` once the draft is changed.
+    version: Option<Version>,
 }
 
 impl Draft {
     pub fn new(state: &State) -> Draft {
         let kept_ms = state.ttl_ms.filter(|_| state.value.is_some());
         let lifetime = if kept_ms.is_some() { Lifetime::Keep } else { Lifetime::Permanent };
-        Draft { value: state.value.clone(), lifetime, kept_ms, index: Some(state.index) }
+        Draft { value: state.value.clone(), lifetime, kept_ms, version: Some(state.version()) }
     }
 
     pub fn value(&self) -> Option<&Bytes> {
         self.value.as_ref()
     }
 
-    /// Whether nothing has changed the key since it had this modified index.
-    pub fn is_at(&self, index: u64) -> bool {
-        self.index == Some(index)
+    /// Whether nothing has changed the key since it had this version.
+    pub fn is_at(&self, version: Version) -> bool {
+        self.version == Some(version)
     }
 
     pub fn ttl_ms(&self) -> Option<u64> {
@@ -81,7 +91,7 @@ impl Draft {
         if lifetime != Lifetime::Keep {
             self.lifetime = lifetime;
         }
-        self.index = None;
+        self.version = None;
     }
 
     /// Returns the deleted value.
@@ -94,7 +104,7 @@ impl Draft {
     /// The write that turns `before`, which the draft began with, into the draft.
     pub fn into_write(self, before: &State) -> Option<Write> {
         match (self.value, self.lifetime) {
-            _ if self.index.is_some() => None,
+            _ if self.version.is_some() => None,
             (None, _) => before.value.is_some().then_some(Write::Delete),
             (value, Lifetime::Millis(ms)) if value == before.value => Some(Write::Renew(ms)),
             (Some(value), lifetime) => Some(Write::Set(value, lifetime)),

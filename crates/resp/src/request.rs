@@ -8,6 +8,7 @@ use bytes::Bytes;
 use kv::Key;
 
 use crate::command::{Access, Command};
+use crate::draft::Version;
 use crate::limits::WORD_OVERHEAD_BYTES;
 use crate::reply::Reply;
 use crate::script::cache::Script;
@@ -48,8 +49,8 @@ pub struct Request {
     pub(crate) steps: Vec<Step>,
     pub(crate) size_bytes: usize,
     pub(crate) rights: Access,
-    /// It runs only if its key still has this modified index.
-    pub(crate) watched: Option<u64>,
+    /// It runs only if its key still has this version.
+    pub(crate) watched: Option<Version>,
     withdrawal: Option<Withdrawal>,
 }
 

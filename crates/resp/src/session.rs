@@ -11,6 +11,7 @@ use bytes::Bytes;
 use kv::Key;
 
 use crate::command::Command;
+use crate::draft::{State, Version};
 use crate::handshake::{Client, Hello, Login, Sentinel};
 use crate::key::{DATABASES, escape_key_in};
 use crate::limits::{MAX_REQUEST_BYTES, MAX_TRANSACTION_COMMANDS};
@@ -68,7 +69,7 @@ enum Watch {
     Nothing,
     /// Its index is being read. If that fails, so does `EXEC`.
     Reading(Key),
-    At(Key, u64),
+    At(Key, Version),
     /// `WATCH` was rejected, so `EXEC` will fail.
     Failed,
 }
@@ -147,11 +148,11 @@ impl Session {
         login.hello.map_or(Reply::OK, |hello| self.client.greet(hello))
     }
 
-    /// Completes the `WATCH` whose key has this modified index.
+    /// Completes the `WATCH` whose key has this state.
     #[doc(hidden)]
-    pub fn watched(&mut self, index: u64) -> Reply {
+    pub fn watched(&mut self, state: &State) -> Reply {
         if let Watch::Reading(key) = &self.watch {
-            self.watch = Watch::At(key.clone(), index);
+            self.watch = Watch::At(key.clone(), state.version());
         }
         Reply::OK
     }
@@ -326,8 +327,8 @@ impl Session {
         let mut request = Request::transaction();
         match &self.watch {
             Watch::Nothing => {}
-            Watch::At(key, index) => {
-                (request.key, request.watched) = (Some(key.clone()), Some(*index))
+            Watch::At(key, version) => {
+                (request.key, request.watched) = (Some(key.clone()), Some(*version))
             }
             Watch::Reading(_) | Watch::Failed => return Transaction::Failed,
         }

@@ -81,7 +81,7 @@ impl Server {
         let mut request = match self.session.task(words, true) {
             Task::Action(Action::Reply(reply)) | Task::Ping(reply) => return show(&reply),
             Task::Action(Action::Run(request)) => request,
-            Task::Watch(_) => return show(&self.session.watched(self.state.index)),
+            Task::Watch(_) => return show(&self.session.watched(&self.state)),
             Task::Push(replies) => return Vec::from_iter(replies.iter().map(show)).join(" "),
             Task::Close(_) => return "closed".into(),
             _ => panic!("the caller handles this command"),

@@ -46,7 +46,7 @@ fn watch_notices_changes_within_a_batch() {
     let watched = |index| {
         let mut session = Session::new(1, Arc::default());
         session.task(words("WATCH k"), true);
-        session.watched(index);
+        session.watched(&State { index, ..State::default() });
         match ["MULTI", "INCR k", "EXEC"].map(|line| session.handle(words(line), true)) {
             [.., Action::Run(request)] => request,
             _ => panic!("EXEC is a request"),
@@ -55,6 +55,13 @@ fn watch_notices_changes_within_a_batch() {
     let evaluate = |requests| Batch::new(requests).evaluate_commands(&State::default());
     let replies = evaluate(vec![watched(0), watched(0)]).replies;
     assert_eq!(replies, [Reply::Array(vec![Reply::Integer(1)]), Reply::NullArray]);
+
+    // A new value can have the index that the absent key reported.
+    let created = State { value: Some("1".into()), index: 3, ttl_ms: None };
+    assert_eq!(
+        Batch::new(vec![watched(3)]).evaluate_commands(&created).replies,
+        [Reply::NullArray]
+    );
 
     // Without a write, the index would not show that somebody has read this value.
     let brief = evaluate(["SET k 5", "GET k", "DEL k"].map(request).into());

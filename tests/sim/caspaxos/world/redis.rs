@@ -184,7 +184,7 @@ fn transaction(seen: &State, is_watched: bool) -> Request {
     let words = |line: &str| line.split(' ').map(|word| word.to_owned().into()).collect();
     if is_watched {
         session.task(words("WATCH n"), true);
-        session.watched(seen.index);
+        session.watched(seen);
     }
     match ["MULTI", &set, "GET n", "EXEC"].map(|line| session.handle(words(line), true)) {
         [.., Action::Run(request)] => request,
