@@ -123,9 +123,10 @@ impl Socket {
         has_closed(self.tcp())
     }
 
-    /// Whether input is waiting, here or in the system.
+    /// Whether input is waiting: here, in TLS or in the system.
     pub fn has_input(&self) -> bool {
         !self.input.is_empty()
+            || matches!(&self.stream, Stream::Right(tls) if !tls.get_ref().1.wants_read())
             || rustix::io::ioctl_fionread(self.tcp()).is_ok_and(|bytes| bytes > 0)
     }
 

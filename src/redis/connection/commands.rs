@@ -7,7 +7,7 @@
 use std::sync::atomic::Ordering::Relaxed;
 
 use futures::FutureExt;
-use resp::{Action, Reply, Request, Scan, Task, WITHDRAWN};
+use resp::{Action, Reply, Request, Scan, State, Task, WITHDRAWN};
 use tokio::time::Instant;
 
 use super::{Client, Next};
@@ -127,7 +127,9 @@ impl Client {
         let result = match (self.authorize(&mut request), request.key()) {
             (Ok(()), Some(key)) => {
                 let state = self.server.api.service.read_register(key.clone()).await;
-                state.map(|state| self.session.watched(state.index))
+                state.map(|it| {
+                    self.session.watched(&State { value: it.value, index: it.index, ttl_ms: None })
+                })
             }
             (denied, _) => Ok(denied.expect_err("WATCH has a key")),
         };
