@@ -14,7 +14,7 @@ use resp::{Parser, Reply, Session};
 use tokio::sync::broadcast::Receiver;
 use tokio::time::{Instant, sleep_until};
 
-use self::commands::{REVOKED, explain};
+use super::errors::{REVOKED, explain};
 use super::login::Login;
 use super::peers::Announcement;
 use super::quorum::OutageWatch;

@@ -7,6 +7,7 @@
 //! | `server` | what the connections of a node, and of one thread, share |
 //! | `connection` | reads a connection's commands in order, and decides when it ends |
 //! | `connection::commands` | runs one command, unless it was abandoned |
+//! | `errors` | the replies for what fails |
 //! | `socket` | buffers requests and replies within the memory budget |
 //! | `login` | who the client is, and which keys it may use |
 //! | `quorum` | whether this node can serve |
@@ -20,6 +21,7 @@
 
 mod connection;
 mod discovery;
+mod errors;
 mod info;
 mod login;
 mod metrics;

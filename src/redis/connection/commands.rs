@@ -17,6 +17,7 @@ use crate::config::User;
 use crate::http::connection::presence;
 use crate::http::outcome::Outcome;
 use crate::kv::Refusal;
+use crate::redis::errors::{REVOKED, explain};
 use crate::redis::info::Info;
 use crate::redis::login::{self, Login};
 
@@ -24,7 +25,6 @@ const WRONG_PASSWORD: &str = "WRONGPASS invalid username-password pair or user i
 /// Clients recognize this wording, and continue without a password.
 const NO_USERS: &str = "ERR AUTH <password> called without any password configured for the \
                         default user. Are you sure your configuration is correct?";
-pub(super) const REVOKED: &str = "NOAUTH this connection's user was removed or its token replaced";
 /// Liveness probes take this code for a server that runs, and readiness probes for a failure.
 const NOT_SERVING: &str = "MASTERDOWN this node cannot serve commands; use another one";
 
@@ -200,19 +200,4 @@ impl Client {
         }
         self.session.authenticated(credentials)
     }
-}
-
-/// Some clients resend a command after `TRYAGAIN`, `READONLY`, `LOADING` or `CLUSTERDOWN`. None
-/// knows `UNKNOWN`, so that reaches the application.
-pub(super) fn explain(refusal: &Refusal) -> (Outcome, Reply) {
-    let (outcome, code) = match refusal {
-        Refusal::Unknown(_) | Refusal::Superseded => {
-            (Outcome::Unknown, "UNKNOWN the command may or may not take effect:")
-        }
-        Refusal::Failed(_) | Refusal::Stopping | Refusal::Overloaded | Refusal::Full(_) => {
-            (Outcome::Failed, "TRYAGAIN")
-        }
-        Refusal::TooLarge(_) | Refusal::IdReused => (Outcome::Refused, "ERR"),
-    };
-    (outcome, Reply::error(format!("{code} {refusal}")))
 }

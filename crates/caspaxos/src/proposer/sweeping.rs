@@ -19,23 +19,19 @@
 //! Keys are independent, and every step can be lost or repeated: a lost message leaves one key for
 //! the next sweep.
 
+mod steps;
+
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
-use super::Proposer;
 use super::context::{Context, GRACE_WATERMARKS};
-use super::observer::settling_command;
-use super::waiting::{Asker, Pending};
 use super::work::note;
 use crate::planted::is_planted;
 use crate::{
-    AcceptorId, Ballot, Bug, Collected, CollectedKeys, CommandId, Effect, Epoch, Fence, Instant,
-    MembershipRequest, Observed, RegisterRequest, Reply, Request, Token, TombstoneFloor,
+    AcceptorId, Ballot, Bug, Collected, CommandId, Effect, Epoch, Fence, Instant, Observed,
+    RegisterRequest, Reply, Request, Token, TombstoneFloor,
 };
 use kv::{Key, Record};
-
-/// No repair starts while the proposer works on this many keys.
-const MAX_WORKS: usize = 4096;
 
 /// A watermark that is being raised.
 #[derive(Clone, Debug)]
@@ -263,104 +259,4 @@ fn note_read(item: &mut Item, from: AcceptorId, accepted: Ballot, record: &Recor
         item.highest_index = item.highest_index.max(record.modified_index);
     }
     is_new
-}
-
-impl Proposer {
-    /// Raises a watermark to at least `floor`, which makes those due that are `retain` old. It ends
-    /// with an [`Effect::Collected`], whose `left` is 0 if it succeeded.
-    #[doc(hidden)]
-    pub fn raise_watermark(
-        &mut self,
-        now: Instant,
-        id: CommandId,
-        floor: TombstoneFloor,
-        retain: Duration,
-        timeout: Duration,
-        effects: &mut Vec<Effect>,
-    ) {
-        self.step(now, effects, |proposer| {
-            let may_start = proposer.may_collect() && proposer.sweeping.raising.is_none();
-            let Proposer { sweeping, context, .. } = proposer;
-            if !may_start {
-                let collected = Collected { removed: 0, left: 1 };
-                return context.effects.push(Effect::Collected { id, collected });
-            }
-            sweeping.follow_configuration(context);
-            let own = TombstoneFloor { counter: context.last.counter, ..context.floor };
-            let age = context.age.next_in(sweeping.epoch);
-            // A proposer may miss watermarks, as long as it can count them.
-            let since =
-                if age.0 == context.age.0 + 1 { context.watermarks_since } else { context.age };
-            let fence = Fence {
-                epoch: sweeping.epoch,
-                configuration: None,
-                age,
-                floor: floor.max(own),
-                collected: CollectedKeys::of_watermark(context.age, since),
-            };
-            let token = Token { key: Key::configuration(), round: context.next_round() };
-            let raise = MembershipRequest::RaiseFence { fence: fence.clone() };
-            sweeping.ask_all(&token, &Request::Membership(raise), context);
-            let (round, aged) = (token.round, Vec::new());
-            sweeping.raising = Some(Raising { id, round, fence, retain, aged });
-            context.set_timer(token, timeout);
-        });
-    }
-
-    /// The highest ballot counter and index of the tombstones that a sweep would remove now.
-    #[doc(hidden)]
-    pub fn due_floor(&self) -> Option<TombstoneFloor> {
-        self.sweeping.due
-    }
-
-    /// Removes the registers of these keys from all acceptors, as far as they are dead and due.
-    /// It ends with an [`Effect::Collected`]. Several sweeps may run concurrently.
-    #[doc(hidden)]
-    pub fn sweep(
-        &mut self,
-        now: Instant,
-        id: CommandId,
-        keys: Vec<Key>,
-        timeout: Duration,
-        effects: &mut Vec<Effect>,
-    ) {
-        self.step(now, effects, |proposer| {
-            let due = proposer.sweeping.due.filter(|_| proposer.may_collect());
-            let Proposer { sweeping, context, .. } = proposer;
-            let collected = Collected { removed: 0, left: keys.len() };
-            let keys = keys.into_iter().filter(|key| !key.is_reserved());
-            let items: BTreeMap<Key, Item> = keys.map(|key| (key, Item::default())).collect();
-            let Some(due) = due.filter(|_| !items.is_empty()) else {
-                return context.effects.push(Effect::Collected { id, collected });
-            };
-            let round = context.next_round();
-            for key in items.keys() {
-                let read = Request::Register(key.clone(), RegisterRequest::Read);
-                sweeping.ask_all(&Token { key: key.clone(), round }, &read, context);
-            }
-            let (began, deadline, heard) = (now, now + timeout, Default::default());
-            let sweep = Sweep { id, due, began, deadline, heard, items, collected };
-            sweeping.sweeps.insert(round, sweep);
-            sweeping.on_timer(round, context);
-        });
-    }
-
-    pub(super) fn on_sweeping_reply(
-        &mut self,
-        token: &Token,
-        from: AcceptorId,
-        reply: Option<Reply>,
-    ) {
-        let Proposer { sweeping, context, .. } = self;
-        if token.key.is_reserved() {
-            if let Some(fence) = sweeping.on_raised(from, reply, context) {
-                self.follow(&fence);
-            }
-        } else if sweeping.on_swept(token, from, reply, context) && self.works.len() < MAX_WORKS {
-            // About one attempt, because retries would congest slow acceptors.
-            let deadline = context.now + context.settings.round_timeout.max(context.round_trip * 4);
-            let repair = Pending::new(Asker::Nobody, settling_command().into(), deadline);
-            self.submit(token.key.clone(), repair);
-        }
-    }
 }

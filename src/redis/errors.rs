@@ -1,0 +1,23 @@
+//! The replies for requests that the node rejects or cannot finish.
+
+use resp::Reply;
+
+use crate::http::outcome::Outcome;
+use crate::kv::Refusal;
+
+pub(super) const REVOKED: &str = "NOAUTH this connection's user was removed or its token replaced";
+
+/// Some clients resend a command after `TRYAGAIN`, `READONLY`, `LOADING` or `CLUSTERDOWN`. None
+/// knows `UNKNOWN`, so that reaches the application.
+pub(super) fn explain(refusal: &Refusal) -> (Outcome, Reply) {
+    let (outcome, code) = match refusal {
+        Refusal::Unknown(_) | Refusal::Superseded => {
+            (Outcome::Unknown, "UNKNOWN the command may or may not take effect:")
+        }
+        Refusal::Failed(_) | Refusal::Stopping | Refusal::Overloaded | Refusal::Full(_) => {
+            (Outcome::Failed, "TRYAGAIN")
+        }
+        Refusal::TooLarge(_) | Refusal::IdReused => (Outcome::Refused, "ERR"),
+    };
+    (outcome, Reply::error(format!("{code} {refusal}")))
+}
