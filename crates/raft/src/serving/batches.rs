@@ -121,12 +121,16 @@ impl Replica {
         is_withdrawn: &dyn Fn(usize) -> bool,
     ) -> Vec<Executed> {
         let is_authenticated = self.state.is_auth_enabled();
+        let must_wait = !self.takes_part();
         if let Err(refusal) = self.wait_until_confirmed(deadline).await {
             return vec![Err(refusal); commands.len()];
         }
         let mut leader = self.leader();
-        let mut attempts =
-            self.attempt(leader, commands.to_vec(), is_authenticated, deadline).await;
+        let mut attempts = match must_wait {
+            // Their clients may have left meanwhile, as before a retry.
+            true => vec![Err(NotAppended::no_leader(None)); commands.len()],
+            false => self.attempt(leader, commands.to_vec(), is_authenticated, deadline).await,
+        };
         while let Some(rejected) = attempts.iter().find_map(|attempt| attempt.as_ref().err()) {
             let is_keep_alive = commands.iter().all(Command::is_keep_alive);
             let pause = if is_keep_alive { KEEP_ALIVE_PAUSE } else { PAUSE };
