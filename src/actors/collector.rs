@@ -89,6 +89,8 @@ struct Progress {
     reserved: Cell<u64>,
     /// The tombstones from before this time are gone; `None` without a backlog.
     clean_until: Cell<Option<Instant>>,
+    /// Whether the latest sweep was abandoned. Another node's links may be better.
+    has_failed: Cell<bool>,
 }
 
 /// Decides which node raises the next watermark, and when.
@@ -157,7 +159,11 @@ impl Collector {
         let is_within = |at: Option<Instant>, time| at.is_some_and(|at| at.elapsed() < time);
         // A backlog that has just appeared may be only the promises of writes in flight.
         let is_old = progress.clean_until.get().is_some_and(|it| it.elapsed() >= self.period());
-        if is_within(turn.rival_seen_at, (self.period() + self.interval()) * 2) {
+        let standby = (self.period() + self.interval()) * 2;
+        if progress.has_failed.take() {
+            turn.next_at = Instant::now().checked_add(standby * 2);
+        }
+        if is_within(turn.rival_seen_at, standby) {
             return Err("another node's collector is at work".into());
         } else if !is_old || turn.next_at.is_some_and(|at| Instant::now() < at) {
             return Ok(());
@@ -210,6 +216,7 @@ impl Collector {
                 // The counts are fresh again after this.
                 sleep(self.interval() * 2).await;
             }
+            progress.has_failed.set(!is_complete);
             if is_due && is_complete && total.left <= total.removed.max(BATCH_KEYS) {
                 let clean = began.checked_sub(self.retain() + self.period());
                 progress.clean_until.update(|since| since.and(since.max(clean)));
