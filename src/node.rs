@@ -213,6 +213,7 @@ impl Node {
         if let Some(front) = front {
             let parts = disk.opened().zip(replica.clone()).zip(clients.take());
             let ((disk, (replica, _)), state) = parts.expect("it runs a replica");
+            state.service.start_monitor();
             let clients = Clients::new(deployment, &security, &pool, state);
             listeners = listen_as_etcd(&front, (peer_state, disk, replica), &clients)?;
             actix::spawn(reload_when_replaced(deployment.node.clone(), front));
@@ -228,6 +229,7 @@ impl Node {
                 state.await_restore();
             }
             state.service.set_redis_address(options.redis);
+            state.service.start_monitor();
             let clients = Clients::new(deployment, &security, &pool, state);
             listeners.extend(options.redis.map(|at| clients.listen_for_redis(at)).transpose()?);
             listeners.extend(clients.listen()?);

@@ -22,7 +22,8 @@
 //! | `admin`, `acceptor_admin` | messages from operators to a proposer, and who sends them |
 //! | `keyspace` | the interface of both protocols for TTLs, directories and watches |
 //! | `registers` | the states and writes of single CASPaxos keys, for the Redis API |
-//! | `watch_hub`, `subscription`, `quorum_monitor` | pass events to watchers, and end them |
+//! | `watch_hub`, `subscription` | pass events to watchers, and end them |
+//! | `quorum_monitor` | whether this node can serve |
 //! | `redis` | the per-key queues that commit Redis requests, and where their scripts run |
 //! | `v3` | the etcd v3 keyspace, its watch hub and its lessor |
 //! | `upgrade` | raises the feature level and the index floor |
@@ -73,6 +74,7 @@ pub use location::Location;
 pub(crate) use proposer::countdowns::Countdowns;
 pub(crate) use proposer::keyspace::ProposerKeyspace;
 pub use proposer::{LinkTo, Preempted, Proposer};
+pub(crate) use quorum_monitor::{OutageWatch, QuorumMonitor};
 pub(crate) use redis::RedisQueues;
 pub(crate) use replica::keyspace::{Feed, ReplicaKeyspace};
 pub use replica::{Replica, start_replica_storage};

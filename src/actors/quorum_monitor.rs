@@ -1,81 +1,306 @@
-//! Ends the watchers of a node that has lost its quorum or fallen behind, so that they move to
-//! another node.
+//! Whether this node can serve, for watchers, Redis's discovery and health checks.
 //!
-//! To a watcher, such a node looks like a key that does not change. So while there are watchers,
-//! one probe per interval checks the node on behalf of all of them.
+//! To a watcher or an idle connection, a node without a quorum looks like a key that does not
+//! change. So one probe at a time checks the node on behalf of all of them. A probe that is overdue
+//! stops the node from naming itself to Sentinel clients. Probes that keep failing begin an outage,
+//! which ends watches and closes idle Redis connections.
+//!
+//! Safety never depends on any of this, since every command goes through a quorum.
 
-use std::sync::Arc;
+use std::pin::pin;
+use std::sync::atomic::AtomicBool;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
-use tokio::sync::watch;
-use tokio::time::{Instant, sleep};
+use tokio::sync::{Notify, watch};
+use tokio::time::{Instant, timeout};
 
-use super::subscription::Subscriptions;
 use crate::kv::Refusal;
+use crate::raft::Lag;
 
-const PROBE_INTERVAL: Duration = Duration::from_secs(1);
-/// How long probes may fail, so that watchers outlast an election.
+const INTERVAL: Duration = Duration::from_secs(1);
+/// The interval with Sentinel clients, or with Redis clients and no quorum.
+const SHORT_INTERVAL: Duration = Duration::from_millis(50);
+/// A probe is overdue after four times the recent peak latency, within these bounds. So a slow
+/// network or a busy machine does not look like a partition.
+const MIN_PATIENCE: Duration = Duration::from_millis(200);
+const MAX_PATIENCE: Duration = Duration::from_secs(1);
+/// How long probes may fail, so that clients outlast an election.
 const GRACE: Duration = Duration::from_secs(3);
 
-#[derive(Clone, Default, PartialEq)]
-enum State {
-    #[default]
-    Idle,
-    Starting,
-    Connected,
-    Lost(Refusal),
+/// What the monitor observes.
+pub(super) trait Monitored {
+    /// Whether anybody depends on the probes.
+    fn is_in_use(&self) -> bool;
+
+    /// Fails unless a quorum responds and this node keeps up with it.
+    async fn probe(&self) -> Result<(), Lag>;
+
+    /// Called after each probe that fails during an outage.
+    fn end_watches(&self);
 }
 
-/// What a node with watchers knows about its quorum.
-#[derive(Clone, Default)]
-pub(super) struct QuorumMonitor(watch::Sender<State>);
+#[derive(Clone, Copy, Default, PartialEq)]
+enum Latest {
+    /// No probe has ended since the monitor was idle.
+    #[default]
+    Unknown,
+    Passed,
+    /// It is overdue or has failed.
+    Missed,
+}
+
+/// The periods in which clients should use another node.
+#[derive(Default)]
+struct Outages {
+    count: u64,
+    /// The cause of the ongoing one.
+    cause: Option<Lag>,
+}
+
+#[derive(Default)]
+pub(crate) struct QuorumMonitor {
+    /// Sent after every probe.
+    latest: watch::Sender<Latest>,
+    /// Every Redis connection subscribes, so it is sent only when an outage begins or ends.
+    outages: watch::Sender<Outages>,
+    probe_now: Notify,
+    has_sentinel_clients: AtomicBool,
+    /// Whether a probe has ended since the monitor was idle.
+    has_probed: AtomicBool,
+    is_stopping: AtomicBool,
+}
 
 impl QuorumMonitor {
-    /// Fails unless a quorum has responded recently. Keeps probing while there are
-    /// subscriptions, which must include the caller's. A probe is told whether watches are
-    /// established, in which case nobody waits for its result.
-    pub async fn confirm(
-        &self,
-        subscriptions: &Arc<Subscriptions>,
-        probe: impl AsyncFn(bool) -> Result<(), Refusal> + 'static,
-    ) -> Result<(), Refusal> {
-        if self.set_if(|state| *state == State::Idle, State::Starting) {
-            actix::spawn(self.clone().run(subscriptions.clone(), probe));
-        }
-        let mut states = self.0.subscribe();
-        match states.wait_for(|state| *state != State::Starting).await.as_deref() {
-            Ok(State::Lost(refusal)) => Err(refusal.clone()),
-            _ => Ok(()),
-        }
-    }
-
-    async fn run(
-        self,
-        subscriptions: Arc<Subscriptions>,
-        probe: impl AsyncFn(bool) -> Result<(), Refusal>,
-    ) {
-        let mut confirmed: Option<Instant> = None;
-        while !self.set_if(|_| subscriptions.counts().watchers == 0, State::Idle) {
-            match probe(confirmed.is_some()).await {
-                Ok(()) => {
-                    confirmed = Some(Instant::now());
-                    self.0.send_replace(State::Connected);
-                }
-                Err(_) if confirmed.is_some_and(|time| time.elapsed() < GRACE) => {}
-                Err(refusal) => {
-                    if confirmed.take().is_some() {
-                        log::warn!("ending all watches: {refusal}");
-                    }
-                    self.0.send_replace(State::Lost(refusal));
-                    subscriptions.close_all();
-                }
+    /// Probes until the node stops.
+    pub(super) async fn run(&self, node: &impl Monitored) {
+        let (mut peak, mut passed_at) = (MAX_PATIENCE / 4, None::<Instant>);
+        while !self.is_stopping.load(Relaxed) {
+            if !node.is_in_use() && self.outage().is_none() {
+                passed_at = None;
+                self.has_probed.store(false, Relaxed);
+                self.publish(Latest::Unknown);
+                let _ = timeout(INTERVAL, self.probe_now.notified()).await;
+                continue;
             }
-            sleep(PROBE_INTERVAL).await;
+            let (began, mut probe) = (Instant::now(), pin!(node.probe()));
+            let result = match timeout((4 * peak).max(MIN_PATIENCE), &mut probe).await {
+                Ok(result) => result,
+                Err(_) => {
+                    self.publish(Latest::Missed);
+                    probe.await
+                }
+            };
+            let has_passed = result.is_ok();
+            if has_passed {
+                peak = began.elapsed().max(peak * 7 / 8).min(MAX_PATIENCE / 4);
+                passed_at = Some(Instant::now());
+                self.set_outage(None);
+            } else if passed_at.is_none_or(|at| at.elapsed() >= GRACE) {
+                self.set_outage(result.err());
+                node.end_watches();
+            }
+            self.has_probed.store(true, Relaxed);
+            self.publish(if has_passed { Latest::Passed } else { Latest::Missed });
+            let is_urgent =
+                self.connections() > 0 && (!has_passed || self.has_sentinel_clients.load(Relaxed));
+            let interval = if is_urgent { SHORT_INTERVAL } else { INTERVAL };
+            let _ = timeout(interval, self.probe_now.notified()).await;
         }
     }
 
-    /// Checks and changes the state in one step.
-    fn set_if(&self, condition: impl FnOnce(&State) -> bool, next: State) -> bool {
-        self.0.send_if_modified(|state| condition(state).then(|| *state = next).is_some())
+    fn publish(&self, latest: Latest) {
+        let is_stopping = || self.is_stopping.load(Relaxed);
+        self.latest.send_modify(|it| *it = if is_stopping() { Latest::Missed } else { latest });
+    }
+
+    fn set_outage(&self, cause: Option<Lag>) {
+        self.outages.send_if_modified(|outages| {
+            let is_stopping = self.is_stopping.load(Relaxed);
+            let cause = if is_stopping { Some(Lag::Unconfirmed(Refusal::Stopping)) } else { cause };
+            let is_change = outages.cause.is_some() != cause.is_some();
+            match cause.clone().filter(|_| is_change).map(Refusal::from) {
+                Some(why) if !is_stopping => log::warn!("this node cannot serve: {why}"),
+                None if is_change => log::info!("this node can serve again"),
+                _ => {}
+            }
+            outages.count += u64::from(is_change && cause.is_some());
+            outages.cause = cause;
+            is_change
+        });
+    }
+
+    /// Begins an outage that never ends.
+    pub fn stop(&self) {
+        self.is_stopping.store(true, Relaxed);
+        self.set_outage(None);
+        self.has_probed.store(true, Relaxed);
+        self.publish(Latest::Missed);
+    }
+
+    /// The cause of the ongoing outage.
+    pub fn outage(&self) -> Option<Lag> {
+        self.outages.borrow().cause.clone()
+    }
+
+    /// Whether a recent probe has found a quorum.
+    pub fn is_serving(&self) -> bool {
+        self.has_probed.load(Relaxed) && self.outages.borrow().cause.is_none()
+    }
+
+    /// Fails during an outage. If the monitor is idle, it waits for a probe, so the caller must
+    /// already count as a user of the node.
+    pub async fn admit(&self) -> Result<(), Refusal> {
+        if !self.has_probed.load(Relaxed) {
+            self.probe_now.notify_one();
+            let _ = self.latest.subscribe().wait_for(|_| self.has_probed.load(Relaxed)).await;
+        }
+        self.outage().map_or(Ok(()), |lag| Err(lag.into()))
+    }
+
+    /// Whether the node should name itself to a Sentinel client. Only a probe that ends after
+    /// the call can say yes.
+    pub async fn confirm(&self) -> bool {
+        let mut latest = self.latest.subscribe();
+        if *latest.borrow_and_update() == Latest::Missed {
+            return false;
+        }
+        self.probe_now.notify_one();
+        let is_confirmed = latest.changed().await.is_ok() && *latest.borrow() == Latest::Passed;
+        self.has_sentinel_clients.fetch_or(is_confirmed, Relaxed);
+        is_confirmed
+    }
+
+    /// Resolves when the node next stops naming itself.
+    pub async fn lost(&self) {
+        let mut latest = self.latest.subscribe();
+        for awaited in [Latest::Passed, Latest::Missed] {
+            let _ = latest.wait_for(|it| *it == awaited).await;
+        }
+    }
+
+    /// The number of open Redis connections.
+    pub fn connections(&self) -> usize {
+        self.outages.receiver_count()
+    }
+
+    /// Registers a Redis connection.
+    pub fn watch(&self) -> OutageWatch {
+        let outages = self.outages.subscribe();
+        let known = outages.borrow().count;
+        OutageWatch { outages, known, has_failed: false }
+    }
+}
+
+/// Tells one connection when to close.
+///
+/// A client that connects during an outage may be asking for the master, so it stays until one of
+/// its commands fails.
+pub(crate) struct OutageWatch {
+    outages: watch::Receiver<Outages>,
+    /// The number of outages that had begun when it connected.
+    known: u64,
+    has_failed: bool,
+}
+
+impl OutageWatch {
+    /// Records whether the cluster failed to complete the connection's latest command.
+    pub fn record(&mut self, has_failed: bool) {
+        self.has_failed = has_failed;
+    }
+
+    /// Whether the next command would only wait for the same failure as the previous one.
+    pub fn is_failing(&self) -> bool {
+        self.has_failed && self.outages.borrow().cause.is_some()
+    }
+
+    /// Resolves when the client should move to another node.
+    pub async fn must_leave(&mut self) {
+        let (known, has_failed) = (self.known, self.has_failed);
+        let affects = |it: &Outages| it.cause.is_some() && (has_failed || it.count != known);
+        // An error means that the node is gone.
+        let _ = self.outages.wait_for(affects).await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::cell::Cell;
+    use std::rc::Rc;
+
+    use futures::FutureExt;
+    use tokio::time::sleep;
+
+    use super::*;
+
+    const PROBE_TIMEOUT: Duration = Duration::from_secs(3);
+
+    /// The latency of its probes.
+    impl Monitored for Cell<Duration> {
+        fn is_in_use(&self) -> bool {
+            true
+        }
+
+        async fn probe(&self) -> Result<(), Lag> {
+            let probe = timeout(PROBE_TIMEOUT, sleep(self.get()));
+            probe.await.map_err(|_| Lag::Unconfirmed(Refusal::Failed("no quorum".into())))
+        }
+
+        fn end_watches(&self) {}
+    }
+
+    fn start() -> (Rc<QuorumMonitor>, Rc<Cell<Duration>>) {
+        tokio::time::pause();
+        let started = (Rc::<QuorumMonitor>::default(), Rc::<Cell<Duration>>::default());
+        let (quorum, latency) = started.clone();
+        actix::spawn(async move { quorum.run(&*latency).await });
+        started
+    }
+
+    fn must_leave(watch: &mut OutageWatch) -> bool {
+        watch.must_leave().now_or_never().is_some()
+    }
+
+    #[actix_web::test]
+    async fn the_node_stops_naming_itself_before_a_second_timeout() {
+        let (quorum, latency) = start();
+        let mut pooled = quorum.watch();
+        assert!(quorum.confirm().await);
+        sleep(2 * INTERVAL).await;
+        latency.set(2 * PROBE_TIMEOUT);
+        sleep(Duration::from_millis(260)).await;
+        assert_eq!(quorum.confirm().now_or_never(), Some(false));
+        assert!(quorum.is_serving() && !must_leave(&mut pooled));
+        sleep(PROBE_TIMEOUT).await;
+        let mut newcomer = quorum.watch();
+        assert!(!quorum.is_serving() && must_leave(&mut pooled) && !must_leave(&mut newcomer));
+        newcomer.record(true);
+        assert!(newcomer.is_failing() && must_leave(&mut newcomer));
+
+        latency.set(Duration::ZERO);
+        sleep(PROBE_TIMEOUT).await;
+        assert!(quorum.confirm().await && !must_leave(&mut pooled) && !newcomer.is_failing());
+        quorum.stop();
+        assert!(!quorum.confirm().await && must_leave(&mut pooled));
+    }
+
+    #[actix_web::test]
+    async fn clients_stay_until_a_probe_fails() {
+        let (quorum, latency) = start();
+        let mut pooled = quorum.watch();
+        assert!(quorum.confirm().await);
+        latency.set(PROBE_TIMEOUT - INTERVAL);
+        assert!(timeout(10 * PROBE_TIMEOUT, pooled.must_leave()).await.is_err());
+        latency.set(2 * PROBE_TIMEOUT);
+        assert!(timeout(3 * PROBE_TIMEOUT, pooled.must_leave()).await.is_ok());
+    }
+
+    #[actix_web::test]
+    async fn a_slow_network_is_not_an_outage() {
+        let (quorum, latency) = start();
+        let mut pooled = quorum.watch();
+        latency.set(2 * MIN_PATIENCE);
+        assert!(quorum.confirm().await);
+        assert!(timeout(10 * PROBE_TIMEOUT, pooled.must_leave()).await.is_err());
     }
 }

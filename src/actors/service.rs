@@ -3,6 +3,7 @@
 
 mod admission;
 mod nodes;
+mod probing;
 mod registers;
 mod v3;
 
@@ -93,7 +94,7 @@ pub struct Service {
     v3: Option<V3>,
     etcd: Arc<EtcdOptions>,
     subscriptions: Arc<Subscriptions>,
-    quorum: QuorumMonitor,
+    quorum: Arc<QuorumMonitor>,
     commands: Arc<Semaphore>,
     /// As many again for refreshes alone, so that overload does not end TTLs and locks.
     refreshes: Arc<Semaphore>,
@@ -148,7 +149,7 @@ impl Service {
             v3: None,
             etcd: Arc::default(),
             subscriptions: Arc::default(),
-            quorum: QuorumMonitor::default(),
+            quorum: Arc::default(),
             commands: Arc::new(Semaphore::new(Self::MAX_COMMANDS)),
             refreshes: Arc::new(Semaphore::new(Self::MAX_COMMANDS)),
             values: AdmissionLimit::default(),
@@ -411,6 +412,7 @@ impl Service {
     /// Refuses everything from now on and ends all watches; what is under way goes on.
     pub fn close(&self) {
         self.is_closed.store(true, Ordering::Relaxed);
+        self.quorum.stop();
         self.subscriptions.close_all();
     }
 

@@ -4,31 +4,29 @@
 //! One task on the consensus loop checks these conditions on behalf of the calls of all threads, so
 //! an idle stream has no timer.
 
-use std::cell::{Cell, RefCell};
+use std::cell::RefCell;
 use std::rc::Rc;
+use std::sync::Arc;
 use std::time::Duration;
 
 use etcd_proto::{Code, Error};
-use futures::future::{LocalBoxFuture, join};
+use futures::future::LocalBoxFuture;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
 use super::call::Call;
 use super::method::{Access, Method, Shape};
-use crate::actors::V3;
+use crate::actors::{QuorumMonitor, V3};
 use crate::config::{Role, Users};
-use crate::kv::Refusal;
 use crate::raft::Lag;
 
 const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 /// Streams outlast this many election timeouts without a leader, as in etcd.
 const GRACE_ELECTIONS: u32 = 3;
 const MIN_GRACE: Duration = Duration::from_secs(2);
-/// How often a member with watchers checks that it keeps up with the cluster.
-const PROGRESS_INTERVAL: Duration = Duration::from_secs(2);
-/// After this many checks in a row, a leader that is heard but confirms nothing is no election.
-const MAX_UNCONFIRMED: u32 = 2;
+/// After this long, a leader that is heard but confirms nothing is no election.
+const MAX_UNCONFIRMED: Duration = Duration::from_secs(5);
 const BEHIND: &str = "this member has fallen behind the cluster; use another one";
 /// Streams and waiting calls on a node.
 const MAX_STREAMS: usize = 65_536;
@@ -46,13 +44,11 @@ struct Conditions {
 pub struct Interrupts(watch::Sender<Option<Conditions>>);
 
 impl Interrupts {
-    pub fn start(v3: V3, stopping: CancellationToken) -> Interrupts {
+    pub fn start(v3: V3, quorum: Arc<QuorumMonitor>, stopping: CancellationToken) -> Interrupts {
         let sender = watch::Sender::new(Some(Conditions::default()));
         let interrupts = Interrupts(sender.clone());
         actix::spawn(async move {
-            let is_behind = Cell::new(false);
-            let checks = join(monitor(&v3, &sender, &is_behind), follow(&v3, &is_behind));
-            stopping.run_until_cancelled(checks).await;
+            stopping.run_until_cancelled(monitor(&v3, &quorum, &sender)).await;
             sender.send_replace(None);
         });
         interrupts
@@ -118,15 +114,21 @@ fn awaits_events(method: &Method) -> bool {
     method.shape == Shape::Waiting || method.access == Access::Keys(Role::Read)
 }
 
-async fn monitor(v3: &V3, sender: &watch::Sender<Option<Conditions>>, is_behind: &Cell<bool>) {
+async fn monitor(v3: &V3, quorum: &QuorumMonitor, sender: &watch::Sender<Option<Conditions>>) {
     let replica = v3.replica();
     let grace = MIN_GRACE.max(GRACE_ELECTIONS * replica.election_timeout());
-    let mut led_at = Instant::now();
+    let (mut led_at, mut confirmed_at) = (Instant::now(), Instant::now());
     loop {
-        if replica.hears_leader() {
+        let (hears_leader, outage) = (replica.hears_leader(), quorum.outage());
+        if hears_leader {
             led_at = Instant::now();
         }
-        let (is_leaderless, is_behind) = (led_at.elapsed() > grace, is_behind.get());
+        if !hears_leader || outage.is_none() {
+            confirmed_at = Instant::now();
+        }
+        let is_leaderless = led_at.elapsed() > grace;
+        let is_behind =
+            matches!(outage, Some(Lag::Behind(_))) || confirmed_at.elapsed() > MAX_UNCONFIRMED;
         v3.watches().set_stale(is_leaderless || is_behind);
         let auth = v3.auth();
         let auth = (auth.is_enabled(), auth.revision());
@@ -135,23 +137,5 @@ async fn monitor(v3: &V3, sender: &watch::Sender<Option<Conditions>>, is_behind:
             sender.send_replace(conditions);
         }
         sleep(CHECK_INTERVAL).await;
-    }
-}
-
-/// Keeps `is_behind` up to date while there are watchers, which include waiters and observers.
-async fn follow(v3: &V3, is_behind: &Cell<bool>) {
-    let (replica, mut unconfirmed) = (v3.replica(), 0);
-    loop {
-        sleep(PROGRESS_INTERVAL).await;
-        let is_needed = is_behind.get() || v3.watches().has_watchers();
-        let lag = if is_needed { replica.check_progress().await.err() } else { None };
-        let is_ignored = matches!(lag, Some(Lag::Unconfirmed(_))) && replica.hears_leader();
-        unconfirmed = if is_ignored { unconfirmed + 1 } else { 0 };
-        let cause = lag.filter(|it| matches!(it, Lag::Behind(_)) || unconfirmed >= MAX_UNCONFIRMED);
-        match (is_behind.replace(cause.is_some()), cause) {
-            (false, Some(lag)) => log::warn!("ending all v3 watches: {}", Refusal::from(lag)),
-            (true, None) if replica.hears_leader() => log::info!("serving v3 watches again"),
-            _ => {}
-        }
     }
 }

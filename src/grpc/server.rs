@@ -40,7 +40,8 @@ impl Api {
     /// Call it on the consensus loop.
     pub fn start(state: ClientState) -> Api {
         let stopping = CancellationToken::new();
-        let interrupts = state.service.v3().map(|v3| Interrupts::start(v3, stopping.clone()));
+        let start = |v3| Interrupts::start(v3, state.service.quorum().clone(), stopping.clone());
+        let interrupts = state.service.v3().map(start);
         Api { state, interrupts, stopping }
     }
 

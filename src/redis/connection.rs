@@ -17,9 +17,9 @@ use tokio::time::{Instant, sleep_until};
 use super::errors::{REVOKED, explain};
 use super::login::Login;
 use super::peers::Announcement;
-use super::quorum::OutageWatch;
 use super::server::Server;
 use super::socket::Socket;
+use crate::actors::OutageWatch;
 use crate::actors::pauses::{self, BACKLOG, Moment};
 use crate::http::Stream;
 use crate::http::connection::connections::Connection;
@@ -49,7 +49,7 @@ pub(crate) async fn serve(
         socket: Socket::new(stream),
         parser: Parser::default(),
         session: server.api.new_session(),
-        outages: server.api.quorum.watch(),
+        outages: server.api.service.quorum().watch(),
         announcements: None,
         since: Since::now(),
         has_gone: Arc::default(),

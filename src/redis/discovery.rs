@@ -9,7 +9,7 @@ use bytes::Bytes;
 use resp::{Reply, Sentinel};
 
 use super::peers::{Address, Announcement, Peers};
-use super::quorum::Quorum;
+use crate::actors::Service;
 use crate::http::Stream;
 use crate::tls::Tls;
 
@@ -33,21 +33,21 @@ pub(crate) struct Identity {
 pub(super) struct Discovery {
     pub identity: Identity,
     pub peers: Arc<Peers>,
-    quorum: Arc<Quorum>,
+    service: Service,
     /// The latest names by which clients have asked for the master. Any name is accepted.
     asked: Mutex<VecDeque<String>>,
 }
 
 impl Discovery {
-    pub fn new(identity: Identity, peers: Arc<Peers>, quorum: Arc<Quorum>) -> Discovery {
-        Discovery { identity, peers, quorum, asked: Mutex::default() }
+    pub fn new(identity: Identity, peers: Arc<Peers>, service: Service) -> Discovery {
+        Discovery { identity, peers, service, asked: Mutex::default() }
     }
 
     pub async fn sentinel(&self, query: Sentinel, via: &Stream) -> Reply {
         if let Sentinel::MasterAddress(name) | Sentinel::Master(name) = &query {
             self.remember(name);
         }
-        let own = async || self.quorum.confirm().await.then(|| self.own_address(via));
+        let own = async || self.service.confirm_registers().await.then(|| self.own_address(via));
         match query {
             Sentinel::Replicas(_) => Reply::Array(Vec::new()),
             Sentinel::Sentinels(_) => {

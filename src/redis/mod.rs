@@ -10,7 +10,6 @@
 //! | `errors` | the replies for what fails |
 //! | `socket` | buffers requests and replies within the memory budget |
 //! | `login` | who the client is, and which keys it may use |
-//! | `quorum` | whether this node can serve |
 //! | `discovery`, `peers` | Sentinel's replies and announcements, and the other nodes that they name |
 //! | `info`, `scan` | the replies to `INFO`, `SCAN` and `DBSIZE` |
 //! | `metrics` | command latency and outcomes |
@@ -26,7 +25,6 @@ mod info;
 mod login;
 mod metrics;
 mod peers;
-mod quorum;
 mod scan;
 mod server;
 mod socket;

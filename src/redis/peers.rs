@@ -12,7 +12,7 @@ use serde::Deserialize;
 use tokio::sync::{Notify, broadcast, watch};
 use tokio::time::timeout;
 
-use super::quorum::Quorum;
+use crate::actors::Service;
 use crate::client::{Bounds, http_client, tls_generation};
 use crate::config::HttpUrl;
 
@@ -57,7 +57,7 @@ struct Version {
 
 impl Peers {
     /// Starts following these nodes on the caller's event loop.
-    pub fn start(nodes: BTreeMap<String, HttpUrl>, quorum: &Arc<Quorum>) -> Arc<Peers> {
+    pub fn start(nodes: BTreeMap<String, HttpUrl>, service: &Service) -> Arc<Peers> {
         let peers = Arc::new(Peers {
             count: nodes.len(),
             known: watch::Sender::default(),
@@ -65,9 +65,9 @@ impl Peers {
             announcements: broadcast::Sender::new(MAX_UNREAD_ANNOUNCEMENTS),
         });
         for (name, url) in nodes {
-            actix::spawn(peers.clone().follow(name, url, quorum.clone()));
+            actix::spawn(peers.clone().follow(name, url, service.clone()));
         }
-        let (announcements, quorum) = (peers.announcements.clone(), quorum.clone());
+        let (announcements, quorum) = (peers.announcements.clone(), service.quorum().clone());
         actix::spawn(async move {
             loop {
                 quorum.lost().await;
@@ -99,7 +99,7 @@ impl Peers {
         self.announcements.subscribe()
     }
 
-    async fn follow(self: Arc<Self>, name: String, url: HttpUrl, quorum: Arc<Quorum>) {
+    async fn follow(self: Arc<Self>, name: String, url: HttpUrl, service: Service) {
         let (mut client, mut failures) = ((tls_generation(), new_client()), 0);
         let mut is_announced = false;
         loop {
@@ -123,7 +123,7 @@ impl Peers {
                 } else {
                     failures = MAX_FAILURES.min(failures + 1);
                 }
-                if failures == MAX_FAILURES && !is_announced && quorum.confirm().await {
+                if failures == MAX_FAILURES && !is_announced && service.confirm_registers().await {
                     is_announced = self.announcements.send(Announcement::PeerDown(address)).is_ok();
                 }
             }

@@ -12,7 +12,6 @@ use tokio::time::timeout;
 use super::discovery::{Discovery, Identity};
 use super::metrics::CommandMetrics;
 use super::peers::Peers;
-use super::quorum::Quorum;
 use super::scan::Scans;
 use crate::actors::{RedisQueues, Service};
 use crate::config::Users;
@@ -25,7 +24,6 @@ const RECOVERY_TIMEOUT: Duration = Duration::from_millis(250);
 pub(crate) struct Api {
     pub(super) service: Service,
     pub(super) queues: Arc<RedisQueues>,
-    pub(super) quorum: Arc<Quorum>,
     pub(super) discovery: Discovery,
     pub(super) scans: Scans,
     pub(super) metrics: Metrics,
@@ -34,17 +32,18 @@ pub(crate) struct Api {
 }
 
 impl Api {
-    /// Starts monitoring the quorum and the other nodes on the caller's event loop.
+    /// Starts monitoring the other nodes on the caller's event loop.
     pub fn start(state: &ClientState, identity: Identity) -> Arc<Api> {
-        let (quorum, service) = (Arc::new(Quorum::new()), state.service.clone());
-        actix::spawn(quorum.clone().monitor(async move || service.probe_registers().await));
         let mut others = state.machines.clone();
         others.remove(&state.node);
         Arc::new(Api {
             service: state.service.clone(),
             queues: RedisQueues::new(state.service.clone()),
-            discovery: Discovery::new(identity, Peers::start(others, &quorum), quorum.clone()),
-            quorum,
+            discovery: Discovery::new(
+                identity,
+                Peers::start(others, &state.service),
+                state.service.clone(),
+            ),
             scans: Scans::new(state.service.clone()),
             metrics: state.metrics.clone(),
             sessions: AtomicU64::new(0),
@@ -53,14 +52,14 @@ impl Api {
 
     /// Whether the node passes health checks.
     pub(super) async fn is_serving(&self) -> bool {
-        self.quorum.is_serving()
+        (self.service.quorum().is_serving() && self.service.has_registers())
             || timeout(RECOVERY_TIMEOUT, Box::pin(self.service.probe_registers())).await
                 == Ok(Ok(()))
     }
 
     /// Sends clients to other nodes. Commands in flight still get their replies.
     pub fn stop(&self) {
-        self.quorum.stop();
+        self.service.quorum().stop();
     }
 
     pub(super) fn new_session(&self) -> Session {

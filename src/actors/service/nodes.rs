@@ -4,8 +4,6 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::sync::Semaphore;
-
 use super::{Permit, Service, blocking};
 use crate::actors::keyspace::{Admission, Keyspace, TtlCounts};
 use crate::actors::subscription::{Subscription, WatchCounts};
@@ -14,8 +12,7 @@ use crate::kv::v2::{
     Error, Event, Failure, Indexed, Listing, Node, Page, PageRequest, Watch, Write,
 };
 use crate::kv::{
-    Command, Consistency, Key, Listed, MAX_LISTING_BYTES, MAX_VALUE_BYTES, Refusal, Submission,
-    Verdict,
+    Consistency, Key, Listed, MAX_LISTING_BYTES, MAX_VALUE_BYTES, Refusal, Submission, Verdict,
 };
 
 impl Service {
@@ -188,9 +185,7 @@ impl Service {
     pub(crate) async fn watch(&self, watch: Watch) -> Result<Indexed<Subscription>, Failure> {
         let (sink, subscription) = self.subscriptions.open(watch.stream)?;
         self.check_open()?;
-        let service = self.clone();
-        let probe = async move |may_wait| service.probe(may_wait).await;
-        self.quorum.confirm(&self.subscriptions, probe).await?;
+        self.quorum.admit().await?;
         Ok(self.keyspace()?.watch(watch, sink).await?.map(|()| subscription))
     }
 
@@ -200,17 +195,6 @@ impl Service {
 
     pub(crate) fn ttl_counts(&self) -> TtlCounts {
         self.keyspace.as_ref().map(|keyspace| keyspace.ttl_counts()).unwrap_or_default()
-    }
-
-    /// A linearizable read with its own permit, since overload says nothing about the quorum.
-    /// If it `may_wait`, a replica that is merely busy passes too.
-    async fn probe(&self, may_wait: bool) -> Result<(), Refusal> {
-        if let Some(v3) = self.v3().filter(|_| may_wait) {
-            return Ok(v3.on_loop(async |replica| replica.check_progress().await).await??);
-        }
-        let service = Service { commands: Arc::new(Semaphore::new(1)), ..self.clone() };
-        let absent = Key::try_from("\0absent").expect("a constant");
-        service.submit(absent, Command::Get).await.map(drop)
     }
 
     async fn admit(&self, bytes: usize) -> Result<Admission, Refusal> {

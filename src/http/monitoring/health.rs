@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use super::redundancy::Redundancy;
 use crate::http::ClientState;
-use crate::kv::{Command, Key, Refusal};
+use crate::kv::Refusal;
 use crate::raft::TREE_LEVEL;
 use crate::store::Disk;
 
@@ -38,8 +38,7 @@ pub async fn health(request: HttpRequest, state: web::Data<ClientState>) -> Http
 
 /// Whether this node serves linearizable reads, and is listed among the members.
 pub(super) async fn check_quorum(state: &ClientState, timeout: Duration) -> Result<(), Refusal> {
-    let key = Key::try_from("health").expect("a constant");
-    state.service.submit_within(key, Command::Get, timeout).await?;
+    state.service.check_quorum(timeout).await?;
     state.check_no_restore_began(true)?;
     let unlisted = || Refusal::Failed("the members do not show this node's client URL yet".into());
     state.service.is_shown().then_some(()).ok_or_else(unlisted)
