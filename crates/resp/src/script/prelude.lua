@@ -272,7 +272,8 @@ function redis.error_reply(message)
 end
 
 function redis.sha1hex(value)
-  return host.sha1hex(text(value))
+  local is_text = type(value) == "string" or type(value) == "number"
+  return host.sha1hex(is_text and text(value) or "")
 end
 
 function redis.log(level, ...)

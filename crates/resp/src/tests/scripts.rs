@@ -47,6 +47,7 @@ fn conversions() {
         return redis.status_reply('A\\r\\nB') => +A  B
         return redis.error_reply('HELD by another') => -HELD by another
         return redis.error_reply('held') => -ERR held
+        return redis.sha1hex(false) => $40 da39a3ee5e6b4b0d3255bfef95601890afd80709
         return redis.sha1hex('') => $40 da39a3ee5e6b4b0d3255bfef95601890afd80709
         return redis.pcall('nosuch').err => $...
         return redis.call() => -ERR unknown command...
