@@ -4,6 +4,7 @@
 use std::collections::VecDeque;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::{Arc, Mutex, MutexGuard};
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use resp::{Reply, Sentinel};
@@ -17,6 +18,8 @@ use crate::tls::Tls;
 const MASTER_NAMES: [&str; 2] = ["gryadka", "mymaster"];
 const MAX_ASKED_NAMES: usize = 32;
 const MAX_NAME_BYTES: usize = 128;
+/// A query that follows an unsuccessful one within this time counts as its retry.
+const RETRY_WINDOW: Duration = Duration::from_secs(30);
 
 /// What a node says about itself.
 pub(crate) struct Identity {
@@ -36,11 +39,13 @@ pub(super) struct Discovery {
     service: Service,
     /// The latest names by which clients have asked for the master. Any name is accepted.
     asked: Mutex<VecDeque<String>>,
+    /// When a client last asked during an outage, and how many did so shortly before it.
+    refused: Mutex<Option<(Instant, usize)>>,
 }
 
 impl Discovery {
     pub fn new(identity: Identity, peers: Arc<Peers>, service: Service) -> Discovery {
-        Discovery { identity, peers, service, asked: Mutex::default() }
+        Discovery { identity, peers, service, asked: Mutex::default(), refused: Mutex::default() }
     }
 
     pub async fn sentinel(&self, query: Sentinel, via: &Stream) -> Reply {
@@ -56,9 +61,12 @@ impl Discovery {
                     peers.map(|(name, at)| instance("sentinel", name.into(), &at, [])).collect(),
                 )
             }
-            Sentinel::MasterAddress(_) => own().await.map_or(Reply::NullArray, |own| {
-                Reply::Array(vec![Reply::bulk(own.host), Reply::bulk(own.port.to_string())])
-            }),
+            Sentinel::MasterAddress(_) => match own().await.or_else(|| self.substitute()) {
+                Some(Address { host, port }) => {
+                    Reply::Array(vec![Reply::bulk(host), Reply::bulk(port.to_string())])
+                }
+                None => Reply::NullArray,
+            },
             Sentinel::Master(name) => match own().await {
                 Some(own) => self.master(name, &own),
                 None => Reply::error("ERR No such master with that name: this node has no quorum"),
@@ -70,6 +78,17 @@ impl Discovery {
                 )
             }
         }
+    }
+
+    /// Most clients ask the next Sentinel if one names nobody, but Predis gives up. So clients that
+    /// keep asking during an outage are sent to the other nodes in turn.
+    fn substitute(&self) -> Option<Address> {
+        self.service.quorum().outage()?;
+        let mut refused = self.refused.lock().expect("a panic ends the process");
+        let turn = refused.filter(|(at, _)| at.elapsed() < RETRY_WINDOW).map(|(_, turn)| turn + 1);
+        *refused = Some((Instant::now(), turn.unwrap_or(0)));
+        let others = self.peers.known();
+        others.get(turn? % others.len().max(1)).map(|(_, address)| address.clone())
     }
 
     /// The reply to `ROLE`. A node that cannot serve poses as a replica that has lost its master.
@@ -140,7 +159,7 @@ impl Discovery {
             ("role-reported", "master".into()),
             ("config-epoch", "0".into()),
             ("num-slaves", "0".into()),
-            ("num-other-sentinels", self.peers.count().to_string().into()),
+            ("num-other-sentinels", self.peers.known().len().to_string().into()),
             ("quorum", "1".into()),
         ];
         instance("master", name, address, fields)

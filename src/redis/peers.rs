@@ -77,19 +77,20 @@ impl Peers {
         peers
     }
 
-    /// Includes the nodes that are down, so that clients do not forget them.
+    /// Waits briefly for nodes that have never responded.
     pub async fn list(&self) -> Vec<(String, Address)> {
         let mut known = self.known.subscribe();
         if known.borrow().len() < self.count {
             self.ask_now.notify_waiters();
             let _ = timeout(LIST_TIMEOUT, known.wait_for(|it| it.len() == self.count)).await;
         }
-        let known = self.known.borrow();
-        known.iter().filter_map(|(name, address)| Some((name.clone(), address.clone()?))).collect()
+        self.known()
     }
 
-    pub fn count(&self) -> usize {
-        self.known.borrow().values().flatten().count()
+    /// Includes the nodes that have gone down, so that clients do not forget them.
+    pub fn known(&self) -> Vec<(String, Address)> {
+        let known = self.known.borrow();
+        known.iter().filter_map(|(name, address)| Some((name.clone(), address.clone()?))).collect()
     }
 
     pub fn subscribe(&self) -> broadcast::Receiver<Announcement> {

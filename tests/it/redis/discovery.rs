@@ -1,6 +1,6 @@
 //! How clients and load balancers find a node that serves.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::*;
 
@@ -30,11 +30,19 @@ fn only_a_node_with_a_quorum_names_itself_and_keeps_its_clients() {
     (0..3).for_each(|node| wait_for_master(&cluster, node, true));
     let mut idle = raw(&cluster, 0);
     wait_for_master(&cluster, 0, true);
+    wait_until("the others are known", || {
+        let listed = query(&mut connect(&cluster, 0), "SENTINEL SENTINELS mymaster");
+        listed.is_ok_and(|it: Vec<BTreeMap<String, String>>| it.len() == 2)
+    });
 
     [1, 2].into_iter().for_each(|node| cluster.node(node).signal("STOP"));
     wait_for_master(&cluster, 0, false);
     assert_eq!(idle.read(&mut [0]).unwrap(), 0);
     assert_eq!(checks(&cluster, 0), ["-MASTERDOWN", "role:slave", "slave"]);
+    let mut sentinel = connect(&cluster, 0);
+    let named = [(); 3].map(|()| query::<Option<(String, usize)>>(&mut sentinel, MASTER).unwrap());
+    let ports = BTreeSet::from_iter(named.into_iter().flatten().map(|(_, port)| port));
+    assert_eq!(ports, [FIRST_PORT + 1, FIRST_PORT + 2].into(), "retries go to the others");
     let (mut stream, mut replies) = (raw(&cluster, 0), String::new());
     stream.write_all(b"INCR n\r\nINCR n\r\nSENTINEL MASTERS\r\n").unwrap();
     stream.read_to_string(&mut replies).unwrap();
