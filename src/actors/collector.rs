@@ -101,6 +101,7 @@ struct Turn {
     /// No watermark is raised before this.
     next_at: Option<Instant>,
     rival_seen_at: Option<Instant>,
+    failed_at: Option<Instant>,
 }
 
 impl Collector {
@@ -161,10 +162,12 @@ impl Collector {
         let is_old = progress.clean_until.get().is_some_and(|it| it.elapsed() >= self.period());
         let standby = (self.period() + self.interval()) * 2;
         if progress.has_failed.take() {
-            turn.next_at = Instant::now().checked_add(standby * 2);
+            turn.failed_at = Some(Instant::now());
         }
         if is_within(turn.rival_seen_at, standby) {
             return Err("another node's collector is at work".into());
+        } else if is_within(turn.failed_at, standby * 2) {
+            return Err("its last sweep failed, so another node's collector may try".into());
         } else if !is_old || turn.next_at.is_some_and(|at| Instant::now() < at) {
             return Ok(());
         }
