@@ -10,6 +10,7 @@
 use std::pin::pin;
 use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::Relaxed;
+use std::sync::{Mutex, MutexGuard};
 use std::time::Duration;
 
 use tokio::sync::{Notify, watch};
@@ -40,16 +41,6 @@ pub(super) trait Monitored {
     fn end_watches(&self);
 }
 
-#[derive(Clone, Copy, Default, PartialEq)]
-enum Latest {
-    /// No probe has ended since the monitor was idle.
-    #[default]
-    Unknown,
-    Passed,
-    /// It is overdue or has failed.
-    Missed,
-}
-
 /// The periods in which clients should use another node.
 #[derive(Default)]
 struct Outages {
@@ -60,58 +51,68 @@ struct Outages {
 
 #[derive(Default)]
 pub(crate) struct QuorumMonitor {
-    /// Sent after every probe.
-    latest: watch::Sender<Latest>,
+    /// Whether the latest probe is overdue or has failed. Sent after every probe.
+    is_late: watch::Sender<bool>,
     /// Every Redis connection subscribes, so it is sent only when an outage begins or ends.
     outages: watch::Sender<Outages>,
+    /// When a quorum last responded; `None` while the monitor is idle.
+    passed_at: Mutex<Option<Instant>>,
     probe_now: Notify,
     has_sentinel_clients: AtomicBool,
-    /// Whether a probe has ended since the monitor was idle.
-    has_probed: AtomicBool,
     is_stopping: AtomicBool,
 }
 
 impl QuorumMonitor {
     /// Probes until the node stops.
     pub(super) async fn run(&self, node: &impl Monitored) {
-        let (mut peak, mut passed_at) = (MAX_PATIENCE / 4, None::<Instant>);
+        let mut peak = MAX_PATIENCE / 4;
         while !self.is_stopping.load(Relaxed) {
-            if !node.is_in_use() && self.outage().is_none() {
-                passed_at = None;
-                self.has_probed.store(false, Relaxed);
-                self.publish(Latest::Unknown);
-                let _ = timeout(INTERVAL, self.probe_now.notified()).await;
-                continue;
+            let mut is_urgent = false;
+            if node.is_in_use() || self.outage().is_some() {
+                let latency = self.check(node, (4 * peak).max(MIN_PATIENCE)).await;
+                peak = latency.map_or(peak, |it| it.max(peak * 7 / 8).min(MAX_PATIENCE / 4));
+                is_urgent = self.connections() > 0
+                    && (latency.is_none() || self.has_sentinel_clients.load(Relaxed));
+            } else {
+                *self.passed_at() = None;
             }
-            let (began, mut probe) = (Instant::now(), pin!(node.probe()));
-            let result = match timeout((4 * peak).max(MIN_PATIENCE), &mut probe).await {
-                Ok(result) => result,
-                Err(_) => {
-                    self.publish(Latest::Missed);
-                    probe.await
-                }
-            };
-            let has_passed = result.is_ok();
-            if has_passed {
-                peak = began.elapsed().max(peak * 7 / 8).min(MAX_PATIENCE / 4);
-                passed_at = Some(Instant::now());
-                self.set_outage(None);
-            } else if passed_at.is_none_or(|at| at.elapsed() >= GRACE) {
-                self.set_outage(result.err());
-                node.end_watches();
-            }
-            self.has_probed.store(true, Relaxed);
-            self.publish(if has_passed { Latest::Passed } else { Latest::Missed });
-            let is_urgent =
-                self.connections() > 0 && (!has_passed || self.has_sentinel_clients.load(Relaxed));
             let interval = if is_urgent { SHORT_INTERVAL } else { INTERVAL };
             let _ = timeout(interval, self.probe_now.notified()).await;
         }
     }
 
-    fn publish(&self, latest: Latest) {
-        let is_stopping = || self.is_stopping.load(Relaxed);
-        self.latest.send_modify(|it| *it = if is_stopping() { Latest::Missed } else { latest });
+    /// Runs a probe and publishes what it shows. Returns its latency if it passes.
+    async fn check(&self, node: &impl Monitored, patience: Duration) -> Option<Duration> {
+        let (began, mut probe) = (Instant::now(), pin!(node.probe()));
+        let result = match timeout(patience, &mut probe).await {
+            Ok(result) => result,
+            Err(_) => {
+                self.is_late.send_replace(true);
+                probe.await
+            }
+        };
+        let latency = result.is_ok().then(|| began.elapsed());
+        let is_recent = self.passed_at().is_some_and(|at| at.elapsed() < GRACE);
+        match result {
+            Ok(()) => self.note_quorum(),
+            Err(_) if is_recent => {}
+            Err(lag) => {
+                self.set_outage(Some(lag));
+                node.end_watches();
+            }
+        }
+        self.is_late.send_replace(latency.is_none() || self.is_stopping.load(Relaxed));
+        latency
+    }
+
+    /// Records that a linearizable read has succeeded.
+    pub(super) fn note_quorum(&self) {
+        *self.passed_at() = Some(Instant::now());
+        self.set_outage(None);
+    }
+
+    fn passed_at(&self) -> MutexGuard<'_, Option<Instant>> {
+        self.passed_at.lock().expect("a panic ends the process")
     }
 
     fn set_outage(&self, cause: Option<Lag>) {
@@ -134,8 +135,7 @@ impl QuorumMonitor {
     pub fn stop(&self) {
         self.is_stopping.store(true, Relaxed);
         self.set_outage(None);
-        self.has_probed.store(true, Relaxed);
-        self.publish(Latest::Missed);
+        self.is_late.send_replace(true);
     }
 
     /// The cause of the ongoing outage.
@@ -143,39 +143,29 @@ impl QuorumMonitor {
         self.outages.borrow().cause.clone()
     }
 
-    /// Whether a recent probe has found a quorum.
+    /// Whether a quorum has responded recently.
     pub fn is_serving(&self) -> bool {
-        self.has_probed.load(Relaxed) && self.outages.borrow().cause.is_none()
-    }
-
-    /// Fails during an outage. If the monitor is idle, it waits for a probe, so the caller must
-    /// already count as a user of the node.
-    pub async fn admit(&self) -> Result<(), Refusal> {
-        if !self.has_probed.load(Relaxed) {
-            self.probe_now.notify_one();
-            let _ = self.latest.subscribe().wait_for(|_| self.has_probed.load(Relaxed)).await;
-        }
-        self.outage().map_or(Ok(()), |lag| Err(lag.into()))
+        self.passed_at().is_some() && self.outages.borrow().cause.is_none()
     }
 
     /// Whether the node should name itself to a Sentinel client. Only a probe that ends after
     /// the call can say yes.
     pub async fn confirm(&self) -> bool {
-        let mut latest = self.latest.subscribe();
-        if *latest.borrow_and_update() == Latest::Missed {
+        let mut is_late = self.is_late.subscribe();
+        if *is_late.borrow_and_update() {
             return false;
         }
         self.probe_now.notify_one();
-        let is_confirmed = latest.changed().await.is_ok() && *latest.borrow() == Latest::Passed;
+        let is_confirmed = is_late.changed().await.is_ok() && !*is_late.borrow();
         self.has_sentinel_clients.fetch_or(is_confirmed, Relaxed);
         is_confirmed
     }
 
     /// Resolves when the node next stops naming itself.
     pub async fn lost(&self) {
-        let mut latest = self.latest.subscribe();
-        for awaited in [Latest::Passed, Latest::Missed] {
-            let _ = latest.wait_for(|it| *it == awaited).await;
+        let mut is_late = self.is_late.subscribe();
+        for awaited in [false, true] {
+            let _ = is_late.wait_for(|it| *it == awaited).await;
         }
     }
 

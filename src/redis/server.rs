@@ -4,10 +4,8 @@ use std::cell::RefCell;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::Duration;
 
 use resp::Session;
-use tokio::time::timeout;
 
 use super::discovery::{Discovery, Identity};
 use super::metrics::CommandMetrics;
@@ -16,9 +14,6 @@ use super::scan::Scans;
 use crate::actors::{RedisQueues, Service};
 use crate::config::Users;
 use crate::http::{ClientState, Metrics};
-
-/// How long a health check waits for an outage to turn out to be over.
-const RECOVERY_TIMEOUT: Duration = Duration::from_millis(250);
 
 /// A node's Redis API.
 pub(crate) struct Api {
@@ -48,13 +43,6 @@ impl Api {
             metrics: state.metrics.clone(),
             sessions: AtomicU64::new(0),
         })
-    }
-
-    /// Whether the node passes health checks.
-    pub(super) async fn is_serving(&self) -> bool {
-        (self.service.quorum().is_serving() && self.service.has_registers())
-            || timeout(RECOVERY_TIMEOUT, Box::pin(self.service.probe_registers())).await
-                == Ok(Ok(()))
     }
 
     /// Sends clients to other nodes. Commands in flight still get their replies.

@@ -185,7 +185,7 @@ impl Service {
     pub(crate) async fn watch(&self, watch: Watch) -> Result<Indexed<Subscription>, Failure> {
         let (sink, subscription) = self.subscriptions.open(watch.stream)?;
         self.check_open()?;
-        self.quorum.admit().await?;
+        self.check_serving().await?;
         Ok(self.keyspace()?.watch(watch, sink).await?.map(|()| subscription))
     }
 

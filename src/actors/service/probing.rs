@@ -4,17 +4,33 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::sync::Semaphore;
+use tokio::time::timeout;
 
 use super::Service;
 use crate::actors::quorum_monitor::{Monitored, QuorumMonitor};
 use crate::kv::{Command, Key, Refusal};
 use crate::raft::Lag;
 
+/// How long a request waits for an outage to turn out to be over.
+const RECOVERY_TIMEOUT: Duration = Duration::from_millis(250);
+
 impl Service {
     /// Starts the monitor on the caller's event loop, which must be the replica's.
     pub(crate) fn start_monitor(&self) {
         let service = self.clone();
         actix::spawn(async move { service.quorum.run(&service).await });
+    }
+
+    /// Whether the node passes Redis's health checks.
+    pub(crate) async fn serves_registers(&self) -> bool {
+        // This node may have missed the end of an upgrade or a restore.
+        let probe = async || timeout(RECOVERY_TIMEOUT, Box::pin(self.probe_registers())).await;
+        (self.quorum.is_serving() && self.has_registers()) || probe().await == Ok(Ok(()))
+    }
+
+    /// Whether the node should name itself to a Sentinel client.
+    pub(crate) async fn confirm_registers(&self) -> bool {
+        self.quorum.confirm().await && self.serves_registers().await
     }
 
     pub(crate) fn quorum(&self) -> &Arc<QuorumMonitor> {
@@ -25,7 +41,18 @@ impl Service {
     pub(crate) async fn check_quorum(&self, timeout: Duration) -> Result<(), Refusal> {
         let service = Service { commands: Arc::new(Semaphore::new(1)), ..self.clone() };
         let absent = Key::try_from("\0absent").expect("a constant");
-        service.submit_within(absent, Command::Get, timeout).await.map(drop)
+        service.submit_within(absent, Command::Get, timeout).await?;
+        self.quorum.note_quorum();
+        Ok(())
+    }
+
+    /// Fails unless a quorum has responded recently, or does so now.
+    pub(super) async fn check_serving(&self) -> Result<(), Refusal> {
+        match self.quorum.outage() {
+            Some(lag) => self.check_quorum(RECOVERY_TIMEOUT).await.map_err(|_| lag.into()),
+            None if self.quorum.is_serving() => Ok(()),
+            None => self.check_quorum(Self::TIMEOUT).await,
+        }
     }
 }
 

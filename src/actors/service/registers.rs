@@ -110,14 +110,8 @@ impl Service {
         self.check_registers(registers)
     }
 
-    /// Whether the node should name itself to a Sentinel client.
-    pub(crate) async fn confirm_registers(&self) -> bool {
-        self.quorum.confirm().await
-            && (self.has_registers() || self.probe_registers().await.is_ok())
-    }
-
     /// Whether it may serve registers, as far as it knows.
-    pub(crate) fn has_registers(&self) -> bool {
+    pub(super) fn has_registers(&self) -> bool {
         self.registers().and_then(|registers| self.check_registers(registers)).is_ok()
     }
 

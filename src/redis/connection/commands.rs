@@ -45,15 +45,17 @@ impl Client {
             Task::Action(Action::Auth(credentials)) => self.log_in(credentials),
             Task::Action(Action::Info(sections)) => {
                 let (is_serving, is_sentinel) =
-                    (api.is_serving().await, self.session.is_sentinel());
+                    (api.service.serves_registers().await, self.session.is_sentinel());
                 Info { api, is_serving, is_sentinel }.render(&sections)
             }
             Task::Action(Action::Sentinel(query)) => {
                 Box::pin(api.discovery.sentinel(query, &self.socket.stream)).await
             }
-            Task::Ping(reply) if api.is_serving().await => reply,
+            Task::Ping(reply) if api.service.serves_registers().await => reply,
             Task::Ping(_) => Reply::error(NOT_SERVING),
-            Task::Role => api.discovery.role(api.is_serving().await, &self.socket.stream),
+            Task::Role => {
+                api.discovery.role(api.service.serves_registers().await, &self.socket.stream)
+            }
             Task::Watch(request) => Box::pin(self.watch(request)).await,
             Task::Scan(scan) => Box::pin(self.list("scan", scan)).await,
             Task::Count(scan) => Box::pin(self.list("dbsize", scan)).await,
@@ -115,7 +117,7 @@ impl Client {
     }
 
     /// Once the client has gone, the rest of its pipeline is abandoned too.
-    fn has_gone(&self) -> bool {
+    pub(super) fn has_gone(&self) -> bool {
         if self.socket.has_closed() && self.since.is_old() {
             self.has_gone.store(true, Relaxed);
         }
