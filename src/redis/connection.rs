@@ -203,6 +203,8 @@ impl Client {
         if let Next::Close = self.perform(task).await {
             return Ok(Next::Close);
         }
+        // Otherwise a read or `MULTI` would give the write behind it a new grace period.
+        self.has_gone();
         self.since = Since::now();
         // Neither failed logins nor the commands of an open transaction gain time.
         if self.is_authenticated() && self.session.held_bytes() == 0 {

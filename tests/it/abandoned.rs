@@ -113,6 +113,27 @@ fn a_replica_without_a_leader_stops_trying_when_the_client_leaves() {
 }
 
 #[test]
+fn a_release_behind_other_commands_ends_with_its_client() {
+    let mut cluster = prepare(3, &[], |_, _| {}).started();
+    acquire(&cluster, 1, "value=a");
+    let pipelines = ["GET lock\r\nDEL lock\r\n", "WATCH lock\r\nMULTI\r\nDEL lock\r\nEXEC\r\n"];
+    let streams = pipelines.map(|_| pooled(&listener(&cluster, 0), REDIS_RELEASE));
+    [1, 2].into_iter().for_each(|other| freeze(&mut cluster, other));
+    for (stream, pipeline) in streams.iter().zip(pipelines) {
+        send(stream, pipeline);
+        leave(stream);
+    }
+    std::thread::sleep(GRACE);
+
+    [1, 2].into_iter().for_each(|other| cluster.node(other).signal("CONT"));
+    for stream in streams {
+        let last = stream.lines().last().unwrap().unwrap();
+        assert!(last.starts_with('-'), "{last}");
+    }
+    assert_eq!(holder(&cluster), "a");
+}
+
+#[test]
 fn a_proposer_without_a_quorum_stops_trying_when_the_client_leaves() {
     let cluster = prepare(3, &[], |_, _| {}).started();
     let clients = [(listener(&cluster, 0), REDIS_RELEASE), (cluster.host(0), HTTP_RELEASE)];
