@@ -1,18 +1,15 @@
 //! While etcd's Auth service is enabled, the other HTTP APIs are for root. Its permissions name
 //! v3 keys, and say nothing about v2 keys, backups or members.
 
-use std::future::{Ready, ready};
-use std::pin::Pin;
 use std::rc::Rc;
-use std::task::{Context, Poll};
 
-use actix_web::dev::{self, ServiceRequest, ServiceResponse, Transform, forward_ready};
+use actix_web::body::BoxBody;
+use actix_web::dev::{ServiceRequest, ServiceResponse};
 use actix_web::http::Method;
 use actix_web::http::header::{AUTHORIZATION, HeaderValue};
+use actix_web::middleware::Next;
 use actix_web::{HttpMessage, HttpRequest, web};
 use etcd_proto::{Code, Error};
-use futures::FutureExt;
-use futures::future::LocalBoxFuture;
 use tokio::time::Instant;
 
 use super::access::DISCOVERY;
@@ -31,109 +28,45 @@ pub(crate) const BOTH_KINDS_OF_USERS: &str = "this node has a users file, but th
 const UNAUTHORIZED: &str = "etcd's authentication is enabled, and this needs a user with the role \
                             root. TOKEN is NAME:PASSWORD, or the result of a v3 login.";
 
-type Routed = LocalBoxFuture<'static, actix_web::Result<ServiceResponse>>;
-
-/// The middleware of all listeners. It allocates nothing for a cluster without etcd's users.
-pub(crate) struct RequireRoot(Option<Rc<Gate>>);
-
-struct Gate {
+/// What [`require_root`] needs. Only a replica's listeners for clients have one.
+pub(crate) struct Gate {
     state: web::Data<ClientState>,
     v3: V3,
 }
 
-impl RequireRoot {
-    /// Only listeners for clients have a state.
-    pub fn new(state: Option<web::Data<ClientState>>) -> Self {
-        RequireRoot(state.and_then(|state| Some(Rc::new(Gate { v3: state.service.v3()?, state }))))
+impl Gate {
+    pub fn new(state: web::Data<ClientState>) -> Option<Rc<Gate>> {
+        Some(Rc::new(Gate { v3: state.service.v3()?, state }))
     }
 }
 
-impl<S> Transform<S, ServiceRequest> for RequireRoot
-where
-    S: dev::Service<
-            ServiceRequest,
-            Response = ServiceResponse,
-            Error = actix_web::Error,
-            Future = Routed,
-        > + 'static,
-{
-    type Response = ServiceResponse;
-    type Error = actix_web::Error;
-    type Transform = Gated<S>;
-    type InitError = ();
-    type Future = Ready<Result<Gated<S>, ()>>;
-
-    fn new_transform(&self, routes: S) -> Self::Future {
-        ready(Ok(Gated { routes: Rc::new(routes), gate: self.0.clone() }))
-    }
-}
-
-pub(crate) struct Gated<S> {
-    routes: Rc<S>,
+/// The middleware of all listeners. What is rare is boxed, to keep each request's future small.
+pub(crate) async fn require_root(
     gate: Option<Rc<Gate>>,
-}
-
-impl<S> dev::Service<ServiceRequest> for Gated<S>
-where
-    S: dev::Service<
-            ServiceRequest,
-            Response = ServiceResponse,
-            Error = actix_web::Error,
-            Future = Routed,
-        > + 'static,
-{
-    type Response = ServiceResponse;
-    type Error = actix_web::Error;
-    type Future = Responding;
-
-    forward_ready!(routes);
-
-    fn call(&self, request: ServiceRequest) -> Responding {
-        let pass = |request, recheck| Responding { future: self.routes.call(request), recheck };
-        let Some(gate) = self.gate.clone() else { return pass(request, None) };
-        let auth = gate.v3.auth();
-        let is_confirmed =
-            !is_read(request.request()) && needs_quorum(request.request(), !auth.is_empty());
-        if !is_confirmed && !auth.is_enabled() {
-            return pass(request, Some(gate));
+    request: ServiceRequest,
+    routes: Next<BoxBody>,
+) -> actix_web::Result<ServiceResponse> {
+    let Some(Gate { state, v3 }) = gate.as_deref() else { return routes.call(request).await };
+    let (has_users, is_enabled) = {
+        let auth = v3.auth();
+        (!auth.is_empty(), auth.is_enabled())
+    };
+    let is_confirmed = !is_read(request.request()) && needs_quorum(request.request(), has_users);
+    let client = (is_confirmed || is_enabled).then(|| acting_for(request.request(), v3, state));
+    if let Some(Some(client)) = &client {
+        if let Err(error) = Box::pin(admit(client, is_confirmed)).await {
+            let response = refuse(request.path(), error);
+            return Ok(request.into_response(response));
         }
-        let Some(client) = acting_for(request.request(), &gate.v3, &gate.state) else {
-            return pass(request, None);
-        };
-        let routes = self.routes.clone();
-        let future = Box::pin(async move {
-            if let Err(error) = admit(&client, is_confirmed).await {
-                let response = refuse(request.path(), error);
-                return Ok(request.into_response(response));
-            }
-            request.extensions_mut().insert(client.clone());
-            let response = routes.call(request).await?;
-            match is_confirmed || !gate.v3.auth().is_enabled() {
-                true => Ok(response),
-                false => Ok(readmit(client, response).await),
-            }
-        });
-        Responding { future, recheck: None }
+        request.extensions_mut().insert(client.clone());
     }
-}
-
-pub(crate) struct Responding {
-    future: Routed,
-    /// Set if the request was let through because authentication was disabled.
-    recheck: Option<Rc<Gate>>,
-}
-
-impl Future for Responding {
-    type Output = actix_web::Result<ServiceResponse>;
-
-    fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
-        let response = std::task::ready!(self.future.poll_unpin(context))?;
-        let gate = self.recheck.take().filter(|gate| gate.v3.auth().is_enabled());
-        match gate.and_then(|gate| acting_for(response.request(), &gate.v3, &gate.state)) {
-            Some(client) => self.future = Box::pin(readmit(client, response).map(Ok)),
-            None => return Poll::Ready(Ok(response)),
-        }
-        self.poll(context)
+    let response = routes.call(request).await?;
+    if is_confirmed || !v3.auth().is_enabled() {
+        return Ok(response);
+    }
+    match client.unwrap_or_else(|| acting_for(response.request(), v3, state)) {
+        Some(client) => Ok(Box::pin(readmit(client, response)).await),
+        None => Ok(response),
     }
 }
 

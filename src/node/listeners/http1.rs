@@ -13,6 +13,7 @@ use actix_web::dev::{
 };
 use actix_web::error::InternalError;
 use actix_web::http::{Method, Uri};
+use actix_web::middleware::from_fn;
 use actix_web::{App, Error, web};
 use futures::FutureExt;
 use futures::future::{Either, LocalBoxFuture};
@@ -23,7 +24,7 @@ use crate::config::Users;
 use crate::grpc::{self, gateway};
 use crate::http::admin::page::V3_READS;
 use crate::http::connection::presence;
-use crate::http::root_access::RequireRoot;
+use crate::http::root_access::{Gate, require_root};
 use crate::http::{
     self, Access, Activity, ApiError, Authorization, ClientState, Connections, Guard, Portions,
     Recorder, Route,
@@ -200,8 +201,9 @@ pub fn build(site: Arc<Site>, entrance: &Entrance) -> LocalBoxFuture<'static, Se
     let checks = Rc::new(Checks::new(site.clone()));
     let grpc = checks.apis.as_ref().filter(|_| site.has_grpc).map(|apis| apis.grpc.clone());
     let authorization = checks.access.clone().map(Authorization::from);
+    let gate = checks.apis.as_ref().and_then(|apis| Gate::new(apis.state.clone()));
     let app = App::new()
-        .wrap(RequireRoot::new(checks.apis.as_ref().map(|apis| apis.state.clone())))
+        .wrap(from_fn(move |request, routes| require_root(gate.clone(), request, routes)))
         .wrap_fn(move |request, routes| checks.clone().respond(request, routes))
         .configure(|config| site.configure(config));
     let callers = entrance.tls.as_ref().filter(|_| site.names_callers).map(|(tls, _)| tls.clone());
