@@ -1,7 +1,6 @@
 //! How a follower learns of commits without delay, although the leader is thrifty with messages.
 
 use std::future::pending;
-use std::time::Duration;
 
 use futures::future::LocalBoxFuture;
 use openraft::raft::AppendEntriesRequest;
@@ -10,16 +9,10 @@ use tokio::time::{Instant, sleep_until};
 use crate::message::{Call, Lane};
 use crate::planted::{ReplyBug, has_reply_bug};
 use crate::replica::Replica;
-use crate::support::levels::LEVEL_3;
 use crate::support::lock::lock;
 use crate::transport::thrifty::WATCHES_LATELY;
 use crate::types::LogId;
 use kv::LogPosition;
-
-/// Leaders of earlier releases stop delaying only for 100 ms after each read index. This is how
-/// often they are asked for one, and how many times.
-const READ_INTERVAL: Duration = Duration::from_millis(60);
-const READS: usize = 30;
 
 impl Replica {
     /// Asks the leader to delay no entries for this replica, because watchers wait for them.
@@ -27,20 +20,9 @@ impl Replica {
     #[doc(hidden)]
     pub fn expedite(&self) -> LocalBoxFuture<'_, ()> {
         Box::pin(async move {
-            let leader = || self.leader().filter(|id| *id != self.settings.id);
-            if self.state.feature_level() < LEVEL_3 {
-                for _ in 0..READS {
-                    let next = Instant::now() + READ_INTERVAL;
-                    if leader().is_some() {
-                        // Only the request matters.
-                        let _ = self.read_index(next).await;
-                    }
-                    sleep_until(next).await;
-                }
-                return;
-            }
+            let leader = self.leader().filter(|id| *id != self.settings.id);
             let (interval, began) = (WATCHES_LATELY / 8, Instant::now());
-            if let Some((id, url)) = leader().and_then(|id| Some((id, self.url_of(id)?))) {
+            if let Some((id, url)) = leader.and_then(|id| Some((id, self.url_of(id)?))) {
                 // If it is lost, entries are a few milliseconds late until the next one.
                 let _ = self.peers.call(id, &url, Lane::Read, Call::Hello, interval).await;
             }
