@@ -7,8 +7,8 @@
 //! them must be what the file says.
 //!
 //! ```text
-//! cargo test -p sim scripts::            # compares
-//! UPDATE=1 cargo test -p sim scripts::   # writes the files again; read the diff
+//! cargo test --workspace --test sim scripts::            # compares
+//! UPDATE=1 cargo test --workspace --test sim scripts::   # writes the files again; read the diff
 //! ```
 //!
 //! Three acceptors, `a1` to `a3`, have founded a cluster. What people ask begins
@@ -111,6 +111,6 @@ fn what_comes_of_each_script_is_what_it_says() {
     }
     assert!(
         report.is_empty(),
-        "{report}if this is as it should be: UPDATE=1 cargo test -p sim scripts::"
+        "{report}if this is as it should be: UPDATE=1 cargo test --workspace --test sim scripts::"
     );
 }

@@ -8,9 +8,9 @@
 //! answer. Flaws that are planted on purpose must be found.
 //!
 //! ```text
-//! cargo test -p sim caspaxos::                                 # 2,000 seeds
+//! cargo test --workspace --test sim caspaxos::  # 2,000 seeds
 //! SIM_SEEDS=100000 cargo test --release -p sim caspaxos::
-//! SIM_SEED=1234 cargo test -p sim caspaxos::replay -- --ignored --nocapture
+//! SIM_SEED=1234 cargo test --workspace --test sim -- caspaxos::replay --ignored --nocapture
 //! ```
 
 pub mod acceptor;

@@ -12,9 +12,9 @@
 //! of a third fifth run restores and merges.
 //!
 //! ```text
-//! cargo test -p sim raft::                                     # 64 seeds
+//! cargo test --workspace --test sim raft::  # 64 seeds
 //! SIM_SEEDS=20000 cargo test --release -p sim raft::
-//! SIM_SEED=1234 cargo test -p sim raft::replay -- --ignored --nocapture
+//! SIM_SEED=1234 cargo test --workspace --test sim -- raft::replay --ignored --nocapture
 //! ```
 
 mod batches;

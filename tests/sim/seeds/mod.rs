@@ -15,6 +15,8 @@ pub use commands::draw_command;
 use rand::Rng;
 use rand::rngs::SmallRng;
 
+const WITNESSES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/witnesses.txt");
+
 /// What one seed came to: counts of what it exercised, and what was wrong.
 pub type Run<S> = (S, Result<(), String>);
 
@@ -42,13 +44,14 @@ pub fn run_all<S: Default + AddAssign + Display + Send>(
     println!("{seeds} seeds:\n{statistics}");
     if let Some((seed, why)) = failure {
         panic!(
-            "seed {seed}: {why}\nto see it: SIM_SEED={seed} cargo test -p sim {simulator}::replay -- --ignored --nocapture"
+            "seed {seed}: {why}\nto see it: SIM_SEED={seed} cargo test --workspace --test sim -- {simulator}::replay --ignored --nocapture"
         );
     }
     (seeds, statistics)
 }
 
-/// Some of the first seeds must show a bug, by what is wrong then.
+/// Some of the first seeds must show a bug, by what is wrong then. The seeds that `witnesses.txt`
+/// lists for it are tried first, which saves the search until the simulated code changes.
 pub fn assert_shows<S: Default + AddAssign + Send>(
     bug: impl Debug,
     seeds: u64,
@@ -56,15 +59,22 @@ pub fn assert_shows<S: Default + AddAssign + Send>(
     run: impl Fn(u64) -> Run<S> + Sync,
 ) {
     let has_sign = |why: &String| signs.iter().any(|sign| why.contains(sign));
-    let (_, failure) = run_many(0..seeds, |seed| {
+    let show = |seed| {
         // A planted bug may trip a production assertion before it shows its sign.
         let Ok((statistics, result)) = catch_unwind(AssertUnwindSafe(|| run(seed))) else {
             return (S::default(), Ok(()));
         };
         (statistics, result.or_else(|why| if has_sign(&why) { Err(why) } else { Ok(()) }))
-    });
+    };
+    let found = format!("{bug:?} is found by seed ");
+    let witnesses = std::fs::read_to_string(WITNESSES).expect("the file is in the repository");
+    let failure = witnesses
+        .lines()
+        .filter_map(|line| line.strip_prefix(&found)?.parse().ok().filter(|seed| *seed < seeds))
+        .find_map(|seed| Some((seed, show(seed).1.err()?)))
+        .or_else(|| run_many(0..seeds, show).1);
     let (seed, why) = failure.expect("no seed shows the bug");
-    println!("{bug:?} is found by seed {seed}: {why}");
+    println!("{found}{seed}\n{why}");
 }
 
 /// Runs the seeds on all cores, up to the first that fails. Tells what they exercised,
