@@ -7,7 +7,7 @@ use std::process::{Child, ChildStdout, Command, Output, Stdio};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
-use crate::support::campaign::judge;
+use crate::support::campaign::{is_campaign, judge};
 use crate::support::{Cluster, Protocol, REFUSING_ADDRESS, TIMEOUT};
 use gryadka::client::{Connection, Endpoint};
 use gryadka::config::LoadFormat;
@@ -120,10 +120,12 @@ async fn perseus_lines_carry_errors_and_the_time() {
         let (second, counts) = perseus_numbers(line);
         let [alive, dead, alive_errors, dead_errors] = counts.try_into().unwrap();
         assert_eq!(second, expected_second, "{line}");
-        assert!(alive > 0 && alive_errors == 0 && dead == 0, "{line}");
+        assert!(alive_errors == 0 && dead == 0, "{line}");
+        assert!(alive > 0 || !is_campaign(), "{line}");
         assert!((1..=11).contains(&dead_errors), "a dead node is not asked in a loop: {line}");
     }
     assert_eq!(lines.len(), 3);
+    assert!(lines.iter().any(|line| perseus_numbers(line).1[0] > 0), "{text}");
     assert!(text.contains("cannot connect"), "{text}");
 }
 
@@ -142,8 +144,13 @@ fn assert_counters_agree_in_every_line(urls: &[String]) {
             assert_eq!((second, rows.len()), (expected_second, clients), "{line}");
             for [attempts, reads, writes, errors] in rows {
                 assert_eq!((attempts, reads, errors), (reads, writes, 0), "{line}");
-                assert_eq!(attempts > 0, second > 0, "{line}");
+                assert!(attempts == 0 || second > 0, "{line}");
+                // Only an idle machine is sure to complete an increment in every second.
+                assert!(attempts > 0 || second == 0 || !is_campaign(), "{line}");
             }
+        }
+        for client in 0..clients {
+            assert!(lines.iter().any(|line| counters(line).1[client][0] > 0), "{text}");
         }
         assert_eq!(lines.len(), 4);
     }

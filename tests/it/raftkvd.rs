@@ -270,7 +270,11 @@ fn a_learner_serves_reads_and_votes_only_once_it_is_promoted() {
     assert_eq!(terminals.get(2, "k"), "v");
     terminals.start(3, &command(3, " --join"));
     terminals.wait_until_it_votes(1, 3);
-    let members = call(&terminals, "list", json!({ "linearizable": true }));
+    let mut members = Value::Null;
+    wait_until("a leader lists the members", || {
+        members = call(&terminals, "list", json!({ "linearizable": true }));
+        members["code"] != json!(14)
+    });
     assert_eq!(members["members"][1]["isLearner"], true, "{members}");
     assert_eq!(members["members"][1]["clientURLs"], json!([terminals.url(2)]));
 
