@@ -101,7 +101,7 @@ impl QuorumMonitor {
                 node.end_watches();
             }
         }
-        self.is_late.send_replace(latency.is_none() || self.is_stopping.load(Relaxed));
+        self.is_late.send_modify(|it| *it = latency.is_none() || self.is_stopping.load(Relaxed));
         latency
     }
 
