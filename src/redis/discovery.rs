@@ -7,6 +7,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use rand::seq::IndexedRandom;
 use resp::{Reply, Sentinel};
 
 use super::peers::{Address, Announcement, Peers};
@@ -39,13 +40,19 @@ pub(super) struct Discovery {
     service: Service,
     /// The latest names by which clients have asked for the master. Any name is accepted.
     asked: Mutex<VecDeque<String>>,
-    /// When a client last asked during an outage, and how many did so shortly before it.
-    refused: Mutex<Option<(Instant, usize)>>,
+    /// When a client last asked during an outage.
+    refused_at: Mutex<Option<Instant>>,
 }
 
 impl Discovery {
     pub fn new(identity: Identity, peers: Arc<Peers>, service: Service) -> Discovery {
-        Discovery { identity, peers, service, asked: Mutex::default(), refused: Mutex::default() }
+        Discovery {
+            identity,
+            peers,
+            service,
+            asked: Mutex::default(),
+            refused_at: Mutex::default(),
+        }
     }
 
     pub async fn sentinel(&self, query: Sentinel, via: &Stream) -> Reply {
@@ -80,15 +87,14 @@ impl Discovery {
         }
     }
 
-    /// Most clients ask the next Sentinel if one names nobody, but Predis gives up. So clients that
-    /// keep asking during an outage are sent to the other nodes in turn.
+    /// Most clients ask the next Sentinel if one names nobody, but Predis gives up. So once that has
+    /// happened in an outage, later queries get one of the other nodes. Like the master that a real
+    /// Sentinel names, it may be down.
     fn substitute(&self) -> Option<Address> {
         self.service.quorum().outage()?;
-        let mut refused = self.refused.lock().expect("a panic ends the process");
-        let turn = refused.filter(|(at, _)| at.elapsed() < RETRY_WINDOW).map(|(_, turn)| turn + 1);
-        *refused = Some((Instant::now(), turn.unwrap_or(0)));
-        let others = self.peers.known();
-        others.get(turn? % others.len().max(1)).map(|(_, address)| address.clone())
+        let mut refused_at = self.refused_at.lock().expect("a panic ends the process");
+        refused_at.replace(Instant::now()).filter(|at| at.elapsed() < RETRY_WINDOW)?;
+        self.peers.known().choose(&mut rand::rng()).map(|(_, address)| address.clone())
     }
 
     /// The reply to `ROLE`. A node that cannot serve poses as a replica that has lost its master.

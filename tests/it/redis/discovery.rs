@@ -39,10 +39,12 @@ fn only_a_node_with_a_quorum_names_itself_and_keeps_its_clients() {
     wait_for_master(&cluster, 0, false);
     assert_eq!(idle.read(&mut [0]).unwrap(), 0);
     assert_eq!(checks(&cluster, 0), ["-MASTERDOWN", "role:slave", "slave"]);
-    let mut sentinel = connect(&cluster, 0);
-    let named = [(); 3].map(|()| query::<Option<(String, usize)>>(&mut sentinel, MASTER).unwrap());
-    let ports = BTreeSet::from_iter(named.into_iter().flatten().map(|(_, port)| port));
-    assert_eq!(ports, [FIRST_PORT + 1, FIRST_PORT + 2].into(), "retries go to the others");
+    let mut ports = BTreeSet::new();
+    wait_until("retries are sent to the others", || {
+        let named: Option<(String, usize)> = query(&mut connect(&cluster, 0), MASTER).unwrap();
+        ports.extend(named.map(|(_, port)| port));
+        ports == [FIRST_PORT + 1, FIRST_PORT + 2].into()
+    });
     let (mut stream, mut replies) = (raw(&cluster, 0), String::new());
     stream.write_all(b"INCR n\r\nINCR n\r\nSENTINEL MASTERS\r\n").unwrap();
     stream.read_to_string(&mut replies).unwrap();
