@@ -77,8 +77,6 @@ struct Client {
 }
 
 const CLIENTS_PER_NODE: usize = 2;
-/// Keeps the clients of a test that is waiting for something else from taking all cores.
-const PAUSE: Duration = Duration::from_millis(5);
 
 fn key(name: String) -> Key {
     Key::try_from(name.as_str()).expect("a key")
@@ -173,9 +171,6 @@ impl Load {
                 while !worker.shared.stop.load(Ordering::Relaxed) {
                     let (key, command) = next(&mut worker);
                     worker.perform(&key, command).await;
-                    if !is_campaign() {
-                        tokio::time::sleep(PAUSE).await;
-                    }
                 }
             });
         }));

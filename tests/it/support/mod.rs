@@ -62,13 +62,10 @@ pub const TIMEOUT: Duration = Duration::from_secs(120);
 
 /// Waits for a condition, with a deadline.
 pub fn wait_until(what: &str, mut is_met: impl FnMut() -> bool) {
-    const MIN_PAUSE: Duration = Duration::from_millis(10);
     let started = Instant::now();
     while !is_met() {
         assert!(started.elapsed() < TIMEOUT, "waited {TIMEOUT:?} in vain until {what}");
-        // Most conditions ask a node, whose time a long wait should not take.
-        let pause = (started.elapsed() / 10).clamp(MIN_PAUSE, 5 * MIN_PAUSE);
-        std::thread::sleep(pause);
+        std::thread::sleep(Duration::from_millis(10));
     }
 }
 
