@@ -172,10 +172,13 @@ impl Keys {
     ) -> Result<T, KeyError> {
         loop {
             match attempt(self).await {
-                Err(Trial::Again(_)) if self.time_left() > Self::RETRY_AFTER => {
-                    tokio::time::sleep(Self::RETRY_AFTER).await;
+                Err(Trial::Again(why)) => {
+                    tokio::time::sleep(Self::RETRY_AFTER.min(self.time_left())).await;
+                    // An attempt without time to finish would replace the reason with a timeout.
+                    if self.time_left() < Self::RETRY_AFTER {
+                        return Err(KeyError::Failed(why));
+                    }
                 }
-                Err(Trial::Again(why)) => return Err(KeyError::Failed(why)),
                 Err(Trial::Over(error)) => return Err(error),
                 Ok(done) => return Ok(done),
             }
