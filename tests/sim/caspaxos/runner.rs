@@ -20,7 +20,7 @@ pub struct Run {
 pub fn run(seed: u64, flaw: Flaw, is_traced: bool) -> Run {
     let focus = match (flaw, seed % 28) {
         (Flaw::Nothing, 6 | 13 | 20 | 27) => Focus::DiskLoss,
-        (Flaw::Nothing, 1 | 9 | 15) => Focus::Wipes,
+        (Flaw::Nothing, 1 | 9 | 15 | 23) => Focus::Wipes,
         (Flaw::Nothing, 3 | 8 | 17 | 22) => Focus::Coordination,
         (Flaw::Nothing, 4 | 11 | 18) => Focus::Restores,
         (Flaw::Nothing, 2 | 16) => Focus::Sweeps,
