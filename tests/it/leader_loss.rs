@@ -2,7 +2,7 @@
 //! time between two successes of one connection, around the moment at which
 //! the leader dies, is cut off, comes back, or is stopped.
 //!
-//! `bin/campaign leader-loss` runs them in full.
+//! `bin/campaign leader-loss` runs them in full, with the shipped timeouts.
 
 use std::time::{Duration, Instant};
 
@@ -30,7 +30,7 @@ fn wait_for_the_others(writers: &Load, gone: usize) {
 
 #[test]
 fn the_leader_is_killed_again_and_again() {
-    let mut cluster = Cluster::replicas(shipped_timeouts());
+    let mut cluster = Cluster::start(Protocol::Raft, 3);
     let writers = Load::writers(&cluster).measuring_faults();
     let mut gaps = Vec::new();
     for _ in 0..rounds(2, 20) {
@@ -52,7 +52,7 @@ fn the_leader_is_killed_again_and_again() {
 
 #[test]
 fn a_rolling_restart_fails_no_request() {
-    let mut cluster = Cluster::replicas(shipped_timeouts());
+    let mut cluster = Cluster::start(Protocol::Raft, 3);
     let writers = Load::retrying_writers(&cluster).measuring_faults();
     let mut gaps = Vec::new();
     for _ in 0..rounds(1, 10) {

@@ -6,7 +6,9 @@ use std::net::TcpStream;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
 
-use crate::support::{Process, get, own_address, program, start, use_programs, wait_until, write};
+use crate::support::{
+    Process, get, own_address, program, start, use_programs, wait_until, with_long_timeouts, write,
+};
 use serde_json::json;
 use tempfile::TempDir;
 
@@ -74,7 +76,7 @@ impl Hosts {
             }});
             file["replicas"][format!("r{i}")] = json!({ "node": format!("r{i}"), "id": i + 1 });
         }
-        let path = self.dir.path().join("remote.json");
+        let (path, file) = (self.dir.path().join("remote.json"), with_long_timeouts(file));
         fs::write(&path, serde_json::to_string_pretty(&file).unwrap()).unwrap();
         path
     }

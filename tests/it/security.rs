@@ -215,7 +215,7 @@ fn nodes_and_users_are_known_by_certificates_and_tokens(protocol: Protocol) {
         assert_eq!(ask(&format!("{ann_asks} --request DELETE"), 0, "/4").0, "204");
     }
     let mut stranger = Command::new(program("gryadkactl"));
-    stranger.args(["get", "--timeout", "1s", "--cluster", "cluster.json", "k"]);
+    stranger.args(["get", "--timeout", "5s", "--cluster", "cluster.json", "k"]);
     let refused = run(directory, &mut stranger);
     let why = String::from_utf8_lossy(&refused.stderr);
     assert!(why.contains("set GRYADKA_CACERT"), "{why}");

@@ -7,7 +7,7 @@ use std::path::Path;
 use std::process::{Command, Output};
 use std::time::{Duration, Instant};
 
-use crate::support::campaign::judge;
+use crate::support::campaign::{is_campaign, judge};
 use crate::support::{own_address, use_programs, wait_until};
 use serde_json::{Value, json};
 use tempfile::TempDir;
@@ -24,8 +24,12 @@ fn checkout(config: &str) -> TempDir {
     fs::copy(root.join("matrix"), dir.path().join("matrix")).unwrap();
     symlink(root.join("Cargo.toml"), dir.path().join("Cargo.toml")).unwrap();
     let text = fs::read_to_string(root.join("configs").join(config)).unwrap();
-    let text = text.replace("127.0.0.1", &own_address());
-    fs::write(dir.path().join("configs").join(config), text).unwrap();
+    let mut file: Value = serde_json::from_str(&text.replace("127.0.0.1", &own_address())).unwrap();
+    // Ten unoptimized replicas would fill two cores with the heartbeats and probes of the file.
+    if file["raft"].is_object() && !is_campaign() {
+        file["raft"] = json!({ "heartbeat_ms": 500, "election_ms": { "min": 2500, "max": 5000 } });
+    }
+    fs::write(dir.path().join("configs").join(config), file.to_string()).unwrap();
     dir
 }
 
@@ -39,7 +43,7 @@ impl Scripts {
         let line = line.replace("CONFIG", &self.config);
         let mut command = Command::new("bash");
         command.current_dir(self.dir.path()).args(["-c", &format!("exec {line}")]);
-        use_programs(&mut command);
+        use_programs(command.envs([("GRYADKA_TIMEOUT", "120s"), ("START_TIMEOUT", "120s")]));
         command.output().unwrap()
     }
 

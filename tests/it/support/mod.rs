@@ -183,7 +183,7 @@ impl Cluster {
     /// A replica on each of these hosts.
     pub fn on_hosts(hosts: &[Host; 3]) -> Cluster {
         let addresses = hosts.each_ref().map(|host| &host.address);
-        let file = cluster_file("test", Protocol::Raft, &addresses, BASE_PORT);
+        let file = with_long_timeouts(cluster_file("test", Protocol::Raft, &addresses, BASE_PORT));
         Cluster::new(Protocol::Raft, String::new(), |dir| {
             Processes::new(&file, dir, |number| {
                 let command = hosts[number].command(program("gryadka"));
@@ -343,7 +343,7 @@ impl Cluster {
 
 /// Keeps a busy machine from causing elections, and idle replicas from using it. A failover still
 /// fits into the deadline of a request.
-fn with_long_timeouts(mut file: serde_json::Value) -> serde_json::Value {
+pub fn with_long_timeouts(mut file: serde_json::Value) -> serde_json::Value {
     let has_timeouts = ["heartbeat_ms", "election_ms"].iter().any(|it| !file["raft"][it].is_null());
     if file["replicas"].is_object() && !has_timeouts && !campaign::is_campaign() {
         file["raft"]["heartbeat_ms"] = 200.into();
