@@ -113,6 +113,10 @@ impl SimProposer {
             let Quorum { acceptors, .. } = &step.accept;
             self.reached.extend(step.prepare.acceptors.iter().chain(acceptors).cloned());
         }
+        // A refusal of the operator's listing arrives over a link, even if it outlasts a restart.
+        if let Event::TurnedAway { by, .. } = &event {
+            self.reached.insert(by.clone());
+        }
         let reply = match &event {
             Event::Replied { reply, .. } => reply.clone(),
             Event::Started
