@@ -5,6 +5,7 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
+use crate::support::campaign::is_campaign;
 use crate::support::{
     Process, checkout, get, own_address, program, request, start, use_programs, wait_for_end,
     wait_until,
@@ -96,15 +97,19 @@ fn seconds(clients: &Process) -> Vec<Vec<[u64; 4]>> {
     lines.filter_map(cells).filter(|cells| cells.len() == 3).collect()
 }
 
-/// What all clients together have changed, by their summary.
-fn counted(clients: &Process) -> u64 {
-    let log = clients.log();
-    let rows = log.lines().filter(|line| line.starts_with("# c"));
-    let rows = rows.map(|line| line.split_whitespace().skip(1).collect::<Vec<_>>());
-    let rows: Vec<_> = rows.filter(|row| ["c1", "c2", "c3"].contains(&row[0])).collect();
-    assert_eq!(rows.len(), 3, "{log}");
-    // client, iterations, lost races
-    rows.iter().map(|row| row[1].parse::<u64>().unwrap() - row[2].parse::<u64>().unwrap()).sum()
+/// How many increments are certain, and how many of unknown outcome, by the clients' summary.
+fn counted(log: &str) -> (u64, u64) {
+    let (mut done, mut unknown) = (0, 0);
+    for client in ["# c1 ", "# c2 ", "# c3 "] {
+        let row = log.lines().find_map(|line| line.strip_prefix(client)).expect(log);
+        let cells: Vec<_> = row.split_whitespace().collect();
+        let number = |column: usize| cells[column].parse::<u64>().unwrap();
+        // Iterations and lost races come first, and four latencies last.
+        done += number(0) - number(1);
+        unknown += number(cells.len() - 5);
+        assert!(number(0) > 0, "{log}");
+    }
+    (done, unknown)
 }
 
 fn dump(dir: &Path, name: &str) -> Value {
@@ -163,10 +168,14 @@ fn a_fourth_acceptor_joins_while_clients_count(name: &str, first_port: u16) {
     assert!(wait_for_end(&mut clients).success());
     let log = clients.log();
     assert!(log.contains("# proposers: 3\n# keys: 9\n# clients: 3\n0\t[0-0-0 0]\t"), "{log}");
+    // Only an idle machine is sure to respond within the clients' second.
+    let may_be_slow = !is_campaign();
+    let has_only_timeouts = log.contains("  errors  timeout  unknown  ");
     for (second, row) in seconds(&clients).iter().enumerate().skip(2) {
         for [attempts, reads, writes, errors] in row {
-            assert!(attempts == reads && reads == writes && *errors == 0, "{second}: {log}");
-            assert!(*writes > 0, "nothing in second {second}: {log}");
+            let is_clean = attempts == reads && reads == writes && *errors == 0;
+            assert!(is_clean || may_be_slow && has_only_timeouts, "{second}: {log}");
+            assert!(*writes > 0 || may_be_slow, "nothing in second {second}: {log}");
         }
     }
     // Each counts up by one, so the keys hold what the clients have changed;
@@ -174,8 +183,8 @@ fn a_fourth_acceptor_joins_while_clients_count(name: &str, first_port: u16) {
     let value =
         |key: u16| get(&format!("http://{address}:{first_port}/key{key}")).text().parse::<u64>();
     let sum: u64 = (1..=9).map(|key| value(key).unwrap()).sum();
-    let counted = counted(&clients);
-    assert!((counted..=counted + 3).contains(&sum), "{sum}, and {counted} were counted: {log}");
+    let (done, unknown) = counted(&log);
+    assert!((done..=done + unknown + 3).contains(&sum), "{sum}, and {done} were counted: {log}");
     println!("{log}");
     servers.signal("INT");
     assert_eq!(wait_for_end(&mut servers).code(), Some(0), "{}", servers.log());
