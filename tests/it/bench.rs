@@ -105,7 +105,7 @@ fn a_curve_that_breaks_off_leaves_the_others_alone() {
 #[test]
 fn a_soak_tells_of_each_window() {
     let directory = crate::support::directory();
-    let arguments = ["soak", "raft", "--windows", "3", "--window", "1s", "--keys", "100"];
+    let arguments = ["soak", "caspaxos", "--windows", "3", "--window", "1s", "--keys", "100"];
     let (table, soak) = measured(&arguments, directory.path());
     let windows = soak["windows"].as_array().expect("windows");
     assert_eq!(windows.len(), 3, "{soak}");

@@ -233,7 +233,11 @@ fn three_members_one_stopped_one_added_one_removed() {
     assert_eq!(terminals.put(4, "my-key", "four"), 204);
     // One is removed and ends by itself, now and when it is started again.
     let delete = &guide("curl -L http://127.0.0.1:12380/3 -XDELETE");
-    assert_eq!(terminals.curl(delete), (String::new(), 204));
+    match (terminals.wait_for_leader(1), terminals.curl(delete)) {
+        // A leader that hands over has only a moment to respond to a forwarded request.
+        (3, (_, 504)) => terminals.remove_surely(1, 3),
+        (_, answer) => assert_eq!(answer, (String::new(), 204)),
+    }
     terminals.expect_farewell(3);
     let command = procfile().find(|(id, _)| *id == 3).unwrap().1;
     terminals.launch(3, command);
