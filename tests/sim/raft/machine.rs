@@ -241,10 +241,11 @@ async fn write(
             false => Ok(()),
         });
         let generations = store.log().lock().expect("no panic").generations.clone();
+        // What a life wrote after its power was cut belongs to no disk.
+        if !world.lives(caller) {
+            return;
+        }
         if let Err(error) = written {
-            if !world.lives(caller) {
-                return;
-            }
             match world.machines.borrow()[&caller.id].files.has_failed() {
                 true => world.count(|counts| counts.crashes_within_a_group += 1),
                 false => world.fail(format!("replica {} cannot write: {error}", caller.id)),
