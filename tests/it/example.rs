@@ -137,8 +137,13 @@ fn a_fourth_acceptor_joins_while_clients_count(name: &str, first_port: u16) {
     }
     let mut clients = start(shell(&dir, &clients[0]), &dir.join("clients.log"));
     let wait_seconds = |more: usize| {
-        let goal = seconds(&clients).len() + more;
-        wait_until("the clients count on", || seconds(&clients).len() >= goal);
+        let from = seconds(&clients).len();
+        wait_until("every client counts on", || {
+            // The first of these seconds began earlier.
+            let rows = seconds(&clients).split_off(from);
+            let writes = |client: usize| rows.iter().skip(1).any(|row| row[client][2] > 0);
+            rows.len() >= more && (0..3).all(writes)
+        });
     };
     wait_seconds(3);
     for command in &control {
