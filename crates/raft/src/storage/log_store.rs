@@ -28,6 +28,10 @@ pub struct LogStore {
     pub(crate) appended: watch::Sender<Option<u64>>,
 }
 
+// Part of the API since 0.2.0. The watch channel lacks them, but holds only an index.
+impl std::panic::UnwindSafe for LogStore {}
+impl std::panic::RefUnwindSafe for LogStore {}
+
 impl LogStore {
     /// The log behind a queue of jobs.
     pub fn new(log: SharedLog, jobs: Jobs) -> Self {
