@@ -30,7 +30,7 @@ pub fn wait_for_turn(waits: &Rc<Cell<bool>>, waker: &Waker) {
         waiting.len()
     });
     if count == 1 {
-        actix_web::rt::spawn(let_on());
+        actix_web::rt::spawn(let_on(Emptying));
     }
 }
 
@@ -42,8 +42,18 @@ pub async fn next_turn() {
     poll_fn(|_| if waits.get() { Poll::Pending } else { Poll::Ready(()) }).await;
 }
 
+/// Empties the queue when its task is dropped. Otherwise no task would serve the queue in the next
+/// event loop of this thread.
+struct Emptying;
+
+impl Drop for Emptying {
+    fn drop(&mut self) {
+        let _ = WAITING.try_with(RefCell::take);
+    }
+}
+
 /// Lets one after the other go on, until none waits.
-async fn let_on() {
+async fn let_on(_emptying: Emptying) {
     loop {
         tokio::task::yield_now().await;
         let (next, is_empty) =
@@ -119,6 +129,13 @@ fn is_blank(line: &[u8]) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn an_event_loop_that_ends_with_a_queue_does_not_block_the_next() {
+        actix::System::new().block_on(async { wait_for_turn(&Rc::default(), Waker::noop()) });
+        assert!(WAITING.with_borrow(VecDeque::is_empty));
+        actix::System::new().block_on(next_turn());
+    }
 
     #[test]
     fn a_turn_takes_a_head_or_so_many_lines() {
