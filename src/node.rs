@@ -6,7 +6,6 @@ mod certificate;
 mod directories;
 mod disk;
 mod error;
-mod etcd_data;
 mod front;
 mod listeners;
 mod replica;
@@ -28,12 +27,10 @@ use tokio::time::Instant;
 pub use directories::{check_directories, is_volume, snapshot_dir};
 pub use error::StartError;
 #[doc(hidden)]
-pub use etcd_data::{Converted, convert_etcd_data};
-#[doc(hidden)]
 pub use front::{Endpoint, EtcdFront, Listeners, Serves};
 pub use listeners::try_addresses;
 #[doc(hidden)]
-pub use listeners::try_endpoints;
+pub use listeners::{listen_while_founding, try_endpoints};
 pub use security::{check_security, secure_connections, tls_files};
 
 use self::caspaxos::{start_own_acceptor, start_proposer};

@@ -8,8 +8,10 @@ use std::ffi::OsString;
 use std::fmt::Display;
 use std::io::{self, Write, copy, sink, stdin, stdout};
 use std::str::FromStr;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use futures::future::LocalBoxFuture;
 use structopt::StructOpt;
 use structopt::clap::{App, ArgMatches, ErrorKind};
 use tokio::signal::unix::{SignalKind, signal};
@@ -245,16 +247,40 @@ pub fn run_node_with(
     }
 }
 
-/// Runs a node that stands in for etcd until the process is [told to stop](told_to_stop).
+/// Runs a node that stands in for etcd until `stop`.
 #[doc(hidden)]
 pub fn run_as_etcd(
     deployment: Deployment,
     options: NodeOptions,
     front: node::EtcdFront,
+    stop: LocalBoxFuture<'static, &'static str>,
 ) -> Result<(), node::StartError> {
     end_on_panic();
     allow_descriptors();
-    node::start_and_run(deployment, options, Some(front), Box::pin(told_to_stop(false)))
+    node::start_and_run(deployment, options, Some(front), stop)
+}
+
+/// As [`told_to_stop`], from now on. Until the result is first polled, the process has nothing to
+/// finish, and exits at once.
+#[doc(hidden)]
+pub fn stop_signal() -> LocalBoxFuture<'static, &'static str> {
+    static IS_AWAITED: AtomicBool = AtomicBool::new(false);
+    let (tell, told) = tokio::sync::oneshot::channel();
+    std::thread::spawn(move || {
+        let why = actix::System::new().block_on(async {
+            let _ignored = signal(SignalKind::hangup());
+            told_to_stop(false).await
+        });
+        if !IS_AWAITED.load(Ordering::SeqCst) {
+            log::info!("{why} while starting");
+            std::process::exit(0);
+        }
+        let _ = tell.send(why);
+    });
+    Box::pin(async {
+        IS_AWAITED.store(true, Ordering::SeqCst);
+        told.await.expect("the thread ends only after a signal")
+    })
 }
 
 /// Has the system allow as many descriptors as it may: by default it is often 1,024,

@@ -1,24 +1,32 @@
-//! Lists the members on the peer listener, where a new one finds its ID by its peer URL.
+//! What the peer listener tells a member that has no cluster yet.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use actix_web::{HttpResponse, web};
+use serde_json::{Value, json};
 use tokio::time::Instant;
 
 use super::ApiError;
 use super::resources::readable;
+use crate::identity::OwnCluster;
 use crate::raft::Replica;
-use crate::rpc::MEMBERS_PATH;
+use crate::rpc::{FOUNDING_PATH, MEMBERS_PATH};
 
 const TIMEOUT: Duration = Duration::from_secs(3);
 
-/// Adds the route to a peer listener.
-pub fn add(config: &mut web::ServiceConfig, replica: Replica) {
-    config.service(readable(MEMBERS_PATH, list).app_data(web::Data::new(replica)));
+/// Adds the routes to a peer listener.
+pub fn add(config: &mut web::ServiceConfig, replica: Replica, cluster: OwnCluster, charter: Value) {
+    config.service(readable(MEMBERS_PATH, list).app_data(web::Data::new(replica.clone())));
+    config.service(readable(FOUNDING_PATH, move || {
+        let (cluster, nonces) = (cluster.get(), &replica.state().members().nonces);
+        let running = json!({ "cluster": cluster, "nonces": nonces, "charter": charter });
+        std::future::ready(HttpResponse::Ok().json(json!({ "Running": running })))
+    }));
 }
 
-/// The read is linearizable: a lagging member may still list a predecessor at the same URL.
+/// An added member finds its ID here by its peer URL. The read is linearizable, because a lagging
+/// member may still list a predecessor at the same URL.
 async fn list(replica: web::Data<Replica>) -> Result<HttpResponse, ApiError> {
     replica.catch_up(Instant::now() + TIMEOUT).await?;
     let members = replica.state().members();

@@ -40,3 +40,5 @@ pub use crate::aliases::http::*;
 
 /// How long a client may take nothing of an answer before its connection ends.
 pub const SEND_TIMEOUT: Duration = Duration::from_secs(30);
+#[doc(hidden)]
+pub use admin::backup::provenance;

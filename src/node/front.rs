@@ -18,6 +18,8 @@ pub struct EtcdFront {
     pub client_tls: Option<Tls>,
     /// For the peer listeners that use TLS.
     pub peer_tls: Option<Tls>,
+    /// How the cluster was founded, for initial members that start later. Null if unknown.
+    pub charter: serde_json::Value,
 }
 
 /// The addresses of a node, and the rules for requests there.

@@ -26,7 +26,7 @@ use tokio::net::{TcpListener, TcpSocket};
 
 use self::caps::{Cap, Descriptors};
 use self::dispatch::{Client, Entrance, Handler, Server};
-pub use self::front::{listen_as_etcd, try_endpoints};
+pub use self::front::{listen_as_etcd, listen_while_founding, try_endpoints};
 use self::http1::{Apis, Routes, Site};
 use super::error::StartError;
 use super::security::Security;

@@ -1,4 +1,4 @@
-//! Asks a running cluster which of its members has this node's peer URL.
+//! What a member asks its peers before its replica starts, such as the ID for its peer URL.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -12,12 +12,14 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::pool::{Pool, raised};
 use super::warning::RepeatedWarning;
-use crate::client::ErrorKind;
+use crate::client::{ErrorKind, peer_url};
 use crate::config::HttpUrl;
 use crate::raft::ReplicaId;
 
 /// Where a peer listener lists the members: an object of peer URLs by ID.
 pub const MEMBERS_PATH: &str = "/peer/v1/members";
+/// Where it says whether it has a cluster, or how far it is in founding one.
+pub const FOUNDING_PATH: &str = "/peer/v1/founding";
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 const RETRY_AFTER: Duration = Duration::from_millis(250);
@@ -38,7 +40,7 @@ pub async fn discover(
     others: &[HttpUrl],
     patience: Duration,
 ) -> Result<(ReplicaId, Members), String> {
-    let (pool, deadline) = (Pool::new(), Instant::now() + patience);
+    let (pool, deadline) = (Inquirer::default(), Instant::now() + patience);
     let mut warning = RepeatedWarning::default();
     loop {
         let mut responses: FuturesUnordered<_> = others.iter().map(|it| ask(&pool, it)).collect();
@@ -69,13 +71,13 @@ pub async fn discover(
     }
 }
 
-async fn ask(pool: &Pool, peer: &HttpUrl) -> Result<Members, Failure> {
+async fn ask(pool: &Inquirer, peer: &HttpUrl) -> Result<Members, Failure> {
     let transient = |why: String| Failure::Transient(format!("{peer}: {why}"));
-    match get(pool, peer, MEMBERS_PATH).await.map_err(transient)? {
+    match pool.get(peer, MEMBERS_PATH, "").await.map_err(transient)? {
         (StatusCode::OK, body) => serde_json::from_slice(&body)
             .map_err(|error| transient(format!("invalid member list: {error}"))),
         (StatusCode::NOT_FOUND, _) => {
-            let (_, version) = get(pool, peer, "/version").await.map_err(transient)?;
+            let (_, version) = pool.get(peer, "/version", "").await.map_err(transient)?;
             let version: Value = serde_json::from_slice(&version).unwrap_or_default();
             if version["etcdserver"].is_string() && version["gryadka"].is_null() {
                 return Err(Failure::Permanent(format!(
@@ -92,14 +94,33 @@ async fn ask(pool: &Pool, peer: &HttpUrl) -> Result<Members, Failure> {
     }
 }
 
-async fn get(pool: &Pool, peer: &HttpUrl, path: &str) -> Result<(StatusCode, Bytes), String> {
-    let exchange = async {
-        let sent = pool.get(&format!("{peer}{path}")).send().await;
-        let mut response = sent.map_err(|error| ErrorKind::from(error).to_string())?;
-        let body = response.body().limit(MAX_RESPONSE_BYTES).await;
-        Ok((response.status(), body.map_err(|error| error.to_string())?))
-    };
-    // Connecting and the handshake may each take the raised timeout.
-    let limit = REQUEST_TIMEOUT + 2 * raised(Duration::ZERO);
-    timeout(limit, exchange).await.unwrap_or_else(|_| Err(format!("no response within {limit:?}")))
+/// Connections to peer listeners, with this process's peer certificate.
+pub struct Inquirer(Pool);
+
+impl Default for Inquirer {
+    fn default() -> Self {
+        Inquirer(Pool::new())
+    }
+}
+
+impl Inquirer {
+    /// The response to a GET. One of etcd's routes takes a `body`.
+    pub async fn get(
+        &self,
+        peer: &HttpUrl,
+        path: &str,
+        body: &str,
+    ) -> Result<(StatusCode, Bytes), String> {
+        let exchange = async {
+            let request = self.0.get(&format!("{}{path}", peer_url(&peer.to_string())));
+            let sent = request.send_body(body.to_owned()).await;
+            let mut response = sent.map_err(|error| ErrorKind::from(error).to_string())?;
+            let body = response.body().limit(MAX_RESPONSE_BYTES).await;
+            Ok((response.status(), body.map_err(|error| error.to_string())?))
+        };
+        // Connecting and the handshake may each take the raised timeout.
+        let limit = REQUEST_TIMEOUT + 2 * raised(Duration::ZERO);
+        let silent = |_| Err(format!("no response within {limit:?}"));
+        timeout(limit, exchange).await.unwrap_or_else(silent)
+    }
 }

@@ -44,9 +44,8 @@ pub use batch::{
 };
 pub use client::PeerClient;
 pub(crate) use countdowns::{COUNTDOWNS_PATH, CountdownClient, CountdownPage, CountdownRequest};
-pub(crate) use discovery::MEMBERS_PATH;
 #[doc(hidden)]
-pub use discovery::discover;
+pub use discovery::{FOUNDING_PATH, Inquirer, MEMBERS_PATH, discover};
 pub use link::{Link, LinkLoad};
 #[doc(hidden)]
 pub use pool::wait_at_least;

@@ -10,7 +10,7 @@ use gryadka::tls::{Authority, Holder};
 
 use crate::support::{Process, own_address, program, request, start, wait_for_end, wait_until};
 
-/// Runs the unit's command as systemd would. etcd 3.4 has no etcdutl.
+/// Runs the unit's command as systemd would.
 const SYSTEM: &str = r#"
 systemctl() {
   case $1 in
@@ -18,10 +18,9 @@ systemctl() {
     command=$(sed -n 's/^ExecStart=\(..*\)/\1/p' /etc/systemd/system/etcd.service.d/* || echo etcd)
     (set -a; . /etc/default/etcd; eval "exec $command") &
     server=$! ;;
-  stop) kill "$server"; wait "$server" || true ;;
+  stop) kill "$server" || true; wait "$server" || true ;;
   esac
 }
-command -v etcdutl || etcdutl() { etcdctl "$@"; }
 # Writes through the server that runs, and prints which one that is.
 write() {
   until etcdctl put "$1" value; do sleep 0.1; done
@@ -55,6 +54,7 @@ fn the_documented_commands_replace_etcd_and_bring_it_back() {
         .replace("/usr/bin/gryadka-etcd", program("gryadka-etcd").to_str().unwrap());
     let mut shell = ends_with_stdin("bash");
     shell.args(["-ec", &script]).current_dir(dir.path());
+    shell.env("GRYADKA_BIN", program("gryadka-etcd").parent().unwrap());
     shell.env("ETCDCTL_ENDPOINTS", client).env("ETCDCTL_COMMAND_TIMEOUT", "60s");
     let mut shell = start(shell, &dir.path().join("log"));
     assert!(wait_for_end(&mut shell).success(), "{}", shell.log());

@@ -2,12 +2,15 @@
 //!
 //! `ETCD_BIN` selects another release of etcd than the one on `PATH`.
 
+mod cluster;
+mod leftovers;
 mod site;
+mod way_back;
 
 use std::fs;
 
 use self::site::{ETCD, GRYADKA, Site};
-use crate::support::{request, wait_until};
+use crate::support::request;
 
 /// History with a compaction at a deletion, a large value, leases and users. It ends with
 /// entries that etcd 3.4 does not record in its database.
@@ -50,8 +53,9 @@ fn history_leases_and_users_survive_the_way_from_etcd_and_back() {
     assert!(
         site.tool(&format!("{GRYADKA} --data-dir 1 {elsewhere}"), 1).contains("stop etcd first")
     );
+    assert!(site.offline(1, "--check", "", 0).contains("ready for the switch"));
+    assert_eq!(fs::read_dir(site.path("1/member")).unwrap().count(), 2);
     site.stop(&mut etcd);
-    let files = site.etcd_files(1);
     assert!(site.tool("raftkvd --data-dir 1", 2).contains("start gryadka-etcd on it"));
 
     // As if a conversion had been killed.
@@ -72,10 +76,6 @@ fn history_leases_and_users_survive_the_way_from_etcd_and_back() {
     site.ctl(1, "auth enable");
     site.ctl(1, "--user root:secret snapshot save own.db");
     site.stop(&mut server);
-    assert!(site.etcd_files(1) == files, "etcd's files changed");
-
-    site.stop(&mut site.serve(ETCD, 1, ""));
-    assert!(site.refusal(GRYADKA, 1).contains("each may hold writes that the other lacks"));
 
     for server in [ETCD, GRYADKA] {
         site.restore(1, "own.db");
@@ -111,92 +111,102 @@ fn history_leases_and_users_survive_the_way_from_etcd_and_back() {
 }
 
 #[test]
-fn a_directory_that_may_lack_writes_is_refused_and_stays_usable() {
+fn the_log_of_a_killed_etcd_is_replayed_as_etcd_replays_it() {
     let site = Site::new(1);
     let mut etcd = site.serve(ETCD, 1, "");
-    site.ctl(1, "put a 1");
+    site.ctl(1, "put early 1");
     site.stop(&mut etcd);
-    let (database, log) = (
-        site.path("1/member/snap/db"),
-        site.path("1/member/wal/0000000000000000-0000000000000000.wal"),
-    );
-    let old = fs::read(&database).unwrap();
-    let has_v2 = site.etcd_has_v2();
-    let mut etcd = site.serve(ETCD, 1, if has_v2 { "--enable-v2" } else { "" });
-    site.ctl(1, "put a 2");
-    site.stop(&mut etcd);
+    assert!(site.shell("cp 1/member/snap/db early.db"));
+    let mut etcd = site.serve(ETCD, 1, "");
+    fill(&site);
+    for line in ["user add root:secret", "user grant-role root root", "auth enable"] {
+        site.ctl(1, line);
+    }
+    assert!(site.try_ctl(1, "--user app:secret put a denied", b"").is_err());
+    for line in ["put a allowed", "auth disable"] {
+        site.ctl(1, &format!("--user root:secret {line}"));
+    }
+    let before = site.contents(1, 5);
+    site.ctl(1, "auth enable");
+    etcd.kill();
+    // As if it had committed nothing to its database since.
+    assert!(site.shell("cp early.db 1/member/snap/db"));
+    site.offline(1, "--check", "", 0);
+    let _server = site.serve(GRYADKA, 1, "");
+    assert_eq!(site.ctl(1, "--user app:secret get a"), "a\nallowed\n");
+    site.ctl(1, "--user root:secret auth disable");
+    assert_eq!(site.contents(1, 5), before);
+}
 
-    let (new, mut entries) = (fs::read(&database).unwrap(), fs::read(&log).unwrap());
-    fs::write(&database, &new[..9000]).unwrap();
-    assert!(site.refusal(GRYADKA, 1).contains("snap/db: it is truncated"));
-    // As after a crash.
-    fs::write(&database, old).unwrap();
-    assert!(site.refusal(GRYADKA, 1).contains("committed entries that its database lacks"));
-    entries[100] ^= 1;
-    fs::write(&log, &entries).unwrap();
-    assert!(site.refusal(GRYADKA, 1).contains(".wal: it is corrupt"));
-    entries[100] ^= 1;
-    fs::write(&log, entries).unwrap();
-    assert_eq!(fs::read_dir(site.path("1/member")).unwrap().count(), 2);
-
-    let mut etcd = site.serve(ETCD, 1, if has_v2 { "--enable-v2" } else { "" });
-    assert_eq!(site.ctl(1, "get a"), "a\n2\n");
-    if has_v2 {
-        let url = format!("{}/v2/keys/old?value=1", site.url(1));
-        assert_eq!(request("PUT", &url, None).unwrap().status, 201);
-        site.stop(&mut etcd);
-        assert!(site.refusal(GRYADKA, 1).contains("GRYADKA_SKIP_V2_KEYS=true"));
+#[test]
+fn directories_of_etcd_3_6_and_3_7_convert_to_what_etcd_serves() {
+    let archives =
+        fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/it/etcd_data/directories"));
+    let archives = archives.unwrap().map(|it| it.unwrap().path().display().to_string());
+    let archives = Vec::from_iter(archives.filter(|it| it.ends_with(".tar.xz")));
+    assert_eq!(archives.len(), 4);
+    for archive in archives {
+        let site = Site::new(1);
+        assert!(site.shell(&format!("tar -xJf {archive}; mv data 1")));
+        let expected = fs::read(site.path("expected.json")).unwrap();
+        let expected: serde_json::Value = serde_json::from_slice(&expected).unwrap();
+        site.offline(1, "--check", "", 0);
+        let _server = site.serve(GRYADKA, 1, "");
+        let (revision, keys) = site.range(1, 0);
+        assert_eq!(
+            (&revision.to_string().into(), &keys),
+            (&expected["revision"], &expected["kvs"])
+        );
+        let leases = site.call(1, "lease/leases", "{}")["leases"].take();
+        let ids = Vec::from_iter(leases.as_array().unwrap().iter().map(|it| it["ID"].clone()));
+        assert_eq!(&ids, expected["leases"].as_array().unwrap(), "{archive}");
     }
 }
 
 #[test]
-fn members_that_stopped_one_after_another_continue_with_every_write() {
-    let site = Site::new(3);
-    let mut etcds = [1, 2, 3].map(|number| site.start(ETCD, number, ""));
-    site.wait_for(1);
-    site.ctl(1, "put early 1");
-    // etcd 3.4 stores a different hash on each member.
-    site.ctl(1, "user add app:secret");
-    site.stop(&mut etcds[0]);
-    site.wait_for(2);
-    site.ctl(2, "put late 1");
-    site.wait_for(3);
-    let (before, members) = (site.contents(3, 1), site.ctl(2, "member list"));
-    etcds[1..].iter_mut().for_each(|etcd| site.stop(etcd));
-
-    // As with kubeadm, whose members' flags list only the earlier ones.
-    let start = |number| {
-        site.start(GRYADKA, number, &format!("--initial-cluster=m{number}={}", site.peer(number)))
-    };
-    let _others = [2, 3].map(start);
-    assert!(site.refusal(GRYADKA, 1).contains("Start this member again"));
-    let _first = start(1);
-    for number in 1..=3 {
-        site.wait_for(number);
-        assert_eq!(site.contents(number, 1), before);
+fn the_check_predicts_each_refusal_and_etcd_still_starts_afterwards() {
+    let site = Site::new(1);
+    assert!(site.offline(1, "--check", "", 1).contains("holds no data of etcd"));
+    assert!(!site.path("1").exists());
+    let mut etcd = site.serve(ETCD, 1, "");
+    site.ctl(1, "put a 1");
+    site.stop(&mut etcd);
+    let report = site.offline(1, "--check", "--proxy=on --bcrypt-cost=20 --enable-pprof", 1);
+    for line in ["problem: --proxy", "problem: --bcrypt-cost", "note: --enable-pprof", "2 problems"]
+    {
+        assert!(report.contains(line), "{report}");
     }
-    wait_until("etcd's member list", || site.ctl(1, "member list") == members);
 
-    let add = format!("member add m4 --learner --peer-urls {}", site.peer(4));
-    let mut added = None;
-    wait_until("a fourth member", || {
-        added = site.try_ctl(1, &add, b"").ok();
-        added.is_some()
-    });
-    let cluster = added
-        .unwrap()
-        .split("ETCD_INITIAL_CLUSTER=\"")
-        .nth(1)
-        .unwrap()
-        .split('"')
-        .next()
-        .unwrap()
-        .to_owned();
-    let _fourth = site.start(
-        GRYADKA,
-        4,
-        &format!("--initial-cluster={cluster} --initial-cluster-state=existing"),
-    );
-    let read = || site.try_ctl(4, "get early --consistency=s", b"");
-    wait_until("the converted keys on it", || read().is_ok_and(|it| it == "early\n1\n"));
+    let log = "1/member/wal/0000000000000000-0000000000000000.wal";
+    for (file, why) in [("1/member/snap/db", "db: it is truncated"), (log, ".wal: it is corrupt")] {
+        let whole = fs::read(site.path(file)).unwrap();
+        let mut damaged = whole[..9000].to_vec();
+        damaged[100] ^= 1;
+        fs::write(site.path(file), damaged).unwrap();
+        site.assert_refused(1, why);
+        fs::write(site.path(file), whole).unwrap();
+    }
+
+    let mut etcd = site.serve(ETCD, 1, "--max-request-bytes=3000000");
+    site.pipe(1, "put large", &vec![b'x'; 1_900_000]);
+    site.ctl(1, "del large");
+    assert!(site.offline(1, "--check", "", 1).contains(r#"key "large" exceeds"#));
+    site.stop(&mut etcd);
+    site.assert_refused(1, r#"key "large" exceeds"#);
+
+    let has_v2 = site.etcd_has_v2();
+    let mut etcd = site.serve(ETCD, 1, if has_v2 { "--enable-v2" } else { "" });
+    site.ctl(1, "put a 2");
+    site.ctl(1, &format!("compaction --physical {}", site.range(1, 0).0));
+    site.offline(1, "--check", "", 0);
+    if has_v2 {
+        let url = format!("{}/v2/keys/old?value=1", site.url(1));
+        assert_eq!(request("PUT", &url, None).unwrap().status, 201);
+    }
+    let id = site.ctl(1, "member list").split(',').next().unwrap().to_owned();
+    site.ctl(1, &format!("member update {id} --peer-urls unix://socket:1"));
+    let report = site.offline(1, "--check", "", 1);
+    assert_eq!(report.contains("GRYADKA_SKIP_V2_KEYS=true"), has_v2, "{report}");
+    site.stop(&mut etcd);
+    site.assert_refused(1, "etcdctl member update");
 }

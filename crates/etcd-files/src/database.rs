@@ -3,7 +3,7 @@
 //! | bucket | key | value |
 //! |---|---|---|
 //! | `key` | revision, `_`, sub-revision, and `t` for a tombstone | `KeyValue` |
-//! | `meta` | a name | the applied index, compacted revisions, the storage version |
+//! | `meta` | a name | the applied index, compacted revisions, the storage version, a [`Provenance`] |
 //! | `lease` | ID | [`StoredLease`] |
 //! | `auth`, `authUsers`, `authRoles` | a name | flag and revision, `User`, `Role` |
 //! | `members`, `members_removed` | ID in hexadecimal | JSON |
@@ -14,13 +14,14 @@ use std::collections::{BTreeMap, HashMap};
 use std::io;
 
 use bytes::{Buf, Bytes};
-use etcd_proto::KeyValue;
+use etcd_proto::{AlarmMember, KeyValue};
 use mvcc::{AuthData, Record};
 use prost::Message;
 use xxhash_rust::xxh3::xxh3_128;
 
 use crate::bolt::Bolt;
 use crate::members::{Members, parse_id, parse_member};
+use crate::provenance::Provenance;
 use crate::source::{Source, corrupt, decode};
 
 pub const KEY: &str = "key";
@@ -38,6 +39,7 @@ pub const APPLIED_INDEX: &str = "consistent_index";
 pub const COMPACTIONS: [&str; 2] = ["finishedCompactRev", "scheduledCompactRev"];
 pub const AUTH_ENABLED: &str = "authEnabled";
 pub const AUTH_REVISION: &str = "authRevision";
+pub const PROVENANCE: &str = "gryadka";
 /// Present from 3.6 on.
 const STORAGE_VERSION: &str = "storageVersion";
 const KNOWN_VERSIONS: [&str; 2] = ["3.6.", "3.7."];
@@ -58,7 +60,7 @@ pub fn revision_key(revision: i64, sub: u32) -> Vec<u8> {
 }
 
 /// The revision, the sub-revision, and whether it is a tombstone.
-fn parse_revision_key(key: &[u8]) -> io::Result<(i64, u32, bool)> {
+pub fn parse_revision_key(key: &[u8]) -> io::Result<(i64, u32, bool)> {
     let parse = |mut key: &[u8]| {
         let (revision, separator) = (key.try_get_i64().ok()?, key.try_get_u8().ok()?);
         let sub = u32::try_from(key.try_get_u64().ok()?).ok()?;
@@ -70,8 +72,8 @@ fn parse_revision_key(key: &[u8]) -> io::Result<(i64, u32, bool)> {
 
 /// The database of a stopped member, or of a snapshot.
 pub struct Database<'a> {
-    bolt: Bolt<'a>,
-    meta: BTreeMap<Bytes, Bytes>,
+    pub(crate) bolt: Bolt<'a>,
+    pub(crate) meta: BTreeMap<Bytes, Bytes>,
 }
 
 impl<'a> Database<'a> {
@@ -100,8 +102,33 @@ impl<'a> Database<'a> {
     }
 
     /// Visits the history in order.
-    pub fn records(&self, mut visit: impl FnMut(Record) -> io::Result<()>) -> io::Result<()> {
-        self.bolt.for_each(KEY, &mut |key, value| {
+    pub fn records(&self, visit: impl FnMut(Record) -> io::Result<()>) -> io::Result<()> {
+        self.visit_records(&[], visit)
+    }
+
+    /// About `bytes` of the records after a revision and sub-revision, and whether more may follow.
+    pub(crate) fn records_after(
+        &self,
+        after: Option<(i64, u32)>,
+        mut bytes: usize,
+    ) -> io::Result<(Vec<Record>, bool)> {
+        let after =
+            after.map(|(revision, sub)| [revision_key(revision, sub), b"t".into()].concat());
+        let mut part = Vec::new();
+        let visited = self.visit_records(&after.unwrap_or_default(), |record| {
+            bytes = bytes.saturating_sub(size_of::<Record>() + record.kv.encoded_len());
+            part.push(record);
+            if bytes == 0 { Err(io::ErrorKind::Interrupted.into()) } else { Ok(()) }
+        });
+        if bytes == 0 { Ok((part, true)) } else { visited.map(|()| (part, false)) }
+    }
+
+    fn visit_records(
+        &self,
+        after: &[u8],
+        mut visit: impl FnMut(Record) -> io::Result<()>,
+    ) -> io::Result<()> {
+        self.bolt.for_each_after(KEY, after, &mut |key, value| {
             let (revision, sub, is_tombstone) = parse_revision_key(&key)?;
             let is_marker = value.is_empty() && !is_tombstone;
             let kv: KeyValue = decode(value, "key")?;
@@ -176,6 +203,20 @@ impl<'a> Database<'a> {
     /// How many alarms are active.
     pub fn alarm_count(&self) -> io::Result<usize> {
         Ok(self.small_bucket(ALARM)?.len())
+    }
+
+    /// The active alarms.
+    #[doc(hidden)]
+    pub fn alarms(&self) -> io::Result<Vec<AlarmMember>> {
+        self.small_bucket(ALARM)?.into_keys().map(|key| decode(key, "alarm")).collect()
+    }
+
+    /// Where gryadka took this snapshot. `None` if it did not, or if etcd has had the data since.
+    #[doc(hidden)]
+    pub fn provenance(&self) -> io::Result<Option<Provenance>> {
+        let json = self.meta.get(PROVENANCE.as_bytes());
+        let json = json.filter(|_| !self.meta.contains_key(APPLIED_INDEX.as_bytes()));
+        json.map(|json| serde_json::from_slice(json).map_err(corrupt)).transpose()
     }
 
     /// The last entry of the Raft log that it reflects. etcd 3.4 may record an earlier one.

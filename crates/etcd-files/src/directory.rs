@@ -1,48 +1,25 @@
-//! The data directory of a stopped member.
+//! The data directory of a member, which is read as etcd reads it when it starts.
 
-use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 use std::fs::{self, File, TryLockError};
 use std::io::{self, BufReader, ErrorKind};
 use std::path::{Path, PathBuf};
 
-use mvcc::Command;
+use mvcc::Record;
 use xxhash_rust::xxh3::Xxh3;
 
+use crate::bolt::last_transaction;
 use crate::database::Database;
-use crate::entry::Effect;
-use crate::members::Members;
+use crate::history::{History, RaftState};
 use crate::source::{Source, corrupt, in_file, truncated};
 use crate::v2_store::V2Store;
-use crate::wal::{Kept, Log};
+use crate::wal::Log;
 
 /// Members take a few hundred bytes each; anything larger holds v2 keys.
 const MAX_SNAP_BYTES: u64 = 1 << 30;
 const BUFFER_BYTES: usize = 256 << 10;
-
-/// What a member's log adds to its database.
-#[derive(Default)]
-pub struct RaftState {
-    /// The member's ID.
-    pub id: u64,
-    /// The ID of etcd's cluster.
-    pub cluster: u64,
-    /// The members as of `commit_index`.
-    pub members: Members,
-    /// The last entry that the member knows to be committed.
-    pub commit_index: u64,
-    /// The last entry that it holds.
-    pub last_index: u64,
-    /// The committed commands after the database's recorded index. It may still reflect them,
-    /// because etcd 3.4 does not record those that leave the revision unchanged.
-    pub unrecorded: Vec<Command>,
-    /// Whether the database lacks a committed change of another kind.
-    pub lacks_changes: bool,
-    /// By term, the index of the last change after `commit_index`. Such a change may have been
-    /// acknowledged, because etcd does not sync its commit index.
-    pub undecided: BTreeMap<u64, u64>,
-    /// How many v2 keys and users it may hold.
-    pub v2_keys: usize,
-}
+/// How often a running etcd may change its database during one read.
+const MAX_ATTEMPTS: usize = 1000;
 
 /// etcd cannot start on the directory while this exists.
 pub struct DataDirectory {
@@ -50,12 +27,25 @@ pub struct DataDirectory {
     database_path: PathBuf,
     snap: PathBuf,
     wal: PathBuf,
+    is_live: bool,
 }
 
 impl DataDirectory {
     /// `None` if etcd has left nothing there. It fails with [`ErrorKind::ResourceBusy`] while etcd
     /// runs, and with [`ErrorKind::NotFound`] if only the database is missing.
     pub fn open(data_dir: &Path, wal_dir: Option<&Path>) -> io::Result<Option<DataDirectory>> {
+        match Self::open_live(data_dir, wal_dir)? {
+            Some(it) if it.is_live => {
+                let busy = io::Error::new(ErrorKind::ResourceBusy, "it is in use");
+                Err(in_file(&it.database_path)(busy))
+            }
+            directory => Ok(directory),
+        }
+    }
+
+    /// As [`DataDirectory::open`], also while etcd runs.
+    #[doc(hidden)]
+    pub fn open_live(data_dir: &Path, wal_dir: Option<&Path>) -> io::Result<Option<Self>> {
         let snap = data_dir.join("member/snap");
         let wal = wal_dir.map_or_else(|| data_dir.join("member/wal"), Path::to_owned);
         let database_path = snap.join("db");
@@ -69,12 +59,18 @@ impl DataDirectory {
             result => result,
         };
         let database = database.map_err(in_file(&database_path))?;
-        let locked = database.try_lock_shared().map_err(|error| match error {
-            TryLockError::WouldBlock => io::Error::new(ErrorKind::ResourceBusy, "it is in use"),
-            TryLockError::Error(error) => error,
-        });
-        locked.map_err(in_file(&database_path))?;
-        Ok(Some(DataDirectory { database, database_path, snap, wal }))
+        let is_live = match database.try_lock_shared() {
+            Ok(()) => false,
+            Err(TryLockError::WouldBlock) => true,
+            Err(TryLockError::Error(error)) => return Err(in_file(&database_path)(error)),
+        };
+        Ok(Some(DataDirectory { database, database_path, snap, wal, is_live }))
+    }
+
+    /// Whether etcd was running when it was opened.
+    #[doc(hidden)]
+    pub fn is_live(&self) -> bool {
+        self.is_live
     }
 
     /// Reads from the database, and names it in errors.
@@ -96,79 +92,123 @@ impl DataDirectory {
         })
     }
 
+    /// As [`DataDirectory::read`], and again if etcd has committed meanwhile: its next transaction
+    /// may overwrite the pages that were read.
+    #[doc(hidden)]
+    pub fn inspect<T>(&self, read: impl Fn(&Database) -> io::Result<T>) -> io::Result<T> {
+        for _ in 0..MAX_ATTEMPTS {
+            let before = last_transaction(&self.database).ok();
+            let result = self.read(&read);
+            if !self.is_live || before.is_some() && before == last_transaction(&self.database).ok()
+            {
+                return result;
+            }
+        }
+        Err(in_file(&self.database_path)(io::Error::other("etcd changes it too fast to be read")))
+    }
+
+    /// Visits the history in order. While etcd runs, a compaction may remove records meanwhile.
+    #[doc(hidden)]
+    pub fn records(&self, mut visit: impl FnMut(Record) -> io::Result<()>) -> io::Result<()> {
+        let mut after = None;
+        loop {
+            let (part, has_more) = self.inspect(|it| it.records_after(after, BUFFER_BYTES))?;
+            after = part.last().map(|record| (record.revision, record.sub));
+            part.into_iter().try_for_each(&mut visit)?;
+            if !has_more {
+                return Ok(());
+            }
+        }
+    }
+
     /// Reads the log from the last snapshot on.
     pub fn raft_state(&self) -> io::Result<RaftState> {
-        let (applied_index, recorded, is_valid, is_auth_enabled) = self.read(|it| {
-            Ok((it.applied_index()?, it.members()?, it.has_valid_members(), it.auth()?.enabled))
-        })?;
+        let (snapshots, applied_index) = (self.snapshots()?, self.read(|it| it.applied_index())?);
+        let history = self.history_from(&snapshots)?;
+        let mut state = history.into_raft_state(self.read(|it| it.auth())?.enabled);
+        state.lacks_changes |= snapshots.last() > Some(&applied_index);
+        Ok(state)
+    }
+
+    /// Reads the log. If etcd stopped before it had installed a snapshot from its leader, all
+    /// further reads use the database of that snapshot.
+    #[doc(hidden)]
+    pub fn history(&mut self) -> io::Result<History> {
+        let snapshots = self.snapshots()?;
+        let newest = snapshots.last().copied().unwrap_or(0);
+        if newest > self.inspect(|it| it.applied_index())? {
+            let path = self.snap.join(format!("{newest:016x}.snap.db"));
+            let why = format!("it lacks the entries up to {newest}, which are not in the WAL");
+            self.database =
+                File::open(&path).map_err(|_| in_file(&self.database_path)(corrupt(why)))?;
+            self.database_path = path;
+        }
+        self.history_from(&snapshots)
+    }
+
+    fn history_from(&self, snapshots: &BTreeSet<u64>) -> io::Result<History> {
+        let (applied_index, recorded, is_valid) =
+            self.inspect(|it| Ok((it.applied_index()?, it.members()?, it.has_valid_members())))?;
         // etcd 3.6 does not run with v2 keys.
-        let mut v2 = match is_valid {
+        let v2 = match is_valid {
             true => {
                 V2Store { index: applied_index, members: recorded.clone(), ..V2Store::default() }
             }
-            false => self.v2_store()?,
+            false => self.v2_store(snapshots)?,
         };
-        let log = self.log(v2.index, applied_index)?;
-        let metadata = log.metadata.unwrap_or_default();
+        let files = self.wal_files()?;
+        let first = files.iter().rposition(|(_, index, _)| *index <= v2.index);
+        let mut log = read_log(&files[first.unwrap_or(0)..], Log::new(v2.index, applied_index))?;
         let commit_index = log.commit_index.max(applied_index);
-        // After a leader's snapshot, a missing `.snap` file hides the members.
-        if commit_index > log.last_index || (1..=applied_index).contains(&log.skipped_to) {
+        if first.is_none() || commit_index > log.last_index {
             let why = format!("it does not reach from entry {} to entry {commit_index}", v2.index);
             return Err(in_file(&self.wal)(corrupt(why)));
         }
-        let mut state = RaftState {
-            id: metadata.member,
-            cluster: metadata.cluster,
-            members: std::mem::take(&mut v2.members),
-            commit_index,
-            last_index: log.last_index,
-            lacks_changes: v2.index.max(log.skipped_to) > applied_index,
-            ..RaftState::default()
-        };
-        let mut enables_auth = is_auth_enabled;
-        for Kept { index, term, effect } in log.kept {
-            match effect {
-                Effect::V2(request) => v2.apply(request, index <= commit_index),
-                _ if index > commit_index => drop(state.undecided.insert(term, index)),
-                Effect::Membership(change) => {
-                    state.members.apply(&change, &recorded).map_err(in_file(&self.wal))?;
-                }
-                Effect::Keyspace(command) => state.unrecorded.push(*command),
-                Effect::EnableAuth(is_enabled) => enables_auth = is_enabled,
-                Effect::Other => state.lacks_changes = true,
-            }
-        }
-        state.lacks_changes |= enables_auth != is_auth_enabled;
-        Ok(RaftState { v2_keys: v2.keys.len(), ..state })
+        log.snapshots.clone_from(snapshots);
+        let history = History::new(log, v2, applied_index, &recorded);
+        let mut history = history.map_err(in_file(&self.wal))?;
+        history.has_storage_version = is_valid;
+        Ok(history)
     }
 
-    fn v2_store(&self) -> io::Result<V2Store> {
-        let Some((_, _, path)) = numbered(&self.snap, "snap")?.pop() else {
-            return Ok(V2Store::default());
-        };
+    /// The indices of the snapshots that count. A crash may have left files of later ones.
+    fn snapshots(&self) -> io::Result<BTreeSet<u64>> {
+        let mut log = read_log(&self.wal_files()?, Log::new(u64::MAX, u64::MAX))?;
+        log.snapshots.retain(|index| *index <= log.commit_index);
+        Ok(log.snapshots)
+    }
+
+    /// The newest one that can be read. The log must then reach back to it.
+    fn v2_store(&self, snapshots: &BTreeSet<u64>) -> io::Result<V2Store> {
         let read = |file: File| match file.size_bytes()? {
             0 => Err(truncated()),
             size @ ..=MAX_SNAP_BYTES => V2Store::parse(Source::read(&file, 0, size as usize)?),
             _ => Err(io::Error::other("it is too large; delete etcd's v2 keys")),
         };
-        File::open(&path).and_then(read).map_err(in_file(&path))
+        let files = numbered(&self.snap, "snap")?;
+        for (_, _, path) in files.iter().rev().filter(|(_, index, _)| snapshots.contains(index)) {
+            match File::open(path).and_then(read) {
+                Err(error) if error.kind() == ErrorKind::InvalidData => {}
+                store => return store.map_err(in_file(path)),
+            }
+        }
+        Ok(V2Store::default())
     }
 
-    fn log(&self, base_index: u64, applied_index: u64) -> io::Result<Log> {
-        let files = numbered(&self.wal, "wal")?;
-        let Some(first) = files.iter().rposition(|(_, index, _)| *index <= base_index) else {
-            let why =
-                format!("no file has entry {base_index}; if etcd ran with --wal-dir, pass it");
-            return Err(in_file(&self.wal)(io::Error::new(ErrorKind::NotFound, why)));
-        };
-        // The checksums show whether a file in between is missing.
-        let mut log = Log::new(base_index, applied_index);
-        for (_, _, path) in &files[first..] {
-            let file = File::open(path).map(|file| BufReader::with_capacity(BUFFER_BYTES, file));
-            file.and_then(|file| log.read(file)).map_err(in_file(path))?;
-        }
-        Ok(log)
+    fn wal_files(&self) -> io::Result<Vec<(u64, u64, PathBuf)>> {
+        let why = "it has no WAL file; if etcd ran with --wal-dir, pass it";
+        let files = Some(numbered(&self.wal, "wal")?).filter(|files| !files.is_empty());
+        files.ok_or_else(|| in_file(&self.wal)(io::Error::new(ErrorKind::NotFound, why)))
     }
+}
+
+/// The checksums show whether a file in between is missing.
+fn read_log(files: &[(u64, u64, PathBuf)], mut log: Log) -> io::Result<Log> {
+    for (number, (_, _, path)) in (1..).zip(files) {
+        let file = File::open(path).map(|file| BufReader::with_capacity(BUFFER_BYTES, file));
+        file.and_then(|file| log.read(file, number == files.len())).map_err(in_file(path))?;
+    }
+    Ok(log)
 }
 
 /// The files named `NUMBER-INDEX.EXTENSION`, in order.

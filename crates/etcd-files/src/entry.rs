@@ -2,14 +2,14 @@
 
 use std::io;
 
+use base64::Engine;
+use base64::prelude::BASE64_STANDARD;
 use bytes::Bytes;
-use etcd_proto::{
-    CompactionRequest, DeleteRangeRequest, LeaseGrantRequest, LeaseRevokeRequest, PutRequest,
-    TxnRequest,
-};
-use mvcc::{Command, is_read_only};
-use prost::Message;
+use etcd_proto::alarm_request::AlarmAction;
+use etcd_proto::{self as proto, User};
+use mvcc::{AuthChange, Command, Logged, is_read_only};
 use prost::encoding::{DecodeContext, decode_key, skip_field};
+use prost::{Message, Oneof};
 
 use crate::members::ConfChange;
 use crate::source::{corrupt, decode};
@@ -19,12 +19,10 @@ const CONF_CHANGE: i32 = 1;
 
 /// Fields of `InternalRaftRequest`.
 const V2_FIELD: u32 = 2;
-const AUTH_ENABLE_FIELD: u32 = 1000;
-const AUTH_DISABLE_FIELD: u32 = 1011;
-/// Its ID and header, reads, logins, and state that is not converted: alarms, lease checkpoints,
-/// members' names and the cluster version.
-const HARMLESS_FIELDS: [u32; 15] =
-    [1, 3, 10, 11, 100, 1012, 1013, 1102, 1106, 1107, 1202, 1300, 1301, 1302, 9900];
+/// Its ID and header, reads, logins, and state that is not converted: lease checkpoints, members'
+/// names and the cluster version.
+const HARMLESS_FIELDS: [u32; 14] =
+    [1, 3, 11, 100, 1012, 1013, 1102, 1106, 1107, 1202, 1300, 1301, 1302, 9900];
 
 #[derive(Message)]
 pub struct Entry {
@@ -56,27 +54,76 @@ pub struct V2Request {
 
 #[derive(Message)]
 struct V3Request {
-    #[prost(message, optional, tag = "4")]
-    put: Option<PutRequest>,
-    #[prost(message, optional, tag = "5")]
-    delete: Option<DeleteRangeRequest>,
-    #[prost(message, optional, tag = "6")]
-    txn: Option<TxnRequest>,
-    #[prost(message, optional, tag = "7")]
-    compaction: Option<CompactionRequest>,
-    #[prost(message, optional, tag = "8")]
-    grant: Option<LeaseGrantRequest>,
-    #[prost(message, optional, tag = "9")]
-    revoke: Option<LeaseRevokeRequest>,
+    #[prost(message, optional, tag = "100")]
+    header: Option<Header>,
+    #[prost(
+        oneof = "Body",
+        tags = "4, 5, 6, 7, 8, 9, 10, 1000, 1011, 1100, 1101, 1103, 1104, 1105, 1200, 1201, 1203, 1204"
+    )]
+    body: Option<Body>,
+}
+
+#[derive(Message)]
+struct Header {
+    #[prost(string, tag = "2")]
+    user: String,
+    #[prost(uint64, tag = "3")]
+    auth_revision: u64,
+}
+
+#[derive(Oneof)]
+enum Body {
+    #[prost(message, tag = "4")]
+    Put(proto::PutRequest),
+    #[prost(message, tag = "5")]
+    Delete(proto::DeleteRangeRequest),
+    #[prost(message, tag = "6")]
+    Txn(proto::TxnRequest),
+    #[prost(message, tag = "7")]
+    Compact(proto::CompactionRequest),
+    #[prost(message, tag = "8")]
+    Grant(proto::LeaseGrantRequest),
+    #[prost(message, tag = "9")]
+    Revoke(proto::LeaseRevokeRequest),
+    #[prost(message, tag = "10")]
+    Alarm(proto::AlarmRequest),
+    #[prost(message, tag = "1000")]
+    EnableAuth(()),
+    #[prost(message, tag = "1011")]
+    DisableAuth(()),
+    #[prost(message, tag = "1100")]
+    AddUser(proto::AuthUserAddRequest),
+    #[prost(message, tag = "1101")]
+    DeleteUser(proto::AuthUserDeleteRequest),
+    #[prost(message, tag = "1103")]
+    SetPassword(proto::AuthUserChangePasswordRequest),
+    #[prost(message, tag = "1104")]
+    GrantRole(proto::AuthUserGrantRoleRequest),
+    #[prost(message, tag = "1105")]
+    RevokeRole(proto::AuthUserRevokeRoleRequest),
+    #[prost(message, tag = "1200")]
+    AddRole(proto::AuthRoleAddRequest),
+    #[prost(message, tag = "1201")]
+    DeleteRole(proto::AuthRoleDeleteRequest),
+    #[prost(message, tag = "1203")]
+    GrantPermission(proto::AuthRoleGrantPermissionRequest),
+    #[prost(message, tag = "1204")]
+    RevokePermission(proto::AuthRoleRevokePermissionRequest),
+}
+
+/// A v3 request that may change etcd's database.
+#[derive(Clone)]
+pub struct Change {
+    /// The request.
+    pub request: Logged,
+    /// etcd 3.4 logs a user's new password in plain text. The request then lacks its hash.
+    pub password: Option<String>,
 }
 
 pub enum Effect {
     Membership(ConfChange),
     V2(V2Request),
-    Keyspace(Box<Command>),
-    EnableAuth(bool),
-    /// A change of users or roles, or an unknown request.
-    Other,
+    V3(Box<Change>),
 }
 
 impl Entry {
@@ -92,9 +139,15 @@ impl Entry {
             // Both kinds of request share the log, and only a v2 request has this field.
             Some(V2_FIELD) => Some(Effect::V2(decode(self.data, "v2 request")?)),
             Some(_) if self.index <= applied_index => None,
-            Some(AUTH_ENABLE_FIELD) => Some(Effect::EnableAuth(true)),
-            Some(AUTH_DISABLE_FIELD) => Some(Effect::EnableAuth(false)),
-            Some(_) => v3_effect(decode(self.data, "request")?),
+            Some(field) => {
+                let V3Request { header, body } = decode(self.data, "request")?;
+                let unknown = || corrupt(format_args!("entry {} has field {field}", self.index));
+                let Header { user, auth_revision } = header.unwrap_or_default();
+                body.ok_or_else(unknown)?.into_command().map(|(command, password)| {
+                    let request = Logged { command, user, auth_revision };
+                    Effect::V3(Box::new(Change { request, password }))
+                })
+            }
         })
     }
 }
@@ -110,16 +163,43 @@ fn first_relevant_field(mut request: &[u8]) -> io::Result<Option<u32>> {
     Ok(None)
 }
 
-fn v3_effect(request: V3Request) -> Option<Effect> {
-    let command = match request {
-        V3Request { put: Some(put), .. } => Command::Put(put),
-        V3Request { delete: Some(delete), .. } => Command::DeleteRange(delete),
-        V3Request { txn: Some(txn), .. } if is_read_only(&txn) => return None,
-        V3Request { txn: Some(txn), .. } => Command::Txn(txn),
-        V3Request { compaction: Some(it), .. } => Command::Compact(it.revision),
-        V3Request { grant: Some(grant), .. } => Command::Grant(grant),
-        V3Request { revoke: Some(it), .. } => Command::Revoke(it.id),
-        _ => return Some(Effect::Other),
-    };
-    Some(Effect::Keyspace(Box::new(command)))
+impl Body {
+    /// The command and its plain password; `None` if it cannot change anything.
+    fn into_command(self) -> Option<(Command, Option<String>)> {
+        let mut plain = None;
+        let mut user = |name: String, password: String, hash: String| {
+            plain = hash.is_empty().then_some(password);
+            let password = BASE64_STANDARD.decode(hash).ok()?.into();
+            Some(User { name: name.into(), password, ..User::default() })
+        };
+        let command = match self {
+            Body::Put(put) => Command::Put(put),
+            Body::Delete(delete) => Command::DeleteRange(delete),
+            Body::Txn(txn) if is_read_only(&txn) => return None,
+            Body::Txn(txn) => Command::Txn(txn),
+            Body::Compact(it) => Command::Compact(it.revision),
+            Body::Grant(grant) => Command::Grant(grant),
+            Body::Revoke(it) => Command::Revoke(it.id),
+            Body::Alarm(it) if it.action() == AlarmAction::Get => return None,
+            Body::Alarm(it) => Command::Alarm(it),
+            Body::EnableAuth(()) => AuthChange::SetEnabled(true).into(),
+            Body::DisableAuth(()) => AuthChange::SetEnabled(false).into(),
+            Body::AddUser(it) => {
+                let options = Some(it.options.unwrap_or_default());
+                let user = user(it.name, it.password, it.hashed_password)?;
+                AuthChange::AddUser(User { options, ..user }).into()
+            }
+            Body::DeleteUser(it) => AuthChange::DeleteUser(it.name).into(),
+            Body::SetPassword(it) => {
+                AuthChange::SetPassword(user(it.name, it.password, it.hashed_password)?).into()
+            }
+            Body::GrantRole(it) => AuthChange::GrantRole(it).into(),
+            Body::RevokeRole(it) => AuthChange::RevokeRole(it).into(),
+            Body::AddRole(it) => AuthChange::AddRole(it.name).into(),
+            Body::DeleteRole(it) => AuthChange::DeleteRole(it.role).into(),
+            Body::GrantPermission(it) => AuthChange::GrantPermission(it).into(),
+            Body::RevokePermission(it) => AuthChange::RevokePermission(it).into(),
+        };
+        Some((command, plain))
+    }
 }

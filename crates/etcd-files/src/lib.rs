@@ -5,10 +5,10 @@
 //! | `member/snap/db` | the v3 state, in bbolt's format | `bolt`, `database` |
 //! | `member/wal/*.wal` | the Raft log | `wal`, `entry` |
 //! | `member/snap/*.snap` | v2 keys and, before 3.6, the members | `v2_store`, `members` |
-//! | a snapshot | the database and its SHA-256 | `snapshot` |
+//! | a snapshot | the database and its SHA-256 | `snapshot`, `provenance` |
 //!
-//! Nothing here changes etcd's files. Readers trust no length or pointer, and report corruption as
-//! [`InvalidData`](std::io::ErrorKind::InvalidData).
+//! `directory` reads a member's files, and `restore` writes new ones. Readers trust no length or
+//! pointer, and report corruption as [`InvalidData`](std::io::ErrorKind::InvalidData).
 //!
 //! bbolt is implemented here because its Rust port maps the file and follows unchecked pointers,
 //! and neither that port nor the read-only parsers can write a database to a stream.
@@ -17,7 +17,10 @@ mod bolt;
 mod database;
 mod directory;
 mod entry;
+mod history;
 mod members;
+mod provenance;
+mod restore;
 mod snapshot;
 mod source;
 #[cfg(test)]
@@ -26,7 +29,16 @@ mod v2_store;
 mod wal;
 
 pub use database::Database;
-pub use directory::{DataDirectory, RaftState};
+pub use directory::DataDirectory;
+#[doc(hidden)]
+pub use entry::Change;
+#[doc(hidden)]
+pub use history::History;
+pub use history::RaftState;
 pub use members::{Member, Members};
+#[doc(hidden)]
+pub use provenance::{Listed, Provenance};
+#[doc(hidden)]
+pub use restore::NewMember;
 pub use snapshot::{Snapshot, is_snapshot, verify_hash};
 pub use source::Source;

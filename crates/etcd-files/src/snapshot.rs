@@ -8,6 +8,7 @@ use sha2::{Digest, Sha256};
 
 use crate::bolt::{Builder, Layout, has_magic};
 use crate::database::{self as schema, StoredLease, revision_key};
+use crate::provenance::Provenance;
 use crate::source::{Source, corrupt, truncated};
 
 const HASH_BYTES: u64 = 32;
@@ -42,15 +43,22 @@ pub fn verify_hash(source: &dyn Source) -> io::Result<bool> {
 pub struct Snapshot<'a> {
     timeline: Timeline<'a>,
     auth: AuthData,
+    provenance: Option<Provenance>,
     layout: Layout,
 }
 
 impl<'a> Snapshot<'a> {
     /// Lays the file out. This visits every version, but reads no value.
     pub fn new(reader: &'a Reader) -> io::Result<Self> {
+        Snapshot::with_provenance(reader, None)
+    }
+
+    /// As [`Snapshot::new`], for a snapshot that says where it was taken.
+    #[doc(hidden)]
+    pub fn with_provenance(reader: &'a Reader, provenance: Option<Provenance>) -> io::Result<Self> {
         let timeline = reader.timeline().map_err(io::Error::other)?;
         let auth = reader.export_auth().map_err(io::Error::other)?;
-        let mut snapshot = Snapshot { timeline, auth, layout: Layout::default() };
+        let mut snapshot = Snapshot { timeline, auth, provenance, layout: Layout::default() };
         snapshot.layout = snapshot.build(&mut io::sink(), false)?;
         Ok(snapshot)
     }
@@ -85,7 +93,11 @@ impl<'a> Snapshot<'a> {
         };
         let compactions = schema::COMPACTIONS.iter().filter(|_| timeline.compacted >= 0);
         let compacted = |name: &&str| (Vec::from(*name), revision_key(timeline.compacted, 0));
-        add(schema::META, compactions.map(compacted).collect())?;
+        let mut meta = Vec::from_iter(compactions.map(compacted));
+        if let Some(provenance) = &self.provenance {
+            meta.push((schema::PROVENANCE.into(), serde_json::to_vec(provenance)?));
+        }
+        add(schema::META, meta)?;
         let leases = timeline.leases.iter().map(|it| StoredLease { id: it.id, ttl: it.ttl });
         add(
             schema::LEASE,

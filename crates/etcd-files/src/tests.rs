@@ -13,7 +13,7 @@ use prost::Message;
 
 use crate::bolt::{Bolt, Builder, Layout};
 use crate::entry::{Entry, V2Request};
-use crate::wal::{Metadata, Record};
+use crate::wal::Metadata;
 use crate::{DataDirectory, RaftState};
 
 type Pairs = Vec<(Vec<u8>, Vec<u8>)>;
@@ -107,14 +107,8 @@ proptest! {
 
 fn wal(records: &[(i64, Vec<u8>)]) -> Vec<u8> {
     let start = [(4, Vec::new()), (1, Metadata { member: 1, cluster: 9 }.encode_to_vec())];
-    let (mut file, mut checksum) = (Vec::new(), 0);
-    for (kind, data) in start.iter().chain(records) {
-        checksum = crc32c::crc32c_append(checksum, data);
-        let record = Record { kind: *kind, checksum, data: data.clone().into() }.encode_to_vec();
-        file.extend((record.len() as u64).to_le_bytes());
-        file.extend(record);
-    }
-    file.resize(file.len() + 64, 0);
+    let mut file = crate::wal::encode(&[&start, records].concat());
+    file.resize(file.len() + 1024, 0);
     file
 }
 
@@ -181,23 +175,59 @@ fn entries_after_the_database_are_unrecorded_or_undecided() {
     assert_eq!(summary(&tail), (1, 4, 0, false, vec![(1, 4)]));
     let replaced = [&tail[..], &[entry(2, 3, PUT)]].concat();
     assert_eq!(summary(&replaced), (1, 3, 0, false, vec![(1, 2), (2, 3)]));
-    // A snapshot from the leader that the database does not have yet.
-    assert_eq!(summary(&[first(), (5, vec![1 << 3, 9]), commit(9)]), (9, 9, 0, true, vec![]));
+    // A snapshot from the leader does not count before the commit index has been saved.
+    assert_eq!(summary(&[first(), (5, vec![1 << 3, 9, 2 << 3, 5])]), (1, 1, 0, false, vec![]));
     for incomplete in [vec![], vec![first(), commit(2)], vec![first(), entry(1, 3, PUT)]] {
         assert_eq!(raft_state(&wal(&incomplete)).err().unwrap().kind(), ErrorKind::InvalidData);
     }
 }
 
 #[test]
-fn no_changed_byte_hides_an_entry() {
+fn no_changed_byte_of_a_record_hides_an_entry() {
     let whole = wal(&[entry(1, 1, PUT), entry(1, 2, PUT)]);
-    for (at, byte) in (0..whole.len()).flat_map(|at| [(at, 0), (at, whole[at] ^ 1), (at, 0xff)]) {
+    // A wrong length can look like a torn write.
+    let (mut frames, mut next) = (Vec::new(), 0);
+    while whole[next] > 0 {
+        frames.push(next..next + 8);
+        next += 8 + usize::from(whole[next]).next_multiple_of(8);
+    }
+    let places = (0..next).filter(|at| !frames.iter().any(|it| it.contains(at)));
+    for (at, byte) in places.flat_map(|at| [(at, 0), (at, whole[at] ^ 1), (at, 0xff)]) {
         let mut log = whole.clone();
         log[at] = byte;
         assert!(
             raft_state(&log).ok().is_none_or(|it| it.undecided == [(1, 2)].into()),
             "{byte} at {at}"
         );
+    }
+}
+
+#[test]
+fn a_torn_write_ends_the_log_unless_the_database_has_its_entry() {
+    let put = [&b"\x22\xd6\x0f\x0a\x01k\x12\xd0\x0f"[..], &[7; 2000]].concat();
+    let torn = |whole: Vec<u8>| {
+        let mut holed = whole.clone();
+        holed[1024..1536].fill(0);
+        [whole[..1024].to_vec(), [&whole[..1024], &[0; 4096]].concat(), holed]
+    };
+    let whole = wal(&[entry(1, 1, PUT), entry(1, 2, &put)]);
+    assert_eq!(raft_state(&whole).unwrap().last_index, 2);
+    assert!(torn(whole).iter().all(|log| raft_state(log).unwrap().last_index == 1));
+    assert!(torn(wal(&[entry(1, 1, &put)])).iter().all(|log| raft_state(log).is_err()));
+}
+
+#[test]
+fn a_walk_continues_after_any_key() {
+    let all = pairs(70, 1000);
+    let file = Bytes::from(database(&[("b", all.clone())]));
+    for (at, (after, _)) in all.iter().enumerate() {
+        let mut rest = Vec::new();
+        let visit = &mut |key: Bytes, value: Bytes| {
+            rest.push((key.into(), value.into()));
+            Ok(())
+        };
+        Bolt::open(&file).unwrap().for_each_after("b", after, visit).unwrap();
+        assert!(rest == all[at + 1..], "after {at}");
     }
 }
 

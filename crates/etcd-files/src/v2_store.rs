@@ -14,25 +14,29 @@ use crate::members::{Members, parse_id, parse_member};
 use crate::source::{corrupt, decode};
 
 #[derive(Message)]
-struct SnapFile {
+pub struct SnapFile {
     #[prost(uint32, tag = "1")]
-    checksum: u32,
+    pub checksum: u32,
     #[prost(bytes = "bytes", tag = "2")]
-    snapshot: Bytes,
+    pub snapshot: Bytes,
 }
 
 #[derive(Message)]
-struct RaftSnapshot {
+pub struct RaftSnapshot {
     #[prost(bytes = "bytes", tag = "1")]
-    json: Bytes,
+    pub json: Bytes,
     #[prost(message, optional, tag = "2")]
-    position: Option<Position>,
+    pub position: Option<Position>,
 }
 
 #[derive(Message)]
-struct Position {
+pub struct Position {
+    #[prost(bytes = "vec", tag = "1")]
+    pub members: Vec<u8>,
     #[prost(uint64, tag = "2")]
-    index: u64,
+    pub index: u64,
+    #[prost(uint64, tag = "3")]
+    pub term: u64,
 }
 
 #[derive(Deserialize)]

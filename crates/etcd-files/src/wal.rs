@@ -4,9 +4,10 @@
 //! with the CRC32C of all data so far, continued across files. An entry replaces those from its
 //! index on.
 //!
-//! etcd repairs a torn last record when it starts. Here it is an error like any other, because it
-//! cannot be told from the corruption of an acknowledged one.
+//! As in etcd, the last file may end with a torn write: a record that is incomplete, or of which a
+//! whole sector is still zero. Any other damage is an error.
 
+use std::collections::BTreeSet;
 use std::io::{self, BufRead, ErrorKind, Read};
 
 use bytes::Bytes;
@@ -15,12 +16,14 @@ use prost::Message;
 use crate::entry::{Effect, Entry};
 use crate::source::{corrupt, decode, truncated};
 
-const METADATA: i64 = 1;
+pub const METADATA: i64 = 1;
 const ENTRY: i64 = 2;
-const STATE: i64 = 3;
-const CHECKSUM: i64 = 4;
-const SNAPSHOT: i64 = 5;
+pub const STATE: i64 = 3;
+pub const CHECKSUM: i64 = 4;
+pub const SNAPSHOT: i64 = 5;
 
+const FRAME_BYTES: u64 = 8;
+const SECTOR_BYTES: u64 = 512;
 const MAX_RECORD_BYTES: u64 = 64 << 20;
 /// Bounds the entries in memory. These follow the database's last one, or belong to the v2 store.
 const MAX_KEPT_BYTES: usize = 256 << 20;
@@ -44,9 +47,22 @@ pub struct Metadata {
 }
 
 #[derive(Message)]
-struct HardState {
+pub struct HardState {
+    #[prost(uint64, tag = "1")]
+    pub term: u64,
     #[prost(uint64, tag = "3")]
-    commit: u64,
+    pub commit: u64,
+}
+
+/// Says that a `.snap` file has been saved.
+#[derive(Message)]
+pub struct Marker {
+    #[prost(uint64, tag = "1")]
+    pub index: u64,
+    #[prost(uint64, tag = "2")]
+    pub term: u64,
+    #[prost(bytes = "vec", tag = "3")]
+    pub members: Vec<u8>,
 }
 
 pub struct Kept {
@@ -62,11 +78,12 @@ pub struct Log {
     pub commit_index: u64,
     /// Up to here the log, or else the state before it, has no gap.
     pub last_index: u64,
+    pub last_term: u64,
     pub kept: Vec<Kept>,
+    /// The indices of its snapshots. etcd ignores those after `commit_index`.
+    pub snapshots: BTreeSet<u64>,
     base_index: u64,
     applied_index: u64,
-    /// The latest snapshot that replaced the log, which a lagging member got from its leader.
-    pub skipped_to: u64,
     kept_bytes: usize,
     checksum: Option<u32>,
 }
@@ -78,28 +95,46 @@ impl Log {
     }
 
     /// Reads the next file.
-    pub fn read(&mut self, mut file: impl BufRead) -> io::Result<()> {
+    pub fn read(&mut self, mut file: impl BufRead, is_last: bool) -> io::Result<()> {
         let (mut offset, mut has_metadata) = (0, false);
-        while let Some((record, length)) = read_record(&mut file).map_err(at(offset))? {
+        loop {
+            let (bytes, length) = match read_record(&mut file) {
+                Ok(Some(record)) => record,
+                Ok(None) => {
+                    // After a power cut, later sectors may hold parts of a write that was not synced.
+                    let rest = (offset + FRAME_BYTES).next_multiple_of(SECTOR_BYTES);
+                    let rest = if is_last { rest - offset - FRAME_BYTES } else { u64::MAX };
+                    require_zeros(file.take(rest)).map_err(at(offset))?;
+                    break;
+                }
+                Err(error) if is_last && error.kind() == ErrorKind::UnexpectedEof => break,
+                Err(error) => return Err(at(offset)(error)),
+            };
+            let record = match self.verify(bytes.slice(..length)) {
+                Err(_) if is_last && has_zero_sector(&bytes, offset + FRAME_BYTES) => break,
+                record => record.map_err(at(offset))?,
+            };
             has_metadata |= record.kind == METADATA;
             self.add(record).map_err(at(offset))?;
-            offset += length;
+            offset += FRAME_BYTES + bytes.len() as u64;
         }
-        if !has_metadata {
-            return Err(truncated());
-        }
-        require_zeros(file).map_err(at(offset))
+        if has_metadata { Ok(()) } else { Err(truncated()) }
     }
 
-    fn add(&mut self, Record { kind, checksum, data }: Record) -> io::Result<()> {
+    fn verify(&mut self, bytes: Bytes) -> io::Result<Record> {
+        let record: Record = decode(bytes, "record")?;
         let expected = match self.checksum {
-            None if kind == CHECKSUM => checksum,
-            known => crc32c::crc32c_append(known.unwrap_or(0), &data),
+            None if record.kind == CHECKSUM => record.checksum,
+            known => crc32c::crc32c_append(known.unwrap_or(0), &record.data),
         };
-        if checksum != expected {
+        if record.checksum != expected {
             return Err(corrupt("wrong checksum"));
         }
-        self.checksum = Some(checksum);
+        self.checksum = Some(expected);
+        Ok(record)
+    }
+
+    fn add(&mut self, Record { kind, data, .. }: Record) -> io::Result<()> {
         match kind {
             METADATA => {
                 let metadata = decode(data, "metadata")?;
@@ -110,10 +145,11 @@ impl Log {
             ENTRY => self.add_entry(decode(data, "entry")?)?,
             STATE => self.commit_index = decode::<HardState>(data, "state")?.commit,
             SNAPSHOT => {
-                // Its index is field 1, like the member in the metadata.
-                let index = decode::<Metadata>(data, "snapshot")?.member;
-                if index > self.last_index {
-                    (self.last_index, self.skipped_to) = (index, index);
+                let Marker { index, term, .. } = decode(data, "snapshot")?;
+                self.snapshots.insert(index);
+                // A leader's snapshot replaces a log of earlier terms, however long that is.
+                if index <= self.base_index && term > self.last_term {
+                    (self.last_term, self.last_index) = (term, self.base_index);
                     self.kept.clear();
                 }
             }
@@ -129,7 +165,7 @@ impl Log {
             return Err(corrupt(format_args!("entry {index} follows entry {}", self.last_index)));
         }
         self.kept.truncate(self.kept.partition_point(|kept| kept.index < index));
-        self.last_index = index.max(self.base_index);
+        (self.last_term, self.last_index) = (term, index.max(self.base_index));
         if index <= self.base_index {
             return Ok(());
         }
@@ -152,8 +188,23 @@ fn at(offset: u64) -> impl Fn(io::Error) -> io::Error {
     }
 }
 
-/// The next record and what it takes in the file.
-fn read_record(file: &mut impl BufRead) -> io::Result<Option<(Record, u64)>> {
+/// The bytes of a file with these records, each with its type.
+pub fn encode(records: &[(i64, Vec<u8>)]) -> Vec<u8> {
+    let (mut file, mut checksum) = (Vec::new(), 0);
+    for (kind, data) in records {
+        checksum = crc32c::crc32c_append(checksum, data);
+        let record = Record { kind: *kind, checksum, data: data.clone().into() }.encode_to_vec();
+        let padding = record.len().next_multiple_of(8) - record.len();
+        let flags = if padding == 0 { 0 } else { 0x80 | padding as u64 };
+        file.extend((flags << 56 | record.len() as u64).to_le_bytes());
+        file.extend(record);
+        file.extend(&[0; 8][..padding]);
+    }
+    file
+}
+
+/// The next record with its padding, and its length without.
+fn read_record(file: &mut impl BufRead) -> io::Result<Option<(Bytes, usize)>> {
     let mut frame = [0; 8];
     if !file.fill_buf()?.is_empty() {
         file.read_exact(&mut frame)?;
@@ -168,11 +219,17 @@ fn read_record(file: &mut impl BufRead) -> io::Result<Option<(Record, u64)>> {
     }
     let mut bytes = vec![0; (length + padding) as usize];
     Read::read_exact(file, &mut bytes)?;
-    bytes.truncate(length as usize);
-    Ok(Some((decode(bytes.into(), "record")?, 8 + length + padding)))
+    Ok(Some((bytes.into(), length as usize)))
 }
 
-/// A zeroed sector must not pass for the end of the log.
+/// Whether the part of `bytes` in any one sector is zero. They start at `offset` of their file.
+fn has_zero_sector(bytes: &[u8], offset: u64) -> bool {
+    let (first, rest) =
+        bytes.split_at(bytes.len().min((SECTOR_BYTES - offset % SECTOR_BYTES) as usize));
+    let mut parts = [first].into_iter().chain(rest.chunks(SECTOR_BYTES as usize));
+    parts.any(|part| !part.is_empty() && part.iter().all(|byte| *byte == 0))
+}
+
 fn require_zeros(mut file: impl BufRead) -> io::Result<()> {
     static ZEROS: [u8; 4096] = [0; 4096];
     loop {

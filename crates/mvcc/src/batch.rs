@@ -5,10 +5,12 @@ mod dispatch;
 mod import;
 mod keys;
 mod leases;
+mod replay;
 
 use bytes::Bytes;
 use etcd_proto::{Error, Event};
 
+pub use self::replay::{Logged, Replay};
 use crate::changes::Changes;
 use crate::command::Lease;
 use crate::controls::Controls;

@@ -48,6 +48,8 @@ mod work;
 pub use alarms::Alarms;
 pub use auth::{Account, Auth, AuthChange, AuthCommand, AuthData, Principal, Rights};
 pub use batch::Batch;
+#[doc(hidden)]
+pub use batch::{Logged, Replay};
 pub use changes::{Changes, Observer};
 #[doc(hidden)]
 pub use command::MAX_IMPORT_BYTES;
@@ -65,7 +67,7 @@ pub use query::over_budget;
 pub use reader::Reader;
 pub use rows::{HISTORY_ROWS, RowWrite, Rows, storage_error};
 #[doc(hidden)]
-pub use seed::{Digests, Seed, reflects};
+pub use seed::{Digests, Seed, check_size};
 #[doc(hidden)]
 pub use timeline::{Record, Timeline};
 pub use validation::{MAX_REQUEST_BYTES, check_range, check_txn, is_read_only, is_serializable};

@@ -1,15 +1,13 @@
 //! Turns etcd's history into the rows of a new keyspace.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeMap, HashMap};
 
 use bytes::Bytes;
 use etcd_proto::{Code, Error, KeyValue, LeaseGrantRequest};
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed, xxh3_128};
 
-use crate::batch::Batch;
 use crate::command::{Command, Lease, MAX_REVISION, Proposal};
-use crate::machine::Machine;
-use crate::rows::{Attributes, Change, Meta, Position, RowWrite, Rows, load_leases, write_lease};
+use crate::rows::{Attributes, Change, Meta, Position, RowWrite, write_lease};
 use crate::timeline::Record;
 
 /// The largest key with its value that replicas can send to each other in a snapshot.
@@ -70,10 +68,7 @@ impl Seed {
         if revision.max(version) > MAX_REVISION || (revision > compacted && !continues) {
             return Err(invalid("does not continue its history"));
         }
-        if key.len() + value.len() > MAX_RECORD_BYTES {
-            let limit = format!("exceeds {MAX_RECORD_BYTES} bytes; delete it in etcd and compact");
-            return Err(Error::new(Code::OutOfRange, invalid(&limit).to_string()));
-        }
+        check_size(&key, &value)?;
         if revision > self.meta.revision {
             self.end_revision();
             self.meta.revision = revision;
@@ -143,30 +138,18 @@ impl Seed {
     }
 }
 
-fn digest_of((row, value): &RowWrite) -> u64 {
-    xxh3_64_with_seed(value.as_deref().unwrap_or_default(), xxh3_64(row))
+/// Rejects a key with its value that is too large to convert.
+pub fn check_size(key: &[u8], value: &[u8]) -> Result<(), Error> {
+    if key.len() + value.len() <= MAX_RECORD_BYTES {
+        return Ok(());
+    }
+    let key = key[..key.len().min(200)].escape_ascii();
+    let why = format!(
+        "a version of key \"{key}\" exceeds {MAX_RECORD_BYTES} bytes; delete it in etcd and compact"
+    );
+    Err(Error::new(Code::OutOfRange, why))
 }
 
-/// Whether applying `commands` would leave the keys, the compacted revision and the set of leases
-/// as they are. Nothing is written.
-pub fn reflects(rows: impl Rows, commands: &[Command]) -> Result<bool, Error> {
-    if commands.is_empty() {
-        return Ok(true);
-    }
-    let (mut machine, before, leases) =
-        (Machine::default(), Meta::load(&rows)?, load_leases(&rows)?);
-    let existed = BTreeSet::from_iter(leases.iter().map(|lease| lease.id));
-    machine.load(&rows)?;
-    let mut batch = Batch::new(&mut machine, rows, false);
-    for command in commands {
-        // etcd's limits may have been higher.
-        let Ok(proposal) = Proposal::new(command) else { return Ok(false) };
-        if batch.apply(&proposal)?.is_ok_and(|output| output.revision > before.revision) {
-            return Ok(false);
-        }
-    }
-    let Some((_, changes)) = batch.finish() else { return Ok(true) };
-    let exists = BTreeMap::from_iter(changes.leases.iter().map(|(id, it)| (*id, it.is_some())));
-    let has_same_leases = exists.iter().all(|(id, exists)| existed.contains(id) == *exists);
-    Ok(has_same_leases && changes.compacted == before.compacted)
+fn digest_of((row, value): &RowWrite) -> u64 {
+    xxh3_64_with_seed(value.as_deref().unwrap_or_default(), xxh3_64(row))
 }

@@ -16,7 +16,6 @@
 //! | `command` | the interface to state machines: commands, outputs, events |
 //! | [`types`](Types) | what an entry, a member and an answer are |
 //! | `generations` | which copy of a member's data is an older one |
-//! | `origin` | whether members converted from etcd have all of its data |
 //! | [`message`], `peers` | what replicas say to each other, and on which lane |
 //! | `reachability` | which members can call which |
 //! | `log_tail`, `log_sizes`, `log` | what of the log is in memory |
@@ -36,7 +35,6 @@
 //! | `leader` | what a leader does for the others: entries, read indices, hand-over |
 //! | `members` | members come, catch up, and go for good |
 //! | `raising` | the feature level and the index floor |
-//! | `comparing` | what a converted member does about the others' origins |
 //! | `belonging` | which cluster a replica is of, and that it was not emptied |
 //! | `announcing` | that its data is not an older copy |
 //! | `check_quorum` | a leader that no quorum hears, or can call, gives way |
@@ -137,8 +135,6 @@ pub use machine::state::{Applied, Members, State, StateHash};
 pub use machine::state_machine::{SnapshotBuilder, StateMachine};
 pub use membership::admission::{Admission, MAX_LEARNERS, MemberRequest};
 pub use membership::generations::{KnownGenerations, ReplicaGenerations};
-#[doc(hidden)]
-pub use membership::origin::Origin;
 pub use message::{
     Announcement, Call, ChangeError, Changed, Identity, Lane, MemberChange, Message, Reply,
     SnapshotChunk, SnapshotReply,
@@ -164,9 +160,9 @@ pub use storage::job::{Job, Jobs};
 pub use storage::log::{Belonging, SharedLog};
 pub use storage::log_store::LogStore;
 pub use storage::snapshot::{Blocking, Snapshots};
-#[doc(hidden)]
-pub use storage::store::Seeding;
 pub use storage::store::Store;
+#[doc(hidden)]
+pub use storage::store::{Remains, Seeding};
 pub use support::clock::Clock;
 pub use support::levels::{AUTH_LEVEL, LEARNER_LEVEL};
 pub use support::runtime::Runtime;

@@ -115,8 +115,7 @@ pub struct Identity {
     pub started_with: Option<u64>,
     /// The founders of its cluster and their nonces, if it is one of them.
     pub founders: BTreeMap<ReplicaId, Nonce>,
-    /// The nonces of all members that it knows of. While `cluster` is `None` there are none, and a
-    /// member that was converted from etcd describes its data here instead.
+    /// The nonces of all members that it knows of.
     pub nonces: BTreeMap<ReplicaId, Nonce>,
 }
 

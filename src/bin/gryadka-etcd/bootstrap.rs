@@ -17,9 +17,19 @@ const MAX_MEMBERS: usize = 100;
 #[derive(Debug, PartialEq, Eq)]
 pub enum Bootstrap {
     /// It starts a cluster with these members.
-    New { id: ReplicaId, members: BTreeMap<ReplicaId, HttpUrl> },
+    New { id: ReplicaId, members: BTreeMap<ReplicaId, Vec<HttpUrl>> },
     /// It asks the `others` for the ID of the member at one of its `own` URLs.
     Existing { own: Vec<HttpUrl>, others: Vec<HttpUrl> },
+}
+
+impl Bootstrap {
+    /// The peer URLs that it names.
+    pub fn urls(&self) -> Vec<HttpUrl> {
+        match self {
+            Bootstrap::New { members, .. } => members.values().flatten().cloned().collect(),
+            Bootstrap::Existing { others, .. } => others.clone(),
+        }
+    }
 }
 
 /// `advertised` is this member's peer URLs.
@@ -61,7 +71,7 @@ pub fn plan(given: &Given, name: &str, advertised: &[HttpUrl]) -> Result<Bootstr
         let why = format!("has {url} for {name:?}, which --initial-advertise-peer-urls lacks");
         return Err(invalid(CLUSTER, why));
     }
-    let by_id = members.values().map(|urls| (member_id(urls, token), urls[0].clone()));
+    let by_id = members.values().map(|urls| (member_id(urls, token), urls.clone()));
     Ok(Bootstrap::New { id: member_id(own, token), members: by_id.collect() })
 }
 

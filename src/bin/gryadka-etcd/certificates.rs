@@ -36,7 +36,7 @@ impl Side {
 }
 
 /// The TLS of one side, before any file is read.
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Certificates {
     /// The certificate and its key.
     pub own: (PathBuf, PathBuf),
@@ -46,7 +46,7 @@ pub struct Certificates {
     pub policy: Policy,
 }
 
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Authorities {
     File(PathBuf),
     System,

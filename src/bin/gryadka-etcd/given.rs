@@ -34,6 +34,11 @@ impl Given {
         Ok(())
     }
 
+    /// Forgets a setting, and returns whether it was given.
+    pub fn unset(&mut self, name: &str) -> bool {
+        self.values.remove(name).is_some()
+    }
+
     pub fn warn(&mut self, line: String) {
         self.notes.push((log::Level::Warn, line));
     }

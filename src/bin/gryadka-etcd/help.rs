@@ -10,6 +10,15 @@ Run a member of a Raft cluster with etcd's settings and data directory.
 
 USAGE:
     gryadka-etcd [--FLAG=VALUE]...
+    gryadka-etcd --check [--FLAG=VALUE]...
+    gryadka-etcd snapshot save FILE [--FLAG=VALUE]...
+    gryadka-etcd snapshot restore FILE [--drop-later-writes] [--FLAG=VALUE]...
+
+--check lists what would stop a switch from etcd or behave differently. It
+changes nothing, and etcd may be running. snapshot save writes all that a
+stopped member holds. snapshot restore turns a stopped member's directory into
+one that etcd starts from. It refuses if the member has writes that FILE lacks,
+unless all members get --drop-later-writes. Give each the member's usual flags.
 
 Each flag is also a variable (--data-dir is ETCD_DATA_DIR) and a key of
 --config-file. Any flag may have the prefix experimental-. Lists are separated
@@ -25,7 +34,7 @@ EXAMPLES:
 
 EXIT CODES:
     0   clean shutdown, or removed from the cluster
-    1   failed to run
+    1   failed to run, or --check found a problem
     2   invalid or unsupported settings
     70  a consensus or storage invariant was violated
     74  disk failure";

@@ -1,23 +1,21 @@
 //! Which member this is. The first start decides, and later ones ignore the `initial-*` settings.
 
 use std::collections::BTreeMap;
-use std::fs::{self, DirBuilder};
-use std::io;
-use std::os::unix::fs::DirBuilderExt;
 use std::path::Path;
 use std::time::Duration;
+use std::{fs, io};
 
 use gryadka::config::HttpUrl;
 use gryadka::identity::ReplicaId;
-use gryadka::node::Converted;
 use gryadka::raft::Seeding;
 use gryadka::{rpc, store};
 use serde::{Deserialize, Serialize};
 
 use crate::bootstrap::Bootstrap;
+use crate::layout::{create_private, failed, remove};
 
+pub const STORE: &str = "store";
 const FILE: &str = "member.json";
-const STORE: &str = "store";
 /// An optional empty file, which saves opening the store twice.
 const JOINED: &str = "joined";
 /// How long a new member looks for itself in the member list before it exits.
@@ -32,53 +30,49 @@ pub struct Identity {
 }
 
 impl Identity {
-    /// A converted member is what it was in etcd, and bootstraps a cluster with the others.
-    pub fn of_converted(Converted { id, members, .. }: Converted) -> Result<Identity, String> {
-        let parse = |(id, url): (ReplicaId, String)| match url.parse() {
-            Ok(url) => Ok((id, url)),
-            Err(_) => Err(format!(
-                "member {id:x} has the peer URL {url:?}; change it to http(s)://HOST:PORT in etcd"
-            )),
-        };
-        let members = members.into_iter().map(parse).collect::<Result<_, _>>()?;
-        Ok(Identity { id, members, join: false })
-    }
-
-    /// Reads it from the node's directory, or decides and records it.
+    /// Reads it from the node's directory. A member that was added asks for it, and records it.
     pub fn establish(
         directory: &Path,
-        bootstrap: Result<Bootstrap, String>,
+        bootstrap: &Result<Bootstrap, String>,
     ) -> Result<Identity, String> {
-        let identity = match (read(directory)?, bootstrap) {
-            (None, Err(why)) => return Err(why),
-            (None, Ok(Bootstrap::New { id, members })) => Identity { id, members, join: false },
-            (None, Ok(Bootstrap::Existing { own, others })) => discover(&own, &others)?,
+        let identity = match (Identity::read(directory)?, bootstrap) {
+            (None, Ok(Bootstrap::Existing { own, others })) => discover(own, others)?,
+            (None, _) => return Err(Identity::unusable(directory, "missing")),
             // It may have been started, and rejected, between its reset and `member add`.
             (Some(old), Ok(Bootstrap::Existing { own, others })) if !has_joined(directory)? => {
-                match discover(&own, &others) {
-                    Ok(new) if new.id != old.id => discard_store(directory).map(|()| new)?,
+                match discover(own, others) {
+                    Ok(new) if new.id != old.id => remove(&directory.join(STORE)).map(|()| new)?,
                     Ok(_) | Err(_) => return Ok(old),
                 }
             }
             (Some(old), _) => return Ok(old),
         };
-        let path = directory.join(FILE);
-        let text = serde_json::to_vec(&identity).expect("numbers and text");
-        let written = create_private(directory).and_then(|()| files::replace(&path, &text, 0o600));
-        written.map_err(|error| format!("{}: cannot be written: {error}", path.display()))?;
-        Ok(identity)
+        identity.write(directory).map(|()| identity)
     }
-}
 
-fn read(directory: &Path) -> Result<Option<Identity>, String> {
-    let path = directory.join(FILE);
-    let failed = |why: String| format!("{}: {why}", path.display());
-    const REMEDY: &str = "remove this member from the cluster, delete member/, and add it again";
-    match fs::read(&path) {
-        Ok(bytes) => parse(&bytes).map(Some).ok_or_else(|| failed(format!("corrupt; {REMEDY}"))),
-        Err(error) if error.kind() != io::ErrorKind::NotFound => Err(failed(error.to_string())),
-        Err(_) if directory.join(STORE).exists() => Err(failed(format!("missing; {REMEDY}"))),
-        Err(_) => Ok(None),
+    pub fn read(directory: &Path) -> Result<Option<Identity>, String> {
+        let path = directory.join(FILE);
+        match fs::read(&path) {
+            Ok(bytes) => {
+                parse(&bytes).map(Some).ok_or_else(|| Identity::unusable(directory, "corrupt"))
+            }
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+            Err(error) => Err(failed(&path)(error)),
+        }
+    }
+
+    pub fn write(&self, directory: &Path) -> Result<(), String> {
+        let (path, text) =
+            (directory.join(FILE), serde_json::to_vec(self).expect("numbers and text"));
+        create_private(directory)?;
+        files::replace(&path, &text, 0o600)
+            .map_err(|error| format!("{}: cannot be written: {error}", path.display()))
+    }
+
+    /// The error about a file that is `missing` or `corrupt`.
+    pub fn unusable(directory: &Path, state: &str) -> String {
+        let remedy = "remove this member from the cluster, delete member/, and add it again";
+        format!("{}: {state}; {remedy}", directory.join(FILE).display())
     }
 }
 
@@ -88,39 +82,31 @@ fn discover(own: &[HttpUrl], others: &[HttpUrl]) -> Result<Identity, String> {
 }
 
 /// Whether the store has been part of a cluster. Until then it holds no vote and no entry.
-fn has_joined(directory: &Path) -> Result<bool, String> {
+pub fn has_joined(directory: &Path) -> Result<bool, String> {
     if directory.join(JOINED).exists() {
         return Ok(true);
     }
     let disk = store::Disk::open(&directory.join(STORE)).map_err(|error| error.to_string())?;
     let has_joined = Seeding::has_served(&disk).map_err(|error| error.to_string())?;
     if has_joined {
-        let _ = fs::write(directory.join(JOINED), "");
+        note_joined(directory);
     }
     Ok(has_joined)
 }
 
-fn discard_store(directory: &Path) -> Result<(), String> {
-    let path = directory.join(STORE);
-    let removed = fs::remove_dir_all(&path).and_then(|()| store::sync_directory(directory));
-    removed.map_err(|error| format!("{}: cannot be deleted: {error}", path.display()))
+pub fn note_joined(directory: &Path) {
+    let _ = fs::write(directory.join(JOINED), "");
 }
 
 fn parse(bytes: &[u8]) -> Option<Identity> {
     serde_json::from_slice(bytes).ok().filter(|it: &Identity| it.members.contains_key(&it.id))
 }
 
-/// Creates directories durably and, as etcd does, for their owner only.
-pub fn create_private(directory: &Path) -> io::Result<()> {
-    let directory = std::path::absolute(directory)?;
-    let missing: Vec<_> = directory.ancestors().take_while(|path| !path.exists()).collect();
-    DirBuilder::new().recursive(true).mode(0o700).create(&directory)?;
-    missing.iter().flat_map(|path| path.parent()).try_for_each(store::sync_directory)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::layout::Layout;
+    use crate::survey::survey;
 
     /// As release 0.3.0 writes it.
     const STORED: &str = r#"{"id":10276657743932975437,"members":{"10276657743932975437":"http://localhost:2380"},"join":false}"#;
@@ -128,20 +114,18 @@ mod tests {
     #[test]
     fn the_first_start_decides() {
         let root = tempfile::tempdir().unwrap();
-        let directory = root.path().join("member/gryadka");
-        let later = || Identity::establish(&directory, Err("bad flags".into()));
-        assert_eq!(later(), Err("bad flags".into()));
-        assert!(!root.path().join("member").exists());
-
-        let Identity { id, members, .. } = parse(STORED.as_bytes()).unwrap();
-        let first = Identity::establish(&directory, Ok(Bootstrap::New { id, members }));
+        let layout = Layout { data_dir: root.path().into(), wal_dir: None };
+        let directory = layout.own();
+        let later = || Identity::establish(&directory, &Err("bad flags".into()));
+        let first = parse(STORED.as_bytes()).unwrap();
+        first.write(&directory).unwrap();
         assert_eq!(fs::read_to_string(directory.join(FILE)).unwrap(), STORED);
-        assert_eq!(later(), first);
+        assert_eq!(later(), Ok(first));
 
         fs::write(directory.join(FILE), &STORED[..30]).unwrap();
         assert!(later().unwrap_err().contains("member.json: corrupt"));
         fs::remove_file(directory.join(FILE)).unwrap();
         fs::create_dir(directory.join("store")).unwrap();
-        assert!(later().unwrap_err().contains("member.json: missing"));
+        assert!(survey(&layout, false).err().unwrap().contains("member.json: missing"));
     }
 }

@@ -5,19 +5,32 @@
 //! | `settings`, `values` | the table of etcd's settings, and Go's notation for values |
 //! | `sources`, `yaml`, `given` | what the operator gave |
 //! | `plan`, `addresses`, `certificates`, `bootstrap`, `logging` | its translation |
-//! | `identity` | the member's ID, which the first start records |
+//! | `layout`, `identity`, `survey` | the data directory, the member's ID, and whose data is there |
+//! | `conversion` | a store from etcd's files |
+//! | `founding`, `meeting` | how a majority agrees on a new cluster |
+//! | `start` | all that precedes the replica |
+//! | `action`, `check`, `snapshots` | `--check`, `snapshot save` and `snapshot restore` |
 //! | `help` | `--help` and `--version` |
 
+mod action;
 mod addresses;
 mod bootstrap;
 mod certificates;
+mod check;
+mod conversion;
+mod founding;
 mod given;
 mod help;
 mod identity;
+mod layout;
 mod logging;
+mod meeting;
 mod plan;
 mod settings;
+mod snapshots;
 mod sources;
+mod start;
+mod survey;
 #[cfg(test)]
 mod tests;
 mod values;
@@ -25,8 +38,9 @@ mod yaml;
 
 use std::env;
 use std::error::Error;
+use std::fmt::Display;
 use std::fs::File;
-use std::io::Read;
+use std::io::{Read, Write};
 use std::path::Path;
 use std::sync::Arc;
 
@@ -35,10 +49,12 @@ use gryadka::identity::ReplicaId;
 use gryadka::node::{self, EtcdFront, StartError};
 use gryadka::{client, ctl, kv, process, rpc};
 
+use self::action::Action;
 use self::certificates::Certificates;
-use self::identity::Identity;
+use self::given::Given;
 use self::plan::Plan;
 use self::sources::Request;
+use self::survey::Found;
 
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
@@ -46,20 +62,46 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 const MAX_FILE_BYTES: u64 = 1 << 20;
 
 fn main() {
-    let request = sources::read(env::args_os().skip(1), env::vars_os(), read_file);
-    let plan = request.and_then(|request| match request {
+    let (action, given) = read_arguments().unwrap_or_else(|why| fail(EXIT_BAD_CONFIG, why));
+    let plan = || Plan::new(&given).unwrap_or_else(|why| fail(EXIT_BAD_CONFIG, why));
+    let said = match action {
+        Action::Serve => return run(plan()),
+        Action::Check => match check::check(given) {
+            (report, true) => Ok(report),
+            (report, false) => {
+                let _ = writeln!(std::io::stdout(), "{report}");
+                std::process::exit(1)
+            }
+        },
+        Action::Save(file) => snapshots::save(&plan().member, &file),
+        Action::Restore { file, drops_later_writes } => {
+            snapshots::restore(&plan().member, &file, drops_later_writes)
+        }
+    };
+    process::show(&said.unwrap_or_else(|why| fail(1, why)))
+}
+
+fn fail(status: i32, why: impl Display) -> ! {
+    process::fail(status, format!("error: {why}"))
+}
+
+fn read_arguments() -> Result<(Action, Given), String> {
+    let mut words = Vec::from_iter(env::args_os().skip(1));
+    let action = Action::take(&mut words)?;
+    match sources::read(words, env::vars_os(), read_file)? {
         Request::Help => process::show(&help::help()),
         Request::Version => process::show(&help::version()),
-        Request::Serve(given) => Plan::new(&given),
-    });
-    let plan = plan.and_then(|plan| plan.logging.start().map(|()| plan));
-    let plan = plan.unwrap_or_else(|why| process::fail(EXIT_BAD_CONFIG, format!("error: {why}")));
-    let logs_elsewhere = plan.logging.outputs != ["stderr"];
-    if let Err(error) = serve(plan) {
-        if logs_elsewhere {
+        Request::Serve(given) => Ok((action, given)),
+    }
+}
+
+fn run(plan: Plan) {
+    plan.logging.start().unwrap_or_else(|why| fail(EXIT_BAD_CONFIG, why));
+    if let Err(error) = serve(&plan) {
+        if plan.logging.outputs != ["stderr"] {
             log::error!("{error}");
         }
-        process::fail(1, format!("error: {error}"));
+        fail(1, error);
     }
 }
 
@@ -73,36 +115,40 @@ fn read_file(path: &Path) -> Result<String, String> {
     }
 }
 
-fn serve(plan: Plan) -> Result<(), Box<dyn Error>> {
-    let member = plan.member;
+fn serve(plan: &Plan) -> Result<(), Box<dyn Error>> {
+    let (member, layout, stop) = (&plan.member, &plan.member.layout, process::stop_signal());
     for (level, line) in &plan.notes {
         log::log!(*level, "{line}");
     }
     // This also fails while etcd still runs, before its files are read.
     actix::System::new().block_on(async { node::try_endpoints(&plan.listeners.endpoints) })?;
-    identity::create_private(&member.data_dir)
-        .map_err(|error| format!("{}: cannot be created: {error}", member.data_dir.display()))?;
+    layout::create_private(&layout.data_dir)?;
+    let _lock = layout.lock()?;
 
     let mut front = EtcdFront::default();
-    front.options = Arc::new(plan.api);
-    front.listeners = plan.listeners;
-    front.client_tls = plan.client_tls.map(Certificates::load).transpose()?;
-    front.peer_tls = plan.peer_tls.map(Certificates::load).transpose()?;
+    front.options = Arc::new(plan.api.clone());
+    front.listeners = plan.listeners.clone();
+    front.client_tls = plan.client_tls.clone().map(Certificates::load).transpose()?;
+    front.peer_tls = plan.peer_tls.clone().map(Certificates::load).transpose()?;
     let tls = front.peer_tls.clone().filter(|_| plan.calls_peers_with_tls);
     client::secure(client::Security { tls, token: None });
     rpc::wait_at_least(member.election_timeout());
 
-    let wal_dir = plan.wal_dir.as_deref();
-    let identity = match node::convert_etcd_data(&member.data_dir, wal_dir, plan::CLUSTER)? {
-        Some(converted) => Identity::of_converted(converted)?,
-        None => Identity::establish(&member.directory(), plan.bootstrap)?,
-    };
+    let found = survey::survey(layout, false)?;
+    let has_data = matches!(found, Found::Etcd)
+        || !matches!(found, Found::Nothing) && layout.own().join(identity::STORE).exists();
+    let identity = start::prepare(plan, found, &front)?;
+    front.charter = start::charter(layout);
     let id = identity.id;
     let mut deployment = member.deployment(identity);
-    if plan.forces_new_cluster {
-        force_new_cluster(&mut deployment, &member.peer_url)?;
+    match (plan.forces_new_cluster, has_data) {
+        (true, true) => force_new_cluster(&mut deployment, &member.peer_url)?,
+        // As in etcd, the member then serves.
+        (true, false) => log::warn!("--force-new-cluster has no effect: this member has no data"),
+        (false, _) => {}
     }
-    process::run_as_etcd(deployment, plan.node, front).map_err(|error| with_etcds_remedy(error, id))
+    let ended = process::run_as_etcd(deployment, plan.node, front, stop);
+    ended.map_err(|error| with_etcds_remedy(error, id))
 }
 
 /// A replica explains how to replace it with raftkvd's routes, which this server lacks.
@@ -110,23 +156,14 @@ fn with_etcds_remedy(error: StartError, id: ReplicaId) -> Box<dyn Error> {
     match &error {
         StartError::Stranger(why) if why.contains("an id that was never used") => {
             let cause = why.split("; re").next().and_then(|it| it.split(": to add it").next());
-            let remedy = format!(
-                "restore its data directory, or replace it: `etcdctl member remove {id:x}` if it \
-                 is listed, delete member/, `etcdctl member add`, and start it with the settings \
-                 that this prints"
-            );
+            let remedy = format!("restore its data directory, or {}", meeting::replacement(id));
             format!("member {id:x} cannot take part: {}; {remedy}", cause.unwrap_or(why)).into()
         }
         _ => error.into(),
     }
 }
 
-/// As in etcd, it has no effect on a member without data, and the member then serves.
 fn force_new_cluster(deployment: &mut Deployment, url: &HttpUrl) -> Result<(), Box<dyn Error>> {
-    if !deployment.data_dir.join("store").exists() {
-        log::warn!("--force-new-cluster has no effect: this member has no data");
-        return Ok(());
-    }
     let raft = deployment.actors.raft.as_mut().expect("it runs a replica");
     (raft.members, raft.join) = ([(raft.id, url.clone())].into(), false);
     let recover = async { ctl::recover(deployment, kv::DEFAULT_INDEX_BUMP) };

@@ -1,7 +1,6 @@
 //! Translates etcd's settings into those of a node. Reads no file and no clock.
 
 use std::num::NonZeroU64;
-use std::path::PathBuf;
 use std::time::Duration;
 
 use gryadka::config::{
@@ -16,6 +15,7 @@ use crate::bootstrap::{self, Bootstrap};
 use crate::certificates::{self, Certificates, Side};
 use crate::given::{Given, Note, invalid};
 use crate::identity::Identity;
+use crate::layout::Layout;
 use crate::logging::Logging;
 use crate::settings::{FEATURE_GATES, NO_DISCOVERY, Treatment};
 use crate::values;
@@ -31,7 +31,6 @@ const MAX_TXN_OPS: u64 = 128;
 #[derive(Debug)]
 pub struct Plan {
     pub member: Member,
-    pub wal_dir: Option<PathBuf>,
     /// An error matters only to a member without data.
     pub bootstrap: Result<Bootstrap, String>,
     pub forces_new_cluster: bool,
@@ -49,8 +48,7 @@ pub struct Plan {
 #[derive(Debug)]
 pub struct Member {
     pub name: String,
-    /// etcd's data directory.
-    pub data_dir: PathBuf,
+    pub layout: Layout,
     pub peer_url: HttpUrl,
     pub raft: RaftSettings,
     listen: Listen,
@@ -66,11 +64,12 @@ impl Plan {
         let peer_urls = urls(given, "initial-advertise-peer-urls")?;
         let member = Member::new(given, &listeners, peer_urls[0].clone())?;
         if peer_urls.len() > 1 {
-            notes.push((Level::Warn, format!("members use only one peer URL: {}", peer_urls[0])));
+            let line =
+                "members use only one peer URL, which responded when the cluster was founded";
+            notes.push((Level::Warn, line.into()));
         }
-        let wal_dir = given.path("wal-dir");
-        if wal_dir.is_some() {
-            let line = "--wal-dir is only read to convert etcd's data; all writes go to --data-dir";
+        if member.layout.wal_dir.is_some() {
+            let line = "--wal-dir holds only etcd's files; this server writes to --data-dir";
             notes.push((Level::Warn, line.into()));
         }
         let mut plan_tls = |side, names: &[&str]| {
@@ -82,7 +81,7 @@ impl Plan {
                 // Metrics are commonly plain HTTP beside a TLS client listener.
                 all.extend(urls(given, "listen-metrics-urls")?.into_iter().filter(HttpUrl::is_tls));
             }
-            certificates::plan(given, (side, &all), &member.data_dir, &mut notes)
+            certificates::plan(given, (side, &all), &member.layout.data_dir, &mut notes)
         };
         let mut client_tls =
             plan_tls(Side::Client, &["listen-client-urls", "listen-client-http-urls"])?;
@@ -98,7 +97,6 @@ impl Plan {
         node.threads =
             threads.map(str::parse).transpose().map_err(|why| invalid("threads", why))?;
         Ok(Plan {
-            wal_dir,
             bootstrap: bootstrap::plan(given, &member.name, &peer_urls),
             forces_new_cluster: given.is_on("force-new-cluster"),
             calls_peers_with_tls: member.peer_url.is_tls() || listens_with_tls,
@@ -126,8 +124,9 @@ impl Member {
         };
         let (client, peer) = (first(&[Serves::Clients, Serves::Grpc]), first(&[Serves::Peers]));
         let slow = given.duration("warning-unary-request-duration");
+        let data_dir = given.path("data-dir").unwrap_or_else(|| format!("{name}.etcd").into());
         Ok(Member {
-            data_dir: given.path("data-dir").unwrap_or_else(|| format!("{name}.etcd").into()),
+            layout: Layout { data_dir, wal_dir: given.path("wal-dir") },
             name,
             peer_url,
             raft: raft_settings(given)?,
@@ -136,23 +135,18 @@ impl Member {
         })
     }
 
-    /// Below `member/`, which operators delete to reset a member.
-    pub fn directory(&self) -> PathBuf {
-        self.data_dir.join("member").join("gryadka")
-    }
-
     pub fn election_timeout(&self) -> Duration {
         Duration::from_millis(self.raft.election_ms.max)
     }
 
     /// It is not checked as a file would be: etcd permits more names and addresses.
     pub fn deployment(&self, Identity { id, members, join }: Identity) -> Deployment {
-        let snapshot_dir = self.directory().join("snapshots");
+        let snapshot_dir = self.layout.own().join("snapshots");
         let raft = RaftActor { id, members, join, snapshot_dir, settings: self.raft };
         Deployment {
             cluster: CLUSTER.into(),
             node: self.name.clone(),
-            data_dir: self.directory(),
+            data_dir: self.layout.own(),
             listen: self.listen.clone(),
             host: None,
             tls: None,

@@ -94,7 +94,7 @@ pub const SETTINGS: &[Setting] = &[
     honoured("config-file", Text, "", "YAML file that replaces all other flags and variables"),
     honoured("name", Text, "default", "Name of this member"),
     honoured("data-dir", Text, "", "Data directory (default: NAME.etcd)"),
-    honoured("wal-dir", Text, "", "Where etcd kept its WAL; only the conversion reads it"),
+    honoured("wal-dir", Text, "", "Where etcd keeps its WAL; this server does not"),
     honoured("heartbeat-interval", Count, "100", "Milliseconds between heartbeats"),
     honoured("election-timeout", Count, "1000", "Milliseconds without a leader before an election"),
     honoured("snapshot-count", Count, "100000", "Raft log entries between snapshots"),

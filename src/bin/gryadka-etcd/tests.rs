@@ -52,7 +52,7 @@ fn the_defaults_are_etcds() {
     let expected =
         [(Serves::Peers, "127.0.0.1:2380".into()), (Serves::Clients, "127.0.0.1:2379".into())];
     assert_eq!(endpoints.collect::<Vec<_>>(), expected);
-    assert_eq!(plan.member.directory().to_str(), Some("default.etcd/member/gryadka"));
+    assert_eq!(plan.member.layout.own().to_str(), Some("default.etcd/member/gryadka"));
     assert_eq!((plan.member.raft.heartbeat_ms, plan.member.raft.election_ms.max), (100, 1000));
     assert!(plan.api.is_etcd && !plan.api.serves_v2 && plan.api.quota_bytes.is_none());
     assert!(plan.notes.is_empty() && plan.client_tls.is_none() && plan.peer_tls.is_none());
@@ -115,7 +115,7 @@ fn flags_variables_and_files_say_the_same() {
                      ETCD_AUTO_COMPACTION_RETENTION=1800s ETCD_LOG_OUTPUTS=stdout,stderr";
     for line in ["--config-file f", "ETCD_CONFIG_FILE=f", flags, variables] {
         let plan = Plan::new(&given(line, file).unwrap()).unwrap();
-        assert_eq!(plan.member.data_dir.to_str(), Some("a/b.etcd"), "{line}");
+        assert_eq!(plan.member.layout.data_dir.to_str(), Some("a/b.etcd"), "{line}");
         assert_eq!((plan.api.serves_v2, plan.api.quota_bytes), (true, Some(8 << 30)));
         assert_eq!(plan.api.watch_progress_interval, Some(Duration::from_secs(5)));
         assert_eq!(plan.node.auto_compaction, AutoCompaction::Periodic(Duration::from_secs(1800)));
@@ -257,7 +257,7 @@ fn each_side_has_etcds_tls_rules() {
 #[test]
 fn members_agree_on_their_ids_exactly_when_their_tokens_do() {
     let members = |rest: &str| match plan(rest).bootstrap.unwrap() {
-        Bootstrap::New { id, members } => (members[&id].to_string(), members),
+        Bootstrap::New { id, members } => (members[&id][0].to_string(), members),
         other => panic!("{other:?}"),
     };
     let a = "--name a --initial-advertise-peer-urls http://a:1 --initial-cluster a=http://a:1,b=http://b:1";

@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use actix_web::{HttpRequest, HttpResponse, web};
 use bytes::Bytes;
-use etcd_files::Snapshot;
+use etcd_files::{Listed, Provenance, Snapshot};
 use futures::channel::mpsc;
 use futures::executor::block_on;
 use futures::{SinkExt, StreamExt, stream};
@@ -21,9 +21,9 @@ use tokio::task::spawn_blocking;
 use crate::actors::{self, AcceptorAdmin, LocalView};
 use crate::backup::{Entry, EtcdHeading, Format, Writer};
 use crate::http::{ApiError, ClientState, Configurations, Protocol};
-use crate::identity::FeatureLevel;
+use crate::identity::{ClusterId, FeatureLevel};
 use crate::kv::Refusal;
-use crate::raft::{Replica, State, V3Reader};
+use crate::raft::{LogId, Member, Members, Replica, State, V3Reader};
 
 /// How many parts wait at most for a client that reads slowly.
 const MAX_PARTS: usize = 2;
@@ -65,6 +65,7 @@ pub(crate) async fn in_any_format(
 /// A replica whose applied state is worth saving.
 pub(crate) struct Local {
     replica: Replica,
+    cluster: Option<ClusterId>,
     /// Whether it has all writes that were acknowledged before the request.
     is_current: bool,
 }
@@ -86,7 +87,7 @@ impl Local {
             Err(error) => log::warn!("saving a snapshot that may lack the latest writes: {error}"),
             Ok(()) => {}
         }
-        Ok(Local { replica, is_current: caught_up.is_ok() })
+        Ok(Local { replica, cluster: state.cluster_id.get(), is_current: caught_up.is_ok() })
     }
 }
 
@@ -99,6 +100,7 @@ fn take_turn() -> Result<SemaphorePermit<'static>, ApiError> {
 pub(crate) async fn stream_etcd(local: Local) -> Result<(EtcdHeading, Parts), ApiError> {
     let (turn, state, is_current) = (take_turn()?, local.replica.state().clone(), local.is_current);
     let ((mut lines, parts), (announce, heading)) = (mpsc::channel(MAX_PARTS), oneshot::channel());
+    let cluster = local.cluster;
     let mut out = BufWriter::with_capacity(ETCD_PART_BYTES, Sending(lines.clone()));
     let write = move || {
         let (_turn, mut has_v2_keys) = (turn, false);
@@ -106,8 +108,11 @@ pub(crate) async fn stream_etcd(local: Local) -> Result<(EtcdHeading, Parts), Ap
             has_v2_keys |= !nodes.is_empty();
             false
         };
+        let summary = state.summary();
+        let provenance = cluster.map(|it| provenance(it, summary.applied.last, &summary.members));
+        drop(summary);
         let (_, reader) = state.export_with_v3(look).map_err(io::Error::other)?;
-        let snapshot = Snapshot::new(&reader)?;
+        let snapshot = Snapshot::with_provenance(&reader, provenance)?;
         let (size_bytes, revision) = (snapshot.size_bytes(), snapshot.revision());
         let _ = announce.send(EtcdHeading { size_bytes, revision, is_current, has_v2_keys });
         let written = snapshot.write(&mut out).and_then(|()| out.flush());
@@ -123,6 +128,29 @@ pub(crate) async fn stream_etcd(local: Local) -> Result<(EtcdHeading, Parts), Ap
     });
     let heading = heading.await.map_err(|_| failed("this member cannot read its data"))?;
     Ok((heading, parts))
+}
+
+/// Describes the state of a cluster up to the entry `last`, for a snapshot in etcd's format.
+#[doc(hidden)]
+pub fn provenance(cluster: ClusterId, last: Option<LogId>, members: &Members) -> Provenance {
+    let position =
+        |id: Option<LogId>| id.map_or((0, 0), |it| (**it.committed_leader_id(), it.index));
+    let listed = |(&id, member): (&u64, &Member)| {
+        let profile = members.profiles.get(&id).cloned().unwrap_or_default();
+        Listed {
+            id,
+            peer_urls: vec![member.peer_url.clone()],
+            is_learner: !members.membership.voter_ids().any(|voter| voter == id),
+            client_urls: profile.client_urls().map(str::to_owned).collect(),
+            name: profile.name,
+        }
+    };
+    Provenance {
+        cluster: cluster.to_string(),
+        position: position(last),
+        members_position: position(*members.membership.log_id()),
+        members: members.membership.nodes().map(listed).collect(),
+    }
 }
 
 struct Sending(Lines);

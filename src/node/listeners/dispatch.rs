@@ -10,7 +10,7 @@ use futures::future::LocalBoxFuture;
 use socket2::{SockRef, TcpKeepalive};
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
-use tokio::sync::oneshot;
+use tokio::sync::{oneshot, watch};
 use tokio::time::{sleep, timeout};
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::rustls::pki_types::CertificateDer;
@@ -35,6 +35,8 @@ const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(15);
 const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 /// How often an incomplete preface is checked again.
 const PREFACE_PAUSE: Duration = Duration::from_millis(50);
+/// How long a gRPC connection waits for the member to join. Clients give up after 20 s.
+const JOIN_TIMEOUT: Duration = Duration::from_secs(25);
 
 /// What all connections of a listener pass through, on any thread. Clones share the limits.
 #[derive(Clone)]
@@ -46,6 +48,9 @@ pub struct Entrance {
     /// May end its connections.
     pub chaos: Chaos,
     pub rules: Rules,
+    /// gRPC connections wait for this. Until the server has spoken, a client sends its calls to
+    /// other members or holds them back.
+    pub has_joined: Option<watch::Receiver<bool>>,
     rejections: Arc<Mutex<RepeatedWarning>>,
 }
 
@@ -86,8 +91,8 @@ pub struct Client {
 impl Entrance {
     /// An entrance without injected faults or restrictions.
     pub fn new(name: &'static str, tls: Option<(Tls, Callers)>, cap: Cap) -> Entrance {
-        let (chaos, rules, rejections) = Default::default();
-        Entrance { name, tls, cap, chaos, rules, rejections }
+        let (chaos, rules, has_joined, rejections) = Default::default();
+        Entrance { name, tls, cap, chaos, rules, has_joined, rejections }
     }
 
     /// Serves a socket until it closes. Its TLS handshake ends early if `displaced` resolves.
@@ -197,6 +202,14 @@ impl Entrance {
         };
         match is_http2 {
             Ok(Ok(true)) => {
+                if let Some(mut has_joined) = self.has_joined.clone() {
+                    tokio::select! {
+                        biased;
+                        _ = has_joined.wait_for(|it| *it) => {}
+                        () = connection.dismissed() => return,
+                        () = sleep(JOIN_TIMEOUT) => return,
+                    }
+                }
                 keep_alive(tcp(&stream));
                 let caller = self.caller(&stream);
                 Box::pin(grpc::http2::serve(server.clone(), stream, connection, caller)).await;

@@ -1,12 +1,15 @@
 //! The listeners of a node that stands in for etcd.
 
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::time::Duration;
 
-use actix_web::web;
+use actix_web::{HttpRequest, HttpResponse, web};
 use socket2::SockRef;
 use tokio::net::{TcpListener, TcpSocket};
+use tokio::sync::watch;
+use tokio::time::{Instant, sleep};
 
-use super::caps::Descriptors;
+use super::caps::{Cap, Descriptors};
 use super::dispatch::Entrance;
 use super::http1::{Routes, Site};
 use super::{Clients, Listener, bind, bind_socket, serve};
@@ -18,8 +21,14 @@ use crate::node::error::StartError;
 use crate::node::front::{Endpoint, EtcdFront, Serves};
 use crate::node::threads::Pool;
 use crate::raft::Replica;
+use crate::rpc::FOUNDING_PATH;
 use crate::store::Disk;
 use crate::tls::Callers;
+
+/// How often a member that is starting asks whether it has caught up.
+const JOIN_PAUSE: Duration = Duration::from_millis(50);
+/// How long it waits for each answer.
+const JOIN_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Listens on every endpoint. The addresses of one kind share its limits. The connection threads
 /// serve clients, and the consensus loop everybody else.
@@ -30,20 +39,18 @@ pub fn listen_as_etcd(
 ) -> Result<Vec<Listener>, StartError> {
     let (descriptors, local) = (Descriptors::available(clients.pool.size()), Pool::local());
     let (peers, scrapers) = (descriptors.cap(), descriptors.cap());
+    let has_joined = watch_joining(replica.clone());
     let peer_parts = (web::Data::new(peer_state), disk, replica);
     let listen = |endpoint: &Endpoint| {
         let Endpoint { serves, address, is_tls } = *endpoint;
-        let tls = if serves == Serves::Peers { &front.peer_tls } else { &front.client_tls };
-        let tls = is_tls.then(|| (tls.clone().expect("https has certificates"), Callers::All));
         let (cap, pool) = match serves {
             Serves::Peers => (&peers, &local),
             Serves::Metrics => (&scrapers, &local),
             Serves::Dashboard => (&clients.cap, &local),
             Serves::Clients | Serves::Grpc | Serves::Http => (&clients.cap, clients.pool),
         };
-        let mut entrance = Entrance::new(serves.name(), tls, cap.clone());
-        entrance.rules.checks_hosts = serves == Serves::Peers && front.listeners.checks_peer_hosts;
-        entrance.rules.is_grpc_only = serves == Serves::Grpc;
+        let mut entrance = entrance(front, endpoint, cap.clone());
+        entrance.has_joined = Some(has_joined.clone());
         let site = site(front, endpoint, clients, &peer_parts);
         let listener = serve(bind_endpoint(endpoint)?, entrance, site, pool);
         let scheme = if is_tls { "https" } else { "http" };
@@ -53,23 +60,85 @@ pub fn listen_as_etcd(
     front.listeners.endpoints.iter().map(listen).collect()
 }
 
+/// Listens until the result is dropped, while the member has no cluster and no replica yet. Peers
+/// get the JSON in `standing`, and probes learn that the member is alive but not ready.
+pub fn listen_while_founding(
+    front: &EtcdFront,
+    standing: watch::Receiver<String>,
+) -> Result<impl Sized + use<>, StartError> {
+    let cap = Descriptors::available(0).cap();
+    let listen = |endpoint: &Endpoint| {
+        let (standing, serves) = (standing.clone(), endpoint.serves);
+        let routes = Routes::Peers(Box::new(move |config| {
+            let standing = standing.clone();
+            config.default_service(web::to(move |request: HttpRequest| {
+                let is_serializable = request.query_string().contains("serializable=true");
+                let (mut response, body) = match (serves, request.path()) {
+                    (Serves::Peers, FOUNDING_PATH) => {
+                        (HttpResponse::Ok(), standing.borrow().clone())
+                    }
+                    (Serves::Metrics, "/livez") => (HttpResponse::Ok(), "ok\n".into()),
+                    (Serves::Metrics, "/health") if is_serializable => {
+                        (HttpResponse::Ok(), r#"{"health":"true"}"#.into())
+                    }
+                    _ => (HttpResponse::ServiceUnavailable(), "no cluster yet\n".into()),
+                };
+                std::future::ready(response.body(body))
+            }));
+        }));
+        let site = Site::new(endpoint.address, endpoint.is_tls, routes);
+        let site = Site { guard: guard(endpoint), names_callers: false, ..site };
+        let entrance = entrance(front, endpoint, cap.clone());
+        Ok(serve(bind_endpoint(endpoint)?, entrance, site, &Pool::local()))
+    };
+    let endpoints = front.listeners.endpoints.iter();
+    let endpoints = endpoints.filter(|it| matches!(it.serves, Serves::Peers | Serves::Metrics));
+    endpoints.map(listen).collect::<Result<Vec<_>, _>>()
+}
+
+/// Becomes true when the replica has caught up with a leader for the first time since its start.
+fn watch_joining(replica: Replica) -> watch::Receiver<bool> {
+    let (sender, has_joined) = watch::channel(false);
+    actix::spawn(async move {
+        while replica.catch_up(Instant::now() + JOIN_TIMEOUT).await.is_err() {
+            sleep(JOIN_PAUSE).await;
+        }
+        sender.send_replace(true);
+    });
+    has_joined
+}
+
+fn entrance(front: &EtcdFront, &Endpoint { serves, is_tls, .. }: &Endpoint, cap: Cap) -> Entrance {
+    let tls = if serves == Serves::Peers { &front.peer_tls } else { &front.client_tls };
+    let tls = is_tls.then(|| (tls.clone().expect("https has certificates"), Callers::All));
+    let mut entrance = Entrance::new(serves.name(), tls, cap);
+    entrance.rules.checks_hosts = serves == Serves::Peers && front.listeners.checks_peer_hosts;
+    entrance.rules.is_grpc_only = serves == Serves::Grpc;
+    entrance
+}
+
+/// As in etcd, any name may lead to a loopback address.
+fn guard(endpoint: &Endpoint) -> Guard {
+    Guard::new((Ipv4Addr::UNSPECIFIED, endpoint.address.port()).into(), endpoint.is_tls)
+}
+
 fn site(
     front: &EtcdFront,
-    &Endpoint { serves, address, is_tls }: &Endpoint,
+    endpoint: &Endpoint,
     clients: &Clients,
     peer_parts: &(web::Data<PeerState>, Disk, Replica),
 ) -> Site {
-    // As in etcd, any name may lead to a loopback address.
-    let guard = Guard::new((Ipv4Addr::UNSPECIFIED, address.port()).into(), is_tls);
+    let (Endpoint { serves, address, is_tls }, guard) = (*endpoint, guard(endpoint));
     let hosts = if is_tls { Vec::new() } else { front.listeners.hosts.clone() };
     let with = |routes| Site::new(address, is_tls, Routes::Clients(clients.apis.clone(), routes));
     let has_v2 = front.options.serves_v2;
     match serves {
         Serves::Peers => {
             let (state, disk, replica) = peer_parts.clone();
+            let (cluster, charter) = (clients.state.cluster_id.clone(), front.charter.clone());
             let routes = Routes::Peers(Box::new(move |config| {
                 config.app_data(state.clone()).app_data(disk.clone());
-                member_list::add(config, replica.clone());
+                member_list::add(config, replica.clone(), cluster.clone(), charter.clone());
                 http::peer_routes(config);
             }));
             // Any certificate of the peers' CA may speak for any member.

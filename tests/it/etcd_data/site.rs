@@ -1,5 +1,6 @@
 //! Members that run either server with the same flags and directories.
 
+use std::ffi::OsString;
 use std::fs;
 use std::io::{BufRead, BufReader, Write};
 use std::path::PathBuf;
@@ -61,18 +62,52 @@ impl Site {
         )
     }
 
-    pub fn start(&self, server: &str, number: u8, more: &str) -> Process {
+    fn flags(&self, number: u8, more: &str) -> String {
         let (client, peer) = (self.url(number), self.peer(number));
-        let flags = format!(
+        format!(
             "{} --listen-client-urls={client} --advertise-client-urls={client} --listen-peer-urls={peer} {more}",
             self.member_flags(number)
-        );
+        )
+    }
+
+    pub fn start(&self, server: &str, number: u8, more: &str) -> Process {
         let path = if server == ETCD { etcd_program(ETCD) } else { program(server) };
         let mut command = ends_with_stdin(path);
-        command.args(flags.split_whitespace()).current_dir(self.dir.path()).env_remove("ETCD_BIN");
+        command.args(self.flags(number, more).split_whitespace());
+        command.current_dir(self.dir.path()).env_remove("ETCD_BIN");
         let log = self.path(&format!("{server}-{number}.log"));
         let _ = fs::remove_file(&log);
         start(command, &log)
+    }
+
+    /// The output of a command of gryadka-etcd with a member's flags. It must exit with `code`.
+    pub fn offline(&self, number: u8, words: &str, more: &str, code: i32) -> String {
+        self.tool(&format!("{GRYADKA} {words} {}", self.flags(number, more).trim_end()), code)
+    }
+
+    /// Both `--check` and the start must name this obstacle, and leave etcd's files as they are.
+    pub fn assert_refused(&self, number: u8, why: &str) {
+        let files = self.files(&format!("{number}/member/snap"));
+        let report = self.offline(number, "--check", "", 1);
+        assert!(report.lines().any(|it| it.starts_with("problem") && it.contains(why)), "{report}");
+        assert!(self.refusal(GRYADKA, number).contains(why), "{why}");
+        assert_eq!(self.files(&format!("{number}/member/snap")), files);
+    }
+
+    /// Whether a shell command succeeds.
+    pub fn shell(&self, line: &str) -> bool {
+        let mut shell = Command::new("bash");
+        shell.args(["-ec", line]).current_dir(self.dir.path()).env("ETCDCTL_API", "3");
+        shell.output().unwrap().status.success()
+    }
+
+    /// Watches a key through all members, and prints to the log.
+    pub fn watch(&self, key: &str) -> Process {
+        let urls = Vec::from_iter((1..=self.size).map(|number| self.url(number))).join(",");
+        let mut command = ends_with_stdin(etcd_program("etcdctl"));
+        command.args(["--endpoints", &urls, "--dial-timeout=100s", "watch", key, "--rev=1"]);
+        command.env("ETCDCTL_API", "3").env("NO_PROXY", "*").env("no_proxy", "*");
+        start(command, &self.path("watch.log"))
     }
 
     /// Starts the only member, and waits for it.
@@ -166,18 +201,18 @@ impl Site {
         status["revision"].as_u64().unwrap()
     }
 
-    /// The names and hashes of etcd's files.
-    pub fn etcd_files(&self, number: u8) -> Vec<(PathBuf, u64)> {
-        let list = |name| fs::read_dir(self.path(&format!("{number}/member/{name}"))).unwrap();
-        let paths = list("snap").chain(list("wal")).map(|entry| entry.unwrap().path());
-        let mut files = Vec::from_iter(
-            paths.map(|it| (it.clone(), xxhash_rust::xxh3::xxh3_64(&fs::read(it).unwrap()))),
-        );
+    /// The names and hashes of the files in a directory.
+    pub fn files(&self, directory: &str) -> Vec<(OsString, u64)> {
+        let entries = fs::read_dir(self.path(directory)).unwrap().map(Result::unwrap);
+        let hashed = |it: fs::DirEntry| {
+            Some((it.file_name(), xxhash_rust::xxh3::xxh3_64(&fs::read(it.path()).ok()?)))
+        };
+        let mut files = Vec::from_iter(entries.filter_map(hashed));
         files.sort();
         files
     }
 
-    fn call(&self, number: u8, path: &str, body: &str) -> Value {
+    pub fn call(&self, number: u8, path: &str, body: &str) -> Value {
         request(
             "POST",
             &format!("{}/v3/{path}", self.url(number)),

@@ -8,5 +8,5 @@ mod read;
 mod write;
 
 pub use format::has_magic;
-pub use read::Bolt;
+pub use read::{Bolt, last_transaction};
 pub use write::{Builder, Layout};

@@ -22,6 +22,17 @@ const MAX_BUCKETS: usize = 256;
 
 type Visit<'a> = dyn FnMut(Bytes, Bytes) -> io::Result<()> + 'a;
 
+fn newer_meta(source: &dyn Source) -> io::Result<Meta> {
+    let first = Meta::parse(&source.read(0, META_BYTES)?)?;
+    let second = Meta::parse(&source.read(first.page_bytes.into(), META_BYTES)?)?;
+    Ok(if second.transaction > first.transaction { second } else { first })
+}
+
+/// The number of the last committed transaction.
+pub fn last_transaction(source: &dyn Source) -> io::Result<u64> {
+    Ok(newer_meta(source)?.transaction)
+}
+
 /// A database that nobody writes to.
 pub struct Bolt<'a> {
     source: &'a dyn Source,
@@ -32,9 +43,7 @@ pub struct Bolt<'a> {
 impl<'a> Bolt<'a> {
     /// Unlike bbolt, it does not fall back to the older meta page, which may hide writes.
     pub fn open(source: &'a dyn Source) -> io::Result<Self> {
-        let first = Meta::parse(&source.read(0, META_BYTES)?)?;
-        let second = Meta::parse(&source.read(first.page_bytes.into(), META_BYTES)?)?;
-        let meta = if second.transaction > first.transaction { second } else { first };
+        let meta = newer_meta(source)?;
         if meta.pages > source.size_bytes()? / u64::from(meta.page_bytes) {
             return Err(truncated());
         }
@@ -56,8 +65,13 @@ impl<'a> Bolt<'a> {
 
     /// Visits the keys and values of a bucket. A missing bucket is empty.
     pub fn for_each(&self, bucket: &str, visit: &mut Visit) -> io::Result<()> {
+        self.for_each_after(bucket, &[], visit)
+    }
+
+    /// As [`Bolt::for_each`], for the keys above `after`.
+    pub fn for_each_after(&self, bucket: &str, after: &[u8], visit: &mut Visit) -> io::Result<()> {
         let Some(bucket) = self.buckets.get(bucket.as_bytes()) else { return Ok(()) };
-        let mut walk = Walk::new(self.source, self.meta, 0, visit);
+        let mut walk = Walk { after, ..Walk::new(self.source, self.meta, 0, visit) };
         match (&bucket[..]).get_u64_le() {
             0 => walk.node(0, bucket.slice(BUCKET_BYTES..), 0),
             root => walk.page(root, 0),
@@ -73,11 +87,20 @@ struct Walk<'a, 'b> {
     visit: &'a mut Visit<'b>,
     pages_left: u64,
     last_key: Bytes,
+    after: &'a [u8],
 }
 
 impl<'a, 'b> Walk<'a, 'b> {
     fn new(source: &'a dyn Source, meta: Meta, flags: u32, visit: &'a mut Visit<'b>) -> Self {
-        Walk { source, meta, flags, visit, pages_left: meta.pages, last_key: Bytes::new() }
+        Walk {
+            source,
+            meta,
+            flags,
+            visit,
+            pages_left: meta.pages,
+            last_key: Bytes::new(),
+            after: &[],
+        }
     }
 
     fn page(&mut self, id: u64, depth: usize) -> io::Result<()> {
@@ -107,6 +130,8 @@ impl<'a, 'b> Walk<'a, 'b> {
         if ![BRANCH, LEAF].contains(&kind) || end > node.len() || (count == 0 && !is_empty_root) {
             return Err(malformed());
         }
+        // A child is skipped if the next one starts early enough.
+        let mut child = None;
         for at in (HEADER_BYTES..end).step_by(ELEMENT_BYTES) {
             let mut element = &node[at..at + ELEMENT_BYTES];
             let flags = if kind == LEAF { element.get_u32_le() } else { self.flags };
@@ -119,17 +144,23 @@ impl<'a, 'b> Walk<'a, 'b> {
                 io::Result::Ok(node.slice_ref(part))
             };
             let key = take(element.get_u32_le())?;
+            if let Some(child) = child.take().filter(|_| key > self.after) {
+                self.page(child, depth + 1)?;
+            }
             if key <= self.last_key {
                 return Err(invalid(id, "has keys out of order"));
             }
             if kind == LEAF {
                 self.last_key = key.clone();
-                (self.visit)(key, take(element.get_u32_le())?)?;
+                let value = take(element.get_u32_le())?;
+                if key > self.after {
+                    (self.visit)(key, value)?;
+                }
             } else {
-                self.page(element.get_u64_le(), depth + 1)?;
+                child = Some(element.get_u64_le());
             }
         }
-        Ok(())
+        child.map_or(Ok(()), |child| self.page(child, depth + 1))
     }
 }
 

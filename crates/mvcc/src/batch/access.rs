@@ -41,7 +41,11 @@ impl<R: Rows> Batch<'_, R> {
     }
 
     /// Whoever uses a lease decides when all of its keys are deleted.
-    fn authorize_leases(&self, rights: Rights, mut leases: Vec<i64>) -> Result<(), Error> {
+    pub(super) fn authorize_leases(
+        &self,
+        rights: Rights,
+        mut leases: Vec<i64>,
+    ) -> Result<(), Error> {
         if leases.is_empty() || rights.check_write(Span::ALL.key, Span::ALL.end).is_ok() {
             return Ok(());
         }

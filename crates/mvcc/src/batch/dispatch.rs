@@ -32,7 +32,7 @@ impl<R: Rows> Batch<'_, R> {
         Ok(command)
     }
 
-    fn execute(&mut self, command: &Command) -> Result<Output, Error> {
+    pub(super) fn execute(&mut self, command: &Command) -> Result<Output, Error> {
         let mut output = Output { base: self.machine.meta.revision, ..Output::default() };
         self.next = Position::after(output.base);
         match command {

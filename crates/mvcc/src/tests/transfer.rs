@@ -2,12 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use etcd_proto::KeyValue;
+use etcd_proto::alarm_request::AlarmAction;
+use etcd_proto::{AlarmMember, AlarmRequest, AlarmType, AuthUserGrantRoleRequest, KeyValue, User};
 use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
 
 use super::*;
-use crate::{Digests, Import, KeyRange, Record, Seed, reflects};
+use crate::{AuthChange, Digests, Import, KeyRange, Logged, Record, Replay, Seed};
 
 fn records(store: &mut Store, with_values: bool) -> Vec<Record> {
     store.reader().timeline().unwrap().records(with_values).map(Result::unwrap).collect()
@@ -147,17 +148,47 @@ fn a_gap_in_the_history_of_a_key_is_rejected() {
 }
 
 #[test]
-fn only_commands_without_an_effect_are_reflected() {
-    let mut store = Store::default();
-    store.batch(&[Command::Put(put("a", "1")), grant(1), Command::Compact(1)]);
-    for (commands, expected) in [
-        (vec![grant(1), Command::Compact(1), Command::DeleteRange(delete("b", ""))], true),
-        (vec![grant(2), Command::Revoke(2)], true),
-        (vec![grant(2)], false),
-        (vec![Command::Revoke(1)], false),
-        (vec![Command::Compact(2)], false),
-        (vec![Command::Put(put("a", "1"))], false),
+fn a_replay_applies_what_etcd_applied() {
+    let (mut store, write) = (Store::default(), || Command::Put(put("a", "1")));
+    let user =
+        |name: &'static str| AuthChange::AddUser(User { name: name.into(), ..User::default() });
+    let root = AuthUserGrantRoleRequest { user: "root".into(), role: "root".into() };
+    let alarm = AlarmMember { member_id: 1, alarm: AlarmType::Nospace.into() };
+    let action = AlarmAction::Deactivate.into();
+    let disarm = Command::Alarm(AlarmRequest { action, member_id: 1, alarm: alarm.alarm });
+    let long = txn((0..200).map(|n| Request::RequestPut(put(format!("k{n}"), ""))));
+    let leased = Command::Put(PutRequest { lease: 1, ..put("b", "") });
+    let nested = txn([Request::RequestPut(put("c", ""))]);
+    let mut replay = Replay::new(&store.rows, vec![alarm], false).unwrap();
+    for (command, user, auth_revision, has_effect) in [
+        (write(), "", 0, false),
+        (disarm, "", 0, true),
+        (Command::Txn(long), "", 0, true),
+        (user("root").into(), "", 0, true),
+        (user("ann").into(), "", 0, true),
+        (AuthChange::GrantRole(root).into(), "", 0, true),
+        (AuthChange::SetEnabled(true).into(), "", 0, true),
+        (write(), "", 0, false),
+        (write(), "ann", 4, false),
+        (write(), "root", 3, false),
+        (write(), "root", 4, true),
+        (user("bob").into(), "ann", 4, false),
+        (Command::Txn(txn([Request::RequestTxn(nested)])), "ann", 4, true),
+        (Command::Compact(2), "", 0, true),
+        (grant(1), "", 0, true),
+        (leased, "root", 4, true),
+        (Command::Revoke(1), "ann", 4, false),
+        (Command::Revoke(1), "root", 0, true),
     ] {
-        assert_eq!(reflects(store.rows.clone(), &commands), Ok(expected), "{commands:?}");
+        let request = Logged { command, user: user.into(), auth_revision };
+        let rows = replay.apply(store.rows.clone(), &request).unwrap();
+        assert_eq!(!rows.is_empty(), has_effect, "{:?} by {user:?}", request.command);
+        store.commit(rows);
     }
+    let large = Command::Put(put("a", vec![0; 2 << 20]));
+    let request = Logged { command: large, user: "root".into(), auth_revision: 4 };
+    assert!(replay.apply(store.rows.clone(), &request).is_err());
+    store.restart();
+    assert!(store.machine.moment().alarms().active.is_empty());
+    assert_eq!(store.reader().revision(), 6);
 }

@@ -9,6 +9,8 @@
 //! hold the data of a cluster that was founded before. The id also covers the feature level
 //! of their release, which the first leader commits before it notes any member.
 //!
+//! `gryadka-etcd` agrees on its cluster before the replica starts, and needs only a majority.
+//!
 //! **A member that was added** has a running one note its nonce in the log, and
 //! begins when that is committed.
 //!
@@ -93,7 +95,7 @@ impl Replica {
     pub(crate) async fn initialize(&self) -> bool {
         let founders = {
             let log = lock(&self.log);
-            let is_new = log.vote.is_none() && log.last.is_none() && log.origin.is_none();
+            let is_new = log.vote.is_none() && log.last.is_none() && !log.was_converted;
             let belonging = log.belonging.as_ref().filter(|_| is_new && !self.settings.joins);
             belonging.map(|belonging| belonging.founders.clone()).unwrap_or_default()
         };
@@ -125,17 +127,13 @@ impl Replica {
         let founders = founders.unwrap_or_default();
         let mut nonces = self.state.members().nonces.clone();
         nonces.extend(founders.clone());
-        if let Some(origin) = log.origin.as_ref().filter(|_| cluster.is_none()) {
-            nonces = origin.to_words();
-        }
         Identity { cluster, nonce: log.nonce, started_with, founders, nonces }
     }
 
     /// The digest of the members that it founds a cluster with; `None` when it
-    /// joins one. It covers the etcd cluster, if any, so that an empty member is no founder there.
+    /// joins one.
     fn founding(&self, level: FeatureLevel) -> Option<u64> {
-        let origin = lock(&self.log).origin.as_ref().map_or(0, |origin| origin.cluster);
-        (!self.settings.joins).then(|| xxh3_64(&encode_at(level, &self.settings.members)) ^ origin)
+        (!self.settings.joins).then(|| xxh3_64(&encode_at(level, &self.settings.members)))
     }
 
     fn forgets_nonces(&self) -> bool {
@@ -163,10 +161,7 @@ impl Replica {
         let answers = self.ask_around().await;
         match self.founded_before(&answers)? {
             Some(belonging) => Ok(belonging),
-            None => {
-                self.compare_origins(&answers).await.map_err(NoCluster::NotYet)?;
-                self.found_with(&answers)
-            }
+            None => self.found_with(&answers),
         }
     }
 

@@ -3,7 +3,5 @@
 pub mod admission;
 pub mod announcing;
 pub mod belonging;
-mod comparing;
 pub mod generations;
 pub mod members;
-pub mod origin;

@@ -9,7 +9,6 @@ use tokio::time::Instant;
 use super::log_sizes::LogSizes;
 use super::log_tail::LogTail;
 use crate::membership::generations::ReplicaGenerations;
-use crate::membership::origin::Origin;
 use crate::types::{LogId, Vote};
 use identity::{ClusterId, Nonce, ReplicaId};
 
@@ -31,8 +30,8 @@ pub struct LogIndex {
     pub nonce: Nonce,
     /// The cluster, if it is known.
     pub belonging: Option<Belonging>,
-    /// What it was converted from, as of when the store was opened.
-    pub origin: Option<Origin>,
+    /// Whether release 0.3.0 converted it from etcd. Its founders write no first entry.
+    pub(crate) was_converted: bool,
     /// Its own generation, and those of the others; what is known of the others
     /// may not be durable yet.
     pub generations: ReplicaGenerations,

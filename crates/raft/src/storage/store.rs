@@ -18,6 +18,7 @@
 
 mod applying;
 mod recovery;
+mod remains;
 mod seeding;
 mod v3;
 
@@ -30,6 +31,7 @@ use serde::de::DeserializeOwned;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
+pub use self::remains::Remains;
 pub use self::seeding::Seeding;
 use super::job::Job;
 use super::log::{CHUNK_BYTES, LogIndex, SharedLog};
@@ -71,7 +73,7 @@ mod fact {
     pub const KNOWN: &str = "known generations";
     /// Present while cleared ranges are being removed.
     pub const SWEEP: &str = "sweep";
-    /// Present in a store that was converted from etcd.
+    /// Present in a store that release 0.3.0 converted from etcd.
     pub const ORIGIN: &str = "origin";
 }
 
@@ -127,7 +129,7 @@ impl Store {
         let log = LogIndex {
             nonce,
             belonging: read_fact(&view, fact::CLUSTER)?,
-            origin: read_fact(&view, fact::ORIGIN)?,
+            was_converted: view.get(Space::Meta, fact::ORIGIN.as_bytes())?.is_some(),
             generations: ReplicaGenerations {
                 own: opened.own,
                 known: read_fact(&view, fact::KNOWN)?.unwrap_or_default(),

@@ -105,7 +105,7 @@ impl Store {
         Ok(highest)
     }
 
-    fn for_each_unapplied(&self, mut take: impl FnMut(Entry)) -> Result<(), StoreError> {
+    pub(super) fn for_each_unapplied(&self, mut take: impl FnMut(Entry)) -> Result<(), StoreError> {
         let mut next = self.state.summary().applied.index().map_or(0, |index| index + 1);
         loop {
             let entries = self.read_log(next..u64::MAX, CHUNK_BYTES)?;

@@ -1,37 +1,38 @@
-//! A new store whose state comes from etcd.
+//! A new store whose state and cluster are decided before the replica starts.
 //!
 //! The state counts as a snapshot up to a log entry that never existed, so a member without it
-//! cannot get it from the log.
+//! cannot get it from the log, and cannot be elected.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use openraft::Membership;
 
-use super::{fact, put_fact};
-use crate::machine::state::{Applied, Members, State};
-use crate::machine::v3_rows::{Current, add_rows, broken};
-use crate::membership::origin::Origin;
-use crate::storage::log::CHUNK_BYTES;
+use super::{fact, put_fact, read_fact};
+use crate::machine::state::{Applied, Members};
+use crate::machine::v3_rows::{Current, add_rows};
+use crate::storage::log::{Belonging, CHUNK_BYTES};
 use crate::types::{LogId, Member};
 use disk::{Disk, Durability, Space, StoreError, Writes};
-use identity::{FeatureLevel, ReplicaId};
+use identity::{ClusterId, FeatureLevel, Nonce, ReplicaId};
 
 const STATE: u32 = 0;
 
-/// Fills an empty disk. No replica may open it before [`Seeding::finish`] has returned.
+/// Fills a disk that no replica has opened yet.
 pub struct Seeding {
     disk: Disk,
     writes: Writes,
 }
 
 impl Seeding {
-    /// Begins at the newest feature level, like any new cluster.
+    /// Begins at the newest feature level, like any new cluster, or continues with earlier rows.
     pub fn new(disk: Disk) -> Result<Self, StoreError> {
         let mut writes = Writes::default();
         disk.stamp(FeatureLevel::NEWEST, &mut writes)?;
         put_fact(&mut writes, fact::LEVEL, &FeatureLevel::NEWEST);
         disk.commit(writes, Durability::Later)?;
-        disk.create_state(STATE)?;
+        if !disk.states().contains(&STATE) {
+            disk.create_state(STATE)?;
+        }
         Ok(Seeding { disk, writes: Writes::default() })
     }
 
@@ -46,20 +47,25 @@ impl Seeding {
         Ok(())
     }
 
-    /// See [`mvcc::reflects`].
-    pub fn reflects(&mut self, commands: &[mvcc::Command]) -> Result<bool, StoreError> {
+    /// The rows so far.
+    pub fn rows(&mut self) -> Result<impl mvcc::Rows, StoreError> {
         self.flush(Durability::Later)?;
-        mvcc::reflects(Current(&self.disk, STATE), commands).map_err(broken)
+        Ok(Current(&self.disk, STATE))
     }
 
-    /// Adds the members, and makes everything durable.
+    /// Makes the rows durable.
+    pub fn sync(mut self) -> Result<(), StoreError> {
+        self.flush(Durability::Now)
+    }
+
+    /// Makes the rows the first state of a cluster with these members. Call [`Seeding::belong`]
+    /// next. All members that do this must have the same rows.
     ///
     /// # Panics
     ///
     /// If there is no voter, or one is not among `members`.
     pub fn finish(
         mut self,
-        origin: &Origin,
         members: BTreeMap<ReplicaId, Member>,
         voters: BTreeSet<ReplicaId>,
         retired: BTreeSet<ReplicaId>,
@@ -70,8 +76,15 @@ impl Seeding {
         put_fact(&mut self.writes, fact::MEMBERS, &applied);
         put_fact(&mut self.writes, fact::APPLIED, &Applied { last: Some(entry), changes: 0 });
         put_fact(&mut self.writes, fact::PURGED, &entry);
-        put_fact(&mut self.writes, fact::ORIGIN, origin);
-        self.flush(Durability::Now)
+        self.sync()
+    }
+
+    /// Makes a store, with a state or without, that of the founder with this nonce.
+    pub fn belong(disk: &Disk, cluster: ClusterId, nonce: Nonce) -> Result<(), StoreError> {
+        let mut writes = Writes::default();
+        put_fact(&mut writes, fact::NONCE, &nonce);
+        put_fact(&mut writes, fact::CLUSTER, &Belonging { cluster, founders: BTreeMap::new() });
+        disk.commit(writes, Durability::Now)
     }
 
     /// Whether the store has become part of a cluster, and so may hold writes that etcd lacks.
@@ -79,15 +92,11 @@ impl Seeding {
         Ok(disk.get(Space::Meta, fact::CLUSTER.as_bytes())?.is_some())
     }
 
-    /// Makes the store open without its state and entry from now on.
-    pub(crate) fn discard(state: &State, origin: Origin) -> Result<(), StoreError> {
-        let mut writes = Writes::default();
-        for name in [fact::MEMBERS, fact::APPLIED, fact::PURGED] {
-            writes.remove(Space::Meta, name);
-        }
-        put_fact(&mut writes, fact::STATE_NUMBER, &(STATE + 1));
-        put_fact(&mut writes, fact::ORIGIN, &Origin { is_discarded: true, ..origin });
-        state.disk().commit(writes, Durability::Now)
+    /// If release 0.3.0 converted the store: the digest of etcd's data, and its last log index.
+    pub fn converted_from(disk: &Disk) -> Result<Option<(u64, u64)>, StoreError> {
+        type Origin = ([u64; 5], [bool; 2], [BTreeMap<u64, u64>; 2]);
+        let origin: Option<Origin> = read_fact(&disk.view(), fact::ORIGIN)?;
+        Ok(origin.map(|([_, data, _, _, last], ..)| (data, last)))
     }
 
     fn flush(&mut self, durability: Durability) -> Result<(), StoreError> {

@@ -1,0 +1,136 @@
+//! Applies requests from etcd's log as etcd would.
+//!
+//! etcd may have acknowledged them. So its rules decide whether they take effect, and where one of
+//! our own limits would reject a request, the whole replay fails.
+
+use std::sync::Arc;
+
+use etcd_proto::request_op::Request;
+use etcd_proto::{AlarmMember, AlarmType, Error, RequestOp, TxnRequest};
+
+use super::Batch;
+use crate::alarms::Alarms;
+use crate::auth::{Principal, Rights};
+use crate::command::{Command, Proposal};
+use crate::controls::Controls;
+use crate::machine::Machine;
+use crate::rows::{ALARMS, RowWrite, Rows};
+use crate::seed::check_size;
+use crate::validation::{requests, require};
+
+/// A request in etcd's log.
+#[derive(Clone)]
+pub struct Logged {
+    /// What it does.
+    pub command: Command,
+    /// Who sent it; empty for an anonymous client.
+    pub user: String,
+    /// The auth revision at which the user was authenticated.
+    pub auth_revision: u64,
+}
+
+impl Logged {
+    /// Fails for a request that etcd may have applied, but that cannot be applied here.
+    pub fn check(&self) -> Result<(), Error> {
+        match Proposal::new(&self.command).err() {
+            // etcd's limits may have been higher.
+            None | Some(Error::TooManyOps | Error::RequestTooLarge) => {}
+            Some(_) if matches!(self.command, Command::Grant(_)) => {}
+            Some(error) => return Err(error),
+        }
+        fn check(branches: [&[RequestOp]; 2]) -> Result<(), Error> {
+            branches.into_iter().flat_map(requests).try_for_each(|request| match request {
+                Request::RequestPut(put) => check_size(&put.key, &put.value),
+                Request::RequestTxn(txn) => check([&txn.success, &txn.failure]),
+                Request::RequestRange(_) | Request::RequestDeleteRange(_) => Ok(()),
+            })
+        }
+        match &self.command {
+            Command::Put(put) => check_size(&put.key, &put.value),
+            Command::Txn(txn) => check([&txn.success, &txn.failure]),
+            _ => Ok(()),
+        }
+    }
+}
+
+/// A converted keyspace on its way to the end of etcd's log.
+pub struct Replay {
+    machine: Machine,
+    is_strict: bool,
+}
+
+impl Replay {
+    /// The `alarms` restrict the requests, but are not stored. etcd `is_strict` from release 3.6 on:
+    /// it also checks the permissions for nested transactions, and for their puts' leases and
+    /// previous values.
+    pub fn new(rows: &dyn Rows, alarms: Vec<AlarmMember>, is_strict: bool) -> Result<Self, Error> {
+        let mut machine = Machine::default();
+        machine.load(rows)?;
+        machine.controls.alarms = Arc::new(Alarms { active: alarms });
+        Ok(Replay { machine, is_strict })
+    }
+
+    /// Returns the rows to commit before the next request; none if etcd rejected this one.
+    pub fn apply(&mut self, rows: impl Rows, request: &Logged) -> Result<Vec<RowWrite>, Error> {
+        request.check()?;
+        let (mut batch, command) = (Batch::new(&mut self.machine, rows, false), &request.command);
+        if matches!(command, Command::Grant(_)) && Proposal::new(command).is_err() {
+            return Ok(Vec::new());
+        }
+        let admitted = batch.admit_as_etcd(request, self.is_strict);
+        // Neither comes from a rule of etcd's state machine.
+        if let Err(error @ (Error::Other(..) | Error::RequestTooLarge)) =
+            admitted.and_then(|()| batch.execute(command))
+        {
+            return Err(error);
+        }
+        let mut writes = batch.finish().map(|(writes, _)| writes).unwrap_or_default();
+        writes.retain(|(row, _)| row[..] != [ALARMS]);
+        Ok(writes)
+    }
+}
+
+impl<R: Rows> Batch<'_, R> {
+    fn admit_as_etcd(&self, request: &Logged, is_strict: bool) -> Result<(), Error> {
+        let Logged { command, user, auth_revision } = request;
+        let may_grow = match command {
+            Command::Txn(txn) => outermost(txn).any(|it| matches!(it, Request::RequestPut(_))),
+            other => matches!(other, Command::Put(_) | Command::Grant(_)),
+        };
+        self.check_alarms(command, may_grow)?;
+        let Controls { auth, alarms, .. } = &self.machine.controls;
+        let rights = || auth.rights(&Principal { name: user.clone(), ..Principal::default() });
+        let current_rights = || {
+            // Before release 3.6, an alarm may have replaced this check.
+            let is_exempt = !auth.is_enabled() || !is_strict && alarms.has(AlarmType::Nospace);
+            let is_current = is_exempt || *auth_revision >= auth.revision();
+            require(is_current, Error::PermissionDenied).and_then(|()| rights())
+        };
+        let mut leases = Vec::new();
+        match command {
+            Command::Auth(_) => return rights()?.check_root(),
+            Command::Txn(txn) if is_strict => current_rights()?.check_txn(txn, &mut leases)?,
+            Command::Txn(txn) => check_outermost(current_rights()?, txn)?,
+            Command::DeleteRange(delete) => current_rights()?.check_delete(delete)?,
+            Command::Put(put) => current_rights()?.check_put(put, &mut leases)?,
+            Command::Revoke(_) if rights().is_ok_and(|it| it.is_root()) => {}
+            Command::Revoke(id) if !self.machine.index.attached(*id).is_empty() => leases.push(*id),
+            _ => {}
+        }
+        if leases.is_empty() { Ok(()) } else { self.authorize_leases(current_rights()?, leases) }
+    }
+}
+
+fn outermost(txn: &TxnRequest) -> impl Iterator<Item = &Request> {
+    requests(&txn.success).chain(requests(&txn.failure))
+}
+
+fn check_outermost(rights: Rights, txn: &TxnRequest) -> Result<(), Error> {
+    txn.compare.iter().try_for_each(|it| rights.check_read(&it.key, &it.range_end))?;
+    outermost(txn).try_for_each(|request| match request {
+        Request::RequestRange(range) => rights.check_read(&range.key, &range.range_end),
+        Request::RequestPut(put) => rights.check_write(&put.key, &[]),
+        Request::RequestDeleteRange(delete) => rights.check_delete(delete),
+        Request::RequestTxn(_) => Ok(()),
+    })
+}

@@ -1,0 +1,103 @@
+//! All that a stopped replica holds, as if its whole Raft log were committed.
+//!
+//! It cannot tell which of its unapplied entries were acknowledged. They are applied in memory only,
+//! so the replica can still rejoin its cluster afterwards.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use openraft::EntryPayload;
+
+use super::Store;
+use crate::machine::command::{Command, RestoreBatch};
+use crate::machine::state::Members;
+use crate::machine::v3_rows::{Current, Viewed, broken};
+use crate::types::{LogId, Request};
+use disk::StoreError;
+use mvcc::{Error, Rows};
+
+/// The contents of a stopped replica.
+pub struct Remains {
+    /// Its v3 keyspace.
+    pub v3: mvcc::Reader,
+    /// The members.
+    pub members: Members,
+    /// Its last entry.
+    pub last: Option<LogId>,
+    /// Whether it may hold raw or v2 keys.
+    pub has_other_keys: bool,
+}
+
+impl Store {
+    /// Reads the state and the log. Fails while a restore is unfinished.
+    #[doc(hidden)]
+    pub fn into_remains(mut self) -> Result<Remains, String> {
+        if !self.state.restore_mark().admits(None) {
+            return Err("a restore with gryadkactl is unfinished".into());
+        }
+        let mut has_other_keys = false;
+        let look = &mut |nodes: Vec<_>| {
+            has_other_keys |= !nodes.is_empty();
+            false
+        };
+        self.state.export_with_v3(look).map_err(|error| error.to_string())?;
+        self.apply_in_memory(has_other_keys).map_err(|error| error.to_string())
+    }
+
+    fn apply_in_memory(&mut self, mut has_other_keys: bool) -> Result<Remains, StoreError> {
+        let (summary, mut machine) = (self.state.summary(), std::mem::take(&mut self.v3));
+        let (mut members, mut last) = (Members::clone(&summary.members), summary.applied.last);
+        let mut batch =
+            mvcc::Batch::new(&mut machine, Current(&self.disk, summary.state_number), false);
+        let mut failure = None;
+        self.for_each_unapplied(|entry| {
+            last = Some(entry.log_id);
+            match entry.payload {
+                EntryPayload::Membership(membership) => members.change(entry.log_id, membership),
+                EntryPayload::Normal(Request::Publish(it)) => drop(members.publish(&it)),
+                EntryPayload::Normal(Request::Submit(_)) => has_other_keys = true,
+                EntryPayload::Normal(Request::Execute(commands)) => {
+                    for command in commands {
+                        match command {
+                            Command::V3(it) | Command::Restore(_, RestoreBatch::V3(it)) => {
+                                failure = failure.take().or_else(|| batch.apply(&it).err());
+                            }
+                            _ => has_other_keys = true,
+                        }
+                    }
+                }
+                EntryPayload::Normal(Request::Raise(_)) | EntryPayload::Blank => {}
+            }
+        })?;
+        failure.map_or(Ok(()), |error| Err(broken(error)))?;
+        let newer = batch.finish().into_iter().flat_map(|(rows, _)| rows).collect();
+        let stored = Viewed(self.disk.view().into(), summary.state_number);
+        let v3 = mvcc::Reader::new(machine.moment(), Overlay { stored, newer });
+        Ok(Remains { v3, members, last, has_other_keys })
+    }
+}
+
+/// Stored rows, and changes of them. `None` removes a row.
+struct Overlay {
+    stored: Viewed,
+    newer: BTreeMap<Vec<u8>, Option<Bytes>>,
+}
+
+impl Rows for Overlay {
+    fn get(&self, row: &[u8]) -> Result<Option<Bytes>, Error> {
+        self.newer.get(row).map_or_else(|| self.stored.get(row), |value| Ok(value.clone()))
+    }
+
+    fn keys(&self, from: &[u8], to: &[u8], limit: usize) -> Vec<Vec<u8>> {
+        let newer = || self.newer.range(from.to_vec()..).take_while(|(row, _)| row[..] < *to);
+        let removed = newer().filter(|(_, value)| value.is_none()).count();
+        let mut rows = self.stored.keys(from, to, limit.saturating_add(removed));
+        rows.retain(|row| !self.newer.contains_key(row));
+        rows.extend(
+            newer().filter(|(_, value)| value.is_some()).take(limit).map(|it| it.0.clone()),
+        );
+        rows.sort_unstable();
+        rows.truncate(limit);
+        rows
+    }
+}

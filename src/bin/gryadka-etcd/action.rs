@@ -1,0 +1,43 @@
+//! The words of a command line that say what to do, as opposed to a member's settings.
+
+use std::ffi::OsString;
+use std::path::PathBuf;
+
+#[derive(Debug, PartialEq, Eq)]
+pub enum Action {
+    Serve,
+    Check,
+    Save(PathBuf),
+    Restore { file: PathBuf, drops_later_writes: bool },
+}
+
+impl Action {
+    /// Removes its words from the arguments.
+    pub fn take(words: &mut Vec<OsString>) -> Result<Action, String> {
+        if words.first().is_none_or(|word| word != "snapshot") {
+            return Ok(if take_flag(words, "check") { Action::Check } else { Action::Serve });
+        }
+        let drops_later_writes = words.get(1).is_some_and(|word| word == "restore")
+            && take_flag(words, "drop-later-writes");
+        let is_file = |word: &&OsString| !word.as_encoded_bytes().starts_with(b"-");
+        let file = words.get(2).filter(is_file).map(PathBuf::from);
+        let verb = words.get(1).map(|word| word.to_string_lossy().into_owned());
+        let action = match (verb.as_deref(), file) {
+            (Some("save"), Some(file)) => Action::Save(file),
+            (Some("restore"), Some(file)) => Action::Restore { file, drops_later_writes },
+            _ if take_flag(words, "help") || take_flag(words, "h") => {
+                *words = vec!["--help".into()];
+                return Ok(Action::Serve);
+            }
+            _ => return Err("expected `snapshot save FILE` or `snapshot restore FILE`".into()),
+        };
+        words.drain(..3);
+        Ok(action)
+    }
+}
+
+fn take_flag(words: &mut Vec<OsString>, name: &str) -> bool {
+    let count = words.len();
+    words.retain(|word| *word != *format!("--{name}") && *word != *format!("-{name}"));
+    words.len() < count
+}

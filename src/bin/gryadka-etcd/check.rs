@@ -1,0 +1,196 @@
+//! `--check`: all that would stop a switch from etcd, or behave differently. It changes nothing.
+
+mod peers;
+
+use std::io::ErrorKind;
+use std::path::Path;
+
+use gryadka::node::{self, StartError};
+use gryadka::tls::Tls;
+use rustix::fs::{Access, access, statvfs};
+
+use crate::certificates::Certificates;
+use crate::conversion::{Source, discard};
+use crate::given::Given;
+use crate::plan::Plan;
+use crate::start::check_empty;
+use crate::survey::{Found, survey};
+
+/// What the store adds to each version of a key, and keeps free to delete it.
+const RECORD_BYTES: u64 = 100;
+/// The store's open and next segment, and its reserve.
+const FIXED_BYTES: u64 = 160 << 20;
+const MAX_LISTED_KEYS: usize = 20;
+/// A running etcd may compact or cut its WAL while it is read.
+const ATTEMPTS: usize = 3;
+
+/// The findings.
+#[derive(Default)]
+pub struct Report {
+    problems: Vec<String>,
+    notes: Vec<String>,
+}
+
+/// Returns the text to print, and whether the switch will work.
+pub fn check(given: Given) -> (String, bool) {
+    let mut report = Report::default();
+    if let Some(plan) = report.plan(given) {
+        report.listeners(&plan);
+        let peer_tls = report.certificates(&plan);
+        report.directory(&plan, peer_tls);
+    }
+    let Report { problems, notes } = report;
+    let verdict = match problems.len() {
+        0 => "This member is ready for the switch.".into(),
+        1 => "This member is not ready: 1 problem.".into(),
+        count => format!("This member is not ready: {count} problems."),
+    };
+    let line =
+        |kind, text: &String| format!("{kind}: {}", text.replace(char::is_control, "\u{fffd}"));
+    let notes = notes.iter().map(|it| line("note", it));
+    let lines = notes.chain(problems.iter().map(|it| line("problem", it))).chain([verdict]);
+    (Vec::from_iter(lines).join("\n"), problems.is_empty())
+}
+
+impl Report {
+    /// Goes on without each setting that is rejected, to find the next.
+    fn plan(&mut self, mut given: Given) -> Option<Plan> {
+        let plan = loop {
+            match Plan::new(&given) {
+                Ok(plan) => break plan,
+                Err(why) => {
+                    let name = why.strip_prefix("--").and_then(|it| it.split_once(':'));
+                    let can_go_on = name.is_some_and(|(name, _)| given.unset(name));
+                    self.problems.push(why);
+                    can_go_on.then_some(())?;
+                }
+            }
+        };
+        self.notes.extend(plan.notes.iter().map(|(_, line)| line.clone()));
+        if plan.api.quota_bytes.is_none() {
+            self.notes.push("there is no quota unless --quota-backend-bytes is set".into());
+        }
+        if plan.forces_new_cluster {
+            self.notes
+                .push("--force-new-cluster skips 1,000,000,000 revisions at each start".into());
+        }
+        Some(plan)
+    }
+
+    /// etcd may be listening on them.
+    fn listeners(&mut self, plan: &Plan) {
+        for endpoint in &plan.listeners.endpoints {
+            match actix::System::new().block_on(async { node::try_endpoints(&[*endpoint]) }) {
+                Err(StartError::Listen { error, .. }) if error.kind() == ErrorKind::AddrInUse => {}
+                result => self.problems.extend(result.err().map(|error| error.to_string())),
+            }
+        }
+    }
+
+    /// Returns those of the peer side.
+    fn certificates(&mut self, plan: &Plan) -> Option<Tls> {
+        let mut load = |certificates: &Option<Certificates>| {
+            let mut certificates = certificates.clone()?;
+            let scratch = certificates.generated.as_ref().map(|_| tempfile::tempdir());
+            if let Some(Ok(scratch)) = &scratch {
+                self.notes.push("auto-tls generates new certificates".into());
+                certificates.own =
+                    (scratch.path().join("cert.pem"), scratch.path().join("key.pem"));
+            } else if let Some(Err(error)) = scratch {
+                self.problems.push(format!("cannot create a temporary directory: {error}"));
+                return None;
+            }
+            certificates.load().map_err(|why| self.problems.push(why)).ok()
+        };
+        let (client, peer) = (load(&plan.client_tls), load(&plan.peer_tls));
+        if client.is_some() {
+            let line = "clients' certificates cannot be checked from here; docs/replacing-etcd.md \
+                        lists the kinds that are rejected";
+            self.notes.push(line.into());
+        }
+        peer
+    }
+
+    fn directory(&mut self, plan: &Plan, peer_tls: Option<Tls>) {
+        let layout = &plan.member.layout;
+        for path in [layout.member(), layout.snap(), layout.wal()] {
+            let existing = existing(&path);
+            if let Err(error) = access(existing, Access::WRITE_OK) {
+                self.problems.push(format!("{} cannot be written: {error}", existing.display()));
+            }
+        }
+        match survey(layout, true) {
+            Err(why) => self.problems.push(why),
+            Ok(Found::Member | Found::Converted(_) | Found::Candidate(_)) => {
+                self.notes.push("this directory already belongs to gryadka-etcd".into());
+            }
+            Ok(Found::Nothing) => {
+                self.problems.push(check_empty(plan).err().unwrap_or_else(|| {
+                    let directory = layout.data_dir.display();
+                    format!("{directory} holds no data of etcd; pass the member's own --data-dir")
+                }))
+            }
+            Ok(Found::Etcd) => {
+                let mut attempts = (1..ATTEMPTS).map(|_| Report::of_data(plan));
+                let read = attempts.find(|(_, source)| source.is_some());
+                let (report, source) = read.unwrap_or_else(|| Report::of_data(plan));
+                self.problems.extend(report.problems);
+                self.notes.extend(report.notes);
+                if let Some((source, revision)) = source {
+                    peers::check(self, plan, (&source, revision), peer_tls);
+                }
+            }
+        }
+    }
+
+    /// Reads all of etcd's files. If that succeeds, it also returns them and their revision.
+    fn of_data(plan: &Plan) -> (Report, Option<(Source, i64)>) {
+        let mut report = Report::default();
+        let source = report.read(plan).map_err(|why| report.problems.push(why)).ok();
+        (report, source)
+    }
+
+    fn read(&mut self, plan: &Plan) -> Result<(Source, i64), String> {
+        let source = Source::open(&plan.member.layout, true)?;
+        self.problems.extend(source.obstacles());
+        self.notes.extend(source.omissions()?);
+        let (mut bytes, mut too_large) = (0, 0);
+        let inspect = |record: &mut mvcc::Record| {
+            bytes += RECORD_BYTES + (2 * record.kv.key.len() + record.kv.value.len()) as u64;
+            if let Err(error) = mvcc::check_size(&record.kv.key, &record.kv.value) {
+                too_large += 1;
+                self.problems.extend((too_large <= MAX_LISTED_KEYS).then(|| error.to_string()));
+                record.kv.value.clear();
+            }
+        };
+        let (digests, revision) = source.read_database(inspect, discard)?;
+        if too_large > MAX_LISTED_KEYS {
+            self.problems.push(format!("{} more are too large", too_large - MAX_LISTED_KEYS));
+        }
+        if source.history.is_restored {
+            let digest = digests.all;
+            self.notes
+                .push(format!("this is a restore; all members must show digest {digest:016x}"));
+        }
+        if plan.api.quota_bytes.is_some_and(|quota| bytes > quota) {
+            self.notes.push(format!("about {} MiB of data may exceed the quota", bytes >> 20));
+        }
+        // A snapshot for a member that lagged passes through a file on both sides.
+        let copies = if source.history.members.current.len() > 1 { 2 } else { 1 };
+        self.space(&plan.member.layout.member(), copies * bytes + FIXED_BYTES);
+        Ok((source, revision))
+    }
+
+    fn space(&mut self, directory: &Path, needed: u64) {
+        let Ok(disk) = statvfs(directory) else { return };
+        let free = disk.f_bavail.saturating_mul(disk.f_frsize);
+        let line =
+            format!("the switch needs up to {} MiB, and {} MiB are free", needed >> 20, free >> 20);
+        if free < needed { self.problems.push(line) } else { self.notes.push(line) }
+    }
+}
+
+/// The path itself, or the directory in which it would be created.
+fn existing(path: &Path) -> &Path {
+    path.ancestors().find(|it| it.exists()).unwrap_or(Path::new("."))
+}

@@ -1,0 +1,119 @@
+//! Whether the members will reach one another, and agree on their data.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use actix_web::http::StatusCode;
+use futures::future::{join, join_all};
+use gryadka::config::HttpUrl;
+use gryadka::rpc::Inquirer;
+use gryadka::tls::{self, Callers, Tls};
+use gryadka::{client, rpc};
+use serde_json::Value;
+use tokio_rustls::rustls::pki_types::ServerName;
+use tokio_rustls::{TlsAcceptor, TlsConnector};
+
+use super::Report;
+use crate::conversion::Source;
+use crate::founding::Origin;
+use crate::plan::Plan;
+
+/// Where etcd's peer listener hashes its keys up to a revision.
+const HASH_PATH: &str = "/members/hashKV";
+
+pub fn check(
+    report: &mut Report,
+    plan: &Plan,
+    (source, revision): (&Source, i64),
+    tls: Option<Tls>,
+) {
+    let (id, origin) = (source.history.id, source.members());
+    let tls = tls.filter(|_| plan.calls_peers_with_tls);
+    client::secure(client::Security { tls: tls.clone(), token: None });
+    rpc::wait_at_least(plan.member.election_timeout());
+    if !origin.members.contains_key(&id) {
+        report
+            .notes
+            .push(format!("member {id:x} has not finished joining, and will get a snapshot"));
+    }
+    if origin.members.len() < 2 {
+        return;
+    }
+    actix::System::new().block_on(async {
+        for url in origin.members.get(&id).into_iter().flatten() {
+            if let Some(tls) = &tls
+                && let Err(why) = shake_hands(tls, url).await
+            {
+                report
+                    .problems
+                    .push(format!("members will reject the peer certificate for {url}: {why}"));
+            }
+        }
+        if !source.directory.is_live() {
+            report
+                .notes
+                .push("etcd is not running here, so the other members were not asked".into());
+        } else if tls.is_some() || !plan.calls_peers_with_tls {
+            ask_members(report, id, &origin, revision).await;
+        }
+    });
+}
+
+/// Connects the member to itself in memory, which tries its certificate in both roles.
+async fn shake_hands(tls: &Tls, url: &HttpUrl) -> Result<(), String> {
+    let name = ServerName::try_from(url.host().to_owned()).map_err(|error| error.to_string())?;
+    let server = tls.server(Callers::All).expect("a member has its own certificate");
+    let (near, far) = tokio::io::duplex(1 << 20);
+    let connected = TlsConnector::from(tls.client()).connect(name, near);
+    let (connected, accepted) = join(connected, TlsAcceptor::from(server).accept(far)).await;
+    match (connected, accepted) {
+        (Err(error), _) => Err(error.to_string()),
+        (_, Err(error)) => Err(tls::rejection(&error).unwrap_or_else(|| error.to_string())),
+        _ => Ok(()),
+    }
+}
+
+async fn ask_members(report: &mut Report, own: u64, origin: &Origin, revision: i64) {
+    let inquirer = &Inquirer::default();
+    let asked = origin.members.iter().map(async |(id, urls)| {
+        let versions = join_all(urls.iter().map(|url| inquirer.get(url, "/version", ""))).await;
+        let failures =
+            urls.iter().zip(&versions).filter_map(|(url, it)| Some((url, it.as_ref().err()?)));
+        let failures = Vec::from_iter(
+            failures.map(|(url, why)| format!("member {id:x} at {url} does not respond: {why}")),
+        );
+        let url = urls.iter().zip(&versions).find(|(_, it)| it.is_ok()).map(|(url, _)| url);
+        let hash = match url {
+            Some(url) => hash(inquirer, url, revision).await,
+            None => None,
+        };
+        (*id, failures, url.is_some(), hash)
+    });
+    let (mut responding, mut hashes) = (BTreeSet::from([own]), BTreeMap::new());
+    for (id, failures, responds, hash) in join_all(asked).await {
+        report.notes.extend(failures);
+        responding.extend(responds.then_some(id));
+        hashes.extend(hash.map(|hash| (id, hash)));
+    }
+    if !origin.is_quorum(&responding) {
+        report.problems.push("no majority of the voters responds at its peer URLs".into());
+    }
+    for id in responding.iter().filter(|id| **id != own) {
+        match hashes.get(&own).zip(hashes.get(id)).filter(|(own, other)| own.0 == other.0) {
+            None => report.notes.push(format!("the data could not be compared with member {id:x}")),
+            Some((own, other)) if own == other => {}
+            Some(_) => report.problems.push(format!(
+                "etcd's data differs from that of member {id:x}; replace the member that \
+                 `etcdctl endpoint hashkv --cluster` shows in the minority"
+            )),
+        }
+    }
+}
+
+/// The compacted revision of a member, and the hash of its history from there to `revision`.
+async fn hash(inquirer: &Inquirer, url: &HttpUrl, revision: i64) -> Option<(i64, u64)> {
+    let request = serde_json::json!({ "revision": revision }).to_string();
+    let response = inquirer.get(url, HASH_PATH, &request).await.ok();
+    let (_, body) = response.filter(|(status, _)| *status == StatusCode::OK)?;
+    let body: Value = serde_json::from_slice(&body).ok()?;
+    Some((body["compact_revision"].as_i64().unwrap_or(0), body["hash"].as_u64()?))
+}

@@ -1,0 +1,97 @@
+//! What a member brings to a new cluster, and whether two members share one history.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use gryadka::config::HttpUrl;
+use gryadka::identity::{FeatureLevel, ReplicaId};
+use serde::{Deserialize, Serialize};
+
+/// The cluster as one member knows it, from etcd's log or from `--initial-cluster`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Origin {
+    /// With their peer URLs. One whose removal may not have been committed is among them.
+    pub members: BTreeMap<ReplicaId, Vec<HttpUrl>>,
+    pub voters: BTreeSet<ReplicaId>,
+    /// The voters before a change that may not have been committed.
+    pub committed_voters: BTreeSet<ReplicaId>,
+    pub removed: BTreeSet<ReplicaId>,
+    /// The newest feature level of its release.
+    pub level: u8,
+    pub data: Option<Data>,
+}
+
+/// What a member has converted.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Data {
+    /// The ID of etcd's cluster. A restore may repeat it.
+    pub cluster: u64,
+    pub is_restored: bool,
+    /// The term and the index of the last entry of etcd's log.
+    pub last: (u64, u64),
+    pub commit_index: u64,
+    /// The last entry that etcd's database has recorded.
+    pub applied_index: u64,
+    /// The revision of that database.
+    pub revision: i64,
+    /// A digest of its keys, history, leases, users and roles.
+    pub database: u64,
+    /// A digest of its live keys at each of its latest revisions.
+    pub recent: BTreeMap<u64, u64>,
+    /// A digest of the store's rows, once the log has been replayed.
+    pub state: u64,
+}
+
+impl Origin {
+    pub fn empty(members: BTreeMap<ReplicaId, Vec<HttpUrl>>) -> Origin {
+        let voters = BTreeSet::from_iter(members.keys().copied());
+        let (committed_voters, level) = (voters.clone(), FeatureLevel::NEWEST.number());
+        Origin { members, voters, committed_voters, removed: BTreeSet::new(), level, data: None }
+    }
+
+    /// A log with a higher one is more complete.
+    pub fn position(&self) -> (u64, u64) {
+        self.data.as_ref().map_or((0, 0), |data| data.last)
+    }
+
+    pub fn all_voters(&self) -> BTreeSet<ReplicaId> {
+        &self.voters | &self.committed_voters
+    }
+
+    /// It takes a majority both before and after an undecided change.
+    pub fn is_quorum(&self, ids: &BTreeSet<ReplicaId>) -> bool {
+        let has_majority =
+            |voters: &BTreeSet<_>| 2 * voters.intersection(ids).count() > voters.len();
+        has_majority(&self.voters) && has_majority(&self.committed_voters)
+    }
+
+    /// Whether the two members' stores are interchangeable.
+    pub fn has_state_of(&self, other: &Origin) -> bool {
+        let state = |it: &Origin| (it.level, it.data.as_ref().map(|data| data.state));
+        state(self) == state(other)
+    }
+}
+
+impl Data {
+    /// Why the two do not come from one history, if that shows. etcd's pages have no checksums.
+    pub fn difference(&self, other: &Data) -> Option<&'static str> {
+        let differs = |(at, digest)| other.recent.get(at).is_some_and(|it| it != digest);
+        let is_ahead = |one: &Data, other: &Data| {
+            one.applied_index <= other.applied_index && one.revision > other.revision
+        };
+        let is_final = |it: &Data| it.applied_index == it.last.1;
+        let must_be_equal = is_final(self) && is_final(other) && self.last == other.last;
+        if self.cluster != other.cluster {
+            Some("its data is of another etcd cluster")
+        } else if self.is_restored != other.is_restored {
+            Some("only one of the two has been restored from a snapshot")
+        } else if self.recent.iter().any(differs)
+            || is_ahead(self, other)
+            || is_ahead(other, self)
+            || must_be_equal && self.database != other.database
+        {
+            Some("etcd's data differs between the two")
+        } else {
+            None
+        }
+    }
+}

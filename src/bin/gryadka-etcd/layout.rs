@@ -1,0 +1,187 @@
+//! The data directory, and the guard that keeps etcd from using it.
+//!
+//! | path below `member/` | contents |
+//! |---|---|
+//! | `gryadka/` | this server's data |
+//! | `gryadka.converting/` | the same, until a conversion is complete |
+//! | `snap/db/` | the guard: a directory, which etcd and its tools cannot open as their database |
+//! | `snap/before-gryadka-N/`, `wal/before-gryadka-N/` | etcd's files |
+//! | `gryadka-before-restore-N/` | this server's data, after `snapshot restore` |
+//!
+//! etcd's files stay inside their directories, because each of these may be a mount point.
+
+use std::fs::{self, DirBuilder, File};
+use std::io::{self, ErrorKind};
+use std::os::unix::fs::DirBuilderExt;
+use std::path::{Path, PathBuf};
+
+use gryadka::store::sync_directory;
+
+const SET_ASIDE: &str = "before-gryadka";
+/// Takes the files of `snap/`, and gets its final name once those of `wal/` have moved too.
+const SETTING_ASIDE: &str = "before-gryadka.unfinished";
+const README: &str = "README";
+const EXPLANATION: &str = "\
+gryadka-etcd keeps this member's data in member/gryadka. This directory takes the place of etcd's
+database, so that etcd and its tools fail instead of finding old data or none. Do not delete it.
+
+To take a backup:    etcdctl snapshot save FILE
+To go back to etcd:  gryadka-etcd snapshot restore FILE, with this member's usual flags
+";
+
+/// Where a member keeps its files.
+#[derive(Clone, Debug)]
+pub struct Layout {
+    pub data_dir: PathBuf,
+    /// Where etcd keeps its WAL, if not in the data directory.
+    pub wal_dir: Option<PathBuf>,
+}
+
+impl Layout {
+    /// Operators delete it to reset a member.
+    pub fn member(&self) -> PathBuf {
+        self.data_dir.join("member")
+    }
+
+    pub fn own(&self) -> PathBuf {
+        self.member().join("gryadka")
+    }
+
+    pub fn staged(&self) -> PathBuf {
+        self.member().join("gryadka.converting")
+    }
+
+    pub fn snap(&self) -> PathBuf {
+        self.member().join("snap")
+    }
+
+    pub fn wal(&self) -> PathBuf {
+        self.wal_dir.clone().unwrap_or_else(|| self.member().join("wal"))
+    }
+
+    /// etcd's database, or the guard.
+    pub fn database(&self) -> PathBuf {
+        self.snap().join("db")
+    }
+
+    /// Keeps other processes of this program out.
+    pub fn lock(&self) -> Result<File, String> {
+        let file = File::open(&self.data_dir).map_err(failed(&self.data_dir))?;
+        match file.try_lock() {
+            Ok(()) => Ok(file),
+            Err(_) => Err(format!("{} is in use; stop its member first", self.data_dir.display())),
+        }
+    }
+
+    pub fn is_guarded(&self) -> bool {
+        self.database().is_dir()
+    }
+
+    /// Whether [`Layout::guard`] was interrupted after it had taken the database from etcd.
+    pub fn is_half_guarded(&self) -> bool {
+        self.snap().join(SETTING_ASIDE).exists() && !self.database().is_file()
+    }
+
+    /// Whether etcd or a restore has left anything that has not been set aside.
+    pub fn has_etcd_files(&self) -> Result<bool, String> {
+        if self.is_half_guarded() {
+            return Ok(false);
+        }
+        let has = |directory: PathBuf, is_etcds: fn(&str) -> bool| {
+            files(&directory).map(|names| names.iter().any(|name| is_etcds(name)))
+        };
+        Ok(has(self.snap(), |name| name == "db" || name.ends_with(".snap"))?
+            || has(self.wal(), |name| name.ends_with(".wal"))?
+            // `cp FILE member/snap/db` copies into the guard.
+            || has(self.database(), |name| name != README)?)
+    }
+
+    /// Sets etcd's files aside, and puts the guard in their place.
+    pub fn guard(&self) -> Result<(), String> {
+        let (snap, wal, database) = (self.snap(), self.wal(), self.database());
+        let unfinished = snap.join(SETTING_ASIDE);
+        let must_move = self.has_etcd_files()? || unfinished.exists();
+        if must_move {
+            create_private(&unfinished)?;
+            if database.is_file() {
+                rename(&database, &unfinished.join("db"))?;
+            }
+        }
+        if !database.join(README).exists() {
+            create_private(&database)?;
+            fs::write(database.join(README), EXPLANATION).map_err(failed(&database))?;
+        }
+        if must_move {
+            let finished = free_name(&snap.join(SET_ASIDE));
+            let of_wal = wal.join(finished.file_name().expect("it has a name"));
+            for name in files(&snap)? {
+                rename(&snap.join(&name), &unfinished.join(&name))?;
+            }
+            for name in
+                files(&wal)?.into_iter().filter(|it| it.contains(".wal") || it.ends_with(".tmp"))
+            {
+                create_private(&of_wal)?;
+                rename(&wal.join(&name), &of_wal.join(&name))?;
+            }
+            rename(&unfinished, &finished)?;
+            log::info!("etcd's files are now in {} and {}", finished.display(), of_wal.display());
+        }
+        Ok(())
+    }
+}
+
+/// The names of what is not a directory in `directory`; none if that is not one.
+pub fn files(directory: &Path) -> Result<Vec<String>, String> {
+    let entries = match fs::read_dir(directory) {
+        Err(error) if matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory) => {
+            return Ok(Vec::new());
+        }
+        entries => entries.and_then(Iterator::collect::<io::Result<Vec<_>>>),
+    };
+    let entries = entries.map_err(failed(directory))?.into_iter().filter(|it| !it.path().is_dir());
+    Ok(entries.filter_map(|it| it.file_name().into_string().ok()).collect())
+}
+
+/// `STEM-1`, `STEM-2` and so on.
+pub fn numbered(stem: &Path) -> impl Iterator<Item = PathBuf> {
+    (1..).map(move |number| {
+        let mut name = stem.as_os_str().to_owned();
+        name.push(format!("-{number}"));
+        name.into()
+    })
+}
+
+pub fn free_name(stem: &Path) -> PathBuf {
+    numbered(stem).find(|path| !path.exists()).expect("there are enough numbers")
+}
+
+/// Creates directories durably and, as etcd does, for their owner only.
+pub fn create_private(directory: &Path) -> Result<(), String> {
+    let created = std::path::absolute(directory).and_then(|directory| {
+        let missing: Vec<_> = directory.ancestors().take_while(|path| !path.exists()).collect();
+        DirBuilder::new().recursive(true).mode(0o700).create(&directory)?;
+        missing.iter().flat_map(|path| path.parent()).try_for_each(sync_directory)
+    });
+    created.map_err(|error| format!("{}: cannot be created: {error}", directory.display()))
+}
+
+/// Renames durably.
+pub fn rename(from: &Path, to: &Path) -> Result<(), String> {
+    let sync = |()| [to, from].into_iter().flat_map(Path::parent).try_for_each(sync_directory);
+    fs::rename(from, to).and_then(sync).map_err(failed(from))
+}
+
+/// Removes a directory durably, if it exists.
+pub fn remove(directory: &Path) -> Result<(), String> {
+    match fs::remove_dir_all(directory) {
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
+        removed => {
+            let sync = |()| directory.parent().map_or(Ok(()), sync_directory);
+            removed.and_then(sync).map_err(failed(directory))
+        }
+    }
+}
+
+pub fn failed(path: &Path) -> impl Fn(io::Error) -> String {
+    move |error| format!("{}: {error}", path.display())
+}

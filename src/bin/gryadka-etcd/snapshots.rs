@@ -1,0 +1,258 @@
+//! `snapshot save` and `snapshot restore`, on the directory of a stopped member.
+//!
+//! A restore stages etcd's files, sets this server's data aside, and replaces the guard by the
+//! database last. Until then etcd cannot start, and the command can be repeated from any point.
+
+mod comparison;
+
+use std::fs::{self, File};
+use std::io::{self, BufWriter, Write};
+use std::os::unix::fs::{MetadataExt, lchown};
+use std::path::{Path, PathBuf};
+
+use disk::Disk;
+use etcd_files::{Database, Listed, NewMember, Provenance, Snapshot, verify_hash};
+use gryadka::http::provenance;
+use gryadka::identity::Nonce;
+use gryadka::kv::DEFAULT_INDEX_BUMP;
+use gryadka::raft::{Remains, Store};
+use xxhash_rust::xxh3::Xxh3;
+
+use crate::conversion::Source;
+use crate::identity::{self, Identity, STORE};
+use crate::layout::{Layout, create_private, failed, files, free_name, numbered, remove, rename};
+use crate::plan::Member;
+use crate::survey::{self, Found, RECORD, Record, survey};
+
+const SET_ASIDE: &str = "gryadka-before-restore";
+/// In `snap/` and in `wal/`.
+const STAGED: &str = "restoring";
+
+/// What a stopped member of this server holds.
+struct Held {
+    id: u64,
+    provenance: Provenance,
+    remains: Remains,
+}
+
+impl Held {
+    /// `None` if the member has no cluster.
+    fn current(layout: &Layout) -> Result<Option<Held>, String> {
+        match survey(layout, false)? {
+            Found::Converted(identity) => {
+                identity.write(&layout.own()).and_then(|()| Held::read(&layout.own()))
+            }
+            Found::Member if identity::has_joined(&layout.own())? => Held::read(&layout.own()),
+            Found::Member | Found::Candidate(_) | Found::Etcd | Found::Nothing => Ok(None),
+        }
+    }
+
+    fn read(own: &Path) -> Result<Option<Held>, String> {
+        let Identity { id, .. } =
+            Identity::read(own)?.ok_or_else(|| Identity::unusable(own, "missing"))?;
+        let disk = Disk::open(&own.join(STORE)).map_err(|error| error.to_string())?;
+        let store = Store::open(disk, Nonce(rand::random()), None).map_err(|it| it.to_string())?;
+        let Some(cluster) = store.cluster() else { return Ok(None) };
+        let remains = store.into_remains()?;
+        Ok(Some(Held {
+            id,
+            provenance: provenance(cluster, remains.last, &remains.members),
+            remains,
+        }))
+    }
+}
+
+/// Writes all that the member holds, including entries whose outcome is unknown.
+pub fn save(Member { layout, .. }: &Member, file: &Path) -> Result<String, String> {
+    as_owner(layout, || {
+        let held = Held::current(layout)?.filter(|it| !it.provenance.members.is_empty());
+        let nothing =
+            || format!("{} holds no data of a gryadka-etcd cluster", layout.data_dir.display());
+        let Held { provenance, remains, .. } = held.ok_or_else(nothing)?;
+        let write = || {
+            let snapshot = Snapshot::with_provenance(&remains.v3, Some(provenance))?;
+            let mut out =
+                BufWriter::with_capacity(1 << 20, files::Replacement::begin(file, 0o600)?);
+            snapshot.write(&mut out)?;
+            out.flush()?;
+            out.into_parts().0.commit().map(|()| snapshot.revision())
+        };
+        let revision = write().map_err(failed(file))?;
+        let omitted = if remains.has_other_keys { ", without the v2 keys" } else { "" };
+        Ok(format!("Saved revision {revision} to {}{omitted}.", file.display()))
+    })
+}
+
+/// Leaves a directory from which etcd starts with the snapshot's data and the current members.
+pub fn restore(member: &Member, file: &Path, drops_later_writes: bool) -> Result<String, String> {
+    let (layout, opened) = (&member.layout, File::open(file).map_err(failed(file))?);
+    let has_hash = verify_hash(&opened).map_err(failed(file))?;
+    let data = Database::open(&opened).map_err(failed(file))?;
+    if !has_hash {
+        return Err(format!("{} has no hash; take it with `snapshot save`", file.display()));
+    }
+    as_owner(layout, || {
+        let saved = data.provenance().map_err(failed(file))?;
+        let current = Held::current(layout)?;
+        let is_own = current.is_some();
+        let etcd = if is_own { None } else { etcd_that_ran(layout)? };
+        // A member that was down during the switch has nothing that the others lack.
+        let was_down = |id| {
+            saved.iter().flat_map(|it| &it.members).any(|it| it.id == id && it.name.is_empty())
+        };
+        let stem = layout.member().join(SET_ASIDE);
+        let held = match (current, numbered(&stem).take_while(|it| it.exists()).last()) {
+            (None, Some(earlier)) if etcd.is_none() => Held::read(&earlier)?.filter(|held| {
+                let is_current =
+                    saved.as_ref().is_some_and(|it| it.cluster == held.provenance.cluster);
+                is_current || !was_down(held.id)
+            }),
+            (current, _) => current,
+        };
+        let members = members(held.as_ref().map(|it| &it.provenance), saved.as_ref());
+        let skipped_revisions = match drops_later_writes {
+            true => revisions_to_skip(held.as_ref(), &data).map_err(failed(file))?,
+            false => 0,
+        };
+        let cluster = cluster_id(&opened, members, skipped_revisions).map_err(failed(file))?;
+        let listed = match (&held, etcd) {
+            (Some(held), _) => members.iter().find(|it| it.id == held.id),
+            (None, Some((id, of))) if was_down(id) && of != cluster => {
+                members.iter().find(|it| it.id == id)
+            }
+            (None, Some(_)) => {
+                return Err(format!(
+                    "etcd has run on {}, and no gryadka-etcd cluster has since; see the table of \
+                     failures in docs/replacing-etcd.md",
+                    layout.data_dir.display()
+                ));
+            }
+            (None, None) => {
+                members.iter().find(|it| it.peer_urls.contains(&member.peer_url.to_string()))
+            }
+        };
+        let id = listed.ok_or("neither the snapshot nor the directory lists this member")?.id;
+        if let Some(held) = held.as_ref().filter(|_| !drops_later_writes) {
+            check_nothing_is_lost(held, &data)?;
+        }
+        install(layout, &NewMember { id, cluster, members, skipped_revisions }, &data, is_own)?;
+        let learners = match members.iter().filter(|it| it.is_learner).count() {
+            0 | 1 => String::new(),
+            count => format!(" From release 3.6 on, it needs --max-learners={count}."),
+        };
+        let count = members.len();
+        Ok(format!(
+            "Restored member {id:x} of {count} in cluster {cluster:x}; start etcd.{learners}"
+        ))
+    })
+}
+
+fn check_nothing_is_lost(held: &Held, snapshot: &Database) -> Result<(), String> {
+    let lacking = comparison::lacking(&held.remains.v3, &held.provenance, snapshot);
+    let (what, remedy) = match lacking.map_err(|error| error.to_string())? {
+        Some(what) => (what, "Take a snapshot here with `snapshot save`, or"),
+        None if held.remains.has_other_keys => {
+            ("v2 keys".into(), "Copy them with `gryadkactl backup`, and")
+        }
+        None => return Ok(()),
+    };
+    Err(format!(
+        "this member may have writes that the snapshot lacks: {what}. Nothing was changed. {remedy} \
+         pass --drop-later-writes; restore alike on every member"
+    ))
+}
+
+/// A round number, so that members which lag get the same, and no revision is used twice.
+fn revisions_to_skip(held: Option<&Held>, snapshot: &Database) -> io::Result<i64> {
+    let (step, revision) = (DEFAULT_INDEX_BUMP as i64, snapshot.live_keys(|_| Ok(()))?);
+    let ahead = held.map_or(0, |it| it.remains.v3.revision().saturating_sub(revision).max(0));
+    Ok((ahead + step / 2) / step * step + step)
+}
+
+/// The member and cluster ID of etcd's data in the directory, unless that is only a restore.
+fn etcd_that_ran(layout: &Layout) -> Result<Option<(u64, u64)>, String> {
+    if layout.snap().join(STAGED).join("db").exists() {
+        return Ok(None);
+    }
+    if layout.has_etcd_files()? {
+        let history = Source::open(layout, false)?.history;
+        return Ok((!history.is_restored).then_some((history.id, history.cluster)));
+    }
+    let candidate = survey::read::<Record>(&layout.own().join(RECORD))?.map(|it| it.candidate);
+    Ok(candidate.and_then(|it| Some((it.id, it.origin.data?.cluster))))
+}
+
+/// The newer list. That of a member that lagged may be outdated.
+fn members<'a>(own: Option<&'a Provenance>, saved: Option<&'a Provenance>) -> &'a [Listed] {
+    let is_newer = |saved: &&Provenance| {
+        own.is_none_or(|own| {
+            own.cluster == saved.cluster && own.members_position <= saved.members_position
+        })
+    };
+    saved.filter(is_newer).or(own).map_or(&[], |it| &it.members)
+}
+
+/// Members that were not restored alike get different IDs, so etcd keeps them apart.
+fn cluster_id(snapshot: &File, members: &[Listed], skipped_revisions: i64) -> io::Result<u64> {
+    use etcd_files::Source as _;
+    const HASH_BYTES: usize = 32;
+    let mut hash = Xxh3::with_seed(skipped_revisions.unsigned_abs());
+    hash.update(&snapshot.read(snapshot.size_bytes()? - HASH_BYTES as u64, HASH_BYTES)?);
+    for Listed { id, peer_urls, is_learner, .. } in members {
+        hash.update(&disk::encode(&(id, peer_urls, is_learner)));
+    }
+    Ok(hash.digest().max(1))
+}
+
+fn install(layout: &Layout, new: &NewMember, data: &Database, is_own: bool) -> Result<(), String> {
+    let [snap, wal] = [layout.snap(), layout.wal()].map(|it| it.join(STAGED));
+    layout.guard()?;
+    [&snap, &wal].into_iter().try_for_each(|it| remove(it).and_then(|()| create_private(it)))?;
+    if let Err(error) = new.write(data, &snap, &wal) {
+        // It may have filled the disk.
+        return remove(&snap).and(Err(error.to_string()));
+    }
+    give_back(layout)?;
+    match is_own {
+        true => rename(&layout.own(), &free_name(&layout.member().join(SET_ASIDE)))?,
+        false => remove(&layout.staged()).and_then(|()| remove(&layout.own()))?,
+    }
+    for (staged, place) in [(&wal, layout.wal()), (&snap, layout.snap())] {
+        for name in files(staged)?.into_iter().filter(|name| name != "db") {
+            rename(&staged.join(&name), &place.join(&name))?;
+        }
+    }
+    remove(&layout.database())?;
+    rename(&snap.join("db"), &layout.database())?;
+    remove(&snap).and_then(|()| remove(&wal))
+}
+
+/// Runs a command with the directory locked. Whatever root creates goes to the directory's owner.
+fn as_owner(
+    layout: &Layout,
+    run: impl FnOnce() -> Result<String, String>,
+) -> Result<String, String> {
+    let _lock = layout.lock()?;
+    let result = run();
+    let given = give_back(layout);
+    result.and_then(|said| given.map(|()| said))
+}
+
+fn give_back(layout: &Layout) -> Result<(), String> {
+    let owners = [layout.member(), layout.data_dir.clone()].map(|it| fs::metadata(it).ok());
+    let owner = owners.into_iter().flatten().find(|it| it.uid() != 0);
+    let Some(owner) = owner.filter(|_| rustix::process::geteuid().is_root()) else { return Ok(()) };
+    let mut paths: Vec<PathBuf> = [layout.member(), layout.snap(), layout.wal()].into();
+    // Each of these may be a symbolic link.
+    paths.iter_mut().for_each(|path| path.push("."));
+    while let Some(path) = paths.pop() {
+        let Ok(found) = fs::symlink_metadata(&path) else { continue };
+        if found.uid() == 0 && (found.is_dir() || found.nlink() == 1) {
+            lchown(&path, Some(owner.uid()), Some(owner.gid())).map_err(failed(&path))?;
+        }
+        if found.is_dir() {
+            paths.extend(fs::read_dir(&path).map_err(failed(&path))?.flatten().map(|it| it.path()));
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,47 @@
+//! Whether a snapshot has all that a member holds.
+
+use std::io;
+
+use etcd_files::{Database, Provenance};
+use etcd_proto::KeyValue;
+use mvcc::Reader;
+use prost::Message;
+use xxhash_rust::xxh3::xxh3_64;
+
+/// What the snapshot lacks, if anything. `own` says where the member's log ends.
+pub fn lacking(held: &Reader, own: &Provenance, snapshot: &Database) -> io::Result<Option<String>> {
+    // As in a Raft election, a more complete log has every committed entry of the other.
+    let saved = snapshot.provenance()?;
+    if saved.is_some_and(|it| it.cluster == own.cluster && it.position >= own.position) {
+        return Ok(None);
+    }
+    // Later entries need not be writes: leases are renewed, and leaders elected.
+    let digest = |kv: &KeyValue| xxh3_64(&kv.encode_to_vec());
+    let mut keys = 0_u64;
+    let revision = snapshot.live_keys(|kv| {
+        keys = keys.wrapping_add(digest(&kv));
+        Ok(())
+    })?;
+    let export = held.export().map_err(io::Error::other)?;
+    if export.revision != revision {
+        return Ok(Some(format!(
+            "it is at revision {}, and the snapshot at {revision}",
+            export.revision
+        )));
+    }
+    let leases = snapshot.leases()?;
+    if let Some(lease) = export.leases.iter().find(|it| !leases.contains_key(&it.id)) {
+        return Ok(Some(format!("lease {:x}", lease.id)));
+    }
+    for part in export {
+        keys = part.map_err(io::Error::other)?.iter().map(digest).fold(keys, u64::wrapping_sub);
+    }
+    let (own, saved) = (held.export_auth().map_err(io::Error::other)?, snapshot.auth()?);
+    let has_same_auth =
+        (own.enabled, own.users, own.roles) == (saved.enabled, saved.users, saved.roles);
+    Ok(match (keys, has_same_auth) {
+        (0, true) => None,
+        (0, false) => Some("its users or roles differ".into()),
+        _ => Some("its keys differ".into()),
+    })
+}

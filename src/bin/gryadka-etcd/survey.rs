@@ -1,0 +1,167 @@
+//! Decides whose data a directory holds. It never chooses between two candidates for that.
+
+use std::fs;
+use std::path::Path;
+use std::time::Duration;
+
+use disk::Disk;
+use gryadka::raft::Seeding;
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+
+use crate::conversion::{Source, discard};
+use crate::founding::{Candidate, Charter};
+use crate::identity::{self, Identity, STORE};
+use crate::layout::{Layout, failed, files};
+
+/// The [`Record`].
+pub const RECORD: &str = "founding.json";
+/// What release 0.3.0 wrote instead, when it left etcd's files in place.
+pub const CONVERTED: &str = "converted.json";
+/// Files that are copied without their times differ by less.
+const COPY_TIME: Duration = Duration::from_millis(500);
+
+/// An initial member's part in founding its cluster.
+#[derive(Serialize, Deserialize)]
+pub struct Record {
+    pub candidate: Candidate,
+    /// Once it is known to be chosen.
+    pub charter: Option<Charter>,
+}
+
+#[derive(Deserialize)]
+struct Converted {
+    id: u64,
+    members: std::collections::BTreeMap<u64, gryadka::config::HttpUrl>,
+    etcd_digest: u64,
+}
+
+/// What a start has to do with a directory.
+pub enum Found {
+    /// It belongs to a cluster, or is joining one.
+    Member,
+    /// The same, after a conversion by release 0.3.0. Any files of etcd are from before that.
+    Converted(Identity),
+    /// It goes on founding a cluster.
+    Candidate(Box<Record>),
+    /// etcd's files, and nothing of this server that anybody relies on.
+    Etcd,
+    Nothing,
+}
+
+impl Record {
+    /// Whether other members may rely on it.
+    fn is_binding(&self) -> bool {
+        self.charter.is_some() || self.candidate.promise != (0, 0)
+    }
+}
+
+/// Opening a store may write to it. With `is_dry`, it is taken to have served instead.
+pub fn survey(layout: &Layout, is_dry: bool) -> Result<Found, String> {
+    let (own, member, has_etcd_files) = (layout.own(), layout.member(), layout.has_etcd_files()?);
+    let has_served =
+        || if is_dry { Ok(own.join(STORE).exists()) } else { identity::has_joined(&own) };
+    let conflict = || {
+        format!(
+            "{0} holds both this server's data and newer files of etcd or of a restore, so each \
+             may hold writes that the other lacks. To serve etcd's data, move {0}/gryadka away on \
+             every member. To serve this server's, move {0}/snap and {1} away",
+            member.display(),
+            layout.wal().display()
+        )
+    };
+    let require_store = || match own.join(STORE).exists() {
+        true => Ok(()),
+        false => Err(format!(
+            "{} is gone; put it back, or remove this member from the cluster, delete member/, and \
+             add it again",
+            own.join(STORE).display()
+        )),
+    };
+    if let Some(converted) = read::<Converted>(&own.join(CONVERTED))? {
+        require_store()?;
+        return match (has_served()?, has_etcd_files) {
+            (false, true) => Ok(Found::Etcd),
+            (false, false) => Err(unfinished(&member)),
+            (true, true) if !is_left_over(layout, converted.etcd_digest, is_dry)? => {
+                Err(conflict())
+            }
+            (true, _) => {
+                let Converted { id, members, .. } = converted;
+                Ok(Found::Converted(Identity { id, members, join: false }))
+            }
+        };
+    }
+    if let Some(identity) = Identity::read(&own)? {
+        // The cluster itself rejects an emptied member that asks to join it.
+        if !identity.join {
+            require_store()?;
+        }
+        return match has_etcd_files {
+            true if has_served()? => Err(conflict()),
+            true => Ok(Found::Etcd),
+            false if identity.join || has_served()? => Ok(Found::Member),
+            false => Ok(Found::Nothing),
+        };
+    }
+    match read::<Record>(&own.join(RECORD))? {
+        None if own.join(STORE).exists() => Err(Identity::unusable(&own, "missing")),
+        Some(record) if has_etcd_files && record.is_binding() => Err(conflict()),
+        _ if has_etcd_files => Ok(Found::Etcd),
+        Some(record) if record.is_binding() || record.candidate.origin.data.is_some() => {
+            Ok(Found::Candidate(record.into()))
+        }
+        _ if layout.staged().exists() => Err(unfinished(&member)),
+        _ => Ok(Found::Nothing),
+    }
+}
+
+/// Whether etcd's files are still those that release 0.3.0 converted, perhaps defragmented.
+fn is_left_over(layout: &Layout, file_digest: u64, is_dry: bool) -> Result<bool, String> {
+    if !layout.database().exists() {
+        return Ok(true);
+    }
+    let source = match Source::open(layout, false) {
+        Ok(source) => source,
+        // An operator may have deleted a part of them.
+        Err(_) => {
+            let database = etcd_files::DataDirectory::open(&layout.data_dir, None).ok().flatten();
+            return Ok(database.is_some_and(|it| it.digest().is_ok_and(|it| it == file_digest)));
+        }
+    };
+    // Two restores of one snapshot have the same contents.
+    let time = |path: &Path| fs::metadata(path).and_then(|it| it.modified()).map_err(failed(path));
+    let converted_at = time(&layout.own().join(CONVERTED))? + COPY_TIME;
+    if source.history.is_restored && time(&layout.database())? > converted_at {
+        return Ok(false);
+    }
+    let is_identical = source.directory.digest().is_ok_and(|it| it == file_digest);
+    // Without the store, a defragmented file cannot be compared. etcd would have written its WAL.
+    if is_identical || is_dry {
+        let wal = files(&layout.wal())?.into_iter().map(|name| time(&layout.wal().join(name)));
+        return Ok(is_identical
+            || wal.flatten().all(|it| it <= converted_at) && source.history.applied_index > 0);
+    }
+    let (digests, _) = source.read_database(|_| (), discard)?;
+    let disk = Disk::open(&layout.own().join(STORE)).map_err(|error| error.to_string())?;
+    let converted = Seeding::converted_from(&disk).map_err(|error| error.to_string())?;
+    Ok(converted == Some((digests.all, source.history.last.1)))
+}
+
+fn unfinished(member: &Path) -> String {
+    format!(
+        "{} holds an unfinished conversion, but etcd's files are gone; put them back, or delete \
+         the directory to start empty",
+        member.display()
+    )
+}
+
+/// `None` if the file does not exist.
+pub fn read<T: DeserializeOwned>(path: &Path) -> Result<Option<T>, String> {
+    match fs::read(path) {
+        Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(None),
+        text => {
+            text.and_then(|text| Ok(serde_json::from_slice(&text)?)).map(Some).map_err(failed(path))
+        }
+    }
+}

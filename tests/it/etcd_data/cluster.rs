@@ -1,0 +1,102 @@
+//! Clusters that switch under faults. No member is started twice for that.
+
+use super::site::{ETCD, GRYADKA, Site};
+use crate::support::{request, wait_for_end, wait_until};
+
+fn add_learner(site: &Site) -> String {
+    let add = format!("member add m4 --learner --peer-urls {}", site.peer(4));
+    wait_until("a fourth member", || site.try_ctl(1, &add, b"").is_ok());
+    let cluster = Vec::from_iter((1..=4).map(|n| format!("m{n}={}", site.peer(n)))).join(",");
+    format!("--initial-cluster={cluster} --initial-cluster-state=existing")
+}
+
+#[test]
+fn a_majority_converts_with_a_lagging_member_and_clients_ride_through() {
+    let site = Site::new(3);
+    let mut etcds = [1, 2, 3].map(|number| site.start(ETCD, number, ""));
+    site.wait_for(1);
+    site.ctl(1, "put a early");
+    // etcd 3.4 stores a different hash on each member.
+    site.ctl(1, "user add app:secret");
+    let joining = add_learner(&site);
+    assert!(site.offline(1, "--check", "", 0).contains(&format!("{} does not", site.peer(4))));
+    site.stop(&mut etcds[0]);
+    site.wait_for(2);
+    site.ctl(2, "put a late");
+    site.wait_for(3);
+    let (before, members) = (site.contents(3, 1), site.ctl(2, "member list"));
+
+    // As with kubeadm, whose members' flags list only the earlier ones.
+    let start = |number, more: &str| {
+        let cluster = format!("--initial-cluster=m{number}={}", site.peer(number));
+        site.start(GRYADKA, number, &format!("{cluster} {more}"))
+    };
+    let probes = site.url(5);
+    let mut first = start(1, &format!("--listen-metrics-urls={probes}"));
+    etcds[1].kill();
+    let mut second = start(2, "");
+    wait_until("it waits for etcd to stop", || second.log().contains("still runs there"));
+    for (path, status) in [("/livez", 200), ("/readyz", 503)] {
+        let url = format!("{probes}{path}");
+        wait_until(path, || request("GET", &url, None).is_ok_and(|it| it.status == status));
+    }
+    etcds[2].kill();
+    site.wait_for(1);
+    assert_eq!(site.contents(1, 1), before);
+    let watch = site.watch("a");
+    wait_until("the history", || watch.log().contains("late"));
+
+    // Alone, a member takes no gRPC calls: it would have to end the watch.
+    first.kill();
+    second.kill();
+    let first = start(1, "");
+    wait_until("it has no quorum", || first.log().contains("waiting for a majority"));
+    assert!(
+        site.try_ctl(1, "endpoint status --command-timeout=1s --dial-timeout=1s", b"").is_err()
+    );
+    let _others = [2, 3].map(|number| start(number, ""));
+    site.wait_for(3);
+    assert_eq!(site.contents(3, 1), before);
+    wait_until("etcd's member list", || site.ctl(1, "member list") == members);
+    site.ctl(3, "put a last");
+    wait_until("the watch goes on", || watch.log().contains("last"));
+
+    let _fourth = site.start(GRYADKA, 4, &joining);
+    let read = || site.try_ctl(4, "get a --consistency=s", b"");
+    wait_until("the converted keys on the learner", || read().is_ok_and(|it| it == "a\nlast\n"));
+}
+
+#[test]
+fn a_majority_founds_a_cluster_over_the_urls_that_work_but_not_beside_an_earlier_one() {
+    let site = Site::new(3);
+    // Nothing listens at the first URL of each member.
+    let urls = |number| [format!("{}0", site.url(number).trim_end_matches('9')), site.peer(number)];
+    let listed = (1..=3).flat_map(|number| urls(number).map(|url| format!("m{number}={url}")));
+    let cluster = Vec::from_iter(listed).join(",");
+    let start = |number| {
+        let own = urls(number).join(",");
+        let flags = format!("--initial-cluster={cluster} --initial-advertise-peer-urls={own}");
+        site.start(GRYADKA, number, &flags)
+    };
+    let mut members = vec![start(1), start(2)];
+    site.wait_for(1);
+    site.ctl(1, "put a 1");
+    members.push(start(3));
+    site.wait_for(3);
+    assert_eq!(site.ctl(3, "get a"), "a\n1\n");
+
+    members[0].kill();
+    assert!(site.shell("rm -r 1"));
+    let mut emptied = start(1);
+    assert_eq!(wait_for_end(&mut emptied).code(), Some(1));
+    assert!(emptied.log().contains("its data is gone"), "{}", emptied.log());
+
+    members[1].kill();
+    assert!(site.shell("rm -r 2"));
+    let emptied = [1, 2].map(start);
+    wait_until("both wait", || emptied.iter().all(|it| it.log().contains("its data is gone")));
+    assert!(!site.path("1/member/gryadka/founding.json").exists());
+    members[2].kill();
+    site.wait_for(1);
+    assert_eq!(site.ctl(1, "get a"), "");
+}
