@@ -12,7 +12,7 @@ from itertools import pairwise
 from pathlib import Path
 from typing import Any
 
-from harness import b64, figure, say, wait_for, workspace
+from harness import b64, figure, wait_for, workspace
 from kube_checks import BOTH, DIRECT, resource, rv, same
 from kube_control_plane import ControlPlane
 from stores import Client, Store, etcd_program
@@ -28,7 +28,6 @@ class Members(Store):
     def __init__(self, parent: Path) -> None:
         super().__init__("etcd", parent)
         self.program = etcd_program("etcd")
-        self.restarts = 0
 
     def stop(self, pause: float | None = None) -> None:
         """With `pause`, each member has that long to see writes that the one before it misses."""
@@ -46,19 +45,14 @@ class Members(Store):
             self._start(node)
         self._wait_until_healthy()
 
-    def restore(self, snapshot: Path) -> None:
-        def on(node: int) -> None:
-            words = self._command(node)
-            wanted = ("--name", "--initial-cluster", "--initial-advertise-peer-urls")
-            flags = [f"{flag}={words[words.index(flag) + 1]}" for flag in wanted]
-            data = self.directory / f"n{node + 1}.etcd"
-            data.rename(data.with_suffix(".old"))
-            flags.append(f"--data-dir={data}")
-            command = [etcd_program("etcdutl"), "snapshot", "restore", snapshot, *flags]
-            subprocess.run(command, cwd=self.directory, check=True, capture_output=True)
+    def offline(self, node: int, verb: str, snapshot: Path) -> None:
+        program, flags = self.binaries / "gryadka-etcd", self._command(node)[1:]
+        command = [program, "snapshot", verb, snapshot, *flags]
+        subprocess.run(command, cwd=self.directory, check=True, stdout=subprocess.DEVNULL)
 
+    def restore(self, snapshot: Path) -> None:
         with ThreadPoolExecutor() as pool:
-            list(pool.map(on, self.nodes))
+            list(pool.map(lambda node: self.offline(node, "restore", snapshot), self.nodes))
 
     def peak_memory_mib(self) -> float:
         """Of the largest member."""
@@ -71,11 +65,7 @@ class Members(Store):
 
     def _wait_until_healthy(self) -> None:
         def reads(node: int) -> bool:
-            if self.processes[node].poll() is not None:
-                log = (self.directory / f"n{node + 1}.log").read_text()
-                assert "Start this member again" in log[-1000:], log[-1000:]
-                self.restarts += 1
-                self._start(node)
+            assert self.processes[node].poll() is None, f"member {node} exited"
             with closing(Client(self.ports[node], timeout=2)) as client:
                 body = json.dumps({"key": b64(b"probe")}).encode()
                 return client.send("POST", "/v3/kv/range", body)[0] == 200
@@ -170,7 +160,6 @@ def run(kube: ControlPlane, members: Members, keys: int, pause: float | None) ->
     stopped = time.monotonic()
     members.run(members.binaries / "gryadka-etcd")
     report("to gryadka-etcd", since, stopped)
-    say(f"members that lagged and were started again: {members.restarts}")
 
     since, snapshot = len(writer.done), members.directory / "snapshot.db"
     with writer.writing:
@@ -183,19 +172,15 @@ def run(kube: ControlPlane, members: Members, keys: int, pause: float | None) ->
 
 
 def save_last_snapshot(members: Members, snapshot: Path) -> None:
-    """The API server writes by itself, so the snapshot is taken once there is no quorum.
-
-    The leader stays, because it has applied every acknowledged write.
-    """
+    """The leader stops last, so that it has every entry of the others."""
     leader = members.leader()
     followers = [members.processes[node] for node in members.nodes if node != leader]
     for process in followers:
         process.terminate()
     for process in followers:
         process.wait()
-    save = [etcd_program("etcdctl"), "--endpoints", members.urls[leader], "snapshot", "save"]
-    subprocess.run([*save, snapshot], check=True, capture_output=True)
     members.stop()
+    members.offline(leader, "save", snapshot)
 
 
 def main() -> None:

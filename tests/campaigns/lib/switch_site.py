@@ -1,0 +1,176 @@
+"""Members that run etcd or gryadka-etcd on one directory, and the clients of a switch."""
+
+import http.client
+import json
+import os
+import random
+import subprocess
+import threading
+import time
+from base64 import b64decode
+from contextlib import closing, suppress
+from pathlib import Path
+from typing import Any
+
+from harness import b64
+
+ENVIRONMENT = {"PATH": os.environ["PATH"], "ETCDCTL_API": "3"}
+PASSWORD = "secret"
+
+
+class Site:
+    """Up to four members on a loopback address of their own."""
+
+    def __init__(self, directory: Path, host: str, etcd: Path, snapshot_count: int) -> None:
+        self.directory, self.host, self.etcd = directory, host, etcd
+        self.snapshot_count = snapshot_count
+        self.has_auth = False
+        self.processes: dict[int, subprocess.Popen[bytes]] = {}
+        self.tokens: dict[int, str] = {}
+        self.kills = 0
+
+    def peer(self, member: int) -> str:
+        return f"http://{self.host}:{2380 + 10 * member}"
+
+    def client(self, member: int) -> str:
+        return f"http://{self.host}:{2379 + 10 * member}"
+
+    def flags(self, member: int) -> list[str]:
+        cluster = ",".join(f"m{n}={self.peer(n)}" for n in range(max(3, member + 1)))
+        return [
+            f"--name=m{member}",
+            f"--data-dir=m{member}",
+            f"--listen-client-urls={self.client(member)}",
+            f"--advertise-client-urls={self.client(member)}",
+            f"--listen-peer-urls={self.peer(member)}",
+            f"--initial-advertise-peer-urls={self.peer(member)}",
+            f"--initial-cluster={cluster}",
+            f"--initial-cluster-state={'new' if member < 3 else 'existing'}",
+            f"--snapshot-count={self.snapshot_count}",
+            "--bcrypt-cost=4",
+        ]
+
+    def spawn(self, words: list[Any], log: str) -> subprocess.Popen[bytes]:
+        with (self.directory / log).open("ab") as out:
+            return subprocess.Popen(
+                words, cwd=self.directory, env=ENVIRONMENT, stdout=out, stderr=out
+            )
+
+    def start(self, member: int, *program: Any) -> None:
+        self.processes[member] = self.spawn([*program, *self.flags(member)], f"m{member}.log")
+
+    def run(self, member: int, *words: Any) -> int:
+        """Runs a command with the member's flags, and returns its status."""
+        return self.spawn([*words, *self.flags(member)], f"m{member}.log").wait()
+
+    def supervise(self, program: Path) -> None:
+        """Like `Restart=on-abnormal`."""
+        for member, process in list(self.processes.items()):
+            status = process.poll()
+            assert status in (None, -9), f"member {member} exited with {status}"
+            if status is not None:
+                self.kills += 1
+                self.start(member, program)
+
+    def stop(self, member: int, signal: int) -> None:
+        process = self.processes.pop(member)
+        process.send_signal(signal)
+        process.wait()
+
+    def close(self) -> None:
+        for member in list(self.processes):
+            self.stop(member, 9)
+
+    def call(self, member: int, path: str, **request: object) -> Any:
+        """The response of the JSON gateway, or None."""
+        if self.has_auth and member not in self.tokens:
+            login = self._post(member, "auth/authenticate", {"name": "root", "password": PASSWORD})
+            if not login:
+                return None
+            self.tokens[member] = login["token"]
+        response = self._post(member, path, request, self.tokens.get(member))
+        if response is None:
+            self.tokens.pop(member, None)
+        return response
+
+    def _post(self, member: int, path: str, request: object, token: str | None = None) -> Any:
+        connection = http.client.HTTPConnection(self.host, 2379 + 10 * member, timeout=2)
+        with closing(connection), suppress(OSError, http.client.HTTPException):
+            headers = {"Authorization": token} if token else {}
+            connection.request("POST", f"/v3/{path}", json.dumps(request), headers)
+            response = connection.getresponse()
+            if response.status == 200:
+                return json.load(response)
+        return None
+
+
+class Writer(threading.Thread):
+    """Writes one new key after another through any voter, and records what is acknowledged."""
+
+    def __init__(self, site: Site, name: str, seed: int) -> None:
+        super().__init__(daemon=True)
+        self.site, self.prefix, self.dice = site, f"w/{name}/", random.Random(seed)
+        self.revisions: dict[str, int] = {}
+        self.leases: list[int] = []
+        self.users: list[str] = []
+        self.stopping = threading.Event()
+        self.start()
+
+    def run(self) -> None:
+        for number in range(10**9):
+            if self.stopping.wait(0.005 if self.write(number) else 0.05):
+                return
+
+    def write(self, number: int) -> bool:
+        member, key, kind = self.dice.randrange(3), f"{self.prefix}{number}", self.dice.random()
+        put = {"key": b64(key.encode()), "value": b64(b"v" * self.dice.choice([1, 100, 3000]))}
+        if kind < 0.05:
+            response = self.site.call(member, "lease/grant", TTL=3600)
+            self.leases.extend([int(response["ID"])] if response else [])
+        elif kind < 0.07:
+            response = self.site.call(member, "auth/user/add", name=key, password=PASSWORD)
+            self.users.extend([key] if response else [])
+        else:
+            absent = [{"key": put["key"], "target": "VERSION", "version": 0}]
+            txn = {"compare": absent, "success": [{"request_put": put}]}
+            leased = {**put, "lease": self.leases[-1] if self.leases else 0}
+            path, request = ("kv/txn", txn) if kind < 0.4 else ("kv/put", leased)
+            if response := self.site.call(member, path, **request):
+                self.revisions[key] = int(response["header"]["revision"])
+        return bool(response)
+
+
+class Watch:
+    """`etcdctl watch` on all voters, from the first revision."""
+
+    def __init__(self, site: Site, etcdctl: Path) -> None:
+        self.site, self.etcdctl = site, etcdctl
+        self.resume()
+
+    def resume(self) -> None:
+        seen = self.events()
+        endpoints = ",".join(self.site.client(member) for member in range(3))
+        words = [self.etcdctl, f"--endpoints={endpoints}", "--dial-timeout=60s", "-wjson"]
+        words += [f"--user=root:{PASSWORD}"] * self.site.has_auth
+        words += ["watch", "--prefix", "w/", f"--rev={seen[-1][1] + 1 if seen else 1}"]
+        self.process = self.site.spawn(words, "watch.log")
+
+    def events(self) -> list[tuple[str, int]]:
+        log = self.site.directory / "watch.log"
+        lines = log.read_text().split("\n")[:-1] if log.exists() else []
+        responses = (json.loads(line) for line in lines if line.startswith('{"Header"'))
+        pairs = (event["kv"] for it in responses for event in it["Events"] or [])
+        return [(b64decode(it["key"]).decode(), it["mod_revision"]) for it in pairs]
+
+    def last_words(self) -> str:
+        lines = (self.site.directory / "watch.log").read_text().splitlines()
+        return " ".join(it for it in lines[-3:] if not it.startswith("{"))[-150:]
+
+    def close(self) -> None:
+        self.process.kill()
+        self.process.wait()
+
+
+def pause(dice: random.Random, longest: float) -> None:
+    """Half of the time there is none."""
+    time.sleep(dice.choice([0, dice.uniform(0, longest)]))
