@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use crate::conversion::{Source, discard};
 use crate::founding::{Candidate, Charter};
 use crate::identity::{self, Identity, STORE};
-use crate::layout::{Layout, failed, files};
+use crate::layout::{Layout, failed};
 
 /// The [`Record`].
 pub const RECORD: &str = "founding.json";
@@ -56,7 +56,8 @@ impl Record {
     }
 }
 
-/// Opening a store may write to it. With `is_dry`, it is taken to have served instead.
+/// Opening a store may write to it. With `is_dry`, it is taken to have served instead, and any
+/// change of etcd's database counts as newer data.
 pub fn survey(layout: &Layout, is_dry: bool) -> Result<Found, String> {
     let (own, member, has_etcd_files) = (layout.own(), layout.member(), layout.has_etcd_files()?);
     let has_served =
@@ -136,11 +137,8 @@ fn is_left_over(layout: &Layout, file_digest: u64, is_dry: bool) -> Result<bool,
         return Ok(false);
     }
     let is_identical = source.directory.digest().is_ok_and(|it| it == file_digest);
-    // Without the store, a defragmented file cannot be compared. etcd would have written its WAL.
     if is_identical || is_dry {
-        let wal = files(&layout.wal())?.into_iter().map(|name| time(&layout.wal().join(name)));
-        return Ok(is_identical
-            || wal.flatten().all(|it| it <= converted_at) && source.history.applied_index > 0);
+        return Ok(is_identical);
     }
     let (digests, _) = source.read_database(|_| (), discard)?;
     let disk = Disk::open(&layout.own().join(STORE)).map_err(|error| error.to_string())?;
