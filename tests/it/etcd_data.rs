@@ -3,6 +3,7 @@
 //! `ETCD_BIN` selects another release of etcd than the one on `PATH`.
 
 mod cluster;
+mod kills;
 mod leftovers;
 mod site;
 mod way_back;
@@ -176,6 +177,12 @@ fn the_check_predicts_each_refusal_and_etcd_still_starts_afterwards() {
     {
         assert!(report.contains(line), "{report}");
     }
+
+    let weak = "openssl req -x509 -newkey rsa:1024 -nodes -keyout ca.key -out ca.pem -subj /CN=ca";
+    assert!(site.shell(weak));
+    let tls = "--auto-tls --trusted-ca-file=ca.pem --listen-client-urls=";
+    let tls = &format!("{tls}{}", site.url(1).replace("http", "https"));
+    assert!(site.offline(1, "--check", tls, 1).contains("1 of 1 CAs"));
 
     let log = "1/member/wal/0000000000000000-0000000000000000.wal";
     for (file, why) in [("1/member/snap/db", "db: it is truncated"), (log, ".wal: it is corrupt")] {

@@ -165,10 +165,7 @@ impl DataDirectory {
             return Err(in_file(&self.wal)(corrupt(why)));
         }
         log.snapshots.clone_from(snapshots);
-        let history = History::new(log, v2, applied_index, &recorded);
-        let mut history = history.map_err(in_file(&self.wal))?;
-        history.has_storage_version = is_valid;
-        Ok(history)
+        History::new(log, v2, applied_index, &recorded).map_err(in_file(&self.wal))
     }
 
     /// The indices of the snapshots that count. A crash may have left files of later ones.

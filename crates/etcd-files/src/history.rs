@@ -27,8 +27,6 @@ pub struct History {
     pub last: (u64, u64),
     /// Whether the directory comes from a restore, and has had no leader since.
     pub is_restored: bool,
-    /// Whether the database is of etcd 3.6 or later.
-    pub has_storage_version: bool,
     /// The members as of `commit_index`.
     pub committed_members: Members,
     /// The members as of the last entry.

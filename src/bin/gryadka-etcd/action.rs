@@ -38,6 +38,8 @@ impl Action {
 
 fn take_flag(words: &mut Vec<OsString>, name: &str) -> bool {
     let count = words.len();
-    words.retain(|word| *word != *format!("--{name}") && *word != *format!("-{name}"));
+    let forms =
+        ["-", "--"].map(|dashes| [format!("{dashes}{name}"), format!("{dashes}{name}=true")]);
+    words.retain(|word| forms.iter().flatten().all(|form| word != form.as_str()));
     words.len() < count
 }

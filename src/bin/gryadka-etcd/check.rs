@@ -1,5 +1,6 @@
 //! `--check`: all that would stop a switch from etcd, or behave differently. It changes nothing.
 
+mod authorities;
 mod peers;
 
 use std::io::ErrorKind;
@@ -9,7 +10,7 @@ use gryadka::node::{self, StartError};
 use gryadka::tls::Tls;
 use rustix::fs::{Access, access, statvfs};
 
-use crate::certificates::Certificates;
+use crate::certificates::{Authorities, Certificates};
 use crate::conversion::{Source, discard};
 use crate::given::Given;
 use crate::plan::Plan;
@@ -100,7 +101,14 @@ impl Report {
                 self.problems.push(format!("cannot create a temporary directory: {error}"));
                 return None;
             }
-            certificates.load().map_err(|why| self.problems.push(why)).ok()
+            if let Authorities::File(file) = &certificates.authorities {
+                authorities::check(self, file);
+            }
+            let explain = |why: String| match why.contains("parse private key") {
+                true => format!("{why}; {}", authorities::KINDS),
+                false => why,
+            };
+            certificates.load().map_err(|why| self.problems.push(explain(why))).ok()
         };
         let (client, peer) = (load(&plan.client_tls), load(&plan.peer_tls));
         if client.is_some() {

@@ -21,6 +21,8 @@ use crate::plan::CLUSTER;
 
 /// The operator's consent to convert without etcd's v2 keys.
 const SKIP_V2: &str = "GRYADKA_SKIP_V2_KEYS";
+/// With what `Disk::has_space_for` adds, a little more than the store's reserve.
+const HEADROOM_BYTES: u64 = 20 << 20;
 
 /// etcd's files, with the log already read.
 pub struct Source {
@@ -139,11 +141,15 @@ impl Source {
         }
         self.omissions()?.iter().for_each(|line| log::warn!("{line}"));
         let history = &self.history;
-        let mut seeding = Seeding::new(open_store(store, history.id)?).map_err(unwritable)?;
+        let disk = open_store(store, history.id)?;
+        let mut seeding = Seeding::new(disk.clone()).map_err(unwritable)?;
         let (Digests { all, recent }, revision) =
             self.read_database(|_| (), |it| seeding.add(it))?;
         let state = self.replay(&mut seeding, all, bcrypt_cost)?;
         seeding.sync().map_err(unwritable)?;
+        if !disk.has_space_for(HEADROOM_BYTES + disk.cleaning_bytes() + disk.deletion_bytes()) {
+            return Err("the converted store would have no room for writes; --check shows the space that it needs".into());
+        }
         log::info!(
             "etcd's member {:x} is one of {}, with revision {revision} in its database and {} later \
              requests in its log",
@@ -189,11 +195,7 @@ impl Source {
             return Ok(hash.digest());
         }
         let alarms = self.directory.read(|it| it.alarms()).map_err(unreadable)?;
-        let replay = Replay::new(
-            &seeding.rows().map_err(unwritable)?,
-            alarms,
-            self.history.has_storage_version,
-        );
+        let replay = Replay::new(&seeding.rows().map_err(unwritable)?, alarms);
         let mut replay = replay.map_err(|error| error.to_string())?;
         for (index, change) in &self.history.changes {
             let request = with_hashed_password(change, bcrypt_cost)?;

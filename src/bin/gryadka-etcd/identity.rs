@@ -94,6 +94,11 @@ pub fn has_joined(directory: &Path) -> Result<bool, String> {
     Ok(has_joined)
 }
 
+/// An empty directory is no store: it may be a mount point without its volume.
+pub fn has_store(directory: &Path) -> bool {
+    directory.join(STORE).join("manifest").exists()
+}
+
 pub fn note_joined(directory: &Path) {
     let _ = fs::write(directory.join(JOINED), "");
 }

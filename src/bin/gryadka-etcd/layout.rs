@@ -77,6 +77,11 @@ impl Layout {
         self.database().is_dir()
     }
 
+    /// Whether files of etcd have ever been set aside here.
+    pub fn has_set_aside(&self) -> bool {
+        last_numbered(&self.snap().join(SET_ASIDE)).is_some()
+    }
+
     /// Whether [`Layout::guard`] was interrupted after it had taken the database from etcd.
     pub fn is_half_guarded(&self) -> bool {
         self.snap().join(SETTING_ASIDE).exists() && !self.database().is_file()
@@ -142,17 +147,20 @@ pub fn files(directory: &Path) -> Result<Vec<String>, String> {
     Ok(entries.filter_map(|it| it.file_name().into_string().ok()).collect())
 }
 
-/// `STEM-1`, `STEM-2` and so on.
-pub fn numbered(stem: &Path) -> impl Iterator<Item = PathBuf> {
-    (1..).map(move |number| {
-        let mut name = stem.as_os_str().to_owned();
-        name.push(format!("-{number}"));
-        name.into()
-    })
+/// Of the paths `STEM-1`, `STEM-2` and so on, the last one that exists.
+pub fn last_numbered(stem: &Path) -> Option<(u64, PathBuf)> {
+    let prefix = format!("{}-", stem.file_name()?.to_str()?);
+    let numbered = |entry: fs::DirEntry| {
+        Some((entry.file_name().to_str()?.strip_prefix(&prefix)?.parse().ok()?, entry.path()))
+    };
+    fs::read_dir(stem.parent()?).ok()?.flatten().filter_map(numbered).max()
 }
 
+/// The path after that one.
 pub fn free_name(stem: &Path) -> PathBuf {
-    numbered(stem).find(|path| !path.exists()).expect("there are enough numbers")
+    let mut name = stem.as_os_str().to_owned();
+    name.push(format!("-{}", last_numbered(stem).map_or(0, |it| it.0).saturating_add(1)));
+    name.into()
 }
 
 /// Creates directories durably and, as etcd does, for their owner only.

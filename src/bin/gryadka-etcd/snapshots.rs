@@ -20,7 +20,9 @@ use xxhash_rust::xxh3::Xxh3;
 
 use crate::conversion::Source;
 use crate::identity::{self, Identity, STORE};
-use crate::layout::{Layout, create_private, failed, files, free_name, numbered, remove, rename};
+use crate::layout::{
+    Layout, create_private, failed, files, free_name, last_numbered, remove, rename,
+};
 use crate::plan::Member;
 use crate::survey::{self, Found, RECORD, Record, survey};
 
@@ -100,9 +102,8 @@ pub fn restore(member: &Member, file: &Path, drops_later_writes: bool) -> Result
         let was_down = |id| {
             saved.iter().flat_map(|it| &it.members).any(|it| it.id == id && it.name.is_empty())
         };
-        let stem = layout.member().join(SET_ASIDE);
-        let held = match (current, numbered(&stem).take_while(|it| it.exists()).last()) {
-            (None, Some(earlier)) if etcd.is_none() => Held::read(&earlier)?.filter(|held| {
+        let held = match (current, last_numbered(&layout.member().join(SET_ASIDE))) {
+            (None, Some((_, earlier))) if etcd.is_none() => Held::read(&earlier)?.filter(|held| {
                 let is_current =
                     saved.as_ref().is_some_and(|it| it.cluster == held.provenance.cluster);
                 is_current || !was_down(held.id)
@@ -117,9 +118,7 @@ pub fn restore(member: &Member, file: &Path, drops_later_writes: bool) -> Result
         let cluster = cluster_id(&opened, members, skipped_revisions).map_err(failed(file))?;
         let listed = match (&held, etcd) {
             (Some(held), _) => members.iter().find(|it| it.id == held.id),
-            (None, Some((id, of))) if was_down(id) && of != cluster => {
-                members.iter().find(|it| it.id == id)
-            }
+            (None, Some((id, false))) if was_down(id) => members.iter().find(|it| it.id == id),
             (None, Some(_)) => {
                 return Err(format!(
                     "etcd has run on {}, and no gryadka-etcd cluster has since; see the table of \
@@ -169,17 +168,18 @@ fn revisions_to_skip(held: Option<&Held>, snapshot: &Database) -> io::Result<i64
     Ok((ahead + step / 2) / step * step + step)
 }
 
-/// The member and cluster ID of etcd's data in the directory, unless that is only a restore.
-fn etcd_that_ran(layout: &Layout) -> Result<Option<(u64, u64)>, String> {
+/// The member ID in etcd's data, unless that is only a restore, and whether etcd may have run on it
+/// since an earlier way back.
+fn etcd_that_ran(layout: &Layout) -> Result<Option<(u64, bool)>, String> {
     if layout.snap().join(STAGED).join("db").exists() {
         return Ok(None);
     }
     if layout.has_etcd_files()? {
         let history = Source::open(layout, false)?.history;
-        return Ok((!history.is_restored).then_some((history.id, history.cluster)));
+        return Ok((!history.is_restored).then_some((history.id, layout.has_set_aside())));
     }
     let candidate = survey::read::<Record>(&layout.own().join(RECORD))?.map(|it| it.candidate);
-    Ok(candidate.and_then(|it| Some((it.id, it.origin.data?.cluster))))
+    Ok(candidate.filter(|it| it.origin.data.is_some()).map(|it| (it.id, false)))
 }
 
 /// The newer list. That of a member that lagged may be outdated.

@@ -169,7 +169,7 @@ fn enter(layout: &Layout, candidate: Candidate, charter: Charter) -> Result<Iden
     if !keeps_state {
         log::info!("this member gets the cluster's data from the leader");
         remove(&store)?;
-    } else if own.data.is_some() && !store.exists() {
+    } else if own.data.is_some() && !identity::has_store(&layout.own()) {
         return Err(format!("{} is gone; restore a snapshot on all members", store.display()));
     }
     if is_founder {

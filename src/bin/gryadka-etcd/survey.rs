@@ -71,7 +71,7 @@ pub fn survey(layout: &Layout, is_dry: bool) -> Result<Found, String> {
             layout.wal().display()
         )
     };
-    let require_store = || match own.join(STORE).exists() {
+    let require_store = || match identity::has_store(&own) {
         true => Ok(()),
         false => Err(format!(
             "{} is gone; put it back, or remove this member from the cluster, delete member/, and \

@@ -100,3 +100,25 @@ fn a_majority_founds_a_cluster_over_the_urls_that_work_but_not_beside_an_earlier
     site.wait_for(1);
     assert_eq!(site.ctl(1, "get a"), "");
 }
+
+#[test]
+fn a_member_whose_data_contradicts_the_others_is_found_beforehand_and_left_out() {
+    let site = Site::new(3);
+    let mut etcds = [1, 2, 3].map(|number| site.start(ETCD, number, ""));
+    site.wait_for(1);
+    site.ctl(1, "put a precious");
+    site.wait_for(3);
+    site.stop(&mut etcds[2]);
+    assert!(site.shell("LC_ALL=C sed -i s/precious/previous/g 3/member/snap/db"));
+    etcds[2] = site.serve(ETCD, 3, "");
+    assert!(site.offline(3, "--check", "", 1).contains("etcd's data differs"));
+    etcds.iter_mut().for_each(|etcd| etcd.kill());
+
+    // Two members that disagree cannot tell which of them is right.
+    let (mut third, first) = (site.start(GRYADKA, 3, ""), site.start(GRYADKA, 1, ""));
+    wait_until("both wait", || [&first, &third].iter().all(|it| it.log().contains("data differs")));
+    let _second = site.start(GRYADKA, 2, "");
+    assert_eq!(wait_for_end(&mut third).code(), Some(1), "{}", third.log());
+    site.wait_for(1);
+    assert_eq!(site.ctl(1, "get a"), "a\nprecious\n");
+}

@@ -38,7 +38,7 @@ fn etcds_files_are_kept_out_of_its_reach() {
         let mut server = site.serve(GRYADKA, 1, flags);
         assert_eq!(site.ctl(1, "get a"), "a\n1\n");
         site.stop(&mut server);
-        assert!(site.shell("rm -r 1/member/gryadka/store"));
+        assert!(site.shell("rm -r 1/member/gryadka/store/*"));
         site.assert_refused(1, "store is gone");
         assert!(site.shell("rm -r 1/member/gryadka"));
         site.assert_refused(1, "gryadka is gone");

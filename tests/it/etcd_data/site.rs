@@ -80,6 +80,19 @@ impl Site {
         start(command, &log)
     }
 
+    /// Starts gryadka-etcd with `words`, and kills it when one of its threads calls `fsync` for the
+    /// `count`th time. Each creation, rename and removal is followed by such a call.
+    pub fn start_doomed(&self, number: u8, words: &str, count: u32) -> Process {
+        let mut command = ends_with_stdin("strace");
+        command.args(["-Dfqq", "-o/dev/null", "-etrace=fsync"]);
+        command.arg(format!("-einject=fsync:signal=KILL:when={count}")).arg(program(GRYADKA));
+        command.args(format!("{words} {}", self.flags(number, "")).split_whitespace());
+        command.current_dir(self.dir.path()).env_remove("ETCD_BIN");
+        let log = self.path("doomed.log");
+        let _ = fs::remove_file(&log);
+        start(command, &log)
+    }
+
     /// The output of a command of gryadka-etcd with a member's flags. It must exit with `code`.
     pub fn offline(&self, number: u8, words: &str, more: &str, code: i32) -> String {
         self.tool(&format!("{GRYADKA} {words} {}", self.flags(number, more).trim_end()), code)

@@ -6,7 +6,7 @@
 use std::sync::Arc;
 
 use etcd_proto::request_op::Request;
-use etcd_proto::{AlarmMember, AlarmType, Error, RequestOp, TxnRequest};
+use etcd_proto::{AlarmMember, AlarmType, Code, Error, RequestOp, TxnRequest};
 
 use super::Batch;
 use crate::alarms::Alarms;
@@ -54,30 +54,29 @@ impl Logged {
 }
 
 /// A converted keyspace on its way to the end of etcd's log.
-pub struct Replay {
-    machine: Machine,
-    is_strict: bool,
-}
+pub struct Replay(Machine);
 
 impl Replay {
-    /// The `alarms` restrict the requests, but are not stored. etcd `is_strict` from release 3.6 on:
-    /// it also checks the permissions for nested transactions, and for their puts' leases and
-    /// previous values.
-    pub fn new(rows: &dyn Rows, alarms: Vec<AlarmMember>, is_strict: bool) -> Result<Self, Error> {
+    /// The `alarms` restrict the requests, but are not stored.
+    pub fn new(rows: &dyn Rows, alarms: Vec<AlarmMember>) -> Result<Self, Error> {
         let mut machine = Machine::default();
         machine.load(rows)?;
         machine.controls.alarms = Arc::new(Alarms { active: alarms });
-        Ok(Replay { machine, is_strict })
+        Ok(Replay(machine))
     }
 
     /// Returns the rows to commit before the next request; none if etcd rejected this one.
     pub fn apply(&mut self, rows: impl Rows, request: &Logged) -> Result<Vec<RowWrite>, Error> {
         request.check()?;
-        let (mut batch, command) = (Batch::new(&mut self.machine, rows, false), &request.command);
+        let (mut batch, command) = (Batch::new(&mut self.0, rows, false), &request.command);
         if matches!(command, Command::Grant(_)) && Proposal::new(command).is_err() {
             return Ok(Vec::new());
         }
-        let admitted = batch.admit_as_etcd(request, self.is_strict);
+        let admitted = batch.admit_as_etcd(request, true);
+        if admitted.is_err() && batch.admit_as_etcd(request, false).is_ok() {
+            let why = "whether its user may do this depends on etcd's patch release";
+            return Err(Error::new(Code::FailedPrecondition, why));
+        }
         // Neither comes from a rule of etcd's state machine.
         if let Err(error @ (Error::Other(..) | Error::RequestTooLarge)) =
             admitted.and_then(|()| batch.execute(command))
@@ -91,6 +90,8 @@ impl Replay {
 }
 
 impl<R: Rows> Batch<'_, R> {
+    /// Recent releases of etcd are strict: they also check the permissions for nested transactions,
+    /// and for the leases and previous values of a transaction's puts.
     fn admit_as_etcd(&self, request: &Logged, is_strict: bool) -> Result<(), Error> {
         let Logged { command, user, auth_revision } = request;
         let may_grow = match command {
@@ -101,7 +102,7 @@ impl<R: Rows> Batch<'_, R> {
         let Controls { auth, alarms, .. } = &self.machine.controls;
         let rights = || auth.rights(&Principal { name: user.clone(), ..Principal::default() });
         let current_rights = || {
-            // Before release 3.6, an alarm may have replaced this check.
+            // In older releases, an alarm replaces this check.
             let is_exempt = !auth.is_enabled() || !is_strict && alarms.has(AlarmType::Nospace);
             let is_current = is_exempt || *auth_revision >= auth.revision();
             require(is_current, Error::PermissionDenied).and_then(|()| rights())

@@ -159,7 +159,7 @@ fn a_replay_applies_what_etcd_applied() {
     let long = txn((0..200).map(|n| Request::RequestPut(put(format!("k{n}"), ""))));
     let leased = Command::Put(PutRequest { lease: 1, ..put("b", "") });
     let nested = txn([Request::RequestPut(put("c", ""))]);
-    let mut replay = Replay::new(&store.rows, vec![alarm], false).unwrap();
+    let mut replay = Replay::new(&store.rows, vec![alarm]).unwrap();
     for (command, user, auth_revision, has_effect) in [
         (write(), "", 0, false),
         (disarm, "", 0, true),
@@ -173,7 +173,6 @@ fn a_replay_applies_what_etcd_applied() {
         (write(), "root", 3, false),
         (write(), "root", 4, true),
         (user("bob").into(), "ann", 4, false),
-        (Command::Txn(txn([Request::RequestTxn(nested)])), "ann", 4, true),
         (Command::Compact(2), "", 0, true),
         (grant(1), "", 0, true),
         (leased, "root", 4, true),
@@ -188,7 +187,10 @@ fn a_replay_applies_what_etcd_applied() {
     let large = Command::Put(put("a", vec![0; 2 << 20]));
     let request = Logged { command: large, user: "root".into(), auth_revision: 4 };
     assert!(replay.apply(store.rows.clone(), &request).is_err());
+    let command = Command::Txn(txn([Request::RequestTxn(nested)]));
+    let disputed = Logged { command, user: "ann".into(), auth_revision: 4 };
+    assert!(replay.apply(store.rows.clone(), &disputed).is_err());
     store.restart();
     assert!(store.machine.moment().alarms().active.is_empty());
-    assert_eq!(store.reader().revision(), 6);
+    assert_eq!(store.reader().revision(), 5);
 }

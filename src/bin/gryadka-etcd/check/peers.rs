@@ -18,7 +18,7 @@ use crate::founding::Origin;
 use crate::plan::Plan;
 
 /// Where etcd's peer listener hashes its keys up to a revision.
-const HASH_PATH: &str = "/members/hashKV";
+const HASH_PATH: &str = "/members/hashkv";
 
 pub fn check(
     report: &mut Report,
@@ -53,7 +53,8 @@ pub fn check(
                 .notes
                 .push("etcd is not running here, so the other members were not asked".into());
         } else if tls.is_some() || !plan.calls_peers_with_tls {
-            ask_members(report, id, &origin, revision).await;
+            let is_generated = plan.peer_tls.as_ref().is_some_and(|it| it.generated.is_some());
+            ask_members(report, (id, &origin), revision, is_generated).await;
         }
     });
 }
@@ -72,16 +73,28 @@ async fn shake_hands(tls: &Tls, url: &HttpUrl) -> Result<(), String> {
     }
 }
 
-async fn ask_members(report: &mut Report, own: u64, origin: &Origin, revision: i64) {
+/// The certificates that etcd generates have keys that this server cannot use. With
+/// `is_generated`, a failed handshake therefore counts as a response.
+async fn ask_members(
+    report: &mut Report,
+    (own, origin): (u64, &Origin),
+    revision: i64,
+    is_generated: bool,
+) {
     let inquirer = &Inquirer::default();
     let asked = origin.members.iter().map(async |(id, urls)| {
-        let versions = join_all(urls.iter().map(|url| inquirer.get(url, "/version", ""))).await;
-        let failures =
-            urls.iter().zip(&versions).filter_map(|(url, it)| Some((url, it.as_ref().err()?)));
-        let failures = Vec::from_iter(
-            failures.map(|(url, why)| format!("member {id:x} at {url} does not respond: {why}")),
-        );
-        let url = urls.iter().zip(&versions).find(|(_, it)| it.is_ok()).map(|(url, _)| url);
+        let (mut failures, mut url) = (Vec::new(), None);
+        for one in urls {
+            match inquirer.get(one, "/version", "").await {
+                Err(why) if !(is_generated && why.contains("HandshakeFailure")) => {
+                    // The rest is advice for gryadkactl.
+                    let why = why.split("; ").take_while(|it| !it.contains("GRYADKA_"));
+                    let why = Vec::from_iter(why).join("; ");
+                    failures.push(format!("member {id:x} at {one} does not respond: {why}"));
+                }
+                Ok(_) | Err(_) => url = url.or(Some(one)),
+            }
+        }
         let hash = match url {
             Some(url) => hash(inquirer, url, revision).await,
             None => None,

@@ -1,0 +1,53 @@
+//! A kill between any two changes of the directory loses nothing.
+
+use super::site::{ETCD, GRYADKA, Site};
+use crate::support::{wait_for_end, wait_until};
+
+fn site_with_a_key(server: &str) -> Site {
+    let site = Site::new(1);
+    let mut server = site.serve(server, 1, "");
+    site.ctl(1, "put a 1");
+    site.ctl(1, "snapshot save back.db");
+    site.stop(&mut server);
+    assert!(site.shell("mv 1 stopped"));
+    site
+}
+
+#[test]
+fn a_conversion_is_killed_at_each_step() {
+    let site = site_with_a_key(ETCD);
+    for count in 1.. {
+        assert!(site.shell("rm -rf 1; cp -a stopped 1"));
+        let mut doomed = site.start_doomed(1, "", count);
+        let is_done = |log: String| log.contains("starting in cluster");
+        wait_until("a kill, or the replica", || !doomed.is_running() || is_done(doomed.log()));
+        doomed.kill();
+        let _server = site.serve(GRYADKA, 1, "");
+        assert_eq!(site.ctl(1, "get a"), "a\n1\n", "killed at sync {count}");
+        if is_done(doomed.log()) {
+            return assert!(count > 10, "only {count} steps");
+        }
+    }
+}
+
+#[test]
+fn a_restore_is_killed_at_each_step() {
+    let (site, restore) = (site_with_a_key(GRYADKA), "snapshot restore back.db");
+    let files = || ["1/member/snap", "1/member/wal"].map(|it| site.files(it));
+    assert!(site.shell("cp -a stopped 1"));
+    site.offline(1, restore, "", 0);
+    let expected = files();
+    for count in 1.. {
+        assert!(site.shell("rm -rf 1; cp -a stopped 1"));
+        if wait_for_end(&mut site.start_doomed(1, restore, count)).success() {
+            assert!(count > 10, "only {count} steps");
+            break;
+        }
+        // etcd cannot start without its database.
+        assert!(!site.path("1/member/snap/db").is_file() || files() == expected, "at sync {count}");
+        site.offline(1, restore, "", 0);
+        assert_eq!(files(), expected, "killed at sync {count}");
+    }
+    let _etcd = site.serve(ETCD, 1, "");
+    assert_eq!(site.ctl(1, "get a"), "a\n1\n");
+}
