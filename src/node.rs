@@ -253,6 +253,8 @@ impl Node {
             Some(_) | None => match self.replica {
                 Some((replica, farewell)) => tokio::select! {
                     why = stop => {
+                        // First, because no leader is known while the hand-over lasts.
+                        self.listeners.iter().for_each(Listener::drain);
                         replica.hand_over(Instant::now() + HAND_OVER_TIMEOUT).await;
                         why
                     }

@@ -67,6 +67,10 @@ impl Interrupts {
         });
     }
 
+    pub fn is_stopping(&self) -> bool {
+        self.0.borrow().is_none()
+    }
+
     /// Registers a long call. The future resolves to the error that ends it.
     pub fn register(
         &self,

@@ -172,7 +172,9 @@ impl Endpoint {
         let Metadata { format, credentials, certificate, identities, requires_leader, .. } =
             *metadata;
         if requires_leader && !self.node.v3.replica().hears_leader() {
-            return Err(Error::NoLeader);
+            // etcd's clients give a watch up when they hear of no leader.
+            let is_stopping = self.interrupts.is_stopping();
+            return Err(if is_stopping { Error::Stopped } else { Error::NoLeader });
         }
         let users = self.node.users.as_ref().filter(|_| self.method.access != Access::Anyone);
         let identity =

@@ -122,3 +122,26 @@ fn a_member_whose_data_contradicts_the_others_is_found_beforehand_and_left_out()
     site.wait_for(1);
     assert_eq!(site.ctl(1, "get a"), "a\nprecious\n");
 }
+
+#[test]
+fn a_watch_outlasts_a_leader_that_stops_and_finds_no_successor() {
+    let site = Site::new(3);
+    let mut members = [1, 2, 3].map(|number| site.start(GRYADKA, number, ""));
+    (1..=3).for_each(|number| site.wait_for(number));
+    let leads = |number: &u8| {
+        let status = site.call(*number, "maintenance/status", "{}");
+        status["leader"] == status["header"]["member_id"]
+    };
+    members.swap(0, usize::from((1..=3).find(leads).unwrap_or(1) - 1));
+    members[1..].iter().for_each(|follower| follower.signal("STOP"));
+    members[0].signal("TERM");
+    let is_stopping = |log: String| log.contains("handing leadership") || log.contains("SIGTERM");
+    wait_until("it stops", || is_stopping(members[0].log()));
+    let watch = site.watch("a");
+    wait_for_end(&mut members[0]);
+    members.iter_mut().for_each(|member| member.kill());
+    let _members = [1, 2, 3].map(|number| site.start(GRYADKA, number, ""));
+    site.wait_for(1);
+    site.ctl(1, "put a later");
+    wait_until("the watch goes on", || watch.log().contains("later"));
+}
