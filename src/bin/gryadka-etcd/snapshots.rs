@@ -118,7 +118,9 @@ pub fn restore(member: &Member, file: &Path, drops_later_writes: bool) -> Result
         let cluster = cluster_id(&opened, members, skipped_revisions).map_err(failed(file))?;
         let listed = match (&held, etcd) {
             (Some(held), _) => members.iter().find(|it| it.id == held.id),
-            (None, Some((id, false))) if was_down(id) => members.iter().find(|it| it.id == id),
+            (None, Some((id, of, false))) if was_down(id) && of != cluster => {
+                members.iter().find(|it| it.id == id)
+            }
             (None, Some(_)) => {
                 return Err(format!(
                     "etcd has run on {}, and no gryadka-etcd cluster has since; see the table of \
@@ -168,18 +170,19 @@ fn revisions_to_skip(held: Option<&Held>, snapshot: &Database) -> io::Result<i64
     Ok((ahead + step / 2) / step * step + step)
 }
 
-/// The member ID in etcd's data, unless that is only a restore, and whether etcd may have run on it
-/// since an earlier way back.
-fn etcd_that_ran(layout: &Layout) -> Result<Option<(u64, bool)>, String> {
+/// The member and cluster ID in etcd's data, unless that is only a restore, and whether etcd may
+/// have run on it since an earlier way back.
+fn etcd_that_ran(layout: &Layout) -> Result<Option<(u64, u64, bool)>, String> {
     if layout.snap().join(STAGED).join("db").exists() {
         return Ok(None);
     }
     if layout.has_etcd_files()? {
         let history = Source::open(layout, false)?.history;
-        return Ok((!history.is_restored).then_some((history.id, layout.has_set_aside())));
+        let found = (history.id, history.cluster, layout.has_set_aside());
+        return Ok((!history.is_restored).then_some(found));
     }
     let candidate = survey::read::<Record>(&layout.own().join(RECORD))?.map(|it| it.candidate);
-    Ok(candidate.filter(|it| it.origin.data.is_some()).map(|it| (it.id, false)))
+    Ok(candidate.and_then(|it| Some((it.id, it.origin.data?.cluster, false))))
 }
 
 /// The newer list. That of a member that lagged may be outdated.
