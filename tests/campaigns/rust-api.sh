@@ -17,6 +17,9 @@ mkdir -p "$work"
 # document SOURCE NAME: writes rustdoc's JSON for each library to $work/json-NAME.
 document() {
   rm -rf "$work/target/doc" "$work/json-$2"
+  # Cargo takes the crates of another checkout with the same version for up to date.
+  cargo clean --quiet --locked --workspace --manifest-path "$1/Cargo.toml" \
+    --target-dir "$work/target"
   RUSTDOC=$lib/rustdoc-json.sh cargo doc --quiet --locked --workspace --exclude sim --lib \
     --no-deps --manifest-path "$1/Cargo.toml" --target-dir "$work/target"
   mv "$work/target/doc" "$work/json-$2"
