@@ -11,7 +11,6 @@ use gryadka::client::{ClientError, Connection, ErrorKind};
 use gryadka::kv::{Command, Compare, Key};
 use gryadka::linearizability::{End, History, IndexOrder, Seen, check_numbered};
 use gryadka::perseus::perform;
-use gryadka::rpc::ReplicaLinks;
 use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
 
@@ -28,8 +27,6 @@ pub enum Excuse {
     Leaderless,
     /// An election was observed while the request was in flight. Never in a campaign.
     Election,
-    /// It timed out while threads were queuing for the cores. Never in a campaign.
-    Starvation,
 }
 
 /// Clients under way.
@@ -61,22 +58,9 @@ impl Shared {
     /// Why a request sent at `sent` may fail although the test injected no fault.
     fn excuse(&self, error: &ClientError, sent: Instant) -> Option<Excuse> {
         let is_unavailable = matches!(error.kind, ErrorKind::Status { status: 503 | 504, .. });
-        if !is_unavailable || is_campaign() {
-            return None;
-        }
-        if self.elections.as_ref().is_some_and(|it| it.any_since(sent, &error.endpoint)) {
-            return Some(Excuse::Election);
-        }
-        let has_timed_out = sent.elapsed() >= ReplicaLinks::CONTROL_TIMEOUT;
-        (has_timed_out && is_starved()).then_some(Excuse::Starvation)
+        let elections = self.elections.as_ref().filter(|_| is_unavailable)?;
+        elections.any_since(sent, &error.endpoint).then_some(Excuse::Election)
     }
-}
-
-/// Whether more than four threads per core have been runnable in the last minute.
-fn is_starved() -> bool {
-    let figures = std::fs::read_to_string("/proc/loadavg").expect("Linux");
-    let load: f64 = figures.split(' ').next().and_then(|it| it.parse().ok()).expect("a number");
-    load > 4.0 * std::thread::available_parallelism().map_or(1, usize::from) as f64
 }
 
 /// A client, as the test sees it.
