@@ -93,6 +93,10 @@ impl Handler<ServeAcceptor> for Acceptor {
     type Result = ();
 
     fn handle(&mut self, message: ServeAcceptor, ctx: &mut Context<Self>) {
+        // Serving what its sender has given up would make all later batches late too.
+        if message.answer.is_closed() {
+            return;
+        }
         if self.group.is_empty() {
             // It runs when the mailbox is empty, so that all that has come is one group:
             // an actor goes on with its futures only then.

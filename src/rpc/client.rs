@@ -26,6 +26,8 @@ use crate::client::{ErrorKind, peer_url};
 use crate::identity::FeatureLevel;
 use crate::raft::RpcError;
 
+/// Without the timeout, which varies, so that the log sees a repeated warning as such.
+pub(super) const NO_ANSWER: &str = "no answer in time";
 /// How etcd's peer listener responds to a batch.
 const ETCD_NOT_FOUND: &str = "404 page not found";
 const IS_ETCD: &str = "it responds like a member of etcd, and gryadka cannot share a cluster with \
@@ -209,7 +211,7 @@ impl PeerClient {
             }),
             Ok(()) = &mut leaves => match tokio::time::timeout(timeout, replies).await {
                 Ok(result) => result,
-                Err(_) => Err(Failure::MaybeServed(format!("no answer within {timeout:?}"))),
+                Err(_) => Err(Failure::MaybeServed(NO_ANSWER.into())),
             },
         }
     }

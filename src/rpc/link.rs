@@ -162,15 +162,16 @@ impl<D: Destination> Link<D> {
     }
 
     /// Sends a call. When it `may_wait`, nobody needs the reply soon: it goes when a
-    /// batch is full, or with what is urgent, or after 3 ms.
+    /// batch is full, or with what is urgent, or after 3 ms; a congested link rejects it.
     pub fn send(&self, call_id: D::CallId, call: D::Call, may_wait: bool) {
         let now = Instant::now();
         self.give_up_old(now);
         let Shared { destination, chaos, state, .. } = &*self.0;
         let mut state = state.borrow_mut();
         state.silent_since.get_or_insert(now);
+        let is_shed = may_wait && state.window.is_congested(state.queue.len());
         match chaos.call_delivery(destination.url()) {
-            Delivery::Deliver if state.queue.len() < MAX_QUEUE => {
+            Delivery::Deliver if state.queue.len() < MAX_QUEUE && !is_shed => {
                 state.queue.push_back((now, call_id, call));
                 self.send_soon(&mut state, now, may_wait);
             }
@@ -258,6 +259,7 @@ impl<D: Destination> Link<D> {
                 let result = link.0.destination.exchange(calls, bytes, timeout).await;
                 let mut state = link.0.state.borrow_mut();
                 state.window.end(result.is_ok().then(|| began.elapsed()));
+                state.window.resize(began.elapsed(), timeout);
                 if result.is_ok() {
                     state.round_trip = began.elapsed();
                     let took = state.round_trip.as_secs_f64();
@@ -289,11 +291,11 @@ impl<D: Destination> Link<D> {
             }
             return None;
         }
-        let count = state.queue.len().min(MAX_BATCH_CALLS);
+        let count = state.queue.len().min(state.window.calls());
         let (call_ids, calls, too_old) =
             (Vec::with_capacity(count), Vec::with_capacity(count), Vec::new());
         let mut next = Next { call_ids, calls, bytes: 0, timeout: Duration::ZERO, too_old };
-        while next.calls.len() < MAX_BATCH_CALLS && next.bytes < BATCH_BYTES {
+        while next.calls.len() < count && next.bytes < BATCH_BYTES {
             let Some((since, call_id, call)) = state.queue.pop_front() else { break };
             let Some(timeout) = D::timeout(&call_id, now - since) else {
                 next.too_old.push(call_id);
@@ -399,6 +401,19 @@ mod tests {
         }
 
         fn forget(&self, _: bool) {}
+    }
+
+    #[actix::test]
+    async fn a_congested_link_rejects_only_the_calls_that_may_wait() {
+        let (sender, mut answered) = mpsc::unbounded_channel();
+        let link = Link::new(None, Answering(sender), Chaos::default());
+        link.0.state.borrow_mut().window.resize(Duration::MAX, Duration::ZERO);
+        (0..MAX_BATCH_CALLS).for_each(|_| link.send(true, (), false));
+        link.send(true, (), true);
+        assert_eq!(answered.try_recv(), Ok(false));
+        for _ in 0..MAX_BATCH_CALLS {
+            assert_eq!(answered.recv().await, Some(true));
+        }
     }
 
     #[actix::test]

@@ -11,7 +11,7 @@ use futures::future::BoxFuture;
 use tokio::sync::oneshot;
 
 use super::batch::{Batch, BatchCalls, BatchReplies, Held, MAX_BATCH_CALLS};
-use super::client::PeerClient;
+use super::client::{NO_ANSWER, PeerClient};
 use super::link::{Destination, Ended, Link};
 use super::pool::raised;
 use super::resending::Resend;
@@ -259,14 +259,15 @@ impl Peers for OtherReplicas {
         let (links, url) = (self.0.clone(), url.to_owned());
         async move {
             links.do_send(CallReplica { to, url: url.clone(), lane, calls });
-            let lost = |why| Err(RpcError::MaybeDelivered(format!("replica {to} at {url}: {why}")));
+            let lost =
+                |why: &str| Err(RpcError::MaybeDelivered(format!("replica {to} at {url}: {why}")));
             let mut timer = pin!(tokio::time::sleep(timeout));
             let mut results = Vec::with_capacity(replies.len());
             for reply in replies {
                 results.push(tokio::select! {
                     biased;
-                    reply = reply => reply.unwrap_or_else(|_| lost("the node is stopping".into())),
-                    () = &mut timer => lost(format!("no answer within {timeout:?}")),
+                    reply = reply => reply.unwrap_or_else(|_| lost("the node is stopping")),
+                    () = &mut timer => lost(NO_ANSWER),
                 });
             }
             results

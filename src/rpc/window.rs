@@ -1,10 +1,14 @@
-//! How many batches a link may have in flight.
+//! How many batches a link may have in flight, and how large they may be.
 //!
 //! Two suffice nearby, where waiting for one of them makes the next batch larger. On a distant
 //! link that wait would add up to a round trip, so more are sent, evenly spaced.
+//!
+//! A batch that timed out may have been too large for a slow node. The next one would then be just
+//! as large and fail too, so each timeout halves the size, and each prompt response doubles it.
 
 use std::time::{Duration, Instant};
 
+use super::batch::MAX_BATCH_CALLS;
 use crate::raft::DISTANT;
 
 /// The window of a nearby link.
@@ -13,6 +17,8 @@ const NEAR_BATCHES: usize = 2;
 pub const MAX_BATCHES: usize = 16;
 /// How many batches a distant link sends per round trip.
 const BATCHES_PER_ROUND_TRIP: u32 = 12;
+/// How often the size of batches may be halved.
+const MAX_HALVINGS: u32 = 5;
 
 /// The batches of one link.
 #[derive(Default)]
@@ -20,6 +26,7 @@ pub struct Window {
     in_flight: usize,
     last_sent: Option<Instant>,
     fastest: Option<Duration>,
+    halvings: u32,
 }
 
 impl Window {
@@ -35,6 +42,25 @@ impl Window {
         }
         let fastest = self.fastest.filter(|it| *it >= DISTANT && self.in_flight < MAX_BATCHES)?;
         Some((self.last_sent? + fastest / BATCHES_PER_ROUND_TRIP).saturating_duration_since(now))
+    }
+
+    /// The most calls in the next batch.
+    pub fn calls(&self) -> usize {
+        MAX_BATCH_CALLS >> self.halvings
+    }
+
+    /// Whether the node was recently too slow, and so many queued calls already fill a batch.
+    pub fn is_congested(&self, queued: usize) -> bool {
+        self.halvings > 0 && queued >= self.calls()
+    }
+
+    /// Adapts the size of batches to how much of its timeout the last one took.
+    pub fn resize(&mut self, took: Duration, timeout: Duration) {
+        if took >= timeout {
+            self.halvings = MAX_HALVINGS.min(self.halvings + 1);
+        } else if took < timeout / 4 {
+            self.halvings = self.halvings.saturating_sub(1);
+        }
     }
 
     /// A batch leaves.
@@ -67,6 +93,17 @@ mod tests {
             waits.push(wait.as_millis());
         }
         waits
+    }
+
+    #[test]
+    fn batches_shrink_until_a_slow_node_answers_in_time_and_grow_when_it_recovers() {
+        let (mut window, timeout) = (Window::default(), Duration::from_secs(1));
+        let mut settle = |per_call: Duration| {
+            (0..10).for_each(|_| window.resize(per_call * window.calls() as u32, timeout));
+            (window.calls(), window.is_congested(MAX_BATCH_CALLS))
+        };
+        assert_eq!(settle(timeout / 40), (32, true));
+        assert_eq!(settle(timeout / 2000), (MAX_BATCH_CALLS, false));
     }
 
     #[test]
