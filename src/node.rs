@@ -46,8 +46,8 @@ use crate::http::PeerState;
 use crate::http::root_access::BOTH_KINDS_OF_USERS;
 use crate::raft::{self, Replica};
 
-/// How long requests that are under way may take once the node is told to stop.
-const DRAIN_TIMEOUT: Duration = Duration::from_secs(4);
+/// How much longer than a request's timeout a node waits for requests once it is told to stop.
+const DRAIN_MARGIN: Duration = Duration::from_secs(1);
 /// How long another member may take to become the leader in place of this one.
 const HAND_OVER_TIMEOUT: Duration = Duration::from_secs(1);
 /// The status of a process that has found an invariant broken (`EX_SOFTWARE` of sysexits).
@@ -273,7 +273,8 @@ impl Node {
         let _ = sd_notify::notify(false, &[NotifyState::Stopping]);
         self.listeners.iter().for_each(Listener::drain);
         self.services.iter().for_each(Service::close);
-        let drained = self.services.iter().map(|service| service.drained(DRAIN_TIMEOUT));
+        let timeout = Service::timeout() + DRAIN_MARGIN;
+        let drained = self.services.iter().map(|service| service.drained(timeout));
         futures::future::join_all(drained).await;
         tokio::time::sleep(FLUSH_TIMEOUT).await;
         drop((self.listeners, self.pool));

@@ -19,6 +19,7 @@ use tokio::signal::unix::{SignalKind, signal};
 use self::panics::end_on_panic;
 #[doc(hidden)]
 pub use self::tracing_events::log_tracing_events;
+use crate::actors::Service;
 use crate::client;
 use crate::config::{Deployment, EXIT_BAD_CONFIG, NodeOptions, Threads};
 use crate::node;
@@ -240,8 +241,7 @@ pub fn run_node_with(
     options: NodeOptions,
     exits_with_stdin: bool,
 ) {
-    end_on_panic();
-    allow_descriptors();
+    prepare_for_node();
     if let Err(error) = node::run_with(deployment, options, told_to_stop(exits_with_stdin)) {
         fail(EXIT_BAD_CONFIG, format!("{source}: {error}"));
     }
@@ -255,8 +255,7 @@ pub fn run_as_etcd(
     front: node::EtcdFront,
     stop: LocalBoxFuture<'static, &'static str>,
 ) -> Result<(), node::StartError> {
-    end_on_panic();
-    allow_descriptors();
+    prepare_for_node();
     node::start_and_run(deployment, options, Some(front), stop)
 }
 
@@ -281,6 +280,17 @@ pub fn stop_signal() -> LocalBoxFuture<'static, &'static str> {
         IS_AWAITED.store(true, Ordering::SeqCst);
         told.await.expect("the thread ends only after a signal")
     })
+}
+
+fn prepare_for_node() {
+    const VARIABLE: &str = "GRYADKA_REQUEST_TIMEOUT";
+    end_on_panic();
+    allow_descriptors();
+    if let Some(text) = env::var_os(VARIABLE).filter(|text| !text.is_empty()) {
+        parse_duration(&text.to_string_lossy().replace(char::is_control, "?"))
+            .and_then(Service::set_timeout)
+            .unwrap_or_else(|why| fail(EXIT_BAD_CONFIG, format!("{VARIABLE}: {why}")));
+    }
 }
 
 /// Has the system allow as many descriptors as it may: by default it is often 1,024,

@@ -412,7 +412,7 @@ impl AcceptorAdmin {
             let (answer, reply) = oneshot::channel();
             let (to, address, request) = (to.clone(), address.clone(), request.clone());
             self.first().do_send(Inquire { to, address, request, answer });
-            match tokio::time::timeout(timeout, reply).await.ok()?.ok()? {
+            match tokio::time::timeout(crate::rpc::raised(timeout), reply).await.ok()?.ok()? {
                 // The proposer follows the fence, or the acceptor is told of it, so
                 // that the next try may pass.
                 Some(Reply::Fenced(_) | Reply::Behind) if !tries.is_empty() => {}

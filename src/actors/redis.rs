@@ -56,7 +56,7 @@ impl RedisQueues {
     ///
     /// Every error but [`Refusal::Unknown`] means that nothing was changed.
     pub(crate) async fn run(self: &Arc<Self>, request: Request) -> Result<Reply, Refusal> {
-        let deadline = Instant::now() + Service::TIMEOUT;
+        let deadline = Instant::now() + Service::timeout();
         let Some(key) = request.key().cloned() else {
             // A pipeline of such requests would otherwise never let other tasks run.
             tokio::task::yield_now().await;

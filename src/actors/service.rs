@@ -131,7 +131,7 @@ impl Service {
     pub const MAX_COMMANDS: usize = 4096;
     /// Listings under way at once: each may hold tens of MiB.
     pub const MAX_LISTINGS: usize = 4;
-    /// How long a command may take, and each page of a listing.
+    /// How long a command may take by default, and each page of a listing.
     pub const TIMEOUT: Duration = Duration::from_secs(3);
     /// What a byte of the value that a command brings adds to that: a disk that is
     /// busy with others takes long for many of them.
@@ -193,7 +193,7 @@ impl Service {
     pub(super) async fn raise(&self, raise: Raise) -> Result<(), ChangeError> {
         let replica =
             self.raise.as_ref().ok_or(Refusal::Failed("this node has no replica".into()))?;
-        let _admitted = self.admit_command(0, Self::TIMEOUT).await?;
+        let _admitted = self.admit_command(0, Self::timeout()).await?;
         replica.send(RaiseNumber(raise)).await.map_err(|_| Refusal::Unknown(STOPPED.into()))?
     }
 
@@ -305,7 +305,7 @@ impl Service {
 
     /// Whether there may be a live record under a prefix: false is sure.
     pub async fn has_any(&self, prefix: String, consistency: Consistency) -> Result<bool, Refusal> {
-        let (permit, _) = self.admit_command(0, Self::TIMEOUT).await?;
+        let (permit, _) = self.admit_command(0, Self::timeout()).await?;
         let listed = match self.local_for(consistency) {
             Some(local) => local.list(&prefix, Scope::Any),
             None => self.list_with(prefix, Scope::Any, permit).await,
@@ -352,7 +352,7 @@ impl Service {
         {
             return Some(Err(ChangeError::Conflict(why)));
         }
-        let (permit, timeout) = match self.admit_command(0, Self::TIMEOUT).await {
+        let (permit, timeout) = match self.admit_command(0, Self::timeout()).await {
             Ok(admitted) => admitted,
             Err(refusal) => return Some(Err(refusal.into())),
         };
@@ -384,7 +384,7 @@ impl Service {
         permit: Permit,
     ) -> Result<Listed, Refusal> {
         let (answer, result) = oneshot::channel();
-        self.list.do_send(List { prefix, scope, timeout: Self::TIMEOUT, answer, permit });
+        self.list.do_send(List { prefix, scope, timeout: Self::timeout(), answer, permit });
         result.await.unwrap_or_else(|_| Err(Refusal::Failed(STOPPED.into())))
     }
 

@@ -98,7 +98,7 @@ async fn admit(client: &V3, needs_quorum: bool) -> Result<(), ApiError> {
     if !needs_quorum {
         return client.admit_login().await.map_err(rejection);
     }
-    let deadline = Instant::now() + Service::TIMEOUT;
+    let deadline = Instant::now() + Service::timeout();
     client.on_loop(async move |replica| replica.catch_up(deadline).await).await??;
     client.readmit_login().await.map_err(rejection)
 }

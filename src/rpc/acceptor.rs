@@ -8,6 +8,7 @@ use tokio::sync::oneshot;
 use super::batch::{Batch, BatchCalls, BatchReplies, Held};
 use super::client::PeerClient;
 use super::link::{Destination, Ended, Link};
+use super::pool::raised;
 use crate::caspaxos::{AcceptorId, Call, Reply, Token};
 use crate::chaos::Chaos;
 use crate::raft::RpcError;
@@ -129,7 +130,7 @@ impl Destination for AcceptorDestination {
     }
 
     fn timeout(_: &CallId, waited: Duration) -> Option<Duration> {
-        (waited <= Self::QUEUE_TIMEOUT).then_some(Self::TIMEOUT)
+        (waited <= Self::QUEUE_TIMEOUT).then(|| raised(Self::TIMEOUT))
     }
 
     async fn exchange(

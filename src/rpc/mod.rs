@@ -47,6 +47,7 @@ pub(crate) use countdowns::{COUNTDOWNS_PATH, CountdownClient, CountdownPage, Cou
 #[doc(hidden)]
 pub use discovery::{FOUNDING_PATH, Inquirer, MEMBERS_PATH, discover};
 pub use link::{Link, LinkLoad};
+pub(crate) use pool::raised;
 #[doc(hidden)]
 pub use pool::wait_at_least;
 pub use replica::{OtherReplicas, ReplicaLinks, ServeReplica};

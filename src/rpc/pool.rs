@@ -21,7 +21,7 @@ const IDLE: Duration = Duration::from_secs(15);
 
 static LEAST_TIMEOUT: OnceLock<Duration> = OnceLock::new();
 
-/// Raises this process's timeouts for connecting to a node and for its heartbeats to at least
+/// Raises this process's timeouts for connecting to a node and for calling it to at least
 /// `timeout`. Only the first call counts.
 pub fn wait_at_least(timeout: Duration) {
     LEAST_TIMEOUT.get_or_init(|| timeout);

@@ -174,6 +174,7 @@ fn many_of(cluster: &Cluster, file: &Path) -> BTreeMap<Key, Bytes> {
 /// `bin/campaign backup` does it with a million.
 #[test]
 fn many_keys_go_from_one_protocol_to_the_other_whoever_is_killed() {
+    crate::support::deadlines::lengthen();
     let count = rounds(5_000, 1_000_000);
     let files = tempfile::tempdir().unwrap();
     let names = ["first", "second", "third"];

@@ -162,6 +162,7 @@ fn space_is_given_back(mut cluster: Cluster, count: impl Fn(&Cluster) -> usize) 
 
 #[test]
 fn embedded_acceptors_forget_deleted_keys() {
+    crate::support::deadlines::lengthen();
     let address = own_address();
     let file = cluster(&address, false);
     let cluster = Cluster::of_file(Protocol::Caspaxos, &file, address);
@@ -211,6 +212,7 @@ fn registers_on_disk(directory: &Path, identity: AcceptorIdentity) -> usize {
 
 #[test]
 fn acceptors_in_redis_forget_deleted_keys() {
+    crate::support::deadlines::lengthen();
     let address = own_address();
     let _servers = [6381, 6382, 6383].map(|port| RedisServer::at(&address, port, &[]));
     let file = cluster(&address, true);

@@ -59,6 +59,7 @@ fn ballast(cluster: &mut Cluster, node: usize) -> PathBuf {
 }
 
 fn a_node_without_space_refuses_changes_until_it_has_some(protocol: Protocol) {
+    crate::support::deadlines::lengthen();
     let mut cluster = on_small_disks(protocol, 3, "64m");
     let load = Load::start(&cluster, 3);
     load.wait_for_answers(100);
@@ -184,6 +185,7 @@ fn a_file_system_without_a_size_takes_private_files(protocol: Protocol) {
 }
 
 fn a_disk_that_hangs_holds_nobody_else_up(protocol: Protocol) {
+    crate::support::deadlines::lengthen();
     let mut cluster = Cluster::start(protocol, 3);
     let load = Load::start(&cluster, 3);
     load.wait_for_answers(100);

@@ -38,6 +38,7 @@ fn a_listing_waits_for_acceptors_that_come_back() {
 }
 
 fn kill_9_of_one_node_after_the_other_loses_nothing(protocol: Protocol) {
+    crate::support::deadlines::lengthen();
     let mut cluster = Cluster::start(protocol, 3);
     let mut load = Load::start(&cluster, 6);
     let mut random = SmallRng::seed_from_u64(50);
@@ -59,6 +60,7 @@ fn kill_9_of_one_node_after_the_other_loses_nothing(protocol: Protocol) {
 }
 
 fn kill_9_of_all_nodes_at_once_loses_nothing(protocol: Protocol) {
+    crate::support::deadlines::lengthen();
     let mut cluster = Cluster::start(protocol, 3);
     let mut load = Load::start(&cluster, 6);
     for _ in 0..rounds(3, 10) {
@@ -82,6 +84,7 @@ fn an_fsync_without_space_ends_the_node_too(protocol: Protocol) {
 }
 
 fn fail_syncs(protocol: Protocol, error: &str) {
+    crate::support::deadlines::lengthen();
     let mut cluster = Cluster::start(protocol, 3);
     let load = Load::start(&cluster, 3);
     load.wait_for_answers(100);

@@ -30,6 +30,7 @@ fn wait_for_the_others(writers: &Load, gone: usize) {
 
 #[test]
 fn the_leader_is_killed_again_and_again() {
+    crate::support::deadlines::lengthen();
     let mut cluster = Cluster::start(Protocol::Raft, 3);
     let writers = Load::writers(&cluster).measuring_faults();
     let mut gaps = Vec::new();
@@ -52,6 +53,7 @@ fn the_leader_is_killed_again_and_again() {
 
 #[test]
 fn a_rolling_restart_fails_no_request() {
+    crate::support::deadlines::lengthen();
     let mut cluster = Cluster::start(Protocol::Raft, 3);
     let writers = Load::retrying_writers(&cluster).measuring_faults();
     let mut gaps = Vec::new();
@@ -154,6 +156,7 @@ fn cut(host: &Host) {
 }
 
 fn cut_hosts_off(hosts: [Host; 3]) {
+    crate::support::deadlines::lengthen();
     let cluster = Cluster::on_hosts(&hosts);
     let writers = Load::writers(&cluster).measuring_faults();
     for is_leader in [true, false] {

@@ -199,6 +199,7 @@ const ROUND: [(&[&str], &str); 10] = [
 
 #[test]
 fn acceptors_come_and_go_and_nothing_is_lost() {
+    crate::support::deadlines::lengthen();
     let rounds = rounds(2, 25);
     let mut members = Members::start();
     let mut load = Load::start(&members.cluster, 6);
@@ -271,6 +272,7 @@ fn a_proposer_that_sleeps_through_two_steps_serves_rightly() {
 /// An acceptor that lost its memory is no acceptor of the cluster any more.
 #[test]
 fn an_acceptor_whose_data_is_gone_is_refused_until_it_is_added_anew() {
+    crate::support::deadlines::lengthen();
     let mut members = Members::start();
     members.must(&["grow", "a4"]);
     let load = Load::start(&members.cluster, 3);

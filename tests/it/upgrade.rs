@@ -23,6 +23,7 @@ on_both_protocols! {
 }
 
 fn a_rolling_restart_fails_no_request(protocol: Protocol) {
+    crate::support::deadlines::lengthen();
     let mut cluster = Cluster::start(protocol, 3);
     let load = Load::retrying_writers(&cluster);
     for node in 0..cluster.size() {

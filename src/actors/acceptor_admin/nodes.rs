@@ -104,7 +104,7 @@ impl AcceptorAdmin {
     ) -> Result<(Vec<Newest>, Option<Key>), RescanError> {
         let (kind, limit_bytes) = (ListKind::Accepted, Self::PAGE_BYTES);
         let request = ListRequest { kind, prefix: prefix.into(), after, limit_bytes };
-        let deadline = Instant::now() + Service::TIMEOUT;
+        let deadline = Instant::now() + Service::timeout();
         while Instant::now() < deadline {
             let configuration = self.configuration();
             match self.scan_quorum(&configuration, request.clone()).await {

@@ -62,7 +62,7 @@ impl<'a> Shards<'a> {
     ) -> Result<(Answer, Leases), Refusal> {
         let is_read = matches!(&operation, Operation::Command(it, ..) if it.is_read());
         let stopped = if is_read { Refusal::Failed } else { Refusal::Unknown };
-        let mut timeout = admission.map_or(Service::TIMEOUT, |admission| admission.timeout);
+        let mut timeout = admission.map_or(Service::timeout(), |admission| admission.timeout);
         let permit = admission.map(|admission| admission.permit.clone());
         let (answer, result) = oneshot::channel();
         let shard = shard_of(&key, self.proposers.len());

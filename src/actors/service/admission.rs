@@ -1,6 +1,7 @@
 //! Admits commands and listings. Those that do not fit wait in order of arrival, within their
 //! deadline, and are rejected before they have begun.
 
+use std::sync::OnceLock;
 use std::time::Duration;
 
 use tokio::time::{Instant, timeout_at};
@@ -18,6 +19,8 @@ const MIN_RUN_TIME: Duration = Duration::from_millis(1500);
 /// The longest timeout that a client may ask for.
 const MAX_WAIT: Duration = Duration::from_secs(60);
 
+static CONFIGURED_TIMEOUT: OnceLock<Duration> = OnceLock::new();
+
 impl Admission {
     /// Lengthens the timeout to `wait`, within [`MAX_WAIT`].
     pub(super) fn extended_to(self, wait: Duration) -> Admission {
@@ -26,9 +29,25 @@ impl Admission {
 }
 
 impl Service {
+    /// How long a command may take in this process.
+    pub(crate) fn timeout() -> Duration {
+        CONFIGURED_TIMEOUT.get().copied().unwrap_or(Self::TIMEOUT)
+    }
+
+    /// Replaces [`Self::TIMEOUT`] for this process, and lets calls to other nodes take their share
+    /// of it. Only the first call counts.
+    pub(crate) fn set_timeout(timeout: Duration) -> Result<(), String> {
+        if !(Self::TIMEOUT..=MAX_WAIT).contains(&timeout) {
+            return Err(format!("expected {:?} to {MAX_WAIT:?}", Self::TIMEOUT));
+        }
+        CONFIGURED_TIMEOUT.get_or_init(|| timeout);
+        crate::rpc::wait_at_least(timeout / 8);
+        Ok(())
+    }
+
     /// How long a command with a value of this size may take.
     pub(crate) fn timeout_for(bytes: usize) -> Duration {
-        Self::TIMEOUT + Self::TIME_PER_BYTE * bytes as u32
+        Self::timeout() + Self::TIME_PER_BYTE * bytes as u32
     }
 
     /// Admits a command with a value of this size, and returns what is left of its timeout.
@@ -71,7 +90,7 @@ impl Service {
 
     /// Admits a refresh. It competes only with other refreshes, also while it waits.
     pub(super) async fn admit_refresh(&self) -> Result<Admission, Refusal> {
-        let deadline = Instant::now() + Self::TIMEOUT;
+        let deadline = Instant::now() + Self::timeout();
         let turn = timeout_at(deadline - MIN_RUN_TIME, self.refreshes.clone().acquire_owned());
         let turn = turn.await.map_err(|_| Refusal::Overloaded)?;
         self.check_open()?;
@@ -86,7 +105,7 @@ impl Service {
 
     /// Admits a scan of many keys that holds up to this many bytes.
     pub(super) async fn scan_permit(&self, bytes: usize) -> Result<Permit, Refusal> {
-        let deadline = Instant::now() + Self::TIMEOUT;
+        let deadline = Instant::now() + Self::timeout();
         let memory = LISTINGS.reserve(bytes, deadline).await?;
         let turn = self.queue.wait(deadline, self.listings.clone().acquire_owned()).await?;
         self.check_open()?;

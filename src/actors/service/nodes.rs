@@ -118,7 +118,7 @@ impl Service {
             return Ok(self.list(prefix, consistency, |listed| render(to_listing(listed))).await?);
         };
         let permit = self.listing_permit().await?;
-        let admission = Admission { timeout: Self::TIMEOUT, permit: permit.clone(), connection };
+        let admission = Admission { timeout: Self::timeout(), permit: permit.clone(), connection };
         let listing = keyspace.list(name, recursive, consistency, admission).await?;
         Ok(blocking(permit, move || Ok(render(listing))).await?)
     }
@@ -172,7 +172,7 @@ impl Service {
         consistency: Consistency,
         permit: Permit,
     ) -> Result<Indexed<Page>, Failure> {
-        let admission = Admission { timeout: Self::TIMEOUT, permit, connection: 0 };
+        let admission = Admission { timeout: Self::timeout(), permit, connection: 0 };
         self.keyspace()?.page(request, consistency, admission).await
     }
 

@@ -132,7 +132,7 @@ async fn change(call: &Call, change: MemberChange) -> Result<(), ChangeError> {
 
 /// A client that leaves does not interrupt the change between its steps.
 async fn submit(call: &Call, request: MemberRequest) -> Result<(), ChangeError> {
-    let deadline = Instant::now() + Service::TIMEOUT;
+    let deadline = Instant::now() + Service::timeout();
     call.v3().on_loop(async move |replica| replica.request_change(request, deadline).await).await?
 }
 

@@ -128,7 +128,7 @@ pub async fn move_leader(
     if !is_voter(&call, target_id) || is_down {
         return Err(Error::BadLeaderTransferee);
     }
-    let deadline = Instant::now() + Service::TIMEOUT;
+    let deadline = Instant::now() + Service::timeout();
     let moved =
         call.v3().on_loop(async move |it| it.transfer_leadership(target_id, deadline).await);
     if !moved.await.unwrap_or(false) {

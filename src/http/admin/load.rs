@@ -138,7 +138,7 @@ async fn stage_users(
     state.upgrader().require(AUTH_LEVEL).await?;
     let invalid = |error| ApiError::Malformed(format!("invalid users or roles: {error}"));
     let batch = RestoreBatch::V3(Proposal::new(&AuthChange::Stage(auth).into()).map_err(invalid)?);
-    let deadline = Instant::now() + Service::TIMEOUT;
+    let deadline = Instant::now() + Service::timeout();
     let restored = v3.on_loop(async move |replica| replica.restore(run, batch, deadline).await);
     match restored.await??.value {
         MachineOutput::V3(Err(error)) => Err(invalid(error)),

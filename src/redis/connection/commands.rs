@@ -159,7 +159,7 @@ impl Client {
         result: Result<Reply, Refusal>,
     ) -> Reply {
         let took = began.elapsed();
-        if took >= Service::TIMEOUT / 2
+        if took >= Service::timeout() / 2
             && (result.is_err() || result == Ok(WITHDRAWN))
             && self.socket.has_input()
         {

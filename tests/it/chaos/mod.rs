@@ -96,6 +96,7 @@ fn messages_take_as_long_as_the_matrix_says(protocol: Protocol) {
 }
 
 fn a_dead_node_is_dead_to_its_clients_and_comes_back(protocol: Protocol) {
+    crate::support::deadlines::lengthen();
     let cluster = Cluster::start_with_chaos(protocol, 3);
     let load = Load::start(&cluster, 4);
     load.wait_for_answers(100);
@@ -129,6 +130,7 @@ fn a_dead_node_is_dead_to_its_clients_and_comes_back(protocol: Protocol) {
 
 /// The leader, or any node: all of it, what it sends, or what it hears.
 fn a_node_that_is_cut_off_harms_nobody_and_comes_back_quietly(protocol: Protocol) {
+    crate::support::deadlines::lengthen();
     let cluster = Cluster::start_with_chaos(protocol, 3);
     let load = Load::start(&cluster, 4);
     load.wait_for_answers(100);
@@ -184,6 +186,7 @@ fn raft(cluster: &Cluster, node: usize) -> Value {
 
 /// Each second another matrix: everything is a little unsure, and one way is cut.
 fn whatever_is_dropped_no_answer_is_wrong(protocol: Protocol) {
+    crate::support::deadlines::lengthen();
     let cluster = Cluster::with_chaos_and(protocol, 3, crate::support::shipped_timeouts());
     let load = Load::start(&cluster, 6);
     load.wait_for_answers(100);

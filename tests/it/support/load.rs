@@ -16,7 +16,7 @@ use rand::{Rng, SeedableRng};
 
 use super::campaign::is_campaign;
 use super::elections::Elections;
-use super::{Cluster, Protocol, TIMEOUT, get, wait_until};
+use super::{Cluster, Protocol, TIMEOUT, deadlines, get, wait_until};
 
 /// Why errors are no surprise to a client.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -329,7 +329,7 @@ struct Worker {
 impl Worker {
     /// One that asks the first of these nodes, and goes on to the next where there is one.
     fn new(shared: Arc<Shared>, client: Arc<Client>, number: usize, urls: &[String]) -> Worker {
-        let connection = Connection::new(&urls[0], Duration::from_secs(10)).with_retries(None);
+        let connection = Connection::new(&urls[0], 2 * deadlines::LONG).with_retries(None);
         let connection = urls[1..].iter().fold(connection, |all, url| all.with_other(url));
         let tries = if urls.len() > 1 { 3 * urls.len() } else { 1 };
         let random = SmallRng::seed_from_u64(number as u64);

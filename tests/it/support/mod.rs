@@ -6,6 +6,7 @@
 
 pub mod browser;
 pub mod campaign;
+pub mod deadlines;
 mod directory;
 pub mod elections;
 pub mod fake;

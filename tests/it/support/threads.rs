@@ -22,5 +22,6 @@ pub fn mix(mut node: Command, number: usize, cluster_size: usize) -> Command {
         let has_four = number.is_multiple_of(2) && (cluster_size > 1 || is_concurrent);
         node.env(Threads::VARIABLE, if has_four { "4" } else { "1" });
     }
+    super::deadlines::apply(&mut node);
     node
 }
