@@ -259,7 +259,7 @@ impl<D: Destination> Link<D> {
                 let result = link.0.destination.exchange(calls, bytes, timeout).await;
                 let mut state = link.0.state.borrow_mut();
                 state.window.end(result.is_ok().then(|| began.elapsed()));
-                state.window.resize(began.elapsed(), timeout);
+                state.window.resize(result.is_ok(), began.elapsed(), timeout);
                 if result.is_ok() {
                     state.round_trip = began.elapsed();
                     let took = state.round_trip.as_secs_f64();
@@ -407,7 +407,7 @@ mod tests {
     async fn a_congested_link_rejects_only_the_calls_that_may_wait() {
         let (sender, mut answered) = mpsc::unbounded_channel();
         let link = Link::new(None, Answering(sender), Chaos::default());
-        link.0.state.borrow_mut().window.resize(Duration::MAX, Duration::ZERO);
+        link.0.state.borrow_mut().window.resize(false, Duration::MAX, Duration::ZERO);
         (0..MAX_BATCH_CALLS).for_each(|_| link.send(true, (), false));
         link.send(true, (), true);
         assert_eq!(answered.try_recv(), Ok(false));

@@ -4,7 +4,7 @@
 //! link that wait would add up to a round trip, so more are sent, evenly spaced.
 //!
 //! A batch that timed out may have been too large for a slow node. The next one would then be just
-//! as large and fail too, so each timeout halves the size, and each prompt response doubles it.
+//! as large and fail too, so each timeout halves the size, and responses let it grow again.
 
 use std::time::{Duration, Instant};
 
@@ -17,8 +17,8 @@ const NEAR_BATCHES: usize = 2;
 pub const MAX_BATCHES: usize = 16;
 /// How many batches a distant link sends per round trip.
 const BATCHES_PER_ROUND_TRIP: u32 = 12;
-/// How often the size of batches may be halved.
-const MAX_HALVINGS: u32 = 5;
+/// The size below which batches do not shrink.
+const MIN_BATCH_CALLS: usize = 8;
 
 /// The batches of one link.
 #[derive(Default)]
@@ -26,7 +26,8 @@ pub struct Window {
     in_flight: usize,
     last_sent: Option<Instant>,
     fastest: Option<Duration>,
-    halvings: u32,
+    /// By how many calls a batch is smaller than the largest.
+    withheld: usize,
 }
 
 impl Window {
@@ -46,21 +47,23 @@ impl Window {
 
     /// The most calls in the next batch.
     pub fn calls(&self) -> usize {
-        MAX_BATCH_CALLS >> self.halvings
+        MAX_BATCH_CALLS - self.withheld
     }
 
     /// Whether the node was recently too slow, and so many queued calls already fill a batch.
     pub fn is_congested(&self, queued: usize) -> bool {
-        self.halvings > 0 && queued >= self.calls()
+        self.withheld > 0 && queued >= self.calls()
     }
 
-    /// Adapts the size of batches to how much of its timeout the last one took.
-    pub fn resize(&mut self, took: Duration, timeout: Duration) {
-        if took >= timeout {
-            self.halvings = MAX_HALVINGS.min(self.halvings + 1);
-        } else if took < timeout / 4 {
-            self.halvings = self.halvings.saturating_sub(1);
-        }
+    /// Adapts the size of batches to how the last one ended, and how much of its timeout it took.
+    pub fn resize(&mut self, is_answered: bool, took: Duration, timeout: Duration) {
+        let calls = match (is_answered, self.calls()) {
+            (true, calls) if took < timeout / 4 => calls * 2,
+            (true, calls) => calls + calls / MIN_BATCH_CALLS,
+            (false, calls) if took >= timeout => calls / 2,
+            (false, calls) => calls,
+        };
+        self.withheld = MAX_BATCH_CALLS - calls.clamp(MIN_BATCH_CALLS, MAX_BATCH_CALLS);
     }
 
     /// A batch leaves.
@@ -98,12 +101,18 @@ mod tests {
     #[test]
     fn batches_shrink_until_a_slow_node_answers_in_time_and_grow_when_it_recovers() {
         let (mut window, timeout) = (Window::default(), Duration::from_secs(1));
-        let mut settle = |per_call: Duration| {
-            (0..10).for_each(|_| window.resize(per_call * window.calls() as u32, timeout));
-            (window.calls(), window.is_congested(MAX_BATCH_CALLS))
+        // How many of 100 batches are answered, and how large the next one is.
+        let mut send = |took: &dyn Fn(u32) -> Duration| {
+            let answered = (0..100).filter(|_| {
+                let took = took(window.calls() as u32);
+                window.resize(took < timeout, took, timeout);
+                took < timeout
+            });
+            (answered.count(), window.calls())
         };
-        assert_eq!(settle(timeout / 40), (32, true));
-        assert_eq!(settle(timeout / 2000), (MAX_BATCH_CALLS, false));
+        assert!(matches!(send(&|calls| calls * timeout / 40), (80.., ..50)));
+        assert_eq!(send(&|_| timeout), (0, MIN_BATCH_CALLS));
+        assert_eq!(send(&|_| timeout * 3 / 4), (100, MAX_BATCH_CALLS), "a distant node");
     }
 
     #[test]

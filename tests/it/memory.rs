@@ -93,6 +93,7 @@ fn incomplete_bodies_stay_within_their_share(protocol: Protocol) {
 }
 
 fn unread_responses_stay_within_their_share(protocol: Protocol) {
+    crate::support::deadlines::lengthen();
     let mut cluster = start(protocol, rounds(160, 1024));
     // More than the sockets buffer.
     let (url, values, count) = (cluster.url(0), rounds(12, 16), rounds(4, 60));

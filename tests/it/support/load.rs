@@ -44,6 +44,7 @@ pub struct Load {
 struct Shared {
     order: IndexOrder,
     origin: Instant,
+    timeout: Duration,
     stop: AtomicBool,
     history: Mutex<History>,
     errors: Mutex<Vec<String>>,
@@ -144,6 +145,7 @@ impl Load {
         let shared = Shared {
             order: cluster.protocol.index_order(),
             origin: Instant::now(),
+            timeout: deadlines::client_timeout(),
             stop: AtomicBool::new(false),
             history: Mutex::default(),
             errors: Mutex::default(),
@@ -329,7 +331,7 @@ struct Worker {
 impl Worker {
     /// One that asks the first of these nodes, and goes on to the next where there is one.
     fn new(shared: Arc<Shared>, client: Arc<Client>, number: usize, urls: &[String]) -> Worker {
-        let connection = Connection::new(&urls[0], 2 * deadlines::LONG).with_retries(None);
+        let connection = Connection::new(&urls[0], shared.timeout).with_retries(None);
         let connection = urls[1..].iter().fold(connection, |all, url| all.with_other(url));
         let tries = if urls.len() > 1 { 3 * urls.len() } else { 1 };
         let random = SmallRng::seed_from_u64(number as u64);
