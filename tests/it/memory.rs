@@ -1,7 +1,7 @@
 //! The memory budget, judged by its own accounting. A campaign repeats the tests at the default
 //! size and also measures the process.
 
-use std::io::{BufRead, BufReader, Write};
+use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpStream;
 use std::time::Duration;
 
@@ -92,6 +92,16 @@ fn incomplete_bodies_stay_within_their_share(protocol: Protocol) {
     assert_eq!(put(&format!("{}/k", cluster.url(0)), &vec![b'x'; MIB]).status, 204);
 }
 
+/// Reads just enough that the node does not disconnect a client for reading nothing, until the
+/// connection is shut down.
+fn read_slowly(mut stream: TcpStream) {
+    std::thread::spawn(move || {
+        while stream.read_exact(&mut vec![0; MIB / 8]).is_ok() {
+            std::thread::sleep(Duration::from_secs(2));
+        }
+    });
+}
+
 fn unread_responses_stay_within_their_share(protocol: Protocol) {
     crate::support::deadlines::lengthen();
     let mut cluster = start(protocol, rounds(160, 1024));
@@ -112,6 +122,7 @@ fn unread_responses_stay_within_their_share(protocol: Protocol) {
         if number < fitting {
             let status = BufReader::new(&lazy[number]).lines().next().unwrap().unwrap();
             assert_eq!(status, "HTTP/1.1 200 OK");
+            read_slowly(lazy[number].try_clone().unwrap());
         } else {
             wait_until_full(&cluster, "read_responses", number + 1, each_bytes);
         }
@@ -122,6 +133,7 @@ fn unread_responses_stay_within_their_share(protocol: Protocol) {
         let grown_bytes = cluster.node(0).memory_bytes().saturating_sub(before_bytes);
         judge("60 responses of 16 MiB that nobody reads, MiB", grown_bytes >> 20, 640);
     }
+    lazy.iter().for_each(|it| drop(it.shutdown(std::net::Shutdown::Both)));
     drop(lazy);
     wait_until_free(&cluster, "read_responses");
     wait_until_free(&cluster, "listings");
