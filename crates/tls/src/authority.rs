@@ -14,10 +14,11 @@ use rcgen::{
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 
 use super::error::TlsError;
-use super::fields::{has_name, parse};
+use super::fields::{AltNames, parse};
 use super::nodes::{LOOPBACK_NAMES, Names};
 use super::pem_file::certificates;
 use super::signer::Signer;
+use super::trust::{Trust, may_sign};
 use super::validation::{Chain, Purpose, check_period};
 
 /// The common name of a new CA.
@@ -136,8 +137,8 @@ impl Authority {
         {
             return Err("the CA's subject repeats an attribute; use the CA's own tool".into());
         }
-        let authorities = std::slice::from_ref(&self.certificate);
-        Chain { leaf, intermediates: &[], authorities }.validate(purpose, names, &Names::default())
+        let trust = &Trust::new(vec![self.certificate.clone()])?;
+        Chain { leaf, intermediates: &[], trust }.validate(purpose, names, &Names::default())
     }
 }
 
@@ -150,7 +151,7 @@ pub fn self_sign(
 ) -> Result<(), TlsError> {
     let is_current = |leaf: &CertificateDer<'_>| {
         check_period(leaf, UnixTime::now()).is_ok()
-            && hosts.iter().all(|host| has_name(leaf, host))
+            && hosts.iter().all(|host| AltNames::of(leaf).has(host))
             && parse(leaf).zip(Signer::read(key).ok()).is_some_and(|(leaf, key)| {
                 *leaf.public_key().subject_public_key.data == *key.der_bytes()
             })
@@ -181,11 +182,8 @@ fn find_authority(
         if *ca.public_key().subject_public_key.data != *key.der_bytes() {
             continue;
         }
-        // A version 1 root has no extensions.
-        let may_sign = (ca.is_ca() || ca.extensions().is_empty())
-            && ca.key_usage().is_ok_and(|usage| usage.is_none_or(|it| it.value.key_cert_sign()));
         why = match check_period(der, UnixTime::now()) {
-            Ok(()) if may_sign => return Ok(der.clone()),
+            Ok(()) if may_sign(&ca) => return Ok(der.clone()),
             Ok(()) => "not a CA certificate: it needs CA:TRUE and keyCertSign".into(),
             Err(why) => why,
         };

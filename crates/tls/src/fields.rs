@@ -1,26 +1,57 @@
 //! Reads fields of a certificate. Nothing here verifies it.
 
-use rustls::client::verify_server_name;
+use std::net::IpAddr;
+
 use rustls::pki_types::{CertificateDer, ServerName};
-use rustls::server::ParsedCertificate;
 use x509_parser::certificate::X509Certificate;
+use x509_parser::extensions::GeneralName;
 
 pub(crate) fn parse(der: &[u8]) -> Option<X509Certificate<'_>> {
     x509_parser::parse_x509_certificate(der).ok().map(|(_, certificate)| certificate)
 }
 
-/// Whether a subject alternative name of the certificate matches.
-pub(crate) fn has_name(leaf: &CertificateDer<'_>, name: &str) -> bool {
-    match (ParsedCertificate::try_from(leaf), ServerName::try_from(name)) {
-        (Ok(leaf), Ok(name)) => verify_server_name(&leaf, &name).is_ok(),
-        _ => false,
+/// The hosts among a certificate's subject alternative names.
+#[derive(Default)]
+pub(crate) struct AltNames {
+    pub names: Vec<String>,
+    pub addresses: Vec<IpAddr>,
+}
+
+impl AltNames {
+    pub fn of(leaf: &CertificateDer<'_>) -> AltNames {
+        let mut found = AltNames::default();
+        let Some(leaf) = parse(leaf) else { return found };
+        let extension = leaf.subject_alternative_name().ok().flatten();
+        for name in extension.iter().flat_map(|it| &it.value.general_names) {
+            match name {
+                GeneralName::DNSName(name) => found.names.push((*name).to_owned()),
+                GeneralName::IPAddress(bytes) => {
+                    let v4 = <[u8; 4]>::try_from(*bytes).map(IpAddr::from);
+                    found.addresses.extend(v4.or(<[u8; 16]>::try_from(*bytes).map(IpAddr::from)));
+                }
+                _ => {}
+            }
+        }
+        found
+    }
+
+    /// Whether they cover a host. As in Go, a wildcard stands for the first label, even in `*.etcd`.
+    pub fn has(&self, host: &str) -> bool {
+        if let Ok(address) = host.parse::<IpAddr>() {
+            return self.addresses.iter().any(|it| it.to_canonical() == address.to_canonical());
+        }
+        let is_valid = ServerName::try_from(host).is_ok();
+        let host = host.strip_suffix('.').unwrap_or(host);
+        let covers = |name: &String| match (name.strip_prefix("*."), host.split_once('.')) {
+            (Some(domain), Some((_, rest))) => domain.eq_ignore_ascii_case(rest),
+            _ => name.eq_ignore_ascii_case(host),
+        };
+        is_valid && self.names.iter().any(covers)
     }
 }
 
-/// The subject's common name (CN), if it has exactly one.
+/// The subject's common name (CN). As in Go, the last one counts.
 pub(crate) fn common_name(leaf: &CertificateDer<'_>) -> Option<String> {
     let leaf = parse(leaf)?;
-    let names: Vec<_> = leaf.subject().iter_common_name().collect();
-    let [name] = names[..] else { return None };
-    name.as_str().ok().map(str::to_owned)
+    leaf.subject().iter_common_name().last()?.as_str().ok().map(str::to_owned)
 }

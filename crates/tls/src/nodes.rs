@@ -2,7 +2,7 @@
 
 use rustls::pki_types::CertificateDer;
 
-use super::fields::{common_name, has_name, parse};
+use super::fields::{AltNames, common_name, parse};
 
 /// Names that [`Authority`](crate::Authority) puts in every node certificate.
 pub(crate) const LOOPBACK_NAMES: [&str; 3] = ["localhost", "127.0.0.1", "::1"];
@@ -23,7 +23,8 @@ impl Names {
     /// False for a user certificate. The caller verifies the chain and the name.
     pub fn is_node(&self, leaf: &CertificateDer<'_>) -> bool {
         let Some(parsed) = parse(leaf) else { return false };
-        let has_any = |names: &[String]| names.iter().any(|name| has_name(leaf, name));
+        let own = AltNames::of(leaf);
+        let has_any = |names: &[String]| names.iter().any(|name| own.has(name));
         let names_user = || {
             has_any(&self.users) || common_name(leaf).is_some_and(|name| self.users.contains(&name))
         };
@@ -31,13 +32,15 @@ impl Names {
             // Some CAs give every certificate serverAuth, so the names count too. A user who
             // shares a name with a node or its host must not lock that node out.
             (Ok(Some(_)), Ok(Some(usages))) if usages.value.server_auth => {
-                LOOPBACK_NAMES.iter().all(|name| has_name(leaf, name))
+                LOOPBACK_NAMES.iter().all(|name| own.has(name))
                     || has_any(&self.nodes)
                     || !names_user()
             }
             // No extension permits every usage (RFC 5280 §4.2.1.12), and is openssl's default for
             // users too. An unknown name may be that of a removed user.
-            (Ok(Some(_)), Ok(None)) => has_any(&self.nodes) && !names_user(),
+            (Ok(Some(_)), Ok(usages)) if usages.as_ref().is_none_or(|it| it.value.any) => {
+                has_any(&self.nodes) && !names_user()
+            }
             _ => false,
         }
     }

@@ -4,18 +4,13 @@ use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use rustls::client::danger::HandshakeSignatureValid;
 use rustls::crypto::CryptoProvider;
-use rustls::pki_types::{CertificateDer, UnixTime};
-use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
+use rustls::pki_types::CertificateDer;
 use rustls::version::{TLS12, TLS13};
-use rustls::{
-    CertificateError, DigitallySignedStruct, DistinguishedName, Error, SignatureScheme,
-    SupportedCipherSuite, SupportedProtocolVersion,
-};
+use rustls::{Error, SupportedCipherSuite, SupportedProtocolVersion};
 
 use super::error::TlsError;
-use super::fields::{common_name, has_name, parse};
+use super::fields::{AltNames, common_name};
 use super::pem_file::revocation_lists;
 use super::provider::provider;
 
@@ -99,7 +94,7 @@ impl Policy {
                 )));
             }
         }
-        match self.hosts.is_empty() || self.hosts.iter().any(|host| has_name(leaf, host)) {
+        match self.hosts.is_empty() || self.hosts.iter().any(|host| AltNames::of(leaf).has(host)) {
             true => Ok(()),
             false => Err(Error::General("the certificate names none of the allowed hosts".into())),
         }
@@ -124,62 +119,4 @@ fn is_called(suite: &SupportedCipherSuite, name: &str) -> bool {
     let own = suite.suite().as_str().unwrap_or_default();
     let is_short = name.ends_with("POLY1305") && own.strip_suffix("_SHA256") == Some(name);
     suite.tls13().is_none() && (own == name || is_short)
-}
-
-/// Adds a policy's names and revocations to the verification of client certificates.
-#[derive(Debug)]
-pub(crate) struct Restricted {
-    pub chains: Arc<dyn ClientCertVerifier>,
-    pub policy: Policy,
-    pub revoked: BTreeSet<Vec<u8>>,
-}
-
-impl ClientCertVerifier for Restricted {
-    fn client_auth_mandatory(&self) -> bool {
-        self.chains.client_auth_mandatory()
-    }
-
-    fn root_hint_subjects(&self) -> &[DistinguishedName] {
-        self.chains.root_hint_subjects()
-    }
-
-    fn verify_client_cert(
-        &self,
-        leaf: &CertificateDer<'_>,
-        intermediates: &[CertificateDer<'_>],
-        now: UnixTime,
-    ) -> Result<ClientCertVerified, Error> {
-        let verified = self.chains.verify_client_cert(leaf, intermediates, now)?;
-        let is_revoked = |der: &[u8]| {
-            parse(der).is_none_or(|it| self.revoked.contains(&it.serial.to_bytes_be()))
-        };
-        if !self.revoked.is_empty()
-            && (is_revoked(leaf) || intermediates.iter().any(|der| is_revoked(der)))
-        {
-            return Err(CertificateError::Revoked.into());
-        }
-        self.policy.check_names(leaf).map(|()| verified)
-    }
-
-    fn verify_tls12_signature(
-        &self,
-        message: &[u8],
-        certificate: &CertificateDer<'_>,
-        signature: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Error> {
-        self.chains.verify_tls12_signature(message, certificate, signature)
-    }
-
-    fn verify_tls13_signature(
-        &self,
-        message: &[u8],
-        certificate: &CertificateDer<'_>,
-        signature: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Error> {
-        self.chains.verify_tls13_signature(message, certificate, signature)
-    }
-
-    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.chains.supported_verify_schemes()
-    }
 }

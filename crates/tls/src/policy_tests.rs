@@ -8,6 +8,7 @@ use rcgen::{
     date_time_ymd,
 };
 
+use super::pem_file::certificates;
 use super::tests::{DAY, connect, directory, load};
 use super::*;
 

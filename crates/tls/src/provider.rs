@@ -2,14 +2,14 @@
 
 use std::sync::Arc;
 
-use rustls::crypto::ring::kx_group::{SECP256R1, X25519};
-use rustls::crypto::{CryptoProvider, ring};
+use rustls::crypto::CryptoProvider;
 
-/// That of ring: the other one that rustls has takes as long to build as half of the rest.
-/// Without the group P-384: a handshake with that takes ten times as long, and all other
-/// connections of a node wait.
-#[expect(deprecated, reason = "it has no algorithms against quantum computers")]
+use super::algorithms::{ALGORITHMS, Keys, ring_provider};
+
 pub(crate) fn provider() -> Arc<CryptoProvider> {
-    let kx_groups = vec![X25519, SECP256R1];
-    Arc::new(CryptoProvider { kx_groups, ..ring::default_provider() })
+    Arc::new(CryptoProvider {
+        signature_verification_algorithms: *ALGORITHMS,
+        key_provider: &Keys,
+        ..ring_provider()
+    })
 }

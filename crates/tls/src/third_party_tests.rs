@@ -77,13 +77,14 @@ fn a_reload_rejects_unusable_certificates_and_keeps_the_working_one() {
         ),
         ("ca", |it| it.not_after = date_time_ymd(2001, 1, 1), "\"CN=p1\" expired"),
         ("ca", |it| it.not_before = date_time_ymd(3001, 1, 1), "not valid before"),
-        ("ca", as_ca, "is a CA certificate"),
+        ("ann", |_| {}, "its issuer is not a CA certificate"),
         ("other", |_| {}, "not signed by a trusted CA"),
         ("old", |_| {}, "\"CN=old\" expired"),
     ];
     cases.into_iter().for_each(|(issuer, edit, expected)| rejects(issuer, edit, expected));
     issue(directory, "ca", "ca", as_expired_ca);
     rejects("ca", |_| {}, "\"CN=ca\" expired");
+    assert!(load(directory, Some("p1")).expires().unwrap() < SystemTime::now());
 }
 
 #[test]
@@ -128,6 +129,19 @@ fn an_unusable_ca_issues_nothing() {
         let why = Authority::open(&directory.path().join("ca.pem")).err().unwrap().why;
         assert!(why.contains(expected), "{why}");
     }
+}
+
+#[test]
+fn a_wildcard_stands_for_exactly_the_first_label() {
+    let directory = directory();
+    issue(directory.path(), "p2", "ca", |it| {
+        it.subject_alt_names = CertificateParams::new(["*.etcd", "*", "a*.b"].map(Into::into))
+            .unwrap()
+            .subject_alt_names;
+    });
+    let node = load(directory.path(), Some("p2"));
+    let names = ["etcd-0.etcd", "A.ETCD.", "etcd", "a.b.etcd", ".etcd", "*.etcd", "aa.b"];
+    assert_eq!(names.map(|it| node.has_name(it)), [true, true, false, false, false, false, false]);
 }
 
 #[test]

@@ -3,11 +3,11 @@
 use std::time::{Duration, SystemTime};
 
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
-use webpki::{EndEntityCert, Error, KeyUsage, anchor_from_trusted_cert};
+use webpki::Error;
 
-use super::fields::{has_name, parse};
+use super::fields::{AltNames, parse};
 use super::nodes::Names;
-use super::provider::provider;
+use super::trust::{Trust, Usage};
 
 /// What a certificate is used for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -25,7 +25,7 @@ pub enum Purpose {
 pub(crate) struct Chain<'a> {
     pub leaf: &'a CertificateDer<'a>,
     pub intermediates: &'a [CertificateDer<'a>],
-    pub authorities: &'a [CertificateDer<'a>],
+    pub trust: &'a Trust,
 }
 
 impl Chain<'_> {
@@ -42,19 +42,17 @@ impl Chain<'_> {
                  extendedKeyUsage=serverAuth,clientAuth and the node's name in subjectAltName"
                 .into());
         }
-        let server = (KeyUsage::server_auth(), "serverAuth");
-        let client = (KeyUsage::client_auth(), "clientAuth");
+        let server = (Usage::Server, "serverAuth");
+        let client = (Usage::Client, "clientAuth");
         let usages = match purpose {
             Purpose::Client => &[client][..],
             Purpose::Server => &[server],
             Purpose::Peer => &[server, client],
         };
         for (usage, label) in usages {
-            let path = self.path(*usage, now).map_err(|error| self.explain(&error, label, now))?;
-            // webpki ignores the validity period of a CA; OpenSSL and Go clients do not.
-            path.iter().try_for_each(|certificate| check_period(certificate, now))?;
+            self.path(*usage, now).map_err(|error| self.explain(&error, label, now))?;
         }
-        match names.iter().find(|name| !has_name(self.leaf, name)) {
+        match names.iter().find(|name| !AltNames::of(self.leaf).has(name)) {
             None => Ok(()),
             Some(name) if ServerName::try_from(name.as_str()).is_err() => {
                 Err(format!("{name:?} is not a valid DNS name, which TLS requires; rename it"))
@@ -65,44 +63,27 @@ impl Chain<'_> {
 
     /// The earliest expiry on the path to a CA, that CA included.
     pub fn expires(&self) -> Option<SystemTime> {
-        let last_valid = UnixTime::now().as_secs().min(not_after(self.leaf)?);
-        let time = UnixTime::since_unix_epoch(Duration::from_secs(last_valid));
-        let usages = [KeyUsage::server_auth(), KeyUsage::client_auth()];
-        let path = usages.into_iter().find_map(|usage| self.path(usage, time).ok())?;
+        // If it has expired, it was last valid when one of these ended.
+        let all = [self.leaf].into_iter().chain(self.intermediates).chain(&self.trust.certificates);
+        let now = UnixTime::now().as_secs();
+        let ends = all.filter_map(|certificate| not_after(certificate)).filter(|end| *end < now);
+        let path = [now].into_iter().chain(ends).find_map(|time| {
+            let time = UnixTime::since_unix_epoch(Duration::from_secs(time));
+            self.path(Usage::Server, time).or_else(|_| self.path(Usage::Client, time)).ok()
+        })?;
         let earliest = path.iter().filter_map(|certificate| not_after(certificate)).min()?;
         Some(SystemTime::UNIX_EPOCH + Duration::from_secs(earliest))
     }
 
-    /// The verified certificates from the leaf to its CA.
-    fn path(&self, usage: KeyUsage, time: UnixTime) -> Result<Vec<Vec<u8>>, Error> {
-        // A bundle may hold a renewed CA next to the expired one, and the first match is used.
-        let mut authorities: Vec<_> = self.authorities.iter().collect();
-        authorities.sort_by_key(|ca| (check_period(ca, time).is_ok(), not_after(ca)));
-        authorities.reverse();
-        let anchors = authorities.iter().map(|ca| anchor_from_trusted_cert(ca));
-        let anchors = anchors.collect::<Result<Vec<_>, _>>()?;
-        let algorithms = provider().signature_verification_algorithms.all;
-        let leaf = EndEntityCert::try_from(self.leaf)?;
-        let verified = leaf.verify_for_usage(
-            algorithms,
-            &anchors,
-            self.intermediates,
-            time,
-            usage,
-            None,
-            None,
-        )?;
-        let root = anchors.iter().position(|anchor| anchor == verified.anchor());
-        let mut path = vec![self.leaf.to_vec()];
-        path.extend(verified.intermediate_certificates().map(|issuer| issuer.der().to_vec()));
-        path.extend(root.map(|index| authorities[index].to_vec()));
-        Ok(path)
+    fn path(&self, usage: Usage, time: UnixTime) -> Result<Vec<Vec<u8>>, Error> {
+        self.trust.verify(self.leaf, self.intermediates, usage, time)
     }
 
     fn explain(&self, error: &Error, usage: &str, now: UnixTime) -> String {
         match error {
             Error::CertExpired { .. } | Error::CertNotValidYet { .. } => {
-                let mut chain = [self.leaf].into_iter().chain(self.intermediates);
+                let own = [self.leaf].into_iter().chain(self.intermediates);
+                let mut chain = own.chain(&self.trust.certificates);
                 let why = chain.find_map(|certificate| check_period(certificate, now).err());
                 why.unwrap_or_else(|| error.to_string())
             }
@@ -114,8 +95,8 @@ impl Chain<'_> {
             Error::RequiredEkuNotFoundContext(_) => {
                 format!("extendedKeyUsage lacks {usage}; reissue the certificate")
             }
-            Error::CaUsedAsEndEntity => {
-                "is a CA certificate; reissue it with basicConstraints=CA:FALSE".into()
+            Error::EndEntityUsedAsCa => {
+                "its issuer is not a CA certificate, which needs CA:TRUE and keyCertSign".into()
             }
             error => format!("certificate verification failed: {error}"),
         }

@@ -1,6 +1,5 @@
 //! `--check`: all that would stop a switch from etcd, or behave differently. It changes nothing.
 
-mod authorities;
 mod peers;
 
 use std::io::ErrorKind;
@@ -81,7 +80,9 @@ impl Report {
     /// etcd may be listening on them.
     fn listeners(&mut self, plan: &Plan) {
         for endpoint in &plan.listeners.endpoints {
-            match actix::System::new().block_on(async { node::try_endpoints(&[*endpoint]) }) {
+            match actix::System::new()
+                .block_on(async { node::try_endpoints(std::slice::from_ref(endpoint)) })
+            {
                 Err(StartError::Listen { error, .. }) if error.kind() == ErrorKind::AddrInUse => {}
                 result => self.problems.extend(result.err().map(|error| error.to_string())),
             }
@@ -101,14 +102,18 @@ impl Report {
                 self.problems.push(format!("cannot create a temporary directory: {error}"));
                 return None;
             }
-            if let Authorities::File(file) = &certificates.authorities {
-                authorities::check(self, file);
+            if let Authorities::File(file) = &certificates.authorities
+                && let Ok((unusable @ 1.., all)) = gryadka::tls::unusable_authorities(file)
+            {
+                let lines = if unusable == all { &mut self.problems } else { &mut self.notes };
+                lines.push(format!(
+                    "{}: the certificates that {unusable} of {all} CAs have signed will be \
+                     rejected; keys must be RSA of at least 2,048 bits, P-256, P-384, P-521 or \
+                     Ed25519",
+                    file.display()
+                ));
             }
-            let explain = |why: String| match why.contains("parse private key") {
-                true => format!("{why}; {}", authorities::KINDS),
-                false => why,
-            };
-            certificates.load().map_err(|why| self.problems.push(explain(why))).ok()
+            certificates.load().map_err(|why| self.problems.push(why)).ok()
         };
         let (client, peer) = (load(&plan.client_tls), load(&plan.peer_tls));
         if client.is_some() {
