@@ -36,6 +36,14 @@ mod tests {
     use super::*;
 
     #[test]
+    fn empty_blocks_inflate_to_nothing() {
+        let header = b"\x1f\x8b\x08\0\0\0\0\0\0\xff".as_slice();
+        // Four blocks with fixed codes each, then a final one, a checksum and a length.
+        let blocks = b"\x02\x08\x20\x80\x00".repeat(400_000);
+        assert_eq!(inflate(&[header, &blocks, &[3], &[0; 9]].concat(), 0), Ok(Some(Bytes::new())));
+    }
+
+    #[test]
     fn only_a_whole_message_within_the_limit_is_accepted() {
         let (message, mut compressed) = (vec![7; 100_000], Vec::new());
         GzEncoder::new(&message[..], Compression::fast()).read_to_end(&mut compressed).unwrap();

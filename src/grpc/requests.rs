@@ -28,6 +28,8 @@ use crate::http::request::body::MEMORY_TIMEOUT;
 
 /// etcd's transport limit: its request limit of 1.5 MiB plus 512 KiB.
 pub const MAX_MESSAGE_BYTES: usize = 2 << 20;
+/// A longer compressed message is inflated off the event loop.
+const INLINE_GZIP_BYTES: usize = 512;
 
 pub fn too_large() -> Error {
     let why = format!("grpc: received message larger than max ({MAX_MESSAGE_BYTES} bytes)");
@@ -153,7 +155,10 @@ impl Inbox {
     /// Unless the result is small, the largest possible one is reserved first.
     async fn decompress(&self, compressed: Bytes, is_reserved: bool) -> Result<Bytes, Error> {
         if !is_reserved {
-            if let Some(small) = inflate(&compressed, SMALL_BYTES)? {
+            // Blocks that inflate to nothing take time too, so the input's size decides.
+            let (input, is_cheap) = (compressed.clone(), compressed.len() <= INLINE_GZIP_BYTES);
+            let attempt = move || inflate(&input, SMALL_BYTES);
+            if let Some(small) = if is_cheap { attempt() } else { offload(attempt).await }? {
                 return Ok(small);
             }
             self.release_message();
