@@ -72,7 +72,8 @@ pub fn all() -> Vec<Method> {
         unary("/etcdserverpb.Auth/RoleRevokePermission", &["auth/role/revoke"],
             Operator, auth::revoke_permission),
 
-        unary("/etcdserverpb.Cluster/MemberList", &["cluster/member/list"], AnyUser, cluster::list),
+        unary("/etcdserverpb.Cluster/MemberList", &["cluster/member/list"], AnyUser, cluster::list)
+            .requiring(Requirement::Anyone),
         unary("/etcdserverpb.Cluster/MemberAdd", &["cluster/member/add"], Operator, cluster::add),
         unary("/etcdserverpb.Cluster/MemberRemove", &["cluster/member/remove"],
             Operator, cluster::remove),

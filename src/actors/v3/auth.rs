@@ -127,6 +127,27 @@ impl V3 {
         Ok(Tokens::issue(auth.token_key().ok_or(Error::AuthNotEnabled)?, &user, SystemTime::now()))
     }
 
+    /// Whether a user has this hash now, or one of this password in plain text.
+    pub(crate) async fn has_password(
+        &self,
+        name: &str,
+        plain: &str,
+        hash: &[u8],
+    ) -> Result<bool, Error> {
+        self.catch_up().await?;
+        let auth = self.auth();
+        let Ok(account) = auth.account(name) else { return Ok(false) };
+        let stored = &account.user.password;
+        Ok(match plain {
+            "" => !hash.is_empty() && *stored == hash,
+            // The version and the cost come first. A new cost needs a new hash.
+            plain if stored.get(..7) == hash.get(..7) => {
+                self.0.passwords.verify(plain, stored).await.is_ok()
+            }
+            _ => false,
+        })
+    }
+
     /// What is stored for a password that a client gave in plain text or, without that, hashed.
     pub(crate) async fn password_hash(&self, plain: String, hash: Vec<u8>) -> Result<Bytes, Error> {
         match (plain.is_empty(), hash.is_empty()) {

@@ -63,15 +63,19 @@ pub async fn add_user(
     Ok(pb::AuthUserAddResponse { header: change(&call, AuthChange::AddUser(user)).await? })
 }
 
-/// As in etcd, an empty password ends all logins with a password.
+/// As in etcd, an empty password ends all logins with a password. The same one again ends none.
 pub async fn change_password(
     call: Call,
     request: pb::AuthUserChangePasswordRequest,
 ) -> Result<pb::AuthUserChangePasswordResponse, Error> {
     let password = match request.password.is_empty() && request.hashed_password.is_empty() {
         true => Bytes::new(),
-        false => hash(&call, request.password, &request.hashed_password).await?,
+        false => hash(&call, request.password.clone(), &request.hashed_password).await?,
     };
+    if call.v3().has_password(&request.name, &request.password, &password).await? {
+        call.state().check_not_restoring().await.map_err(api_error)?;
+        return Ok(pb::AuthUserChangePasswordResponse { header: Some(call.header()) });
+    }
     let user = User { name: request.name.into(), password, ..User::default() };
     let header = change(&call, AuthChange::SetPassword(user)).await?;
     Ok(pb::AuthUserChangePasswordResponse { header })
