@@ -72,10 +72,11 @@ pub async fn time_to_live(
 pub async fn leases(call: Call, _: LeaseLeasesRequest) -> Result<LeaseLeasesResponse, Error> {
     let v3 = call.v3().clone();
     let read = move |reader: &Reader| {
-        let (rights, leases) = (v3.rights(reader.auth())?, reader.leases());
+        let (rights, mut leases) = (v3.rights(reader.auth())?, reader.leases());
         if !rights.is_root() {
             leases.iter().try_for_each(|it| check_keys(rights, &reader.lease_keys(it.id)))?;
         }
+        v3.leases().timers.sort_by_expiry(&mut leases);
         Ok::<_, Error>(leases)
     };
     let leases = call.v3().read_leases(read).await??;

@@ -43,6 +43,16 @@ impl LeaseTimers {
         self.with(|lessor, now| lessor.remaining(lease, now))
     }
 
+    /// Sorts stored leases by the time that they have left.
+    #[doc(hidden)]
+    pub fn sort_by_expiry(&self, leases: &mut [Lease]) {
+        let left: Vec<_> =
+            self.with(|lessor, now| leases.iter().map(|it| lessor.remaining(it, now)).collect());
+        let mut timed = Vec::from_iter(left.into_iter().zip(leases.iter().copied()));
+        timed.sort_by_key(|(left, _)| *left);
+        leases.iter_mut().zip(timed).for_each(|(place, (_, lease))| *place = lease);
+    }
+
     /// Counts leases down and expires them. It never ends.
     pub fn expire(self, replica: Replica) -> LocalBoxFuture<'static, ()> {
         // A healthy replica hears from a quorum within every election timeout.

@@ -74,7 +74,8 @@ impl Seeding {
             (LogId::new_term_index(0, 1), Members { retired, ..Members::default() });
         applied.change(entry, Membership::new(vec![voters], members).expect("voters are members"));
         put_fact(&mut self.writes, fact::MEMBERS, &applied);
-        put_fact(&mut self.writes, fact::APPLIED, &Applied { last: Some(entry), changes: 0 });
+        // As in etcd, the v2 index is never 0: clients cannot watch for the changes after that.
+        put_fact(&mut self.writes, fact::APPLIED, &Applied { last: Some(entry), changes: 1 });
         put_fact(&mut self.writes, fact::PURGED, &entry);
         self.sync()
     }
