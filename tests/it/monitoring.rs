@@ -93,7 +93,8 @@ fn a_prometheus_reads_all_that_the_board_shows() {
         assert!(output.status.success(), "{output:?}");
     }
     // A figure whose place is misspelt is never shown.
-    let table = include_str!("../../src/http/monitoring/figures.rs").split('"');
+    let table = include_str!("../../src/http/monitoring/figures.rs");
+    let table = table.split_once("const FIGURES").unwrap().1.split('"');
     for name in table.filter(|it| it.starts_with("gryadka_") || it.starts_with("etcd_")) {
         wait_until(&format!("a node shows {name}"), || {
             let mut urls = clusters.iter().flat_map(Cluster::urls);

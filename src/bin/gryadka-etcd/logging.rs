@@ -4,7 +4,8 @@ use std::fs::File;
 use std::io::{self, Write};
 
 use gryadka::process::{LIBRARY_LOG_FILTER, log_tracing_events};
-use log::LevelFilter;
+use log::{LevelFilter, Record};
+use serde_json::Value;
 
 use crate::given::{Given, invalid};
 
@@ -24,10 +25,15 @@ impl Logging {
             ("info", Info),
             ("warn", Warn),
             ("error", Error),
+            ("dpanic", Error),
             ("panic", Error),
             ("fatal", Error),
         ];
-        let level = given.choice("log-level", &levels)?;
+        let named = given.text("log-level");
+        let level = match levels.iter().find(|(name, _)| name.eq_ignore_ascii_case(named)) {
+            Some((_, level)) => *level,
+            None => given.choice("log-level", &levels)?,
+        };
         // systemd puts a service's stderr in the journal.
         let output = |name: String| match name.as_str() {
             "default" | "systemd/journal" => "stderr".to_owned(),
@@ -55,21 +61,49 @@ impl Logging {
         let filter = format!("{libraries},{},{LIBRARY_LOG_FILTER}", own.join(","));
         let environment = env_logger::Env::default().default_filter_or(filter);
         let mut builder = env_logger::Builder::from_env(environment);
-        if self.is_json {
-            builder.format(|line, record| {
-                let level = record.level().as_str().to_ascii_lowercase();
-                let (time, logger) = (line.timestamp_millis(), record.target());
-                let message = serde_json::Value::from(record.args().to_string());
-                writeln!(
-                    line,
-                    r#"{{"level":"{level}","ts":"{time}","logger":"{logger}","msg":{message}}}"#
-                )
-            });
-        }
+        let is_json = self.is_json;
+        builder.format(move |line, record| {
+            let (time, logger) = (line.timestamp_millis(), record.target());
+            let message = with_etcds_ids(record.args().to_string(), logger.starts_with("raft"));
+            if !is_json {
+                return writeln!(line, "[{time} {:5} {logger}] {message}", record.level());
+            }
+            let level = record.level().as_str().to_ascii_lowercase();
+            let (caller, message) = (Value::from(caller(record)), Value::from(message));
+            writeln!(
+                line,
+                r#"{{"level":"{level}","ts":"{time}","logger":"{logger}","caller":{caller},"msg":{message}}}"#
+            )
+        });
         builder.target(env_logger::Target::Pipe(Box::new(outputs))).init();
         log_tracing_events();
         Ok(())
     }
+}
+
+/// The last directory, the file and the line, as in etcd.
+fn caller(record: &Record<'_>) -> String {
+    let file = record.file().unwrap_or(record.target());
+    let start = file.rmatch_indices('/').nth(1).map_or(0, |(at, _)| at + 1);
+    format!("{}:{}", &file[start..], record.line().unwrap_or(0))
+}
+
+/// Turns `replica 255` into `member ff`, which is what `etcdctl` shows. All three servers share
+/// these messages. Only Raft's own also write `member` with a decimal ID.
+fn with_etcds_ids(message: String, is_from_raft: bool) -> String {
+    let mut words = Vec::from_iter(message.split(' ').map(str::to_owned));
+    for at in 1..words.len() {
+        let digits = words[at].bytes().take_while(u8::is_ascii_digit).count();
+        let (id, rest) = words[at].split_at(digits);
+        let is_member = words[at - 1] == "replica" || is_from_raft && words[at - 1] == "member";
+        if let (true, Ok(id), "" | ":" | "," | ";" | ")" | "'s") =
+            (is_member, id.parse::<u64>(), rest)
+        {
+            words[at] = format!("{id:x}{rest}");
+            words[at - 1] = "member".into();
+        }
+    }
+    words.join(" ")
 }
 
 fn open(name: &str) -> io::Result<Box<dyn Write + Send>> {
@@ -93,5 +127,18 @@ impl Write for Outputs {
 
     fn flush(&mut self) -> io::Result<()> {
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn members_are_logged_as_etcdctl_shows_them() {
+        let line = "replica 255: replica 16 leads in term 17; member 10 has replica 1.5";
+        let expected = "member ff: member 10 leads in term 17; member a has replica 1.5";
+        assert_eq!(with_etcds_ids(line.into(), true), expected);
+        assert_eq!(with_etcds_ids("member 10".into(), false), "member 10");
     }
 }

@@ -160,6 +160,7 @@ fn describe_v3(v3: &V3, state: &ClientState) -> Value {
         "quotaBytes": quota_bytes,
         "isLearner": v3.replica().state().members().is_learner(v3.header(0).member_id),
         "revision": status.revision,
+        "authRevision": v3.auth().revision(),
         "compactedRevision": status.compacted.max(0),
         "keys": status.keys,
         "versions": status.versions,

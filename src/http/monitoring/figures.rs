@@ -16,14 +16,17 @@ use prometheus::proto::MetricFamily;
 use prometheus::{CounterVec, GaugeVec, Opts, TextEncoder};
 use serde_json::{Map, Value, json};
 
-use super::debug;
+use super::{debug, health};
 use crate::http::ClientState;
 
 /// `GET /metrics`.
 pub async fn all(state: web::Data<ClientState>) -> HttpResponse {
-    let description = complete(debug::with_redundancy(&state).await);
+    let description = complete(debug::with_redundancy(&state).await, health::etcd_versions(&state));
     let mut families = state.metrics.gather();
     families.extend(FIGURES.iter().filter_map(|figure| figure.read(&description)));
+    if state.etcd().is_etcd {
+        add_etcds_names(&mut families);
+    }
     families.sort_by(|one, other| one.name().cmp(other.name()));
     match TextEncoder::new().encode_to_string(&families) {
         Ok(text) => HttpResponse::Ok().content_type(prometheus::TEXT_FORMAT).body(text),
@@ -31,8 +34,32 @@ pub async fn all(state: web::Data<ClientState>) -> HttpResponse {
     }
 }
 
+/// Metrics that etcd has under another name. Some of those break Prometheus's naming rules, so only
+/// `gryadka-etcd` has them.
+const ETCD_NAMES: [(&str, &str); 10] = [
+    ("gryadka_v3_keys", "etcd_debugging_mvcc_keys_total"),
+    ("gryadka_v3_watchers", "etcd_debugging_mvcc_watcher_total"),
+    ("gryadka_v3_watch_streams", "etcd_debugging_mvcc_watch_stream_total"),
+    ("gryadka_v3_lagging_watchers", "etcd_debugging_mvcc_slow_watcher_total"),
+    ("etcd_mvcc_put_total", "etcd_debugging_mvcc_put_total"),
+    ("etcd_mvcc_delete_total", "etcd_debugging_mvcc_delete_total"),
+    ("etcd_mvcc_txn_total", "etcd_debugging_mvcc_txn_total"),
+    ("etcd_mvcc_db_total_size_in_bytes", "etcd_debugging_mvcc_db_total_size_in_bytes"),
+    ("process_open_fds", "os_fd_used"),
+    ("process_max_fds", "os_fd_limit"),
+];
+
+fn add_etcds_names(families: &mut Vec<MetricFamily>) {
+    for (own, etcds) in ETCD_NAMES {
+        if let Some(mut copy) = families.iter().find(|it| it.name() == own).cloned() {
+            copy.set_name(etcds.into());
+            families.push(copy);
+        }
+    }
+}
+
 /// What `GET /debug` tells, and what follows from it.
-fn complete(mut description: Map<String, Value>) -> Value {
+fn complete(mut description: Map<String, Value>, versions: (&str, &str)) -> Value {
     if let Some(leader) = description.get("leader").cloned() {
         description.insert("hasLeader".into(), (!leader.is_null()).into());
         let is_leader = !leader.is_null() && description.get("id") == Some(&leader);
@@ -46,6 +73,11 @@ fn complete(mut description: Map<String, Value>) -> Value {
     let (node, protocol) = (text("node"), text("protocol"));
     let build = json!({ node: { env!("CARGO_PKG_VERSION"): { protocol: 1 } } });
     description.insert("build".into(), build);
+    if let Some(id) = description.get("id").and_then(Value::as_u64) {
+        let (server, cluster) = versions;
+        let labels = json!({ "id": { format!("{id:x}"): 1 }, "server": { server: 1 }, "cluster": { cluster.strip_suffix(".0").unwrap_or(cluster): 1 } });
+        description.insert("etcd".into(), labels);
+    }
     description.into()
 }
 
@@ -208,7 +240,11 @@ const FIGURES: &[Figure] = &[
     figure(Kind::Gauge, "gryadka_raft_match_index", "replication/*/matchIndex", &["replica"], "Highest log index known to be on a replica; reported by the leader only."),
     figure(Kind::Time, "gryadka_replica_round_trip_seconds", "contacts/*/roundTripMs", &["replica"], "Latest round-trip time to another replica."),
     figure(Kind::Time, "gryadka_replica_silent_seconds", "contacts/*/silentMs", &["replica"], "Time spent waiting for a response from another replica."),
+    figure(Kind::Gauge, "etcd_server_id", "etcd/id/*", &["server_id"], "1 for this member's ID, in hexadecimal."),
+    figure(Kind::Gauge, "etcd_server_version", "etcd/server/*", &["server_version"], "1 for the release of etcd whose API this member serves."),
+    figure(Kind::Gauge, "etcd_cluster_version", "etcd/cluster/*", &["cluster_version"], "1 for the release of etcd whose API the cluster serves."),
     // etcd v3.
+    figure(Kind::Gauge, "etcd_debugging_auth_revision", "v3/authRevision", &[], "Current revision of the users and roles."),
     figure(Kind::Gauge, "etcd_debugging_mvcc_current_revision", "v3/revision", &[], "Current v3 revision."),
     figure(Kind::Gauge, "etcd_debugging_mvcc_compact_revision", "v3/compactedRevision", &[], "Revision of the last v3 compaction; 0 if there was none."),
     figure(Kind::Gauge, "etcd_mvcc_db_total_size_in_bytes", "v3/sizeBytes", &[], "Size of the data, as Status reports it."),

@@ -114,7 +114,7 @@ pub async fn version(state: web::Data<ClientState>) -> HttpResponse {
 }
 
 /// The server and cluster versions, by which etcd's clients choose an API.
-fn etcd_versions(state: &ClientState) -> (&'static str, &'static str) {
+pub(super) fn etcd_versions(state: &ClientState) -> (&'static str, &'static str) {
     /// The last release with the v2 API alone.
     const V2_ONLY: (&str, &str) = ("2.3.8", "2.3.0");
     let Some(v3) = state.service.v3() else { return V2_ONLY };
