@@ -10,6 +10,7 @@ mod front;
 mod listeners;
 mod replica;
 mod security;
+mod systemd;
 mod threads;
 mod users;
 
@@ -20,7 +21,6 @@ use actix::Arbiter;
 use futures::FutureExt;
 use futures::future::LocalBoxFuture;
 use load::LoadHandle;
-use sd_notify::NotifyState;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::Instant;
 
@@ -32,6 +32,8 @@ pub use listeners::try_addresses;
 #[doc(hidden)]
 pub use listeners::{listen_while_founding, try_endpoints};
 pub use security::{check_security, secure_connections, tls_files};
+#[doc(hidden)]
+pub use systemd::notify_systemd;
 
 use self::caspaxos::{start_own_acceptor, start_proposer};
 use self::disk::NodeDisk;
@@ -87,10 +89,10 @@ pub(crate) fn start_and_run(
     actix::System::new().block_on(async {
         let node = Node::start(&deployment, options, front, &mut threads).await?;
         if let Some(v3) = node.services.iter().find_map(Service::v3) {
+            actix::spawn(v3.clone().watch_quota());
             actix::spawn(v3.compact_automatically(options.auto_compaction));
         }
-        // Without systemd there is nobody to be told.
-        let _ = sd_notify::notify(false, &[NotifyState::Ready]);
+        notify_systemd("READY=1");
         node.run_until(stop).await
     })?;
     // The actors are gone with their system, so the storage threads end after the connection threads.
@@ -270,7 +272,7 @@ impl Node {
             },
         };
         log::info!("{}: {why}; finishing the requests in flight", self.name);
-        let _ = sd_notify::notify(false, &[NotifyState::Stopping]);
+        notify_systemd("STOPPING=1");
         self.listeners.iter().for_each(Listener::drain);
         self.services.iter().for_each(Service::close);
         let timeout = Service::timeout() + DRAIN_MARGIN;

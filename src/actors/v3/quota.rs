@@ -1,10 +1,15 @@
 //! Alarms, and the quota that raises one.
 
+use std::time::Duration;
+
 use etcd_proto::alarm_request::AlarmAction;
 use etcd_proto::{AlarmMember, AlarmRequest, AlarmType, Error};
 use mvcc::{Command, Proposal};
 
 use super::V3;
+
+/// How long the data may grow beyond this member's quota through other members.
+const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
 impl V3 {
     /// The replicated alarms that this replica has applied. A full disk is not among them.
@@ -23,6 +28,26 @@ impl V3 {
                 && !proposal.needs_access_control()
                 && self.status().size_bytes + proposal.size_bytes() as u64 > quota_bytes
         })
+    }
+
+    /// Raises the alarm when puts through other members exceed this member's quota. Without a new
+    /// put it stays disarmed, so that an operator can free space.
+    pub(crate) async fn watch_quota(self) {
+        let Some(quota_bytes) = self.quota_bytes() else { return };
+        let mut puts = self.status().puts;
+        loop {
+            tokio::time::sleep(CHECK_INTERVAL).await;
+            let status = self.status();
+            // A member that replays its log passes through sizes that the cluster has left behind.
+            let is_new = std::mem::replace(&mut puts, status.puts) != status.puts;
+            if is_new
+                && status.size_bytes > quota_bytes
+                && self.catch_up().await.is_ok()
+                && self.status().size_bytes > quota_bytes
+            {
+                self.report_quota().await;
+            }
+        }
     }
 
     /// Raises this member's NOSPACE alarm, and returns the error for the write that did not fit.

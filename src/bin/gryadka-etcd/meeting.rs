@@ -9,7 +9,6 @@ use actix_web::http::StatusCode;
 use gryadka::config::HttpUrl;
 use gryadka::node::{self, EtcdFront};
 use gryadka::rpc::{FOUNDING_PATH, Inquirer, MEMBERS_PATH, RepeatedWarning};
-use sd_notify::NotifyState;
 use tokio::sync::watch;
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep, timeout};
@@ -109,7 +108,7 @@ impl Meeting<'_> {
                     warning.say(&format_args!("no cluster yet: {why}"));
                     // Operators start one member after another, and `systemctl start` waits.
                     if !std::mem::replace(&mut has_notified, true) {
-                        let _ = sd_notify::notify(false, &[NotifyState::Ready]);
+                        node::notify_systemd("READY=1");
                     }
                     sleep(STEP_PAUSE).await;
                     continue;
