@@ -24,18 +24,21 @@ use crate::raft::{
     ReplicaId, TREE_LEVEL,
 };
 
+const MAX_PEER_URLS: usize = 64;
+
 pub async fn list(call: Call, request: MemberListRequest) -> Result<MemberListResponse, Error> {
     let members = if request.linearizable { current(&call).await? } else { known(&call) };
     Ok(MemberListResponse { header: Some(call.header()), members: listed(&members) })
 }
 
 pub async fn add(call: Call, request: MemberAddRequest) -> Result<MemberAddResponse, Error> {
-    let peer_url = only_url(&request.peer_ur_ls)?;
+    let urls = checked_urls(&request.peer_ur_ls)?;
+    let peer_url = urls[0].clone();
     let may_add = call.state().service.may_add_member();
     may_add.map_err(|why| Error::new(Code::FailedPrecondition, why))?;
     let admission = if request.is_learner { Admission::Learner } else { Admission::Voter };
     let check = |members: &Members| {
-        check_unused(members, &peer_url, None)?;
+        check_unused(members, &urls, None)?;
         let is_full = request.is_learner && members.learner_count() >= MAX_LEARNERS;
         if is_full { Err(Error::TooManyLearners) } else { Ok(()) }
     };
@@ -83,10 +86,11 @@ pub async fn update(
     call: Call,
     request: MemberUpdateRequest,
 ) -> Result<MemberUpdateResponse, Error> {
-    let (id, url) = (request.id, only_url(&request.peer_ur_ls)?);
+    let (id, urls) = (request.id, checked_urls(&request.peer_ur_ls)?);
+    let url = urls[0].clone();
     let check = |members: &Members| {
         check_exists(members, id)?;
-        check_unused(members, &url, Some(id))
+        check_unused(members, &urls, Some(id))
     };
     let mut members = listed(&*checked(&call, check).await?);
     require_level(&call, TREE_LEVEL)?;
@@ -151,7 +155,7 @@ async fn conclude(
         }
         Err(ChangeError::NotFound(_)) => Err(Error::MemberNotFound),
         Err(ChangeError::Conflict(why)) => {
-            log::warn!("rejected a membership change: {why}");
+            log::warn!(target: "raft", "rejected a membership change: {why}");
             checked(call, check).await.and(Err(otherwise))
         }
         Err(refused) => Err(api_error(refused)),
@@ -184,8 +188,9 @@ fn check_exists(members: &Members, id: ReplicaId) -> Result<(), Error> {
     members.url(id).map(drop).ok_or(Error::MemberNotFound)
 }
 
-fn check_unused(members: &Members, url: &str, owner: Option<ReplicaId>) -> Result<(), Error> {
-    let is_used = members.membership.nodes().any(|(id, it)| Some(*id) != owner && it.is_at(url));
+fn check_unused(members: &Members, urls: &[String], owner: Option<ReplicaId>) -> Result<(), Error> {
+    let mut others = members.membership.nodes().filter(|(id, _)| Some(**id) != owner);
+    let is_used = others.any(|(_, it)| urls.iter().any(|url| it.is_at(url)));
     if is_used { Err(Error::PeerUrlExists) } else { Ok(()) }
 }
 
@@ -195,13 +200,16 @@ fn unused_id(members: &Members) -> ReplicaId {
     (1..=ReplicaId::MAX).find(is_unused).expect("not all ids are in memory")
 }
 
-/// A member has exactly one peer URL.
-fn only_url(urls: &[String]) -> Result<String, Error> {
-    let url = match urls {
-        [url] if url.len() <= MAX_URL_BYTES => peer_url(url.as_bytes()).ok(),
-        _ => None,
+/// The URLs of a request, at least one. The members call the first, and list only that.
+fn checked_urls(urls: &[String]) -> Result<Vec<String>, Error> {
+    if !(1..=MAX_PEER_URLS).contains(&urls.len()) {
+        return Err(Error::MemberBadUrls);
+    }
+    let checked = |url: &String| {
+        let url = peer_url(url.as_bytes()).ok().filter(|_| url.len() <= MAX_URL_BYTES);
+        Ok(client::peer_url(&url.ok_or(Error::MemberBadUrls)?))
     };
-    Ok(client::peer_url(&url.ok_or(Error::MemberBadUrls)?))
+    urls.iter().map(checked).collect()
 }
 
 /// A member has no name or client URLs until it has started.

@@ -270,7 +270,11 @@ impl Replica {
         }
         let voters = membership.voter_ids().count();
         let rest: BTreeSet<ReplicaId> = membership.voter_ids().filter(|it| *it != id).collect();
-        if !rest.is_empty() && self.count_alive(&rest, deadline).await <= voters / 2 {
+        // Of two voters neither can move with a quorum, so etcd's procedure accepts a pause.
+        // The change itself commits, because the leader keeps an address until a call fails.
+        let is_pair = !self.checks_address && voters == 2 && rest.len() == 1;
+        let needed = if is_pair { membership.voter_ids().collect() } else { rest };
+        if !needed.is_empty() && self.count_alive(&needed, deadline).await <= voters / 2 {
             return conflict(&format!("the cluster would have no quorum while member {id} moves"));
         }
         if id == self.settings.id {
