@@ -2,6 +2,7 @@
 
 use std::cell::Cell;
 use std::future::poll_fn;
+use std::io;
 use std::pin::pin;
 use std::rc::Rc;
 use std::task::{Context, Poll, Waker, ready};
@@ -9,6 +10,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use etcd_proto::{Code, Error};
+use futures::future::LocalBoxFuture;
 use h2::RecvStream;
 use h2::server::{Builder, SendResponse};
 use http::header::CONTENT_TYPE;
@@ -47,15 +49,26 @@ const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a connection beyond the cap stays open to report that.
 const REJECT_TIME: Duration = Duration::from_secs(1);
 
+/// Serves a request that is not gRPC.
+pub type Others = Box<
+    dyn Fn(
+        Request<RecvStream>,
+        SendResponse<Bytes>,
+        &Connection,
+    ) -> LocalBoxFuture<'_, io::Result<()>>,
+>;
+
 /// Serves a connection until it closes. Dropping the future cancels its calls.
 pub async fn serve(
     server: Rc<Server>,
     stream: Stream,
     connection: Connection,
     certificate: Option<Caller>,
+    others: Option<Others>,
 ) {
     let (identities, unsent, calls) = Default::default();
-    let client = Rc::new(Client { server, connection, certificate, identities, unsent, calls });
+    let client =
+        Rc::new(Client { server, connection, certificate, others, identities, unsent, calls });
     let (socket, should_close) = (Socket::new(stream), Cell::new(false));
     let mut serving = pin!(accept_calls(&client, socket.clone(), &should_close));
     tokio::select! {
@@ -78,8 +91,9 @@ async fn accept_calls(
     socket: Socket,
     should_close: &Cell<bool>,
 ) -> Result<(), h2::Error> {
+    let max_streams = client.server.max_streams.filter(|it| *it < MAX_CALLS);
     let mut connection = Builder::new()
-        .max_concurrent_streams(MAX_STREAMS)
+        .max_concurrent_streams(max_streams.unwrap_or(MAX_STREAMS))
         // A client whose deadlines expire together cancels many calls at once.
         .max_pending_accept_reset_streams(MAX_STREAMS as usize)
         .initial_window_size(STREAM_WINDOW_BYTES)
@@ -111,6 +125,7 @@ struct Client {
     server: Rc<Server>,
     connection: Connection,
     certificate: Option<Caller>,
+    others: Option<Others>,
     identities: IdentityCache,
     unsent: Unsent,
     calls: Cell<u32>,
@@ -199,7 +214,17 @@ fn begin(
 ) -> Result<(), h2::Error> {
     let (head, body) = request.into_parts();
     if !is_grpc(&head) {
-        return advise_http1(&head, response);
+        if client.others.is_none() {
+            return advise_http1(&head, response);
+        }
+        let (call, request) = (InFlight::begin(client), Request::from_parts(head, body));
+        tokio::task::spawn_local(async move {
+            let Client { others: Some(others), connection, .. } = &*call.0 else { return };
+            let result = others(request, response, connection).await;
+            result.unwrap_or_else(|error| log::debug!("a request ended early: {error}"));
+            drop(call);
+        });
+        return Ok(());
     }
     let route = match client.route(&head) {
         Ok(route) => route,

@@ -57,7 +57,7 @@ impl Api {
             let endpoint = |method| Endpoint::new(method, node.clone(), interrupts.clone());
             endpoints.extend(methods::all().into_iter().map(endpoint));
         }
-        Rc::new(Server { endpoints, stopping })
+        Rc::new(Server { endpoints, max_streams: self.state.etcd().max_streams, stopping })
     }
 
     /// Ends the streams of all threads and sends clients elsewhere. Unary calls in flight complete.
@@ -70,6 +70,7 @@ impl Api {
 pub struct Server {
     /// Empty on CASPaxos.
     endpoints: Vec<Rc<Endpoint>>,
+    pub(super) max_streams: Option<u32>,
     pub(super) stopping: CancellationToken,
 }
 

@@ -1,6 +1,7 @@
 //! What a node that stands in for etcd needs beyond its deployment.
 
 use std::net::SocketAddr;
+use std::path::PathBuf;
 use std::sync::Arc;
 
 use crate::config::EtcdOptions;
@@ -37,12 +38,14 @@ pub struct Listeners {
 }
 
 /// One address that the node listens on.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Endpoint {
     /// What it serves.
     pub serves: Serves,
-    /// An unspecified address stands for all interfaces, with IPv4 and IPv6.
+    /// An unspecified address stands for all interfaces, with IPv4 and IPv6, and port 0 for any.
     pub address: SocketAddr,
+    /// A Unix socket that takes the place of `address`.
+    pub path: Option<PathBuf>,
     /// Whether it uses TLS.
     pub is_tls: bool,
 }

@@ -3,9 +3,11 @@
 //! | file | job |
 //! |---|---|
 //! | `caps` | divides the descriptors among listeners |
+//! | `sockets` | listens on TCP or on a Unix socket |
 //! | `accept` | accepts sockets and hands each to a thread |
 //! | `dispatch` | begins TLS and chooses the protocol |
 //! | `http1` | the HTTP/1 server and its checks |
+//! | `relay` | takes requests other than gRPC from HTTP/2 to that server |
 //! | `front`, `hosts` | the listeners of a node that stands in for etcd |
 
 mod accept;
@@ -14,6 +16,8 @@ mod dispatch;
 mod front;
 mod hosts;
 mod http1;
+mod relay;
+mod sockets;
 
 use std::cell::RefCell;
 use std::io;
@@ -28,6 +32,7 @@ use self::caps::{Cap, Descriptors};
 use self::dispatch::{Client, Entrance, Handler, Server};
 pub use self::front::{listen_as_etcd, listen_while_founding, try_endpoints};
 use self::http1::{Apis, Routes, Site};
+use self::sockets::Socket;
 use super::error::StartError;
 use super::security::Security;
 use super::threads::{PerThread, Pool};
@@ -212,14 +217,14 @@ impl Drop for Listener {
 /// It accepts on the caller's event loop, and serves on the loops of `pool`. With a local pool, a
 /// request never waits for another thread to wake up, which on a small machine takes longer than
 /// the request itself. actix-web's own server cannot do that, and balances only by count.
-fn serve(socket: TcpListener, entrance: Entrance, site: Site, pool: &Pool) -> Listener {
+fn serve(socket: Socket, entrance: Entrance, site: Site, pool: &Pool) -> Listener {
     let (site, shared) = (Arc::new(site), entrance.clone());
     let task = accept::start(socket, entrance, pool, move || http1::build(site.clone(), &shared));
     Listener { task, grpc: None, redis: None }
 }
 
-fn bind_named(listener: &'static str, address: SocketAddr) -> Result<TcpListener, StartError> {
-    bind(address).map_err(|error| StartError::Listen { listener, address, error })
+fn bind_named(listener: &'static str, address: SocketAddr) -> Result<Socket, StartError> {
+    bind(address).map(Socket::Tcp).map_err(|error| StartError::Listen { listener, address, error })
 }
 
 fn bind(address: SocketAddr) -> io::Result<TcpListener> {

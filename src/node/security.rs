@@ -35,6 +35,9 @@ static OPEN_LISTENERS: LazyLock<IntGauge> = LazyLock::new(|| {
 /// So long before the end of a certificate the log warns.
 const WARNING_TIME: Duration = Duration::from_secs(30 * 86_400);
 
+/// How often a node that stands in for etcd repeats that warning.
+const WARNING_INTERVAL: Duration = Duration::from_hours(1);
+
 /// How often a node that stands in for etcd looks for replaced certificates.
 const RELOAD_INTERVAL: Duration = Duration::from_millis(500);
 
@@ -99,17 +102,20 @@ pub async fn reload_when_replaced(node: String, front: EtcdFront) {
     let all: Vec<_> = all.into_iter().filter_map(|(name, tls)| Some((name, tls?))).collect();
     let report = || {
         let earliest = all.iter().filter_map(|(_, tls)| tls.expires()).min();
-        earliest.inspect(|end| report_expiry(&node, *end));
+        earliest.inspect(|end| report_expiry(&node, *end)).map(next_warning)
     };
-    report();
+    let mut due = report();
     while !all.is_empty() {
         tokio::time::sleep(RELOAD_INTERVAL).await;
+        if due.is_some_and(|due| due <= SystemTime::now()) {
+            due = report().or(Some(SystemTime::now() + WARNING_INTERVAL));
+        }
         for (name, tls) in all.clone() {
             // A slow volume must not stall the event loop.
             match tokio::task::spawn_blocking(move || tls.reload_if_changed()).await {
                 Ok(Some(Ok(()))) => {
                     log::info!("{node}: reloaded the {name} certificates");
-                    report();
+                    due = report();
                 }
                 Ok(Some(Err(error))) => {
                     log::warn!("{node}: keeping the previous {name} certificates: {error}");
@@ -118,6 +124,13 @@ pub async fn reload_when_replaced(node: String, front: EtcdFront) {
             }
         }
     }
+}
+
+/// When to warn next of a certificate that expires at `end`.
+fn next_warning(end: SystemTime) -> SystemTime {
+    let (now, expired) = (SystemTime::now(), end + Duration::from_secs(1));
+    let regular = (now + WARNING_INTERVAL).max(end - WARNING_TIME);
+    if now < expired { regular.min(expired) } else { regular }
 }
 
 fn report_expiry(node: &str, end: SystemTime) {

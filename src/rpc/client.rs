@@ -19,6 +19,7 @@ use super::batch::{
 };
 use super::pool::Pool;
 use super::resending::{MAX_RESENT_BYTES, Resend, Resender};
+use super::schemes;
 use super::session::{SESSION_HEADER, Ticket};
 use super::traffic::TRAFFIC;
 use super::window::MAX_BATCHES;
@@ -107,6 +108,11 @@ impl PeerClient {
         let least = batch.calls.least_version();
         let version = self.version.get().max(least);
         let mut result = self.exchange_in(version, batch).await;
+        if let Err(Failure::NotSent(why) | Failure::Unread(why)) = &result
+            && schemes::learn(&self.url, why)
+        {
+            result = self.exchange_in(version, batch).await;
+        }
         let told = self.version.get().max(least);
         if told != version && matches!(result, Err(Failure::Unread(_))) {
             result = self.exchange_in(told, batch).await;
@@ -151,11 +157,10 @@ impl PeerClient {
     }
 
     fn batch_url(&self, ticket: Option<Ticket>) -> String {
+        let url = schemes::choose(&self.url);
         match ticket {
-            Some(Ticket { session, number }) => {
-                format!("{}{BATCH_PATH}/{session}/{number}", self.url)
-            }
-            None => format!("{}{BATCH_PATH}", self.url),
+            Some(Ticket { session, number }) => format!("{url}{BATCH_PATH}/{session}/{number}"),
+            None => url + BATCH_PATH,
         }
     }
 

@@ -11,6 +11,7 @@ use serde_json::Value;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::pool::{Pool, raised};
+use super::schemes;
 use super::warning::RepeatedWarning;
 use crate::client::{ErrorKind, peer_url};
 use crate::config::HttpUrl;
@@ -111,12 +112,22 @@ impl Inquirer {
         path: &str,
         body: &str,
     ) -> Result<(StatusCode, Bytes), String> {
-        let exchange = async {
-            let request = self.0.get(&format!("{}{path}", peer_url(&peer.to_string())));
+        let url = peer_url(&peer.to_string());
+        let attempt = async || {
+            let request = self.0.get(&(schemes::choose(&url) + path));
             let sent = request.send_body(body.to_owned()).await;
             let mut response = sent.map_err(|error| ErrorKind::from(error).to_string())?;
             let body = response.body().limit(MAX_RESPONSE_BYTES).await;
             Ok((response.status(), body.map_err(|error| error.to_string())?))
+        };
+        let exchange = async {
+            let first: Result<(StatusCode, Bytes), String> = attempt().await;
+            let failure = match &first {
+                Ok((StatusCode::BAD_REQUEST, body)) => str::from_utf8(body).unwrap_or_default(),
+                Ok(_) => "",
+                Err(why) => why,
+            };
+            if schemes::learn(&url, failure) { attempt().await } else { first }
         };
         // Connecting and the handshake may each take the raised timeout.
         let limit = REQUEST_TIMEOUT + 2 * raised(Duration::ZERO);

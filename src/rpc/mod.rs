@@ -29,6 +29,7 @@ mod link;
 mod pool;
 mod replica;
 mod resending;
+mod schemes;
 mod session;
 mod traffic;
 mod warning;
@@ -51,6 +52,8 @@ pub(crate) use pool::raised;
 #[doc(hidden)]
 pub use pool::wait_at_least;
 pub use replica::{OtherReplicas, ReplicaLinks, ServeReplica};
+#[doc(hidden)]
+pub use schemes::prefer_tls;
 pub(crate) use session::{Arrival, SESSION_HEADER, Sessions, Ticket};
 pub(crate) use traffic::TRAFFIC;
 pub use warning::RepeatedWarning;

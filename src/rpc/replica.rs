@@ -143,6 +143,11 @@ impl ReplicaLinks {
     /// The number of the link for a call. Renewals never wait behind other commands, and use one
     /// more link whenever a full batch waits on each.
     fn choose(&self, to: ReplicaId, lane: Lane, call: &Call) -> usize {
+        if matches!((lane, call), (Lane::Forward, Call::Identify)) {
+            // It only keeps a connection open, that of commands and that of renewals in turn.
+            let used = |number| self.links.get(&(to, lane, number)).map(|it| it.last_used);
+            return usize::from(used(1) < used(0));
+        }
         if !matches!(call, Call::Execute { command, .. } if command.is_renewal()) {
             return 0;
         }

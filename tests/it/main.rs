@@ -19,6 +19,7 @@ mod deploy;
 mod disks;
 mod etcd_command;
 mod etcd_data;
+mod etcd_parity;
 mod etcd_v2;
 mod exactly_once;
 mod example;

@@ -42,6 +42,8 @@ pub use entry::Entry;
 pub use error::{ClientError, ErrorKind, StatedOutcome};
 pub use operator::{Operator, OperatorError};
 pub use retries::Retries;
+#[doc(hidden)]
+pub use security::keep_peer_schemes;
 pub use security::{
     Bounds, Security, TOKEN_VARIABLE, http_client, peer_url, secure, tls_generation,
 };

@@ -4,6 +4,7 @@ use std::env;
 use std::net::IpAddr;
 use std::ops::Deref;
 use std::path::PathBuf;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, PoisonError, RwLock};
 use std::time::Duration;
 
@@ -57,6 +58,8 @@ impl From<Security> for Prepared {
 }
 
 static PREPARED: RwLock<Prepared> = RwLock::new(Prepared { source: None, tls: None, token: None });
+
+static KEEPS_PEER_SCHEMES: AtomicBool = AtomicBool::new(false);
 
 /// Sets the credentials of all clients in this process that have none of their own.
 pub fn secure(security: Security) {
@@ -114,10 +117,16 @@ impl Credentials {
 /// Where a node asks another one that was said to be at this URL. All nodes of a
 /// cluster have certificates, or none; those that have them always speak TLS.
 pub fn peer_url(url: &str) -> String {
-    match Address::parse(url) {
+    match Address::parse(url).filter(|_| !KEEPS_PEER_SCHEMES.load(Ordering::Relaxed)) {
         Some(address) if prepared().tls.is_some() => format!("https://{}", address.authority()),
         _ => url.to_owned(),
     }
+}
+
+/// From now on each peer's own URL says whether it speaks TLS, as in etcd.
+#[doc(hidden)]
+pub fn keep_peer_schemes() {
+    KEEPS_PEER_SCHEMES.store(true, Ordering::Relaxed);
 }
 
 /// Changes when certificates are reloaded; see [`Tls::generation`].

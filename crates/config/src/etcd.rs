@@ -14,6 +14,8 @@ pub struct EtcdOptions {
     pub max_request_bytes: Option<usize>,
     /// Replaces the default limit on the operations of a transaction.
     pub max_txn_ops: Option<usize>,
+    /// Lowers the number of calls that a connection may have in flight. Clients queue the rest.
+    pub max_streams: Option<u32>,
     /// The advertised client URLs. If empty, the deployment's client URL is advertised.
     pub client_urls: Vec<String>,
     /// Replaces the default interval of progress notifications.
@@ -37,6 +39,7 @@ impl Default for EtcdOptions {
             quota_bytes: None,
             max_request_bytes: None,
             max_txn_ops: None,
+            max_streams: None,
             client_urls: Vec::new(),
             watch_progress_interval: None,
             extensive_metrics: false,

@@ -75,7 +75,7 @@ impl Loaded {
                 ClientCertificates::Ignored => WebPkiClientVerifier::no_client_auth(),
             });
             let mut with_http2 = for_all.clone();
-            Arc::make_mut(&mut with_http2).alpn_protocols.push(b"h2".to_vec());
+            Arc::make_mut(&mut with_http2).alpn_protocols.insert(0, b"h2".to_vec());
             Servers { for_nodes: server(client_verifier.clone()), for_all, with_http2 }
         });
         Ok(Loaded { own, outgoing, trust, client_verifier, servers })

@@ -1,5 +1,6 @@
 //! The URLs that a member listens at and advertises.
 
+use std::fmt;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
 use gryadka::config::HttpUrl;
@@ -9,23 +10,71 @@ use crate::given::{Given, invalid};
 
 const DASHBOARD: &str = "listen-dashboard-urls";
 
-/// One URL of the setting `name`.
-pub fn url(name: &str, text: &str) -> Result<HttpUrl, String> {
+/// A URL that no other member calls. So it may have port 0, or name a Unix socket.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Url {
+    text: String,
+    pub is_tls: bool,
+    /// `localhost` for a Unix socket.
+    pub host: String,
+    port: u16,
+    path: Option<String>,
+}
+
+impl Url {
+    fn parse(name: &str, text: &str) -> Result<Url, String> {
+        let (is_tls, host, port, path) = match text.split_once("://") {
+            // As in etcd, `unix://HOST:PORT` is a file of that name in the working directory.
+            Some((scheme @ ("unix" | "unixs"), path)) if !path.is_empty() => {
+                (scheme == "unixs", "localhost".into(), 0, Some(path.into()))
+            }
+            _ => {
+                let any_port = text.strip_suffix(":0").map(|it| format!("{it}:1"));
+                let url = match any_port.as_ref().and_then(|it| it.parse().ok()) {
+                    Some(url) => url,
+                    None => peer_url(name, text)?,
+                };
+                let port = if any_port.is_some() { 0 } else { url.port() };
+                (url.is_tls(), url.host().into(), port, None)
+            }
+        };
+        Ok(Url { text: text.into(), is_tls, host, port, path })
+    }
+
+    fn endpoint(&self, name: &str, serves: Serves) -> Result<Endpoint, String> {
+        let ip = match self.host.as_str() {
+            "localhost" => Ok(IpAddr::V4(Ipv4Addr::LOCALHOST)),
+            host => host.parse(),
+        };
+        let why = |_| invalid(name, format!("{self} must have an IP address or localhost"));
+        let (address, path) = (SocketAddr::new(ip.map_err(why)?, self.port), self.path.clone());
+        Ok(Endpoint { serves, address, path: path.map(Into::into), is_tls: self.is_tls })
+    }
+}
+
+impl fmt::Display for Url {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.text)
+    }
+}
+
+/// One URL of the setting `name`, at which members call each other.
+pub fn peer_url(name: &str, text: &str) -> Result<HttpUrl, String> {
     match text.starts_with("unix") {
-        true => Err(invalid(name, "Unix sockets are not supported; use a loopback address")),
+        true => Err(invalid(name, "members cannot call Unix sockets; use a loopback address")),
         false => text.parse().map_err(|error| invalid(name, error)),
     }
 }
 
 /// Sorted as text and without duplicates, as etcd has them.
-pub fn urls(given: &Given, name: &str) -> Result<Vec<HttpUrl>, String> {
+pub fn urls(given: &Given, name: &str) -> Result<Vec<Url>, String> {
     let mut texts = given.list(name);
     texts.sort();
     texts.dedup();
     if texts.is_empty() && given.has(name) {
         return Err(invalid(name, "lists no URL"));
     }
-    texts.iter().map(|text| url(name, text)).collect()
+    texts.iter().map(|text| Url::parse(name, text)).collect()
 }
 
 pub fn listeners(given: &Given) -> Result<Listeners, String> {
@@ -39,14 +88,16 @@ pub fn listeners(given: &Given) -> Result<Listeners, String> {
         (DASHBOARD, Serves::Dashboard),
     ] {
         for url in urls(given, name)? {
-            let address = address(name, &url)?;
-            let endpoint = Endpoint { serves, address, is_tls: url.is_tls() };
-            match listeners.endpoints.iter().find(|other| other.address == address) {
+            let endpoint = url.endpoint(name, serves)?;
+            let is_any_port = url.port == 0 && url.path.is_none();
+            let is_taken = |other: &&Endpoint| {
+                !is_any_port && (other.address, &other.path) == (endpoint.address, &endpoint.path)
+            };
+            match listeners.endpoints.iter().find(is_taken) {
                 None => listeners.endpoints.push(endpoint),
                 Some(other) if *other == endpoint => {}
                 Some(_) => {
-                    let why =
-                        format!("{address} is in another listen URL too; give each its own port");
+                    let why = format!("{url} is in another listen URL too; give each its own port");
                     return Err(invalid(name, why));
                 }
             }
@@ -67,6 +118,7 @@ fn check_dashboards(endpoints: &[Endpoint]) -> Result<(), String> {
         let is_as_open = |client: &Endpoint| {
             let own = client.address.ip();
             matches!(client.serves, Serves::Clients | Serves::Grpc | Serves::Http)
+                && (client.path.is_none() || dashboard.path.is_some())
                 && client.is_tls == dashboard.is_tls
                 && (ip.is_loopback() || own.is_unspecified() || own == ip)
         };
@@ -82,15 +134,6 @@ fn check_dashboards(endpoints: &[Endpoint]) -> Result<(), String> {
     Ok(())
 }
 
-fn address(name: &str, url: &HttpUrl) -> Result<SocketAddr, String> {
-    let ip = match url.host() {
-        "localhost" => Ok(IpAddr::V4(Ipv4Addr::LOCALHOST)),
-        host => host.parse(),
-    };
-    let why = |_| invalid(name, format!("{url} must have an IP address or localhost"));
-    Ok(SocketAddr::new(ip.map_err(why)?, url.port()))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -98,8 +141,10 @@ mod tests {
     #[test]
     fn a_dashboard_is_never_more_open_than_a_client_listener() {
         let endpoint = |serves, text: &str| {
-            let url = url(DASHBOARD, &format!("{text}:1")).unwrap();
-            Endpoint { serves, address: address(DASHBOARD, &url).unwrap(), is_tls: url.is_tls() }
+            Url::parse(DASHBOARD, &format!("{text}:1"))
+                .unwrap()
+                .endpoint(DASHBOARD, serves)
+                .unwrap()
         };
         for (clients, dashboard, expected) in [
             ("http://localhost", "http://localhost", true),
@@ -111,6 +156,8 @@ mod tests {
             ("http://localhost", "https://localhost", false),
             ("http://localhost", "http://10.0.0.1", false),
             ("https://10.0.0.1", "https://0.0.0.0", false),
+            ("unix://clients", "http://localhost", false),
+            ("unix://clients", "unix://dashboard", true),
         ] {
             let mut all: Vec<_> =
                 clients.split(',').map(|it| endpoint(Serves::Clients, it)).collect();

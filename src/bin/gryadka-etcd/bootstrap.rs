@@ -6,7 +6,7 @@ use gryadka::config::HttpUrl;
 use gryadka::identity::ReplicaId;
 use sha1::{Digest, Sha1};
 
-use crate::addresses::url;
+use crate::addresses::peer_url;
 use crate::given::{Given, invalid};
 use crate::settings::{NO_DISCOVERY, Treatment};
 
@@ -46,9 +46,6 @@ pub fn plan(given: &Given, name: &str, advertised: &[HttpUrl]) -> Result<Bootstr
         }
         members.insert(name.to_owned(), advertised.to_vec());
     }
-    if members.values().flatten().any(|url| url.is_tls() != advertised[0].is_tls()) {
-        return Err(invalid(CLUSTER, "all peer URLs must use http, or all https"));
-    }
     if joins {
         let mut own = advertised.to_vec();
         // The member list may spell the host as `--initial-cluster` does.
@@ -84,7 +81,7 @@ fn members(given: &Given) -> Result<BTreeMap<String, Vec<HttpUrl>>, String> {
     for pair in &pairs {
         let malformed = || invalid(CLUSTER, format!("{pair:?} is not NAME=URL"));
         let (name, text) = pair.split_once('=').ok_or_else(malformed)?;
-        let url = url(CLUSTER, text.trim())?;
+        let url = peer_url(CLUSTER, text.trim())?;
         if members.values().flatten().any(|other| *other == url) {
             return Err(invalid(CLUSTER, format!("lists {url} twice")));
         }

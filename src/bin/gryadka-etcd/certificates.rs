@@ -4,10 +4,10 @@ use std::env;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use gryadka::config::HttpUrl;
 use gryadka::tls::{self, ClientCertificates, Files, Policy, Tls, Versions};
 use log::Level;
 
+use crate::addresses::Url;
 use crate::given::{Given, Note, invalid};
 
 /// Where Linux distributions keep the CAs that Go trusts by default.
@@ -54,10 +54,10 @@ pub enum Authorities {
     Unused,
 }
 
-/// `None` if none of the side's `urls` uses https.
+/// `None` if none of the side's `urls` uses https, unless it has a certificate to call peers with.
 pub fn plan(
     given: &Given,
-    (side, urls): (Side, &[HttpUrl]),
+    (side, urls): (Side, &[Url]),
     data_dir: &Path,
     notes: &mut Vec<Note>,
 ) -> Result<Option<Certificates>, String> {
@@ -67,19 +67,23 @@ pub fn plan(
     let is_required = given.is_on(&side.setting("client-cert-auth")) || ca.is_some();
     let is_generated = given.is_on(&side.setting("auto-tls")) && own.is_none();
     let mut policy = policy(given, side, is_required)?;
-    let hosts: Vec<_> = urls.iter().filter(|it| it.is_tls()).map(|it| it.host().into()).collect();
+    let serves_tls = urls.iter().any(|it| it.is_tls);
+    let hosts =
+        Vec::from_iter(urls.iter().filter(|it| it.is_tls == serves_tls).map(|it| it.host.clone()));
     let is_restricted =
         policy.revocations.is_some() || !policy.common_names.is_empty() || !policy.hosts.is_empty();
     if own.is_some() || is_required || is_generated || is_restricted {
-        for url in urls.iter().filter(|url| !url.is_tls()) {
+        for url in urls.iter().filter(|url| !url.is_tls) {
             let line = format!("{url} is plain HTTP, so the {name} TLS settings do not protect it");
             notes.push((Level::Warn, line));
         }
     }
-    if hosts.is_empty() {
+    // Other members may have moved to https already.
+    let calls_peers = is_peer && (own.is_some() || is_generated && !is_required);
+    if !serves_tls && !calls_peers {
         return Ok(None);
     }
-    if is_restricted && !is_required {
+    if serves_tls && is_restricted && !is_required {
         let why = format!("is required to restrict or revoke {name} certificates");
         return Err(invalid(&side.setting("trusted-ca-file"), why));
     }
@@ -105,7 +109,7 @@ pub fn plan(
             return Err(invalid("self-signed-cert-validity", "expected 1 to 1000 years"));
         }
         None => {
-            // etcd's own generated keys use P-521, which this build lacks.
+            // etcd's own files stay as they are, for the way back.
             let directory = data_dir.join("fixtures").join(format!("gryadka-{name}"));
             let life = Duration::from_hours(years * 365 * 24);
             ((directory.join("cert.pem"), directory.join("key.pem")), Some((hosts, life)))

@@ -66,11 +66,6 @@ impl Source {
                 members.current[id].peer_urls
             ));
         }
-        if usable.values().flatten().any(HttpUrl::is_tls)
-            && !usable.values().flatten().all(HttpUrl::is_tls)
-        {
-            found.push("the members' peer URLs mix http and https; use one scheme for all".into());
-        }
         if *v2_keys > 0 && !skips_v2_keys() {
             found.push(format!(
                 "etcd's v2 store holds up to {v2_keys} keys and users, which are not converted. \

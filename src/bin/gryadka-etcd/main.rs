@@ -62,6 +62,7 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 const MAX_FILE_BYTES: u64 = 1 << 20;
 
 fn main() {
+    client::keep_peer_schemes();
     let (action, given) = read_arguments().unwrap_or_else(|why| fail(EXIT_BAD_CONFIG, why));
     let plan = || Plan::new(&given).unwrap_or_else(|why| fail(EXIT_BAD_CONFIG, why));
     let said = match action {
@@ -129,9 +130,17 @@ fn serve(plan: &Plan) -> Result<(), Box<dyn Error>> {
     front.options = Arc::new(plan.api.clone());
     front.listeners = plan.listeners.clone();
     front.client_tls = plan.client_tls.clone().map(Certificates::load).transpose()?;
-    front.peer_tls = plan.peer_tls.clone().map(Certificates::load).transpose()?;
-    let tls = front.peer_tls.clone().filter(|_| plan.calls_peers_with_tls);
-    client::secure(client::Security { tls, token: None });
+    front.peer_tls = match plan.peer_tls.clone().map(Certificates::load).transpose() {
+        Err(why) if !plan.peers_need_tls() => {
+            log::warn!("members that use https cannot be called: {why}");
+            None
+        }
+        loaded => loaded?,
+    };
+    client::secure(client::Security { tls: front.peer_tls.clone(), token: None });
+    if plan.peers_need_tls() {
+        rpc::prefer_tls();
+    }
     rpc::wait_at_least(member.election_timeout());
 
     let found = survey::survey(layout, false)?;

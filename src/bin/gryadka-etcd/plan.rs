@@ -37,7 +37,6 @@ pub struct Plan {
     pub listeners: Listeners,
     pub client_tls: Option<Certificates>,
     pub peer_tls: Option<Certificates>,
-    pub calls_peers_with_tls: bool,
     pub node: NodeOptions,
     pub api: EtcdOptions,
     pub logging: Logging,
@@ -61,7 +60,10 @@ impl Plan {
         check_unhonoured(given, &mut notes)?;
         certificates::check_cipher_suites(given, &mut notes)?;
         let listeners = addresses::listeners(given)?;
-        let peer_urls = urls(given, "initial-advertise-peer-urls")?;
+        let advertised = "initial-advertise-peer-urls";
+        let peer_urls = urls(given, advertised)?.into_iter();
+        let peer_urls = peer_urls.map(|url| addresses::peer_url(advertised, &url.to_string()));
+        let peer_urls = peer_urls.collect::<Result<Vec<_>, _>>()?;
         let member = Member::new(given, &listeners, peer_urls[0].clone())?;
         if peer_urls.len() > 1 {
             let line =
@@ -79,18 +81,16 @@ impl Plan {
             all.dedup();
             if side == Side::Client {
                 // Metrics are commonly plain HTTP beside a TLS client listener.
-                all.extend(urls(given, "listen-metrics-urls")?.into_iter().filter(HttpUrl::is_tls));
+                all.extend(urls(given, "listen-metrics-urls")?.into_iter().filter(|it| it.is_tls));
             }
             certificates::plan(given, (side, &all), &member.layout.data_dir, &mut notes)
         };
         let mut client_tls =
             plan_tls(Side::Client, &["listen-client-urls", "listen-client-http-urls"])?;
-        let peer_tls = plan_tls(Side::Peer, &["listen-peer-urls", "initial-advertise-peer-urls"])?;
+        let peer_tls = plan_tls(Side::Peer, &["listen-peer-urls", advertised])?;
         if let Some((hosts, _)) = client_tls.as_mut().and_then(|tls| tls.generated.as_mut()) {
-            hosts.extend(urls(given, "advertise-client-urls")?.iter().map(|it| it.host().into()));
+            hosts.extend(urls(given, "advertise-client-urls")?.into_iter().map(|it| it.host));
         }
-        // After the first start, the advertised URL may be missing or out of date.
-        let listens_with_tls = urls(given, "listen-peer-urls")?.iter().all(HttpUrl::is_tls);
         let mut node = NodeOptions::default();
         node.auto_compaction = auto_compaction(given)?;
         let threads = Some(given.text("threads")).filter(|text| !text.is_empty());
@@ -99,7 +99,6 @@ impl Plan {
         Ok(Plan {
             bootstrap: bootstrap::plan(given, &member.name, &peer_urls),
             forces_new_cluster: given.is_on("force-new-cluster"),
-            calls_peers_with_tls: member.peer_url.is_tls() || listens_with_tls,
             member,
             listeners,
             client_tls,
@@ -109,6 +108,12 @@ impl Plan {
             logging: Logging::plan(given)?,
             notes,
         })
+    }
+
+    /// Whether this member's own peer URLs use https.
+    pub fn peers_need_tls(&self) -> bool {
+        let mut endpoints = self.listeners.endpoints.iter();
+        self.member.peer_url.is_tls() || endpoints.any(|it| it.serves == Serves::Peers && it.is_tls)
     }
 }
 
@@ -237,18 +242,24 @@ fn api(given: &Given, notes: &mut Vec<Note>) -> Result<EtcdOptions, String> {
     api.is_etcd = true;
     api.serves_v2 = given.is_on("enable-v2");
     api.client_urls =
-        urls(given, "advertise-client-urls")?.iter().map(HttpUrl::to_string).collect();
+        urls(given, "advertise-client-urls")?.iter().map(ToString::to_string).collect();
     api.quota_bytes = Some(given.number("quota-backend-bytes")).filter(|bytes| *bytes > 0);
     api.max_request_bytes = limit("max-request-bytes", mvcc::MAX_REQUEST_BYTES as u64)?;
     api.max_txn_ops = limit("max-txn-ops", MAX_TXN_OPS)?;
+    api.max_streams =
+        u32::try_from(given.number("max-concurrent-streams")).ok().filter(|it| *it > 0);
     api.watch_progress_interval = given.duration("watch-progress-notify-interval");
     api.extensive_metrics = given.choice("metrics", &[("basic", false), ("extensive", true)])?;
     api.client_cert_auth = given.is_on("client-cert-auth");
     api.auth_token_ttl = token_ttl(given, notes)?.unwrap_or(api.auth_token_ttl);
     api.bcrypt_cost = match given.number("bcrypt-cost") {
-        0 => api.bcrypt_cost,
         cost @ 4..=16 => cost as u32,
-        _ => return Err(invalid("bcrypt-cost", "expected 4 to 16")),
+        17..=31 => return Err(invalid("bcrypt-cost", "expected 4 to 16")),
+        // As in etcd, for costs that bcrypt does not have.
+        _ => {
+            notes.push((Level::Warn, format!("--bcrypt-cost: using {}", api.bcrypt_cost)));
+            api.bcrypt_cost
+        }
     };
     Ok(api)
 }

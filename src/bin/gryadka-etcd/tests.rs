@@ -167,14 +167,15 @@ fn bad_flags_name_the_setting_and_the_reason() {
         ("--heartbeat-interval 18446744073709551615", "five heartbeat intervals"),
         ("--listen-client-urls http://127.0.0.1:1", "--advertise-client-urls: is required"),
         ("--listen-peer-urls http://host:1", "must have an IP address"),
-        ("--listen-peer-urls unix://host:1", "Unix sockets"),
+        ("--initial-advertise-peer-urls unix://host:1", "Unix sockets"),
+        ("--listen-peer-urls http://:0", "\"http://:0\" is not"),
         ("--initial-advertise-peer-urls ,", "lists no URL"),
         ("--listen-metrics-urls http://127.0.0.1:2379", "give each its own port"),
         ("--max-request-bytes 1572865", "cannot be raised above 1572864"),
         ("--max-txn-ops 129", "cannot be raised above 128"),
         ("--feature-gates Encrypt=true", "unknown gate \"Encrypt\""),
         ("--auth-token jwt,pub-key=k", "another issuer"),
-        ("--bcrypt-cost 3", "4 to 16"),
+        ("--bcrypt-cost 17", "4 to 16"),
         ("--metrics all", "one of basic, extensive"),
         ("--cert-file c", "--key-file: is required"),
         ("--tls-min-version TLS1.3 --tls-max-version TLS1.2", "is below"),
@@ -183,7 +184,6 @@ fn bad_flags_name_the_setting_and_the_reason() {
         ("--initial-cluster default=http://h:1", "--initial-advertise-peer-urls lacks"),
         ("--initial-cluster a=http://h:1,b=http://h:1", "twice"),
         ("--initial-cluster http://h:1", "is not NAME=URL"),
-        ("--initial-cluster default=http://localhost:2380,b=https://h:1", "or all https"),
         ("--initial-cluster-state existing", "no other member"),
     ];
     let secure = [
@@ -199,7 +199,8 @@ fn bad_flags_name_the_setting_and_the_reason() {
 
 #[test]
 fn bad_files_name_the_key_or_the_line() {
-    let (deep, aliases) = ("[".repeat(99), format!("a: &a x\nb: [{}]", "*a,".repeat(99)));
+    let doubled = (1..40).map(|it| format!("a{it}: &a{it} {{client: *a{0}, x: *a{0}}}\n", it - 1));
+    let (deep, aliases) = ("[".repeat(99), format!("a0: &a0 {{}}\n{}", String::from_iter(doubled)));
     for (file, expected) in [
         ("name: [", "invalid YAML"),
         ("- a", "KEY: VALUE"),
@@ -211,10 +212,11 @@ fn bad_files_name_the_key_or_the_line() {
             "peer-transport-security: {ca-file: c}",
             "unknown key \"peer-transport-security.ca-file\"",
         ),
-        ("a: &a {name: x}\n<<: *a", "merge keys"),
+        ("<<: text", "needs a map"),
+        ("client-transport-security: {peer-auto-tls: true}", "unknown key"),
         ("a: &a [*a]", "line 1"),
         (&format!("{deep}{}", deep.replace('[', "]")), "nested too deeply"),
-        (&aliases, "too many aliases"),
+        (&aliases, "too large"),
     ] {
         let found = error("--config-file f", file);
         assert!(found.starts_with("f: ") && found.contains(expected), "{file}: {found}");
@@ -241,7 +243,8 @@ fn each_side_has_etcds_tls_rules() {
         assert!(!peer.policy.trusts_any_server);
     }
     let restarted = plan("--listen-peer-urls https://10.0.0.1:2 --peer-auto-tls");
-    assert!(restarted.calls_peers_with_tls && !plan("--peer-auto-tls").calls_peers_with_tls);
+    let moving = plan("--peer-auto-tls");
+    assert!(restarted.peers_need_tls() && !moving.peers_need_tls() && moving.peer_tls.is_some());
     let generated = plan(&format!("{PEER_HTTPS} --peer-auto-tls --tls-min-version TLS1.3"));
     let policy = generated.peer_tls.unwrap().policy;
     assert!(policy.trusts_any_server && policy.versions == Versions::Only13);
@@ -252,6 +255,29 @@ fn each_side_has_etcds_tls_rules() {
     let peer = Plan::new(&given("--config-file f", file).unwrap()).unwrap().peer_tls.unwrap();
     assert_eq!(peer.policy.common_names, ["a", "b"]);
     assert_eq!((peer.own, peer.policy.client_certificates), (("c".into(), "k".into()), Required));
+}
+
+#[test]
+fn files_are_read_as_leniently_as_etcd_reads_them() {
+    let file = "a: &a {name: first, data-dir: d}\nb: &b {name: second}\n<<: [*a, *b]\n\
+                data-dir: 'own'# a comment\nlog-level: WARN\nlog-outputs: [\nstdout\n]\ncors: |";
+    let plan = Plan::new(&given("--config-file f", file).unwrap()).unwrap();
+    assert_eq!(plan.member.name, "first");
+    assert_eq!(plan.member.layout.data_dir.to_str(), Some("own"));
+    assert_eq!((plan.logging.level, &*plan.logging.outputs[0]), (log::LevelFilter::Warn, "stdout"));
+}
+
+#[test]
+fn no_other_key_weakens_a_security_section() {
+    let section = "peer-transport-security: {cert-file: c, key-file: k, trusted-ca-file: ca}\n";
+    let others = "listen-peer-urls: https://127.0.0.1:2\npeer-trusted-ca-file: ''\n\
+                  experimental-peer-skip-client-san-verification: true\n\
+                  client-transport-security: {peer-trusted-ca-file: ''}\n";
+    for file in [[section, others].concat(), [others, section].concat()] {
+        let plan = Plan::new(&given("--config-file f", &file).unwrap()).unwrap();
+        assert_eq!(plan.peer_tls.unwrap().authorities, Authorities::File("ca".into()));
+        assert!(plan.listeners.checks_peer_hosts);
+    }
 }
 
 #[test]

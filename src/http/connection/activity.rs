@@ -35,7 +35,7 @@ pub struct Activity {
     pub(super) is_streaming: Cell<bool>,
     /// Whether the client has closed its side, as of the last attempt to read.
     pub(super) has_closed: Cell<bool>,
-    since: Cell<Since>,
+    pub(super) since: Cell<Since>,
     /// Who reads, or was not let read.
     reader: RefCell<Option<Waker>>,
     pub(super) idleness: Arc<Idleness>,

@@ -227,7 +227,11 @@ impl Connections {
     /// Identifies the request's connection; 0 if it is unknown.
     pub(crate) fn id(request: &HttpRequest) -> u64 {
         let hasher = BuildHasherDefault::<DefaultHasher>::new();
-        request.peer_addr().map_or(0, |address| hasher.hash_one(address))
+        // Unix sockets and relayed requests have no port of their own.
+        request
+            .peer_addr()
+            .filter(|it| it.port() != 0)
+            .map_or(0, |address| hasher.hash_one(address))
     }
 
     /// Moves the request's connection to the watchers. `None` if no listener tracks it.

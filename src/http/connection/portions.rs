@@ -34,8 +34,9 @@ use tokio_rustls::server::TlsStream;
 use tokio_util::either::Either;
 
 use super::activity::{Activity, Stage, TIMEOUT};
-use super::presence::has_closed;
+use super::presence::{Since, has_closed};
 use super::turns::{PORTION_BYTES, Turn, wait_for_turn};
+use crate::http::SEND_TIMEOUT;
 
 /// How long it is waited, after the last answer, that nothing comes any more.
 const LAST_TIMEOUT: Duration = Duration::from_secs(1);
@@ -49,6 +50,8 @@ pub type Stream = Either<TcpStream, Box<TlsStream<TcpStream>>>;
 /// A connection that gives its bytes in portions.
 pub struct Portions {
     stream: Stream,
+    /// Those of the TLS connection from which a request was relayed.
+    relayed: Vec<CertificateDer<'static>>,
     activity: Rc<Activity>,
     timer: Pin<Box<Sleep>>,
     turn: Turn,
@@ -58,6 +61,8 @@ pub struct Portions {
     held: Bytes,
     /// Whether an answer waits to be sent.
     is_blocked: bool,
+    /// Ends that wait on a Unix socket, where the system does not.
+    stalled: Option<Pin<Box<Sleep>>>,
     /// Whether nothing more is sent.
     is_shut: bool,
     has_keepalive: bool,
@@ -68,6 +73,8 @@ impl Portions {
     pub fn new(stream: Stream) -> Self {
         Portions {
             stream,
+            relayed: Vec::new(),
+            stalled: None,
             activity: Activity::new(),
             timer: Box::pin(sleep(TIMEOUT)),
             // Many that come together are not read all at once.
@@ -78,6 +85,14 @@ impl Portions {
             is_shut: false,
             has_keepalive: false,
         }
+    }
+
+    /// The same for one request from a connection on which these certificates were presented.
+    pub(crate) fn relayed(stream: Stream, certificates: Vec<CertificateDer<'static>>) -> Self {
+        let portions = Portions { relayed: certificates, ..Portions::new(stream) };
+        // The relay closes its side only when the client has cancelled the request.
+        portions.activity.since.set(Since::without_grace());
+        portions
     }
 
     /// The connection itself.
@@ -91,7 +106,7 @@ impl Portions {
     /// The certificates that the other side has shown.
     pub fn certificates(&self) -> &[CertificateDer<'static>] {
         match &self.stream {
-            Either::Left(_) => &[],
+            Either::Left(_) => &self.relayed,
             Either::Right(tls) => tls.get_ref().1.peer_certificates().unwrap_or_default(),
         }
     }
@@ -145,8 +160,9 @@ impl Portions {
         self.activity.wakes(cx.waker());
         if !std::mem::replace(&mut self.has_keepalive, true) {
             let probes = TcpKeepalive::new().with_time(KEEPALIVE_INTERVAL);
-            SockRef::from(self.tcp())
-                .set_tcp_keepalive(&probes.with_interval(KEEPALIVE_INTERVAL))?;
+            // A Unix socket has none, and needs none.
+            let _ = SockRef::from(self.tcp())
+                .set_tcp_keepalive(&probes.with_interval(KEEPALIVE_INTERVAL));
         }
         loop {
             let mut bytes = [0; 512];
@@ -257,10 +273,14 @@ impl AsyncWrite for Portions {
     ) -> Poll<io::Result<usize>> {
         let this = self.get_mut();
         let Poll::Ready(written) = Pin::new(&mut this.stream).poll_write(cx, bytes) else {
-            this.is_blocked = true;
-            return Poll::Pending;
+            if !std::mem::replace(&mut this.is_blocked, true) && this.tcp().nodelay().is_err() {
+                this.stalled = Some(Box::pin(sleep(SEND_TIMEOUT)));
+            }
+            let Some(stalled) = &mut this.stalled else { return Poll::Pending };
+            return stalled.as_mut().poll(cx).map(|()| Err(io::ErrorKind::TimedOut.into()));
         };
         if std::mem::take(&mut this.is_blocked) {
+            this.stalled = None;
             // Reading was refused meanwhile.
             cx.waker().wake_by_ref();
         }

@@ -35,6 +35,11 @@ impl Since {
         Since(Instant::now(), Moment::now())
     }
 
+    /// For a connection that its client never closes while it waits.
+    pub fn without_grace() -> Since {
+        Since(Instant::now().checked_sub(GRACE).unwrap_or_else(Instant::now), Moment::now())
+    }
+
     /// Whether that request is abandoned if the client has closed the connection.
     pub fn is_old(self) -> bool {
         self.0.elapsed() >= GRACE || self.1.is_near_pause(ACCEPT_TIME)

@@ -8,13 +8,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::{Either, LocalBoxFuture};
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::TcpStream;
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::{JoinHandle, JoinSet, yield_now};
 use tokio::time::sleep;
 
 use super::caps::CountedSocket;
 use super::dispatch::{Entrance, Server};
+use super::sockets::Socket;
 use crate::node::threads::{Placement, Pool};
 
 /// How long nothing is accepted after an error.
@@ -36,7 +37,7 @@ struct Accepted {
 /// Accepts on the caller's event loop and serves on `pool`, where each thread builds its own
 /// server. Aborting the task closes the listener and all of its connections.
 pub fn start(
-    listener: TcpListener,
+    listener: Socket,
     entrance: Entrance,
     pool: &Pool,
     build: impl Fn() -> LocalBoxFuture<'static, Server> + Send + Sync + 'static,

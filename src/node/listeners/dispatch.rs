@@ -18,10 +18,12 @@ use tokio_rustls::rustls::{Error as TlsError, ServerConfig};
 
 use super::caps::Cap;
 use super::hosts;
+use super::relay::Relay;
 use crate::chaos::Chaos;
 use crate::grpc;
+use crate::grpc::http2::Others;
 use crate::http::connection::connections::Connection;
-use crate::http::{self, Stream};
+use crate::http::{self, Portions, Stream};
 use crate::rpc::RepeatedWarning;
 use crate::tls::{self, Caller, Callers, Tls};
 
@@ -73,7 +75,7 @@ pub enum Server {
     Streams(Handler),
 }
 
-type Http1 = Box<dyn Fn(Stream, SocketAddr) -> LocalBoxFuture<'static, ()>>;
+pub type Http1 = Rc<dyn Fn(Portions, SocketAddr) -> LocalBoxFuture<'static, ()>>;
 
 /// Serves a connection until it ends. The future is dropped to close it.
 pub type Handler = Box<dyn Fn(Client) -> LocalBoxFuture<'static, ()>>;
@@ -112,7 +114,11 @@ impl Entrance {
             Server::Http { grpc: Some(_), .. } => tls.server_with_http2(),
             Server::Http { .. } | Server::Streams(_) => tls.server(*callers),
         };
-        let config = config.expect("a node has its own certificate");
+        let mut config = config.expect("a node has its own certificate");
+        if self.has_joined.as_ref().is_some_and(|it| !*it.borrow()) {
+            // HTTP/2 waits until then, but probes must not.
+            Arc::make_mut(&mut config).alpn_protocols.reverse();
+        }
         let stream = tokio::select! {
             biased;
             _ = displaced => None,
@@ -163,7 +169,7 @@ impl Entrance {
 
     async fn dispatch(&self, server: &Server, stream: Stream, peer: SocketAddr) {
         match server {
-            Server::Http { http1, grpc: None } => http1(stream, peer).await,
+            Server::Http { http1, grpc: None } => http1(Portions::new(stream), peer).await,
             Server::Http { http1, grpc: Some(grpc) } => {
                 self.choose_version(http1, grpc, stream, peer).await;
             }
@@ -178,6 +184,24 @@ impl Entrance {
 
     fn caller(&self, stream: &Stream) -> Option<Caller> {
         self.tls.as_ref().and_then(|(tls, _)| tls.caller(certificates(stream)))
+    }
+
+    /// Only TLS makes clients choose HTTP/2 for requests other than gRPC.
+    fn relay(&self, http1: &Http1, stream: &Stream, peer: SocketAddr) -> Option<Others> {
+        let Stream::Right(tls) = stream else { return None };
+        let ((socket, session), peer) = (tls.get_ref(), peer.ip());
+        let own = socket.local_addr().unwrap_or((peer, 0).into());
+        let host = match session.server_name() {
+            Some(name) => format!("{name}:{}", own.port()),
+            None => SocketAddr::new(own.ip().to_canonical(), own.port()).to_string(),
+        };
+        let (http1, cap, certificates) = (http1.clone(), self.cap.clone(), certificates(stream));
+        let relay = Relay { http1, cap, peer, host, certificates: certificates.to_vec() };
+        let relay = Some(Rc::new(relay)).filter(|_| !self.rules.is_grpc_only)?;
+        Some(Box::new(move |request, response, connection| {
+            let relay = relay.clone();
+            Box::pin(async move { relay.serve(request, response, connection).await })
+        }))
     }
 
     /// Serves HTTP/1 or gRPC, whichever the client speaks.
@@ -212,7 +236,8 @@ impl Entrance {
                 }
                 keep_alive(tcp(&stream));
                 let caller = self.caller(&stream);
-                Box::pin(grpc::http2::serve(server.clone(), stream, connection, caller)).await;
+                let (server, others) = (server.clone(), self.relay(http1, &stream, peer));
+                Box::pin(grpc::http2::serve(server, stream, connection, caller, others)).await;
             }
             Ok(Ok(false)) if self.rules.is_grpc_only => {
                 drop(stream.write_all(GRPC_ONLY).await.and(stream.shutdown().await));
@@ -220,7 +245,7 @@ impl Entrance {
             Ok(Ok(false)) => {
                 // The HTTP/1 server registers the connection itself.
                 drop((connection, chaos));
-                http1(stream, peer).await;
+                http1(Portions::new(stream), peer).await;
             }
             Ok(Err(error)) => log::debug!("{}: {peer} sent no request: {error}", self.name),
             Err(_) => drop(stream.write_all(TOO_SLOW).await.and(stream.shutdown().await)),
@@ -228,8 +253,7 @@ impl Entrance {
     }
 }
 
-/// Looks at the first bytes without consuming them. ALPN alone does not decide: it prefers HTTP/1.1
-/// for the sake of browsers, and gRPC clients that offer both use HTTP/2 regardless.
+/// Looks at the first bytes without consuming them, unless ALPN has chosen HTTP/2.
 async fn is_http2(stream: &mut Stream) -> io::Result<bool> {
     match stream {
         Stream::Right(tls) if tls.get_ref().1.alpn_protocol() == Some(b"h2") => Ok(true),

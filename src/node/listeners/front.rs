@@ -5,13 +5,14 @@ use std::time::Duration;
 
 use actix_web::{HttpRequest, HttpResponse, web};
 use socket2::SockRef;
-use tokio::net::{TcpListener, TcpSocket};
+use tokio::net::TcpSocket;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 
 use super::caps::{Cap, Descriptors};
 use super::dispatch::Entrance;
 use super::http1::{Routes, Site};
+use super::sockets::Socket;
 use super::{Clients, Listener, bind, bind_socket, serve};
 use crate::http::routes::etcd::{
     DASHBOARD_ROUTES, METRICS_ROUTES, V2_AND_V3_ROUTES, V2_DASHBOARD_ROUTES, V3_ROUTES,
@@ -30,6 +31,10 @@ const JOIN_PAUSE: Duration = Duration::from_millis(50);
 /// How long it waits for each answer.
 const JOIN_TIMEOUT: Duration = Duration::from_secs(5);
 
+/// Shorter than an idle connection to a peer is kept. Open connections outlive the expiry of a
+/// certificate, which leaves time to renew it.
+const KEEP_INTERVAL: Duration = Duration::from_secs(5);
+
 /// Listens on every endpoint. The addresses of one kind share its limits. The connection threads
 /// serve clients, and the consensus loop everybody else.
 pub fn listen_as_etcd(
@@ -40,9 +45,12 @@ pub fn listen_as_etcd(
     let (descriptors, local) = (Descriptors::available(clients.pool.size()), Pool::local());
     let (peers, scrapers) = (descriptors.cap(), descriptors.cap());
     let has_joined = watch_joining(replica.clone());
+    if front.peer_tls.is_some() {
+        actix::spawn(replica.clone().keep_connections(KEEP_INTERVAL));
+    }
     let peer_parts = (web::Data::new(peer_state), disk, replica);
     let listen = |endpoint: &Endpoint| {
-        let Endpoint { serves, address, is_tls } = *endpoint;
+        let Endpoint { serves, is_tls, .. } = *endpoint;
         let (cap, pool) = match serves {
             Serves::Peers => (&peers, &local),
             Serves::Metrics => (&scrapers, &local),
@@ -52,10 +60,9 @@ pub fn listen_as_etcd(
         let mut entrance = entrance(front, endpoint, cap.clone());
         entrance.has_joined = Some(has_joined.clone());
         let site = site(front, endpoint, clients, &peer_parts);
-        let listener = serve(bind_endpoint(endpoint)?, entrance, site, pool);
-        let scheme = if is_tls { "https" } else { "http" };
-        log::info!("{}: {} listener at {scheme}://{address}", clients.state.node, serves.name());
-        Ok(clients.drained(listener))
+        let socket = bind_endpoint(endpoint)?;
+        log::info!("{}: {} listener at {}", clients.state.node, serves.name(), socket.url(is_tls));
+        Ok(clients.drained(serve(socket, entrance, site, pool)))
     };
     front.listeners.endpoints.iter().map(listen).collect()
 }
@@ -104,6 +111,8 @@ fn watch_joining(replica: Replica) -> watch::Receiver<bool> {
             sleep(JOIN_PAUSE).await;
         }
         sender.send_replace(true);
+        // Launchers wait for etcd's words.
+        log::info!("ready to serve client requests");
     });
     has_joined
 }
@@ -128,7 +137,7 @@ fn site(
     clients: &Clients,
     peer_parts: &(web::Data<PeerState>, Disk, Replica),
 ) -> Site {
-    let (Endpoint { serves, address, is_tls }, guard) = (*endpoint, guard(endpoint));
+    let (&Endpoint { serves, address, is_tls, .. }, guard) = (endpoint, guard(endpoint));
     let hosts = if is_tls { Vec::new() } else { front.listeners.hosts.clone() };
     let with = |routes| Site::new(address, is_tls, Routes::Clients(clients.apis.clone(), routes));
     let has_v2 = front.options.serves_v2;
@@ -166,7 +175,13 @@ pub fn try_endpoints(endpoints: &[Endpoint]) -> Result<(), StartError> {
 }
 
 /// As in Go, `0.0.0.0` and `[::]` both mean IPv4 and IPv6, where the system has IPv6.
-fn bind_endpoint(&Endpoint { serves, address, .. }: &Endpoint) -> Result<TcpListener, StartError> {
+fn bind_endpoint(endpoint: &Endpoint) -> Result<Socket, StartError> {
+    let Endpoint { serves, address, .. } = *endpoint;
+    if let Some(path) = &endpoint.path {
+        // `Listen` needs an IP address, and the public enum cannot gain a variant.
+        let why = |error| format!("cannot listen at {}: {error}", path.display());
+        return Socket::bind_unix(path).map_err(|error| StartError::Security(why(error)));
+    }
     let dual_stack = || {
         let socket = TcpSocket::new_v6()?;
         SockRef::from(&socket).set_only_v6(false)?;
@@ -177,5 +192,6 @@ fn bind_endpoint(&Endpoint { serves, address, .. }: &Endpoint) -> Result<TcpList
         true => dual_stack().or_else(|_| bind(ipv4)),
         false => bind(address),
     };
-    bound.map_err(|error| StartError::Listen { listener: serves.name(), address, error })
+    let listener = serves.name();
+    bound.map(Socket::Tcp).map_err(|error| StartError::Listen { listener, address, error })
 }

@@ -228,9 +228,8 @@ pub fn build(site: Arc<Site>, entrance: &Entrance) -> LocalBoxFuture<'static, Se
         .h1(map_config(app, |()| AppConfig::default()));
     Box::pin(async move {
         let server = server.new_service(()).await.expect("the routes are fixed");
-        let http1 = Box::new(move |stream, peer| {
-            server.call((Portions::new(stream), Some(peer))).map(drop).boxed_local()
-        });
+        let http1 =
+            Rc::new(move |stream, peer| server.call((stream, Some(peer))).map(drop).boxed_local());
         Server::Http { http1, grpc }
     })
 }

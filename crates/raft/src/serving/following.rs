@@ -2,7 +2,9 @@
 
 use std::future::pending;
 
-use futures::future::LocalBoxFuture;
+use std::time::Duration;
+
+use futures::future::{LocalBoxFuture, join_all};
 use openraft::raft::AppendEntriesRequest;
 use tokio::time::{Instant, sleep_until};
 
@@ -11,7 +13,7 @@ use crate::planted::{ReplyBug, has_reply_bug};
 use crate::replica::Replica;
 use crate::support::lock::lock;
 use crate::transport::thrifty::WATCHES_LATELY;
-use crate::types::LogId;
+use crate::types::{LogId, Member};
 use kv::LogPosition;
 
 impl Replica {
@@ -27,6 +29,30 @@ impl Replica {
                 let _ = self.peers.call(id, &url, Lane::Read, Call::Hello, interval).await;
             }
             sleep_until(began + interval).await;
+        })
+    }
+
+    /// Calls each member on each lane that serving needs, so that no connection becomes idle.
+    /// It never ends.
+    #[doc(hidden)]
+    pub fn keep_connections(self, interval: Duration) -> LocalBoxFuture<'static, ()> {
+        Box::pin(async move {
+            let keep = async |(id, member): (&u64, &Member)| {
+                // Renewals are forwarded on a connection of their own.
+                for lane in [Lane::Control, Lane::Log, Lane::Read, Lane::Forward, Lane::Forward] {
+                    let call =
+                        self.peers.call(*id, &member.peer_url, lane, Call::Identify, interval);
+                    if call.await.is_err() {
+                        return;
+                    }
+                }
+            };
+            loop {
+                let (members, began) = (self.state.members(), Instant::now());
+                let others = members.membership.nodes().filter(|it| *it.0 != self.settings.id);
+                join_all(others.map(keep)).await;
+                sleep_until(began + interval).await;
+            }
         })
     }
 

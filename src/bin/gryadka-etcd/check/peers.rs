@@ -27,7 +27,6 @@ pub fn check(
     tls: Option<Tls>,
 ) {
     let (id, origin) = (source.history.id, source.members());
-    let tls = tls.filter(|_| plan.calls_peers_with_tls);
     client::secure(client::Security { tls: tls.clone(), token: None });
     rpc::wait_at_least(plan.member.election_timeout());
     if !origin.members.contains_key(&id) {
@@ -40,7 +39,7 @@ pub fn check(
     }
     actix::System::new().block_on(async {
         for url in origin.members.get(&id).into_iter().flatten() {
-            if let Some(tls) = &tls
+            if let Some(tls) = tls.as_ref().filter(|_| url.is_tls())
                 && let Err(why) = shake_hands(tls, url).await
             {
                 report
@@ -52,7 +51,7 @@ pub fn check(
             report
                 .notes
                 .push("etcd is not running here, so the other members were not asked".into());
-        } else if tls.is_some() || !plan.calls_peers_with_tls {
+        } else if tls.is_some() || !plan.peers_need_tls() {
             let is_generated = plan.peer_tls.as_ref().is_some_and(|it| it.generated.is_some());
             ask_members(report, (id, &origin), revision, is_generated).await;
         }

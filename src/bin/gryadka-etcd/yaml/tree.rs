@@ -1,0 +1,110 @@
+//! Parses YAML into a tree whose size is bounded even when its aliases are expanded.
+
+use std::collections::BTreeMap;
+use std::rc::Rc;
+
+use libyaml_safer::{EventData, Parser, ScalarStyle};
+
+/// etcd's own keys go three levels deep.
+const MAX_DEPTH: usize = 16;
+/// With aliases expanded. It is four times the limit on a file.
+const MAX_BYTES: usize = 4 << 20;
+/// What a node counts for beside its text.
+const NODE_BYTES: usize = 32;
+
+/// Clones are cheap, so that an alias copies nothing.
+#[derive(Clone)]
+pub enum Node {
+    Null,
+    Scalar(Rc<str>),
+    List(Rc<[Node]>),
+    Map(Rc<BTreeMap<Rc<str>, Node>>),
+}
+
+/// A list or map whose end has not been read.
+#[derive(Default)]
+struct Open {
+    anchor: Option<String>,
+    items: Vec<Node>,
+    bytes_before: usize,
+}
+
+/// The only document of a file.
+pub fn parse(text: &str) -> Result<Node, String> {
+    // The parser needs the last line to end.
+    let (text, mut parser) = (format!("{text}\n"), Parser::new());
+    parser.set_input(text.as_bytes());
+    // The first holds the documents.
+    let mut open = vec![Open::default()];
+    let (mut anchors, mut bytes) = (BTreeMap::<String, (Node, usize)>::new(), 0);
+    for event in parser {
+        let event = event.map_err(|error| format!("invalid YAML: {error}"))?;
+        let at = |why: &str| format!("line {}: {why}", event.start_mark.line + 1);
+        let mut bytes_before = bytes;
+        let (anchor, node) = match event.data {
+            EventData::SequenceStart { anchor, .. } | EventData::MappingStart { anchor, .. } => {
+                if open.len() > MAX_DEPTH {
+                    return Err(at("nested too deeply"));
+                }
+                open.push(Open { anchor, items: Vec::new(), bytes_before });
+                continue;
+            }
+            end @ (EventData::SequenceEnd | EventData::MappingEnd) => {
+                let closed = open.pop().expect("the parser pairs starts and ends");
+                bytes_before = closed.bytes_before;
+                match end {
+                    EventData::SequenceEnd => (closed.anchor, Node::List(closed.items.into())),
+                    _ => (closed.anchor, to_map(&closed.items).map_err(at)?),
+                }
+            }
+            EventData::Scalar { anchor, value, style, .. } => {
+                bytes += value.len();
+                let is_null = ["", "~", "null", "Null", "NULL"].contains(&value.as_str());
+                match is_null && style == ScalarStyle::Plain {
+                    true => (anchor, Node::Null),
+                    false => (anchor, Node::Scalar(value.trim_end().into())),
+                }
+            }
+            EventData::Alias { anchor } => {
+                let (node, size) = anchors.get(&anchor).ok_or_else(|| at("unknown alias"))?;
+                bytes += size;
+                (None, node.clone())
+            }
+            _ => continue,
+        };
+        bytes += NODE_BYTES;
+        if bytes > MAX_BYTES {
+            return Err(at("too large once its aliases are expanded"));
+        }
+        anchors.extend(anchor.map(|anchor| (anchor, (node.clone(), bytes - bytes_before))));
+        open.last_mut().expect("the first is never closed").items.push(node);
+    }
+    let documents = open.swap_remove(0).items.into_iter();
+    let mut documents = documents.filter(|it| !matches!(it, Node::Null));
+    match (documents.next(), documents.next()) {
+        (document, None) => Ok(document.unwrap_or(Node::Null)),
+        _ => Err("holds several YAML documents; merge them".into()),
+    }
+}
+
+/// As in etcd, the last value of a key counts, even if a merge (`<<`) gives it. Of a list of
+/// merged maps, the first counts.
+fn to_map(items: &[Node]) -> Result<Node, &'static str> {
+    let mut map = BTreeMap::new();
+    for pair in items.chunks(2) {
+        let [Node::Scalar(key), value] = pair else { return Err("a key must be text") };
+        let merged = match value {
+            _ if &**key != "<<" => {
+                map.insert(key.clone(), value.clone());
+                continue;
+            }
+            Node::List(maps) => maps,
+            other => std::slice::from_ref(other),
+        };
+        for node in merged.iter().rev() {
+            let Node::Map(entries) = node else { return Err("<< needs a map or a list of maps") };
+            map.extend(entries.iter().map(|(key, value)| (key.clone(), value.clone())));
+        }
+    }
+    Ok(Node::Map(map.into()))
+}

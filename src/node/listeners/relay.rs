@@ -1,0 +1,182 @@
+//! Serves requests other than gRPC on an HTTP/2 connection, by relaying each to the HTTP/1 server.
+//!
+//! curl, browsers and Go's clients offer HTTP/2 for any request, and a proxy may send gRPC and
+//! other requests on one connection. Each relayed request gets a pair of sockets, so it meets the
+//! same checks, limits and timeouts as any other.
+
+use std::future::poll_fn;
+use std::io;
+use std::net::IpAddr;
+
+use actix_http::h1::{ClientCodec, MessageType};
+use bytes::{Buf, Bytes, BytesMut};
+use futures::StreamExt;
+use h2::server::SendResponse;
+use h2::{Reason, RecvStream, SendStream};
+use http::request::Parts;
+use http::{Method, Request, Response};
+use tokio::io::AsyncWriteExt;
+use tokio::net::UnixStream;
+use tokio::net::unix::{ReadHalf, WriteHalf};
+use tokio::time::timeout;
+use tokio_rustls::rustls::pki_types::CertificateDer;
+use tokio_util::codec::FramedRead;
+
+use super::caps::Cap;
+use super::dispatch::Http1;
+use super::sockets::as_tcp;
+use crate::http::connection::connections::Connection;
+use crate::http::{Portions, SEND_TIMEOUT, Stream};
+
+/// Headers that describe one connection of HTTP/1 (RFC 9113 §8.2.2).
+const HOP_HEADERS: [&str; 4] = ["connection", "keep-alive", "transfer-encoding", "upgrade"];
+
+/// What the requests of one connection share.
+pub struct Relay {
+    pub http1: Http1,
+    pub cap: Cap,
+    pub peer: IpAddr,
+    /// Stands for `:authority`, which the connection overwrites for the sake of gRPC clients.
+    pub host: String,
+    pub certificates: Vec<CertificateDer<'static>>,
+}
+
+impl Relay {
+    /// Relays one request. After an error, the stream is reset.
+    pub async fn serve(
+        &self,
+        request: Request<RecvStream>,
+        mut response: SendResponse<Bytes>,
+        connection: &Connection,
+    ) -> io::Result<()> {
+        let (Some(_own), Some(counted)) = (self.cap.count_socket(), self.cap.count_socket()) else {
+            response.send_reset(Reason::REFUSED_STREAM);
+            return Ok(());
+        };
+        let (mut near, far) = UnixStream::pair()?;
+        let far = Portions::relayed(Stream::Left(as_tcp(far)?), self.certificates.clone());
+        // The server decides what becomes of a request whose client has left.
+        let serving = (self.http1)(far, (self.peer, 0).into());
+        tokio::task::spawn_local(async move {
+            serving.await;
+            drop(counted);
+        });
+        let ((head, body), (reader, writer)) = (request.into_parts(), near.split());
+        // A watch must not crowd out other clients, with any of its three sockets.
+        let join_watchers = || {
+            let near = self.cap.connections.track();
+            near.set_busy(true);
+            near.join_watchers().and(connection.join_watchers()).ok().map(|()| near)
+        };
+        let is_head = head.method == Method::HEAD;
+        tokio::select! {
+            result = send_response(reader, response, is_head, join_watchers) => result,
+            Err(error) = send_request(writer, &head, &self.host, body) => Err(io::Error::other(error)),
+        }
+    }
+}
+
+/// Ends without an error if the server stops reading, because its response says why.
+async fn send_request(
+    mut writer: WriteHalf<'_>,
+    head: &Parts,
+    host: &str,
+    mut body: RecvStream,
+) -> Result<(), h2::Error> {
+    let is_chunked = !body.is_end_stream() && !head.headers.contains_key("content-length");
+    // Frames are taken as they arrive, because h2 needs far more memory for a small one than its
+    // size. The stream's window bounds `unsent`, since it reopens only once that is empty.
+    let (mut unsent, mut taken, mut has_ended) = (encode(head, host, is_chunked), 0, false);
+    let mut received = BytesMut::new();
+    loop {
+        if unsent.is_empty() {
+            body.flow_control().release_capacity(taken)?;
+            taken = received.len();
+            match (is_chunked, taken) {
+                (false, 0) if has_ended => return Ok(()),
+                (true, 0) if has_ended => return writer.write_all(b"0\r\n\r\n").await.or(Ok(())),
+                (true, 1..) => {
+                    unsent = [format!("{taken:x}\r\n").as_bytes(), &received.split(), b"\r\n"]
+                        .concat()
+                        .into();
+                }
+                _ => unsent = received.split().freeze(),
+            }
+        }
+        tokio::select! {
+            biased;
+            data = body.data(), if !has_ended => match data {
+                Some(data) => received.extend_from_slice(&data?),
+                None => has_ended = true,
+            },
+            written = writer.write(&unsent), if !unsent.is_empty() => match written {
+                Ok(bytes) => unsent.advance(bytes),
+                Err(_) => return Ok(()),
+            },
+        }
+    }
+}
+
+/// h2 has rejected line breaks, hop headers, and a length that differs from the body's.
+fn encode(head: &Parts, host: &str, is_chunked: bool) -> Bytes {
+    let target = head.uri.path_and_query().map_or("/", |it| it.as_str());
+    let mut text =
+        format!("{} {target} HTTP/1.1\r\nconnection: close\r\n", head.method).into_bytes();
+    let given = head.headers.iter().map(|(name, value)| (name.as_str(), value.as_bytes()));
+    let given = given.filter(|(name, _)| !["expect", "host"].contains(name));
+    let chunked = is_chunked.then_some(("transfer-encoding", &b"chunked"[..]));
+    for (name, value) in [("host", host.as_bytes())].into_iter().chain(given).chain(chunked) {
+        text.extend([name.as_bytes(), b": ", value, b"\r\n"].concat());
+    }
+    text.extend(b"\r\n");
+    text.into()
+}
+
+async fn send_response(
+    reader: ReadHalf<'_>,
+    mut response: SendResponse<Bytes>,
+    is_head: bool,
+    join_watchers: impl FnOnce() -> Option<Connection>,
+) -> io::Result<()> {
+    let mut reader = FramedRead::new(reader, ClientCodec::default());
+    let head = tokio::select! {
+        head = reader.next() => head.ok_or(io::ErrorKind::UnexpectedEof)?.map_err(io::Error::other)?,
+        _ = poll_fn(|context| response.poll_reset(context)) => return Ok(()),
+    };
+    let mut builder = Response::builder().status(head.status.as_u16());
+    for (name, value) in head.headers.iter().filter(|it| !HOP_HEADERS.contains(&it.0.as_str())) {
+        builder = builder.header(name.as_str(), value.as_bytes());
+    }
+    let is_empty = is_head || reader.decoder().message_type() == MessageType::None;
+    let _watching = (!is_empty && !head.headers.contains_key("content-length")).then(join_watchers);
+    let head = builder.body(()).map_err(io::Error::other)?;
+    let mut stream = response.send_response(head, is_empty).map_err(io::Error::other)?;
+    if is_empty {
+        return Ok(());
+    }
+    let mut body = reader.map_decoder(ClientCodec::into_payload_codec);
+    loop {
+        let chunk = tokio::select! {
+            chunk = body.next() => chunk.ok_or(io::ErrorKind::UnexpectedEof)?,
+            _ = poll_fn(|context| stream.poll_reset(context)) => return Ok(()),
+        };
+        match chunk.map_err(io::Error::other)? {
+            Some(chunk) => send(&mut stream, chunk).await?,
+            None => return stream.send_data(Bytes::new(), true).map_err(io::Error::other),
+        }
+    }
+}
+
+/// Sends as fast as the client reads.
+async fn send(stream: &mut SendStream<Bytes>, mut chunk: Bytes) -> io::Result<()> {
+    while !chunk.is_empty() {
+        stream.reserve_capacity(chunk.len());
+        while stream.capacity() == 0 {
+            let room = timeout(SEND_TIMEOUT, poll_fn(|context| stream.poll_capacity(context)));
+            room.await?.ok_or(io::ErrorKind::BrokenPipe)?.map_err(io::Error::other)?;
+        }
+        let part = chunk.split_to(stream.capacity().min(chunk.len()));
+        stream.send_data(part, false).map_err(io::Error::other)?;
+    }
+    Ok(())
+}

@@ -1,0 +1,63 @@
+//! Listening sockets of TCP and of the Unix domain.
+
+use std::net::{Ipv4Addr, SocketAddr};
+use std::os::fd::OwnedFd;
+use std::os::unix::fs::FileTypeExt;
+use std::path::{Path, PathBuf};
+use std::{fs, io};
+
+use tokio::net::{TcpListener, TcpStream, UnixListener, UnixStream};
+
+pub enum Socket {
+    Tcp(TcpListener),
+    /// Its file is removed when it is dropped.
+    Unix(UnixListener, PathBuf),
+}
+
+impl Socket {
+    /// Replaces only a socket that nobody listens on any more.
+    pub fn bind_unix(path: &Path) -> io::Result<Socket> {
+        let is_socket = fs::symlink_metadata(path).is_ok_and(|it| it.file_type().is_socket());
+        let is_refused = |error: io::Error| error.kind() == io::ErrorKind::ConnectionRefused;
+        if is_socket && std::os::unix::net::UnixStream::connect(path).is_err_and(is_refused) {
+            fs::remove_file(path)?;
+        }
+        Ok(Socket::Unix(UnixListener::bind(path)?, path.to_owned()))
+    }
+
+    /// A client of a Unix socket counts as one on loopback.
+    pub async fn accept(&self) -> io::Result<(TcpStream, SocketAddr)> {
+        match self {
+            Socket::Tcp(listener) => listener.accept().await,
+            Socket::Unix(listener, _) => {
+                Ok((as_tcp(listener.accept().await?.0)?, (Ipv4Addr::LOCALHOST, 0).into()))
+            }
+        }
+    }
+
+    /// Its URL, with the port that the system chose.
+    pub fn url(&self, is_tls: bool) -> String {
+        let secure = if is_tls { "s" } else { "" };
+        match self {
+            Socket::Tcp(listener) => {
+                let address = listener.local_addr().map(|it| it.to_string());
+                format!("http{secure}://{}", address.unwrap_or_default())
+            }
+            Socket::Unix(_, path) => format!("unix{secure}://{}", path.display()),
+        }
+    }
+}
+
+impl Drop for Socket {
+    fn drop(&mut self) {
+        if let Socket::Unix(_, path) = self {
+            let _ = fs::remove_file(path);
+        }
+    }
+}
+
+/// Both kinds of stream use the same system calls, so the servers need only one type. Setting
+/// TCP's options fails, which they tolerate.
+pub fn as_tcp(stream: UnixStream) -> io::Result<TcpStream> {
+    TcpStream::from_std(OwnedFd::from(stream.into_std()?).into())
+}

@@ -1,0 +1,195 @@
+//! A matrix of generated certificates, presented to etcd and to `gryadka-etcd`.
+
+use std::path::Path;
+
+use super::{Site, wait_until_ready};
+use crate::support::wait_until;
+
+/// `issue NAME ISSUER KEY EXTENSIONS [OPTION...]` writes NAME.key, and NAME.pem with the
+/// intermediates. Its issuer may be itself. Without extensions it is of version 1.
+const ISSUE: &str = r#"
+issue() {
+  case $3 in
+  P-*) key="EC -pkeyopt ec_paramgen_curve:$3" ;;
+  ED25519) key=$3 ;;
+  *) key="RSA -pkeyopt rsa_keygen_bits:$3" ;;
+  esac
+  openssl genpkey -algorithm $key -out $1.key
+  signer="-CA $2.pem -CAkey $2.key"
+  [[ $1 != "$2" ]] || signer="-signkey $1.key"
+  tr ' ' '\n' <<<"$4" >extensions
+  openssl req -new -key $1.key -subj /CN=$1 |
+    openssl x509 -req $signer -set_serial 1$RANDOM -days 2 ${4:+-extfile extensions} "${@:5}" >$1.pem
+  [[ $2 != via* ]] || cat $2.pem >>$1.pem
+}
+trust() { issue $1 $1 "${@:2}"; cat $1.pem >>trusted.pem; }
+CA=basicConstraints=critical,CA:TRUE CLIENT=extendedKeyUsage=clientAuth
+"#;
+
+#[derive(Clone, Copy, PartialEq, Debug)]
+enum Verdict {
+    Admitted,
+    Rejected,
+    /// docs/replacing-etcd.md names these. Some releases of etcd reject them too.
+    OnlyEtcd,
+}
+use Verdict::{Admitted, OnlyEtcd, Rejected};
+
+/// Each command makes the client certificate `@`, and may make its issuers `@-ca` and `via@`.
+const CASES: &[(Verdict, &str)] = &[
+    (Admitted, "issue @ ca P-256 $CLIENT"),
+    (Admitted, "issue @ ca P-384 $CLIENT"),
+    (Admitted, "issue @ ca P-521 $CLIENT"),
+    (Admitted, "issue @ ca ED25519 $CLIENT"),
+    (Admitted, "issue @ ca 2100 $CLIENT"),
+    (Admitted, "issue @ ca P-256 $CLIENT -sha512"),
+    (Admitted, "trust @-ca P-384 $CA; issue @ @-ca P-256 $CLIENT -sha512"),
+    (Admitted, "trust @-ca P-521 $CA; issue @ @-ca P-256 $CLIENT -sha256"),
+    (Admitted, "trust @-ca P-521 $CA; issue @ @-ca P-256 $CLIENT -sha512"),
+    (
+        Admitted,
+        "trust @-ca 2048 $CA; issue @ @-ca P-256 $CLIENT -sigopt rsa_padding_mode:pss -sigopt rsa_pss_saltlen:digest",
+    ),
+    (Admitted, "issue @ ca P-256 ''"),
+    (Admitted, "trust @-ca P-256 ''; issue @ @-ca P-256 $CLIENT"),
+    (Admitted, "issue @ ca P-256 extendedKeyUsage=anyExtendedKeyUsage"),
+    (Admitted, "issue @ ca P-256 certificatePolicies=critical,1.2.3.4"),
+    (
+        Admitted,
+        "issue via@ ca P-256 \"$CA certificatePolicies=critical,1.2.3.4\"; issue @ via@ P-256 $CLIENT",
+    ),
+    (Admitted, "issue @ ca P-256 $CA,pathlen:0"),
+    (Admitted, "trust @ P-256 $CA"),
+    (Admitted, "trust @ P-256 basicConstraints=CA:FALSE"),
+    (Admitted, "issue @ ca P-256 1.2.3.4=ASN1:NULL"),
+    (Admitted, "trust @-ca P-256 $CA,pathlen:0; issue @ @-ca P-256 $CLIENT"),
+    (
+        Admitted,
+        "trust @-ca P-256 \"$CA nameConstraints=critical,permitted;DNS:a.test\"; issue @ @-ca P-256 subjectAltName=DNS:b.a.test",
+    ),
+    (
+        Rejected,
+        "trust @-ca P-256 \"$CA nameConstraints=critical,permitted;DNS:a.test\"; issue @ @-ca P-256 subjectAltName=DNS:b.test",
+    ),
+    (Rejected, "trust @-ca P-256 basicConstraints=CA:FALSE; issue @ @-ca P-256 $CLIENT"),
+    (Rejected, "trust @-ca P-256 $CLIENT; issue @ @-ca P-256 $CLIENT"),
+    (Rejected, "trust @-ca P-256 \"$CA keyUsage=digitalSignature\"; issue @ @-ca P-256 $CLIENT"),
+    (Rejected, "trust @-ca P-256 $CA -days 0; issue @ @-ca P-256 $CLIENT"),
+    (Rejected, "trust @-ca P-256 \"$CA extendedKeyUsage=serverAuth\"; issue @ @-ca P-256 $CLIENT"),
+    (Rejected, "trust @-ca P-256 \"$CA 1.2.3.4=critical,ASN1:NULL\"; issue @ @-ca P-256 $CLIENT"),
+    (
+        Rejected,
+        "trust @-ca P-256 $CA,pathlen:0; issue via@ @-ca P-256 $CA; issue @ via@ P-256 $CLIENT",
+    ),
+    (Rejected, "issue via@ ca P-256 \"$CA keyUsage=digitalSignature\"; issue @ via@ P-256 $CLIENT"),
+    (
+        Rejected,
+        "issue via@ ca P-256 \"$CA extendedKeyUsage=serverAuth\"; issue @ via@ P-256 $CLIENT",
+    ),
+    (Rejected, "issue via@ ca P-256 ''; issue @ via@ P-256 $CLIENT"),
+    (Rejected, "issue via@ ca P-256 $CA -days 0; issue @ via@ P-256 $CLIENT"),
+    (Rejected, "trust @ P-256 extendedKeyUsage=serverAuth"),
+    (Rejected, "trust @ P-256 $CLIENT -days 0"),
+    (Rejected, "issue @ ca P-256 $CLIENT -days 0"),
+    (Rejected, "issue @ ca P-256 extendedKeyUsage=serverAuth"),
+    (Rejected, "issue @ ca P-256 1.2.3.4=critical,ASN1:NULL"),
+    (Rejected, "issue @ ca P-256 subjectAltName=critical,RID:1.2.3.4"),
+    (Rejected, "issue @ ca P-256 subjectAltName=DER:30058703010203"),
+    (Rejected, "issue @ @ P-256 $CA"),
+    // A stranger with the name of the CA signs each kind that webpki reads as a copy.
+    (Rejected, "issue @ forged/ca P-256 ''"),
+    (Rejected, "issue @ forged/ca P-256 $CA"),
+    (Rejected, "issue @ forged/ca P-256 certificatePolicies=critical,1.2.3.4"),
+    (Rejected, "issue @ forged/ca P-256 $CLIENT -sha512"),
+    (OnlyEtcd, "issue @ ca P-256 $CLIENT -sha1"),
+    (OnlyEtcd, "issue @ ca 1024 $CLIENT"),
+    (OnlyEtcd, "trust @-ca P-224 $CA; issue @ @-ca P-256 $CLIENT"),
+];
+
+const TLS: &str = "--cert-file=server.pem --key-file=server.key --trusted-ca-file=trusted.pem";
+const CURL: &str = "curl -sS -m 100 --ciphers DEFAULT@SECLEVEL=0 --cacert ca.pem";
+
+fn https(member: u8) -> String {
+    let url = format!("https://HOST:1{member}379");
+    format!("{TLS} --listen-client-urls={url} --advertise-client-urls={url}")
+}
+
+#[test]
+fn clients_are_admitted_as_by_etcd() {
+    let site = Site::new();
+    let cases = CASES.iter().enumerate().map(|(at, case)| case.1.replace('@', &format!("c{at}")));
+    let script = format!(
+        "{ISSUE} trust ca P-256 $CA; issue server ca P-256 subjectAltName=IP:HOST
+         (mkdir forged; cd forged; issue ca ca P-256 $CA)
+         {}
+         sleep 2 # Those that are valid for 0 days expire.",
+        Vec::from_iter(cases).join("\n")
+    );
+    site.shell(&script).unwrap();
+    let ours = site.start(1, &https(1));
+    let _etcd = site.launch(2, site.command(Path::new("etcd"), 2, &https(2)));
+    let admits = |member: u8, case: usize, options: &str| {
+        let own = format!("--cert c{case}.pem --key c{case}.key {options}");
+        let version = site.shell(&format!("{CURL} {own} https://HOST:1{member}379/version"));
+        version.is_ok_and(|it| it.contains("etcdserver"))
+    };
+    wait_until_ready(&ours);
+    wait_until("etcd serves", || admits(2, 0, ""));
+    let mut wrong = Vec::new();
+    for (case, (verdict, command)) in CASES.iter().enumerate() {
+        let found = [admits(1, case, ""), admits(1, case, "--tls-max 1.2"), admits(2, case, "")];
+        let expected = *verdict == Admitted;
+        if found != [expected, expected, expected || *verdict == OnlyEtcd && found[2]] {
+            wrong.push(format!("{verdict:?}, but TLS 1.3, 1.2 and etcd give {found:?}: {command}"));
+        }
+    }
+    assert!(wrong.is_empty(), "{wrong:#?}");
+}
+
+#[test]
+fn a_client_that_offers_both_protocols_gets_every_api_over_http_2() {
+    let site = Site::new();
+    let certificates = "trust ca P-256 $CA; issue server ca P-521 subjectAltName=IP:HOST";
+    site.shell(&format!("{ISSUE} {certificates}; issue root ca P-256 $CLIENT")).unwrap();
+    let member = site.start(1, &format!("{} --client-cert-auth --enable-v2", https(1)));
+    wait_until_ready(&member);
+    let curl =
+        format!("{CURL} --http2 --cert root.pem --key root.key -w ' HTTP/%{{http_version}}'");
+    let ask = |before: &str, rest: &str| {
+        let rest = rest.replace("URL", "https://HOST:11379");
+        let response = site.shell(&format!("{before} {curl} {rest}")).unwrap();
+        assert!(response.ends_with(" HTTP/2"), "{rest}: {response:.200}");
+        response
+    };
+    let grpc = "-D- -H content-type:application/grpc --data-binary @- URL/etcdserverpb.KV/Range";
+    // Some releases of curl drop a response that arrives before they have sent the whole request.
+    wait_until("gRPC is served", || {
+        ask(r"printf '\0\0\0\0\3\12\1a' |", grpc).contains("grpc-status: 0")
+    });
+    assert!(ask("", "-I URL/version").starts_with("HTTP/2 "));
+
+    // Larger than all windows, with a length and without.
+    let value = "A".repeat(900_000);
+    std::fs::write(site.dir.path().join("put"), format!(r#"{{"key":"aw==","value":"{value}"}}"#))
+        .unwrap();
+    assert!(ask("", "-d @put URL/v3/kv/put").contains(r#""revision":"2""#));
+    assert!(ask("cat put |", "-X POST -T - URL/v3/kv/put").contains(r#""revision":"3""#));
+    assert!(ask("", r#"-d '{"key":"aw=="}' URL/v3/kv/range"#).contains(&value));
+    let from = |origin| ask("", &format!("-H Origin:{origin} -X PUT -d value=1 URL/v2/keys/k"));
+    assert!(from("URL").contains(r#""action":"set""#));
+    assert!(!from("https://other.test").contains("action"));
+    let watch = r#"-N -d '{"create_request":{"key":"dw=="}}' https://HOST:11379/v3/watch"#;
+    let put = r#"-o /dev/null -d '{"key":"dw=="}' https://HOST:11379/v3/kv/put"#;
+    let script = format!(
+        "exec < <(exec {curl} {watch} 2>&1); read -r created; {curl} {put}; read -r event
+         kill $!; echo \"$created $event\""
+    );
+    let seen = site.shell(&script).unwrap();
+    assert!(seen.contains(r#""created":true"#) && seen.contains("events"), "{seen}");
+
+    // The certificate names the user of a relayed request too.
+    ask("", r#"-d '{"name":"root","options":{"no_password":true}}' URL/v3/auth/user/add"#);
+    ask("", r#"-d '{"user":"root","role":"root"}' URL/v3/auth/user/grant"#);
+    assert!(ask("", "-d {} URL/v3/auth/enable").contains("header"));
+    assert!(ask("", "URL/v2/keys/k").contains(r#""value":"1""#));
+}

@@ -1,0 +1,68 @@
+//! Members whose settings and addresses differ, as while a change is rolled out.
+
+use std::time::Duration;
+
+use gryadka::tls::{Authority, Holder};
+use serde_json::json;
+
+use super::Site;
+use crate::support::wait_until;
+
+const PAIR: &str = "--initial-cluster=m1=http://HOST:11380,m2=http://HOST:12380";
+
+#[test]
+fn two_members_move_to_https_one_at_a_time() {
+    let site = Site::new();
+    let at = |name| site.dir.path().join(name);
+    let holder = Holder::Node { name: "host", hosts: std::slice::from_ref(&site.host) };
+    let authority = Authority::open(&at("ca.pem")).unwrap();
+    authority.issue(&holder, Duration::from_hours(9), (&at("peer.pem"), &at("peer.key"))).unwrap();
+    let flags = format!(
+        "{PAIR} --peer-cert-file=peer.pem --peer-key-file=peer.key --peer-trusted-ca-file=ca.pem"
+    );
+    let secure = |member| format!("{flags} --listen-peer-urls=https://HOST:1{member}380");
+    let mut members = [1, 2].map(|member| site.start(member, &flags));
+    for (member, other) in [(1, 2), (2, 1)] {
+        let id = &site.call(member, "kv/put", &json!({ "key": "aw==" }))["header"]["member_id"];
+        let url = format!("https://{}:1{member}380", site.host);
+        site.call(other, "cluster/member/update", &json!({ "ID": id, "peerURLs": [url] }));
+        let process = &mut members[usize::from(member) - 1];
+        process.kill();
+        *process = site.start(member, &secure(member));
+    }
+    let listed = site.call(2, "cluster/member/list", &json!({ "linearizable": true }));
+    assert_eq!(listed["members"].to_string().matches("https://").count(), 2, "{listed}");
+}
+
+#[test]
+fn members_that_all_moved_to_https_without_an_update_still_serve() {
+    let site = Site::new();
+    let members = [1, 2].map(|member| site.start(member, PAIR));
+    [1, 2].iter().for_each(|it| drop(site.call(*it, "kv/put", &json!({ "key": "aw==" }))));
+    drop(members);
+    let secure =
+        |member| format!("{PAIR} --peer-auto-tls --listen-peer-urls=https://HOST:1{member}380");
+    let _members = [1, 2].map(|member| site.start(member, &secure(member)));
+    assert_eq!(site.call(2, "kv/range", &json!({ "key": "aw==" }))["count"], "1");
+}
+
+#[test]
+fn a_quota_holds_for_writes_through_another_member_and_a_learner_may_have_two_urls() {
+    let site = Site::new();
+    let _limited = site.start(1, &format!("{PAIR} --quota-backend-bytes=100000"));
+    let _other = site.start(2, PAIR);
+    let id = &site.call(1, "kv/range", &json!({ "key": "aw==" }))["header"]["member_id"];
+    let [taken, first, second] = [2, 3, 4].map(|it| format!("http://{}:1{it}380", site.host));
+    let learner = |urls| json!({ "peerURLs": urls, "isLearner": true });
+    let refused = site.try_call(1, "cluster/member/add", &learner([&first, &taken]));
+    assert!(refused["message"].as_str().unwrap().contains("Peer URLs already exist"), "{refused}");
+    let added = site.call(1, "cluster/member/add", &learner([&first, &second]));
+    assert_eq!(added["member"]["peerURLs"], json!([first]));
+
+    let large = json!({ "key": "aw==", "value": "A".repeat(200_000) });
+    wait_until("the quota rejects writes", || {
+        site.try_call(2, "kv/put", &large).to_string().contains("space exceeded")
+    });
+    let alarms = &site.call(2, "maintenance/alarm", &json!({}))["alarms"];
+    assert_eq!(*alarms, json!([{ "memberID": id, "alarm": "NOSPACE" }]));
+}

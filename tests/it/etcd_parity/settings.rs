@@ -1,0 +1,119 @@
+//! What launchers, monitoring and configuration management rely on.
+
+use std::io::{Read, Write};
+use std::net::TcpStream;
+use std::os::linux::net::SocketAddrExt;
+use std::os::unix::net::{SocketAddr, UnixDatagram, UnixListener};
+
+use serde_json::{Value, json};
+
+use super::{Site, wait_until_ready};
+use crate::support::{TIMEOUT, get, program, put, start, wait_for_end, wait_until};
+
+#[test]
+fn a_launcher_gets_any_port_a_unix_socket_and_both_signs_of_readiness() {
+    let site = Site::new();
+    let name = format!("gryadka-{}", site.host);
+    let systemd = UnixDatagram::bind_addr(&SocketAddr::from_abstract_name(&name).unwrap()).unwrap();
+    // A killed member leaves this behind.
+    drop(UnixListener::bind(site.dir.path().join("localhost:1")).unwrap());
+    let urls = "http://HOST:0,unix://localhost:1";
+    let flags = format!(
+        "--listen-client-urls={urls} --advertise-client-urls={urls} \
+         --listen-peer-urls=http://HOST:0 --max-concurrent-streams=7"
+    );
+    let mut command = site.command(&program("gryadka-etcd"), 1, &flags);
+    command.env("NOTIFY_SOCKET", format!("@{name}"));
+    let mut member = site.launch(1, command);
+    let mut message = [0; 8];
+    systemd.set_read_timeout(Some(TIMEOUT)).unwrap();
+    systemd.recv(&mut message).unwrap();
+    assert_eq!(&message, b"READY=1\n");
+    wait_until_ready(&member);
+
+    let log = member.log();
+    let lines = Vec::from_iter(log.lines().map(|it| serde_json::from_str::<Value>(it).unwrap()));
+    assert!(lines.iter().all(|line| line["caller"].as_str().unwrap().contains(':')), "{log}");
+    let mut messages = lines.iter().map(|line| line["msg"].as_str().unwrap());
+    let (_, address) = messages.find_map(|it| it.split_once("client listener at http://")).unwrap();
+    let etcdctl = "etcdctl --dial-timeout 100s --command-timeout 100s --endpoints";
+    site.shell(&format!("{etcdctl} unix://localhost:1 put color green")).unwrap();
+    assert!(site.shell(&format!("{etcdctl} {address} get color")).unwrap().contains("green"));
+    let health = site.shell("curl -s --unix-socket localhost:1 http://localhost/health").unwrap();
+    assert!(health.contains("true"), "{health}");
+
+    let mut client = TcpStream::connect(address).unwrap();
+    client.write_all(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n").unwrap();
+    let mut header = [0; 9];
+    client.read_exact(&mut header).unwrap();
+    let mut settings = vec![0; header[2].into()];
+    client.read_exact(&mut settings).unwrap();
+    assert!(settings.chunks(6).any(|it| it == [0, 3, 0, 0, 0, 7]), "{settings:?}");
+
+    let mut second = site.start(2, "--listen-client-urls=unix://localhost:1");
+    assert_eq!(wait_for_end(&mut second).code(), Some(1), "it must not take the socket over");
+    assert!(site.dir.path().join("localhost:1").exists());
+    member.signal("TERM");
+    assert!(wait_for_end(&mut member).success());
+}
+
+#[test]
+fn indices_leases_and_metrics_read_as_in_etcd() {
+    let site = Site::new();
+    let (member, url) = (site.start(1, "--enable-v2"), site.url(1));
+    wait_until_ready(&member);
+    let read = get(&format!("{url}/v2/keys/job"));
+    let index: u64 = read.header("x-etcd-index").unwrap().parse().unwrap();
+    assert!(index > 0, "clients take 0 to mean now");
+    assert_eq!(put(&format!("{url}/v2/keys/job?value=1"), b"").status, 201);
+    let event = get(&format!("{url}/v2/keys/job?wait=true&waitIndex={}", index + 1)).json();
+    assert_eq!(event["node"]["value"], "1");
+
+    for (id, ttl) in [(2, 9000), (4, 6000), (3, 6000), (1, 3000)] {
+        site.call(1, "lease/grant", &json!({ "ID": id, "TTL": ttl }));
+    }
+    let listed = site.call(1, "lease/leases", &json!({}))["leases"].clone();
+    assert_eq!(listed, json!([{ "ID": "1" }, { "ID": "4" }, { "ID": "3" }, { "ID": "2" }]));
+
+    let header = site.call(1, "kv/put", &json!({ "key": "aw==" }))["header"].clone();
+    let id: u64 = header["member_id"].as_str().unwrap().parse().unwrap();
+    let (metrics, version) =
+        (get(&format!("{url}/metrics")), get(&format!("{url}/version")).json());
+    for line in [
+        format!("etcd_server_version{{server_version={}}} 1", version["etcdserver"]),
+        format!("etcd_server_id{{server_id=\"{id:x}\"}} 1"),
+        "etcd_debugging_mvcc_keys_total 1".into(),
+        "etcd_debugging_mvcc_watcher_total 0".into(),
+    ] {
+        assert!(metrics.text().lines().any(|it| it == line), "{line}");
+    }
+    let log = member.log();
+    assert!(log.contains(&format!("member {id:x}")) && !log.contains(&id.to_string()), "{log}");
+}
+
+#[test]
+fn members_are_listed_before_a_login_and_only_a_new_password_ends_a_watch() {
+    let site = Site::new();
+    let member = site.start(1, "--bcrypt-cost=4");
+    wait_until_ready(&member);
+    let etcdctl = "etcdctl --dial-timeout 100s --command-timeout 100s --endpoints HOST:11379";
+    let root = format!("{etcdctl} --user root:secret");
+    for words in ["user add root:secret", "user grant-role root root", "auth enable"] {
+        site.shell(&format!("{etcdctl} {words}")).unwrap();
+    }
+    assert_eq!(site.try_call(1, "cluster/member/list", &json!({}))["members"][0]["name"], "m1");
+    assert!(site.try_call(1, "kv/range", &json!({ "key": "aw==" }))["header"].is_null());
+
+    let mut command = gryadka::perseus::cluster::ends_with_stdin("etcdctl");
+    command
+        .args(root.replace("HOST", &site.host).split(' ').skip(1))
+        .args(["watch", "--rev=1", "k"]);
+    let mut watch = start(command, &site.dir.path().join("watch.log"));
+    for value in ["before", "after"] {
+        site.shell(&format!("{root} put k {value}")).unwrap();
+        wait_until(value, || watch.log().contains(value));
+        site.shell(&format!("echo secret | {root} user passwd root --interactive=false")).unwrap();
+    }
+    site.shell(&format!("echo other | {root} user passwd root --interactive=false")).unwrap();
+    wait_for_end(&mut watch);
+}
