@@ -328,6 +328,11 @@ fn secure_node(edit: impl FnOnce(&mut serde_json::Value)) -> Cluster {
 fn a_user_certificate_is_not_a_node_on_any_listener() {
     let mut cluster = secure_node(|_| {});
     let directory = &cluster.dir.path().to_owned();
+    // The generated CA allows no intermediates, so the node trusts a second one.
+    issue(directory, "root", "ca", "basicConstraints=CA:TRUE");
+    let [ca, root] = ["ca", "root"].map(|name| directory.join(format!("certs/{name}.pem")));
+    let trusted = [&ca, &root].map(|path| std::fs::read(path).unwrap());
+    std::fs::write(ca, trusted.concat()).unwrap();
     cluster.launch(0);
     wait_until("it listens", || cluster.log(0).contains("clients at"));
     for user in ["bob", "p1", "localhost"] {
@@ -335,7 +340,8 @@ fn a_user_certificate_is_not_a_node_on_any_listener() {
     }
     cluster.node(0).signal("HUP");
     wait_until("it reloads the users", || cluster.log(0).contains("4 users in"));
-    issue(directory, "intermediate", "ca", "basicConstraints=CA:TRUE");
+    issue(directory, "intermediate", "root", "basicConstraints=CA:TRUE");
+    issue(directory, "too-deep", "ca", "basicConstraints=CA:TRUE");
     let peer = format!("https://{}:8101{BATCH_PATH}", cluster.address);
     let both = "extendedKeyUsage=serverAuth,clientAuth";
     // A node gets 400 from the peer listener, which has read its malformed batch.
@@ -348,6 +354,7 @@ fn a_user_certificate_is_not_a_node_on_any_listener() {
         ("p2", "", "intermediate", "403", "401"),
         ("p2", "extendedKeyUsage=clientAuth,anyExtendedKeyUsage", "ca", "403", "401"),
         ("p2", both, "intermediate", "400", "200"),
+        ("p2", both, "too-deep", "000", "000"),
         // Nodes that share a name with a user.
         ("p1", both, "ca", "400", "200"),
         ("p2,DNS:localhost,IP:127.0.0.1,IP:::1", both, "ca", "400", "200"),

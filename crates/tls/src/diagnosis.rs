@@ -4,7 +4,7 @@ use std::io;
 use std::path::Path;
 
 use rustls::pki_types::CertificateDer;
-use rustls::{CertificateError, Error};
+use rustls::{AlertDescription, CertificateError, Error};
 use x509_parser::public_key::PublicKey;
 
 use super::error::TlsError;
@@ -20,6 +20,14 @@ pub fn rejection(error: &io::Error) -> Option<String> {
         Error::InvalidCertificate(
             CertificateError::UnknownIssuer | CertificateError::BadSignature,
         ) => "its certificate is not signed by a trusted CA".into(),
+        // Operators search for etcd's words in these two.
+        Error::InvalidCertificate(
+            why @ (CertificateError::NotValidForName
+            | CertificateError::NotValidForNameContext { .. }),
+        ) => format!("client certificate authentication failed: {why}"),
+        Error::AlertReceived(AlertDescription::BadCertificate) => {
+            "remote error: tls: bad certificate; it does not accept this node's certificate".into()
+        }
         Error::AlertReceived(alert) => {
             format!("it sent the alert {alert:?}, and may not trust this node's certificate")
         }

@@ -21,6 +21,7 @@ mod policy;
 #[cfg(test)]
 mod policy_tests;
 mod provider;
+mod shared;
 mod signer;
 mod stand_in;
 #[cfg(test)]
@@ -32,7 +33,6 @@ mod validation;
 mod verifiers;
 
 use std::panic::{RefUnwindSafe, UnwindSafe};
-use std::path::PathBuf;
 use std::sync::{Arc, Mutex, RwLock};
 use std::time::SystemTime;
 
@@ -40,7 +40,6 @@ use rustls::client::Resumption;
 use rustls::pki_types::{CertificateDer, UnixTime};
 use rustls::server::danger::ClientCertVerifier;
 use rustls::{CertificateError, ClientConfig, Error, ServerConfig};
-use tokio::sync::watch;
 
 #[doc(hidden)]
 pub use authority::self_sign;
@@ -50,21 +49,14 @@ pub use caller::Caller;
 pub use diagnosis::{hosts, rejection, unusable_authorities};
 pub use error::TlsError;
 use fields::AltNames;
+pub use loaded::Files;
 use loaded::Loaded;
 use nodes::Names;
 use pem_file::Stamp;
 #[doc(hidden)]
 pub use policy::{ClientCertificates, Policy, Versions};
+use shared::{Shared, UNPOISONED};
 pub use validation::Purpose;
-
-/// Where a process has its certificates: files in PEM.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Files {
-    /// Those of the authorities that it trusts.
-    pub authorities: PathBuf,
-    /// Its own, with those between it and an authority behind it, and the private key.
-    pub own: Option<(PathBuf, PathBuf)>,
-}
 
 /// The certificates of a process. Clones share them.
 #[derive(Clone, Debug)]
@@ -73,20 +65,6 @@ pub struct Tls(Arc<Shared>);
 // Part of the API since f643916. The watch channel lacks them, but holds only a counter.
 impl UnwindSafe for Tls {}
 impl RefUnwindSafe for Tls {}
-
-#[derive(Debug)]
-struct Shared {
-    files: Files,
-    policy: Policy,
-    /// The files as they were before they were last read.
-    stamps: Mutex<Vec<Option<Stamp>>>,
-    loaded: RwLock<Arc<Loaded>>,
-    names: RwLock<Arc<Names>>,
-    /// The purpose and names that a reloaded certificate must have.
-    required: RwLock<Option<(Purpose, Vec<String>)>>,
-    /// Counts changes of `loaded` and `names`.
-    generation: watch::Sender<u64>,
-}
 
 /// Who may connect to a listener.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -213,38 +191,19 @@ impl Tls {
         Caller::new(certificates, self.0.loaded().trust.clone(), self.0.names())
     }
 
-    /// When its own certificate or one of its issuers expires. None if it has no certificate, or
-    /// an untrusted one.
+    /// When one of its own certificates or of their issuers expires. None if it has no certificate.
     pub fn expires(&self) -> Option<SystemTime> {
-        self.0.loaded().chain()?.expires()
+        let loaded = self.0.loaded();
+        loaded
+            .own
+            .iter()
+            .chain(&loaded.outgoing)
+            .filter_map(|it| loaded.chain_of(it)?.expires())
+            .min()
     }
 }
-
-const UNPOISONED: &str = "nothing panics while it is held";
 
 fn stamps(files: &Files, policy: &Policy) -> Vec<Option<Stamp>> {
     let pairs = files.own.iter().chain(&policy.outgoing).flat_map(|(cert, key)| [cert, key]);
     pairs.chain([&files.authorities]).chain(&policy.revocations).map(|it| Stamp::of(it)).collect()
-}
-
-impl Shared {
-    fn validate(
-        &self,
-        loaded: &Loaded,
-        purpose: Purpose,
-        names: &[String],
-    ) -> Result<(), TlsError> {
-        let (Some(chain), Some((path, _))) = (loaded.chain(), &self.files.own) else {
-            return Ok(());
-        };
-        chain.validate(purpose, names, &self.names()).map_err(|why| TlsError::new(path, why))
-    }
-
-    fn names(&self) -> Arc<Names> {
-        self.names.read().expect(UNPOISONED).clone()
-    }
-
-    fn loaded(&self) -> Arc<Loaded> {
-        self.loaded.read().expect(UNPOISONED).clone()
-    }
 }

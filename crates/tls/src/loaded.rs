@@ -1,13 +1,12 @@
 //! The contents of the files, in the form that new connections use.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use rustls::server::{NoServerSessionStorage, WebPkiClientVerifier};
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::{Error, ServerConfig};
 
-use super::Files;
 use super::error::TlsError;
 use super::pem_file::{certificates, private_key};
 use super::policy::{ClientCertificates, Policy};
@@ -19,6 +18,15 @@ use super::verifiers::ClientVerifier;
 
 const UNSUPPORTED_KEY: &str =
     "unsupported key; use RSA (2,048, 3,072 or 4,096 bits), P-256, P-384, P-521 or Ed25519";
+
+/// Where a process has its certificates: files in PEM.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Files {
+    /// Those of the authorities that it trusts.
+    pub authorities: PathBuf,
+    /// Its own, with those between it and an authority behind it, and the private key.
+    pub own: Option<(PathBuf, PathBuf)>,
+}
 
 #[derive(Debug)]
 pub(crate) struct Loaded {
@@ -40,7 +48,11 @@ pub(crate) struct Servers {
 
 impl Loaded {
     pub fn chain(&self) -> Option<Chain<'_>> {
-        let (leaf, intermediates) = self.own.as_ref()?.cert.split_first()?;
+        self.chain_of(self.own.as_ref()?)
+    }
+
+    pub fn chain_of<'a>(&'a self, own: &'a CertifiedKey) -> Option<Chain<'a>> {
+        let (leaf, intermediates) = own.cert.split_first()?;
         Some(Chain { leaf, intermediates, trust: &self.trust })
     }
 

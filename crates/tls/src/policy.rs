@@ -5,10 +5,11 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use rustls::crypto::CryptoProvider;
-use rustls::pki_types::CertificateDer;
+use rustls::pki_types::{CertificateDer, ServerName};
 use rustls::version::{TLS12, TLS13};
-use rustls::{Error, SupportedCipherSuite, SupportedProtocolVersion};
+use rustls::{CertificateError, Error, SupportedCipherSuite, SupportedProtocolVersion};
 
+use super::diagnosis::hosts;
 use super::error::TlsError;
 use super::fields::{AltNames, common_name};
 use super::pem_file::revocation_lists;
@@ -86,17 +87,22 @@ impl Policy {
 
     /// Checks the names of the other end, whose chain has been verified.
     pub(crate) fn check_names(&self, leaf: &CertificateDer<'_>) -> Result<(), Error> {
+        // These errors send the same alert as Go.
+        let reject = |allowed: &[String], presented| {
+            Err(Error::InvalidCertificate(match ServerName::try_from(allowed[0].clone()) {
+                Ok(expected) => CertificateError::NotValidForNameContext { expected, presented },
+                Err(_) => CertificateError::NotValidForName,
+            }))
+        };
         if !self.common_names.is_empty() {
             let name = common_name(leaf).unwrap_or_default();
             if !self.common_names.contains(&name) {
-                return Err(Error::General(format!(
-                    "the certificate's CN {name:?} is not allowed"
-                )));
+                return reject(&self.common_names, vec![format!("the CN {name:?}")]);
             }
         }
         match self.hosts.is_empty() || self.hosts.iter().any(|host| AltNames::of(leaf).has(host)) {
             true => Ok(()),
-            false => Err(Error::General("the certificate names none of the allowed hosts".into())),
+            false => reject(&self.hosts, hosts(leaf)),
         }
     }
 

@@ -61,7 +61,8 @@ impl Chain<'_> {
         }
     }
 
-    /// The earliest expiry on the path to a CA, that CA included.
+    /// The earliest expiry on the path to a CA, that CA included. Without such a path, as when only
+    /// the other end trusts the issuer, it is that of the leaf.
     pub fn expires(&self) -> Option<SystemTime> {
         // If it has expired, it was last valid when one of these ended.
         let all = [self.leaf].into_iter().chain(self.intermediates).chain(&self.trust.certificates);
@@ -70,7 +71,8 @@ impl Chain<'_> {
         let path = [now].into_iter().chain(ends).find_map(|time| {
             let time = UnixTime::since_unix_epoch(Duration::from_secs(time));
             self.path(Usage::Server, time).or_else(|_| self.path(Usage::Client, time)).ok()
-        })?;
+        });
+        let path = path.unwrap_or_else(|| vec![self.leaf.to_vec()]);
         let earliest = path.iter().filter_map(|certificate| not_after(certificate)).min()?;
         Some(SystemTime::UNIX_EPOCH + Duration::from_secs(earliest))
     }

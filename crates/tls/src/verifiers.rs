@@ -1,19 +1,15 @@
-//! What rustls asks about the other end of a handshake.
+//! What rustls asks about the client of a handshake.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use rustls::client::ResolvesClientCert;
-use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
-use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
+use rustls::client::danger::HandshakeSignatureValid;
+use rustls::pki_types::{CertificateDer, UnixTime};
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
-use rustls::sign::CertifiedKey;
 use rustls::{CertificateError, DigitallySignedStruct, DistinguishedName, Error, SignatureScheme};
 
-use super::Shared;
 use super::algorithms::ALGORITHMS;
-use super::diagnosis::hosts;
-use super::fields::{AltNames, parse};
+use super::fields::parse;
 use super::policy::Policy;
 use super::stand_in::StandIn;
 use super::trust::{Trust, Usage, to_rustls};
@@ -39,6 +35,7 @@ macro_rules! verify_handshakes {
         }
     };
 }
+pub(crate) use verify_handshakes;
 
 #[derive(Debug)]
 pub(crate) struct ClientVerifier {
@@ -77,45 +74,4 @@ impl ClientCertVerifier for ClientVerifier {
     }
 
     verify_handshakes!();
-}
-
-impl ServerCertVerifier for Shared {
-    fn verify_server_cert(
-        &self,
-        leaf: &CertificateDer<'_>,
-        intermediates: &[CertificateDer<'_>],
-        name: &ServerName<'_>,
-        _ocsp_response: &[u8],
-        now: UnixTime,
-    ) -> Result<ServerCertVerified, Error> {
-        if self.policy.trusts_any_server {
-            return Ok(ServerCertVerified::assertion());
-        }
-        self.loaded().trust.verify(leaf, intermediates, Usage::Server, now).map_err(to_rustls)?;
-        if !AltNames::of(leaf).has(&name.to_str()) {
-            let (expected, presented) = (name.to_owned(), hosts(leaf));
-            return Err(CertificateError::NotValidForNameContext { expected, presented }.into());
-        }
-        self.policy.check_names(leaf)?;
-        let names = self.names();
-        match names.is_empty() || names.is_node(leaf) {
-            true => Ok(ServerCertVerified::assertion()),
-            false => Err(Error::General(
-                "not a node certificate: it needs serverAuth and must not name a user".into(),
-            )),
-        }
-    }
-
-    verify_handshakes!();
-}
-
-impl ResolvesClientCert for Shared {
-    fn resolve(&self, _: &[&[u8]], _: &[SignatureScheme]) -> Option<Arc<CertifiedKey>> {
-        let loaded = self.loaded();
-        loaded.outgoing.clone().or_else(|| loaded.own.clone())
-    }
-
-    fn has_certs(&self) -> bool {
-        self.loaded().own.is_some()
-    }
 }

@@ -6,11 +6,13 @@
 
 use std::future::poll_fn;
 use std::io;
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
+use std::rc::Rc;
 
 use actix_http::h1::{ClientCodec, MessageType};
 use bytes::{Buf, Bytes, BytesMut};
 use futures::StreamExt;
+use futures::future::LocalBoxFuture;
 use h2::server::SendResponse;
 use h2::{Reason, RecvStream, SendStream};
 use http::request::Parts;
@@ -23,13 +25,15 @@ use tokio_rustls::rustls::pki_types::CertificateDer;
 use tokio_util::codec::FramedRead;
 
 use super::caps::Cap;
-use super::dispatch::Http1;
 use super::sockets::as_tcp;
 use crate::http::connection::connections::Connection;
 use crate::http::{Portions, SEND_TIMEOUT, Stream};
 
 /// Headers that describe one connection of HTTP/1 (RFC 9113 §8.2.2).
 const HOP_HEADERS: [&str; 4] = ["connection", "keep-alive", "transfer-encoding", "upgrade"];
+
+/// Serves a connection of HTTP/1 until it closes.
+pub type Http1 = Rc<dyn Fn(Portions, SocketAddr) -> LocalBoxFuture<'static, ()>>;
 
 /// What the requests of one connection share.
 pub struct Relay {
