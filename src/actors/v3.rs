@@ -22,7 +22,7 @@ use std::time::Duration;
 
 use etcd_proto::{Code, Error, ResponseHeader};
 use futures::future::BoxFuture;
-use mvcc::{Command, Output, Proposal, Reader, Status};
+use mvcc::{Command, Output, Proposal, Reader, RequestLimits, Status};
 use tokio::task::spawn_blocking;
 
 pub(crate) use self::feed::V3Feed;
@@ -114,6 +114,14 @@ impl V3 {
         self.0.raft.run(work)
     }
 
+    pub(crate) fn request_limits(&self) -> RequestLimits {
+        let (default, highest) = (RequestLimits::DEFAULT, RequestLimits::HIGHEST);
+        RequestLimits {
+            bytes: self.0.etcd.max_request_bytes.unwrap_or(default.bytes).min(highest.bytes),
+            ops: self.0.etcd.max_txn_ops.unwrap_or(default.ops).min(highest.ops),
+        }
+    }
+
     pub(crate) fn member_id(&self) -> ReplicaId {
         self.0.id
     }
@@ -140,7 +148,7 @@ impl V3 {
 
     /// Runs a command. Once it is admitted, dropping the future does not cancel it.
     pub async fn execute(&self, command: Command) -> Result<Output, Error> {
-        Ok(self.propose(Proposal::new(&command)?).await?.0)
+        Ok(self.propose(Proposal::within(&command, self.request_limits())?).await?.0)
     }
 
     /// Waits until this replica has applied all writes that completed before the call.

@@ -13,24 +13,23 @@ use etcd_proto::{Code, Error};
 use futures::{StreamExt, TryStreamExt, stream};
 use serde::de::IgnoredAny;
 use serde_json::{Deserializer, json};
+use tokio::sync::OwnedSemaphorePermit;
+use tokio::time::timeout;
 
 use super::call::{Messages, Requests};
 use super::codec::{Format, malformed};
 use super::deadline::Deadline;
 use super::error::api_error;
 use super::identity::IdentityCache;
-use super::method::Shape;
+use super::method::{REQUEST_TIMEOUT, Shape};
 use super::metrics::RECEIVED_BYTES;
-use super::requests::{MAX_MESSAGE_BYTES, too_large};
+use super::requests::too_large;
 use super::server::{Endpoint, Metadata, Reply, Server};
 use super::unsent::{self, Unsent};
 use crate::actors::memory::{READ_RESPONSES, REQUESTS, Reservation};
 use crate::http::connection::activity::UNBUFFERED;
 use crate::http::request::{body, guard};
 use crate::http::{ApiError, Connections};
-
-/// The largest message, in base64.
-const MAX_BODY_BYTES: usize = MAX_MESSAGE_BYTES / 3 * 4;
 
 /// The path below `/v3/` if this is a gateway request. Other methods address raw keys.
 pub fn path(head: &RequestHead) -> Option<&str> {
@@ -41,12 +40,13 @@ pub fn path(head: &RequestHead) -> Option<&str> {
 pub async fn respond(server: Rc<Server>, mut request: ServiceRequest) -> ServiceResponse {
     let mut format = Format::Json;
     let response = async {
-        let (body, memory) = read(&mut request).await?;
+        let turn = wait_for_turn(&server).await?;
+        let (body, memory) = read(&mut request, server.max_message_bytes).await?;
         let endpoint = server.find(path(request.head()).unwrap_or_default())?;
         if matches!(endpoint.method.shape, Shape::ServerStream | Shape::Duplex) {
             format = Format::JsonLines;
         }
-        call(endpoint, &request, body, memory, format).await
+        call(endpoint, &request, body, (memory, turn), format).await
     };
     let response = response.await.unwrap_or_else(|error| {
         let mut response = HttpResponse::build(http_status(error.code()));
@@ -55,12 +55,22 @@ pub async fn respond(server: Rc<Server>, mut request: ServiceRequest) -> Service
     request.into_response(response)
 }
 
-async fn read(request: &mut ServiceRequest) -> Result<(Bytes, Reservation), Error> {
+async fn wait_for_turn(server: &Server) -> Result<Option<OwnedSemaphorePermit>, Error> {
+    let Some(calls) = server.gateway_calls.clone() else { return Ok(None) };
+    let turn = timeout(REQUEST_TIMEOUT, calls.acquire_owned()).await;
+    turn.map(Result::ok).map_err(|_| Error::TooManyRequests)
+}
+
+async fn read(
+    request: &mut ServiceRequest,
+    max_bytes: usize,
+) -> Result<(Bytes, Reservation), Error> {
     guard::check_json(request.headers()).map_err(api_error)?;
     let payload = request.extract::<web::Payload>().await.map_err(malformed)?;
-    let body = body::read_reserved(&REQUESTS, request.headers(), payload, MAX_BODY_BYTES).await;
+    let base64_bytes = max_bytes / 3 * 4;
+    let body = body::read_reserved(&REQUESTS, request.headers(), payload, base64_bytes).await;
     let body = body.map_err(|error| match error {
-        ApiError::TooLarge(_) => too_large(),
+        ApiError::TooLarge(_) => too_large(max_bytes),
         error => api_error(error),
     })?;
     // These protect writes on the other APIs, so a client may count on them.
@@ -75,7 +85,7 @@ async fn call(
     endpoint: &Endpoint,
     request: &ServiceRequest,
     body: Bytes,
-    memory: Reservation,
+    (memory, turn): (Reservation, Option<OwnedSemaphorePermit>),
     format: Format,
 ) -> Result<HttpResponse, Error> {
     let header = |name| request.headers().get(name).map(HeaderValue::as_bytes);
@@ -119,7 +129,7 @@ async fn call(
             let Some(first) = lines.try_next().await? else { return Ok(response.finish()) };
             response.insert_header(UNBUFFERED);
             response.streaming(stream::iter([Ok(first)]).chain(lines).map(move |line| {
-                let _held = &streaming;
+                let _held = (&streaming, &turn);
                 Ok::<_, Infallible>(line.unwrap_or_else(|error| error_body(format, &error)))
             }))
         }

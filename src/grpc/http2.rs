@@ -43,6 +43,8 @@ const STREAM_WINDOW_BYTES: u32 = 128 << 10;
 /// renewals. The memory budgets bound what they hold instead.
 const CONNECTION_WINDOW_BYTES: u32 = 1 << 30;
 const MAX_HEADER_BYTES: u32 = 16 << 10;
+/// As on HTTP/1, where a path or a query may carry a value.
+const MAX_RELAYED_HEADER_BYTES: u32 = 128 << 10;
 const SEND_BUFFER_BYTES: usize = 128 << 10;
 /// How long calls in flight may take after GOAWAY.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
@@ -92,6 +94,8 @@ async fn accept_calls(
     should_close: &Cell<bool>,
 ) -> Result<(), h2::Error> {
     let max_streams = client.server.max_streams.filter(|it| *it < MAX_CALLS);
+    let max_header_bytes =
+        client.others.as_ref().map_or(MAX_HEADER_BYTES, |_| MAX_RELAYED_HEADER_BYTES);
     let mut connection = Builder::new()
         .max_concurrent_streams(max_streams.unwrap_or(MAX_STREAMS))
         // A client whose deadlines expire together cancels many calls at once.
@@ -102,7 +106,7 @@ async fn accept_calls(
         // rejected streams. It holds only one turn's frames here, because every `Inbox` takes
         // its own before the socket is read again.
         .data_frame_budget(usize::MAX)
-        .max_header_list_size(MAX_HEADER_BYTES)
+        .max_header_list_size(max_header_bytes)
         .max_send_buffer_size(SEND_BUFFER_BYTES)
         .handshake(socket)
         .await?;
@@ -230,7 +234,8 @@ fn begin(
         Ok(route) => route,
         Err(error) => return send_error(response, &error),
     };
-    let (requests, inbox) = requests::open(body, &route.endpoint.method, route.is_gzip, context);
+    let (method, max_bytes) = (&route.endpoint.method, client.server.max_message_bytes);
+    let (requests, inbox) = requests::open(body, method, max_bytes, route.is_gzip, context);
     let call = InFlight::begin(client);
     tokio::task::spawn_local(Box::pin(async move {
         let responding = pin!(respond(&call, &route, requests, inbox.as_ref(), response));

@@ -26,13 +26,11 @@ use crate::actors::memory::{Budget, REQUESTS, Reservation, SMALL_BYTES};
 use crate::actors::v3_error;
 use crate::http::request::body::MEMORY_TIMEOUT;
 
-/// etcd's transport limit: its request limit of 1.5 MiB plus 512 KiB.
-pub const MAX_MESSAGE_BYTES: usize = 2 << 20;
 /// A longer compressed message is inflated off the event loop.
 const INLINE_GZIP_BYTES: usize = 512;
 
-pub fn too_large() -> Error {
-    let why = format!("grpc: received message larger than max ({MAX_MESSAGE_BYTES} bytes)");
+pub fn too_large(max_bytes: usize) -> Error {
+    let why = format!("grpc: received message larger than max ({max_bytes} bytes)");
     Error::new(Code::ResourceExhausted, why)
 }
 
@@ -40,6 +38,7 @@ pub fn too_large() -> Error {
 pub fn open(
     mut body: RecvStream,
     method: &Method,
+    max_message_bytes: usize,
     is_gzip: bool,
     context: &mut Context<'_>,
 ) -> (Requests, Option<Inbox>) {
@@ -55,7 +54,7 @@ pub fn open(
         // Copied, so that its keys and values keep no buffer of the connection alive.
         return (Requests::One(Bytes::copy_from_slice(message)), None);
     }
-    let inbox = Inbox::new(body, backlog_budget(method.path));
+    let inbox = Inbox::new(body, backlog_budget(method.path), max_message_bytes);
     if let Poll::Ready(frame) = first {
         inbox.0.borrow_mut().accept(frame);
     }
@@ -75,6 +74,7 @@ pub struct Inbox(Rc<RefCell<State>>);
 
 struct State {
     body: RecvStream,
+    max_message_bytes: usize,
     /// The unread bytes are those from `start` on.
     buffer: Vec<u8>,
     start: usize,
@@ -92,9 +92,10 @@ struct State {
 
 impl Inbox {
     /// The call fails if its unread bytes do not fit into `backlog`.
-    fn new(body: RecvStream, backlog: &'static Budget) -> Inbox {
+    fn new(body: RecvStream, backlog: &'static Budget, max_message_bytes: usize) -> Inbox {
         Inbox(Rc::new(RefCell::new(State {
             body,
+            max_message_bytes,
             buffer: Vec::new(),
             start: 0,
             released_bytes: 0,
@@ -138,7 +139,7 @@ impl Inbox {
         let (length, is_compressed) = self.0.borrow().prefix(is_gzip)?;
         let bytes = PREFIX_BYTES + length;
         if bytes > SMALL_BYTES {
-            let inflated_bytes = if is_compressed { MAX_MESSAGE_BYTES } else { 0 };
+            let inflated_bytes = if is_compressed { self.0.borrow().max_message_bytes } else { 0 };
             let receiving = self.receive_large(bytes, bytes + inflated_bytes);
             Box::pin(timeout(REQUEST_TIMEOUT, receiving)).await.map_err(|_| too_slow())??;
         } else {
@@ -154,6 +155,7 @@ impl Inbox {
 
     /// Unless the result is small, the largest possible one is reserved first.
     async fn decompress(&self, compressed: Bytes, is_reserved: bool) -> Result<Bytes, Error> {
+        let max_bytes = self.0.borrow().max_message_bytes;
         if !is_reserved {
             // Blocks that inflate to nothing take time too, so the input's size decides.
             let (input, is_cheap) = (compressed.clone(), compressed.len() <= INLINE_GZIP_BYTES);
@@ -162,12 +164,12 @@ impl Inbox {
                 return Ok(small);
             }
             self.release_message();
-            let reserved = REQUESTS.reserve(MAX_MESSAGE_BYTES, Instant::now() + MEMORY_TIMEOUT);
+            let reserved = REQUESTS.reserve(max_bytes, Instant::now() + MEMORY_TIMEOUT);
             let reserved = reserved.await.map_err(v3_error)?;
             self.0.borrow_mut().message = Some(reserved);
         }
-        let inflated = offload(move || inflate(&compressed, MAX_MESSAGE_BYTES)).await?;
-        let message = inflated.ok_or_else(too_large)?;
+        let inflated = offload(move || inflate(&compressed, max_bytes)).await?;
+        let message = inflated.ok_or_else(|| too_large(max_bytes))?;
         self.0.borrow_mut().message.iter_mut().for_each(|it| it.shrink_to(message.len()));
         Ok(message)
     }
@@ -251,7 +253,7 @@ impl State {
             _ if flag > u8::from(is_gzip) => {
                 Err(Error::new(Code::Internal, "a message's flag does not match grpc-encoding"))
             }
-            length if length > MAX_MESSAGE_BYTES => Err(too_large()),
+            length if length > self.max_message_bytes => Err(too_large(self.max_message_bytes)),
             length => Ok((length, flag == 1)),
         }
     }

@@ -3,12 +3,14 @@
 use std::cell::RefCell;
 use std::pin::pin;
 use std::rc::Rc;
+use std::sync::Arc;
 use std::task::Poll;
 
 use bytes::Bytes;
 use etcd_proto::{Code, Error};
 use futures::future::LocalBoxFuture;
 use futures::{StreamExt, stream};
+use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 
 use super::call::{Call, Messages, Node, Requests};
@@ -33,6 +35,7 @@ pub struct Api {
     state: ClientState,
     /// `None` on CASPaxos.
     interrupts: Option<Interrupts>,
+    gateway_calls: Option<Arc<Semaphore>>,
     stopping: CancellationToken,
 }
 
@@ -42,7 +45,9 @@ impl Api {
         let stopping = CancellationToken::new();
         let start = |v3| Interrupts::start(v3, state.service.quorum().clone(), stopping.clone());
         let interrupts = state.service.v3().map(start);
-        Api { state, interrupts, stopping }
+        let gateway_calls =
+            state.etcd().max_streams.map(|it| Arc::new(Semaphore::new(it as usize)));
+        Api { state, interrupts, gateway_calls, stopping }
     }
 
     /// The server of the calling thread, given that thread's copy of the users.
@@ -57,7 +62,11 @@ impl Api {
             let endpoint = |method| Endpoint::new(method, node.clone(), interrupts.clone());
             endpoints.extend(methods::all().into_iter().map(endpoint));
         }
-        Rc::new(Server { endpoints, max_streams: self.state.etcd().max_streams, stopping })
+        let write_bytes = self.state.service.v3().map_or(0, |v3| v3.request_limits().bytes);
+        let max_message_bytes = write_bytes.max(mvcc::MAX_REQUEST_BYTES) + (512 << 10);
+        let (max_streams, gateway_calls) =
+            (self.state.etcd().max_streams, self.gateway_calls.clone());
+        Rc::new(Server { endpoints, max_streams, gateway_calls, max_message_bytes, stopping })
     }
 
     /// Ends the streams of all threads and sends clients elsewhere. Unary calls in flight complete.
@@ -71,13 +80,26 @@ pub struct Server {
     /// Empty on CASPaxos.
     endpoints: Vec<Rc<Endpoint>>,
     pub(super) max_streams: Option<u32>,
+    /// As in etcd, the gateway counts as one connection towards `max_streams`.
+    pub(super) gateway_calls: Option<Arc<Semaphore>>,
+    /// The largest request message: as in etcd, the limit on a write plus 512 KiB.
+    pub(super) max_message_bytes: usize,
     pub(super) stopping: CancellationToken,
 }
 
 impl Server {
+    /// False on CASPaxos, where it only explains that.
+    pub fn has_methods(&self) -> bool {
+        !self.endpoints.is_empty()
+    }
+
+    pub fn is_stopping(&self) -> bool {
+        self.stopping.is_cancelled()
+    }
+
     /// The endpoint with this gRPC or gateway path.
     pub(super) fn find(&self, path: &str) -> Result<&Rc<Endpoint>, Error> {
-        if self.endpoints.is_empty() {
+        if !self.has_methods() {
             let why = "the etcd v3 API needs a Raft cluster; this one runs CASPaxos, so use the v2 \
                        API at /v2/keys/";
             return Err(Error::new(Code::Unimplemented, why));

@@ -24,8 +24,8 @@ use crate::chaos::Chaos;
 use crate::identity::FeatureLevel;
 use crate::raft::ReplicaId;
 use crate::rpc::{
-    Batch, BatchCalls, BatchReplies, Held, MAX_REQUEST_BYTES, ServeAcceptor, ServeReplica, TRAFFIC,
-    WIRE_VERSION, WireError, decode_batch, encode_replies,
+    Batch, BatchCalls, BatchReplies, Held, MAX_OVERSIZED_BYTES, MAX_REQUEST_BYTES, ServeAcceptor,
+    ServeReplica, TRAFFIC, WIRE_VERSION, WireError, decode_batch, encode_replies,
 };
 use crate::store::Disk;
 use crate::tls::Caller;
@@ -68,7 +68,8 @@ pub async fn batch(
     if caller.is_some_and(|caller| !caller.is_any_node()) {
         return HttpResponse::Forbidden().body(NOT_A_NODE);
     }
-    let read = body::read_reserved(&PEERS, request.headers(), payload, MAX_REQUEST_BYTES).await;
+    let max_bytes = state.replica.as_ref().map_or(MAX_REQUEST_BYTES, |_| MAX_OVERSIZED_BYTES);
+    let read = body::read_reserved(&PEERS, request.headers(), payload, max_bytes).await;
     let (body, held) = match read {
         Ok((body, memory)) => (body, memory.into_permit()),
         Err(error) => return error.error_response(),

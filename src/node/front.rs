@@ -48,6 +48,8 @@ pub struct Endpoint {
     pub path: Option<PathBuf>,
     /// Whether it uses TLS.
     pub is_tls: bool,
+    /// Whether it uses TLS, but also serves clients that do not.
+    pub is_also_plain: bool,
 }
 
 /// What an [`Endpoint`] serves.
@@ -68,6 +70,11 @@ pub enum Serves {
 }
 
 impl Serves {
+    /// Whether it serves keys to clients.
+    pub fn is_for_clients(self) -> bool {
+        matches!(self, Serves::Clients | Serves::Grpc | Serves::Http)
+    }
+
     /// The listener's name in logs and errors.
     pub(super) fn name(self) -> &'static str {
         match self {

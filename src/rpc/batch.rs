@@ -30,7 +30,7 @@ use crate::raft::{self, ReplicaId};
 use crate::store::encode_behind;
 
 /// The version of the format.
-pub const WIRE_VERSION: u8 = 12;
+pub const WIRE_VERSION: u8 = 13;
 
 /// The version of the release before, which is read too.
 pub const FORMER_WIRE_VERSION: u8 = WIRE_VERSION - 1;
@@ -72,6 +72,9 @@ pub const BATCH_BYTES: usize = 1 << 20;
 /// another. A client says both in one form (3 MiB, percent-encoded).
 pub const MAX_REQUEST_BYTES: usize = 5 << 20;
 const _: () = assert!(BATCH_BYTES + crate::raft::MAX_ENTRY_BYTES < MAX_REQUEST_BYTES);
+
+/// The largest request body for a replica, whose members may have raised the limit on v3 requests.
+pub const MAX_OVERSIZED_BYTES: usize = MAX_REQUEST_BYTES + mvcc::RequestLimits::HIGHEST.bytes;
 
 /// The most numbers in a batch: each call counts for more than four bytes a number.
 const MAX_BATCH_NUMBERS: usize = BATCH_BYTES / 4;

@@ -38,6 +38,7 @@ mod window;
 pub use acceptor::{
     AcceptorDestination, AcceptorLink, AcceptorRoute, CallId, Replies, ServeAcceptor,
 };
+pub(crate) use batch::MAX_OVERSIZED_BYTES;
 pub use batch::{
     BATCH_BYTES, BATCH_CONTENT_TYPE, BATCH_PATH, Batch, BatchCalls, BatchReplies,
     FORMER_WIRE_VERSION, Held, MAX_BATCH_CALLS, MAX_REPLY_BYTES, MAX_REQUEST_BYTES, WIRE_HEADER,

@@ -4,8 +4,10 @@ use std::cell::{Cell, RefCell};
 use std::sync::OnceLock;
 use std::time::Duration;
 
+use awc::http::Method;
+
 use super::window::MAX_BATCHES;
-use crate::client::{Bounds, http_client, tls_generation};
+use crate::client::{Bounds, http_client, tls_generation, unix_client};
 
 /// How long a connection may take to be made, its name to be looked up
 /// included. It is short because a network that drops packets silently makes
@@ -32,34 +34,40 @@ pub fn raised(timeout: Duration) -> Duration {
     LEAST_TIMEOUT.get().map_or(timeout, |least| timeout.max(*least))
 }
 
-fn connect() -> awc::Client {
-    let (connect, handshake) = (raised(CONNECT_TIMEOUT), raised(HANDSHAKE_TIMEOUT));
-    http_client(Bounds { connections: MAX_BATCHES, connect, handshake, idle: IDLE })
-}
-
 /// Connections made with the same certificates.
 pub struct Pool {
     generation: Cell<Option<u64>>,
-    client: RefCell<awc::Client>,
+    /// Over TCP and over Unix sockets, each from its first use on.
+    clients: RefCell<[Option<awc::Client>; 2]>,
 }
 
 impl Pool {
     /// No connections yet.
     pub fn new() -> Pool {
-        Pool { generation: tls_generation().into(), client: connect().into() }
+        Pool { generation: tls_generation().into(), clients: RefCell::default() }
+    }
+
+    pub fn post(&self, url: &str) -> awc::ClientRequest {
+        self.request(Method::POST, url)
+    }
+
+    pub fn get(&self, url: &str) -> awc::ClientRequest {
+        self.request(Method::GET, url)
     }
 
     /// Reconnects after a reload, so that both ends verify again. Batches in flight finish.
-    pub fn post(&self, url: &str) -> awc::ClientRequest {
+    fn request(&self, method: Method, url: &str) -> awc::ClientRequest {
         if self.generation.get().is_some() && self.generation.get() != tls_generation() {
             self.generation.set(tls_generation());
-            self.client.replace(connect());
+            self.clients.take();
         }
-        self.client.borrow().post(url)
-    }
-
-    /// A GET, for pools that do not outlive a reload.
-    pub fn get(&self, url: &str) -> awc::ClientRequest {
-        self.client.borrow().get(url)
+        let unix = url.strip_prefix("unix").map(|rest| format!("http{rest}"));
+        let mut clients = self.clients.borrow_mut();
+        let client = clients[usize::from(unix.is_some())].get_or_insert_with(|| {
+            let (connect, handshake) = (raised(CONNECT_TIMEOUT), raised(HANDSHAKE_TIMEOUT));
+            let bounds = Bounds { connections: MAX_BATCHES, connect, handshake, idle: IDLE };
+            if unix.is_some() { unix_client(bounds) } else { http_client(bounds) }
+        });
+        client.request(method, unix.as_deref().unwrap_or(url))
     }
 }

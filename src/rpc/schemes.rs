@@ -39,8 +39,13 @@ pub(super) fn learn(url: &str, failure: &str) -> bool {
     let is_other = url.starts_with("http:")
         && tls_generation().is_some()
         && [SPEAKS_TLS, SPEAKS_HTTP].iter().any(|sign| failure.contains(sign));
-    if is_other {
-        lock(&SPOKE_TLS).insert(url.into(), failure.contains(SPEAKS_TLS));
+    let speaks_tls = failure.contains(SPEAKS_TLS);
+    if is_other && lock(&SPOKE_TLS).insert(url.into(), speaks_tls) != Some(speaks_tls) {
+        let how = if speaks_tls { "with" } else { "without" };
+        log::warn!(
+            "calling the member at {url} {how} TLS; to require TLS, give it an https URL with \
+             `etcdctl member update`"
+        );
     }
     is_other
 }

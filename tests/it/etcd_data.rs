@@ -194,8 +194,12 @@ fn the_check_predicts_each_refusal_and_etcd_still_starts_afterwards() {
         fs::write(site.path(file), whole).unwrap();
     }
 
-    let mut etcd = site.serve(ETCD, 1, "--max-request-bytes=3000000");
-    site.pipe(1, "put large", &vec![b'x'; 1_900_000]);
+    let mut etcd = site.serve(ETCD, 1, "--max-request-bytes=12000000");
+    // etcdctl sends no more than 2 MiB.
+    let large = format!(r#"{{"key":"bGFyZ2U=","value":"{}"}}"#, "eHh4".repeat(3_500_000));
+    let (url, large) =
+        (format!("{}/v3/kv/put", site.url(1)), ("application/json", large.as_bytes()));
+    assert_eq!(request("POST", &url, Some(large)).unwrap().status, 200);
     site.ctl(1, "del large");
     assert!(site.offline(1, "--check", "", 1).contains(r#"key "large" exceeds"#));
     site.stop(&mut etcd);
@@ -211,7 +215,7 @@ fn the_check_predicts_each_refusal_and_etcd_still_starts_afterwards() {
         assert_eq!(request("PUT", &url, None).unwrap().status, 201);
     }
     let id = site.ctl(1, "member list").split(',').next().unwrap().to_owned();
-    site.ctl(1, &format!("member update {id} --peer-urls unix://socket:1"));
+    site.ctl(1, &format!("member update {id} --peer-urls http://localhost:0"));
     let report = site.offline(1, "--check", "", 1);
     assert_eq!(report.contains("GRYADKA_SKIP_V2_KEYS=true"), has_v2, "{report}");
     site.stop(&mut etcd);

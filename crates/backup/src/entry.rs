@@ -36,11 +36,14 @@ pub enum Entry {
     },
 }
 
+// JSON may write each byte of a v2 key and value in six.
+const _: () = assert!(6 * (MAX_VALUE_BYTES + Key::MAX_BYTES) + 1024 < Entry::MAX_LINE_BYTES);
+
 impl Entry {
-    /// The longest line: a key and a value whose bytes JSON writes in six each, and the rest.
-    pub const MAX_LINE_BYTES: usize = 6 * (MAX_VALUE_BYTES + Key::MAX_BYTES) + 1024;
-    /// The largest v3 key with its value: etcd's default limit on a request.
-    pub const MAX_V3_BYTES: usize = 3 << 19;
+    /// The longest line: the largest v3 key and value, which JSON at most doubles, and the rest.
+    pub const MAX_LINE_BYTES: usize = 2 * Entry::MAX_V3_BYTES + 1024;
+    /// The largest v3 key with its value: the highest limit on a request.
+    pub const MAX_V3_BYTES: usize = mvcc::RequestLimits::HIGHEST.bytes;
 
     /// The lines of users and roles; none if there are none.
     pub fn of_auth(data: AuthData) -> impl Iterator<Item = Entry> {

@@ -42,11 +42,11 @@ pub use entry::Entry;
 pub use error::{ClientError, ErrorKind, StatedOutcome};
 pub use operator::{Operator, OperatorError};
 pub use retries::Retries;
-#[doc(hidden)]
-pub use security::keep_peer_schemes;
 pub use security::{
     Bounds, Security, TOKEN_VARIABLE, http_client, peer_url, secure, tls_generation,
 };
+#[doc(hidden)]
+pub use security::{keep_peer_schemes, unix_client};
 
 /// The longest answer that is read, in bytes. One to a change shows a value of a megabyte
 /// and the one before it, and JSON may write each of their bytes in six.

@@ -1,6 +1,7 @@
 //! The credentials of clients: one default for the process, or their own per connection.
 
 use std::env;
+use std::fmt::Debug;
 use std::net::IpAddr;
 use std::ops::Deref;
 use std::path::PathBuf;
@@ -8,6 +9,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, PoisonError, RwLock};
 use std::time::Duration;
 
+use actix_rt::net::{ActixStream, UnixStream};
+use actix_service::{Service, fn_service};
+use actix_tls::connect::{ConnectError, ConnectInfo, Connection};
 use address::Address;
 use awc::http::Uri;
 use tls::{Files, Tls, TlsError};
@@ -100,7 +104,17 @@ impl Credentials {
     }
 
     pub(super) fn http_client(&self, bounds: Bounds) -> awc::Client {
-        let mut connector = awc::Connector::new()
+        self.client_with(awc::Connector::new(), bounds)
+    }
+
+    fn client_with<S, Io>(&self, connector: awc::Connector<S>, bounds: Bounds) -> awc::Client
+    where
+        S: Service<ConnectInfo<Uri>, Response = Connection<Uri, Io>, Error = ConnectError>
+            + Clone
+            + 'static,
+        Io: ActixStream + Debug + 'static,
+    {
+        let mut connector = connector
             .limit(bounds.connections)
             .timeout(bounds.connect)
             .handshake_timeout(bounds.handshake)
@@ -150,6 +164,17 @@ pub struct Bounds {
 /// An HTTP client with the certificates of the process. The caller sets request timeouts.
 pub fn http_client(bounds: Bounds) -> awc::Client {
     Credentials::default().http_client(bounds)
+}
+
+/// As [`http_client`], but a URL's `HOST:PORT` names a Unix socket in the working directory.
+#[doc(hidden)]
+pub fn unix_client(bounds: Bounds) -> awc::Client {
+    let connect = fn_service(|target: ConnectInfo<Uri>| async move {
+        let uri = target.request().clone();
+        let socket = UnixStream::connect(uri.authority().map_or("", |it| it.as_str())).await;
+        Ok(Connection::new(uri, socket.map_err(ConnectError::Io)?))
+    });
+    Credentials::default().client_with(awc::Connector::new().connector(connect), bounds)
 }
 
 /// Uses the HTTP client's own parser, so that both agree on the host.

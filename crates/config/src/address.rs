@@ -4,6 +4,7 @@ use std::fmt;
 use std::net::{IpAddr, SocketAddr};
 use std::num::NonZeroU16;
 use std::str::FromStr;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use ::address::Address;
 use serde::de::{Deserializer, Error};
@@ -130,9 +131,13 @@ fn write_authority(f: &mut fmt::Formatter<'_>, host: &str, port: u16) -> fmt::Re
 #[serde(try_from = "String", into = "String")]
 pub struct HttpUrl {
     is_tls: bool,
+    /// `HOST:PORT` names a socket in the working directory. See [`HttpUrl::allow_unix`].
+    is_unix: bool,
     host: String,
     port: u16,
 }
+
+static ALLOWS_UNIX: AtomicBool = AtomicBool::new(false);
 
 /// Why a text is not an [`HttpUrl`].
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -149,18 +154,25 @@ impl FromStr for HttpUrl {
 
 fn parse_url(text: &str) -> Option<HttpUrl> {
     let Address { scheme, host, port, .. } = Address::parse(text)?;
-    let is_tls = match scheme.as_str() {
-        "http" => false,
-        "https" => true,
+    let (is_tls, is_unix) = match scheme.as_str() {
+        "http" => (false, false),
+        "https" => (true, false),
+        "unix" | "unixs" if ALLOWS_UNIX.load(Ordering::Relaxed) => (scheme == "unixs", true),
         _ => return None,
     };
-    (port != 0 && check_host(&host).is_ok()).then_some(HttpUrl { is_tls, host, port })
+    (port != 0 && check_host(&host).is_ok()).then_some(HttpUrl { is_tls, is_unix, host, port })
 }
 
 impl HttpUrl {
     /// That of a port of a host.
     pub(super) fn new(is_tls: bool, host: String, port: u16) -> HttpUrl {
-        HttpUrl { is_tls, host, port }
+        HttpUrl { is_tls, is_unix: false, host, port }
+    }
+
+    /// From now on, this process also accepts etcd's schemes `unix` and `unixs`.
+    #[doc(hidden)]
+    pub fn allow_unix() {
+        ALLOWS_UNIX.store(true, Ordering::Relaxed);
     }
 
     /// The name or address of its host.
@@ -212,7 +224,8 @@ impl From<HttpUrl> for String {
 
 impl fmt::Display for HttpUrl {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(if self.is_tls { "https://" } else { "http://" })?;
+        f.write_str(if self.is_unix { "unix" } else { "http" })?;
+        f.write_str(if self.is_tls { "s://" } else { "://" })?;
         write_authority(f, &self.host, self.port)
     }
 }

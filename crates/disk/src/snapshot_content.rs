@@ -27,8 +27,8 @@ const HEAD_BYTES: usize = 4 + 8;
 /// A block is written before it would become larger than this, in bytes.
 const BLOCK_BYTES: usize = 64 << 10;
 /// The most that is believed of a length in the file, in bytes: a block has one record
-/// at least, with a value of up to 1 MiB.
-const MAX_FRAME_BYTES: usize = 2 << 20;
+/// at least, with a value of up to 10 MiB.
+const MAX_FRAME_BYTES: usize = 11 << 20;
 
 /// Writes a snapshot. What was not finished is removed when this is dropped.
 pub struct SnapshotWriter {

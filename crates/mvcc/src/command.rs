@@ -12,14 +12,15 @@ use smallvec::SmallVec;
 
 use crate::auth::{AuthChange, AuthCommand, Principal};
 use crate::validation::{
-    MAX_REQUEST_BYTES, any_operation, check_key, check_put, check_txn, require,
+    MAX_REQUEST_BYTES, RequestLimits, any_operation, check_key, check_put, require,
 };
 
 /// The longest TTL, as in etcd.
 const MAX_TTL_SECONDS: i64 = 9_000_000_000;
-/// An import has room for the largest key and value, with their revisions and some leases.
-pub const MAX_IMPORT_BYTES: usize = 7 << 18;
-const _: () = assert!(MAX_IMPORT_BYTES > MAX_REQUEST_BYTES);
+/// What an import needs beside the largest key and value, for their revisions and some leases.
+const IMPORT_OVERHEAD_BYTES: usize = 256 << 10;
+/// The size limit of an import that is not oversized.
+pub const MAX_IMPORT_BYTES: usize = MAX_REQUEST_BYTES + IMPORT_OVERHEAD_BYTES;
 /// No import or skip goes beyond this, so that counting on cannot overflow.
 pub const MAX_REVISION: i64 = 1 << 61;
 
@@ -29,6 +30,8 @@ const RENEW_KEY: u8 = 7 << 3;
 const TAG_KEY: u8 = 15 << 3 | 1;
 /// The protobuf key of a proposal's principal, which precedes its tag: field 14, a message.
 const PRINCIPAL_KEY: u8 = 14 << 3 | 2;
+/// Precedes a command that exceeds the default limits, after any tag: field 13, the varint 1.
+const OVERSIZED: [u8; 2] = [13 << 3, 1];
 /// The protobuf keys of [`Command::Auth`] and [`Command::Alarm`].
 const CONTROL_KEYS: [u8; 2] = [11 << 3 | 2, 12 << 3 | 2];
 
@@ -175,17 +178,18 @@ impl Command {
         )
     }
 
-    fn check(&self, size_bytes: usize) -> Result<(), Error> {
-        let mut max_bytes = MAX_REQUEST_BYTES;
+    fn check(&self, size_bytes: usize, limits: RequestLimits) -> Result<(), Error> {
+        let max_bytes = match self {
+            Command::Txn(_) | Command::Put(_) | Command::DeleteRange(_) => limits.bytes,
+            Command::Import(_) => limits.bytes + IMPORT_OVERHEAD_BYTES,
+            _ => MAX_REQUEST_BYTES,
+        };
         match self {
-            Command::Txn(txn) => check_txn(txn)?,
+            Command::Txn(txn) => limits.check_txn(txn)?,
             Command::Put(put) => check_put(put)?,
             Command::DeleteRange(delete) => check_key(&delete.key)?,
             Command::Grant(grant) => check_grant(grant.id, grant.ttl)?,
-            Command::Import(import) => {
-                max_bytes = MAX_IMPORT_BYTES;
-                import.check()?;
-            }
+            Command::Import(import) => import.check()?,
             Command::Skip(count) => check_number("revision bump", *count, 1)?,
             Command::Compact(_)
             | Command::Revoke(_)
@@ -209,9 +213,21 @@ pub struct Proposal {
 impl Proposal {
     /// Validates and encodes a command.
     pub fn new(command: &Command) -> Result<Self, Error> {
+        Proposal::within(command, RequestLimits::DEFAULT)
+    }
+
+    /// As [`Proposal::new`], with a member's own limits, which must not exceed the highest.
+    #[doc(hidden)]
+    pub fn within(command: &Command, limits: RequestLimits) -> Result<Self, Error> {
         let size_bytes = command.encoded_len();
-        command.check(size_bytes)?;
+        command.check(size_bytes, limits)?;
         let mut encoded = Vec::with_capacity(size_bytes);
+        if limits != RequestLimits::DEFAULT
+            && command.check(size_bytes, RequestLimits::DEFAULT).is_err()
+        {
+            encoded.reserve_exact(OVERSIZED.len() + size_bytes);
+            encoded.extend(OVERSIZED);
+        }
         command.encode(&mut encoded);
         let (may_grow, rewrites_value) = match command {
             Command::Put(put) => (true, put.ignore_value),
@@ -264,6 +280,16 @@ impl Proposal {
         self.split().1.strip_prefix(&[TAG_KEY])?.first_chunk().copied().map(u64::from_le_bytes)
     }
 
+    /// Whether it exceeds the default limits, so that older releases would reject it.
+    #[doc(hidden)]
+    pub fn is_oversized(&self) -> bool {
+        self.untagged().starts_with(&OVERSIZED)
+    }
+
+    fn untagged(&self) -> &[u8] {
+        &self.split().1[self.tag().map_or(0, |tag| 1 + size_of_val(&tag))..]
+    }
+
     /// Whether it is a [`Command::Renew`].
     pub fn is_renewal(&self) -> bool {
         let Some(mut id) = self.split().1.strip_prefix(&[RENEW_KEY]) else { return false };
@@ -290,7 +316,10 @@ impl Proposal {
         let command = Envelope::decode(self.encoded.clone()).ok().and_then(|it| it.command);
         let command =
             command.ok_or_else(|| Error::new(Code::InvalidArgument, "invalid command"))?;
-        command.check(self.split().1.len())?;
+        match self.untagged().strip_prefix(&OVERSIZED) {
+            Some(rest) => command.check(rest.len(), RequestLimits::HIGHEST)?,
+            None => command.check(self.split().1.len(), RequestLimits::DEFAULT)?,
+        }
         Ok(command)
     }
 }
@@ -323,6 +352,27 @@ impl Output {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_what_exceeds_the_default_limits_is_oversized() {
+        let put = |bytes| {
+            Command::Put(PutRequest {
+                key: "k".into(),
+                value: vec![0; bytes].into(),
+                ..<_>::default()
+            })
+        };
+        let raised = |bytes| Proposal::within(&put(bytes), RequestLimits::HIGHEST);
+        assert_eq!(raised(100), Proposal::new(&put(100)));
+        assert_eq!(raised(RequestLimits::HIGHEST.bytes).err(), Some(Error::RequestTooLarge));
+        let large = raised(MAX_REQUEST_BYTES).unwrap();
+        let signed = large.clone().tagged(7).unwrap().signed(&Principal::default());
+        for proposal in [&large, &signed] {
+            assert!(proposal.is_oversized() && proposal.command() == Ok(put(MAX_REQUEST_BYTES)));
+        }
+        let unmarked = Proposal { encoded: large.encoded.slice(OVERSIZED.len()..), ..large };
+        assert!(!unmarked.is_oversized() && unmarked.command() == Err(Error::RequestTooLarge));
+    }
 
     #[test]
     fn renewals_and_tags_are_recognized_without_decoding() {

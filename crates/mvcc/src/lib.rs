@@ -70,4 +70,6 @@ pub use rows::{HISTORY_ROWS, RowWrite, Rows, storage_error};
 pub use seed::{Digests, Seed, check_size};
 #[doc(hidden)]
 pub use timeline::{Record, Timeline};
+#[doc(hidden)]
+pub use validation::RequestLimits;
 pub use validation::{MAX_REQUEST_BYTES, check_range, check_txn, is_read_only, is_serializable};

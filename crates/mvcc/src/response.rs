@@ -15,7 +15,7 @@ use crate::query::{Query, check_revision};
 use crate::reader::Reader;
 use crate::rows::Position;
 use crate::txn::{Plan, branch};
-use crate::validation::{check_range, check_txn, count_reads, is_read_only};
+use crate::validation::{RequestLimits, check_range, count_reads, is_read_only};
 
 /// The largest response to several reads. They may overlap, and so return far more than is stored.
 const MAX_COMBINED_BYTES: usize = if cfg!(test) { 32 << 20 } else { 256 << 20 };
@@ -32,7 +32,7 @@ impl Reader {
 
     /// Runs a transaction that [does not write](is_read_only).
     pub fn txn(&self, txn: &TxnRequest) -> Result<TxnResponse, Error> {
-        check_txn(txn)?;
+        RequestLimits::HIGHEST.check_txn(txn)?;
         if !is_read_only(txn) {
             return Err(Error::new(Code::Internal, "a reader cannot write"));
         }

@@ -9,9 +9,10 @@ use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed, xxh3_128};
 use crate::command::{Command, Lease, MAX_REVISION, Proposal};
 use crate::rows::{Attributes, Change, Meta, Position, RowWrite, write_lease};
 use crate::timeline::Record;
+use crate::validation::RequestLimits;
 
 /// The largest key with its value that replicas can send to each other in a snapshot.
-const MAX_RECORD_BYTES: usize = 7 << 18;
+const MAX_RECORD_BYTES: usize = RequestLimits::HIGHEST.bytes;
 /// The last two members of a cluster stop within fewer revisions of each other.
 const RECENT_REVISIONS: usize = 1000;
 

@@ -1,6 +1,6 @@
 //! Checks that need no state, in etcd's order: clients see the first error only.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use etcd_proto::compare::{CompareResult, CompareTarget};
 use etcd_proto::range_request::{SortOrder, SortTarget};
@@ -11,15 +11,36 @@ use crate::key_range::Span;
 
 /// The size limit of an encoded write request.
 pub const MAX_REQUEST_BYTES: usize = 3 << 19;
-/// The longest list of a transaction. Nested transactions share it with their ancestors.
-const MAX_TXN_OPS: usize = 128;
 /// The deepest nesting, well within the recursion limit of the protobuf decoder.
 const MAX_TXN_DEPTH: usize = 32;
-/// The most operations and comparisons in all branches together.
-const MAX_TOTAL_OPS: usize = 4096;
-/// The most comparisons and deletions of ranges on one path. Each passes over deleted keys too, on
-/// every replica's writer. Their number differs between replicas, so it cannot be the limit.
-const MAX_SCANS: usize = 128;
+
+/// etcd's `max-request-bytes` and `max-txn-ops`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct RequestLimits {
+    /// The size of an encoded put, deletion or transaction.
+    pub bytes: usize,
+    /// The longest list of a transaction. Nested transactions share it with their ancestors.
+    pub ops: usize,
+}
+
+impl RequestLimits {
+    /// etcd's defaults, and all that a replica below feature level 4 applies.
+    pub const DEFAULT: Self = RequestLimits { bytes: MAX_REQUEST_BYTES, ops: 128 };
+    /// The rows of such a request still fit into one commit.
+    pub const HIGHEST: Self = RequestLimits { bytes: 10 << 20, ops: 1 << 16 };
+
+    /// Rejects a transaction that is malformed, is too long, or writes a key twice.
+    pub fn check_txn(self, txn: &TxnRequest) -> Result<(), Error> {
+        // Comparisons and deletions of ranges pass over deleted keys too, on every replica's writer.
+        // The number of those keys differs between replicas, so it cannot be the limit.
+        let max_scans = self.ops.max(Self::DEFAULT.ops);
+        let max_total = (MAX_TXN_DEPTH * max_scans).min(3 * Self::HIGHEST.ops);
+        require(check_nested(txn, self.ops, 1)? <= max_total, Error::TooManyOps)?;
+        require(most_scans(txn) <= max_scans, Error::TooManyOps)?;
+        Footprint::of(&txn.success)?;
+        Footprint::of(&txn.failure).map(drop)
+    }
+}
 
 /// Fails with `error` unless `condition` holds.
 pub fn require(condition: bool, error: Error) -> Result<(), Error> {
@@ -45,10 +66,7 @@ pub fn check_put(put: &PutRequest) -> Result<(), Error> {
 
 /// Rejects a transaction that is malformed, is too long, or writes a key twice.
 pub fn check_txn(txn: &TxnRequest) -> Result<(), Error> {
-    require(check_nested(txn, MAX_TXN_OPS, 1)? <= MAX_TOTAL_OPS, Error::TooManyOps)?;
-    require(most_scans(txn) <= MAX_SCANS, Error::TooManyOps)?;
-    Footprint::of(&txn.success)?;
-    Footprint::of(&txn.failure).map(drop)
+    RequestLimits::DEFAULT.check_txn(txn)
 }
 
 fn most_scans(txn: &TxnRequest) -> usize {
@@ -105,8 +123,12 @@ fn check_compare(compare: &Compare) -> Result<(), Error> {
 #[derive(Default)]
 struct Footprint<'a> {
     puts: BTreeSet<&'a [u8]>,
-    deletes: Vec<Span<'a>>,
+    /// Disjoint intervals: the end of each, by its start.
+    deletes: BTreeMap<Edge<'a>, Edge<'a>>,
 }
+
+/// The point just before a key or, if true, just after it.
+type Edge<'a> = (&'a [u8], bool);
 
 impl<'a> Footprint<'a> {
     fn of(branch: &'a [RequestOp]) -> Result<Self, Error> {
@@ -115,14 +137,17 @@ impl<'a> Footprint<'a> {
             if let Request::RequestDeleteRange(delete) = request
                 && delete.range_end != Span::ALL.end
             {
-                all.deletes.push(Span::new(&delete.key, &delete.range_end));
+                let (key, end) = (&delete.key[..], &delete.range_end[..]);
+                all.delete((key, false), if end.is_empty() { (key, true) } else { (end, false) });
             }
         }
         for request in requests(branch) {
             if let Request::RequestTxn(txn) = request {
                 let (success, failure) = (Self::of(&txn.success)?, Self::of(&txn.failure)?);
                 success.puts.union(&failure.puts).try_for_each(|key| all.put(key))?;
-                all.deletes.extend(success.deletes.into_iter().chain(failure.deletes));
+                for (start, end) in success.deletes.into_iter().chain(failure.deletes) {
+                    all.delete(start, end);
+                }
             }
         }
         for request in requests(branch) {
@@ -133,8 +158,22 @@ impl<'a> Footprint<'a> {
         Ok(all)
     }
 
+    fn delete(&mut self, mut start: Edge<'a>, mut end: Edge<'a>) {
+        if start >= end {
+            return;
+        }
+        while let Some((&other_start, &other_end)) = self.deletes.range(..end).next_back()
+            && other_end > start
+        {
+            self.deletes.remove(&other_start);
+            (start, end) = (start.min(other_start), end.max(other_end));
+        }
+        self.deletes.insert(start, end);
+    }
+
     fn put(&mut self, key: &'a [u8]) -> Result<(), Error> {
-        let is_deleted = self.deletes.iter().any(|span| span.contains(key));
+        let before = self.deletes.range(..(key, true)).next_back();
+        let is_deleted = before.is_some_and(|(_, end)| *end > (key, false));
         require(!is_deleted && self.puts.insert(key), Error::DuplicateKey)
     }
 }

@@ -10,7 +10,7 @@
 //! | file | what it decides |
 //! |---|---|
 //! | `runtime`, `watch` | tokio, made to repeat itself for the simulator |
-//! | `levels` | what needs feature level 3 |
+//! | `levels` | what needs which feature level |
 //! | `clock` | how fast TTLs count down |
 //! | `admission` | when a new member gets its vote |
 //! | `command` | the interface to state machines: commands, outputs, events |
@@ -164,6 +164,8 @@ pub use storage::store::Store;
 #[doc(hidden)]
 pub use storage::store::{Remains, Seeding};
 pub use support::clock::Clock;
+#[doc(hidden)]
+pub use support::levels::OVERSIZE_LEVEL;
 pub use support::levels::{AUTH_LEVEL, LEARNER_LEVEL};
 pub use support::runtime::Runtime;
 #[doc(hidden)]

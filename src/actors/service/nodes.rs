@@ -66,7 +66,8 @@ impl Service {
         run: RestoreMark,
         import: mvcc::Import,
     ) -> Result<u64, Failure> {
-        let import = mvcc::Proposal::new(&mvcc::Command::Import(import));
+        let import =
+            mvcc::Proposal::within(&mvcc::Command::Import(import), mvcc::RequestLimits::HIGHEST);
         let import = import.map_err(|error| Refusal::Failed(error.to_string()))?;
         let admission = self.admit(import.size_bytes()).await?;
         Ok(self.keyspace()?.import(run, import, admission).await?.value)

@@ -86,7 +86,7 @@ impl V3 {
         txn: TxnRequest,
     ) -> Result<Reserved<TxnResponse>, Error> {
         let mut response = if mvcc::is_read_only(&txn) {
-            mvcc::check_txn(&txn)?;
+            self.request_limits().check_txn(&txn)?;
             let permit = self.prepare_read(mvcc::is_serializable(&txn)).await?;
             let read = move |v3: &V3, reader: &Reader| {
                 v3.rights(reader.auth())?.check_txn(&txn, &mut Vec::new())?;
@@ -152,7 +152,7 @@ impl V3 {
         command: fn(Request) -> Command,
         render: fn(&Reader, &Request, &Output) -> Result<Response, Error>,
     ) -> Result<Reserved<Response>, Error> {
-        let proposal = Proposal::new(&command(request.clone()))?;
+        let proposal = Proposal::within(&command(request.clone()), self.request_limits())?;
         let _history = self.replica().state().pin_v3();
         let (output, permit) = self.propose(proposal).await?;
         let revision = output.revision;

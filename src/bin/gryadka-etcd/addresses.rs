@@ -10,7 +10,7 @@ use crate::given::{Given, invalid};
 
 const DASHBOARD: &str = "listen-dashboard-urls";
 
-/// A URL that no other member calls. So it may have port 0, or name a Unix socket.
+/// A URL that no other member calls. So it may have port 0, or name a Unix socket by its path.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Url {
     text: String,
@@ -48,7 +48,8 @@ impl Url {
         };
         let why = |_| invalid(name, format!("{self} must have an IP address or localhost"));
         let (address, path) = (SocketAddr::new(ip.map_err(why)?, self.port), self.path.clone());
-        Ok(Endpoint { serves, address, path: path.map(Into::into), is_tls: self.is_tls })
+        let (path, is_tls) = (path.map(Into::into), self.is_tls);
+        Ok(Endpoint { serves, address, path, is_tls, is_also_plain: false })
     }
 }
 
@@ -60,10 +61,10 @@ impl fmt::Display for Url {
 
 /// One URL of the setting `name`, at which members call each other.
 pub fn peer_url(name: &str, text: &str) -> Result<HttpUrl, String> {
-    match text.starts_with("unix") {
-        true => Err(invalid(name, "members cannot call Unix sockets; use a loopback address")),
-        false => text.parse().map_err(|error| invalid(name, error)),
-    }
+    text.parse().map_err(|error| match text.starts_with("unix") {
+        true => invalid(name, "members call Unix sockets only by names like unix://HOST:PORT"),
+        false => invalid(name, error),
+    })
 }
 
 /// Sorted as text and without duplicates, as etcd has them.
@@ -90,12 +91,16 @@ pub fn listeners(given: &Given) -> Result<Listeners, String> {
         for url in urls(given, name)? {
             let endpoint = url.endpoint(name, serves)?;
             let is_any_port = url.port == 0 && url.path.is_none();
-            let is_taken = |other: &&Endpoint| {
+            let is_taken = |other: &&mut Endpoint| {
                 !is_any_port && (other.address, &other.path) == (endpoint.address, &endpoint.path)
             };
-            match listeners.endpoints.iter().find(is_taken) {
+            match listeners.endpoints.iter_mut().find(is_taken) {
                 None => listeners.endpoints.push(endpoint),
                 Some(other) if *other == endpoint => {}
+                Some(other) if other.serves == serves && serves.is_for_clients() => {
+                    other.is_also_plain |= other.is_tls != endpoint.is_tls;
+                    other.is_tls = true;
+                }
                 Some(_) => {
                     let why = format!("{url} is in another listen URL too; give each its own port");
                     return Err(invalid(name, why));
@@ -117,7 +122,7 @@ fn check_dashboards(endpoints: &[Endpoint]) -> Result<(), String> {
         let ip = dashboard.address.ip();
         let is_as_open = |client: &Endpoint| {
             let own = client.address.ip();
-            matches!(client.serves, Serves::Clients | Serves::Grpc | Serves::Http)
+            client.serves.is_for_clients()
                 && (client.path.is_none() || dashboard.path.is_some())
                 && client.is_tls == dashboard.is_tls
                 && (ip.is_loopback() || own.is_unspecified() || own == ip)

@@ -91,7 +91,7 @@ impl Report {
 
     /// Returns those of the peer side.
     fn certificates(&mut self, plan: &Plan) -> Option<Tls> {
-        let mut load = |certificates: &Option<Certificates>| {
+        let mut load = |certificates: &Option<Certificates>, is_needed: bool| {
             let mut certificates = certificates.clone()?;
             let scratch = certificates.generated.as_ref().map(|_| tempfile::tempdir());
             if let Some(Ok(scratch)) = &scratch {
@@ -113,9 +113,11 @@ impl Report {
                     file.display()
                 ));
             }
-            certificates.load().map_err(|why| self.problems.push(why)).ok()
+            let lines = if is_needed { &mut self.problems } else { &mut self.notes };
+            certificates.load().map_err(|why| lines.push(why)).ok()
         };
-        let (client, peer) = (load(&plan.client_tls), load(&plan.peer_tls));
+        let (client, peer) =
+            (load(&plan.client_tls, true), load(&plan.peer_tls, plan.peers_need_tls()));
         if client.is_some() {
             let line = "clients' certificates cannot be checked from here; docs/replacing-etcd.md \
                         lists the kinds that are rejected";

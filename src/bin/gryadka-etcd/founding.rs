@@ -210,6 +210,13 @@ impl Candidate {
             Standing::Running { nonces, .. } if self.is_replaced_in(nonces) => {
                 Some(("this was a member of its cluster, but its data is gone", true))
             }
+            // A cluster is being replaced in place, one member after another.
+            Standing::Running { charter: Some(charter), .. }
+                if self.origin.data.is_none()
+                    && !charter.urls.keys().any(|id| self.origin.members.contains_key(id)) =>
+            {
+                Some(("it runs in a cluster with other member IDs; stop it, or join that", false))
+            }
             Standing::Running { .. } | Standing::Older => {
                 Some(("it belongs to a cluster that was founded without this member's data", true))
             }

@@ -63,6 +63,7 @@ const MAX_FILE_BYTES: u64 = 1 << 20;
 
 fn main() {
     client::keep_peer_schemes();
+    HttpUrl::allow_unix();
     let (action, given) = read_arguments().unwrap_or_else(|why| fail(EXIT_BAD_CONFIG, why));
     let plan = || Plan::new(&given).unwrap_or_else(|why| fail(EXIT_BAD_CONFIG, why));
     let said = match action {

@@ -9,6 +9,7 @@ use gryadka::config::{
 };
 use gryadka::node::{Listeners, Serves};
 use log::Level;
+use mvcc::RequestLimits;
 
 use crate::addresses::{self, urls};
 use crate::bootstrap::{self, Bootstrap};
@@ -25,7 +26,6 @@ pub const CLUSTER: &str = "etcd";
 const MAX_NAME_BYTES: usize = 255;
 /// etcd's own limit.
 const MAX_ELECTION_MS: u64 = 50_000;
-const MAX_TXN_OPS: u64 = 128;
 
 /// All that the settings say.
 #[derive(Debug)]
@@ -81,7 +81,16 @@ impl Plan {
             all.dedup();
             if side == Side::Client {
                 // Metrics are commonly plain HTTP beside a TLS client listener.
-                all.extend(urls(given, "listen-metrics-urls")?.into_iter().filter(|it| it.is_tls));
+                let metrics = urls(given, "listen-metrics-urls")?;
+                if metrics.iter().any(|it| it.is_tls)
+                    && !given.has("cert-file")
+                    && !given.is_on("auto-tls")
+                {
+                    let why = "client TLS key/cert (--cert-file, --key-file) must be provided for \
+                               metrics secure url";
+                    return Err(invalid("listen-metrics-urls", why));
+                }
+                all.extend(metrics.into_iter().filter(|it| it.is_tls));
             }
             certificates::plan(given, (side, &all), &member.layout.data_dir, &mut notes)
         };
@@ -233,19 +242,32 @@ fn auto_compaction(given: &Given) -> Result<AutoCompaction, String> {
 }
 
 fn api(given: &Given, notes: &mut Vec<Note>) -> Result<EtcdOptions, String> {
-    // Zero stands for the default, which is also the most that the state machine accepts.
-    let limit = |name, most: u64| match given.number(name) {
-        limit if limit > most => Err(invalid(name, format!("cannot be raised above {most}"))),
-        limit => Ok((limit != 0 && limit != most).then_some(limit as usize)),
+    // Zero stands for the default.
+    let limit = |name, default| {
+        let limit = usize::try_from(given.number(name)).unwrap_or(usize::MAX);
+        (limit != 0 && limit != default).then_some(limit)
     };
     let mut api = EtcdOptions::default();
     api.is_etcd = true;
     api.serves_v2 = given.is_on("enable-v2");
+    if let Some((_, stage)) = given.iter().find(|(it, _)| it.name == "v2-deprecation")
+        && api.serves_v2
+        && !["", "not-yet"].contains(&stage)
+    {
+        let flags = format!("--enable-v2 and --v2-deprecation={}", stage.escape_debug());
+        notes.push((Level::Warn, format!("{flags} are mutually exclusive in etcd; serving v2")));
+    }
     api.client_urls =
         urls(given, "advertise-client-urls")?.iter().map(ToString::to_string).collect();
     api.quota_bytes = Some(given.number("quota-backend-bytes")).filter(|bytes| *bytes > 0);
-    api.max_request_bytes = limit("max-request-bytes", mvcc::MAX_REQUEST_BYTES as u64)?;
-    api.max_txn_ops = limit("max-txn-ops", MAX_TXN_OPS)?;
+    api.max_request_bytes = limit("max-request-bytes", RequestLimits::DEFAULT.bytes);
+    api.max_txn_ops = limit("max-txn-ops", RequestLimits::DEFAULT.ops);
+    let RequestLimits { bytes, ops } = RequestLimits::HIGHEST;
+    if api.max_request_bytes > Some(bytes) {
+        return Err(invalid("max-request-bytes", format!("cannot be raised above {bytes}")));
+    } else if api.max_txn_ops > Some(ops) {
+        notes.push((Level::Warn, format!("--max-txn-ops: using {ops}")));
+    }
     api.max_streams =
         u32::try_from(given.number("max-concurrent-streams")).ok().filter(|it| *it > 0);
     api.watch_progress_interval = given.duration("watch-progress-notify-interval");

@@ -5,7 +5,6 @@ use etcd_proto::{
     PutRequest, PutResponse, RangeRequest, RangeResponse, TxnRequest, TxnResponse,
 };
 
-use super::limits;
 use crate::actors::memory::Reserved;
 use crate::config::Role::{Read, Write};
 use crate::grpc::call::Call;
@@ -20,7 +19,6 @@ pub async fn range_reserved(call: Call, request: RangeRequest) -> Result<Reserve
 pub async fn put_reserved(call: Call, request: PutRequest) -> Result<Reserved<PutResponse>, Error> {
     call.authorize(Write, &request.key, &[])?;
     call.authorize_lease(request.lease).await?;
-    limits::check_write(call.state().etcd(), &request)?;
     call.v3().put_reserved(request).await
 }
 
@@ -29,7 +27,6 @@ pub async fn delete_range_reserved(
     request: DeleteRangeRequest,
 ) -> Result<Reserved<DeleteRangeResponse>, Error> {
     call.authorize(Write, &request.key, &request.range_end)?;
-    limits::check_write(call.state().etcd(), &request)?;
     call.v3().delete_range_reserved(request).await
 }
 
@@ -37,7 +34,6 @@ pub async fn txn_reserved(call: Call, request: TxnRequest) -> Result<Reserved<Tx
     let mut leases = Vec::new();
     call.authorize_txn(&request, &mut leases)?;
     call.authorize_leases(&leases).await?;
-    limits::check_txn(call.state().etcd(), &request)?;
     call.v3().txn_reserved(request).await
 }
 

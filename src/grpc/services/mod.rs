@@ -6,7 +6,6 @@ pub mod election;
 pub mod health;
 pub mod kv;
 pub mod lease;
-mod limits;
 pub mod lock;
 pub mod maintenance;
 mod queue;

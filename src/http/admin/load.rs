@@ -16,7 +16,7 @@ use crate::http::{ApiError, ClientState, Protocol};
 use crate::identity::RestoreMark;
 use crate::kv::v2::{ErrorCode, Failure, MAX_TTL_SECONDS, Operation, Write};
 use crate::kv::{Consistency, Refusal};
-use crate::raft::{AUTH_LEVEL, MachineOutput, RestoreBatch};
+use crate::raft::{AUTH_LEVEL, MachineOutput, OVERSIZE_LEVEL, RestoreBatch};
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -51,9 +51,15 @@ pub async fn batch(
     if options.run.is_some() && options.backup.is_some() {
         return Err(ApiError::Malformed("pass either run or backup, not both".into()));
     }
+    let max_v3_bytes = match lines.len() > mvcc::MAX_REQUEST_BYTES
+        && state.upgrader().level().await? >= OVERSIZE_LEVEL
+    {
+        true => Entry::MAX_V3_BYTES,
+        false => mvcc::MAX_REQUEST_BYTES,
+    };
     let mut work = Work::default();
     for entry in Batch::parse(&lines).map_err(ApiError::Malformed)?.into_entries() {
-        work.add(entry, !options.keep);
+        work.add(entry, !options.keep, max_v3_bytes);
     }
     state.require_keyspace().await?;
     if state.protocol == Protocol::Caspaxos && (work.v3.is_some() || !work.directories.is_empty()) {
@@ -77,7 +83,7 @@ pub async fn batch(
 }
 
 impl Work {
-    fn add(&mut self, entry: Entry, replace: bool) {
+    fn add(&mut self, entry: Entry, replace: bool, max_v3_bytes: usize) {
         let new = || Import { replace, ..Import::default() };
         match entry {
             Entry::Node(item) => match to_write(&item, replace) {
@@ -96,8 +102,8 @@ impl Work {
                 let lease = Lease { id, ttl, stamp: 0, remaining_ms: 0 };
                 self.v3.get_or_insert_with(new).leases.push(lease);
             }
-            Entry::KeyValue(_) if entry.size_bytes() > Entry::MAX_V3_BYTES => {
-                self.skipped.push(format!("{entry}: it exceeds {} bytes", Entry::MAX_V3_BYTES));
+            Entry::KeyValue(_) if entry.size_bytes() > max_v3_bytes => {
+                self.skipped.push(format!("{entry}: it exceeds {max_v3_bytes} bytes"));
             }
             Entry::KeyValue(pair) => self.v3.get_or_insert_with(new).kvs.push(pair),
         }

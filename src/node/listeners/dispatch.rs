@@ -18,7 +18,7 @@ use tokio_rustls::rustls::{Error as TlsError, ServerConfig};
 
 use super::caps::Cap;
 use super::hosts;
-use super::relay::Relay;
+use super::relay::{Http1, Relay};
 use crate::chaos::Chaos;
 use crate::grpc;
 use crate::grpc::http2::Others;
@@ -56,13 +56,15 @@ pub struct Entrance {
     rejections: Arc<Mutex<RepeatedWarning>>,
 }
 
-/// Restrictions that only etcd's flags ask for.
+/// Rules that only etcd's flags ask for.
 #[derive(Clone, Copy, Default)]
 pub struct Rules {
     /// A caller must connect from a host that its certificate names.
     pub checks_hosts: bool,
     /// HTTP/1 is not served.
     pub is_grpc_only: bool,
+    /// A listener with TLS also serves clients without.
+    pub is_also_plain: bool,
 }
 
 /// The server behind a listener, on one thread.
@@ -74,8 +76,6 @@ pub enum Server {
     /// Any other protocol.
     Streams(Handler),
 }
-
-pub type Http1 = Rc<dyn Fn(Portions, SocketAddr) -> LocalBoxFuture<'static, ()>>;
 
 /// Serves a connection until it ends. The future is dropped to close it.
 pub type Handler = Box<dyn Fn(Client) -> LocalBoxFuture<'static, ()>>;
@@ -106,17 +106,29 @@ impl Entrance {
         displaced: Option<oneshot::Receiver<()>>,
     ) {
         prepare(&socket);
-        let Some(((tls, callers), displaced)) = self.tls.as_ref().zip(displaced) else {
+        let Some(((tls, callers), mut displaced)) = self.tls.as_ref().zip(displaced) else {
             assert!(self.tls.is_none(), "every handshake is counted");
             return self.dispatch(server, Stream::Left(socket), peer).await;
         };
+        if self.rules.is_also_plain {
+            let mut first = [0];
+            tokio::select! {
+                biased;
+                _ = &mut displaced => return,
+                _ = socket.peek(&mut first) => {}
+                () = sleep(HEAD_TIMEOUT) => return,
+            }
+            if is_plain(first) {
+                drop(displaced);
+                return self.dispatch(server, Stream::Left(socket), peer).await;
+            }
+        }
         let config = match server {
             Server::Http { grpc: Some(_), .. } => tls.server_with_http2(),
             Server::Http { .. } | Server::Streams(_) => tls.server(*callers),
         };
         let mut config = config.expect("a node has its own certificate");
-        if self.has_joined.as_ref().is_some_and(|it| !*it.borrow()) {
-            // HTTP/2 waits until then, but probes must not.
+        if matches!(server, Server::Http { grpc: Some(grpc), .. } if self.prefers_http1(grpc)) {
             Arc::make_mut(&mut config).alpn_protocols.reverse();
         }
         let stream = tokio::select! {
@@ -132,6 +144,14 @@ impl Entrance {
             }
             () = self.dispatch(server, stream, peer) => {}
         }
+    }
+
+    /// CASPaxos has no gRPC, and keeps the bookmarks of its watches by connection. A member that is
+    /// joining or stopping serves no HTTP/2, but must respond to probes.
+    fn prefers_http1(&self, grpc: &grpc::Server) -> bool {
+        let is_away =
+            self.has_joined.as_ref().is_some_and(|it| !*it.borrow() || grpc.is_stopping());
+        !grpc.has_methods() || is_away && !self.rules.is_grpc_only
     }
 
     /// Completes the TLS handshake, or logs why the caller is rejected.
@@ -163,7 +183,7 @@ impl Entrance {
     /// Omits the port, so that a client which retries repeats the same line, which is logged rarely.
     fn log_rejection(&self, peer: SocketAddr, why: &str) {
         let (name, address) = (self.name, peer.ip().to_canonical());
-        let line = format_args!("{name}: rejected the TLS handshake of {address}: {why}");
+        let line = format_args!("rejected connection on {name} endpoint from {address}: {why}");
         self.rejections.lock().expect("a panic exits the process").say(&line);
     }
 
@@ -233,6 +253,10 @@ impl Entrance {
                         () = connection.dismissed() => return,
                         () = sleep(JOIN_TIMEOUT) => return,
                     }
+                    // etcd's client gives a watch up if it reconnects here and cannot log in.
+                    if server.is_stopping() {
+                        return;
+                    }
                 }
                 keep_alive(tcp(&stream));
                 let caller = self.caller(&stream);
@@ -269,6 +293,11 @@ async fn is_http2(stream: &mut Stream) -> io::Result<bool> {
     }
 }
 
+/// HTTP begins with the name of a method, and TLS with a control character.
+fn is_plain([first]: [u8; 1]) -> bool {
+    first.is_ascii_uppercase()
+}
+
 fn tcp(stream: &Stream) -> &TcpStream {
     match stream {
         Stream::Left(tcp) => tcp,
@@ -299,7 +328,7 @@ async fn shake_hands(mut stream: TcpStream, tls: Arc<ServerConfig>) -> io::Resul
     let shaken = async {
         let mut first = [0];
         stream.peek(&mut first).await?;
-        if first[0].is_ascii_uppercase() {
+        if is_plain(first) {
             stream.write_all(REFUSAL).await?;
             stream.shutdown().await?;
             // So that the system does not throw away the answer.

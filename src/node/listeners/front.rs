@@ -111,18 +111,23 @@ fn watch_joining(replica: Replica) -> watch::Receiver<bool> {
             sleep(JOIN_PAUSE).await;
         }
         sender.send_replace(true);
-        // Launchers wait for etcd's words.
+        // Launchers wait for etcd's words, and may then look for its client URLs in the member list.
+        while !replica.is_published() {
+            sleep(JOIN_PAUSE).await;
+        }
         log::info!("ready to serve client requests");
     });
     has_joined
 }
 
-fn entrance(front: &EtcdFront, &Endpoint { serves, is_tls, .. }: &Endpoint, cap: Cap) -> Entrance {
+fn entrance(front: &EtcdFront, endpoint: &Endpoint, cap: Cap) -> Entrance {
+    let Endpoint { serves, is_tls, is_also_plain, .. } = *endpoint;
     let tls = if serves == Serves::Peers { &front.peer_tls } else { &front.client_tls };
     let tls = is_tls.then(|| (tls.clone().expect("https has certificates"), Callers::All));
     let mut entrance = Entrance::new(serves.name(), tls, cap);
     entrance.rules.checks_hosts = serves == Serves::Peers && front.listeners.checks_peer_hosts;
     entrance.rules.is_grpc_only = serves == Serves::Grpc;
+    entrance.rules.is_also_plain = is_also_plain;
     entrance
 }
 
@@ -138,7 +143,8 @@ fn site(
     peer_parts: &(web::Data<PeerState>, Disk, Replica),
 ) -> Site {
     let (&Endpoint { serves, address, is_tls, .. }, guard) = (endpoint, guard(endpoint));
-    let hosts = if is_tls { Vec::new() } else { front.listeners.hosts.clone() };
+    let hosts =
+        if is_tls && !endpoint.is_also_plain { Vec::new() } else { front.listeners.hosts.clone() };
     let with = |routes| Site::new(address, is_tls, Routes::Clients(clients.apis.clone(), routes));
     let has_v2 = front.options.serves_v2;
     match serves {

@@ -101,7 +101,7 @@ fn only_new_calls_need_the_new_version() {
     assert_eq!(batch.calls.least_version(), WIRE_VERSION);
     let raise = crate::identity::Raise::IndexFloor(7);
     let batch = to_replica(vec![raft::Call::Raise { raise, timeout_ms: 1 }]);
-    assert_eq!(batch.calls.least_version(), FORMER_WIRE_VERSION);
+    assert_eq!(batch.calls.least_version(), OLDEST_WIRE_VERSION + 1);
 }
 
 fn hex(bytes: &[u8]) -> String {

@@ -66,3 +66,32 @@ fn a_quota_holds_for_writes_through_another_member_and_a_learner_may_have_two_ur
     let alarms = &site.call(2, "maintenance/alarm", &json!({}))["alarms"];
     assert_eq!(*alarms, json!([{ "memberID": id, "alarm": "NOSPACE" }]));
 }
+
+#[test]
+fn members_call_each_other_through_unix_sockets() {
+    let site = Site::new();
+    let flags = |member| {
+        let url = format!("unix://localhost:{member}");
+        format!("--listen-peer-urls={url} --initial-advertise-peer-urls={url}")
+    };
+    let _first = site.start(1, &format!("{} --initial-cluster=m1=unix://localhost:1", flags(1)));
+    site.call(1, "cluster/member/add", &json!({ "peerURLs": ["unix://localhost:2"] }));
+    let both = "--initial-cluster=m1=unix://localhost:1,m2=unix://localhost:2";
+    let _second = site.start(2, &format!("{} {both} --initial-cluster-state=existing", flags(2)));
+    site.call(2, "kv/put", &json!({ "key": "aw==" }));
+    assert_eq!(site.call(1, "kv/range", &json!({ "key": "aw==" }))["count"], "1");
+}
+
+#[test]
+fn a_cluster_with_another_token_takes_over_one_member_at_a_time() {
+    let site = Site::new();
+    let mut members = [1, 2].map(|member| site.start(member, PAIR));
+    [1, 2].iter().for_each(|it| drop(site.call(*it, "kv/put", &json!({ "key": "aw==" }))));
+    let flags = |member| format!("{PAIR} --initial-cluster-token=new --data-dir=new{member}");
+    members[0].kill();
+    members[0] = site.start(1, &flags(1));
+    wait_until("it waits", || members[0].log().contains("a cluster with other member IDs"));
+    members[1].kill();
+    members[1] = site.start(2, &flags(2));
+    assert!(site.call(1, "kv/range", &json!({ "key": "aw==" }))["kvs"].is_null());
+}

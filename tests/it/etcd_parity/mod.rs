@@ -1,6 +1,7 @@
 //! What etcd accepts and rejects, in its settings, certificates and changes of members.
 
 mod certificates;
+mod limits;
 mod members;
 mod settings;
 
@@ -39,6 +40,7 @@ impl Site {
         );
         let mut command = ends_with_stdin(server);
         command.args(flags.replace("HOST", &self.host).split_whitespace()).current_dir(&self.dir);
+        crate::support::deadlines::apply(&mut command);
         command
     }
 

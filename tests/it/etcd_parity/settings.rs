@@ -39,6 +39,8 @@ fn a_launcher_gets_any_port_a_unix_socket_and_both_signs_of_readiness() {
     let etcdctl = "etcdctl --dial-timeout 100s --command-timeout 100s --endpoints";
     site.shell(&format!("{etcdctl} unix://localhost:1 put color green")).unwrap();
     assert!(site.shell(&format!("{etcdctl} {address} get color")).unwrap().contains("green"));
+    let listed = site.shell(&format!("{etcdctl} {address} member list")).unwrap();
+    assert!(listed.contains("unix://localhost:1"), "{listed}");
     let health = site.shell("curl -s --unix-socket localhost:1 http://localhost/health").unwrap();
     assert!(health.contains("true"), "{health}");
 
@@ -116,4 +118,38 @@ fn members_are_listed_before_a_login_and_only_a_new_password_ends_a_watch() {
     }
     site.shell(&format!("echo other | {root} user passwd root --interactive=false")).unwrap();
     wait_for_end(&mut watch);
+}
+
+#[test]
+fn one_port_serves_clients_with_and_without_tls() {
+    let site = Site::new();
+    let flags = "--auto-tls --listen-client-urls=http://HOST:11379,https://HOST:11379";
+    let member = site.start(1, flags);
+    wait_until_ready(&member);
+    let etcdctl = "etcdctl --dial-timeout 100s --command-timeout 100s --endpoints";
+    let any = "--insecure-transport=false --insecure-skip-tls-verify";
+    site.shell(&format!("{etcdctl} https://HOST:11379 {any} put k v")).unwrap();
+    assert_eq!(site.shell(&format!("{etcdctl} http://HOST:11379 get k")).unwrap(), "k\nv\n");
+    for scheme in ["http", "https"] {
+        let health = site.shell(&format!("curl -sk {scheme}://HOST:11379/health")).unwrap();
+        assert!(health.contains("true"), "{health}");
+    }
+}
+
+#[test]
+fn gateway_calls_beyond_the_limit_on_streams_wait() {
+    let site = Site::new();
+    let member = site.start(1, "--max-concurrent-streams=1");
+    wait_until_ready(&member);
+    let mut watch = TcpStream::connect((&*site.host, 11379)).unwrap();
+    let body = r#"{"create_request":{"key":"aw=="}}"#;
+    let head = format!("POST /v3/watch HTTP/1.1\r\nhost: h\r\ncontent-length: {}", body.len());
+    write!(watch, "{head}\r\n\r\n{body}").unwrap();
+    let mut status = [0; 12];
+    watch.read_exact(&mut status).unwrap();
+    assert_eq!(&status, b"HTTP/1.1 200");
+    let range = r#"curl -sS --max-time 1 -d '{"key":"aw=="}' http://HOST:11379/v3/kv/range"#;
+    assert!(site.shell(range).unwrap_err().contains("timed out"));
+    drop(watch);
+    site.call(1, "kv/range", &json!({ "key": "aw==" }));
 }

@@ -26,7 +26,8 @@ pub fn client_timeout() -> Duration {
     if IS_LONG.get() { 2 * LONG } else { Duration::from_secs(10) }
 }
 
-pub(super) fn apply(node: &mut Command) {
+/// Passes this test's deadline to a node.
+pub fn apply(node: &mut Command) {
     if IS_LONG.get() {
         node.env("GRYADKA_REQUEST_TIMEOUT", format!("{}s", LONG.as_secs()));
     }

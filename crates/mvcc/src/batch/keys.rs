@@ -12,7 +12,7 @@ use crate::rows::{Attributes, Change, Position, Rows, Version};
 use crate::txn::Plan;
 use crate::validation::require;
 
-/// The most bytes that one transaction copies for `ignore_value`. It bounds the size of a commit.
+/// The most bytes that one command copies for `ignore_value`. It bounds the size of a commit.
 const MAX_REWRITTEN_BYTES: usize = 3 << 20;
 
 impl<R: Rows> Batch<'_, R> {
@@ -53,6 +53,9 @@ impl<R: Rows> Batch<'_, R> {
     pub(super) fn put(&mut self, put: &PutRequest) -> Result<(), Error> {
         let inherited = self.inherited(put)?;
         let value = match put.ignore_value {
+            true if inherited.attributes.value_bytes > MAX_REWRITTEN_BYTES => {
+                return Err(Error::RequestTooLarge);
+            }
             true => inherited.value(&put.key, &self.rows)?,
             false => put.value.clone(),
         };

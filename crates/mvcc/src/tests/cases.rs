@@ -4,7 +4,7 @@ use etcd_proto::request_op::Request::{RequestDeleteRange, RequestPut, RequestRan
 use etcd_proto::{Compare, KeyValue};
 
 use super::*;
-use crate::{CountDown, Import, KeyRange, Lease, MAX_REQUEST_BYTES, over_budget};
+use crate::{CountDown, Import, KeyRange, Lease, MAX_REQUEST_BYTES, RequestLimits, over_budget};
 
 #[test]
 fn rejections_follow_etcd_and_change_nothing() {
@@ -47,6 +47,34 @@ fn rejections_follow_etcd_and_change_nothing() {
         assert!(store.rows == rows);
     }
     assert_eq!(store.run(of(&[(0..31).fold(write(), |it, _| nest(it))])).unwrap().revision, 5);
+}
+
+#[test]
+fn a_member_may_lower_or_raise_the_limit_on_operations() {
+    let check = |ops, requests: Vec<Request>| {
+        RequestLimits { ops, ..RequestLimits::DEFAULT }.check_txn(&txn(requests))
+    };
+    let nested = |count| vec![RequestTxn(txn(vec![RequestRange(all(0)); count]))];
+    assert_eq!([check(3, nested(2)), check(3, nested(3))], [Ok(()), Err(Error::TooManyOps)]);
+
+    let ranges = || (0..30_000).map(|it| delete(format!("{it}/"), format!("{it}/z")));
+    let puts = (0..30_000).map(|it| RequestPut(put(format!("{it}/z"), "")));
+    let mut many = Vec::from_iter(ranges().map(RequestDeleteRange).chain(puts));
+    assert_eq!(check(60_000, many.clone()), Ok(()));
+    many.push(RequestPut(put("777/y", "")));
+    assert_eq!(check(60_000, many.clone()), Err(Error::TooManyOps));
+    assert_eq!(check(60_001, many), Err(Error::DuplicateKey));
+}
+
+#[test]
+fn a_put_conflicts_with_exactly_the_keys_that_overlapping_deletions_cover() {
+    let spans = [("c", "e"), ("g", ""), ("b", "d"), ("k", "l"), ("j", "n"), ("k", ""), ("q", "p")];
+    let deletions = spans.map(|(key, end)| RequestDeleteRange(delete(key, end)));
+    let conflicts = ('a'..='r').filter(|key| {
+        let requests = deletions.iter().cloned().chain([RequestPut(put(key.to_string(), ""))]);
+        crate::check_txn(&txn(requests)).is_err()
+    });
+    assert_eq!(String::from_iter(conflicts), "bcdgjklm");
 }
 
 #[test]

@@ -20,7 +20,7 @@ use serde::{Deserialize, Serialize};
 
 use super::rows::TREE_LEVEL;
 use crate::membership::admission::MemberRequest;
-use crate::support::levels::{AUTH_LEVEL, LEARNER_LEVEL, LEVEL_3};
+use crate::support::levels::{AUTH_LEVEL, LEARNER_LEVEL, LEVEL_3, OVERSIZE_LEVEL};
 use identity::{FeatureLevel, RestoreMark};
 use kv::v2::{Error, Event, Failure, Write};
 use kv::{Key, Outcome, Submission};
@@ -133,6 +133,11 @@ impl Command {
     pub(crate) fn feature_level(&self) -> FeatureLevel {
         match self {
             Command::Submit(..) => FeatureLevel::BASE,
+            Command::V3(proposal) | Command::Restore(_, RestoreBatch::V3(proposal))
+                if proposal.is_oversized() =>
+            {
+                OVERSIZE_LEVEL
+            }
             Command::Restore(..) => LEVEL_3,
             Command::V3(proposal) if proposal.needs_access_control() => AUTH_LEVEL,
             Command::Authenticated(_) => AUTH_LEVEL,

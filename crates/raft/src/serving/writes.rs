@@ -40,7 +40,8 @@ const KEEP_ALIVES_PER_COMMAND: usize = 16;
 pub const ENTRY_BYTES: usize = 256 << 10;
 /// The largest command compares one value of a key and stores another.
 const MAX_COMMAND_BYTES: usize = Key::MAX_BYTES + 2 * MAX_VALUE_BYTES;
-/// The names and values in the largest entry, which bounds a message with entries too.
+/// The names and values in the largest entry, which bounds a message with entries too. Only an
+/// oversized v3 command makes it larger.
 pub const MAX_ENTRY_BYTES: usize = ENTRY_BYTES + MAX_COMMAND_BYTES;
 const _: () = assert!(mvcc::MAX_IMPORT_BYTES < MAX_COMMAND_BYTES && CHUNK_BYTES < MAX_ENTRY_BYTES);
 /// How many commands of an entry may rewrite a stored value, which may have 1 MiB.
