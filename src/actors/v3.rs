@@ -38,7 +38,7 @@ use super::raft_loop::RaftLoop;
 use crate::config::EtcdOptions;
 use crate::identity::{ClusterId, OwnCluster};
 use crate::kv::Refusal;
-use crate::raft::{MachineCommand, Replica, ReplicaId, to_v3_output};
+use crate::raft::{MachineCommand, OVERSIZE_LEVEL, Replica, ReplicaId, to_v3_output};
 
 /// A read that handles more than this starts over on the blocking pool.
 const INLINE_BYTES: usize = 32 << 10;
@@ -181,6 +181,12 @@ impl V3 {
     }
 
     async fn propose(&self, proposal: Proposal) -> Result<(Output, Permit), Error> {
+        // A leader of an earlier release could not say what is wrong.
+        let level = || self.replica().state().feature_level().require(OVERSIZE_LEVEL);
+        if proposal.is_oversized() && level().is_err() {
+            Box::pin(self.catch_up()).await?;
+            level().map_err(|low| Error::new(Code::FailedPrecondition, low.to_string()))?;
+        }
         if self.exceeds_quota(&proposal) {
             return Err(Box::pin(self.report_quota()).await);
         }

@@ -69,7 +69,7 @@ pub async fn batch(
         return HttpResponse::Forbidden().body(NOT_A_NODE);
     }
     let max_bytes = state.replica.as_ref().map_or(MAX_REQUEST_BYTES, |_| MAX_OVERSIZED_BYTES);
-    let read = body::read_reserved(&PEERS, request.headers(), payload, max_bytes).await;
+    let read = body::read_batch(&PEERS, request.headers(), payload, max_bytes).await;
     let (body, held) = match read {
         Ok((body, memory)) => (body, memory.into_permit()),
         Err(error) => return error.error_response(),

@@ -157,7 +157,10 @@ fn a_member_with_etcds_tls_rules_is_joined_reset_moved_renewed_and_forced_to_go_
     for (certificate, cause) in [(None, "no certificate"), (Some("peer"), "its certificate")] {
         wait_until(cause, || {
             assert_eq!(site.status(certificate, "/version"), None);
-            first.log().lines().any(|line| line.contains("handshake") && line.contains(cause))
+            first
+                .log()
+                .lines()
+                .any(|line| line.contains("rejected connection") && line.contains(cause))
         });
     }
 

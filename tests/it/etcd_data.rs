@@ -194,17 +194,6 @@ fn the_check_predicts_each_refusal_and_etcd_still_starts_afterwards() {
         fs::write(site.path(file), whole).unwrap();
     }
 
-    let mut etcd = site.serve(ETCD, 1, "--max-request-bytes=12000000");
-    // etcdctl sends no more than 2 MiB.
-    let large = format!(r#"{{"key":"bGFyZ2U=","value":"{}"}}"#, "eHh4".repeat(3_500_000));
-    let (url, large) =
-        (format!("{}/v3/kv/put", site.url(1)), ("application/json", large.as_bytes()));
-    assert_eq!(request("POST", &url, Some(large)).unwrap().status, 200);
-    site.ctl(1, "del large");
-    assert!(site.offline(1, "--check", "", 1).contains(r#"key "large" exceeds"#));
-    site.stop(&mut etcd);
-    site.assert_refused(1, r#"key "large" exceeds"#);
-
     let has_v2 = site.etcd_has_v2();
     let mut etcd = site.serve(ETCD, 1, if has_v2 { "--enable-v2" } else { "" });
     site.ctl(1, "put a 2");
@@ -220,4 +209,24 @@ fn the_check_predicts_each_refusal_and_etcd_still_starts_afterwards() {
     assert_eq!(report.contains("GRYADKA_SKIP_V2_KEYS=true"), has_v2, "{report}");
     site.stop(&mut etcd);
     site.assert_refused(1, "etcdctl member update");
+}
+
+#[test]
+fn values_are_converted_up_to_the_highest_limit_on_requests() {
+    for (bytes, is_converted) in [(9_000_000, true), (10_500_000, false)] {
+        let site = Site::new(1);
+        let mut etcd = site.serve(ETCD, 1, "--max-request-bytes=12000000");
+        // etcdctl sends no more than 2 MiB.
+        let large = format!(r#"{{"key":"bGFyZ2U=","value":"{}"}}"#, "eHh4".repeat(bytes / 3));
+        let (url, body) =
+            (format!("{}/v3/kv/put", site.url(1)), ("application/json", large.as_bytes()));
+        assert_eq!(request("POST", &url, Some(body)).unwrap().status, 200);
+        site.stop(&mut etcd);
+        if is_converted {
+            let _member = site.serve(GRYADKA, 1, "");
+            assert!(site.ctl(1, "get large --print-value-only").trim() == "x".repeat(bytes));
+        } else {
+            site.assert_refused(1, r#"key "large" exceeds"#);
+        }
+    }
 }

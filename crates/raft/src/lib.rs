@@ -170,6 +170,8 @@ pub use support::levels::{AUTH_LEVEL, LEARNER_LEVEL};
 pub use support::runtime::Runtime;
 #[doc(hidden)]
 pub use support::{lock::lock, throttle::Throttle};
+#[doc(hidden)]
+pub use transport::network::SLOWEST_TIME_PER_BYTE;
 pub use transport::peers::{End, OwnPeers, Peers, RpcError};
 pub use transport::reachability::Contact;
 #[doc(hidden)]

@@ -51,7 +51,7 @@ pub type Stream = Either<TcpStream, Box<TlsStream<TcpStream>>>;
 pub struct Portions {
     stream: Stream,
     /// Those of the TLS connection from which a request was relayed.
-    relayed: Vec<CertificateDer<'static>>,
+    relayed: Option<Vec<CertificateDer<'static>>>,
     activity: Rc<Activity>,
     timer: Pin<Box<Sleep>>,
     turn: Turn,
@@ -73,7 +73,7 @@ impl Portions {
     pub fn new(stream: Stream) -> Self {
         Portions {
             stream,
-            relayed: Vec::new(),
+            relayed: None,
             stalled: None,
             activity: Activity::new(),
             timer: Box::pin(sleep(TIMEOUT)),
@@ -89,7 +89,7 @@ impl Portions {
 
     /// The same for one request from a connection on which these certificates were presented.
     pub(crate) fn relayed(stream: Stream, certificates: Vec<CertificateDer<'static>>) -> Self {
-        let portions = Portions { relayed: certificates, ..Portions::new(stream) };
+        let portions = Portions { relayed: Some(certificates), ..Portions::new(stream) };
         // The relay closes its side only when the client has cancelled the request.
         portions.activity.since.set(Since::without_grace());
         portions
@@ -103,10 +103,15 @@ impl Portions {
         }
     }
 
+    /// Whether the client uses TLS.
+    pub(crate) fn is_tls(&self) -> bool {
+        matches!(self.stream, Either::Right(_)) || self.relayed.is_some()
+    }
+
     /// The certificates that the other side has shown.
     pub fn certificates(&self) -> &[CertificateDer<'static>] {
         match &self.stream {
-            Either::Left(_) => &self.relayed,
+            Either::Left(_) => self.relayed.as_deref().unwrap_or_default(),
             Either::Right(tls) => tls.get_ref().1.peer_certificates().unwrap_or_default(),
         }
     }

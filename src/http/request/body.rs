@@ -11,6 +11,7 @@ use tokio::time::{Instant, timeout};
 use crate::actors::memory::{Budget, REQUESTS, Reservation, SMALL_BYTES};
 use crate::http::ApiError;
 use crate::kv::{Key, MAX_VALUE_BYTES};
+use crate::raft::{MAX_ENTRY_BYTES, SLOWEST_TIME_PER_BYTE};
 
 /// What a body counts besides its bytes: the buffers of its connection.
 const OVERHEAD_BYTES: usize = 64 << 10;
@@ -45,8 +46,31 @@ pub async fn read_reserved(
     payload: Payload,
     limit: usize,
 ) -> Result<(Bytes, Reservation), ApiError> {
-    let reading = timeout(TIMEOUT, read_all(budget, headers, payload, limit));
-    reading.await.unwrap_or(Err(ApiError::TooSlow(TIMEOUT.as_secs())))
+    read_within(TIMEOUT, budget, headers, payload, limit).await
+}
+
+/// The same for a batch from a node. The Raft log cannot go on without an oversized entry, so that
+/// gets the time that it needs on a slow link.
+pub async fn read_batch(
+    budget: &'static Budget,
+    headers: &HeaderMap,
+    payload: Payload,
+    limit: usize,
+) -> Result<(Bytes, Reservation), ApiError> {
+    let bytes = announced_length(headers).filter(|it| (MAX_ENTRY_BYTES..=limit).contains(it));
+    let time = TIMEOUT + SLOWEST_TIME_PER_BYTE * bytes.unwrap_or(0) as u32;
+    read_within(time, budget, headers, payload, limit).await
+}
+
+async fn read_within(
+    time: Duration,
+    budget: &'static Budget,
+    headers: &HeaderMap,
+    payload: Payload,
+    limit: usize,
+) -> Result<(Bytes, Reservation), ApiError> {
+    let reading = timeout(time, read_all(budget, headers, payload, limit));
+    reading.await.unwrap_or(Err(ApiError::TooSlow(time.as_secs())))
 }
 
 async fn read_all(

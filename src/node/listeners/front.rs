@@ -143,8 +143,7 @@ fn site(
     peer_parts: &(web::Data<PeerState>, Disk, Replica),
 ) -> Site {
     let (&Endpoint { serves, address, is_tls, .. }, guard) = (endpoint, guard(endpoint));
-    let hosts =
-        if is_tls && !endpoint.is_also_plain { Vec::new() } else { front.listeners.hosts.clone() };
+    let hosts = front.listeners.hosts.clone();
     let with = |routes| Site::new(address, is_tls, Routes::Clients(clients.apis.clone(), routes));
     let has_v2 = front.options.serves_v2;
     match serves {

@@ -66,11 +66,14 @@ pub struct Site {
     pub has_gateway: bool,
     /// Whether the gateway has only the reads that the dashboard needs.
     pub is_dashboard: bool,
-    /// Unless empty, the only values of `Host` that it serves.
+    /// Unless empty, the only values of `Host` that it serves without TLS.
     pub hosts: Vec<String>,
     /// Whether handlers learn whose certificate was presented.
     pub names_callers: bool,
 }
+
+/// Marks a connection with TLS.
+struct WithTls;
 
 impl Site {
     /// A site that measures nothing and has no v3.
@@ -129,7 +132,9 @@ impl Checks {
     fn check(&self, request: &ServiceRequest, is_v3: bool) -> Result<(), ApiError> {
         Connections::check(request.request())?;
         self.site.guard.check_as(request.head(), self.site.is_dashboard && is_v3)?;
-        hosts::check_host(&self.site.hosts, request.head())?;
+        if request.conn_data::<WithTls>().is_none() {
+            hosts::check_host(&self.site.hosts, request.head())?;
+        }
         self.access.as_ref().filter(|_| !is_v3).map_or(Ok(()), |access| access.check(request))
     }
 
@@ -218,6 +223,9 @@ pub fn build(site: Arc<Site>, entrance: &Entrance) -> LocalBoxFuture<'static, Se
                 extensions.insert(authorization.clone());
             }
             extensions.insert(chaos.note_client(stream.tcp()));
+            if stream.is_tls() {
+                extensions.insert(WithTls);
+            }
             extensions.insert(stream.activity());
             connections.note(extensions, stream.activity());
         })

@@ -123,7 +123,7 @@ fn members_are_listed_before_a_login_and_only_a_new_password_ends_a_watch() {
 #[test]
 fn one_port_serves_clients_with_and_without_tls() {
     let site = Site::new();
-    let flags = "--auto-tls --listen-client-urls=http://HOST:11379,https://HOST:11379";
+    let flags = "--auto-tls --host-whitelist=HOST --listen-client-urls=http://HOST:11379,https://HOST:11379";
     let member = site.start(1, flags);
     wait_until_ready(&member);
     let etcdctl = "etcdctl --dial-timeout 100s --command-timeout 100s --endpoints";
@@ -133,6 +133,8 @@ fn one_port_serves_clients_with_and_without_tls() {
     for scheme in ["http", "https"] {
         let health = site.shell(&format!("curl -sk {scheme}://HOST:11379/health")).unwrap();
         assert!(health.contains("true"), "{health}");
+        let other = format!("curl -skf -H Host:other {scheme}://HOST:11379/health");
+        assert_eq!(site.shell(&other).is_ok(), scheme == "https");
     }
 }
 

@@ -184,7 +184,7 @@ fn a_replay_applies_what_etcd_applied() {
         assert_eq!(!rows.is_empty(), has_effect, "{:?} by {user:?}", request.command);
         store.commit(rows);
     }
-    let large = Command::Put(put("a", vec![0; 2 << 20]));
+    let large = Command::Put(put("a", vec![0; crate::RequestLimits::HIGHEST.bytes]));
     let request = Logged { command: large, user: "root".into(), auth_revision: 4 };
     assert!(replay.apply(store.rows.clone(), &request).is_err());
     let command = Command::Txn(txn([Request::RequestTxn(nested)]));

@@ -20,7 +20,7 @@ use kv::{Key, Submission};
 
 /// When applied entries have changed so much, in bytes, it is written. One entry more may
 /// change 256 keys that remember 128 KiB each and copy 8 times 3 MiB of values, and all of it must
-/// fit into a segment of the log.
+/// fit into a segment of the log. An oversized command changes less, and has its own entry.
 const MAX_APPLIED_BYTES: usize = 4 << 20;
 
 /// Entries being applied, before what they change is written.

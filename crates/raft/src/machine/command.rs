@@ -129,15 +129,16 @@ impl Command {
         }))
     }
 
+    /// Whether it is a v3 command beyond etcd's default limits.
+    pub(crate) fn is_oversized(&self) -> bool {
+        matches!(self, Command::V3(it) | Command::Restore(_, RestoreBatch::V3(it)) if it.is_oversized())
+    }
+
     /// The feature level that a release needs to store and apply it.
     pub(crate) fn feature_level(&self) -> FeatureLevel {
         match self {
             Command::Submit(..) => FeatureLevel::BASE,
-            Command::V3(proposal) | Command::Restore(_, RestoreBatch::V3(proposal))
-                if proposal.is_oversized() =>
-            {
-                OVERSIZE_LEVEL
-            }
+            _ if self.is_oversized() => OVERSIZE_LEVEL,
             Command::Restore(..) => LEVEL_3,
             Command::V3(proposal) if proposal.needs_access_control() => AUTH_LEVEL,
             Command::Authenticated(_) => AUTH_LEVEL,

@@ -83,9 +83,12 @@ impl<T> CommandBatch<T> {
     }
 }
 
-/// Renewals have their own queue, rewrites their own limit, and member changes their own entries.
+/// Renewals have their own queue, rewrites their own limit, and the others their own entries.
 fn may_share(command: &Command) -> bool {
-    !command.is_renewal() && !command.rewrites_value() && !matches!(command, Command::Members(_))
+    !command.is_renewal()
+        && !command.rewrites_value()
+        && !command.is_oversized()
+        && !matches!(command, Command::Members(_))
 }
 
 impl Replica {

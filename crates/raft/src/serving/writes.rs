@@ -74,10 +74,10 @@ pub async fn append_groups<Appended: Future<Output = ()> + 'static>(
     // Behind an entry that had room for more, commands collect until it is applied: a nearby
     // follower gets one message at a time anyway.
     let short_entries = Arc::new(Semaphore::new(in_flight.short_entries));
-    let mut gatherer = Gatherer::default();
+    let (mut gatherer, mut held) = (Gatherer::default(), None);
     while let Ok(entry) = entries.clone().acquire_owned().await
         && let Ok(short) = short_entries.clone().acquire_owned().await
-        && let Some((group, is_full)) = next_group(&mut queue, &mut gatherer).await
+        && let Some((group, is_full)) = next_group(&mut queue, &mut held, &mut gatherer).await
     {
         let short = (!is_full).then_some(short);
         let (appended, patience) = (append(group), patience());
@@ -95,16 +95,25 @@ pub async fn append_groups<Appended: Future<Output = ()> + 'static>(
 
 /// Waits for a command, and gives the commands of the next entry, and whether it is full.
 /// Those whose clients have left are dropped: they were never appended. `None` when no more
-/// will come.
+/// will come. An oversized command gets an entry of its own, and is `held` until then.
 async fn next_group(
     queue: &mut mpsc::UnboundedReceiver<WaitingWrite>,
+    held: &mut Option<WaitingWrite>,
     gatherer: &mut Gatherer,
 ) -> Option<(Vec<WaitingWrite>, bool)> {
-    let mut next = Some(queue.recv().await?);
+    let mut next = Some(match held.take() {
+        Some(held) => held,
+        None => queue.recv().await?,
+    });
     gatherer.gather(|| 1 + queue.len() >= MAX_COMMANDS).await;
     let mut group = Vec::with_capacity(MAX_COMMANDS.min(1 + queue.len()));
     let (mut count, mut bytes, mut rewrites, mut keep_alives, mut is_full) = (0, 0, 0, 0, false);
     while let Some(waiting) = next {
+        let is_oversized = waiting.commands.iter().any(Command::is_oversized);
+        if is_oversized && !group.is_empty() {
+            (*held, is_full) = (Some(waiting), true);
+            break;
+        }
         if !waiting.written.is_closed() {
             for command in &waiting.commands {
                 bytes += command.size_bytes();
@@ -115,7 +124,10 @@ async fn next_group(
             group.push(waiting);
         }
         let commands = count - keep_alives + keep_alives / KEEP_ALIVES_PER_COMMAND;
-        is_full = commands >= MAX_COMMANDS || bytes >= ENTRY_BYTES || rewrites >= MAX_REWRITES;
+        is_full = is_oversized
+            || commands >= MAX_COMMANDS
+            || bytes >= ENTRY_BYTES
+            || rewrites >= MAX_REWRITES;
         next = if is_full { None } else { queue.try_recv().ok() };
     }
     gatherer.note(count);
@@ -173,7 +185,7 @@ mod tests {
         let send = |_| send_command(&sender, Command::Write(refresh.clone()));
         let _results: Vec<_> = (0..100).map(send).collect();
         assert_eq!(
-            next_group(&mut queue, &mut Gatherer::default()).await.unwrap().0.len(),
+            next_group(&mut queue, &mut None, &mut Gatherer::default()).await.unwrap().0.len(),
             MAX_REWRITES
         );
     }
@@ -189,9 +201,24 @@ mod tests {
             let _results =
                 Vec::from_iter((0..5000).map(|_| send_command(&sender, command.clone())));
             assert_eq!(
-                next_group(&mut queue, &mut Gatherer::default()).await.unwrap().0.len(),
+                next_group(&mut queue, &mut None, &mut Gatherer::default()).await.unwrap().0.len(),
                 count
             );
+        }
+    }
+
+    #[tokio::test]
+    async fn an_oversized_command_has_an_entry_of_its_own() {
+        let (sender, mut queue) = mpsc::unbounded_channel();
+        let compare = vec![etcd_proto::Compare { key: "k".into(), ..Default::default() }; 129];
+        let txn = mvcc::Command::Txn(etcd_proto::TxnRequest { compare, ..Default::default() });
+        let long = mvcc::Proposal::within(&txn, mvcc::RequestLimits::HIGHEST).unwrap();
+        let long = || send_command(&sender, Command::V3(long.clone()));
+        let _results = [send(&sender), send(&sender), long(), long(), send(&sender)];
+        let (mut held, mut gatherer) = (None, Gatherer::default());
+        for count in [2, 1, 1, 1] {
+            let (group, _) = next_group(&mut queue, &mut held, &mut gatherer).await.unwrap();
+            assert_eq!(group.len(), count);
         }
     }
 
@@ -206,8 +233,9 @@ mod tests {
             }
             results
         };
-        let mut gatherer = Gatherer::default();
-        let (_results, next) = tokio::join!(clients, next_group(&mut queue, &mut gatherer));
+        let (mut held, mut gatherer) = (None, Gatherer::default());
+        let (_results, next) =
+            tokio::join!(clients, next_group(&mut queue, &mut held, &mut gatherer));
         assert_eq!(next.map(|(group, is_full)| (group.len(), is_full)), Some((3, false)));
     }
 }

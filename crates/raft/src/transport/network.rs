@@ -25,6 +25,7 @@ use crate::machine::state::State;
 use crate::machine::state_machine::SnapshotRows;
 use crate::message::{Call, Lane, Reply, SnapshotChunk, SnapshotReply};
 use crate::storage::compaction::Retention;
+use crate::storage::log::CHUNK_BYTES;
 use crate::storage::snapshot::Snapshots;
 use crate::support::lock::lock;
 use crate::support::throttle::Throttle;
@@ -62,6 +63,8 @@ pub struct Way {
     /// openraft keeps a way when its member moves, so this is looked up again after a failure.
     url: Mutex<Arc<str>>,
     lane: Lane,
+    /// What a byte of an oversized message may take. Each timeout doubles it.
+    time_per_byte: Mutex<Duration>,
 }
 
 /// How long a message with entries may take: it waits for the other's disk. When
@@ -69,6 +72,8 @@ pub struct Way {
 const LOG_TIMEOUT: Duration = Duration::from_secs(1);
 /// What a byte of it adds to that.
 const TIME_PER_BYTE: Duration = Duration::from_micros(1);
+/// What it adds at most, for an oversized entry that has timed out before: 1 Mbit/s.
+pub const SLOWEST_TIME_PER_BYTE: Duration = Duration::from_micros(8);
 /// How long a piece of a snapshot may take.
 const CHUNK_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long the last one may take, which installs the snapshot.
@@ -81,7 +86,8 @@ const LONGEST_BACKOFF: Duration = Duration::from_secs(2);
 
 impl Network {
     fn way(&self, to: ReplicaId, member: &Member, lane: Lane) -> Way {
-        Way { network: self.clone(), to, url: Mutex::new(member.peer_url.as_str().into()), lane }
+        let url = Mutex::new(member.peer_url.as_str().into());
+        Way { network: self.clone(), to, url, lane, time_per_byte: TIME_PER_BYTE.into() }
     }
 }
 
@@ -153,7 +159,13 @@ impl Way {
             sleep(MAX_DELAY).await;
         }
         thrifty.note_sent(Instant::now(), &mut append);
-        let response = self.append(call, LOG_TIMEOUT + TIME_PER_BYTE * bytes as u32).await;
+        let is_oversized = bytes > 2 * CHUNK_BYTES;
+        let time_per_byte = if is_oversized { *lock(&self.time_per_byte) } else { TIME_PER_BYTE };
+        let (began, timeout) = (Instant::now(), LOG_TIMEOUT + time_per_byte * bytes as u32);
+        let response = self.append(call, timeout).await;
+        if is_oversized && began.elapsed() > timeout - LOG_TIMEOUT {
+            *lock(&self.time_per_byte) = SLOWEST_TIME_PER_BYTE.min(2 * time_per_byte);
+        }
         thrifty.note_end(Instant::now(), &append, response.as_ref().ok());
         response
     }
