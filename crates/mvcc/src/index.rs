@@ -88,7 +88,7 @@ impl Index {
 }
 
 /// The entries of two ranges that have no key in common, in key order.
-pub fn merge<'a, Value>(
+fn merge<'a, Value>(
     one: impl Iterator<Item = (&'a Key, Value)>,
     other: impl Iterator<Item = (&'a Key, Value)>,
 ) -> impl Iterator<Item = (&'a Key, Value)> {
@@ -167,6 +167,14 @@ impl SharedIndex {
         keys
     }
 
+    /// The keys that the stored deletion of `span` at a position removed, in order.
+    pub fn all_deleted_at(&self, span: Span, position: Position) -> Arc<[Key]> {
+        match span.end {
+            [] => Arc::from([Key::from_slice(span.key)]),
+            _ => self.read().range_deletions.get(&position).cloned().unwrap_or_default(),
+        }
+    }
+
     /// The keys in `within` that the stored deletion of `span` at a position removed, in order.
     pub fn deleted_at(
         &self,
@@ -174,10 +182,7 @@ impl SharedIndex {
         position: Position,
         within: Span,
     ) -> impl Iterator<Item = Key> {
-        let keys = match span.end {
-            [] => Arc::from([Key::from_slice(span.key)]),
-            _ => self.read().range_deletions.get(&position).cloned().unwrap_or_default(),
-        };
+        let keys = self.all_deleted_at(span, position);
         let first = keys.partition_point(|key| &key[..] < within.key);
         let count = keys[first..].partition_point(|key| within.contains(key));
         (first..first + count).map(move |at| keys[at].clone())

@@ -98,6 +98,8 @@ pub struct Machine {
     /// The compacted revisions of published moments, which share them, oldest first.
     pins: VecDeque<Arc<i64>>,
     reclaimed: i64,
+    /// No change before this position leaves anything to reclaim.
+    reclaims_from: Position,
     pass: Option<Pass>,
     bug: Option<Bug>,
 }
@@ -111,6 +113,7 @@ impl Default for Machine {
             counters: Status::default(),
             pins: VecDeque::new(),
             reclaimed: Meta::INITIAL.compacted,
+            reclaims_from: Position::default(),
             pass: None,
             bug: None,
         }
@@ -128,19 +131,34 @@ impl Machine {
         let (index, meta) = (SharedIndex::default(), Meta::load(rows)?);
         index.write().leases = load_leases(rows)?.into_iter().map(|it| (it.id, it)).collect();
         index.write().floor = meta.compacted;
-        for stored in history(rows, Position::default()..Position::after(meta.revision)) {
+        let mut reclaims_from = Position::after(meta.revision);
+        for stored in history(rows, Position::default()..reclaims_from) {
             let stored = stored?;
+            let mut supersedes = true;
             match stored.change()? {
                 Change::Put { key, attributes } => {
-                    index.write().push(key, stored.position, |_| attributes);
+                    index.write().push(key, stored.position, |latest| {
+                        supersedes = latest.version > 0;
+                        attributes
+                    });
                 }
                 Change::Delete { key, end, lease } => {
                     index.delete(Span::new(key, end), lease, stored.position);
                 }
             }
+            if supersedes {
+                reclaims_from = reclaims_from.min(stored.position);
+            }
         }
         let (controls, counters) = (Controls::load(rows)?, self.counters);
-        *self = Machine { index, meta, controls, counters, ..Machine::with_bug(self.bug) };
+        *self = Machine {
+            index,
+            meta,
+            controls,
+            counters,
+            reclaims_from,
+            ..Machine::with_bug(self.bug)
+        };
         if is_planted(self.bug, Bug::RestartLowersRevision) && meta.revision == meta.compacted {
             let index = self.index.read();
             let live = index.live.values().filter_map(|versions| versions.last());
@@ -178,10 +196,12 @@ impl Machine {
         if horizon <= self.reclaimed {
             return Ok(None);
         }
-        let pass = self.pass.get_or_insert_with(|| Pass::new(self.reclaimed, horizon, self.bug));
+        let pass =
+            self.pass.get_or_insert_with(|| Pass::new(self.reclaims_from, horizon, self.bug));
         let writes = pass.step(&self.index, rows)?;
         if let Some(pass) = self.pass.take_if(|pass| pass.is_done()) {
             self.reclaimed = pass.revision;
+            self.reclaims_from = self.reclaims_from.max(Position::start_of(pass.revision));
         }
         Ok(Some(writes))
     }

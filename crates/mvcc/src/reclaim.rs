@@ -3,11 +3,17 @@
 //! A pass first removes obsolete puts, each key's oldest first, and only then the deletions that
 //! hid them. So the rows load to the same readable state wherever a crash or a snapshot cuts the
 //! pass short, and no progress needs to be stored.
+//!
+//! A version becomes obsolete through a later change of its key. So a pass visits only the keys
+//! that the history names since the previous one.
+
+use std::sync::Arc;
 
 use bytes::Bytes;
 use etcd_proto::Error;
 
-use crate::index::{CHUNK_KEYS, Key, SharedIndex, Versions, merge};
+use crate::index::{CHUNK_KEYS, Index, Key, SharedIndex, Versions};
+use crate::key_range::Span;
 use crate::planted::{Bug, is_planted};
 use crate::rows::{Change, Position, RowWrite, Rows, history};
 use crate::work;
@@ -22,11 +28,21 @@ const STEP_BYTES: usize = 256 << 10;
 /// The removal of what precedes one revision.
 pub struct Pass {
     pub revision: i64,
-    /// Where the search for puts continues: a key, and how many of its versions are done.
-    next_key: Option<(Key, usize)>,
+    /// Where the search for changed keys continues.
+    next_change: Option<Position>,
+    changed: Changed,
     /// Where the search for deletions continues.
     next_position: Option<Position>,
     bug: Option<Bug>,
+}
+
+/// The keys of one change.
+#[derive(Default)]
+struct Changed {
+    keys: Arc<[Key]>,
+    /// How many of them are done, and how many versions of the next one.
+    done_keys: usize,
+    done_versions: usize,
 }
 
 #[derive(Default)]
@@ -40,10 +56,10 @@ struct Step {
 }
 
 impl Pass {
-    /// A pass that follows a complete one up to `reclaimed`.
-    pub fn new(reclaimed: i64, revision: i64, bug: Option<Bug>) -> Self {
-        let next_position = Some(Position::start_of(reclaimed));
-        Pass { revision, next_key: Some((Key::new(), 0)), next_position, bug }
+    /// A pass for which no change before `from` leaves anything to do.
+    pub fn new(from: Position, revision: i64, bug: Option<Bug>) -> Self {
+        let from = Some(from.min(Position::start_of(revision)));
+        Pass { revision, next_change: from, changed: Changed::default(), next_position: from, bug }
     }
 
     pub fn is_done(&self) -> bool {
@@ -52,8 +68,9 @@ impl Pass {
 
     pub fn step(&mut self, index: &SharedIndex, rows: &dyn Rows) -> Result<Vec<RowWrite>, Error> {
         let mut step = Step { bug: self.bug, ..Step::default() };
-        if let Some(from) = self.next_key.take() {
-            self.next_key = step.remove_puts(index, from, self.revision);
+        if let Some(from) = self.next_change {
+            self.next_change =
+                step.remove_puts(index, rows, &mut self.changed, from, self.revision)?;
         } else if let Some(from) = self.next_position {
             let end = self.revision + i64::from(is_planted(self.bug, Bug::CompactionDropsDeletes));
             self.next_position = step.remove_deletions(index, rows, from, end)?;
@@ -67,38 +84,69 @@ impl Step {
         self.writes.len() >= STEP_ROWS || self.examined >= STEP_KEYS || self.bytes >= STEP_BYTES
     }
 
-    /// Returns where to continue.
+    /// Returns the position at which to continue, once the keys in `changed` are done.
     fn remove_puts(
         &mut self,
         index: &SharedIndex,
-        (from, mut done): (Key, usize),
+        rows: &dyn Rows,
+        changed: &mut Changed,
+        mut from: Position,
         revision: i64,
-    ) -> Option<(Key, usize)> {
-        let index = &mut *index.write();
-        index.floor = index.floor.max(revision);
-        let (mut emptied, mut next) = (Vec::new(), None);
-        let keys = merge(index.live.range_mut(from.clone()..), index.deleted.range_mut(from..));
-        for (key, versions) in keys {
-            let count = self.prune(key, versions, std::mem::take(&mut done), revision);
-            index.size_bytes -= std::mem::take(&mut self.dropped_value_bytes);
-            if self.is_full() {
-                // Dropping versions moves all later ones, so it waits until the key is done.
-                next = Some((key.clone(), count));
-                break;
+    ) -> Result<Option<Position>, Error> {
+        {
+            let floor = &mut index.write().floor;
+            *floor = revision.max(*floor);
+        }
+        let mut changes = history(rows, from..Position::after(revision));
+        while !self.is_full() {
+            if let Some(key) = changed.keys.get(changed.done_keys) {
+                let done =
+                    self.remove_versions(&mut index.write(), key, changed.done_versions, revision);
+                changed.done_keys += usize::from(done.is_none());
+                changed.done_versions = done.unwrap_or(0);
+                continue;
             }
-            index.version_count -= count as u64;
-            index.size_bytes -= versions[..count].iter().map(|it| it.size_bytes(key)).sum::<u64>();
-            drop_oldest(versions, count);
-            emptied.extend(versions.is_empty().then(|| key.clone()));
+            let Some(stored) = changes.next().transpose()? else {
+                index.write().counts.compact(Position::start_of(revision));
+                return Ok(None);
+            };
+            let keys = match stored.change()? {
+                Change::Put { key, .. } => Arc::from([Key::from_slice(key)]),
+                Change::Delete { key, end, .. } => {
+                    index.all_deleted_at(Span::new(key, end), stored.position)
+                }
+            };
+            *changed = Changed { keys, ..Changed::default() };
+            from = Position { sub: stored.position.sub + 1, ..stored.position };
             self.examined += 1;
+            self.bytes += stored.size_bytes();
         }
-        for key in emptied {
-            index.deleted.remove(&key);
+        Ok(Some(from))
+    }
+
+    /// Continues with a key. Returns how many of its versions are done, unless all are.
+    fn remove_versions(
+        &mut self,
+        index: &mut Index,
+        key: &[u8],
+        done: usize,
+        revision: i64,
+    ) -> Option<usize> {
+        self.examined += 1;
+        let versions = index.live.get_mut(key).or_else(|| index.deleted.get_mut(key))?;
+        let count = self.prune(key, versions, done, revision);
+        index.size_bytes -= std::mem::take(&mut self.dropped_value_bytes);
+        if self.is_full() {
+            // Dropping versions moves all later ones, so it waits until the key is done.
+            return Some(count);
         }
-        if next.is_none() {
-            index.counts.compact(Position::start_of(revision));
+        index.version_count -= count as u64;
+        index.size_bytes -= versions[..count].iter().map(|it| it.size_bytes(key)).sum::<u64>();
+        drop_oldest(versions, count);
+        if versions.is_empty() {
+            index.deleted.remove(key);
         }
-        next
+        None
     }
 
     /// Removes the rows of a key's obsolete versions until the step is full. Takes and returns the

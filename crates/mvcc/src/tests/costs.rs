@@ -77,6 +77,35 @@ fn compaction_moves_each_version_once() {
     assert_eq!(store.machine.moment().status().versions, 2);
 }
 
+#[test]
+fn compaction_visits_only_the_keys_that_have_changed() {
+    for restarts in [false, true] {
+        assert_constant(|count| {
+            let mut store = Store::default();
+            fill(&mut store, "cold/", count, 0);
+            let compact = |store: &mut Store| {
+                fill(store, "hot/", 5, 0);
+                fill(store, "hot/", 5, 0);
+                let revision = store.reader().revision();
+                store.run(Command::Compact(revision)).unwrap();
+            };
+            compact(&mut store);
+            store.reclaim(usize::MAX);
+            compact(&mut store);
+            if restarts {
+                store.restart();
+            }
+            let mut steps = 0;
+            while store.machine.moment().status().reclaimed < store.reader().compacted() {
+                store.reclaim(1);
+                steps += 1;
+            }
+            assert_eq!(store.machine.moment().status().versions, count as u64 + 5);
+            steps
+        });
+    }
+}
+
 /// The work to resume these ranges from the start. Each must have `events` events.
 fn resume(store: Store, ranges: impl Iterator<Item = (String, String)>, events: usize) -> usize {
     let mut member = Member { store, ..Member::new(Limits::default()) };
