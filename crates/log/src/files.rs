@@ -1,12 +1,13 @@
 //! The files that a log lies in: real ones, or simulated ones that fail.
 
 use std::fs;
-use std::io;
+use std::io::{self, IoSliceMut};
 use std::os::unix::fs::{FileExt, MetadataExt, OpenOptionsExt, fchown};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use rustix::fs::{Advice, FallocateFlags, IFlags};
+use rustix::io::{Errno, ReadWriteFlags, preadv2};
 
 use crate::planted::Bug;
 
@@ -50,6 +51,12 @@ pub trait File: Send + Sync + 'static {
 
     /// Fills a buffer from the bytes at an offset.
     fn read_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<()>;
+
+    /// As [`File::read_at`], but returns false rather than wait for the disk, where that is known.
+    #[doc(hidden)]
+    fn read_cached_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<bool> {
+        self.read_at(buffer, offset).map(|()| true)
+    }
 
     /// Tells that a range will be read soon. It does not wait, and may do nothing.
     fn prefetch(&self, _offset: u64, _bytes: u64) {}
@@ -155,6 +162,15 @@ impl File for fs::File {
 
     fn read_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<()> {
         self.read_exact_at(buffer, offset)
+    }
+
+    fn read_cached_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<bool> {
+        match preadv2(self, &mut [IoSliceMut::new(buffer)], offset, ReadWriteFlags::NOWAIT) {
+            Ok(bytes) => Ok(bytes == buffer.len()),
+            Err(Errno::AGAIN) => Ok(false),
+            // Not every file system can. What else is wrong shows by reading.
+            Err(_) => self.read_exact_at(buffer, offset).map(|()| true),
+        }
     }
 
     fn prefetch(&self, offset: u64, bytes: u64) {

@@ -7,14 +7,15 @@
 
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
-use std::ops::Bound;
+use std::collections::btree_map::Entry;
+use std::ops::{Bound, Range};
 use std::sync::Arc;
 
 use crate::key::IndexKey;
 use crate::record::{Change, RECORD_BYTES};
 
 /// Where a record is.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, Debug)]
 pub struct Place {
     /// The number of the segment.
     pub segment: u32,
@@ -22,6 +23,20 @@ pub struct Place {
     pub offset: u32,
     /// How long it is, counting bytes that it refers to as if it contained them.
     pub bytes: u32,
+    /// The oldest segment that may hold a put of its key since that was last absent; 0 if unknown.
+    since: u32,
+}
+
+impl Place {
+    pub fn new(segment: u32, offset: u32, bytes: u32) -> Place {
+        Place { segment, offset, bytes, since: 0 }
+    }
+}
+
+impl PartialEq for Place {
+    fn eq(&self, other: &Place) -> bool {
+        (self.segment, self.offset, self.bytes) == (other.segment, other.offset, other.bytes)
+    }
 }
 
 /// The space and key of a record, and where it is.
@@ -115,16 +130,26 @@ impl Index {
         }
     }
 
-    /// Notes a change whose record is at a place.
-    pub fn apply(&mut self, change: &Change<'_>, place: Place, garbage: &mut Garbage) {
+    /// Notes a change whose record is at a place. For the removal of one key, returns the segments
+    /// that may hold the puts which it cancels.
+    pub fn apply(
+        &mut self,
+        change: &Change<'_>,
+        place: Place,
+        garbage: &mut Garbage,
+    ) -> Option<Range<u32>> {
         match *change {
-            Change::Put { space, key, .. } => self.replace(space, key, Some(place)),
-            Change::Remove { space, key } => self.replace(space, key, None),
+            Change::Put { space, key, .. } => drop(self.replace(space, key, Some(place))),
+            Change::Remove { space, key } => {
+                let removed = self.replace(space, key, None);
+                return Some(removed.map_or(0..0, |put| put.since..put.segment + 1));
+            }
             Change::RemoveBefore { space, key } => {
                 garbage.places.extend(self.remove_before(space, key));
             }
             Change::Drop { space } => garbage.places.extend(self.drop_space(space)),
         }
+        None
     }
 
     /// Completes a commit that had garbage.
@@ -135,18 +160,27 @@ impl Index {
         }
     }
 
-    fn replace(&mut self, space: u32, key: &[u8], place: Option<Place>) {
+    fn replace(&mut self, space: u32, key: &[u8], place: Option<Place>) -> Option<Place> {
         let places = self.spaces.entry(space).or_default();
         let before = match place {
             Some(place) => {
                 *self.live_bytes.entry(place.segment).or_default() += u64::from(place.bytes);
                 self.key_bytes += key.len() as u64;
-                places.insert(key.into(), place)
+                match places.entry(key.into()) {
+                    Entry::Occupied(mut it) => {
+                        Some(it.insert(Place { since: it.get().since, ..place }))
+                    }
+                    Entry::Vacant(it) => {
+                        it.insert(Place { since: place.segment, ..place });
+                        None
+                    }
+                }
             }
             None => places.remove(key),
         };
         self.views.values_mut().for_each(|view| view.note(space, key, before));
         before.iter().for_each(|before| self.forget(key, *before));
+        before
     }
 
     fn remove_before(&mut self, space: u32, key: &[u8]) -> Option<Arc<Places>> {
@@ -181,7 +215,7 @@ impl Index {
         let key = IndexKey::from(key);
         let stored = self.spaces.get_mut(&space).and_then(|places| places.get_mut(&key));
         let stored = stored.expect("only records that count are written again");
-        let before = std::mem::replace(stored, place);
+        let before = std::mem::replace(stored, Place { since: stored.since, ..place });
         *self.live_bytes.entry(place.segment).or_default() += u64::from(place.bytes);
         self.key_bytes += key.len() as u64;
         self.forget(&key, before);
@@ -364,7 +398,8 @@ impl Builder {
             Change::Remove { space, key } => (space, key, None),
             Change::RemoveBefore { space, .. } | Change::Drop { space } => {
                 self.merge(space);
-                return self.index.apply(change, place, &mut Garbage::default());
+                self.index.apply(change, place, &mut Garbage::default());
+                return;
             }
         };
         let pending = self.pending.entry(space).or_default();
@@ -439,7 +474,7 @@ mod tests {
                         2..60 => Change::Remove { space, key },
                         _ => Change::Put { space, key, value: &[] },
                     };
-                    let place = Place { segment, offset, bytes: 10 + offset };
+                    let place = Place::new(segment, offset, 10 + offset);
                     let mut garbage = Garbage::default();
                     applied.apply(&change, place, &mut garbage);
                     applied.subtract(garbage.free().unwrap_or_default());

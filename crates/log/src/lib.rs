@@ -35,9 +35,9 @@
 //!
 //! # Cleaning
 //!
-//! When the log takes more than twice its live data, a segment is emptied: its live records
-//! are written again at the end. The file is then filled with zeros and becomes a later
-//! segment. Writers are slowed while cleaning is behind.
+//! When the log holds too much garbage, a segment is emptied: its live records are written again
+//! at the end. The file is then filled with zeros and becomes a later segment. Writers are slowed
+//! while cleaning is behind.
 //!
 //! # Layouts
 //!
@@ -54,6 +54,7 @@
 //!   second while the log is open.
 //! - A disk that acknowledges a sync and forgets it.
 
+mod cold;
 mod deletes;
 mod error;
 mod files;
@@ -79,6 +80,8 @@ mod throttle;
 mod upkeep;
 mod worker;
 
+#[doc(hidden)]
+pub use cold::without_waiting;
 pub use error::{Damage, Error};
 pub use files::{Directory, File, RealDirectory, create_private, inherit_owner};
 pub use log::{Log, Usage, View};

@@ -14,10 +14,10 @@ use bytes::Bytes;
 use crate::error::Error;
 use crate::files::Directory;
 use crate::frame::SECTOR;
-use crate::index::ViewId;
+use crate::index::{Index, ViewId};
 use crate::manifest::{self, Manifest};
 use crate::readable::Readable;
-use crate::record::Change;
+use crate::record::{Change, RECORD_BYTES};
 use crate::recovery::{self, Reading, Recovered, TornTail};
 use crate::shared::{Durability, NoRoom, Pair, Shared, State, Work};
 use crate::throttle::Throttle;
@@ -26,6 +26,9 @@ use crate::worker::Worker;
 
 /// What deletes leave of the reserve: half of it, and a margin for those in flight.
 const KEPT_BY_DELETES_BYTES: u64 = RESERVE_BYTES / 2 + RESERVE_BYTES / 8;
+
+/// Writers are quiet if they commit less than this part of a segment between two marks.
+const QUIET_SHARE: u64 = 1024;
 
 /// A log that is open. Clones share it; any thread may read and write.
 #[derive(Clone)]
@@ -63,6 +66,9 @@ impl Log {
             sizes: segments.iter().map(|(number, found)| (*number, found.sizes)).collect(),
             cleaning: None,
             idle_marks: 0,
+            quiet_marks: 0,
+            committed_bytes: 0,
+            cleans_upto: None,
             throttle: Throttle::new(manifest.segment_bytes),
             segments: segments.into_iter().map(|(number, found)| (number, found.file)).collect(),
             unindexed,
@@ -177,12 +183,20 @@ impl Log {
             state.idle_marks = 0;
             let appended = state.append(changes, &matches, self.shared.dimensions());
             if let Ok((_, places)) = &appended {
-                let records = || changes.iter().zip(places);
-                self.shared.publish(&state, |index, garbage| {
-                    index.begin_commit(garbage);
-                    records().for_each(|(change, place)| index.apply(change, *place, garbage));
-                });
-                records().for_each(|(change, place)| offers.add(change, *place, parts));
+                let records = (changes, &places[..]);
+                self.shared.publish_appended(
+                    &mut state,
+                    records,
+                    Index::begin_commit,
+                    Index::apply,
+                );
+                for (change, place) in changes.iter().zip(places) {
+                    offers.add(change, *place, parts);
+                    state.committed_bytes += u64::from(place.bytes);
+                }
+                if state.committed_bytes > u64::from(self.shared.segment_bytes) / QUIET_SHARE {
+                    state.quiet_marks = 0;
+                }
             }
             let is_room_due = state.room_bytes(&self.shared) < state.ahead_bytes(&self.shared) / 2;
             drop(state);
@@ -209,7 +223,7 @@ impl Log {
     /// Whether deletes may write so many bytes now, even if the disk [is full](Log::is_full).
     /// They leave enough for the cleaning in progress and for what cannot be refused.
     pub fn has_space_for_deletes(&self, bytes: u64) -> bool {
-        let free_bytes = self.shared.directory.free_bytes().unwrap_or(u64::MAX);
+        let free_bytes = self.free_bytes();
         let state = self.shared.lock();
         let live_bytes_in = |segment| self.shared.readable().index.live_bytes_in(segment);
         let copied_bytes = state.cleaning.map_or(0, live_bytes_in);
@@ -222,6 +236,38 @@ impl Log {
     /// kept for deletes and what cannot be refused.
     pub fn is_full(&self) -> bool {
         self.shared.is_full.load(Ordering::Relaxed)
+    }
+
+    /// The space that is left on the disk.
+    #[doc(hidden)]
+    pub fn free_bytes(&self) -> u64 {
+        self.shared.directory.free_bytes().unwrap_or(u64::MAX)
+    }
+
+    /// Whether little was committed for some seconds. The log is then cleaned thoroughly.
+    #[doc(hidden)]
+    pub fn is_resting(&self) -> bool {
+        self.shared.lock().is_resting()
+    }
+
+    /// Has what is written so far cleaned thoroughly, however busy writers are.
+    #[doc(hidden)]
+    pub fn defragment(&self) {
+        let mut state = self.shared.lock();
+        state.cleans_upto = Some(state.segment);
+        self.worker.iter().for_each(|worker| worker.wake());
+    }
+
+    /// Whether [`Log::defragment`] is still at work.
+    #[doc(hidden)]
+    pub fn is_defragmenting(&self) -> bool {
+        self.shared.lock().cleans_upto.is_some()
+    }
+
+    /// What its segments and their index files take, without the space prepared for later writes.
+    #[doc(hidden)]
+    pub fn allocated_bytes(&self) -> u64 {
+        self.shared.lock().sizes.values().map(|it| it.used_bytes + it.index_bytes).sum()
     }
 
     /// Whether files in another directory take the same space.
@@ -376,6 +422,24 @@ impl View {
         let readable = self.shared.readable();
         let found = readable.index.range(Some(*self.id), space, bounds);
         found.take(limit).map(|(key, _)| key.to_vec()).collect()
+    }
+
+    /// Gives `visit` the keys from `from` on, in order, with the lengths of their values. Reads
+    /// nothing from the disk.
+    #[doc(hidden)]
+    pub fn sizes(&self, space: u32, from: &[u8], mut visit: impl FnMut(&[u8], usize)) {
+        /// A commit may have to wait for so many keys.
+        const LOCKED_KEYS: usize = 1024;
+        let mut next = Some(from.to_vec());
+        while let Some(from) = next {
+            let readable = self.shared.readable();
+            let bounds = (Bound::Included(&from[..]), Bound::Unbounded);
+            let mut found = readable.index.range(Some(*self.id), space, bounds);
+            for (key, place) in found.by_ref().take(LOCKED_KEYS) {
+                visit(key, place.bytes as usize - RECORD_BYTES - key.len());
+            }
+            next = found.next().map(|(key, _)| key.to_vec());
+        }
     }
 
     /// The pair with the highest key.

@@ -1,11 +1,13 @@
 //! Reads of an open log: records are found under the shared lock, and read without it.
 
 use std::borrow::Cow;
+use std::cell::Cell;
 use std::ops::Bound;
 use std::sync::RwLockReadGuard;
 
 use bytes::{Bytes, BytesMut};
 
+use crate::cold;
 use crate::error::Error;
 use crate::index::{Place, ViewId};
 use crate::readable::{Readable, Source};
@@ -113,7 +115,7 @@ impl Shared {
     fn value(&self, readable: Guard<'_>, place: Place) -> Result<Vec<u8>, Error> {
         let source = readable.source(place);
         drop(readable);
-        self.reader(&source).value(place).map_err(|error| self.fail(error))
+        self.reader(&source, &|| ()).value(place).map_err(|error| self.fail_read(error))
     }
 
     /// The same for numbered puts, whose values `take` gets in any order.
@@ -128,12 +130,25 @@ impl Shared {
         let segments = puts.chunk_by(|one, other| one.0.segment == other.0.segment);
         let segments = Vec::from_iter(segments.map(|it| (it, readable.source(it[it.len() - 1].0))));
         drop(readable);
-        segments.iter().try_for_each(|(puts, source)| {
-            self.reader(source).values(puts, buffer, &mut take).map_err(|error| self.fail(error))
-        })
+        // At the first miss, the disk gets all requests at once.
+        let has_missed = Cell::new(false);
+        let prefetch = || {
+            for (puts, source) in segments.iter().filter(|_| !has_missed.get()) {
+                puts.iter().for_each(|(place, _)| source.prefetch(*place));
+            }
+            has_missed.set(true);
+        };
+        let read = segments.iter().try_for_each(|(puts, source)| {
+            self.reader(source, &prefetch).values(puts, buffer, &mut take)
+        });
+        read.map_err(|error| self.fail_read(error))
     }
 
-    fn reader<'a>(&'a self, source: &'a Source) -> SegmentReader<'a> {
-        SegmentReader { directory: &*self.directory, source }
+    fn reader<'a>(&'a self, source: &'a Source, on_miss: &'a dyn Fn()) -> SegmentReader<'a> {
+        SegmentReader { directory: &*self.directory, source, on_miss }
+    }
+
+    fn fail_read(&self, error: Error) -> Error {
+        if cold::has_given_up() { error } else { self.fail(error) }
     }
 }

@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::io;
 use std::sync::{Arc, RwLock, RwLockReadGuard, RwLockWriteGuard};
 
+use crate::cold;
 use crate::files::File;
 use crate::index::{Index, Place};
 
@@ -67,12 +68,22 @@ impl Source {
         Source { file, unwritten: Vec::new() }
     }
 
-    /// Fills a buffer. What follows the last record is unspecified.
-    pub fn read_at(&self, buffer: &mut [u8], offset: u32) -> io::Result<()> {
+    /// Has the disk begin to read a record.
+    pub fn prefetch(&self, place: Place) {
+        self.file.prefetch(place.offset.into(), place.bytes.into());
+    }
+
+    /// Fills a buffer, and calls `on_miss` before it waits for the disk. What follows the last
+    /// record is unspecified.
+    pub fn read_at(&self, buffer: &mut [u8], offset: u32, on_miss: &dyn Fn()) -> io::Result<()> {
         let distance = |frame: &FrameBytes| frame.offset.saturating_sub(offset) as usize;
         let in_file = self.unwritten.first().map_or(usize::MAX, |it| distance(it));
         let in_file = in_file.min(buffer.len());
-        if in_file > 0 {
+        if in_file > 0 && !self.file.read_cached_at(&mut buffer[..in_file], offset.into())? {
+            on_miss();
+            if cold::gives_up() {
+                return Err(io::ErrorKind::WouldBlock.into());
+            }
             self.file.read_at(&mut buffer[..in_file], offset.into())?;
         }
         for frame in &self.unwritten {

@@ -22,6 +22,8 @@ const MAX_RUN_BYTES: u32 = 64 << 10;
 pub struct SegmentReader<'a> {
     pub directory: &'a dyn Directory,
     pub source: &'a Source,
+    /// Called before it waits for the disk.
+    pub on_miss: &'a dyn Fn(),
 }
 
 impl SegmentReader<'_> {
@@ -101,7 +103,7 @@ impl SegmentReader<'_> {
 
     fn read(&self, place: Place, buffer: &mut [u8], offset: u32) -> Result<(), Error> {
         let failed = |why| self.damaged(place, offset, format!("reading a record failed: {why}"));
-        self.source.read_at(buffer, offset).map_err(failed)
+        self.source.read_at(buffer, offset, self.on_miss).map_err(failed)
     }
 
     fn mismatch(&self, place: Place) -> Error {

@@ -90,6 +90,12 @@ impl<'a> Change<'a> {
         Self::write_parts((REFERRING, space, key, &reference.encode()), to, segment, offset);
     }
 
+    /// Writes a removal for an index file, with a note in place of a value. Readers ignore it.
+    pub(crate) fn write_noted(&self, note: &[u8], to: &mut Vec<u8>) {
+        let (kind, space, key, _) = self.parts();
+        Self::write_parts((kind, space, key, note), to, 0, 0);
+    }
+
     fn write_parts(parts: (u8, u32, &[u8], &[u8]), to: &mut Vec<u8>, segment: u32, offset: u32) {
         let (kind, space, key, value) = parts;
         let key_bytes = u16::try_from(key.len()).expect("a key has at most 65,535 bytes");

@@ -308,7 +308,7 @@ impl Recovered {
             self.unindexed.entry(expected.segment).or_insert(Unindexed::new(size_bytes));
         let scan = segment::scan(file, size_bytes, &mut expected, |change, place| {
             index.push(change, place);
-            unindexed.push(change, place);
+            unindexed.push(change, place, None);
         });
         unindexed.scan = scan.map_err(|(offset, mut why)| {
             if offset > 0 {

@@ -123,7 +123,7 @@ pub fn scan(
         let body = &frame[HEADER_BYTES..HEADER_BYTES + header.body_bytes as usize];
         let is_known = record::for_each(body, |offset, length, change| {
             let offset = (at + HEADER_BYTES + offset) as u32;
-            visit(&change, Place { segment, offset, bytes: length as u32 });
+            visit(&change, Place::new(segment, offset, length as u32));
         });
         if !is_known {
             return Err((at as u32, "the frame contains an unknown record format".into()));

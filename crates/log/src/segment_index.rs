@@ -16,9 +16,13 @@
 //! | 24..36 | the frame before its first one: sequence number, sum |
 //! | 36..48 | its last frame: the same |
 //! | 48.. | for each record: offset, length, and the record with an empty value |
+//!
+//! The removal of one key may have eight bytes as its value: the range of the segments that may
+//! hold the puts which it cancels. Once they are gone, no [deletes file](crate::deletes) needs it.
 
 use std::collections::BTreeMap;
 use std::io;
+use std::ops::Range;
 
 use crate::files::{Directory, File};
 use crate::frame::MAX_SEQUENCE;
@@ -63,10 +67,10 @@ impl Unindexed {
         }
     }
 
-    /// Notes the next change in the segment.
-    pub fn push(&mut self, change: &Change<'_>, place: Place) {
+    /// Notes the next change in the segment, and where the puts are that it cancels, if that is known.
+    pub fn push(&mut self, change: &Change<'_>, place: Place, cancelled: Option<Range<u32>>) {
         let Change::Put { space, key, .. } = *change else {
-            return write_record(&mut self.removals, change, place);
+            return write_record(&mut self.removals, change, place, cancelled);
         };
         let Some(puts) = &mut self.puts else { return };
         puts.push((space, key.into(), place));
@@ -74,6 +78,17 @@ impl Unindexed {
         if self.put_bytes > self.max_put_bytes {
             (self.puts, self.put_bytes) = (None, 0);
         }
+    }
+
+    /// Keeps only the removals that may cancel a put in a segment that `remains`.
+    pub fn retain_removals(&mut self, remains: impl Fn(Range<u32>) -> bool) {
+        let mut kept = Vec::new();
+        for (change, place, cancelled) in records(&self.removals, 0) {
+            if cancelled.is_none_or(&remains) {
+                write_record(&mut kept, &change, place, None);
+            }
+        }
+        self.removals = kept;
     }
 
     /// The sizes of the segment so far.
@@ -107,10 +122,34 @@ pub fn limit_memory(unindexed: &mut BTreeMap<u32, Unindexed>, segment_bytes: u32
     }
 }
 
-fn write_record(to: &mut Vec<u8>, change: &Change<'_>, place: Place) {
+fn write_record(
+    to: &mut Vec<u8>,
+    change: &Change<'_>,
+    place: Place,
+    cancelled: Option<Range<u32>>,
+) {
     to.extend_from_slice(&place.offset.to_le_bytes());
     to.extend_from_slice(&place.bytes.to_le_bytes());
-    change.write(to, 0, 0);
+    match cancelled {
+        Some(it) => change.write_noted([it.start, it.end].map(u32::to_le_bytes).as_flattened(), to),
+        None => change.write(to, 0, 0),
+    }
+}
+
+/// Reads what [`write_record`] wrote. Values are empty.
+fn records(
+    mut bytes: &[u8],
+    segment: u32,
+) -> impl Iterator<Item = (Change<'_>, Place, Option<Range<u32>>)> {
+    std::iter::from_fn(move || {
+        let (place, rest) = bytes.split_at_checked(8)?;
+        let (change, length) = Change::read(rest)?;
+        let note = &rest[change.size_bytes()..length];
+        let cancelled = (note.len() == 8).then(|| u32_at(note, 0)..u32_at(note, 4));
+        bytes = &rest[length..];
+        let place = Place::new(segment, u32_at(place, 0), u32_at(place, 4));
+        Some((change, place, cancelled.filter(|it| it.start <= it.end)))
+    })
 }
 
 /// Writes an index file piece by piece. The header is last: until then the file does not count.
@@ -152,7 +191,7 @@ impl Writer {
     /// Adds the next put, which is without its value.
     pub fn push(&mut self, change: &Change<'_>, place: Place) {
         self.records.drain(..std::mem::take(&mut self.written));
-        write_record(&mut self.records, change, place);
+        write_record(&mut self.records, change, place, None);
     }
 
     /// What is in memory alone.
@@ -233,16 +272,17 @@ impl Indexed {
         }
     }
 
-    /// The records in their order. Values are empty.
+    /// What cleaning needs to know of the segment.
+    pub fn content(&self, segment_bytes: u32) -> Unindexed {
+        let mut content = Unindexed { scan: self.scan, ..Unindexed::new(segment_bytes) };
+        for (change, place, cancelled) in records(&self.bytes[HEADER_BYTES..], self.segment) {
+            content.push(&change, place, cancelled);
+        }
+        content
+    }
+
     fn records(&self) -> impl Iterator<Item = (Change<'_>, Place)> {
-        let mut at = HEADER_BYTES;
-        std::iter::from_fn(move || {
-            let (place, rest) = self.bytes[at..].split_at_checked(8)?;
-            let (offset, bytes) = (u32_at(place, 0), u32_at(place, 4));
-            let (change, length) = Change::read(rest)?;
-            at += 8 + length;
-            Some((change, Place { segment: self.segment, offset, bytes }))
-        })
+        records(&self.bytes[HEADER_BYTES..], self.segment).map(|(change, place, _)| (change, place))
     }
 }
 

@@ -5,6 +5,7 @@
 //! so already: one write and one sync for all who wait.
 
 use std::collections::{BTreeMap, VecDeque};
+use std::ops::Range;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize};
 use std::sync::{
     Arc, Condvar, Mutex, MutexGuard, OnceLock, RwLock, RwLockReadGuard, RwLockWriteGuard,
@@ -94,6 +95,11 @@ pub struct State {
     pub throttle: Throttle,
     /// How often the manifest was marked since the last commit.
     pub idle_marks: u8,
+    /// How often it was marked since writers were last busy, and what they wrote since the last mark.
+    pub quiet_marks: u8,
+    pub committed_bytes: u64,
+    /// Thorough cleaning was requested, for the segments up to this one.
+    pub cleans_upto: Option<u32>,
     /// Those that wait for their index files.
     pub unindexed: BTreeMap<u32, Unindexed>,
     /// Those that are not durable yet, oldest first. Only the last one may be open.
@@ -131,7 +137,7 @@ pub struct NoRoom;
 
 impl State {
     /// Adds changes to the end of the log, in memory, and gives their frame and their places.
-    /// [Publish](Shared::publish) them before releasing the state.
+    /// [Publish](Shared::publish) them and add them to `unindexed` before releasing the state.
     pub fn append(
         &mut self,
         changes: &[Change<'_>],
@@ -174,7 +180,7 @@ impl State {
         let frame = self.frames.back_mut().expect("there is one now");
         frame.bytes.write().reserve(size_bytes + SECTOR);
         let mut places = Vec::with_capacity(changes.len());
-        let unindexed = self.unindexed.entry(segment).or_insert(Unindexed::new(segment_bytes));
+        self.unindexed.entry(segment).or_insert(Unindexed::new(segment_bytes));
         let mut matches = matches.iter().filter(|it| it.segment == segment).peekable();
         for (number, change) in changes.iter().enumerate() {
             // Locked for each record, because readers may want the earlier ones.
@@ -184,10 +190,9 @@ impl State {
                 Some(it) => change.write_referring(&it.reference, bytes, segment, offset),
                 None => change.write(bytes, segment, offset),
             }
-            let place = Place { segment, offset, bytes: change.size_bytes() as u32 };
+            let place = Place::new(segment, offset, change.size_bytes() as u32);
             frame.size_bytes = bytes.len();
             places.push(place);
-            unindexed.push(change, place);
         }
         Ok((frame.sequence, places))
     }
@@ -260,6 +265,11 @@ impl State {
     pub fn is_idle(&self) -> bool {
         self.idle_marks >= 2
     }
+
+    /// Whether little was committed for several periodic marks.
+    pub fn is_resting(&self) -> bool {
+        self.quiet_marks >= 4
+    }
 }
 
 impl Shared {
@@ -289,6 +299,24 @@ impl Shared {
         if let Some(removed) = garbage.free() {
             self.readable_mut(state).index.subtract(removed);
         }
+    }
+
+    /// Publishes appended changes, and notes them for the index file. `enter` is as [`Index::apply`].
+    pub fn publish_appended(
+        &self,
+        state: &mut State,
+        (changes, places): (&[Change<'_>], &[Place]),
+        prepare: fn(&mut Index, &mut Garbage),
+        enter: impl Fn(&mut Index, &Change<'_>, Place, &mut Garbage) -> Option<Range<u32>>,
+    ) {
+        let mut unindexed = state.unindexed.remove(&state.segment).expect("the segment is active");
+        self.publish(state, |index, garbage| {
+            prepare(index, garbage);
+            for (change, place) in changes.iter().zip(places) {
+                unindexed.push(change, *place, enter(index, change, *place, garbage));
+            }
+        });
+        state.unindexed.insert(state.segment, unindexed);
     }
 
     /// Frees what views that have ended kept. The next commit would, but may be far off.

@@ -96,8 +96,8 @@ pub enum Done {
     Blocked,
     /// One step of some.
     Step,
-    /// One of many that are due at once: the log takes more space than it should, or than
-    /// there is.
+    /// One that the next may follow at once: the log takes more space than it should or than
+    /// there is, or nobody writes.
     UrgentStep,
 }
 
@@ -161,6 +161,8 @@ impl Upkeep {
         self.shared.lock().throttle.set(is_behind);
         match done? {
             _ if is_behind => Ok(Done::UrgentStep),
+            // No writer needs the pauses.
+            Done::Step if self.shared.lock().is_idle() => Ok(Done::UrgentStep),
             Done::Nothing | Done::Blocked if room != Ok(Done::Nothing) => room,
             done => Ok(done),
         }
@@ -342,6 +344,7 @@ impl Upkeep {
     pub fn mark_periodically(&mut self) -> Result<(), Error> {
         let mut state = self.shared.lock();
         state.idle_marks = state.idle_marks.saturating_add(1);
+        (state.quiet_marks, state.committed_bytes) = (state.quiet_marks.saturating_add(1), 0);
         drop(state);
         self.mark()
     }

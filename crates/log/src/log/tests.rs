@@ -28,3 +28,48 @@ fn reads_complete_while_a_writer_and_another_reader_hold_their_locks() {
     });
     is_done.recv_timeout(Duration::from_secs(60)).unwrap();
 }
+
+/// A file of which nothing is in memory. It counts the ranges that are prefetched.
+struct Cold(Arc<dyn crate::File>, Arc<AtomicUsize>);
+
+impl crate::File for Cold {
+    fn size_bytes(&self) -> io::Result<u64> {
+        self.0.size_bytes()
+    }
+    fn read_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<()> {
+        assert_eq!(self.1.load(Ordering::Relaxed), 3, "all are requested before the first wait");
+        self.0.read_at(buffer, offset)
+    }
+    fn read_cached_at(&self, _: &mut [u8], _: u64) -> io::Result<bool> {
+        Ok(false)
+    }
+    fn prefetch(&self, _: u64, _: u64) {
+        self.1.fetch_add(1, Ordering::Relaxed);
+    }
+    fn write_at(&self, bytes: &[u8], offset: u64) -> io::Result<()> {
+        self.0.write_at(bytes, offset)
+    }
+    fn clear(&self, offset: u64, bytes: u64) -> io::Result<()> {
+        self.0.clear(offset, bytes)
+    }
+    fn sync(&self) -> io::Result<()> {
+        self.0.sync()
+    }
+}
+
+#[test]
+fn cold_values_are_requested_together_and_may_be_given_up() {
+    let (log, _) = Log::open(SimulatedDirectory::default(), 8 << 10, 1).unwrap();
+    let keys: [&[u8]; 3] = [b"a", b"b", b"c"];
+    for key in keys {
+        log.commit(&[Change::Put { space: 0, key, value: &[7; 5000] }], Durability::Now).unwrap();
+    }
+    assert!(crate::without_waiting(|| log.get(0, b"a")).is_some());
+    let prefetched = Arc::new(AtomicUsize::new(0));
+    for file in log.shared.readable_mut(&log.shared.lock()).files.values_mut() {
+        *file = Arc::new(Cold(file.clone(), prefetched.clone()));
+    }
+    assert!(crate::without_waiting(|| log.get(0, b"a")).is_none());
+    let values = log.view().get_many(0, &keys).unwrap();
+    assert_eq!(values, vec![Some(Bytes::from_static(&[7; 5000])); 3]);
+}

@@ -9,7 +9,7 @@ use super::stage::{Cleaning, Stage};
 use super::{Done, RESERVE_BYTES, Search, Upkeep};
 use crate::error::{Damage, Error};
 use crate::frame::{HEADER_BYTES, PHYSICAL_SECTOR};
-use crate::index::Put;
+use crate::index::{Garbage, Index, Put};
 use crate::planted::Bug;
 use crate::record::Change;
 use crate::segment::{self, Expected};
@@ -58,6 +58,7 @@ impl Upkeep {
             free_bytes,
             is_upgraded: self.manifest.is_upgraded,
             is_idle: state.is_idle(),
+            thorough_upto: if state.is_resting() { Some(u32::MAX) } else { state.cleans_upto },
             has_spare: self.spare.is_some(),
             has_cleaned_oldest: self.has_cleaned_oldest,
         }
@@ -90,7 +91,12 @@ impl Upkeep {
         let Some(segment) = census.choose() else {
             // Who still needs it asks again.
             self.shared.wanted_bytes.store(0, Ordering::Relaxed);
-            return self.seal_if_due(census);
+            let requested = census.thorough_upto;
+            let done = self.seal_if_due(census)?;
+            if done == Done::Nothing {
+                self.shared.lock().cleans_upto.take_if(|upto| Some(*upto) <= requested);
+            }
+            return Ok(done);
         };
         if self.indexing.as_ref().is_some_and(|indexing| indexing.search.segment == segment) {
             return self.make_index_file();
@@ -150,7 +156,7 @@ impl Upkeep {
         Ok(Done::Step)
     }
 
-    /// Ends the active segment early if a full disk needs it cleaned.
+    /// Ends the active segment early if it is to be cleaned.
     fn seal_if_due(&mut self, census: Census) -> Result<Done, Error> {
         // The room in the active segment is lost, and the next one needs its own.
         let Some(available_bytes) = self.free_bytes().checked_sub(RESERVE_BYTES / 4) else {
@@ -174,10 +180,7 @@ impl Upkeep {
         let remembered = self.shared.lock().unindexed.get(&segment).cloned();
         remembered.or_else(|| {
             let file = segment_index::read(&*self.shared.directory, self.shared.log_id, segment)?;
-            let mut content = Unindexed::new(self.shared.segment_bytes);
-            file.replay(|change, place| content.push(change, place));
-            content.scan = file.scan;
-            Some(content)
+            Some(file.content(self.shared.segment_bytes))
         })
     }
 
@@ -189,7 +192,7 @@ impl Upkeep {
         drop(state);
         let mut content = Unindexed::new(segment_bytes);
         let mut expected = Expected { log_id, segment, before: None, bug: None };
-        let visit = |change: &Change<'_>, place| content.push(change, place);
+        let visit = |change: &Change<'_>, place| content.push(change, place, None);
         let (offset, why) = match segment::scan(&*file, segment_bytes, &mut expected, visit) {
             Ok(scan) if u64::from(scan.end) == sizes.used_bytes => {
                 content.scan = scan;
@@ -235,7 +238,8 @@ impl Upkeep {
         let sequence = self.append_copies(&chosen, &values)?;
         let mut state = self.shared.lock();
         state.throttle.note_copied(chosen.iter().map(|(.., place)| u64::from(place.bytes)).sum());
-        let may_wait = self.is_urgent && state.unwritten_bytes() < URGENT_SYNC_BYTES;
+        let may_wait =
+            (self.is_urgent || state.is_idle()) && state.unwritten_bytes() < URGENT_SYNC_BYTES;
         drop(state);
         if may_wait || self.shared.directory.bug() == Some(Bug::RemovedTooEarly) {
             return Ok(());
@@ -255,9 +259,11 @@ impl Upkeep {
             drop(readable);
             let appended = state.append(&changes, &[], self.shared.dimensions());
             if let Ok((_, places)) = &appended {
-                self.shared.publish(&state, |index, _| {
-                    changes.iter().zip(places).for_each(|(put, place)| index.relocate(put, *place));
-                });
+                let relocate = |index: &mut Index, put: &Change<'_>, place, _: &mut Garbage| {
+                    index.relocate(put, place);
+                    None
+                };
+                self.shared.publish_appended(&mut state, (&changes, places), |_, _| (), relocate);
             }
             drop(state);
             match appended {

@@ -4,6 +4,9 @@
 //! policy of Rosenblum and Ousterhout, *The Design and Implementation of a Log-Structured File
 //! System*). Deletes can only be dropped from the oldest segment, which therefore gets every
 //! second turn once deletes files pile up.
+//!
+//! Under load, garbage may reach half the live data. While the log rests, or on request, it is
+//! cleaned *thoroughly*: every segment goes of which an eighth is garbage.
 
 use crate::segment_index::Sizes;
 
@@ -53,6 +56,8 @@ pub struct Census {
     /// Whether segments other than the oldest can be removed.
     pub is_upgraded: bool,
     pub is_idle: bool,
+    /// The segments up to this one are to be cleaned thoroughly.
+    pub thorough_upto: Option<u32>,
     pub has_spare: bool,
     pub has_cleaned_oldest: bool,
 }
@@ -62,10 +67,7 @@ impl Census {
     pub fn choose(&self) -> Option<u32> {
         let oldest = self.sealed.first()?;
         let candidates = if self.is_upgraded { &self.sealed[..] } else { &self.sealed[..1] };
-        let fits = |segment: &&Segment| {
-            let cost = self.cost(segment);
-            cost <= self.available_bytes && cost - segment.live_bytes <= self.free_bytes
-        };
+        let fits = |segment: &&Segment| self.fits(segment);
         let worthwhile = candidates.iter().filter(fits).filter(|it| self.is_worthwhile(it));
         let cheapest = worthwhile.min_by_key(|segment| self.cost(segment));
         let is_due = match self.pressure {
@@ -75,15 +77,37 @@ impl Census {
         };
         let oldest = Some(oldest).filter(fits);
         let chosen = if self.is_oldest_due() { oldest.or(cheapest) } else { cheapest.or(oldest) };
-        chosen.filter(|_| is_due).map(|segment| segment.number)
+        let wasteful = || {
+            let wasteful = candidates.iter().filter(fits).filter(|it| self.is_wasteful(it));
+            wasteful.min_by_key(|segment| segment.live_bytes)
+        };
+        chosen.filter(|_| is_due).or_else(wasteful).map(|segment| segment.number)
     }
 
-    /// Whether to seal the active segment early, because a full disk needs its garbage back.
+    fn fits(&self, segment: &Segment) -> bool {
+        let cost = self.cost(segment);
+        cost <= self.available_bytes && cost - segment.live_bytes <= self.free_bytes
+    }
+
+    /// Whether thorough cleaning takes a segment. The gain exceeds the padding of the copied frames.
+    fn is_wasteful(&self, segment: &Segment) -> bool {
+        let min_gain_bytes = (self.segment_bytes / 64).max(8 << 10).min(self.segment_bytes / 2);
+        Some(segment.number) <= self.thorough_upto
+            && segment.garbage_bytes() >= min_gain_bytes.max(segment.sizes.used_bytes / 8)
+    }
+
+    /// Whether to seal the active segment early, to get its garbage back.
     pub fn needs_seal(mut self) -> bool {
         self.sealed.push(self.active);
-        self.pressure == Pressure::Full
-            && self.active.garbage_bytes() >= self.min_gain_bytes().max(self.active.live_bytes / 8)
-            && self.choose().is_some()
+        let Census { active, .. } = self;
+        let is_needed = self.pressure == Pressure::Full
+            && active.garbage_bytes() >= self.min_gain_bytes().max(active.live_bytes / 8);
+        // A trickle of writes must not have the same records copied again and again.
+        let is_worthwhile = self.is_upgraded
+            && self.is_wasteful(&active)
+            && (self.thorough_upto < Some(u32::MAX)
+                || active.garbage_bytes() >= self.segment_bytes / 4);
+        (is_needed || is_worthwhile) && self.choose().is_some()
     }
 
     /// Whether the sealed segments hold more garbage than is tolerated.
@@ -112,13 +136,18 @@ impl Census {
         self.sealed.len() as u64 * self.segment_bytes + self.deletes_bytes
     }
 
-    /// Garbage and index files together may take as much as the live data. Garbage always gets
-    /// most of that, or a store of tiny values would be cleaned all the time.
+    /// Garbage and index files together may take half as much as the live data, or as much in a
+    /// small log. Garbage always gets most of that, or tiny values would be cleaned all the time.
     fn tolerated_bytes(&self) -> u64 {
+        let allowed = match self.is_upgraded {
+            true => (self.live_bytes / 2).max(self.live_bytes.min(2 * self.segment_bytes)),
+            // Cold data is copied too.
+            false => self.live_bytes,
+        };
         let index_bytes: u64 = self.sealed.iter().map(|segment| segment.sizes.index_bytes).sum();
         // An idle log has the time to make up for its preallocated active segment too.
         let overhead = index_bytes + if self.is_idle { self.segment_bytes } else { 0 };
-        self.live_bytes - overhead.min(self.live_bytes * 2 / 5)
+        allowed - overhead.min(allowed * 2 / 5).min(allowed - self.live_bytes * 2 / 5)
     }
 
     /// What cleaning a segment writes.
@@ -183,6 +212,7 @@ mod tests {
             free_bytes,
             is_upgraded: true,
             is_idle: false,
+            thorough_upto: None,
             has_spare: false,
             has_cleaned_oldest: false,
         };

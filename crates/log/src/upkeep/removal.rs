@@ -3,6 +3,7 @@
 //! The oldest segment leaves the manifest, along with the deletes files that follow it: no older
 //! put remains. Any other segment is replaced by its [deletes file](crate::deletes).
 
+use std::collections::BTreeSet;
 use std::io;
 use std::sync::Arc;
 
@@ -22,6 +23,10 @@ impl Upkeep {
         // A loss of the frames that replace the segment's puts must be detected.
         self.mark()?;
         let directory = &*self.shared.directory;
+        // The removal of a segment is durable before it leaves this list.
+        let older =
+            BTreeSet::from_iter(self.shared.lock().segments.range(..segment).map(|it| *it.0));
+        content.retain_removals(|segments| older.range(segments).next().is_some());
         if directory.bug() == Some(Bug::DeletesDropped) {
             content.scan = std::mem::replace(&mut content, Unindexed::new(0)).scan;
         }

@@ -109,3 +109,49 @@ fn an_idle_log_releases_its_spare_segment() {
         assert_eq!(count(&directory, "spare"), spares);
     }
 }
+
+/// Overwrites every third key, which leaves less garbage than a busy log tolerates.
+fn fragmented() -> (Log, SimulatedDirectory) {
+    let (log, directory) = with_cold_keys(true);
+    for key in (3_000..12_000).chain((1..12_000).step_by(3)) {
+        put(&log, key, &[1; 100]);
+    }
+    log.commit(&[], Durability::Now).unwrap();
+    while log.tidy().unwrap() {}
+    assert!(log.usage().written_bytes > log.live_bytes() * 13 / 10);
+    (log, directory)
+}
+
+#[test]
+fn a_log_is_cleaned_thoroughly_when_it_rests_or_on_request() {
+    let requests: [fn(&Log); 2] = [Log::defragment, |log| (0..4).for_each(|_| log.mark().unwrap())];
+    for request in requests {
+        let (log, directory) = fragmented();
+        let before = content(&log);
+        request(&log);
+        while log.tidy().unwrap() {}
+        assert!(!log.is_defragmenting());
+        assert!(log.usage().written_bytes < log.live_bytes() * 12 / 10);
+        assert!(before == content(&open(&directory.kill())));
+    }
+}
+
+#[test]
+fn deletes_go_with_the_puts_that_they_cancel() {
+    let (log, directory) = with_cold_keys(true);
+    for key in 10_000..40_000_u32 {
+        put(&log, key, &[3; 100]);
+        let older = (key - 100).to_be_bytes();
+        log.commit(&[Change::Remove { space: 0, key: &older }], Durability::Later).unwrap();
+        if key % 100 == 0 {
+            log.commit(&[], Durability::Now).unwrap();
+            while log.tidy().unwrap() {}
+        }
+    }
+    log.commit(&[], Durability::Now).unwrap();
+    let files = directory.files();
+    let deletes = files.iter().filter(|(name, _)| name.ends_with(".deletes"));
+    assert!(deletes.map(|(_, bytes)| bytes.len()).sum::<usize>() < 30_000);
+    assert!(files.contains_key("0000000001.log"));
+    assert!(content(&log) == content(&open(&directory.kill())));
+}
