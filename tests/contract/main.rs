@@ -11,6 +11,7 @@ mod parsers;
 mod redis_server;
 mod rust_api;
 mod snapshot_files;
+mod snapshot_streams;
 mod stores;
 
 use directory::directory;

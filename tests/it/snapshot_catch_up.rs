@@ -4,9 +4,7 @@
 //!
 //! `bin/campaign snapshot-catch-up` runs it in full.
 
-use std::fs;
-use std::path::PathBuf;
-use std::time::{Duration, Instant, SystemTime};
+use std::time::{Duration, Instant};
 
 use crate::support::campaign::rounds;
 use crate::support::{Cluster, wrk};
@@ -29,18 +27,9 @@ fn log_index(cluster: &Cluster, node: usize, name: &str) -> u64 {
     state.and_then(|state| state["log"][name].as_u64()).unwrap_or(0)
 }
 
-/// Moments of a catching up, from the first piece of the file to the time when
-/// its records are in place.
-#[derive(Clone, Copy, Debug)]
-enum Moment {
-    FileBegins,
-    FileGrows,
-    InstallBegins,
-    InstallEnds,
-}
-
-const MOMENTS: [Moment; 4] =
-    [Moment::FileBegins, Moment::FileGrows, Moment::InstallBegins, Moment::InstallEnds];
+/// What a member logs while it catches up.
+const MOMENTS: [&str; 3] = ["receiving a snapshot", "installing the snapshot", INSTALLED];
+const INSTALLED: &str = "is installed";
 
 /// The member that falls behind.
 struct Straggler {
@@ -50,33 +39,14 @@ struct Straggler {
 }
 
 impl Straggler {
-    fn incoming(&self, cluster: &Cluster) -> PathBuf {
-        let directory = format!("data/p{}-snap", self.node + 1);
-        cluster.dir.path().join(directory).join(".incoming.tmp")
-    }
-
     fn has_said(&self, cluster: &Cluster, words: &str) -> bool {
         cluster.log(self.node)[self.log_read..].contains(words)
     }
 
-    /// Starts it and waits until it has come to a moment of its catching up, or beyond it:
-    /// on a busy machine the file may be gone when one looks.
-    fn launch_until(&self, cluster: &mut Cluster, moment: Moment) {
-        let launched = SystemTime::now();
+    /// Starts it and waits until it has come to a moment of its catching up, or beyond it.
+    fn launch_until(&self, cluster: &mut Cluster, moment: &str) {
         cluster.launch(self.node);
-        let incoming = self.incoming(cluster);
-        // What an earlier life has left is not meant.
-        let length = || {
-            let file = fs::metadata(&incoming).ok()?;
-            (file.modified().ok()? >= launched).then_some(file.len())
-        };
-        let installs = || self.has_said(cluster, "installing the snapshot");
-        wait_closely(&format!("{moment:?}"), || match moment {
-            Moment::FileBegins => length().is_some() || installs(),
-            Moment::FileGrows => length() > Some(0) || installs(),
-            Moment::InstallBegins => installs(),
-            Moment::InstallEnds => self.has_said(cluster, "is installed"),
-        });
+        wait_closely(moment, || self.has_said(cluster, moment));
     }
 
     /// kill -9, at once; it has applied no more than the other's log holds.
@@ -116,7 +86,7 @@ fn a_member_that_is_far_behind_catches_up_by_a_snapshot_and_survives_kills() {
         log_index(&cluster, leader, "purgedIndex") > applied
     });
     let began = Instant::now();
-    straggler.launch_until(&mut cluster, Moment::InstallEnds);
+    straggler.launch_until(&mut cluster, INSTALLED);
     cluster.wait_ready(straggler.node);
     println!("caught up under load {:.1?} after its start", began.elapsed());
     drop(load);
@@ -147,38 +117,31 @@ fn a_member_that_lacks_more_bytes_than_are_kept_gets_a_snapshot() {
     wait_closely("what it misses is purged", || {
         log_index(&cluster, leader, "purgedIndex") > applied
     });
-    straggler.launch_until(&mut cluster, Moment::InstallEnds);
+    straggler.launch_until(&mut cluster, INSTALLED);
     cluster.wait_ready(straggler.node);
     assert_same_state(&cluster);
 }
 
-/// As when the disks are full.
 #[test]
-fn a_snapshot_that_cannot_be_written_is_tried_again_while_all_serve_on() {
+fn a_member_of_a_large_store_gets_only_the_entries_that_it_missed() {
     let mut cluster = Cluster::replicas(small_snapshots());
     let leader = cluster.leader().expect("one leads");
-    let (node, other) = ((leader + 1) % 3, (leader + 2) % 3);
-    let directory = |index: usize| cluster.dir.path().join(format!("data/p{}-snap", index + 1));
-    let (own, of_leader) = (directory(node), directory(leader));
-    let applied = log_index(&cluster, leader, "lastIndex");
-    cluster.node(node).signal("STOP");
-    for path in [&own, &of_leader] {
-        fs::remove_dir_all(path).expect("where snapshots go");
+    for key in 0..20 {
+        crate::support::write(&format!("{}/large{key}", cluster.url(leader)), &[b'v'; 500_000]);
     }
-    overwrite(&cluster, other);
-    wait_closely("what the other lacks is purged", || {
+    assert_same_state(&cluster);
+    let mut straggler = Straggler { node: (leader + 1) % 3, log_read: 0 };
+    straggler.kill(&mut cluster, leader);
+    overwrite(&cluster, leader);
+    let applied = log_index(&cluster, leader, "lastIndex");
+    cluster.launch(straggler.node);
+    cluster.wait_ready(straggler.node);
+    assert_same_state(&cluster);
+    assert!(!straggler.has_said(&cluster, "snapshot"), "{}", cluster.log(straggler.node));
+    wait_closely("the entries go once nobody needs them", || {
+        overwrite(&cluster, leader);
         log_index(&cluster, leader, "purgedIndex") > applied
     });
-    cluster.node(node).signal("CONT");
-    let words = "cannot create a snapshot for replica";
-    wait_closely(words, || cluster.log(leader).contains(words));
-    overwrite(&cluster, other);
-    fs::create_dir(&of_leader).expect("the directory");
-    let words = "cannot receive the leader's snapshot";
-    wait_closely(words, || cluster.log(node).contains(words));
-    fs::create_dir(&own).expect("the directory");
-    cluster.wait_ready(node);
-    assert_same_state(&cluster);
 }
 
 fn assert_same_state(cluster: &Cluster) {

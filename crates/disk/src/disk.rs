@@ -161,6 +161,12 @@ impl Disk {
         self.0.is_full()
     }
 
+    /// Its log, for upkeep that does not concern the contents.
+    #[doc(hidden)]
+    pub fn log(&self) -> &Log {
+        &self.0
+    }
+
     /// Whether files in another directory take the same space.
     pub fn shares_disk_with(&self, other: &Path) -> bool {
         self.0.shares_disk_with(other)
@@ -288,6 +294,12 @@ impl DiskView {
     pub fn keys(&self, space: Space, from: &[u8], to: &[u8], limit: usize) -> Vec<Vec<u8>> {
         self.check_state(space);
         bounds(from, Some(to)).map_or_else(Vec::new, |it| self.0.keys(space.number(), it, limit))
+    }
+
+    /// Gives `visit` the keys from `from` on, with the lengths of their values, which are not read.
+    #[doc(hidden)]
+    pub fn sizes(&self, space: Space, from: &[u8], visit: impl FnMut(&[u8], usize)) {
+        self.0.sizes(space.number(), from, visit);
     }
 
     /// The pair with the highest key.

@@ -2,8 +2,8 @@
 //!
 //! Acceptors and replicas of a node share its [`Disk`]: ordered maps that change
 //! together. It is one log ([`durable_log`]); in simulations its files are simulated
-//! ([`Disk::simulated`]). What a replica sends to one that fell behind is a file of its
-//! own: [`SnapshotWriter`], [`SnapshotReceiver`], [`SnapshotReader`].
+//! ([`Disk::simulated`]). A snapshot is streamed from one disk into another, in the format of
+//! the files of [`SnapshotWriter`], [`SnapshotReceiver`] and [`SnapshotReader`].
 
 mod disk;
 pub mod encoding;
@@ -16,6 +16,9 @@ mod sharing;
 mod snapshot_content;
 mod snapshot_file;
 mod snapshot_receiver;
+mod snapshot_sink;
+mod snapshot_source;
+mod staged;
 mod stamping;
 mod stopped;
 mod writes;
@@ -34,3 +37,8 @@ pub use snapshot_file::{
 pub use snapshot_receiver::{Received, SnapshotReceiver};
 pub use stopped::StoppedStore;
 pub use writes::{Space, Writes};
+#[doc(hidden)]
+pub use {
+    durable_log::without_waiting, snapshot_sink::SnapshotSink, snapshot_source::SnapshotSource,
+    staged::Staged,
+};

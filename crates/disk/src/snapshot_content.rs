@@ -23,12 +23,71 @@ use super::snapshot_file::{
 use super::writes::Writes;
 
 /// What stands before the content of a frame, in bytes.
-const HEAD_BYTES: usize = 4 + 8;
+pub(super) const HEAD_BYTES: usize = 4 + 8;
 /// A block is written before it would become larger than this, in bytes.
-const BLOCK_BYTES: usize = 64 << 10;
+pub(super) const BLOCK_BYTES: usize = 64 << 10;
 /// The most that is believed of a length in the file, in bytes: a block has one record
 /// at least, with a value of up to 10 MiB.
 const MAX_FRAME_BYTES: usize = 11 << 20;
+
+/// The checksum of the latest frame.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Chain(u64);
+
+impl Chain {
+    /// Appends a frame whose content `write` appends.
+    ///
+    /// # Panics
+    ///
+    /// When no reader would believe the length.
+    pub fn write(&mut self, to: &mut Vec<u8>, write: impl FnOnce(&mut Vec<u8>)) {
+        let begin = to.len();
+        to.resize(begin + HEAD_BYTES, 0);
+        write(to);
+        let (head, content) = to[begin..].split_at_mut(HEAD_BYTES);
+        assert!(content.len() <= MAX_FRAME_BYTES, "{} bytes at once", content.len());
+        self.0 = xxh3_64_with_seed(content, self.0);
+        head[..4].copy_from_slice(&(content.len() as u32).to_le_bytes());
+        head[4..].copy_from_slice(&self.0.to_le_bytes());
+    }
+
+    /// Checks the next frame.
+    pub fn check(&mut self, head: &[u8], content: &[u8]) -> Result<(), String> {
+        self.0 = xxh3_64_with_seed(content, self.0);
+        (self.0.to_le_bytes() == head[4..])
+            .then_some(())
+            .ok_or_else(|| "a checksum is wrong".into())
+    }
+}
+
+/// The length of the content behind a head. It may be damaged, so it is bounded.
+pub(super) fn content_bytes(head: &[u8]) -> Result<usize, String> {
+    let length = u32::from_le_bytes(head[..4].try_into().expect("four bytes")) as usize;
+    (length <= MAX_FRAME_BYTES)
+        .then_some(length)
+        .ok_or_else(|| format!("a length of {length} bytes"))
+}
+
+pub(super) fn check_magic(magic: &[u8]) -> Result<(), (u64, String)> {
+    if magic[..7] != MAGIC[..7] {
+        return Err((0, "this is not a snapshot".into()));
+    }
+    let why = || format!("format {} is unknown, this program reads {}", magic[7], MAGIC[7]);
+    (magic[7] == MAGIC[7]).then_some(()).ok_or_else(|| (7, why()))
+}
+
+pub(super) fn write_block(to: &mut Vec<u8>, block: &[Pair]) {
+    postcard::to_io(block, to).expect("encoding into memory cannot fail");
+}
+
+/// The records of a block, which a peer may have made up. They share its memory.
+pub(super) fn read_block(block: &Bytes) -> Result<Vec<Pair>, String> {
+    let pairs: Option<Vec<(&[u8], &[u8])>> = postcard::from_bytes(block).ok();
+    let is_key = |(key, _): &(&[u8], &[u8])| (1..=Writes::MAX_KEY_BYTES).contains(&key.len());
+    let pairs = pairs.filter(|pairs| pairs.len() <= BLOCK_BYTES && pairs.iter().all(is_key));
+    let pairs = pairs.ok_or("the block does not contain valid records")?.into_iter();
+    Ok(pairs.map(|(key, value)| (block.slice_ref(key), block.slice_ref(value))).collect())
+}
 
 /// Writes a snapshot. What was not finished is removed when this is dropped.
 pub struct SnapshotWriter {
@@ -37,7 +96,7 @@ pub struct SnapshotWriter {
     temporary: PathBuf,
     block: Vec<Pair>,
     block_bytes: usize,
-    checksum: u64,
+    chain: Chain,
 }
 
 impl Drop for SnapshotWriter {
@@ -54,10 +113,10 @@ impl SnapshotWriter {
         let temporary = directory.join(format!("{name}.{TEMPORARY}"));
         let file =
             durable_log::create_private(&temporary).map_err(failed(&temporary, "creating it"))?;
-        let (block, block_bytes, checksum) = (Vec::new(), 0, 0);
-        let mut writer = SnapshotWriter { file, path, temporary, block, block_bytes, checksum };
+        let (block, block_bytes, chain) = (Vec::new(), 0, Chain::default());
+        let mut writer = SnapshotWriter { file, path, temporary, block, block_bytes, chain };
         writer.write(MAGIC)?;
-        writer.write_frame(header)?;
+        writer.write_frame(|to| to.extend(header))?;
         Ok(writer)
     }
 
@@ -75,7 +134,7 @@ impl SnapshotWriter {
     /// Ends the file, waits until it is on the disk, and names it.
     pub fn finish(mut self) -> Result<SnapshotFile, SnapshotError> {
         self.write_block()?;
-        self.write_frame(b"")?;
+        self.write_frame(|_| ())?;
         publish(&self.file, &self.temporary, &self.path)
     }
 
@@ -84,21 +143,14 @@ impl SnapshotWriter {
         self.block_bytes = 0;
         match block.is_empty() {
             true => Ok(()),
-            false => {
-                let content = postcard::to_stdvec(&block);
-                self.write_frame(&content.expect("encoding into memory cannot fail"))
-            }
+            false => self.write_frame(|to| write_block(to, &block)),
         }
     }
 
-    /// # Panics
-    ///
-    /// When no reader would believe the length.
-    fn write_frame(&mut self, content: &[u8]) -> Result<(), SnapshotError> {
-        assert!(content.len() <= MAX_FRAME_BYTES, "{} bytes at once", content.len());
-        self.checksum = xxh3_64_with_seed(content, self.checksum);
-        let length = (content.len() as u32).to_le_bytes();
-        self.write(&[&length, &self.checksum.to_le_bytes()[..], content].concat())
+    fn write_frame(&mut self, write: impl FnOnce(&mut Vec<u8>)) -> Result<(), SnapshotError> {
+        let mut frame = Vec::new();
+        self.chain.write(&mut frame, write);
+        self.write(&frame)
     }
 
     fn write(&mut self, bytes: &[u8]) -> Result<(), SnapshotError> {
@@ -113,7 +165,7 @@ pub struct SnapshotReader {
     file: SnapshotFile,
     /// Where the next byte is read.
     offset: u64,
-    checksum: u64,
+    chain: Chain,
     header: Bytes,
     is_at_end: bool,
 }
@@ -126,17 +178,9 @@ impl SnapshotReader {
 
     /// Reads a file that may have been removed meanwhile.
     pub fn new(file: &SnapshotFile) -> Result<Self, SnapshotError> {
-        let (header, checksum, is_at_end) = (Bytes::new(), 0, false);
-        let mut reader =
-            SnapshotReader { file: file.clone(), offset: 0, checksum, header, is_at_end };
-        let magic = reader.read(MAGIC.len())?;
-        if magic[..7] != MAGIC[..7] {
-            return Err(reader.damaged(0, "this is not a snapshot"));
-        }
-        if magic[7] != MAGIC[7] {
-            let why = format!("format {} is unknown, this program reads {}", magic[7], MAGIC[7]);
-            return Err(reader.damaged(7, &why));
-        }
+        let (header, chain, is_at_end) = (Bytes::new(), Chain::default(), false);
+        let mut reader = SnapshotReader { file: file.clone(), offset: 0, chain, header, is_at_end };
+        check_magic(&reader.read(MAGIC.len())?).map_err(|(at, why)| reader.damaged(at, &why))?;
         reader.header = reader.read_frame()?;
         Ok(reader)
     }
@@ -155,13 +199,7 @@ impl SnapshotReader {
         let at = self.offset;
         let block = self.read_frame()?;
         if !block.is_empty() {
-            let pairs: Option<Vec<Pair>> = postcard::from_bytes(&block).ok();
-            // A peer may have made it up.
-            let is_key = |(key, _): &Pair| (1..=Writes::MAX_KEY_BYTES).contains(&key.len());
-            let pairs = pairs.filter(|pairs| pairs.iter().all(is_key));
-            return pairs
-                .map(Some)
-                .ok_or_else(|| self.damaged(at, "the block does not contain valid records"));
+            return read_block(&block).map(Some).map_err(|why| self.damaged(at, &why));
         }
         if self.offset != self.file.size_bytes {
             return Err(
@@ -181,18 +219,9 @@ impl SnapshotReader {
     fn read_frame(&mut self) -> Result<Bytes, SnapshotError> {
         let at = self.offset;
         let head = self.read(HEAD_BYTES)?;
-        let (length, checksum) = head.split_at(4);
-        let length = u32::from_le_bytes(length.try_into().expect("four bytes")) as usize;
-        // The length may be damaged: memory is taken only for what can be there.
-        if length > MAX_FRAME_BYTES {
-            return Err(self.damaged(at, &format!("a length of {length} bytes")));
-        }
-        let content = self.read(length)?;
-        self.checksum = xxh3_64_with_seed(&content, self.checksum);
-        match self.checksum.to_le_bytes() == checksum {
-            true => Ok(content),
-            false => Err(self.damaged(at, "a checksum is wrong")),
-        }
+        let content = self.read(content_bytes(&head).map_err(|why| self.damaged(at, &why))?)?;
+        self.chain.check(&head, &content).map_err(|why| self.damaged(at, &why))?;
+        Ok(content)
     }
 
     fn read(&mut self, length: usize) -> Result<Bytes, SnapshotError> {

@@ -7,6 +7,7 @@
 use std::fs::{self, File};
 use std::io;
 use std::os::unix::fs::FileExt;
+use std::panic::AssertUnwindSafe;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -14,6 +15,7 @@ use bytes::Bytes;
 use durable_log::{Directory, RESERVE_BYTES, RealDirectory, create_private};
 
 use super::files::{create_directory, lock_file, sync_directory};
+use super::staged::Staged;
 
 /// What the name of a file ends with that is being written.
 pub const TEMPORARY: &str = "tmp";
@@ -162,7 +164,14 @@ pub struct SnapshotFile {
     pub path: PathBuf,
     /// How long it is, in bytes.
     pub size_bytes: u64,
-    file: Arc<File>,
+    content: Arc<Content>,
+}
+
+#[derive(Debug)]
+enum Content {
+    File(File),
+    /// It went straight into a state, and has no bytes. Nothing reads the state after a panic.
+    Staged(AssertUnwindSafe<Staged>),
 }
 
 impl SnapshotFile {
@@ -170,7 +179,22 @@ impl SnapshotFile {
     pub fn open(path: &Path) -> Result<Self, SnapshotError> {
         let file = File::open(path).map_err(failed(path, "opening it"))?;
         let metadata = file.metadata().map_err(failed(path, "reading its size"))?;
-        Ok(SnapshotFile { path: path.into(), size_bytes: metadata.len(), file: Arc::new(file) })
+        Ok(SnapshotFile {
+            path: path.into(),
+            size_bytes: metadata.len(),
+            content: Content::File(file).into(),
+        })
+    }
+
+    pub(super) fn of_staged(staged: Staged) -> Self {
+        let content = Content::Staged(AssertUnwindSafe(staged)).into();
+        SnapshotFile { path: "snapshot".into(), size_bytes: 0, content }
+    }
+
+    /// The state that holds its rows, if it is not a file.
+    #[doc(hidden)]
+    pub fn staged(&self) -> Option<&Staged> {
+        if let Content::Staged(staged) = &*self.content { Some(staged) } else { None }
     }
 
     /// Up to `max_bytes` bytes from `offset` on, as they are in the file; fewer
@@ -179,7 +203,9 @@ impl SnapshotFile {
         let left = self.size_bytes.saturating_sub(offset);
         let length = usize::try_from(left).map_or(max_bytes, |left| left.min(max_bytes));
         let mut bytes = vec![0; length];
-        self.file.read_exact_at(&mut bytes, offset).map_err(failed(&self.path, "reading it"))?;
+        if let Content::File(file) = &*self.content {
+            file.read_exact_at(&mut bytes, offset).map_err(failed(&self.path, "reading it"))?;
+        }
         Ok(bytes.into())
     }
 }

@@ -115,19 +115,22 @@ impl<'a, R: Rows> Batch<'a, R> {
         self.changes.leases.push((id, lease));
     }
 
-    /// Records an event, unless the events have become too large.
+    /// Records an event, unless the events have become too large. The writer does not wait for the
+    /// disk to get a `prev_kv`: observers that need one then read the history.
     fn emit(
         &mut self,
-        event: impl FnOnce(&mut Query, bool) -> Result<Event, Error>,
+        event: impl Fn(&mut Query, bool) -> Result<Event, Error>,
     ) -> Result<(), Error> {
         let Some(mut events) = self.changes.events.take() else { return Ok(()) };
-        let mut query = self.query(MAX_EVENT_BYTES - self.event_bytes);
-        match event(&mut query, self.changes.has_previous) {
+        let (mut query, mut found) = (self.query(MAX_EVENT_BYTES - self.event_bytes), None);
+        let has_previous = self.changes.has_previous
+            && self.rows.committed.without_waiting(&mut || found = Some(event(&mut query, true)));
+        match found.filter(|_| has_previous).unwrap_or_else(|| event(&mut query, false)) {
             Err(error) if error == over_budget() => return Ok(()),
             event => events.push(event?),
         }
         self.event_bytes = MAX_EVENT_BYTES - query.budget_bytes;
-        self.changes.events = Some(events);
+        (self.changes.events, self.changes.has_previous) = (Some(events), has_previous);
         Ok(())
     }
 }

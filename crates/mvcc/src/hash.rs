@@ -7,7 +7,7 @@ use crate::index::live_before;
 use crate::key_range::Span;
 use crate::query::check_revision;
 use crate::reader::Reader;
-use crate::rows::{Meta, Position, Version};
+use crate::rows::{Meta, Position, Version, pages, values};
 
 impl Reader {
     /// Hashes the history up to a revision; 0 means the current one. Replicas with the same
@@ -36,11 +36,13 @@ impl Reader {
             let newer = versions.iter().filter(|it| (from..=to).contains(&it.position.revision));
             Vec::from_iter(older.into_iter().chain(newer.copied()))
         };
-        for (key, version) in query.index.scan(Span::ALL, Position::start_of(from)).select(readable)
-        {
-            let (row, value) = version.write(&key, version.value(&key, query.rows)?);
-            update(&row);
-            update(&value.unwrap_or_default());
+        let scan = query.index.scan(Span::ALL, Position::start_of(from));
+        for page in pages(scan.select(readable), |(_, version)| version.attributes.value_bytes) {
+            for ((key, version), value) in page.iter().zip(values(query.rows, &page)?) {
+                let (row, value) = version.write(key, value);
+                update(&row);
+                update(&value.unwrap_or_default());
+            }
         }
         Ok(())
     }

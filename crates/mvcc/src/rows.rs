@@ -47,6 +47,13 @@ pub trait Rows {
 
     /// The first `limit` row keys in `from..to`.
     fn keys(&self, from: &[u8], to: &[u8], limit: usize) -> Vec<Vec<u8>>;
+
+    /// Runs reads that fail rather than wait for a disk. Returns false if one did.
+    #[doc(hidden)]
+    fn without_waiting(&self, read: &mut dyn FnMut()) -> bool {
+        read();
+        true
+    }
 }
 
 /// A row key and its new value; `None` removes the row.
@@ -241,6 +248,25 @@ pub fn values(rows: &dyn Rows, found: &[(impl AsRef<[u8]>, Version)]) -> Result<
         }
     }
     Ok(values)
+}
+
+/// Groups items whose [`values`] are best read together.
+pub fn pages<T>(
+    mut items: impl Iterator<Item = T>,
+    value_bytes: impl Fn(&T) -> usize,
+) -> impl Iterator<Item = Vec<T>> {
+    const PAGE_BYTES: usize = 256 << 10;
+    std::iter::from_fn(move || {
+        let (mut page, mut bytes) = (Vec::new(), 0);
+        while page.len() < PAGE_ROWS
+            && bytes < PAGE_BYTES
+            && let Some(item) = items.next()
+        {
+            bytes += value_bytes(&item);
+            page.push(item);
+        }
+        (!page.is_empty()).then_some(page)
+    })
 }
 
 /// A stored change.

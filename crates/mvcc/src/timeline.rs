@@ -1,7 +1,5 @@
 //! The readable history as etcd stores it: one record per changed key, in the order of revisions.
 
-use std::ops::Range;
-
 use bytes::Bytes;
 use etcd_proto::{Error, KeyValue};
 
@@ -10,10 +8,15 @@ use crate::index::live_before;
 use crate::key_range::Span;
 use crate::query::key_value;
 use crate::reader::Reader;
-use crate::rows::{Change, HistoryRow, Meta, Position, Version, history, load_leases};
+use crate::rows::{
+    Change, HistoryRow, Meta, Position, Version, history, load_leases, pages, values,
+};
 
 /// How many keys from before the compaction one pass over the index puts in order.
 const SORTED_KEYS: usize = if cfg!(test) { 2 } else { 1 << 19 };
+
+/// How many rows are passed in the hope of reaching the next one without a search.
+const NEAR_ROWS: usize = 256;
 
 /// One change of one key.
 #[derive(Clone, Debug, PartialEq)]
@@ -51,13 +54,17 @@ impl Timeline<'_> {
     /// in for the values, and none is read.
     pub fn records(&self, with_values: bool) -> impl Iterator<Item = Result<Record, Error>> {
         let rows = self.reader.query().rows;
-        let kept = self.kept().flat_map(move |at| history(rows, only(at)));
         let recent =
             history(rows, Position::start_of(self.compacted)..Position::after(self.revision));
-        let changes = kept.chain(recent).flat_map(move |row| {
-            let (changes, error) = match row.and_then(|row| self.changes(&row, with_values)) {
-                Ok(changes) => (Some(changes), None),
-                Err(error) => (None, Some(Err(error))),
+        let value_bytes =
+            |row: &Result<HistoryRow, Error>| match row.as_ref().map(HistoryRow::change) {
+                Ok(Ok(Change::Put { attributes, .. })) => attributes.value_bytes,
+                _ => 0,
+            };
+        let changes = pages(self.kept_rows().chain(recent), value_bytes).flat_map(move |page| {
+            let (changes, error) = match self.changes(page, with_values) {
+                Ok(changes) => (changes, None),
+                Err(error) => (Vec::new(), Some(Err(error))),
             };
             changes.into_iter().flatten().map(Ok).chain(error)
         });
@@ -67,6 +74,24 @@ impl Timeline<'_> {
             let sub = if revision == next.revision { next.sub } else { 0 };
             next = Position { revision, sub: sub + 1 };
             Ok(Record { revision, sub, kv })
+        })
+    }
+
+    /// The rows at [`Timeline::kept`]. They mostly follow one another, which saves a search.
+    fn kept_rows(&self) -> impl Iterator<Item = Result<HistoryRow, Error>> {
+        let (rows, end) = (self.reader.query().rows, Position::start_of(self.compacted));
+        let (mut following, mut last) = (history(rows, Position::default()..end), None);
+        self.kept().map(move |at| {
+            let is_it =
+                |row: &Result<HistoryRow, Error>| row.as_ref().map_or(true, |it| it.position >= at);
+            let near =
+                following.by_ref().take(if last < Some(at) { NEAR_ROWS } else { 0 }).find(is_it);
+            let found = near.or_else(|| {
+                following = history(rows, at..end);
+                following.next()
+            });
+            last = Some(at);
+            found.ok_or(Error::Compacted)?
         })
     }
 
@@ -102,33 +127,41 @@ impl Timeline<'_> {
         std::iter::from_fn(next_batch).flatten().map(|(_, position)| position)
     }
 
-    /// The keys that a row changes, with the revision of each record.
-    fn changes(&self, row: &HistoryRow, with_values: bool) -> Result<Changed, Error> {
-        let (query, position) = (self.reader.query(), row.position);
-        Ok(match row.change()? {
-            Change::Put { key, attributes } => {
-                let value = match with_values {
-                    true => Version { position, attributes }.value(key, query.rows)?,
-                    false => vec![0; attributes.value_bytes].into(),
-                };
-                let kv = key_value(Bytes::copy_from_slice(key), attributes, value);
-                Box::new(std::iter::once((attributes.mod_revision, kv)))
+    /// The keys that each row changes, with the revision of each record.
+    fn changes(
+        &self,
+        page: Vec<Result<HistoryRow, Error>>,
+        with_values: bool,
+    ) -> Result<Vec<Changed>, Error> {
+        let (query, page) = (self.reader.query(), Result::<Vec<_>, _>::from_iter(page)?);
+        let changes = Result::<Vec<_>, _>::from_iter(page.iter().map(HistoryRow::change))?;
+        let changes = page.iter().map(|row| row.position).zip(changes);
+        let puts = changes.clone().filter_map(|(position, change)| match change {
+            Change::Put { key, attributes } if with_values => {
+                Some((key, Version { position, attributes }))
             }
-            Change::Delete { key, end, .. } => {
-                let keys = query.index.deleted_at(Span::new(key, end), position, Span::ALL);
-                Box::new(Vec::from_iter(keys).into_iter().map(move |key| {
-                    (
-                        position.revision,
-                        KeyValue { key: key.into_vec().into(), ..KeyValue::default() },
-                    )
-                }))
+            _ => None,
+        });
+        let mut values = values(query.rows, &Vec::from_iter(puts))?.into_iter();
+        let changed = |(position, change): (Position, Change)| -> Changed {
+            match change {
+                Change::Put { key, attributes } => {
+                    let value =
+                        values.next().unwrap_or_else(|| vec![0; attributes.value_bytes].into());
+                    let kv = key_value(Bytes::copy_from_slice(key), attributes, value);
+                    Box::new(std::iter::once((attributes.mod_revision, kv)))
+                }
+                Change::Delete { key, end, .. } => {
+                    let keys = query.index.all_deleted_at(Span::new(key, end), position);
+                    Box::new((0..keys.len()).map(move |at| {
+                        let key = Bytes::copy_from_slice(&keys[at]);
+                        (position.revision, KeyValue { key, ..KeyValue::default() })
+                    }))
+                }
             }
-        })
+        };
+        Ok(changes.map(changed).collect())
     }
 }
 
 type Changed = Box<dyn Iterator<Item = (i64, KeyValue)>>;
-
-fn only(position: Position) -> Range<Position> {
-    position..Position { sub: position.sub + 1, ..position }
-}

@@ -24,11 +24,12 @@
 //! | `v3_rows` | how [`mvcc`] reaches its rows |
 //! | `state`, `reading` | what readers see, and at which index |
 //! | `transaction`, `application` | what entries do to rows, by the rules of [`tree`] |
-//! | `snapshot` | files of all records, for members that are far behind |
+//! | `snapshot`, `incoming` | all records, for members that are far behind |
 //! | `job`, `store` | what is on the disk before what is answered |
 //! | `compaction` | when a snapshot is due, and what of the log stays behind it |
 //! | `thrifty` | which followers get their entries in larger batches |
 //! | `pipeline` | how many messages a follower has in flight |
+//! | `sending` | how a snapshot is streamed, and resumed |
 //! | `log_store`, `state_machine`, `network` | log, state and messages as openraft wants them |
 //! | `gathering`, `writes` | one entry for all commands that wait |
 //! | `replica` | what the parts below share |
@@ -38,7 +39,7 @@
 //! | `belonging` | which cluster a replica is of, and that it was not emptied |
 //! | `announcing` | that its data is not an older copy |
 //! | `check_quorum` | a leader that no quorum hears, or can call, gives way |
-//! | `receiving` | the leader's snapshot |
+//! | `receiving`, `compacting` | the leader's snapshot; when the log is shortened |
 //! | `callers` | what another replica cannot honestly say |
 //! | `serve` | what other replicas ask, and what is asked of the leader |
 //! | `following` | how a follower learns of commits without delay |

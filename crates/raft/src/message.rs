@@ -119,7 +119,7 @@ pub struct Identity {
     pub nonces: BTreeMap<ReplicaId, Nonce>,
 }
 
-/// A piece of a snapshot file. Pieces come in order; the last one installs it.
+/// A piece of a snapshot, in the format of its file. The last one installs it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SnapshotChunk {
     /// The leader that sends it.

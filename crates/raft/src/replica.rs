@@ -17,9 +17,9 @@ use super::membership::generations::ReplicaGenerations;
 use super::serving::writes::WaitingWrite;
 use super::settings::Settings;
 use super::storage::compaction::Retention;
+use super::storage::incoming::Incoming;
 use super::storage::job::Jobs;
 use super::storage::log::SharedLog;
-use super::storage::snapshot::Snapshots;
 use super::support::lock::lock;
 use super::support::throttle::Throttle;
 use super::support::watch;
@@ -64,7 +64,7 @@ pub struct Inner {
     /// A copy of the current term, which any thread can read without a lock.
     pub(super) term: AtomicU64,
     pub(super) jobs: Jobs,
-    pub(super) snapshots: Snapshots,
+    pub(super) incoming: Incoming,
     pub(super) retention: Arc<Retention>,
     pub(super) peers: OwnPeers,
     pub(super) quorum: Arc<QuorumCheck>,
@@ -126,6 +126,12 @@ impl Replica {
         let members = self.state.members();
         contacts.retain(|id, _| members.membership.voter_ids().any(|voter| voter == *id));
         contacts
+    }
+
+    /// The bytes that have arrived of a snapshot, and its length, while one is being received.
+    #[doc(hidden)]
+    pub fn snapshot_progress(&self) -> Option<(u64, u64)> {
+        Some(self.incoming.progress()).filter(|(_, total_bytes)| *total_bytes > 0)
     }
 
     /// How often this replica has seen another leader, the first one included.

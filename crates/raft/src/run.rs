@@ -17,6 +17,7 @@ use super::serving::reserve::REFRESH_BYTES;
 use super::serving::writes::InFlight;
 use super::settings::{Settings, config};
 use super::storage::compaction::Retention;
+use super::storage::incoming::Incoming;
 use super::storage::job::Jobs;
 use super::storage::log::SharedLog;
 use super::storage::log_store::LogStore;
@@ -129,12 +130,12 @@ impl Replica {
                 checks_address,
                 started: Instant::now(),
                 raft,
+                incoming: Incoming::new(state.disk().clone(), snapshots.blocking),
                 state,
                 log,
                 appended,
                 term: term.into(),
                 jobs,
-                snapshots,
                 retention,
                 peers,
                 quorum,
@@ -224,7 +225,7 @@ impl Replica {
                 // hears of.
                 self.greet().await;
             }
-            self.compact().await;
+            self.compact(&metrics).await;
             if metrics.current_leader.is_some()
                 && !self.is_published()
                 && Instant::now() >= publishing
@@ -249,19 +250,6 @@ impl Replica {
                 .peers
                 .call(id, url, Lane::Control, Call::Hello, self.settings.election.1)
                 .await;
-        }
-    }
-
-    /// Has openraft make a snapshot when one is due, and purge what is behind it.
-    async fn compact(&self) {
-        // An error says that the replica has stopped, which is noticed elsewhere.
-        if self.retention.is_snapshot_due(self.state.summary().applied.index()) {
-            // One that is being made is not begun again.
-            let _ = self.raft.trigger().snapshot().await;
-        }
-        self.snapshots.remove_unused();
-        if let Some(upto) = self.retention.purge_upto() {
-            let _ = self.raft.trigger().purge_log(upto).await;
         }
     }
 

@@ -22,6 +22,12 @@ impl V3 {
         self.0.etcd.quota_bytes
     }
 
+    /// The bytes that the data takes with its garbage, and without. A quota limits the second.
+    pub(crate) fn sizes(&self) -> (u64, u64) {
+        let (allocated_bytes, used_bytes) = self.replica().state_sizes();
+        (allocated_bytes, self.quota_bytes().map_or(used_bytes, |_| self.status().size_bytes))
+    }
+
     pub(super) fn exceeds_quota(&self, proposal: &Proposal) -> bool {
         self.quota_bytes().is_some_and(|quota_bytes| {
             proposal.may_grow()

@@ -19,7 +19,7 @@ use crate::actors::permit::Permit;
 const LARGE_BYTES: usize = 2 << 20;
 
 impl V3 {
-    /// Reads the applied state, on the event loop if that turns out to be cheap.
+    /// Reads the applied state, on the event loop if that turns out to be cheap and needs no disk.
     pub(super) async fn read<T: Send + 'static>(
         &self,
         permit: Permit,
@@ -32,9 +32,10 @@ impl V3 {
             if limit_bytes > SMALL_BYTES && !memory.try_resize(limit_bytes) {
                 break;
             }
-            match read(self, &self.reader(limit_bytes)) {
-                Err(error) if error == over_budget() => {}
-                result => return result.map(|value| Reserved { value, memory }),
+            match disk::without_waiting(|| read(self, &self.reader(limit_bytes))) {
+                None => break,
+                Some(Err(error)) if error == over_budget() => {}
+                Some(result) => return result.map(|value| Reserved { value, memory }),
             }
         }
         // The budget bounds large reads from here on, so that they cannot keep out small requests.

@@ -1,5 +1,7 @@
 //! The Maintenance service, except for snapshots.
 
+use std::time::Duration;
+
 use etcd_proto::alarm_request::AlarmAction;
 use etcd_proto::{
     AlarmMember, AlarmRequest, AlarmResponse, AlarmType, Code, DefragmentRequest,
@@ -24,15 +26,13 @@ pub async fn status(call: Call, _: StatusRequest) -> Result<StatusResponse, Erro
     let describe =
         |it: AlarmMember| format!("memberID:{} alarm:{}", it.member_id, it.alarm().as_str_name());
     let alarms = active_alarms(&call).into_iter().map(describe);
-    // Operators compare the size with the quota, which does not count the Raft log.
-    let limited = call.v3().quota_bytes().map(|_| call.v3().status().size_bytes);
-    let live = || call.state().disk.as_ref().map_or(0, |disk| disk.usage().live_bytes);
+    let (allocated_bytes, used_bytes) = call.v3().sizes();
     let applied = replica.state().summary().applied.index().unwrap_or_default();
     Ok(StatusResponse {
         header: Some(call.header()),
         version: etcd_proto::SERVER_VERSION.into(),
-        db_size: limited.unwrap_or_else(|| replica.state().disk_bytes()) as i64,
-        db_size_in_use: limited.unwrap_or_else(live) as i64,
+        db_size: allocated_bytes as i64,
+        db_size_in_use: used_bytes as i64,
         leader: leader.unwrap_or_default(),
         raft_index: metrics.cluster_committed.map_or(0, |id| id.index).max(applied),
         raft_term: metrics.current_term,
@@ -105,13 +105,16 @@ pub async fn hash_kv(call: Call, request: HashKvRequest) -> Result<HashKvRespons
     call.v3().hash_kv(request.revision).await
 }
 
-/// The store returns free space to the file system continuously, so there is nothing to do. With a
-/// quota, it waits until compacted versions no longer count.
+/// Waits until compacted versions are removed, and briefly for their space to be returned.
 pub async fn defragment(call: Call, _: DefragmentRequest) -> Result<DefragmentResponse, Error> {
-    if call.v3().quota_bytes().is_some() {
-        call.v3().try_catch_up().await?;
-        call.v3().reclaimed(call.v3().status().compacted).await?;
+    /// etcdctl gives up after five seconds.
+    const PATIENCE: Duration = Duration::from_secs(4);
+    let (v3, deadline) = (call.v3(), Instant::now() + PATIENCE);
+    if v3.quota_bytes().is_some() {
+        v3.try_catch_up().await?;
     }
+    v3.reclaimed(v3.status().compacted).await?;
+    v3.on_loop(async move |it| it.defragment(deadline).await).await.map_err(|_| Error::Stopped)?;
     Ok(DefragmentResponse { header: Some(call.header()) })
 }
 

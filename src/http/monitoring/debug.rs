@@ -147,16 +147,13 @@ pub(crate) async fn variables(state: &ClientState) -> Map<String, Value> {
 
 fn describe_v3(v3: &V3, state: &ClientState) -> Value {
     let status = v3.status();
-    let (size_bytes, quota_bytes) = match v3.quota_bytes() {
-        Some(quota_bytes) => (status.size_bytes, Some(quota_bytes)),
-        // Without a quota, the disk is the limit.
-        None => {
-            let size_bytes = v3.replica().state().disk_bytes();
-            (size_bytes, state.metrics.free_bytes().map(|free| free.saturating_add(size_bytes)))
-        }
-    };
+    let (allocated_bytes, size_bytes) = v3.sizes();
+    // Without a quota, the disk is the limit.
+    let limit = || state.metrics.free_bytes().map(|free| free.saturating_add(allocated_bytes));
+    let quota_bytes = v3.quota_bytes().or_else(limit);
     json!({
         "sizeBytes": size_bytes,
+        "allocatedBytes": allocated_bytes,
         "quotaBytes": quota_bytes,
         "isLearner": v3.replica().state().members().is_learner(v3.header(0).member_id),
         "revision": status.revision,

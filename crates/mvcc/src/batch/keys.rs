@@ -70,7 +70,7 @@ impl<R: Rows> Batch<'_, R> {
         self.append(version.write(&put.key, value.clone()));
         self.machine.counters.puts += 1;
         let kv = key_value(put.key.clone(), version.attributes, value);
-        self.emit(|query, with_previous| query.put_event(kv, with_previous))
+        self.emit(|query, with_previous| query.put_event(kv.clone(), with_previous))
     }
 
     pub(super) fn delete_range(&mut self, delete: &DeleteRangeRequest) -> Result<i64, Error> {

@@ -93,10 +93,9 @@ impl RaftStateMachine<Types> for StateMachine {
 
 /// Where the rows of a snapshot are.
 pub enum SnapshotRows {
-    /// In the state of a replica. They go to a file when another one is to get them, and
-    /// with them all that was applied until then.
+    /// In the state of a replica. Another one gets them with all that was applied since.
     State(SnapshotBuilder),
-    /// In a file that another one sent.
+    /// In a file, or in the new state that another replica has filled.
     File(SnapshotFile),
 }
 
@@ -111,12 +110,15 @@ pub struct SnapshotBuilder {
 impl SnapshotBuilder {
     /// A file of the state that has all up to an entry, and what it covers.
     pub async fn file(&self, upto: Option<LogId>) -> io::Result<(SnapshotMeta, SnapshotFile)> {
-        self.snapshots.file(upto, self.moment()).await
+        let moment = async {
+            self.snapshots.check_space(self.state.disk_bytes() + self.state.cleaning_bytes())?;
+            self.moment().await
+        };
+        self.snapshots.file(upto, moment).await
     }
 
     /// All that is applied, as it is now.
-    async fn moment(&self) -> io::Result<(DiskView, Summary)> {
-        self.snapshots.check_space(self.state.disk_bytes() + self.state.cleaning_bytes())?;
+    pub(crate) async fn moment(&self) -> io::Result<(DiskView, Summary)> {
         let (moment, is_there) = oneshot::channel();
         let state = self.state.clone();
         let look = move || drop(moment.send(state.view()));

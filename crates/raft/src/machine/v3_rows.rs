@@ -18,6 +18,10 @@ impl Rows for Current<'_> {
     fn keys(&self, from: &[u8], to: &[u8], limit: usize) -> Vec<Vec<u8>> {
         self.0.view().keys(Space::State(self.1), from, to, limit)
     }
+
+    fn without_waiting(&self, read: &mut dyn FnMut()) -> bool {
+        disk::without_waiting(read).is_some()
+    }
 }
 
 /// The rows of a state at one moment, for readers.

@@ -4,6 +4,7 @@ pub mod batches;
 pub mod callers;
 pub mod check_quorum;
 pub mod clients;
+pub mod compacting;
 pub mod dispatch;
 pub mod expiring;
 pub mod following;

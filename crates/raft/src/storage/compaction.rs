@@ -2,8 +2,11 @@
 //!
 //! Members that are a little behind get entries, which takes less than a snapshot.
 //! So some are kept behind the newest snapshot, bounded in number and in bytes; the
-//! rest goes, and a member that lacks it gets the snapshot. Two exceptions:
+//! rest goes, and a member that lacks it gets the snapshot. The exceptions:
 //!
+//! - If the state is larger than what is kept, the entries that a member lacks stay until they
+//!   exceed the state, or the disk runs short.
+//! - At rest, or on request, entries that no member lacks are trimmed further.
 //! - While a member is sent a snapshot, what comes after that snapshot stays: under
 //!   load the member would have to begin anew for ever.
 //! - openraft keeps what it is sending. A member that is slow for good would have
@@ -12,6 +15,8 @@
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
+
+use tokio::time::Instant;
 
 use super::log::SharedLog;
 use super::snapshot::Snapshots;
@@ -24,6 +29,19 @@ use identity::ReplicaId;
 /// what a member that filled up earlier can still take from its reserve.
 const FULL_SNAPSHOT_BYTES: u64 = 1 << 20;
 const FULL_KEEP_BYTES: u64 = disk::RESERVE_BYTES / 2;
+
+/// What is kept at rest.
+const REST_BYTES: u64 = 8 << 20;
+/// Entries are kept for a member only while this much is free, and a quarter of the state's size.
+const AMPLE_BYTES: u64 = 256 << 20;
+
+/// What is known of the log of another member.
+pub enum Standing {
+    /// It has the entries up to this one.
+    Has(u64),
+    /// It may need any entry.
+    Unknown,
+}
 
 /// What is kept of a log.
 pub struct Retention {
@@ -38,6 +56,10 @@ pub struct Retention {
     keep_bytes: u64,
     /// Up to which entry the snapshots go that members are being sent.
     sent: Mutex<BTreeMap<ReplicaId, u64>>,
+    /// Members need the entries after these.
+    positions: Mutex<BTreeMap<ReplicaId, Option<u64>>>,
+    /// Until then the log is trimmed as at rest.
+    trims_until: Mutex<Option<Instant>>,
 }
 
 /// A snapshot is being sent, as long as this is held.
@@ -64,6 +86,8 @@ impl Retention {
             keep_entries: settings.keep_entries,
             keep_bytes: settings.keep_bytes,
             sent: Mutex::default(),
+            positions: Mutex::default(),
+            trims_until: Mutex::default(),
         })
     }
 
@@ -72,38 +96,76 @@ impl Retention {
         self.snapshots.newest()?.last_log_id.map(|id| id.index)
     }
 
+    /// Replaces what is known of the members that may need entries.
+    pub fn note_members(&self, members: impl Iterator<Item = (ReplicaId, Standing)>) {
+        let (purged, mut positions) = (self.purged(), lock(&self.positions));
+        let position = |(id, standing)| match standing {
+            Standing::Has(index) => (id, Some(index)),
+            Standing::Unknown => (id, positions.get(&id).copied().unwrap_or(purged)),
+        };
+        *positions = members.map(position).collect();
+    }
+
+    /// Has the log trimmed as at rest. Returns whether that may free anything.
+    pub fn trim_until(&self, end: Instant) -> bool {
+        *lock(&self.trims_until) = Some(end);
+        self.is_trimmed()
+    }
+
+    fn is_trimmed(&self) -> bool {
+        let is_requested = lock(&self.trims_until).is_some_and(|end| Instant::now() < end);
+        let log_bytes = lock(&self.log).sizes.bytes();
+        log_bytes > 2 * REST_BYTES && (is_requested || self.state.disk().log().is_resting())
+    }
+
     /// Whether a snapshot up to `applied` would cover enough bytes that the newest one
     /// does not.
     pub fn is_snapshot_due(&self, applied: Option<u64>) -> bool {
-        lock(&self.log).sizes.between(self.newest(), applied)
-            > self.limit(self.snapshot_bytes, FULL_SNAPSHOT_BYTES)
+        let limit = self.limit(self.snapshot_bytes, FULL_SNAPSHOT_BYTES);
+        let limit = if self.is_trimmed() { limit.min(REST_BYTES / 2) } else { limit };
+        lock(&self.log).sizes.between(self.newest(), applied) > limit
     }
 
     fn limit(&self, configured: u64, when_full: u64) -> u64 {
         if self.state.is_disk_full() { configured.min(when_full) } else { configured }
     }
 
+    fn purged(&self) -> Option<u64> {
+        lock(&self.log).purged.map(|id| id.index)
+    }
+
+    fn state_bytes(&self) -> u64 {
+        let log_bytes = lock(&self.log).sizes.bytes();
+        self.state.disk_bytes().saturating_sub(log_bytes)
+    }
+
     /// The last entry that goes, if there is one that is still there.
     pub fn purge_upto(&self) -> Option<u64> {
-        let newest = self.newest()?;
+        let (newest, purged, state_bytes) = (self.newest()?, self.purged(), self.state_bytes());
         let keep_bytes = self.limit(self.keep_bytes, FULL_KEEP_BYTES);
-        let last_beyond = lock(&self.log).sizes.last_beyond(newest, keep_bytes);
-        let upto = newest.checked_sub(self.keep_entries).max(last_beyond)?;
+        let last_beyond = |bytes| lock(&self.log).sizes.last_beyond(newest, bytes);
+        let mut upto = newest.checked_sub(self.keep_entries).max(last_beyond(keep_bytes));
+        let positions = Vec::from_iter(lock(&self.positions).values().copied());
+        let can_catch_up = |it: &Option<u64>| *it >= purged && !self.is_snapshot_better(*it);
+        let needed = positions.into_iter().filter(can_catch_up).min().unwrap_or(Some(newest));
+        if self.is_trimmed() {
+            upto = upto.max(last_beyond(REST_BYTES).min(needed));
+        }
+        let has_space = || self.state.disk().log().free_bytes() > AMPLE_BYTES + state_bytes / 4;
+        if needed < upto && state_bytes > self.keep_bytes.max(REST_BYTES) && has_space() {
+            upto = needed;
+        }
         let sent: Vec<u64> = lock(&self.sent).values().copied().collect();
         let needed = sent.into_iter().filter(|index| !self.is_snapshot_better(Some(*index)));
-        let upto = needed.fold(upto, u64::min);
-        let is_there = lock(&self.log).purged.is_none_or(|purged| purged.index < upto);
-        is_there.then_some(upto)
+        Some(needed.fold(upto?, u64::min)).filter(|upto| purged < Some(*upto))
     }
 
     /// Whether who has the log up to an entry should get the newest snapshot instead of
     /// the entries before that: they are more than is kept, and larger than it.
     pub fn is_snapshot_better(&self, matched: Option<u64>) -> bool {
         self.newest().is_some_and(|newest| {
-            let log = lock(&self.log);
-            let lacking = log.sizes.between(matched, Some(newest));
-            let state_bytes = self.state.disk_bytes().saturating_sub(log.sizes.bytes());
-            lacking > self.keep_bytes.max(state_bytes)
+            let lacking = lock(&self.log).sizes.between(matched, Some(newest));
+            lacking > self.keep_bytes && lacking > self.state_bytes()
         })
     }
 
@@ -133,13 +195,24 @@ mod tests {
         snapshots.note(SnapshotMeta { last_log_id, ..SnapshotMeta::default() });
         let log = SharedLog::default();
         (1..=10).for_each(|index| lock(&log).sizes.push(index, 1000));
-        let disk = Disk::simulated(&SimulatedDirectory::default(), 64 << 10);
+        let disk = Disk::simulated(&SimulatedDirectory::default(), 64 << 10 << (state_bytes >> 20));
         let mut writes = Writes::default();
         writes.put(Space::Meta, b"all".as_slice(), vec![0; 10_000 + state_bytes]);
         disk.commit(writes, Durability::Later).unwrap();
         let state = State::new(disk, Summary::default());
-        let sent = Mutex::default();
-        Retention { log, state, snapshots, snapshot_bytes: 1500, keep_entries, keep_bytes, sent }
+        let (sent, positions, trims_until) = Default::default();
+        let snapshot_bytes = 1500;
+        Retention {
+            log,
+            state,
+            snapshots,
+            snapshot_bytes,
+            keep_entries,
+            keep_bytes,
+            sent,
+            positions,
+            trims_until,
+        }
     }
 
     #[test]
@@ -171,5 +244,21 @@ mod tests {
         drop(large);
         assert_eq!(retention.purge_upto(), Some(8));
         drop(small);
+    }
+
+    #[test]
+    fn entries_are_kept_for_an_absent_member_until_they_exceed_the_state() {
+        let retention = retention(0, 2500, 9 << 20);
+        retention.note_members([(2, Standing::Has(3)), (3, Standing::Has(9))].into_iter());
+        assert_eq!(retention.purge_upto(), Some(3));
+        // A new leader knows no position.
+        retention.note_members([(2, Standing::Unknown)].into_iter());
+        assert_eq!(retention.purge_upto(), Some(3));
+        retention.note_members([(4, Standing::Unknown)].into_iter());
+        assert_eq!(retention.purge_upto(), None);
+        lock(&retention.log).sizes.push(11, 5 << 20);
+        let last_log_id = Some(LogId::new_term_index(1, 11));
+        retention.snapshots.note(SnapshotMeta { last_log_id, ..SnapshotMeta::default() });
+        assert_eq!(retention.purge_upto(), Some(11));
     }
 }

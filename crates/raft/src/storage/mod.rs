@@ -1,6 +1,7 @@
-//! The log, snapshot files, and the order in which writes become durable.
+//! The log, snapshots, and the order in which writes become durable.
 
 pub mod compaction;
+pub mod incoming;
 pub mod job;
 pub mod log;
 pub mod log_sizes;

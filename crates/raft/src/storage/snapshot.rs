@@ -1,7 +1,7 @@
 //! Snapshots: all rows of the state and the members as of one entry.
 //!
-//! What a replica has applied is on its disk, and is a snapshot as it is. A file of it is
-//! written when another replica is to get it.
+//! What a replica has applied is on its disk, and is a snapshot as it is. Replicas stream it
+//! ([`incoming`](super::incoming), `transport::sending`); files are for programs that ask for one.
 //!
 //! The version byte of the header is the feature level of the state. A snapshot covers one
 //! `Space::State`, so all replicated data belongs in its [rows](crate::machine::rows).
@@ -21,9 +21,9 @@ use crate::message::SnapshotChunk;
 use crate::support::lock::lock;
 use crate::types::{LogId, SnapshotMeta};
 use disk::{
-    DiskView, Received, SnapshotError, SnapshotFile, SnapshotLock, SnapshotReader,
-    SnapshotReceiver, SnapshotWriter, check_space, decode, encode_at, encoded_level,
-    prepare_snapshots, remove_snapshot,
+    DiskView, Received, SnapshotError, SnapshotFile, SnapshotLock, SnapshotReceiver,
+    SnapshotWriter, check_space, decode, encode_at, encoded_level, prepare_snapshots,
+    remove_snapshot,
 };
 use identity::{ClusterId, FeatureLevel, OwnCluster};
 
@@ -51,7 +51,7 @@ pub enum Blocking {
 
 impl Blocking {
     /// Does work and gives its result.
-    async fn run<T: Send + 'static>(
+    pub(crate) async fn run<T: Send + 'static>(
         self,
         work: impl FnOnce() -> io::Result<T> + Send + 'static,
     ) -> io::Result<T> {
@@ -69,7 +69,7 @@ pub struct Snapshots {
     directory: PathBuf,
     cluster: OwnCluster,
     _lock: Arc<SnapshotLock>,
-    blocking: Blocking,
+    pub(crate) blocking: Blocking,
     /// Up to where the log may go: what the newest snapshot covers.
     newest: Arc<Mutex<Option<SnapshotMeta>>>,
     /// The one that was written last, for who gets it.
@@ -169,21 +169,25 @@ impl Snapshots {
         unused.iter().for_each(|unused| remove(&unused.file));
     }
 
+    /// The encoded header of a snapshot of this state.
+    pub(crate) fn header(&self, summary: &Summary) -> io::Result<Vec<u8>> {
+        let cluster = self.cluster.get();
+        let header = SnapshotHeader {
+            cluster: cluster.ok_or_else(|| io::Error::other("the cluster is not known yet"))?,
+            meta: summary.snapshot_meta(),
+            changes: summary.applied.changes,
+            members: Members::clone(&summary.members),
+        };
+        Ok(encode_at(summary.level, &header))
+    }
+
     fn write(
         &self,
         view: &DiskView,
         summary: &Summary,
     ) -> io::Result<(SnapshotMeta, SnapshotFile)> {
         let meta = summary.snapshot_meta();
-        let cluster = self.cluster.get();
-        let header = SnapshotHeader {
-            cluster: cluster.ok_or_else(|| io::Error::other("the cluster is not known yet"))?,
-            meta: meta.clone(),
-            changes: summary.applied.changes,
-            members: Members::clone(&summary.members),
-        };
-        let failed = |error: SnapshotError| io::Error::other(error);
-        let header = encode_at(summary.level, &header);
+        let (header, failed) = (self.header(summary)?, io::Error::other::<SnapshotError>);
         let create = SnapshotWriter::create(&self.directory, &name(&meta), &header);
         let mut writer = create.map_err(failed)?;
         for row in rows(view, summary.state_number) {
@@ -247,11 +251,8 @@ fn name(meta: &SnapshotMeta) -> String {
 }
 
 impl SnapshotHeader {
-    /// The header of a file that is being read, and its feature level.
-    pub fn of(reader: &SnapshotReader, path: &Path) -> Result<(Self, FeatureLevel), SnapshotError> {
-        let bytes = reader.header();
-        encoded_level(bytes).and_then(|level| Ok((decode(bytes)?, level))).map_err(|why| {
-            SnapshotError::Damaged { path: path.display().to_string(), offset: 0, why }
-        })
+    /// Decodes a header, and tells its feature level.
+    pub fn decode(bytes: &[u8]) -> Result<(Self, FeatureLevel), String> {
+        encoded_level(bytes).and_then(|level| Ok((decode(bytes)?, level)))
     }
 }

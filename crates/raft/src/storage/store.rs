@@ -17,6 +17,7 @@
 //! purge removes from the log is durable in the records.
 
 mod applying;
+mod installing;
 mod recovery;
 mod remains;
 mod seeding;
@@ -37,7 +38,6 @@ use super::job::Job;
 use super::log::{CHUNK_BYTES, LogIndex, SharedLog};
 use super::log_sizes::LogSizes;
 use super::log_tail::LogTail;
-use super::snapshot::SnapshotHeader;
 use crate::machine::command::Observer;
 use crate::machine::resident::Resident;
 use crate::machine::rows::restore_mark;
@@ -48,11 +48,8 @@ use crate::membership::generations::{ReplicaGenerations, StoredGeneration};
 use crate::planted::{Bug, is_planted};
 use crate::support::clock::Clock;
 use crate::support::lock::lock;
-use crate::types::{Entry, LogId, SnapshotMeta, Vote, level_of};
-use disk::{
-    Disk, DiskView, Durability, SnapshotError, SnapshotFile, SnapshotReader, Space, StoreError,
-    Writes, decode, encode,
-};
+use crate::types::{Entry, LogId, Vote, level_of};
+use disk::{Disk, DiskView, Durability, Space, StoreError, Writes, decode, encode};
 use identity::{ClusterId, Nonce};
 use kv::{Cache, Record};
 
@@ -139,7 +136,7 @@ impl Store {
             last: last.map(|entry| entry.log_id()).max(purged),
             purged,
             tail: LogTail::default(),
-            sizes: read_sizes(&view, purged.map_or(0, |id| id.index + 1))?,
+            sizes: read_sizes(&view, purged.map_or(0, |id| id.index + 1)),
             writing_since: None,
         };
         let applied: Applied = read_fact(&view, fact::APPLIED)?.unwrap_or_default();
@@ -332,66 +329,6 @@ impl Store {
         let found = self.disk.view().scan(Space::Log, &from, Some(&to), max_bytes)?;
         found.iter().map(|(_, bytes)| decode_entry(bytes)).collect()
     }
-
-    /// Replaces all records by those of a snapshot: whole or not at all, since
-    /// they are written beside the old ones, and one write turns to them.
-    fn install(&mut self, meta: SnapshotMeta, file: &SnapshotFile) -> Result<(), StoreError> {
-        let before = self.state.summary();
-        if meta.last_log_id <= before.applied.last
-            && !is_planted(self.bug, Bug::SnapshotOverNewerState)
-        {
-            log::info!(
-                "ignoring a snapshot up to {:?}: the applied state is at least as new",
-                meta.last_log_id
-            );
-            return Ok(());
-        }
-        let upto = meta.last_log_id.map_or(0, |id| id.index);
-        log::info!("installing the snapshot of the state up to entry {upto}");
-        self.resident.records.clear();
-        let state_number = before.state_number + 1;
-        self.disk.drop_state(state_number)?;
-        self.disk.create_state(state_number)?;
-        let mut reader = SnapshotReader::new(file).map_err(damaged_file)?;
-        let (header, level) = SnapshotHeader::of(&reader, &file.path).map_err(damaged_file)?;
-        let mut writes = Writes::default();
-        self.disk.stamp(level, &mut writes)?;
-        while let Some(block) = reader.next_block().map_err(damaged_file)? {
-            for (key, value) in block {
-                writes.put(Space::State(state_number), key, value);
-            }
-            if writes.size_bytes() > CHUNK_BYTES {
-                self.disk.commit(std::mem::take(&mut writes), Durability::Later)?;
-            }
-        }
-        self.disk.commit(std::mem::take(&mut writes), Durability::Later)?;
-        self.resident = Resident::load(&self.disk.view(), state_number)?;
-        self.v3.load(&Current(&self.disk, state_number)).map_err(broken)?;
-        let applied = Applied { last: meta.last_log_id, changes: header.changes };
-        put_fact(&mut writes, fact::APPLIED, &applied);
-        put_fact(&mut writes, fact::MEMBERS, &header.members);
-        if level > before.level {
-            put_fact(&mut writes, fact::LEVEL, &level);
-        }
-        put_fact(&mut writes, fact::STATE_NUMBER, &state_number);
-        self.commit_marked(writes, true)?;
-        let (members, v3) = (Arc::new(header.members), self.v3.moment());
-        let restore = restore_mark(&self.disk, state_number)?;
-        let summary = Summary { applied, members, state_number, level, v3, restore };
-        let leases = self.resident.leases();
-        self.state.advance(summary, |expiry, now| expiry.timers.replace(leases, now));
-        if let Some(observer) = &mut self.observer
-            && !is_planted(self.bug, Bug::SnapshotBypassesWatchers)
-        {
-            observer.skipped_to(header.changes);
-        }
-        self.reset_v3_observer();
-        self.state.wake(meta.last_log_id.map(|id| id.index));
-        // Nobody reads the old records any more: readers hold the lock.
-        self.disk.drop_state(before.state_number)?;
-        log::info!("the snapshot of the state up to entry {upto} is installed");
-        Ok(())
-    }
 }
 
 /// Writes that become durable together, and what is answered then.
@@ -425,11 +362,6 @@ fn tell<T>(who: oneshot::Sender<T>, what: T) {
     let _ = who.send(what);
 }
 
-/// The file was right when it came in, so that the disk is not.
-fn damaged_file(error: SnapshotError) -> StoreError {
-    StoreError::Broken { path: "snapshot".into(), why: error.to_string() }
-}
-
 fn key_of(index: u64) -> [u8; 8] {
     index.to_be_bytes()
 }
@@ -439,18 +371,10 @@ fn index_of(key: &[u8]) -> u64 {
 }
 
 /// How large the entries are from one on.
-fn read_sizes(view: &DiskView, mut next: u64) -> Result<LogSizes, StoreError> {
+fn read_sizes(view: &DiskView, first: u64) -> LogSizes {
     let mut sizes = LogSizes::default();
-    loop {
-        let page = view.scan(Space::Log, &key_of(next), None, CHUNK_BYTES)?;
-        if page.is_empty() {
-            return Ok(sizes);
-        }
-        for (key, entry) in page {
-            sizes.push(index_of(&key), entry.len() as u64);
-            next = index_of(&key) + 1;
-        }
-    }
+    view.sizes(Space::Log, &key_of(first), |key, bytes| sizes.push(index_of(key), bytes as u64));
+    sizes
 }
 
 fn decode_entry(bytes: &[u8]) -> Result<Entry, StoreError> {

@@ -16,6 +16,9 @@ pub const AUTH_LEVEL: FeatureLevel = LEVEL_3;
 /// From this level on, a member may be added as a voter or as a lasting learner, and be promoted.
 pub const LEARNER_LEVEL: FeatureLevel = LEVEL_3;
 
+/// From this level on, the pieces of a snapshot may arrive out of order.
+pub const LEVEL_4: FeatureLevel = FeatureLevel::new(4);
+
 /// From this level on, a v3 command may exceed etcd's default limits.
 #[doc(hidden)]
-pub const OVERSIZE_LEVEL: FeatureLevel = FeatureLevel::new(4);
+pub const OVERSIZE_LEVEL: FeatureLevel = LEVEL_4;

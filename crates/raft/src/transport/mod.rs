@@ -4,4 +4,5 @@ pub mod network;
 pub mod peers;
 pub mod pipeline;
 pub mod reachability;
+pub mod sending;
 pub mod thrifty;

@@ -1,13 +1,12 @@
 //! openraft's messages on their way to the other replicas.
 
-use std::io;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use futures::Stream;
 use openraft::async_runtime::watch::WatchSender;
 use openraft::base::{BoxFuture, BoxStream};
-use openraft::error::{NetworkError, RPCError, ReplicationClosed, StreamingError, Unreachable};
+use openraft::error::{NetworkError, RPCError, ReplicationClosed, StreamingError};
 use openraft::network::{Backoff, RPCOption, RaftNetworkV2, stream_append_sequential};
 use openraft::raft::{
     AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendResult,
@@ -20,10 +19,11 @@ use tokio::time::{Instant, sleep, sleep_until};
 use super::peers::{OwnPeers, RpcError};
 use super::pipeline::{Follower, Pipeline};
 use super::reachability::{DISTANT, QuorumCheck};
+use super::sending::{Sender, send_snapshot, unreachable};
 use super::thrifty::{Append, MAX_DELAY, MAX_WAITING_BYTES, Thrifty};
 use crate::machine::state::State;
 use crate::machine::state_machine::SnapshotRows;
-use crate::message::{Call, Lane, Reply, SnapshotChunk, SnapshotReply};
+use crate::message::{Call, Lane, Reply};
 use crate::storage::compaction::Retention;
 use crate::storage::log::CHUNK_BYTES;
 use crate::storage::snapshot::Snapshots;
@@ -40,7 +40,7 @@ pub struct Network {
     pub peers: OwnPeers,
     /// Knows the current addresses.
     pub state: State,
-    /// Reads the files that are sent.
+    /// Knows what a snapshot begins with.
     pub snapshots: Snapshots,
     /// Knows who gets a snapshot instead of entries.
     pub retention: Arc<Retention>,
@@ -52,7 +52,7 @@ pub struct Network {
     pub thrifty: Arc<Thrifty>,
     /// The index of the entry that was appended last.
     pub appended: watch::Sender<Option<u64>>,
-    /// Whether the log has said that no snapshot can be written.
+    /// Whether the log has said that no snapshot can be sent.
     pub told_of_snapshot: Arc<Throttle>,
 }
 
@@ -74,10 +74,6 @@ const LOG_TIMEOUT: Duration = Duration::from_secs(1);
 const TIME_PER_BYTE: Duration = Duration::from_micros(1);
 /// What it adds at most, for an oversized entry that has timed out before: 1 Mbit/s.
 pub const SLOWEST_TIME_PER_BYTE: Duration = Duration::from_micros(8);
-/// How long a piece of a snapshot may take.
-const CHUNK_TIMEOUT: Duration = Duration::from_secs(10);
-/// How long the last one may take, which installs the snapshot.
-const INSTALL_TIMEOUT: Duration = Duration::from_secs(300);
 /// How long openraft waits before it tries a replica again that is away.
 const BACKOFF: Duration = Duration::from_millis(50);
 /// How long at most before it sends a snapshot again, of which much may go before the
@@ -223,11 +219,6 @@ impl Follower for Way {
     }
 }
 
-/// Unlike after other errors, openraft waits before it tries again.
-fn unreachable(why: &str) -> RPCError<Types> {
-    Unreachable::from_string(why).into()
-}
-
 /// What is wrong when another replica says that it is of another cluster.
 pub fn other_cluster(to: ReplicaId, held: Option<ClusterId>, own: Option<ClusterId>) -> String {
     let name = |cluster: Option<ClusterId>| {
@@ -318,10 +309,15 @@ impl RaftNetworkV2<Types> for Way {
         cancel: impl Future<Output = ReplicationClosed> + OptionalSend + 'static,
         _: RPCOption,
     ) -> Result<SnapshotResponse<Types>, StreamingError<Types>> {
+        let Network { state, snapshots, retention, told_of_snapshot, .. } = &self.network;
+        let call =
+            |call, timeout| Box::pin(self.call(self.lane, call, timeout)) as BoxFuture<'_, _>;
+        let sender =
+            Sender { to: self.to, state, snapshots, retention, told_of_snapshot, call: &call };
         tokio::select! {
             biased;
             closed = cancel => Err(closed.into()),
-            sent = self.send_snapshot(vote, snapshot) => sent,
+            sent = send_snapshot(sender, vote, snapshot) => Ok(SnapshotResponse::new(sent?)),
         }
     }
 
@@ -335,71 +331,5 @@ impl RaftNetworkV2<Types> for Way {
                 Backoff::new(std::iter::repeat(BACKOFF))
             }
         })
-    }
-}
-
-impl Way {
-    /// Sends a snapshot piece by piece; what the other has already is not sent
-    /// again.
-    async fn send_snapshot(
-        &self,
-        vote: Vote,
-        snapshot: SnapshotOf<Types, SnapshotRows>,
-    ) -> Result<SnapshotResponse<Types>, StreamingError<Types>> {
-        let openraft::storage::Snapshot { meta, snapshot: rows } = snapshot;
-        // openraft goes on with the entry after this one, whatever else was applied since.
-        let upto = meta.last_log_id.map_or(0, |id| id.index);
-        let _sending = self.network.retention.note_sending(self.to, upto);
-        if matches!(rows, SnapshotRows::State(_)) {
-            // No file is written for who is away.
-            self.call(self.lane, Call::Identify, CHUNK_TIMEOUT).await?;
-        }
-        let (meta, file) = match rows {
-            SnapshotRows::State(builder) => {
-                builder.file(meta.last_log_id).await.map_err(|error| {
-                    if self.network.told_of_snapshot.is_due("") {
-                        log::warn!(
-                            "cannot create a snapshot for replica {}: {error}. That replica stays \
-                             behind until a retry succeeds",
-                            self.to
-                        );
-                    }
-                    unreachable(&error.to_string())
-                })?
-            }
-            SnapshotRows::File(file) => (meta, file),
-        };
-        let total_bytes = file.size_bytes;
-        let unreadable =
-            |error: io::Error| RPCError::from(NetworkError::from_string(error.to_string()));
-        // The first piece is empty: the answer says where to go on.
-        let mut offset = total_bytes;
-        loop {
-            let read = self.network.snapshots.read_at(&file, offset).await;
-            let data = read.map_err(unreadable)?;
-            let is_last = !data.is_empty() && offset + data.len() as u64 == total_bytes;
-            let timeout = if is_last { INSTALL_TIMEOUT } else { CHUNK_TIMEOUT };
-            let meta = meta.clone();
-            let chunk = SnapshotChunk { vote, meta, offset, data, total_bytes };
-            let reply = match self.call(self.lane, Call::Snapshot(chunk), timeout).await? {
-                Reply::Snapshot(reply) => reply,
-                Reply::Refused(why) => return Err(unreachable(&why).into()),
-                other => return Err(self.unexpected(other).into()),
-            };
-            match reply {
-                SnapshotReply::Taken { next_offset } if next_offset < total_bytes => {
-                    offset = next_offset;
-                }
-                SnapshotReply::Taken { .. } => {
-                    let why = "the snapshot was received, but not installed".to_string();
-                    return Err(RPCError::from(NetworkError::from_string(why)).into());
-                }
-                SnapshotReply::Installed { vote } => {
-                    self.network.snapshots.discard(&file);
-                    return Ok(SnapshotResponse::new(vote));
-                }
-                SnapshotReply::HigherVote { vote } => return Ok(SnapshotResponse::new(vote)),
-            }
-        }
     }
 }

@@ -1,0 +1,62 @@
+//! A state that is being filled beside the current one.
+
+use std::fmt;
+use std::sync::Mutex;
+use std::sync::OnceLock;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use bytes::Bytes;
+
+use super::disk::Disk;
+use super::error::StoreError;
+
+/// A new state. It is dropped with this, unless it was [kept](Staged::keep).
+pub struct Staged {
+    pub(super) disk: Disk,
+    pub(super) number: u32,
+    pub(super) header: OnceLock<Bytes>,
+    is_kept: AtomicBool,
+}
+
+impl Staged {
+    pub(super) fn create(disk: &Disk) -> Result<Staged, StoreError> {
+        /// Two must not choose the same number.
+        static CHOOSING: Mutex<()> = Mutex::new(());
+        let _turn = CHOOSING.lock();
+        let number = disk.states().last().map_or(0, |last| last + 1);
+        disk.create_state(number)?;
+        Ok(Staged { disk: disk.clone(), number, header: OnceLock::new(), is_kept: false.into() })
+    }
+
+    /// The number of the state.
+    pub fn number(&self) -> u32 {
+        self.number
+    }
+
+    /// The header of its snapshot.
+    pub fn header(&self) -> &[u8] {
+        self.header.get().map_or(&[], |header| header)
+    }
+
+    /// Leaves the state to the caller.
+    pub fn keep(&self) {
+        self.is_kept.store(true, Ordering::Relaxed);
+    }
+}
+
+impl Drop for Staged {
+    fn drop(&mut self) {
+        // The space that was promised to it is free for others.
+        self.disk.has_space_for(0);
+        if !*self.is_kept.get_mut() {
+            // A disk that has failed ends the process, and the next start drops the state.
+            let _ = self.disk.drop_state(self.number);
+        }
+    }
+}
+
+impl fmt::Debug for Staged {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "state {}", self.number)
+    }
+}

@@ -1,0 +1,116 @@
+//! The snapshot that a replica is receiving. Its rows go straight into a new state.
+//!
+//! Several pieces are in flight, and may overtake one another. Each waits for its turn.
+
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+
+use openraft::async_runtime::watch::{WatchReceiver, WatchSender};
+use tokio::sync::Mutex;
+use tokio::time::{Instant, timeout};
+
+use super::snapshot::{Blocking, SnapshotHeader};
+use crate::message::SnapshotChunk;
+use crate::support::watch;
+use crate::types::{SnapshotMeta, Vote};
+use disk::{Disk, Received, SnapshotSink};
+
+/// How long a piece waits for those before it.
+const TURN_TIMEOUT: Duration = Duration::from_secs(1);
+/// How long a part of a snapshot is kept after its last piece: longer than a leader retries.
+const KEPT_FOR: Duration = Duration::from_secs(60);
+
+/// Takes the pieces of one snapshot at a time. A first piece replaces the previous snapshot.
+pub struct Incoming {
+    disk: Disk,
+    blocking: Blocking,
+    transfer: Arc<Mutex<Option<Transfer>>>,
+    /// The bytes that it has taken, and their total.
+    progress: watch::Sender<(u64, u64)>,
+}
+
+struct Transfer {
+    /// The leader, the state and its length.
+    of: (Vote, SnapshotMeta, u64),
+    sink: SnapshotSink,
+    used: Instant,
+}
+
+impl Incoming {
+    pub fn new(disk: Disk, blocking: Blocking) -> Self {
+        Incoming { disk, blocking, transfer: Arc::default(), progress: watch::Sender::new((0, 0)) }
+    }
+
+    /// The bytes that have arrived of the current snapshot, and its length. Zeros without one.
+    pub fn progress(&self) -> (u64, u64) {
+        *self.progress.borrow_watched()
+    }
+
+    /// Takes a piece if it is the next one. After an error the snapshot must be sent again.
+    pub async fn take(&self, chunk: SnapshotChunk) -> io::Result<Received> {
+        if !chunk.data.is_empty() {
+            let mut progress = self.progress.subscribe();
+            let has_turn =
+                |(taken, total): &(u64, u64)| chunk.offset <= *taken || *total != chunk.total_bytes;
+            // Otherwise the response says which piece is missing.
+            let _ = timeout(TURN_TIMEOUT, progress.wait_until(has_turn)).await;
+        }
+        let mut transfer = self.transfer.clone().lock_owned().await;
+        let (disk, progress, now) = (self.disk.clone(), self.progress.clone(), Instant::now());
+        let work = move || {
+            let received = take(&mut transfer, &disk, chunk, now);
+            if received.is_err() {
+                *transfer = None;
+            }
+            let current = transfer.as_ref().map(|it| (it.sink.received_bytes(), it.of.2));
+            progress.send_if_different(current.unwrap_or_default());
+            received
+        };
+        self.blocking.run(work).await
+    }
+
+    /// Frees the space of a snapshot whose leader has given up.
+    pub async fn remove_abandoned(&self) {
+        let Ok(mut transfer) = self.transfer.try_lock() else { return };
+        if let Some(abandoned) = transfer.take_if(|it| it.used.elapsed() > KEPT_FOR) {
+            self.progress.send_if_different((0, 0));
+            let remove = move || {
+                drop(abandoned);
+                Ok(())
+            };
+            let _ = self.blocking.run(remove).await;
+        }
+    }
+}
+
+fn take(
+    current: &mut Option<Transfer>,
+    disk: &Disk,
+    SnapshotChunk { vote, meta, offset, data, total_bytes }: SnapshotChunk,
+    now: Instant,
+) -> io::Result<Received> {
+    let of = (vote, meta, total_bytes);
+    if offset == 0 {
+        // Its space may be needed.
+        *current = None;
+        let sink = SnapshotSink::new(disk, total_bytes).map_err(io::Error::other)?;
+        *current = Some(Transfer { of: of.clone(), sink, used: now });
+    }
+    let Some(Transfer { sink, used, .. }) = current.as_mut().filter(|it| it.of == of) else {
+        return Ok(Received::Next(0));
+    };
+    *used = now;
+    if offset == sink.received_bytes() {
+        sink.write(&data).map_err(io::Error::other)?;
+    }
+    let next = sink.received_bytes();
+    let Some(whole) = current.take_if(|_| next == total_bytes) else {
+        return Ok(Received::Next(next));
+    };
+    let whole = whole.sink.finish().map_err(io::Error::other)?;
+    // A header that this release cannot read must not reach the storage thread, which would exit.
+    let header = whole.staged().map_or(&[][..], |staged| staged.header());
+    SnapshotHeader::decode(header).map_err(io::Error::other)?;
+    Ok(Received::Whole(whole))
+}

@@ -1,0 +1,86 @@
+//! Turning to the state of a snapshot.
+
+use std::sync::Arc;
+
+use super::{Store, fact, put_fact};
+use crate::machine::resident::Resident;
+use crate::machine::rows::restore_mark;
+use crate::machine::state::{Applied, Summary};
+use crate::machine::v3_rows::{Current, broken};
+use crate::planted::{Bug, is_planted};
+use crate::storage::log::CHUNK_BYTES;
+use crate::storage::snapshot::SnapshotHeader;
+use crate::types::SnapshotMeta;
+use disk::{SnapshotError, SnapshotFile, SnapshotSink, StoreError, Writes};
+
+impl Store {
+    /// Replaces all records by those of a snapshot: whole or not at all, since
+    /// they are written beside the old ones, and one write turns to them.
+    pub(super) fn install(
+        &mut self,
+        meta: SnapshotMeta,
+        file: &SnapshotFile,
+    ) -> Result<(), StoreError> {
+        let before = self.state.summary();
+        if meta.last_log_id <= before.applied.last
+            && !is_planted(self.bug, Bug::SnapshotOverNewerState)
+        {
+            log::info!(
+                "ignoring a snapshot up to {:?}: the applied state is at least as new",
+                meta.last_log_id
+            );
+            return Ok(());
+        }
+        let upto = meta.last_log_id.map_or(0, |id| id.index);
+        log::info!("installing the snapshot of the state up to entry {upto}");
+        let snapshot = self.stage(file).map_err(damaged_snapshot)?;
+        let staged = snapshot.staged().expect("it is in a state now");
+        let (header, level) = SnapshotHeader::decode(staged.header()).map_err(damaged_snapshot)?;
+        let (state_number, mut writes) = (staged.number(), Writes::default());
+        self.disk.stamp(level, &mut writes)?;
+        self.resident.records.clear();
+        self.resident = Resident::load(&self.disk.view(), state_number)?;
+        self.v3.load(&Current(&self.disk, state_number)).map_err(broken)?;
+        let applied = Applied { last: meta.last_log_id, changes: header.changes };
+        put_fact(&mut writes, fact::APPLIED, &applied);
+        put_fact(&mut writes, fact::MEMBERS, &header.members);
+        if level > before.level {
+            put_fact(&mut writes, fact::LEVEL, &level);
+        }
+        put_fact(&mut writes, fact::STATE_NUMBER, &state_number);
+        staged.keep();
+        self.commit_marked(writes, true)?;
+        let (members, v3) = (Arc::new(header.members), self.v3.moment());
+        let restore = restore_mark(&self.disk, state_number)?;
+        let summary = Summary { applied, members, state_number, level, v3, restore };
+        let leases = self.resident.leases();
+        self.state.advance(summary, |expiry, now| expiry.timers.replace(leases, now));
+        if let Some(observer) = &mut self.observer
+            && !is_planted(self.bug, Bug::SnapshotBypassesWatchers)
+        {
+            observer.skipped_to(header.changes);
+        }
+        self.reset_v3_observer();
+        self.state.wake(meta.last_log_id.map(|id| id.index));
+        // Nobody reads the old records any more: readers hold the lock.
+        self.disk.drop_state(before.state_number)?;
+        log::info!("the snapshot of the state up to entry {upto} is installed");
+        Ok(())
+    }
+
+    /// The snapshot with its rows in a state. Those from a leader are there already.
+    fn stage(&self, file: &SnapshotFile) -> Result<SnapshotFile, SnapshotError> {
+        if file.staged().is_some() {
+            return Ok(file.clone());
+        }
+        let mut sink = SnapshotSink::new(&self.disk, file.size_bytes)?;
+        while sink.received_bytes() < file.size_bytes {
+            sink.write(&file.read_at(sink.received_bytes(), CHUNK_BYTES)?)?;
+        }
+        sink.finish()
+    }
+}
+
+fn damaged_snapshot(why: impl ToString) -> StoreError {
+    StoreError::Broken { path: "snapshot".into(), why: why.to_string() }
+}

@@ -1,0 +1,196 @@
+//! Sends a snapshot straight from a view of the state.
+//!
+//! Several pieces are in flight while their responses are quick. After a failed call, the leader
+//! asks the receiver where to continue. The view keeps garbage on the leader's disk, so a transfer
+//! that makes no progress is given up, and openraft starts another.
+
+use std::io;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures::StreamExt;
+use futures::stream::FuturesOrdered;
+use openraft::base::BoxFuture;
+use openraft::error::{RPCError, Unreachable};
+use openraft::storage::Snapshot;
+use openraft::type_config::alias::SnapshotOf;
+use tokio::time::{Instant, sleep};
+
+use crate::machine::state::State;
+use crate::machine::state_machine::SnapshotRows;
+use crate::message::{Call, Reply, SnapshotChunk, SnapshotReply};
+use crate::storage::compaction::Retention;
+use crate::storage::log::CHUNK_BYTES;
+use crate::storage::snapshot::Snapshots;
+use crate::support::levels::LEVEL_4;
+use crate::support::lock::lock;
+use crate::support::throttle::Throttle;
+use crate::types::{SnapshotMeta, Types, Vote};
+use disk::{SnapshotSource, Space};
+use identity::ReplicaId;
+
+/// A simulated cluster has little data, which must take several pieces too.
+const MIN_PIECES: u64 = 4;
+/// The most pieces in flight.
+const MAX_WINDOW: usize = 8;
+/// The window grows while a piece takes less than this, and shrinks otherwise.
+const QUICK: Duration = Duration::from_millis(500);
+/// How long a piece may take.
+const PIECE_TIMEOUT: Duration = Duration::from_secs(10);
+/// How long the last one may take, which installs the snapshot.
+const INSTALL_TIMEOUT: Duration = Duration::from_secs(300);
+/// How long it retries without progress, and how often.
+const PATIENCE: Duration = Duration::from_secs(30);
+const RETRY_AFTER: Duration = Duration::from_millis(50);
+
+type Failure = RPCError<Types>;
+type Caller<'a> = dyn Fn(Call, Duration) -> BoxFuture<'a, Result<Reply, Failure>> + Sync + 'a;
+
+/// What a transfer needs of the leader.
+pub struct Sender<'a> {
+    pub to: ReplicaId,
+    pub state: &'a State,
+    pub snapshots: &'a Snapshots,
+    pub retention: &'a Retention,
+    pub told_of_snapshot: &'a Throttle,
+    pub call: &'a Caller<'a>,
+}
+
+struct Transfer<'a> {
+    sender: Sender<'a>,
+    vote: Vote,
+    meta: SnapshotMeta,
+    source: Arc<Mutex<SnapshotSource>>,
+    total_bytes: u64,
+    /// What the receiver has confirmed, and when.
+    confirmed: (u64, Instant),
+}
+
+/// Why a round of pieces ended without a result.
+enum Interruption {
+    /// The transfer can continue.
+    Lost(Failure),
+    Failed(String),
+}
+
+/// Unlike after other errors, openraft waits before it tries again.
+pub fn unreachable(why: &str) -> Failure {
+    Unreachable::from_string(why).into()
+}
+
+/// Sends the current state, which has all that `snapshot` covers. Returns the receiver's vote.
+pub async fn send_snapshot(
+    sender: Sender<'_>,
+    vote: Vote,
+    Snapshot { meta, snapshot }: SnapshotOf<Types, SnapshotRows>,
+) -> Result<Vote, Failure> {
+    // openraft goes on with the entry after this one, whatever else was applied since.
+    let upto = meta.last_log_id.map_or(0, |id| id.index);
+    let _sending = sender.retention.note_sending(sender.to, upto);
+    // No view is taken for a member that is away.
+    (sender.call)(Call::Identify, PIECE_TIMEOUT).await?;
+    let (meta, source) =
+        open(&sender, snapshot).await.map_err(|it| unreachable(&it.to_string()))?;
+    let (total_bytes, source) = (source.total_bytes(), Arc::new(Mutex::new(source)));
+    let confirmed = (0, Instant::now());
+    let mut transfer = Transfer { sender, vote, meta, source, total_bytes, confirmed };
+    loop {
+        let Sender { to, state, told_of_snapshot, .. } = transfer.sender;
+        match transfer.send_rest().await {
+            Ok(vote) => return Ok(vote),
+            Err(Interruption::Failed(why)) => {
+                if told_of_snapshot.is_due("") {
+                    log::warn!("cannot send a snapshot to replica {to}: {why}; retrying");
+                }
+                return Err(unreachable(&why));
+            }
+            Err(Interruption::Lost(error)) => {
+                let (bytes, at) = transfer.confirmed;
+                if bytes == 0 || at.elapsed() > PATIENCE || state.is_disk_full() {
+                    return Err(error);
+                }
+            }
+        }
+        sleep(RETRY_AFTER).await;
+    }
+}
+
+async fn open(
+    sender: &Sender<'_>,
+    rows: SnapshotRows,
+) -> io::Result<(SnapshotMeta, SnapshotSource)> {
+    let SnapshotRows::State(builder) = rows else {
+        return Err(io::Error::other("only the state can be sent"));
+    };
+    let (view, summary) = builder.moment().await?;
+    let (header, space) = (sender.snapshots.header(&summary)?, Space::State(summary.state_number));
+    let source =
+        sender.snapshots.blocking.run(move || Ok(SnapshotSource::new(view, space, &header)));
+    Ok((summary.snapshot_meta(), source.await?))
+}
+
+impl<'a> Transfer<'a> {
+    /// Asks where to continue, and sends from there until a piece is not taken.
+    async fn send_rest(&mut self) -> Result<Vote, Interruption> {
+        // Earlier releases drop a piece that overtakes another.
+        let max_window = if self.sender.state.feature_level() >= LEVEL_4 { MAX_WINDOW } else { 1 };
+        let piece_bytes = self.total_bytes.div_ceil(MIN_PIECES).min(CHUNK_BYTES as u64);
+        let (mut in_flight, mut window, mut next) = (FuturesOrdered::new(), 0, None);
+        in_flight.push_back(self.send(self.total_bytes, Bytes::new()));
+        while let Some((end, took, reply)) = in_flight.next().await {
+            let taken = match reply.map_err(Interruption::Lost)? {
+                Reply::Snapshot(SnapshotReply::Taken { next_offset }) => next_offset,
+                Reply::Snapshot(
+                    SnapshotReply::Installed { vote } | SnapshotReply::HigherVote { vote },
+                ) => return Ok(vote),
+                Reply::Refused(why) => return Err(Interruption::Failed(why)),
+                other => return Err(Interruption::Failed(format!("it responded {other:?}"))),
+            };
+            let next = match &mut next {
+                None if taken < self.confirmed.0 => {
+                    return Err(Interruption::Failed("it has lost the earlier pieces".into()));
+                }
+                None => next.insert(taken),
+                Some(_) if taken < end => break,
+                Some(next) => next,
+            };
+            if taken > self.confirmed.0 {
+                self.confirmed = (taken, Instant::now());
+            }
+            window = if took < QUICK { window + 1 } else { window / 2 }.clamp(1, max_window);
+            // The last piece goes alone, because it takes as long as the installation.
+            while *next < self.total_bytes
+                && in_flight.len() < if *next + piece_bytes < self.total_bytes { window } else { 1 }
+            {
+                let (source, offset) = (self.source.clone(), *next);
+                let read = move || {
+                    lock(&source).read_at(offset, piece_bytes as usize).map_err(io::Error::other)
+                };
+                let data = self.sender.snapshots.blocking.run(read).await;
+                let data = data.map_err(|error| Interruption::Failed(error.to_string()))?;
+                *next += data.len() as u64;
+                in_flight.push_back(self.send(offset, data));
+            }
+        }
+        Err(Interruption::Lost(unreachable("a piece of the snapshot was not taken")))
+    }
+
+    /// Sends a piece. Gives its end, the time that it took, and the response.
+    fn send(
+        &self,
+        offset: u64,
+        data: Bytes,
+    ) -> impl Future<Output = (u64, Duration, Result<Reply, Failure>)> + use<'a> {
+        let Transfer { vote, total_bytes, .. } = *self;
+        let (end, began) = (offset + data.len() as u64, Instant::now());
+        let is_last = !data.is_empty() && end == total_bytes;
+        let chunk = SnapshotChunk { vote, meta: self.meta.clone(), offset, data, total_bytes };
+        let timeout = if is_last { INSTALL_TIMEOUT } else { PIECE_TIMEOUT };
+        let reply = (self.sender.call)(Call::Snapshot(chunk), timeout);
+        async move {
+            let reply = reply.await;
+            (end, began.elapsed(), reply)
+        }
+    }
+}
