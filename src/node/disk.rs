@@ -4,7 +4,7 @@ use std::fmt;
 use std::path::{Path, PathBuf};
 
 use crate::actors::end_with_broken_disk;
-use crate::store::{Disk, OpenError, SimulatedDirectory};
+use crate::store::{Disk, OpenError};
 
 /// The disk of a node, opened when it is needed first.
 pub struct NodeDisk {
@@ -31,11 +31,6 @@ impl NodeDisk {
                 Ok(self.disk.insert(disk).clone())
             }
         }
-    }
-
-    /// Closes it, and uses a disk in memory instead.
-    pub fn use_stand_in(&mut self) {
-        self.disk = Some(Disk::simulated(&SimulatedDirectory::default(), 64 << 10));
     }
 
     /// The disk, if it was needed.

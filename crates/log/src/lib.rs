@@ -70,7 +70,6 @@ mod reading;
 mod record;
 mod recovery;
 mod reference;
-mod scrub;
 mod segment;
 mod segment_index;
 mod shared;

@@ -12,7 +12,6 @@ mod policy;
 mod removal;
 mod search;
 mod stage;
-mod verifying;
 
 use std::collections::BTreeMap;
 use std::io;

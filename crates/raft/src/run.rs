@@ -11,19 +11,17 @@ use tokio::time::{Instant, sleep};
 
 use super::machine::state::State;
 use super::machine::state_machine::StateMachine;
-use super::membership::fence::Fence;
 use super::message::{Call, Lane};
 use super::replica::{Inner, Replica};
 use super::serving::reserve::REFRESH_BYTES;
 use super::serving::writes::InFlight;
-use super::settings::{Options, Settings, config};
+use super::settings::{Settings, config};
 use super::storage::compaction::Retention;
 use super::storage::incoming::Incoming;
 use super::storage::job::Jobs;
 use super::storage::log::SharedLog;
 use super::storage::log_store::LogStore;
 use super::storage::snapshot::Snapshots;
-use super::storage::store::first_doubt;
 use super::support::lock::lock;
 use super::support::runtime::Runtime;
 use super::support::throttle::Throttle;
@@ -83,18 +81,11 @@ impl Replica {
         snapshots: Snapshots,
         peers: Arc<dyn Peers>,
     ) -> LocalBoxFuture<'static, Result<Self, StartError>> {
-        Self::start_with(
-            settings,
-            cluster,
-            (state, log),
-            jobs,
-            snapshots,
-            peers,
-            Options::default(),
-        )
+        Self::start_with(settings, cluster, (state, log), jobs, snapshots, peers, true)
     }
 
-    /// As [`Replica::start`], with options.
+    /// As [`Replica::start`]. Without `checks_address`, as in etcd, only the membership says where
+    /// a member is, so that one can move while it is down. All members must agree on that.
     #[doc(hidden)]
     pub fn start_with(
         settings: Settings,
@@ -103,13 +94,10 @@ impl Replica {
         jobs: Jobs,
         snapshots: Snapshots,
         peers: Arc<dyn Peers>,
-        options: Options,
+        checks_address: bool,
     ) -> LocalBoxFuture<'static, Result<Self, StartError>> {
         Box::pin(async move {
-            let config = config(&settings, options).map_err(StartError::Settings)?;
-            let doubt = first_doubt(state.disk(), options, lock(&log).belonging.is_some());
-            let doubt = doubt.map_err(|error| StartError::Raft(error.to_string()))?;
-            let first_applied = state.summary().applied.index();
+            let config = config(&settings).map_err(StartError::Settings)?;
             let peers = OwnPeers::new(peers, cluster);
             let quorum = Arc::new(QuorumCheck::new(settings.id, settings.election.1));
             let retention =
@@ -139,9 +127,7 @@ impl Replica {
             let (renewals, renewing) = mpsc::unbounded_channel();
             let replica = Replica(Arc::new(Inner {
                 settings,
-                options,
-                blocking: snapshots.blocking,
-                fence: Fence { doubt, first_applied, ..Fence::default() }.into(),
+                checks_address,
                 started: Instant::now(),
                 raft,
                 incoming: Incoming::new(state.disk().clone(), snapshots.blocking),
@@ -169,7 +155,7 @@ impl Replica {
                 told_of_snapshot: Throttle::default(),
                 told_of_full: Throttle::default(),
             }));
-            if !options.ignores_address {
+            if checks_address {
                 replica.check_address().await?;
             }
             tokio::task::spawn_local(replica.clone().tend());
@@ -181,7 +167,6 @@ impl Replica {
             tokio::task::spawn_local(replica.clone().append_waiting(renewing, InFlight::RENEWALS));
             tokio::task::spawn_local(replica.clone().expire());
             tokio::task::spawn_local(replica.clone().reclaim());
-            tokio::task::spawn_local(replica.clone().compare_digests());
             Ok(replica)
         })
     }
@@ -207,7 +192,7 @@ impl Replica {
         if !self.belong().await {
             return;
         }
-        let Some(noted) = self.enter().await else { return };
+        let Some(noted) = self.announce_until_confirmed().await else { return };
         if !self.initialize().await {
             return;
         }
@@ -243,7 +228,6 @@ impl Replica {
             self.compact(&metrics).await;
             if metrics.current_leader.is_some()
                 && !self.is_published()
-                && self.doubt().is_none()
                 && Instant::now() >= publishing
                 && self.publish_itself().await
             {

@@ -144,10 +144,7 @@ fn serve(plan: &Plan) -> Result<(), Box<dyn Error>> {
     }
     rpc::wait_at_least(member.election_timeout());
 
-    let found = match plan.node.self_repair && survey::can_be_repaired(layout)? {
-        true => Found::Member,
-        false => survey::survey(layout, false)?,
-    };
+    let found = survey::survey(layout, false)?;
     let has_data = matches!(found, Found::Etcd)
         || !matches!(found, Found::Nothing) && layout.own().join(identity::STORE).exists();
     let identity = start::prepare(plan, found, &front)?;

@@ -114,10 +114,6 @@ struct Arguments {
     /// GRYADKA_THREADS, else one less than the cores, at most 8)
     #[structopt(long, value_name = "N")]
     threads: Option<Threads>,
-    /// Replace a store that is corrupt, missing or stale with the others' data (default:
-    /// GRYADKA_SELF_REPAIR, else off)
-    #[structopt(long)]
-    self_repair: bool,
     /// Log format: text or json (default: text)
     #[structopt(long, value_name = "FORMAT")]
     log_format: Option<process::LogFormat>,
@@ -152,7 +148,6 @@ impl Arguments {
         options.memory_budget = self.memory_budget_mib;
         options.threads = process::threads(self.threads, None);
         options.await_restore = self.await_restore;
-        options.self_repair = process::self_repair(self.self_repair, false);
         Ok(options)
     }
 

@@ -9,5 +9,4 @@ pub mod copies;
 pub mod load;
 pub mod page;
 pub mod restore;
-pub mod scrub;
 pub mod upgrade;

@@ -7,7 +7,6 @@ use actix_web::{HttpResponse, web};
 use serde_json::{Map, Value, json};
 
 use super::redundancy::Redundancy;
-use crate::actors::health_checks;
 use crate::actors::{MemberView, V3};
 use crate::http::admin::configuration;
 use crate::http::field_aliases;
@@ -116,7 +115,6 @@ pub(crate) async fn variables(state: &ClientState) -> Map<String, Value> {
         all.insert("disk".into(), json!({
             "segments": segments, "writtenBytes": written_bytes, "liveBytes": live_bytes, "isFull": is_full,
         }));
-        all.insert("repair".into(), health_checks::describe(state.service.v3().as_ref()));
     }
     if let Some(v3) = state.service.v3() {
         all.insert("v3".into(), describe_v3(&v3, state));

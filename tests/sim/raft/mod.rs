@@ -31,7 +31,6 @@ mod machine;
 mod network;
 mod other_disks;
 mod parameters;
-mod repairs;
 mod replies;
 mod restoring;
 mod runner;

@@ -17,7 +17,6 @@
 //! purge removes from the log is durable in the records.
 
 mod applying;
-mod doubting;
 mod installing;
 mod recovery;
 mod remains;
@@ -33,7 +32,6 @@ use serde::de::DeserializeOwned;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
-pub use self::doubting::{first_doubt, write_doubt};
 pub use self::remains::Remains;
 pub use self::seeding::Seeding;
 use super::job::Job;
@@ -74,8 +72,6 @@ mod fact {
     pub const SWEEP: &str = "sweep";
     /// Present in a store that release 0.3.0 converted from etcd.
     pub const ORIGIN: &str = "origin";
-    /// Present until a member that may have lost data has caught up.
-    pub const DOUBT: &str = "doubt";
 }
 
 /// The writer of a replica's disk.
