@@ -58,7 +58,7 @@ impl Upkeep {
             free_bytes,
             is_upgraded: self.manifest.is_upgraded,
             is_idle: state.is_idle(),
-            thorough_upto: if state.is_resting() { Some(u32::MAX) } else { state.cleans_upto },
+            thorough_upto: state.cleans_upto.or(state.is_resting().then_some(u32::MAX)),
             has_spare: self.spare.is_some(),
             has_cleaned_oldest: self.has_cleaned_oldest,
         }
@@ -94,7 +94,7 @@ impl Upkeep {
             let requested = census.thorough_upto;
             let done = self.seal_if_due(census)?;
             if done == Done::Nothing {
-                self.shared.lock().cleans_upto.take_if(|upto| Some(*upto) <= requested);
+                self.shared.lock().cleans_upto.take_if(|upto| Some(*upto) == requested);
             }
             return Ok(done);
         };

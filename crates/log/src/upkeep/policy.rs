@@ -56,7 +56,8 @@ pub struct Census {
     /// Whether segments other than the oldest can be removed.
     pub is_upgraded: bool,
     pub is_idle: bool,
-    /// The segments up to this one are to be cleaned thoroughly.
+    /// The segments up to this one are to be cleaned thoroughly. At rest, without a request, it is
+    /// the highest number.
     pub thorough_upto: Option<u32>,
     pub has_spare: bool,
     pub has_cleaned_oldest: bool,

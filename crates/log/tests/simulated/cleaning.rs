@@ -155,3 +155,18 @@ fn deletes_go_with_the_puts_that_they_cancel() {
     assert!(files.contains_key("0000000001.log"));
     assert!(content(&log) == content(&open(&directory.kill())));
 }
+
+#[test]
+fn a_request_at_rest_also_cleans_the_active_segment() {
+    let directory = SimulatedDirectory::default();
+    let log = open(&directory);
+    log.upgrade();
+    (0..3).for_each(|_| put(&log, 0, &[1; 5_000]));
+    log.commit(&[], Durability::Now).unwrap();
+    (0..4).for_each(|_| log.mark().unwrap());
+    while log.tidy().unwrap() {}
+    assert!(log.allocated_bytes() > 15_000);
+    log.defragment();
+    while log.tidy().unwrap() {}
+    assert!(log.allocated_bytes() < 7_000 && !log.is_defragmenting());
+}
