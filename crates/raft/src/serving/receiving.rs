@@ -20,8 +20,11 @@ impl Replica {
         }
         let (vote, meta) = (chunk.vote, chunk.meta.clone());
         let has_bug = is_planted(self.settings.bug, Bug::SnapshotOverNewerState);
-        // The leader may have missed the response to the last piece.
-        if self.state.summary().applied.last >= meta.last_log_id
+        // A leader that asks where to continue may have missed the response to the last piece.
+        let is_question = chunk.offset > 0 && chunk.data.is_empty();
+        if is_question
+            && vote.leader_id.voted_for != self.settings.id
+            && self.state.summary().applied.last >= meta.last_log_id
             && !has_bug
             && let Some(reply) = self.commit_upto(vote, &meta).await?
         {

@@ -2,7 +2,8 @@
 //!
 //! Several pieces are in flight while their responses are quick. After a failed call, the leader
 //! asks the receiver where to continue. The view keeps garbage on the leader's disk, so a transfer
-//! that makes no progress is given up, and openraft starts another.
+//! that makes no progress, or during which that disk fills up, is given up. openraft then starts
+//! another.
 
 use std::io;
 use std::sync::{Arc, Mutex};
@@ -65,6 +66,8 @@ struct Transfer<'a> {
     total_bytes: u64,
     /// What the receiver has confirmed, and when.
     confirmed: (u64, Instant),
+    /// A disk that was full already gains nothing if the transfer ends.
+    was_full: bool,
 }
 
 /// Why a round of pieces ended without a result.
@@ -93,8 +96,8 @@ pub async fn send_snapshot(
     let (meta, source) =
         open(&sender, snapshot).await.map_err(|it| unreachable(&it.to_string()))?;
     let (total_bytes, source) = (source.total_bytes(), Arc::new(Mutex::new(source)));
-    let confirmed = (0, Instant::now());
-    let mut transfer = Transfer { sender, vote, meta, source, total_bytes, confirmed };
+    let (confirmed, was_full) = ((0, Instant::now()), sender.state.is_disk_full());
+    let mut transfer = Transfer { sender, vote, meta, source, total_bytes, confirmed, was_full };
     loop {
         let Sender { to, state, told_of_snapshot, .. } = transfer.sender;
         match transfer.send_rest().await {
@@ -155,6 +158,9 @@ impl<'a> Transfer<'a> {
                 Some(_) if taken < end => break,
                 Some(next) => next,
             };
+            if self.sender.state.is_disk_full() && !self.was_full {
+                return Err(Interruption::Failed("this replica's disk has filled up".into()));
+            }
             if taken > self.confirmed.0 {
                 self.confirmed = (taken, Instant::now());
             }
