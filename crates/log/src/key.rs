@@ -9,25 +9,26 @@ use std::ops::Deref;
 #[derive(Clone)]
 pub enum IndexKey {
     /// Zeros follow the bytes.
-    Short {
-        length: u8,
-        bytes: [u8; IndexKey::SHORT_BYTES],
-    },
-    Long(Box<[u8]>),
+    Short { length: u8, bytes: [u8; IndexKey::SHORT_BYTES] },
+    /// `head` repeats the first bytes, which decide most comparisons.
+    Long { head: [u8; IndexKey::HEAD_BYTES], bytes: Box<[u8]> },
 }
 
 impl IndexKey {
-    /// As long as one may be that takes no more than a pointer, its length and a tag do.
-    const SHORT_BYTES: usize = 22;
+    /// With the tag, it fills two words.
+    const HEAD_BYTES: usize = 15;
+    /// The most that takes no more space than a long key.
+    const SHORT_BYTES: usize = 30;
 
-    /// The first 16 bytes as a number, padded with zeros.
+    /// The first bytes as a number, padded with zeros.
     #[inline]
-    fn head(&self) -> Option<u128> {
-        let bytes = match self {
-            IndexKey::Short { bytes, .. } => bytes.first_chunk(),
-            IndexKey::Long(key) => key.first_chunk(),
-        };
-        bytes.map(|bytes| u128::from_be_bytes(*bytes))
+    fn head(&self) -> u128 {
+        let mut number = [0; 16];
+        number[..Self::HEAD_BYTES].copy_from_slice(match self {
+            IndexKey::Short { bytes, .. } => &bytes[..Self::HEAD_BYTES],
+            IndexKey::Long { head, .. } => head,
+        });
+        u128::from_be_bytes(number)
     }
 }
 
@@ -36,7 +37,12 @@ impl From<&[u8]> for IndexKey {
         let mut bytes = [0; IndexKey::SHORT_BYTES];
         match bytes.get_mut(..key.len()) {
             Some(begin) => begin.copy_from_slice(key),
-            None => return IndexKey::Long(key.into()),
+            None => {
+                return IndexKey::Long {
+                    head: std::array::from_fn(|at| key[at]),
+                    bytes: key.into(),
+                };
+            }
         }
         IndexKey::Short { length: key.len() as u8, bytes }
     }
@@ -48,7 +54,7 @@ impl Deref for IndexKey {
     fn deref(&self) -> &[u8] {
         match self {
             IndexKey::Short { length, bytes } => &bytes[..usize::from(*length)],
-            IndexKey::Long(key) => key,
+            IndexKey::Long { bytes, .. } => bytes,
         }
     }
 }
@@ -93,7 +99,7 @@ mod tests {
         let key = |length, fill, last| [vec![fill; length], vec![last]].concat();
         let ends = [(0, 0), (0, 1), (1, 0), (1, 255), (255, 1)];
         let keys: Vec<_> =
-            (0..25).flat_map(|length| ends.map(|(fill, last)| key(length, fill, last))).collect();
+            (0..35).flat_map(|length| ends.map(|(fill, last)| key(length, fill, last))).collect();
         for one in &keys {
             for two in &keys {
                 assert_eq!(IndexKey::from(&one[..]).cmp(&two[..].into()), one.cmp(two));
@@ -103,13 +109,13 @@ mod tests {
 
     #[test]
     fn keys_of_all_lengths_are_what_they_were() {
-        assert_eq!(size_of::<IndexKey>(), 24);
+        assert_eq!(size_of::<IndexKey>(), 32);
         let bytes: Vec<u8> = (0..40).collect();
         for length in 0..40 {
             let key = IndexKey::from(&bytes[..length]);
             assert_eq!(*key, bytes[..length]);
             assert!(key < IndexKey::from(&bytes[..length + 1]));
-            assert_eq!(matches!(key, IndexKey::Long(_)), length > IndexKey::SHORT_BYTES);
+            assert_eq!(matches!(key, IndexKey::Long { .. }), length > IndexKey::SHORT_BYTES);
         }
     }
 }
