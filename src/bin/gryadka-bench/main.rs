@@ -157,14 +157,14 @@ struct Rows {
     /// put-one-client, put-one-client-follower, range, range-all-members, range-one-client,
     /// kube-update, kube-list-page. The group v2: v2-put, v2-get. The group redis: redis-set,
     /// redis-get, redis-incr, redis-incr-own-keys, redis-incr-hot. Others: watch, memory,
-    /// compaction, idle, large-values, increments
+    /// compaction, large-store, idle, large-values, increments
     #[structopt(name = "WORKLOADS", default_value = "all")]
     workloads: Vec<Selection>,
     /// Also run the groups grpc, v2 and redis with these comma-separated numbers of connection
     /// threads
     #[structopt(long, require_delimiter = true, value_name = "N")]
     threads: Vec<NonZeroUsize>,
-    /// Runs of each workload on each system; memory and compaction run once
+    /// Runs of each workload on each system; memory, compaction and large-store run once
     #[structopt(long, default_value = "3", value_name = "N")]
     rounds: usize,
     /// Duration of each run; idle takes six times as long

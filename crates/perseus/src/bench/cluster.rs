@@ -245,6 +245,15 @@ impl RunningCluster {
         Ok(began.elapsed())
     }
 
+    pub(super) fn kill(&mut self, node: usize) {
+        self.cluster.nodes[node].kill();
+    }
+
+    /// Starts a node again, without waiting for it.
+    pub(super) fn launch(&mut self, node: usize) -> Result<(), BenchError> {
+        Ok(self.cluster.nodes[node].process.start()?)
+    }
+
     /// The node that leads, or the first one where none does.
     pub fn leader(&self) -> usize {
         self.cluster.leader().unwrap_or(0)

@@ -288,6 +288,24 @@ const ROWS: &[Row] = &[
     }),
     Row::beside(
         Subject::EtcdV3,
+        Metric::ReturnSeconds,
+        "seconds until a follower has caught up with 400 MB; beside etcd v3",
+        |_| Some(Goal::AtMost(0.5)),
+    ),
+    Row::beside(
+        Subject::EtcdV3,
+        Metric::ReturnStall,
+        "longest put meanwhile, ms; beside etcd v3",
+        |_| Some(Goal::AtMost(0.15)),
+    ),
+    Row::beside(
+        Subject::EtcdV3,
+        Metric::DefragmentedDisk,
+        "disk use after Defragment, times the live data; beside etcd v3",
+        |_| Some(Goal::AtMost(0.55)),
+    ),
+    Row::beside(
+        Subject::EtcdV3,
         Metric::IdleCpu,
         "three idle nodes, % of a core; beside etcd v3",
         |_| Some(Goal::AtMost(0.5)),

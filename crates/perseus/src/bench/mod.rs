@@ -9,6 +9,7 @@ mod fill;
 mod goals;
 mod growth;
 mod grpc;
+mod large;
 mod limits;
 pub(crate) mod picture;
 mod rows;

@@ -43,6 +43,8 @@ pub enum Workload {
     V2Put,
     /// The read-increment-write loop.
     Increments,
+    /// Catch-up and defragmentation with 400 MB of v3 values.
+    LargeStore,
 }
 
 impl FromStr for Workload {
@@ -61,6 +63,7 @@ const WORKLOADS: &[(&str, Workload)] = &[
     ("large-values", Workload::LargeValues),
     ("increments", Workload::Increments),
     ("compaction", Workload::Compaction),
+    ("large-store", Workload::LargeStore),
 ];
 
 /// The workloads to measure, parsed from a comma-separated list of names.
@@ -107,7 +110,12 @@ impl Workload {
     fn runs_on(self, subject: Subject) -> bool {
         use Subject::{Caspaxos, EtcdV2, EtcdV3, Raft};
         let subjects: &[Subject] = match self {
-            Self::Put | Self::Range | Self::Watch | Self::Memory | Self::Idle => &[Raft, EtcdV3],
+            Self::Put
+            | Self::Range
+            | Self::Watch
+            | Self::Memory
+            | Self::Idle
+            | Self::LargeStore => &[Raft, EtcdV3],
             Self::Compaction => &[Raft],
             Self::LargeValues => &[Raft, EtcdV2],
             Self::V2Put | Self::Increments => &[Caspaxos, Raft, EtcdV2],
@@ -191,7 +199,8 @@ impl Table {
         }
         let mut subjects = options.place.with_before(&options.subjects);
         subjects.retain(|subject| workload.runs_on(*subject));
-        let is_timed = !matches!(workload, Workload::Memory | Workload::Compaction);
+        let is_timed =
+            !matches!(workload, Workload::Memory | Workload::Compaction | Workload::LargeStore);
         for subject in subjects.repeat(if is_timed { options.rounds } else { 1 }) {
             let cluster =
                 RunningCluster::start(subject, ClusterSize::default(), &options.place, 1).await?;
@@ -213,12 +222,16 @@ struct Run<'a> {
 }
 
 impl Run<'_> {
-    async fn measure(&self, workload: Workload) -> Result<Results, BenchError> {
+    async fn measure(&mut self, workload: Workload) -> Result<Results, BenchError> {
         match workload {
             Workload::Put | Workload::Range | Workload::V2Put => unreachable!("it has a row"),
             Workload::Watch => self.watch().await.map_err(grpc::failed),
             Workload::Memory => self.memory().await.map_err(grpc::failed),
             Workload::Compaction => self.compaction().await.map_err(grpc::failed),
+            Workload::LargeStore => {
+                let clients = self.clients_with(0).await.map_err(grpc::failed)?;
+                super::large::measure(&mut self.cluster, &clients).await
+            }
             Workload::Idle => Ok(self.idle().await),
             Workload::LargeValues => self.large_values().await,
             Workload::Increments => {
