@@ -293,6 +293,7 @@ impl Configuration {
         next.addresses = next.acceptors().filter_map(address).collect();
         next.inherit_numbers(&self.addresses);
         next.inherit_numbers(&addresses);
+        next.inherit_patient(self, &addresses);
         Ok(next)
     }
 

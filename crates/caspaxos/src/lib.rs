@@ -39,6 +39,7 @@
 //! | [`acceptor`], `registers` | the steps of a register (rules 1 and 2), and where it is kept |
 //! | `membership`, `fence`, `store_version` | whom an acceptor serves |
 //! | `proposer` and below | rounds, and the four tasks of the cluster |
+//! | `repair` | how a damaged acceptor returns by itself |
 //! | `change_function` | commands that are computed from the current value |
 //! | `listing`, `page` | the keys of a prefix |
 //! | `annotation`, `feed`, `proposer/observer` | TTLs, expiry and watches |
@@ -63,6 +64,8 @@ mod planted;
 mod proposer;
 mod register;
 mod registers;
+#[doc(hidden)]
+pub mod repair;
 mod store_version;
 
 pub use {identity, kv};

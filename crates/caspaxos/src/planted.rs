@@ -75,6 +75,12 @@ pub enum Bug {
     /// A withdrawn command is reported as failed, although an accept for it was sent.
     #[cfg(feature = "planted-bugs")]
     WithdrawalHidesAttempts,
+    /// A repair begins while another is unfinished.
+    #[cfg(feature = "planted-bugs")]
+    RepairsTwoAtOnce,
+    /// A damaged store is wiped although the others are no quorum.
+    #[cfg(feature = "planted-bugs")]
+    DiscardsLastCopy,
 }
 
 /// Whether a bug is planted whose variant exists only with the feature.

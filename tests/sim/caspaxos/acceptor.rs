@@ -7,6 +7,7 @@
 
 use std::path::Path;
 
+use caspaxos::repair::stand_in;
 use caspaxos::{AcceptorId, Bug, Call, MembershipRequest, RegisterRequest, Reply, Request, Token};
 use kv::Key;
 use store::{
@@ -71,6 +72,8 @@ fn may_write(call: &Call) -> bool {
 pub struct SimAcceptor {
     /// Grows with each crash, so that the end of a group of an earlier life is told apart.
     pub life: u64,
+    /// Whether a stand-in responds. The files are then those that replace the corrupt ones.
+    pub is_corrupt: bool,
     flaw: Flaw,
     files: SimulatedDirectory,
     /// None while it is down.
@@ -92,6 +95,7 @@ impl SimAcceptor {
     pub fn new(drawn: u64, flaw: Flaw) -> SimAcceptor {
         let mut acceptor = SimAcceptor {
             life: 0,
+            is_corrupt: false,
             flaw,
             files: SimulatedDirectory::default(),
             running: None,
@@ -121,7 +125,10 @@ impl SimAcceptor {
         let identity = AcceptorIdentity { cluster: "sim".into(), acceptor: AcceptorId::from("a") };
         let store = EmbeddedStore::new(disk.clone(), Path::new("simulated"), identity, drawn);
         let mut store = store.expect("a disk is right after a crash");
-        if let Flaw::Acceptor(bug) | Flaw::AcceptorAndReusesBallots(bug) = self.flaw {
+        if let Flaw::Acceptor(bug)
+        | Flaw::AcceptorAndReusesBallots(bug)
+        | Flaw::DuringRepairs(bug) = self.flaw
+        {
             store.plant(bug);
         }
         self.running = Some((store, disk));
@@ -211,6 +218,11 @@ impl SimAcceptor {
 
     /// Serves calls at once. An error is a broken invariant.
     pub fn serve(&mut self, calls: &[Call]) -> Result<Vec<Reply>, String> {
+        if self.is_corrupt {
+            let replies = Vec::from_iter(calls.iter().map(|call| stand_in(None, call)));
+            self.is_corrupt = !replies.contains(&None);
+            return Ok(replies.into_iter().map(|it| it.unwrap_or(Reply::NotAMember)).collect());
+        }
         let replies = self.running().0.serve(calls).expect("the disk works");
         if !calls.iter().any(may_write) {
             return Ok(replies);
@@ -252,7 +264,9 @@ impl SimAcceptor {
         let interrupted = std::mem::take(&mut self.group);
         self.next_group.clear();
         self.life += 1;
-        if let Some((store, _)) = self.running.as_mut().filter(|_| !interrupted.is_empty()) {
+        if let Some((store, _)) =
+            self.running.as_mut().filter(|_| !interrupted.is_empty() && !self.is_corrupt)
+        {
             self.files.fail_after(dice(4) as u64, false);
             let calls: Vec<Call> = interrupted.iter().map(|pending| pending.call.clone()).collect();
             self.may_be_wiped = calls.iter().any(|call| call.request.is_wipe());

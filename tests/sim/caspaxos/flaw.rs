@@ -31,11 +31,21 @@ pub enum Flaw {
     ForgetsEvaluations,
     /// A Redis transaction commits whatever became of the key that it watched.
     IgnoresWatch,
+    /// A bug of self-repair.
+    Repairer(Bug),
+    /// A repaired acceptor promises without a rescan.
+    VotesBeforeFetching,
+    /// A bug of the acceptors, amid repairs.
+    DuringRepairs(Bug),
 }
 
 impl Flaw {
     /// All of them.
-    pub const ALL: [Flaw; 38] = [
+    pub const ALL: [Flaw; 42] = [
+        Flaw::Repairer(Bug::RepairsTwoAtOnce),
+        Flaw::Repairer(Bug::DiscardsLastCopy),
+        Flaw::VotesBeforeFetching,
+        Flaw::DuringRepairs(Bug::IgnoresEpochs),
         Flaw::Proposer(Bug::CachedPromiseSurvivesTimeout),
         Flaw::Proposer(Bug::ReadsFromOne),
         Flaw::Proposer(Bug::ReappliesUnknown),
@@ -107,6 +117,9 @@ impl Flaw {
                 Focus::Coordination
             }
             Flaw::Proposer(Bug::ChecksHoldOnReceipt | Bug::ChecksBatchOnReceipt) => Focus::Restores,
+            Flaw::Repairer(_) | Flaw::VotesBeforeFetching | Flaw::DuringRepairs(_) => {
+                Focus::Repairs
+            }
             Flaw::Proposer(Bug::HidesValues) => Focus::FromFiveToThree,
             Flaw::Proposer(Bug::CollectsWithoutAges | Bug::ForgetsPromises) => Focus::Collections,
             Flaw::Proposer(

@@ -72,6 +72,9 @@ fn every_seed_is_linearizable_and_goes_on_after_faults() {
         ("acceptors that were wiped", seen.wipes * 4),
         ("disks that were lost", seen.disks_lost * 4),
         ("admissions that came after the loss of a disk", seen.late_admissions * 4),
+        ("repairs", seen.repairs * 2),
+        ("rollbacks to repair", seen.rollbacks * 16),
+        ("damage during repairs", seen.damage_during_repairs * 4),
         ("collected keys", seen.collected * 4),
         ("swept keys", seen.swept * 4),
         ("acceptors of an earlier cluster", seen.strangers),
@@ -204,6 +207,28 @@ fn finds_an_acceptor_that_comes_back_empty_and_is_served() {
 #[test]
 fn finds_a_late_admission_of_an_acceptor_that_lost_its_disk() {
     is_found(Flaw::Proposer(Bug::AdmitsAnyStore));
+}
+
+#[test]
+fn finds_a_repaired_acceptor_that_promises_before_it_has_the_data() {
+    is_found(Flaw::VotesBeforeFetching);
+}
+
+#[test]
+fn finds_an_old_vote_that_counts_after_a_repair() {
+    is_found(Flaw::DuringRepairs(Bug::IgnoresEpochs));
+}
+
+#[test]
+fn finds_two_repairs_at_once() {
+    let flaw = Flaw::Repairer(Bug::RepairsTwoAtOnce);
+    seeds::assert_shows(flaw, 5_000, &["redundancy does not"], |seed| run_quietly(seed, flaw));
+}
+
+#[test]
+fn finds_a_repair_that_discards_the_last_copy() {
+    let flaw = Flaw::Repairer(Bug::DiscardsLastCopy);
+    seeds::assert_shows(flaw, 5_000, &["no majority is intact"], |seed| run_quietly(seed, flaw));
 }
 
 #[test]

@@ -67,6 +67,8 @@ pub enum Focus {
     Coordination,
     /// Restores and merges, whose requests may be delivered late.
     Restores,
+    /// Damaged acceptors are repaired, at times amid changes or restores.
+    Repairs,
 }
 
 /// The parameters of one seed.
@@ -96,6 +98,7 @@ pub struct Parameters {
     pub loses_a_disk: bool,
     pub coordinates: bool,
     pub restores: bool,
+    pub repairs: bool,
     pub think: Span,
     pub deadline: Span,
     /// Whether an acceptor has a proposer beside it that hears what others ask for.
@@ -132,7 +135,11 @@ impl Parameters {
             (5, 2, 4),
             (3, 1, 3),
         ];
-        let choices = if reuses_ballots { &ANY[..6] } else { &ANY[..] };
+        let choices = match focus {
+            Focus::BallotsComeAgain => &ANY[..6],
+            Focus::Repairs => &ANY[..3],
+            _ => &ANY[..],
+        };
         let (acceptors, prepare, accept) = match &changes {
             None => choices[random.random_range(0..choices.len())],
             Some(changes) => {
@@ -153,6 +160,7 @@ impl Parameters {
             | Focus::Changes
             | Focus::DiskLoss
             | Focus::Coordination
+            | Focus::Repairs
             | Focus::Restores => random.random_bool(0.35),
         };
         if collects {
@@ -184,7 +192,9 @@ impl Parameters {
             only_acceptors_crash: false,
             loses_a_disk: focus == Focus::DiskLoss,
             coordinates: focus == Focus::Coordination,
-            restores: focus == Focus::Restores,
+            restores: focus == Focus::Restores
+                || (focus == Focus::Repairs && random.random_bool(0.15)),
+            repairs: focus == Focus::Repairs,
             think: Span(0, *pick(random, &[0, 1_000, 10_000])),
             deadline: Span(10_000, *pick(random, &[50_000, 200_000, 1_000_000])),
             has_neighbours: random.random_bool(0.5),
@@ -237,6 +247,11 @@ impl Parameters {
                     // A run takes many rounds in a row.
                     self.network.loss = self.network.loss.min(0.05);
                 }
+            }
+            Focus::Repairs if self.restores => self.keep_to(Focus::Restores, random),
+            Focus::Repairs => {
+                self.keep_to(Focus::DiskLoss, random);
+                (self.keys, self.think) = (3, Span(0, *pick(random, &[30_000, 150_000])));
             }
             Focus::Wipes => {
                 (self.fault, self.crash_point) = (None, 0.0);
@@ -324,6 +339,8 @@ impl Parameters {
             }
             Focus::FromFiveToThree | Focus::Wipes => vec![3, 5],
             Focus::UnevenQuorums => vec![3],
+            Focus::Repairs if random.random_bool(0.7) => return None,
+            Focus::Repairs => vec![3, 4, 5],
             Focus::DiskLoss => pick(random, &[[2, 3], [2, 3], [3, 4], [4, 5]]).to_vec(),
             Focus::Anything | Focus::Changes | Focus::Coordination | Focus::Restores => {
                 const WALKS: [&[usize]; 7] =
@@ -332,7 +349,7 @@ impl Parameters {
             }
         };
         let uneven = match focus {
-            Focus::FromFiveToThree | Focus::DiskLoss | Focus::Wipes => 0.0,
+            Focus::FromFiveToThree | Focus::DiskLoss | Focus::Wipes | Focus::Repairs => 0.0,
             Focus::UnevenQuorums => 0.9,
             Focus::Anything
             | Focus::BallotsComeAgain

@@ -23,6 +23,7 @@ pub fn run(seed: u64, flaw: Flaw, is_traced: bool) -> Run {
         (Flaw::Nothing, 1 | 9 | 15 | 23) => Focus::Wipes,
         (Flaw::Nothing, 3 | 8 | 17 | 22) => Focus::Coordination,
         (Flaw::Nothing, 4 | 11 | 18) => Focus::Restores,
+        (Flaw::Nothing, 0 | 10 | 19) => Focus::Repairs,
         (Flaw::Nothing, 2 | 16) => Focus::Sweeps,
         _ => flaw.focus(),
     };

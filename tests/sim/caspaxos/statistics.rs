@@ -54,6 +54,11 @@ seeds::statistics! {
     late_admissions,
     /// Seeds that ended without a quorum because of a lost disk.
     quorums_lost,
+    /// Damaged acceptors that became whole again.
+    repairs,
+    /// Those of the damages that put an old copy back.
+    rollbacks,
+    damage_during_repairs,
     /// Calls that were turned away by the fence.
     fenced,
     /// Keys whose deleted registers all acceptors have removed.

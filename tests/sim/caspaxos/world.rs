@@ -28,6 +28,7 @@ mod messages;
 mod operating;
 mod proposers;
 mod redis;
+mod repairing;
 mod restoring;
 mod strangers;
 mod watching;
@@ -37,6 +38,7 @@ use disk_loss::DiskLoss;
 use locking::{DRIFT_PPM, Locking};
 use operating::Operator;
 use redis::Redis;
+use repairing::Repairing;
 use restoring::Restoring;
 use watching::Watcher;
 
@@ -94,6 +96,7 @@ enum Happening {
     Fault,
     AcceptorRestarts(usize),
     DiskIsLost(usize),
+    Damage,
     /// It gets its own newest disk back.
     AcceptorIsItselfAgain(usize),
     ProposerRestarts(usize),
@@ -152,6 +155,7 @@ pub struct World {
     locking: Locking,
     counting: Counting,
     redis: Redis,
+    repairing: Repairing,
     restoring: Restoring,
     watchers: Vec<Watcher>,
     invariants: Invariants,
@@ -205,6 +209,7 @@ impl World {
             locking: Locking::default(),
             counting: Counting::default(),
             redis: Redis::default(),
+            repairing: Repairing::default(),
             restoring: Restoring::default(),
             watchers: Vec::new(),
             invariants: Invariants::default(),
@@ -239,6 +244,7 @@ impl World {
         self.plan_operator();
         self.plan_collection();
         self.plan_marks();
+        self.plan_damage();
         if self.parameters.coordinates {
             self.plan_coordination();
         }
@@ -280,9 +286,12 @@ impl World {
         while self.queue.peek().is_some_and(|Reverse((at, _))| *at < quiet) {
             self.advance()?;
         }
-        if self.is_quorum_lost() {
+        if self.is_quorum_lost() || self.repairing.has_lost_majority {
             self.statistics.quorums_lost = 1;
             return Ok(());
+        }
+        if self.parameters.repairs {
+            self.settle_repairs()?;
         }
         self.settle_restores()?;
         if self.parameters.changes.is_some() {
@@ -338,6 +347,7 @@ impl World {
     /// flaw, though nobody makes sure.
     fn is_confirmed_at_once(&self) -> bool {
         !self.parameters.loses_a_disk
+            && !self.parameters.repairs
             && (self.flaw != Flaw::Nothing || !self.seed.is_multiple_of(4))
     }
 
@@ -393,6 +403,7 @@ impl World {
             Happening::Collects => self.on_collects(),
             Happening::Marks => self.on_marks(),
             Happening::DiskIsLost(acceptor) => self.on_disk_lost(acceptor),
+            Happening::Damage => self.on_damage(),
             Happening::Fault => self.on_fault(),
             Happening::AcceptorRestarts(acceptor) => self.restart_acceptor(acceptor),
             Happening::AcceptorIsItselfAgain(acceptor) => self.give_back_disk(acceptor),

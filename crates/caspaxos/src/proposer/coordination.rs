@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::Proposer;
-use super::observer::{Countdown, Notice, Observer, ObserverSettings, WatcherId, settling_command};
+use super::observer::{Countdown, Notice, Observer, ObserverSettings, WatcherId};
 use super::waiting::{Asker, Intent, Pending};
 use crate::{
     Age, ChangeFunction, CommandId, Effect, Event, Instant, Lease, Leases, Lifetime, Version,
@@ -111,7 +111,7 @@ impl Proposer {
         effects: &mut Vec<Effect>,
     ) {
         if self.context.expires_on_access() {
-            let pending = Pending::new(Asker::Nobody, settling_command().into(), deadline);
+            let pending = Pending::new(Asker::Nobody, crate::repair::rewrite().into(), deadline);
             let pending = pending.with_intent(Intent::Expire(Box::new(lease)));
             self.step(now, effects, |proposer| proposer.submit(key, pending));
         }

@@ -30,7 +30,6 @@ use identity::FeatureLevel;
 use kv::Key;
 use watching::Watching;
 
-pub use commands::settling_command;
 pub use expiry::Countdown;
 pub use mirror::WatcherId;
 pub use settings::ObserverSettings;

@@ -28,10 +28,10 @@ impl World {
         else {
             return;
         };
+        self.disk_loss.duplicates.push((acceptor, call.clone()));
         if !self.parameters.loses_a_disk || self.disk_loss.lost.is_some() {
             return;
         }
-        self.disk_loss.duplicates.push((acceptor, call.clone()));
         let chance = if is_founding { 0.01 } else { 0.3 };
         if !self.disk_loss.is_planned && self.random.random_bool(chance) {
             let longest = *pick(&mut self.random, &[10_000, 30_000, 300_000]);
@@ -73,6 +73,15 @@ impl World {
         self.cut_power(acceptor);
         self.acceptors[acceptor].exchange_disk(IdleDisk::empty());
         self.restart_acceptor(acceptor)?;
+        self.replay_admissions(acceptor);
+        // One of those that knew the lost store may be unable to say so.
+        let witness = self.random.random_range(0..3);
+        let outage = self.random.random_range(1_000..200_000);
+        self.crash_acceptor(witness, outage)
+    }
+
+    /// Delivers the held duplicates to an acceptor that has another store now.
+    pub(super) fn replay_admissions(&mut self, acceptor: usize) {
         let duplicates = std::mem::take(&mut self.disk_loss.duplicates);
         for (_, call) in duplicates.into_iter().filter(|(to, _)| *to == acceptor) {
             self.statistics.late_admissions += 1;
@@ -80,10 +89,6 @@ impl World {
             let token = Token { key: Key::configuration(), round: 0 };
             self.plan(after, Happening::Request { asker, life: 0, acceptor, token, call });
         }
-        // One of those that knew the lost store may be unable to say so.
-        let witness = self.random.random_range(0..3);
-        let outage = self.random.random_range(1_000..200_000);
-        self.crash_acceptor(witness, outage)
     }
 
     /// Whether a configuration that a proposer or an acceptor still holds has no quorum without
@@ -102,7 +107,7 @@ impl World {
         })
     }
 
-    fn index_of(&self, id: &AcceptorId) -> usize {
+    pub(super) fn index_of(&self, id: &AcceptorId) -> usize {
         self.names.iter().position(|name| name == id).expect("it is listed")
     }
 }

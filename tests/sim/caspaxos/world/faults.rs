@@ -21,12 +21,14 @@ impl World {
         let outage = self.parameters.outage.draw(&mut self.random);
         let acceptor = self.random.random_range(0..self.acceptors.len());
         self.call_of_a_stranger(acceptor)?;
-        if self.has_copies() && self.random.random_ratio(1, 8) {
+        if self.has_copies() && !self.parameters.repairs && self.random.random_ratio(1, 8) {
             return self.put_back_copy(acceptor, outage);
         }
         let kinds = if self.parameters.only_acceptors_crash { 4 } else { 10 };
         match self.random.random_range(0..kinds) {
-            0 if !self.parameters.loses_a_disk => self.replace_disk(acceptor, outage),
+            0 if !self.parameters.loses_a_disk && !self.parameters.repairs => {
+                self.replace_disk(acceptor, outage)
+            }
             0..4 => {
                 let acceptor = self.random.random_range(0..self.acceptors.len());
                 self.crash_acceptor(acceptor, outage)
@@ -38,7 +40,7 @@ impl World {
                     false => self.crash_proposer(proposer, outage),
                 }
             }
-            7 if self.parameters.changes.is_some() => {
+            7 if self.parameters.changes.is_some() || self.parameters.repairs => {
                 self.crash_operator(outage);
                 Ok(())
             }

@@ -81,6 +81,8 @@ impl World {
         if let Some(changes) = &self.parameters.changes {
             let after = changes.pause.draw(&mut self.random);
             self.wake_operator_after(after);
+        } else if self.parameters.repairs {
+            self.retry_operator();
         }
     }
 
@@ -140,7 +142,7 @@ impl World {
     }
 
     pub(super) fn on_operator(&mut self, attempt: u64) -> Result<(), String> {
-        if self.operator.attempt != attempt || self.parameters.changes.is_none() {
+        if self.operator.attempt != attempt {
             return Ok(());
         }
         self.operator.is_down = false;
@@ -153,6 +155,21 @@ impl World {
         self.operator.proposer = proposer;
         let configuration = self.proposers[proposer].configuration().clone();
         let caller = self.proposers[proposer].caller();
+        if self.parameters.repairs {
+            match self.plan_repair(proposer)? {
+                Some(plan) if plan.needs_rescan && self.flaw != Flaw::VotesBeforeFetching => {
+                    return self.list(plan, configuration, caller);
+                }
+                Some(plan) => return self.make_step(plan.clone(), plan.needs_rescan),
+                None if self.is_whole()
+                    && configuration.patient().is_none()
+                    && self.parameters.changes.is_some() => {}
+                None => {
+                    self.retry_operator();
+                    return Ok(());
+                }
+            }
+        }
         let upgrade = configuration.step_to_raise(Raise::FeatureLevel(FeatureLevel::NEWEST));
         if let Some(step) = upgrade
             && self.starts_at_base_level()
@@ -183,6 +200,9 @@ impl World {
     /// to uneven quorums meanwhile.
     fn another_plan(&mut self, configuration: &Configuration) -> Option<Plan> {
         if self.is_settling {
+            if self.parameters.repairs {
+                self.plan_operator();
+            }
             return None;
         }
         let changes = self.parameters.changes.as_ref().expect("there are changes");
@@ -279,7 +299,8 @@ impl World {
         self.proposers[proposer].serving.insert(id);
         let deadline = Duration::from_micros(self.now + 200_000);
         let life = self.proposers[proposer].life;
-        let submission = Command::Get.into();
+        let rewrites = self.parameters.repairs && self.random.random_bool(0.5);
+        let submission = if rewrites { caspaxos::repair::rewrite() } else { Command::Get }.into();
         self.give(proposer, life, Event::Submitted { id, key, submission, deadline })
     }
 
@@ -359,7 +380,7 @@ impl World {
 
     /// Wipes an acceptor that is to be added, on its own machine: the call is
     /// neither lost nor late.
-    fn wipe(&mut self, id: &AcceptorId) -> Result<(), String> {
+    pub(super) fn wipe(&mut self, id: &AcceptorId) -> Result<(), String> {
         let Some(proposer) = self.any_proposer() else { return Ok(()) };
         let (configuration, caller) =
             (self.proposers[proposer].configuration(), self.proposers[proposer].caller());
@@ -373,7 +394,7 @@ impl World {
         let acceptor = self.names.iter().position(|name| name == id).expect("it is listed");
         self.statistics.wipes += 1;
         let token = Token { key: Key::configuration(), round: 0 };
-        if self.flaw == Flaw::Nothing {
+        if self.flaw == Flaw::Nothing || self.parameters.repairs {
             // As a node does when an acceptor that missed a step rejects the wipe.
             self.on_request(self.operator_index(), 0, acceptor, token.clone(), raise)?;
         }

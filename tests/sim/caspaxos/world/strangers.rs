@@ -52,7 +52,7 @@ impl World {
         self.come_back_with(acceptor, copy, outage)
     }
 
-    fn is_known_to_be_old(&self, acceptor: usize, copy: &IdleDisk) -> bool {
+    pub(super) fn is_known_to_be_old(&self, acceptor: usize, copy: &IdleDisk) -> bool {
         let mut opened = copy.stored.membership.clone();
         opened.open(0);
         if opened.cluster.is_none() {
@@ -76,6 +76,7 @@ impl World {
         let (acceptor, witness) = (place(&old.acceptor), place(&old.witness));
         match self.true_disks.contains_key(&acceptor) {
             true => self.statistics.old_copies_found += 1,
+            false if self.parameters.repairs && self.had_old_copies.contains(&acceptor) => {}
             // What an old copy of the witness was told by an old copy of it.
             false if self.had_old_copies.contains(&witness) => {}
             // It may have its newest disk back by now.

@@ -19,7 +19,7 @@ use std::time::Duration;
 
 use rand::Rng;
 
-use super::commands::{Commands, pending, settling_command};
+use super::commands::{Commands, pending};
 use super::recent::Recent;
 use super::settings::ObserverSettings;
 use crate::planted::is_planted;
@@ -302,7 +302,7 @@ impl Expiry {
         self.update(key, |tracked| tracked.running += 1);
         let id = context.next_round();
         self.running.insert(id, (key.clone(), lease));
-        pending(id, settling_command(), Intent::Expire(Box::new(lease)), deadline)
+        pending(id, crate::repair::rewrite(), Intent::Expire(Box::new(lease)), deadline)
     }
 
     pub fn on_ended(&mut self, id: u64, has_changed: Option<bool>, now: Instant) {

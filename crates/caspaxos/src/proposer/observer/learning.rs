@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::commands::{Commands, pending, settling_command};
+use super::commands::{Commands, pending};
 use super::mirror::Scope;
 use super::settings::ObserverSettings;
 use crate::Instant;
@@ -123,7 +123,7 @@ impl Learning {
                 continue;
             }
             (doubt.due, doubt.has_new_hint) = (None, false);
-            let command = if doubt.settles { settling_command() } else { Command::Get };
+            let command = if doubt.settles { crate::repair::rewrite() } else { Command::Get };
             let (id, deadline) = (context.next_round(), context.now + self.settings.timeout);
             self.running.insert(id, key.clone());
             commands.push((key, pending(id, command, Intent::Plain, deadline)));

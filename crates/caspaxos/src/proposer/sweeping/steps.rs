@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use super::{Item, Raising, Sweep};
 use crate::proposer::Proposer;
-use crate::proposer::observer::settling_command;
 use crate::proposer::waiting::{Asker, Pending};
 use crate::{
     AcceptorId, Collected, CollectedKeys, CommandId, Effect, Fence, Instant, MembershipRequest,
@@ -110,7 +109,7 @@ impl Proposer {
         } else if sweeping.on_swept(token, from, reply, context) && self.works.len() < MAX_WORKS {
             // About one attempt, because retries would congest slow acceptors.
             let deadline = context.now + context.settings.round_timeout.max(context.round_trip * 4);
-            let repair = Pending::new(Asker::Nobody, settling_command().into(), deadline);
+            let repair = Pending::new(Asker::Nobody, crate::repair::rewrite().into(), deadline);
             self.submit(token.key.clone(), repair);
         }
     }

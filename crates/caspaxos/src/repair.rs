@@ -1,0 +1,256 @@
+//! How an acceptor that has lost its data, or holds an old or damaged copy, returns under its name.
+//!
+//! Such an acceptor already serves nobody: an empty store belongs to no cluster, an old copy is not
+//! confirmed, and a damaged one is replaced by a [stand-in](stand_in). Its repair is a series of
+//! ordinary steps, so it is as safe as they are, whoever makes them and however many try:
+//!
+//! 1. **Remove** it from both lists, and keep the sizes of the quorums. A quorum of the others
+//!    decides that, and their fences then refuse all that belongs to its former life.
+//! 2. If it holds anything, **rescan** and only then **wipe** it. So the others hold each value on
+//!    an accept quorum before a copy is given up.
+//! 3. **Admit** its new store to the accept list, by its nonce. It promises nothing that counts.
+//! 4. **Rescan** with [`rewrite`], which gives it each value, and return it to the prepare list.
+//!
+//! From the first step to the last the configuration names it as its [`Patient`]. So any proposer
+//! can finish the repair, and no second one begins. Another change of the lists ends the repair.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+use super::planted::{Planted, is_planted};
+use super::{
+    AcceptorAddress, AcceptorId, AcceptorStatus, Configuration, ConfigurationStep, Quorum, Reply,
+    Request,
+};
+use identity::ClusterId;
+use kv::{Command, Compare};
+
+/// The entry of [`Configuration::addresses`] that holds the [`Patient`].
+const ENTRY: &str = "#repair";
+
+/// Of the acceptors that have responded.
+pub type Statuses = BTreeMap<AcceptorId, AcceptorStatus>;
+
+/// The acceptor that is being repaired.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Patient {
+    pub id: AcceptorId,
+    pub address: Option<AcceptorAddress>,
+    /// Its former positions in the lists.
+    prepare: Option<usize>,
+    accept: Option<usize>,
+}
+
+/// What a repair needs next.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Next {
+    Nothing,
+    /// It waits, for this reason.
+    Wait(String),
+    /// If the step says that all keys are rescanned, that is to be done first.
+    Step(ConfigurationStep),
+    Wipe(Patient),
+}
+
+/// Decides from what acceptors say. It remembers nothing but their previous statuses.
+#[derive(Default)]
+pub struct Repairer {
+    previous: Statuses,
+    pub planted: Planted,
+}
+
+impl Repairer {
+    /// `statuses` are those of the acceptors and the patient, asked for since the previous call.
+    pub fn next(&mut self, ours: ClusterId, now: &Configuration, statuses: Statuses) -> Next {
+        let before = std::mem::replace(&mut self.previous, statuses);
+        let statuses = &self.previous;
+        let is_intact = |it: &AcceptorStatus| it.cluster == Some(ours) && it.is_confirmed;
+        // One that is just starting, or being admitted, does not say the same twice.
+        let is_damaged = |id: &&AcceptorId| {
+            let Some((was, is)) = before.get(*id).zip(statuses.get(*id)) else { return false };
+            let mut known = before.values().filter(|it| is_intact(it)).map(|it| it.known.get(*id));
+            let is_stale = is.cluster == Some(ours)
+                && !is.is_confirmed
+                && known.any(|known| known.is_some_and(|it| !is.claim.continues(*it)));
+            (was.nonce, was.cluster, &was.claim) == (is.nonce, is.cluster, &is.claim)
+                && (is.cluster.is_none() || is_stale)
+        };
+        let damaged = Vec::from_iter(now.acceptors().filter(is_damaged));
+        let named = now
+            .patient()
+            .filter(|_| damaged.is_empty() || !is_planted!(self.planted, RepairsTwoAtOnce));
+        let Some(patient) = named.or_else(|| Some(Patient::new(now, damaged.first()?))) else {
+            return Next::Nothing;
+        };
+        let id = &patient.id;
+        let others = statuses.iter().filter(|(other, it)| *other != id && is_intact(it));
+        let others = Vec::from_iter(others.map(|(other, _)| other.clone()));
+        if !now.prepare.is_met_by(&others) || !now.accept.is_met_by(&others) {
+            if is_planted!(self.planted, DiscardsLastCopy) {
+                return Next::Wipe(patient);
+            }
+            return Next::Wait(format!("acceptor {id} waits for a quorum of intact acceptors"));
+        }
+        let is_member = now.acceptors().any(|member| member == id);
+        let (prepare, accept) = (&now.prepare, &now.accept);
+        let (prepare, accept, is_rescanned) = match statuses.get(id) {
+            _ if damaged.contains(&id) => (without(prepare, id), without(accept, id), false),
+            None => return Next::Wait(format!("acceptor {id} does not respond; start it")),
+            Some(AcceptorStatus { cluster: Some(held), .. }) if *held != ours => {
+                return Next::Wait(format!("acceptor {id} holds the data of cluster {held}"));
+            }
+            Some(status) if is_member && !is_intact(status) => {
+                return Next::Wait(format!("acceptor {id} is not confirmed yet"));
+            }
+            Some(status) if !is_member && status.registers + status.dead > 0 => {
+                if now.held.is_empty() {
+                    return Next::Wipe(patient);
+                }
+                (prepare.clone(), accept.clone(), true)
+            }
+            Some(_) if !is_member && patient.accept.is_some() => {
+                (prepare.clone(), with(accept, id, patient.accept), false)
+            }
+            Some(_) => {
+                let lists = (with(prepare, id, patient.prepare), accept.clone());
+                return Next::Step(patient.step(now, lists, true, true));
+            }
+        };
+        Next::Step(patient.step(now, (prepare, accept), is_rescanned, false))
+    }
+}
+
+impl Patient {
+    fn new(now: &Configuration, id: &AcceptorId) -> Patient {
+        let position = |quorum: &Quorum| quorum.acceptors.iter().position(|it| it == id);
+        let (prepare, accept) = (position(&now.prepare), position(&now.accept));
+        Patient { id: id.clone(), address: now.addresses.get(id).cloned(), prepare, accept }
+    }
+
+    fn step(
+        &self,
+        now: &Configuration,
+        (prepare, accept): (Quorum, Quorum),
+        is_rescanned: bool,
+        is_last: bool,
+    ) -> ConfigurationStep {
+        let text = serde_json::to_string(&Some(self).filter(|_| !is_last));
+        let entry = AcceptorAddress(text.expect("it has only plain values").into());
+        let mut addresses = BTreeMap::from([(ENTRY.into(), entry)]);
+        addresses.extend(self.address.clone().map(|address| (self.id.clone(), address)));
+        ConfigurationStep { from: now.epoch, prepare, accept, addresses, is_rescanned }
+    }
+}
+
+fn without(quorum: &Quorum, id: &AcceptorId) -> Quorum {
+    let acceptors = quorum.acceptors.iter().filter(|it| *it != id).cloned().collect();
+    Quorum { acceptors, size: quorum.size }
+}
+
+fn with(quorum: &Quorum, id: &AcceptorId, position: Option<usize>) -> Quorum {
+    let mut quorum = without(quorum, id);
+    if let Some(position) = position {
+        quorum.acceptors.insert(position.min(quorum.acceptors.len()), id.clone());
+    }
+    quorum
+}
+
+impl Configuration {
+    /// The acceptor that is being repaired.
+    #[doc(hidden)]
+    pub fn patient(&self) -> Option<Patient> {
+        serde_json::from_str(&self.addresses.get(&ENTRY.into())?.0).ok()
+    }
+
+    /// Takes the patient that a step names, or else that of `before` if the lists are the same.
+    pub(crate) fn inherit_patient(
+        &mut self,
+        before: &Configuration,
+        named: &BTreeMap<AcceptorId, AcceptorAddress>,
+    ) {
+        let is_same = (&self.prepare, &self.accept) == (&before.prepare, &before.accept);
+        let kept = before.addresses.get(&ENTRY.into()).filter(|_| is_same);
+        let entry = named.get(&ENTRY.into()).or(kept).filter(|it| &*it.0 != "null");
+        self.addresses.extend(entry.map(|entry| (ENTRY.into(), entry.clone())));
+    }
+}
+
+/// A command that changes nothing but needs a full round, in which all acceptors are sent the
+/// value. After it, no value that was accepted before can still become chosen.
+pub fn rewrite() -> Command {
+    Command::CompareAndDelete(Compare { value: None, index: Some(u64::MAX) })
+}
+
+/// The reply in place of a store that cannot be opened; `None` if it is to be set aside.
+///
+/// It claims a register, so nobody bootstraps a cluster with it or admits it before a wipe.
+/// `held` is the cluster of that store, if that is known.
+pub fn stand_in(held: Option<ClusterId>, call: &super::Call) -> Option<Reply> {
+    match (&call.request, held) {
+        (Request::Status, _) => {
+            Some(Reply::Status(AcceptorStatus { registers: 1, ..AcceptorStatus::default() }))
+        }
+        (_, Some(held)) if call.cluster != Some(held) => Some(Reply::OtherCluster { held }),
+        (request, _) if request.is_wipe() && call.cluster.is_some() => None,
+        _ => Some(Reply::NotAMember),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::Epoch;
+    use identity::Raise;
+
+    const OURS: Option<ClusterId> = ClusterId::new(7);
+
+    /// What follows if the first acceptor has this status twice, and the others are intact.
+    fn next(now: &Configuration, first: AcceptorStatus) -> Next {
+        let intact = AcceptorStatus { cluster: OURS, is_confirmed: true, ..Default::default() };
+        let mut statuses = Statuses::from(["b", "c"].map(|id| (id.into(), intact.clone())));
+        statuses.insert("a".into(), first);
+        let mut repairer = Repairer::default();
+        repairer.next(OURS.unwrap(), now, statuses.clone());
+        repairer.next(OURS.unwrap(), now, statuses)
+    }
+
+    fn three(prepare: usize, accept: usize) -> Configuration {
+        Configuration::uniform(Epoch(1), &["a", "b", "c"].map(Into::into), prepare, accept)
+    }
+
+    fn after(now: &Configuration, first: AcceptorStatus) -> Configuration {
+        let Next::Step(step) = next(now, first) else { panic!("no step follows {now:?}") };
+        now.after(step).unwrap()
+    }
+
+    #[test]
+    fn a_copy_is_wiped_only_after_a_rescan_and_the_lists_end_as_they_were() {
+        let damaged = AcceptorStatus { registers: 1, ..Default::default() };
+        let removed = after(&three(2, 2), damaged.clone());
+        let rescanned = after(&removed, damaged.clone());
+        assert!(!removed.held.is_empty() && matches!(next(&rescanned, damaged), Next::Wipe(_)));
+        let admitted = after(&rescanned, AcceptorStatus::default());
+        assert_eq!((admitted.prepare.acceptors.len(), admitted.accept.acceptors.len()), (2, 3));
+        let intact = AcceptorStatus { cluster: OURS, is_confirmed: true, ..Default::default() };
+        assert_eq!(after(&admitted, intact), Configuration { epoch: Epoch(5), ..three(2, 2) });
+    }
+
+    #[test]
+    fn nothing_is_done_to_another_clusters_data_or_without_a_quorum() {
+        let foreign = AcceptorStatus { cluster: ClusterId::new(8), ..Default::default() };
+        assert_eq!(next(&three(2, 2), foreign.clone()), Next::Nothing);
+        let removed = after(&three(2, 2), AcceptorStatus::default());
+        assert!(matches!(next(&removed, foreign), Next::Wait(_)));
+        assert!(matches!(next(&three(3, 1), AcceptorStatus::default()), Next::Wait(_)));
+    }
+
+    #[test]
+    fn only_another_change_of_the_lists_ends_a_repair() {
+        let removed = after(&three(2, 2), AcceptorStatus::default());
+        let mut step = removed.step_to_raise(Raise::IndexFloor(9)).unwrap();
+        assert!(removed.after(step.clone()).unwrap().patient().is_some());
+        step.accept.acceptors.push("d".into());
+        assert_eq!(removed.after(step).unwrap().patient(), None);
+    }
+}
