@@ -9,6 +9,7 @@ use std::sync::Arc;
 use rustix::fs::{Advice, FallocateFlags, IFlags};
 use rustix::io::{Errno, ReadWriteFlags, preadv2};
 
+use crate::frame::PHYSICAL_SECTOR;
 use crate::planted::Bug;
 
 /// A directory that belongs to one log.
@@ -22,6 +23,12 @@ pub trait Directory: Send + Sync + 'static {
 
     /// Opens a file to read and write.
     fn open(&self, name: &str) -> io::Result<Arc<dyn File>>;
+
+    /// Opens a file to read what the disk holds, rather than what the system has cached.
+    #[doc(hidden)]
+    fn open_uncached(&self, name: &str) -> io::Result<Arc<dyn File>> {
+        self.open(name)
+    }
 
     /// Removes a file. Who has it open may read on.
     fn remove(&self, name: &str) -> io::Result<()>;
@@ -100,6 +107,17 @@ impl Directory for RealDirectory {
 
     fn open(&self, name: &str) -> io::Result<Arc<dyn File>> {
         Ok(Arc::new(fs::File::options().read(true).write(true).open(self.path(name))?))
+    }
+
+    fn open_uncached(&self, name: &str) -> io::Result<Arc<dyn File>> {
+        let direct = rustix::fs::OFlags::DIRECT.bits() as i32;
+        let file = fs::File::options().read(true).custom_flags(direct).open(self.path(name));
+        match file.map(Uncached).and_then(|file| file.read_at(&mut [0], 0).map(|()| file)) {
+            Ok(file) => Ok(Arc::new(file)),
+            // Not every file system can.
+            Err(error) if error.kind() == io::ErrorKind::InvalidInput => self.open(name),
+            Err(error) => Err(error),
+        }
     }
 
     fn remove(&self, name: &str) -> io::Result<()> {
@@ -193,5 +211,37 @@ impl File for fs::File {
     fn sync(&self) -> io::Result<()> {
         // The length of a segment never changes, so its data is all there is to wait for.
         self.sync_data()
+    }
+}
+
+/// A file that was opened for direct reads, which need aligned memory, offsets and lengths.
+struct Uncached(fs::File);
+
+impl File for Uncached {
+    fn size_bytes(&self) -> io::Result<u64> {
+        self.0.size_bytes()
+    }
+
+    fn read_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<()> {
+        let skipped = offset as usize % PHYSICAL_SECTOR;
+        let length = (skipped + buffer.len()).next_multiple_of(PHYSICAL_SECTOR);
+        let mut memory = vec![0; length + PHYSICAL_SECTOR];
+        let start = memory.as_ptr().align_offset(PHYSICAL_SECTOR);
+        let aligned = &mut memory[start..start + length];
+        self.0.read_exact_at(aligned, offset - skipped as u64)?;
+        buffer.copy_from_slice(&aligned[skipped..skipped + buffer.len()]);
+        Ok(())
+    }
+
+    fn write_at(&self, _: &[u8], _: u64) -> io::Result<()> {
+        Err(io::ErrorKind::Unsupported.into())
+    }
+
+    fn clear(&self, _: u64, _: u64) -> io::Result<()> {
+        Err(io::ErrorKind::Unsupported.into())
+    }
+
+    fn sync(&self) -> io::Result<()> {
+        Ok(())
     }
 }

@@ -19,7 +19,9 @@ use crate::manifest::{self, Manifest};
 use crate::readable::Readable;
 use crate::record::{Change, RECORD_BYTES};
 use crate::recovery::{self, Reading, Recovered, TornTail};
+use crate::scrub::scrub;
 use crate::shared::{Durability, NoRoom, Pair, Shared, State, Work};
+use crate::tail_guard;
 use crate::throttle::Throttle;
 use crate::upkeep::{RESERVE_BYTES, Upkeep, create_segment, lock};
 use crate::worker::Worker;
@@ -37,6 +39,7 @@ pub struct Log {
     upkeep: Arc<Mutex<Upkeep>>,
     /// Ends with the last clone.
     worker: Option<Arc<Worker>>,
+    was_torn: bool,
 }
 
 impl Log {
@@ -57,6 +60,8 @@ impl Log {
             Some(found) => found,
             None => create(&directory, segment_bytes, new_id)?,
         };
+        let was_torn = tail_guard::note(&directory, found.torn(&directory).is_some())
+            .map_err(|error| Error::io(directory.path(""), "recording a torn tail", &error))?;
         let torn = found.mend(&directory)?;
         let Recovered { manifest, manifest_file, index, segments, unindexed, last, link, .. } =
             found;
@@ -106,7 +111,33 @@ impl Log {
         };
         let shared = Arc::new(shared);
         let upkeep = Upkeep::new(shared.clone(), manifest, manifest_file, found.deletes);
-        Ok((Log { shared, upkeep: Arc::new(Mutex::new(upkeep)), worker: None }, torn))
+        Ok((Log { shared, upkeep: Arc::new(Mutex::new(upkeep)), worker: None, was_torn }, torn))
+    }
+
+    /// Has [`Log::was_torn`] stay true over later openings until this is called again. Without
+    /// space for that, it covers only the opening that finds the tail.
+    #[doc(hidden)]
+    pub fn guard_tail(&self) {
+        let _ = tail_guard::arm(&*self.shared.directory);
+    }
+
+    /// Whether opening it cut off an incomplete write.
+    #[doc(hidden)]
+    pub fn was_torn(&self) -> bool {
+        self.was_torn
+    }
+
+    /// Whether it has failed because a read found damage.
+    #[doc(hidden)]
+    pub fn is_damaged(&self) -> bool {
+        matches!(self.shared.check(), Err(Error::Damaged(_)))
+    }
+
+    /// Reads all that is durable from the disk and verifies it, beside other work. `pace` hears of
+    /// the bytes as they are read, and may wait. Damage is returned, and the log goes on.
+    #[doc(hidden)]
+    pub fn scrub(&self, pace: &dyn Fn(u64)) -> Result<(), Error> {
+        scrub(&self.shared, &self.upkeep, pace)
     }
 
     /// Has a thread do what is due beside reads and writes, for as long as this handle and

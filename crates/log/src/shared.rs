@@ -251,6 +251,13 @@ impl State {
         full_segments * u64::from(log.segment_bytes) + u64::from(self.offset)
     }
 
+    /// Where the durable frames of a segment end.
+    pub fn durable_bytes(&self, segment: u32) -> u32 {
+        let unwritten = self.frames.iter().find(|frame| frame.bytes.segment == segment);
+        let written = self.sizes.get(&segment).map_or(0, |sizes| sizes.used_bytes as u32);
+        unwritten.map_or(written, |frame| frame.bytes.offset)
+    }
+
     /// The newest frame, durable or not.
     fn newest(&self) -> u64 {
         self.frames.back().map_or(self.durable, |frame| frame.sequence)

@@ -12,6 +12,7 @@ mod policy;
 mod removal;
 mod search;
 mod stage;
+mod verifying;
 
 use std::collections::BTreeMap;
 use std::io;

@@ -13,6 +13,7 @@
 //! | `levels` | what needs which feature level |
 //! | `clock` | how fast TTLs count down |
 //! | `admission` | when a new member gets its vote |
+//! | `doubt`, `fence` | when a store that may have lost data can be used again |
 //! | `command` | the interface to state machines: commands, outputs, events |
 //! | [`types`](Types) | what an entry, a member and an answer are |
 //! | `generations` | which copy of a member's data is an older one |
@@ -22,7 +23,7 @@
 //! | `rows`, `request_tables` | what keys remember of requests, and how long |
 //! | `resident`, `sweep` | which rows stay in memory; how large ranges are removed |
 //! | `v3_rows` | how [`mvcc`] reaches its rows |
-//! | `state`, `reading` | what readers see, and at which index |
+//! | `applied`, `hashing`, `state`, `reading` | what readers see, and at which index |
 //! | `transaction`, `application` | what entries do to rows, by the rules of [`tree`] |
 //! | `snapshot`, `incoming` | all records, for members that are far behind |
 //! | `job`, `store` | what is on the disk before what is answered |
@@ -38,6 +39,7 @@
 //! | `raising` | the feature level and the index floor |
 //! | `belonging` | which cluster a replica is of, and that it was not emptied |
 //! | `announcing` | that its data is not an older copy |
+//! | `repair`, `readmitting`, `comparing` | how a member returns after damage; how that is found |
 //! | `check_quorum` | a leader that no quorum hears, or can call, gives way |
 //! | `receiving`, `compacting` | the leader's snapshot; when the log is shortened |
 //! | `callers` | what another replica cannot honestly say |
@@ -77,7 +79,8 @@
 //!    of the dissertation; and a leader that no quorum hears refuses writes.)
 //! 4. A snapshot is installed whole or not at all, and never over a state that
 //!    is newer.
-//! 5. The id of a member that is gone, or whose data is gone, is not used again.
+//! 5. The id of a member that is gone, or whose data is gone, is not used again, unless the
+//!    others admit that member again (`repair`).
 //! 6. A replica takes part only once a quorum, itself included, has noted the
 //!    generation of its store, and nobody who answered knows a later one: an older
 //!    copy has forgotten votes and entries. `announcing` says which copies that
@@ -131,11 +134,17 @@ pub use machine::command::UnsignedWrite;
 pub use machine::command::{
     Command as MachineCommand, Observer, Output as MachineOutput, RestoreBatch,
 };
+pub use machine::hashing::StateHash;
 pub use machine::rows::TREE_LEVEL;
-pub use machine::state::{Applied, Members, State, StateHash};
+pub use machine::state::{Applied, Members, State};
 pub use machine::state_machine::{SnapshotBuilder, StateMachine};
 pub use membership::admission::{Admission, MAX_LEARNERS, MemberRequest};
 pub use membership::generations::{KnownGenerations, ReplicaGenerations};
+#[doc(hidden)]
+pub use membership::{
+    doubt::{Comparison, Doubt, RepairCall, RepairReply, Report, Roster, SelfRepair},
+    fence::Remedy,
+};
 pub use message::{
     Announcement, Call, ChangeError, Changed, Identity, Lane, MemberChange, Message, Reply,
     SnapshotChunk, SnapshotReply,
@@ -156,6 +165,8 @@ pub use serving::raising::MAX_INDEX_FLOOR;
 pub use serving::writes::MAX_ENTRY_BYTES;
 #[doc(hidden)]
 pub use serving::{batches::CommandBatch, clients::to_event, serve::to_answer, v3::to_v3_output};
+#[doc(hidden)]
+pub use settings::Options;
 pub use settings::Settings;
 pub use storage::job::{Job, Jobs};
 pub use storage::log::{Belonging, SharedLog};

@@ -367,6 +367,7 @@ impl Call {
     pub fn is_preliminary(&self) -> bool {
         use Call::{Announce, Hello, Identify, Join, Probe};
         matches!(self, Identify | Join(_) | Hello | Probe | Announce(_))
+            || matches!(self, Call::Execute { command: Command::Repair(_), .. })
     }
 }
 

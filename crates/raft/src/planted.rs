@@ -69,8 +69,8 @@ pub enum ReplyBug {
     CommitsLaterLog,
 }
 
-/// A way to break the rules by which openraft's messages are answered or hidden. [`Bug`] cannot be
-/// extended, so these are planted in all replicas of a thread.
+/// A way to break the rules of repair, or those by which openraft's messages are answered or
+/// hidden. [`Bug`] cannot be extended, so these are planted in all replicas of a thread.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[non_exhaustive]
 pub enum ShortcutBug {
@@ -80,6 +80,16 @@ pub enum ShortcutBug {
     ReportsEarlyConflicts,
     /// A message without entries is sent, although later ones were taken while it waited.
     SendsOlderMessage,
+    /// A member with a new store takes part without an admission.
+    VotesBeforeAdmission,
+    /// A leader admits a member on the strength of the vote that it had from its former life.
+    CountsOldVote,
+    /// Members with new stores count towards the quorum that admits them.
+    RepairsTwoAtOnce,
+    /// A store is set aside although no quorum of the others has confirmed that it is intact.
+    DiscardsLastCopy,
+    /// A member that has cut a torn tail takes part at once.
+    TrustsTornTail,
 }
 
 thread_local! {

@@ -13,13 +13,15 @@ use tokio::time::{Instant, sleep};
 
 use super::machine::state::State;
 use super::machine::state_machine::StateMachine;
+use super::membership::fence::Fence;
 use super::membership::generations::ReplicaGenerations;
 use super::serving::writes::WaitingWrite;
-use super::settings::Settings;
+use super::settings::{Options, Settings};
 use super::storage::compaction::Retention;
 use super::storage::incoming::Incoming;
 use super::storage::job::Jobs;
 use super::storage::log::SharedLog;
+use super::storage::snapshot::Blocking;
 use super::support::lock::lock;
 use super::support::throttle::Throttle;
 use super::support::watch;
@@ -53,8 +55,9 @@ pub type WaitingRead = oneshot::Sender<Result<LogPosition, Refusal>>;
 /// What the handles of a replica share.
 pub struct Inner {
     pub(super) settings: Settings,
-    /// Whether members start only at the address in their own log.
-    pub(super) checks_address: bool,
+    pub(super) options: Options,
+    pub(super) blocking: Blocking,
+    pub(super) fence: Mutex<Fence>,
     pub(super) started: Instant,
     pub(super) raft: Raft<Types, StateMachine>,
     pub(super) state: State,

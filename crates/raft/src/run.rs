@@ -11,17 +11,19 @@ use tokio::time::{Instant, sleep};
 
 use super::machine::state::State;
 use super::machine::state_machine::StateMachine;
+use super::membership::fence::Fence;
 use super::message::{Call, Lane};
 use super::replica::{Inner, Replica};
 use super::serving::reserve::REFRESH_BYTES;
 use super::serving::writes::InFlight;
-use super::settings::{Settings, config};
+use super::settings::{Options, Settings, config};
 use super::storage::compaction::Retention;
 use super::storage::incoming::Incoming;
 use super::storage::job::Jobs;
 use super::storage::log::SharedLog;
 use super::storage::log_store::LogStore;
 use super::storage::snapshot::Snapshots;
+use super::storage::store::first_doubt;
 use super::support::lock::lock;
 use super::support::runtime::Runtime;
 use super::support::throttle::Throttle;
@@ -81,11 +83,18 @@ impl Replica {
         snapshots: Snapshots,
         peers: Arc<dyn Peers>,
     ) -> LocalBoxFuture<'static, Result<Self, StartError>> {
-        Self::start_with(settings, cluster, (state, log), jobs, snapshots, peers, true)
+        Self::start_with(
+            settings,
+            cluster,
+            (state, log),
+            jobs,
+            snapshots,
+            peers,
+            Options::default(),
+        )
     }
 
-    /// As [`Replica::start`]. Without `checks_address`, as in etcd, only the membership says where
-    /// a member is, so that one can move while it is down. All members must agree on that.
+    /// As [`Replica::start`], with options.
     #[doc(hidden)]
     pub fn start_with(
         settings: Settings,
@@ -94,10 +103,13 @@ impl Replica {
         jobs: Jobs,
         snapshots: Snapshots,
         peers: Arc<dyn Peers>,
-        checks_address: bool,
+        options: Options,
     ) -> LocalBoxFuture<'static, Result<Self, StartError>> {
         Box::pin(async move {
             let config = config(&settings).map_err(StartError::Settings)?;
+            let doubt = first_doubt(state.disk(), options, lock(&log).belonging.is_some());
+            let doubt = doubt.map_err(|error| StartError::Raft(error.to_string()))?;
+            let first_last = lock(&log).last.map(super::types::position_of);
             let peers = OwnPeers::new(peers, cluster);
             let quorum = Arc::new(QuorumCheck::new(settings.id, settings.election.1));
             let retention =
@@ -127,7 +139,9 @@ impl Replica {
             let (renewals, renewing) = mpsc::unbounded_channel();
             let replica = Replica(Arc::new(Inner {
                 settings,
-                checks_address,
+                options,
+                blocking: snapshots.blocking,
+                fence: Fence { doubt, first_last, ..Fence::default() }.into(),
                 started: Instant::now(),
                 raft,
                 incoming: Incoming::new(state.disk().clone(), snapshots.blocking),
@@ -155,7 +169,7 @@ impl Replica {
                 told_of_snapshot: Throttle::default(),
                 told_of_full: Throttle::default(),
             }));
-            if checks_address {
+            if !options.ignores_address {
                 replica.check_address().await?;
             }
             tokio::task::spawn_local(replica.clone().tend());
@@ -167,6 +181,7 @@ impl Replica {
             tokio::task::spawn_local(replica.clone().append_waiting(renewing, InFlight::RENEWALS));
             tokio::task::spawn_local(replica.clone().expire());
             tokio::task::spawn_local(replica.clone().reclaim());
+            tokio::task::spawn_local(replica.clone().compare_digests());
             Ok(replica)
         })
     }
@@ -192,7 +207,7 @@ impl Replica {
         if !self.belong().await {
             return;
         }
-        let Some(noted) = self.announce_until_confirmed().await else { return };
+        let Some(noted) = self.enter().await else { return };
         if !self.initialize().await {
             return;
         }
@@ -228,6 +243,7 @@ impl Replica {
             self.compact(&metrics).await;
             if metrics.current_leader.is_some()
                 && !self.is_published()
+                && self.doubt().is_none()
                 && Instant::now() >= publishing
                 && self.publish_itself().await
             {

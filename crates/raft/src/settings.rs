@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use openraft::{Config, SnapshotPolicy};
 
+use super::membership::doubt::{Doubt, SelfRepair};
 use super::planted::Bug;
 use super::types::Profile;
 use identity::ReplicaId;
@@ -40,6 +41,19 @@ pub struct Settings {
     pub bug: Option<Bug>,
 }
 
+/// What [`Settings`] cannot be extended by.
+#[derive(Clone, Copy, Debug, Default)]
+#[non_exhaustive]
+pub struct Options {
+    /// As in etcd, only the membership says where a member is, so that one can move while it is
+    /// down. All members must agree on that.
+    pub ignores_address: bool,
+    /// What it does about a store that may have lost data.
+    pub self_repair: SelfRepair,
+    /// What the process knows of the store.
+    pub doubt: Option<Doubt>,
+}
+
 /// The same, for openraft.
 pub fn config(settings: &Settings) -> Result<Config, String> {
     let (election_min, election_max) = settings.election;
@@ -62,6 +76,8 @@ pub fn config(settings: &Settings) -> Result<Config, String> {
         // What one message holds is bounded in bytes by the log.
         max_payload_entries: 4096,
         install_snapshot_timeout: Duration::from_secs(3600).as_millis() as u64,
+        // The log of a repaired member is shorter than what its former life acknowledged.
+        allow_log_reversion: Some(true),
         ..Config::default()
     };
     let config = config.validate().map_err(|error| error.to_string())?;

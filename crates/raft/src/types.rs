@@ -8,6 +8,7 @@ use super::support::runtime::Runtime;
 use crate::machine::command::{Command, Output};
 use crate::machine::rows::TREE_LEVEL;
 use crate::membership::admission::Admission;
+use crate::membership::doubt::Position;
 use crate::support::levels::LEARNER_LEVEL;
 use identity::{FeatureLevel, Nonce, Raise, ReplicaId};
 use kv::{Key, Outcome, Submission};
@@ -34,6 +35,11 @@ pub type Entry = openraft::type_config::alias::EntryOf<Types>;
 pub type StoredMembership = openraft::type_config::alias::StoredMembershipOf<Types>;
 /// What a snapshot holds.
 pub type SnapshotMeta = openraft::type_config::alias::SnapshotMetaOf<Types>;
+
+/// The term and the index.
+pub fn position_of(id: LogId) -> Position {
+    (**id.committed_leader_id(), id.index)
+}
 
 /// A member of the cluster as the log knows it.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
@@ -104,6 +110,7 @@ impl Request {
             | Command::Load(_)
             | Command::Restore(..)
             | Command::Members(_)
+            | Command::Repair(_)
             | Command::Authenticated(_) => None,
         });
         Request::Submit(submissions.collect())

@@ -170,6 +170,9 @@ pub async fn change_members(world: Rc<World>, directory: PathBuf) {
             next += 1;
         } else if kind == 1 && members.len() > 1 {
             let id = *members.iter().choose(&mut *world.random()).expect("there is one");
+            if world.repairs.get() && id <= 3 {
+                continue;
+            }
             let remove = async move |replica: Replica, deadline| {
                 replica.change(MemberChange::Remove { id }, deadline).await.map(drop)
             };

@@ -89,6 +89,9 @@ fn agreement(world: &World) -> Result<Vec<ReplicaId>, String> {
     let mut states = Vec::new();
     for (id, _) in membership.nodes() {
         let replica = machines[id].replica().ok_or_else(|| format!("replica {id} is down"))?;
+        if let Some(doubt) = replica.doubt() {
+            return Err(format!("replica {id} is not repaired: {doubt:?}"));
+        }
         states.push((id, replica.state().hash().map_err(|error| error.to_string())?));
     }
     match states.iter().find(|(_, state)| *state != states[0].1) {

@@ -40,6 +40,11 @@ impl OneLeaderATerm {
 pub struct OneVoteATerm(BTreeMap<(ReplicaId, u64), ReplicaId>);
 
 impl OneVoteATerm {
+    /// A member has lost its votes. It may vote again in terms that nobody can win with those.
+    pub fn forget(&mut self, voter: ReplicaId) {
+        self.0.retain(|(other, _), _| *other != voter);
+    }
+
     pub fn votes(&mut self, voter: ReplicaId, term: u64, on: ReplicaId) -> Result<(), String> {
         match agree(&mut self.0, (voter, term), &on) {
             Ok(_) => Ok(()),

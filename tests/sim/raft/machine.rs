@@ -8,10 +8,10 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use identity::{Nonce, OwnCluster};
+use identity::{ClusterId, Nonce, OwnCluster};
 use raft::{
-    Blocking, Clock, End, Job, Jobs, Profile, ReplicaGenerations, ReplicaId, Settings, Snapshots,
-    State, Store,
+    Blocking, Clock, Doubt, End, Job, Jobs, Options, Profile, Remedy, ReplicaGenerations,
+    ReplicaId, SelfRepair, Settings, Snapshots, State, Store,
 };
 use rand::Rng;
 use store::{Disk, SimulatedDirectory};
@@ -43,6 +43,8 @@ pub struct Machine {
     pub newest: Option<(SimulatedDirectory, PathBuf)>,
     /// It was told that it is no member any more, and has ended.
     pub has_left: bool,
+    /// What its process knows of its store, beyond what the store says.
+    pub doubt: Option<(Doubt, Option<ClusterId>)>,
     /// Its disk hangs at such a job, for as long as this is set.
     pub hangs_at: Option<fn(&Job) -> bool>,
 }
@@ -51,6 +53,7 @@ pub struct Machine {
 pub struct Life {
     pub number: u64,
     pub disk: Disk,
+    cluster: OwnCluster,
     pub watcher: Watcher,
     pub inbox: Inbox,
     /// Only in seeds that use etcd v3.
@@ -87,6 +90,7 @@ impl Machine {
             generations: ReplicaGenerations::default(),
             newest: None,
             has_left: false,
+            doubt: None,
             hangs_at: None,
         }
     }
@@ -134,7 +138,13 @@ pub fn start(world: &Rc<World>, id: ReplicaId) {
     };
     let runner = tokio::task::spawn_local(run).abort_handle();
     let nonce = Nonce(world.random().random());
-    let disk = Disk::simulated(&machine.files, 64 << 10);
+    let (doubt, known_cluster) = machine.doubt.unzip();
+    let stand_in = (doubt == Some(Doubt::Damaged)).then(SimulatedDirectory::default);
+    let disk = Disk::simulated(stand_in.as_ref().unwrap_or(&machine.files), 64 << 10);
+    let mut options = Options::default();
+    options.self_repair = if world.repairs.get() { SelfRepair::On } else { SelfRepair::Off };
+    options.doubt = doubt;
+    world.count(|counts| counts.torn_tails += u64::from(disk.log().was_torn()));
     let number = machine.lives;
     let clock = Clock::with_rate(CLOCK_RATES[nonce.0 as usize % CLOCK_RATES.len()]);
     let store = Store::open_with_clock(disk.clone(), nonce, world.bug, clock);
@@ -145,9 +155,20 @@ pub fn start(world: &Rc<World>, id: ReplicaId) {
     check_v3(world, store.state());
     let (replica, storage) = (OnceCell::new(), (disk.clone(), watcher.clone()));
     let inbox = Inbox::default();
-    let life = Rc::new(Life { number, disk, watcher, inbox, v3, pauses, tasks, runner, replica });
+    let cluster = OwnCluster::new(store.cluster().or(known_cluster.flatten()));
+    let life = Rc::new(Life {
+        number,
+        disk,
+        cluster: cluster.clone(),
+        watcher,
+        inbox,
+        v3,
+        pauses,
+        tasks,
+        runner,
+        replica,
+    });
     machine.generations = store.log().lock().expect("no panic").generations.clone();
-    let cluster = OwnCluster::new(store.cluster());
     let directory = &machine.directory;
     let snapshots = Snapshots::open(directory, cluster.clone(), Blocking::AtOnce);
     let snapshots = snapshots.expect("the directory can be used");
@@ -162,7 +183,17 @@ pub fn start(world: &Rc<World>, id: ReplicaId) {
         // What it does must not keep it: a life is over when its machine drops it.
         let (world, life) = (world.clone(), Rc::downgrade(&life));
         async move {
-            match Replica::start(settings, cluster, shared, jobs, snapshots, Arc::new(line)).await {
+            match Replica::start_with(
+                settings,
+                cluster,
+                shared,
+                jobs,
+                snapshots,
+                Arc::new(line),
+                options,
+            )
+            .await
+            {
                 Ok(replica) => {
                     if let Some(life) = life.upgrade() {
                         let _ = life.replica.set(replica.clone());
@@ -172,7 +203,10 @@ pub fn start(world: &Rc<World>, id: ReplicaId) {
                     }
                     match replica.ended().await {
                         End::Removed => leave(&world, id),
-                        End::Refused(why) => refuse(&world, id, &why),
+                        End::Refused(why) => match replica.remedy() {
+                            Some(remedy) => apply(&world, id, remedy),
+                            None => refuse(&world, id, &why),
+                        },
                         // What still runs when the power is cut finds no storage.
                         End::Broken(_) if !world.lives(caller) => {}
                         End::Broken(why) => world.fail(format!("replica {id} is broken: {why}")),
@@ -322,6 +356,35 @@ fn refuse(world: &World, id: ReplicaId, why: &str) {
     world.note(|| format!("{id} is refused: {why}"));
     world.count(|counts| counts.refused += 1);
     crash(world, id);
+}
+
+/// Does what a process does for a replica that has ended in order to be repaired.
+fn apply(world: &Rc<World>, id: ReplicaId, remedy: Remedy) {
+    let cluster = cluster_of(world, id);
+    crash(world, id);
+    world.note(|| format!("{id} ends for {remedy:?}"));
+    let mut machines = world.machines.borrow_mut();
+    let is_intact = |it: &&Machine| it.doubt.is_none_or(|(doubt, _)| doubt != Doubt::Damaged);
+    if remedy == Remedy::SetAside
+        && 2 * machines.values().filter(is_intact).count() <= machines.len()
+    {
+        world.fail(format!("replica {id} discards its store although no majority is intact"));
+    }
+    let machine = machines.get_mut(&id).expect("the machine is there");
+    machine.doubt = Some((Doubt::Damaged, cluster));
+    if remedy == Remedy::SetAside {
+        (machine.files, machine.doubt) =
+            (SimulatedDirectory::default(), Some((Doubt::Emptied, cluster)));
+        world.count(|counts| counts.stores_set_aside += 1);
+    }
+    world.forget_votes(id);
+    // This task ends with its life, so another one starts the next.
+    world.restart(id);
+}
+
+/// The cluster that a running replica belongs to.
+pub fn cluster_of(world: &World, id: ReplicaId) -> Option<ClusterId> {
+    world.machines.borrow()[&id].life.as_ref()?.cluster.get()
 }
 
 /// Gives a machine the newest of its disks, if it has another one.

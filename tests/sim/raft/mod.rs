@@ -31,6 +31,7 @@ mod machine;
 mod network;
 mod other_disks;
 mod parameters;
+mod repairs;
 mod replies;
 mod restoring;
 mod runner;

@@ -52,7 +52,7 @@ impl Kind {
 
 /// Gives replicas other disks and then their own again, until the time is over.
 pub async fn give_other_disks(world: Rc<World>) {
-    let Some(span) = world.parameters.other_disk else { return };
+    let Some(span) = world.parameters.other_disk.filter(|_| !world.repairs.get()) else { return };
     while !world.is_over() {
         let kind = Kind::draw(&world);
         let pause = span.draw(&mut world.random());
@@ -107,7 +107,7 @@ fn can_be_replaced(world: &World, id: ReplicaId) -> bool {
 
 /// Whether each other member has noted a later generation of this one: else nobody
 /// could know.
-fn is_known_to_be_older(world: &World, id: ReplicaId, count: u64) -> bool {
+pub fn is_known_to_be_older(world: &World, id: ReplicaId, count: u64) -> bool {
     let machines = world.machines.borrow();
     let others = machines.iter().filter(|(other, machine)| **other != id && !machine.has_left);
     others.into_iter().all(|(_, machine)| machine.generations.of(id).count > count)

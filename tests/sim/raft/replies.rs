@@ -21,9 +21,9 @@ use super::world::World;
 
 const SEEDS: u64 = 3;
 const SHORT: Duration = Duration::from_millis(150);
-const LONG: Duration = Duration::from_secs(2);
+pub const LONG: Duration = Duration::from_secs(2);
 
-trait Plant: Copy + Debug + Sync {
+pub trait Plant: Copy + Debug + Sync {
     /// Prepares a run on this thread, and returns the bug for the replicas' settings.
     fn plant(self, is_planted: bool) -> Option<Bug>;
 }
@@ -48,9 +48,20 @@ fn check<const MEMBERS: usize>(
     sign: &str,
     script: impl AsyncFn(&Rc<World>, [ReplicaId; MEMBERS]) + Sync,
 ) {
+    check_with(false, bug, sign, script);
+}
+
+/// The same, with self-repair or without.
+pub fn check_with<const MEMBERS: usize>(
+    repairs: bool,
+    bug: impl Plant,
+    sign: &str,
+    script: impl AsyncFn(&Rc<World>, [ReplicaId; MEMBERS]) + Sync,
+) {
     let run = |seed, is_planted| {
         let bug = bug.plant(is_planted);
         let run = run_script(seed, bug, false, async |world, directory| {
+            world.repairs.set(repairs);
             let members = world.start_without_faults(directory, MEMBERS as u64).await;
             let mut members = members.expect("it starts");
             sleep(LONG).await;
@@ -64,7 +75,7 @@ fn check<const MEMBERS: usize>(
     seeds::assert_shows(bug, SEEDS, &[sign], |seed| run(seed, true));
 }
 
-fn replica(world: &World, id: ReplicaId) -> Replica {
+pub fn replica(world: &World, id: ReplicaId) -> Replica {
     world.machines.borrow()[&id].replica().expect("it runs").clone()
 }
 
@@ -73,7 +84,7 @@ fn hang_at(world: &World, id: ReplicaId, job: Option<fn(&Job) -> bool>) {
 }
 
 /// Replaces all cuts by a partition.
-fn separate(world: &World, some: &[ReplicaId], others: &[ReplicaId]) {
+pub fn separate(world: &World, some: &[ReplicaId], others: &[ReplicaId]) {
     let pairs = some.iter().flat_map(|one| others.iter().map(move |other| (*one, *other)));
     let cuts = pairs.flat_map(|(one, other)| [Cut::all(one, other), Cut::all(other, one)]);
     *world.network.cuts.borrow_mut() = cuts.collect();
@@ -84,7 +95,7 @@ fn deafen(world: &World, id: ReplicaId, callers: &[ReplicaId]) {
     *world.network.cuts.borrow_mut() = callers.iter().map(|from| Cut::calls(*from, id)).collect();
 }
 
-async fn until(what: &str, holds: impl Fn() -> bool) {
+pub async fn until(what: &str, holds: impl Fn() -> bool) {
     let deadline = Instant::now() + 20 * LONGEST_ELECTION;
     while !holds() {
         assert!(Instant::now() < deadline, "the script expects that {what}");
@@ -93,7 +104,7 @@ async fn until(what: &str, holds: impl Fn() -> bool) {
 }
 
 /// Whether a command is done in time.
-async fn ask(world: &Rc<World>, id: ReplicaId, command: Command, timeout: Duration) -> bool {
+pub async fn ask(world: &Rc<World>, id: ReplicaId, command: Command, timeout: Duration) -> bool {
     submit(world, id, id, world.keys[0].clone(), command.into(), timeout).await.is_some()
 }
 

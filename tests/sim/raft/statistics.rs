@@ -27,6 +27,12 @@ seeds::statistics! {
     foreign_disks,
     /// How often they were told so.
     refused,
+    /// Stores that were corrupted, and damage that came during a repair.
+    corrupt_disks,
+    damage_during_repairs,
+    /// Stores that were set aside, and starts with a torn tail.
+    stores_set_aside,
+    torn_tails,
     network_cuts,
     /// Seeds whose network was cut for good at last.
     lasting_cuts,

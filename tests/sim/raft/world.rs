@@ -41,6 +41,8 @@ const RESTORES: Duration = Duration::from_secs(2);
 pub struct World {
     pub parameters: Parameters,
     pub bug: Option<Bug>,
+    /// Whether members repair themselves. The first three are then never removed.
+    pub repairs: Cell<bool>,
     random: RefCell<SmallRng>,
     began: Instant,
     /// The end of the current period of faults.
@@ -93,6 +95,7 @@ pub async fn run(
     let keys = (0..parameters.keys).map(|i| Key::try_from(format!("k{i}").as_str()));
     let world = Rc::new(World {
         bug,
+        repairs: Cell::default(),
         random: RefCell::new(random),
         began: Instant::now(),
         ends: Cell::new(Instant::now() + parameters.duration),
@@ -150,7 +153,7 @@ impl World {
 
     /// A period of faults, and then one to recover. Snapshots go into the directory.
     pub async fn live(self: &Rc<Self>, directory: &Path) {
-        self.bootstrap(directory, self.parameters.founders);
+        self.bootstrap(directory, self.parameters.founders.max(3 * u64::from(self.repairs.get())));
         let mut works: Vec<JoinHandle<()>> = (0..self.parameters.clients)
             .map(|client| spawn_local(ask(self.clone(), client)))
             .collect();
@@ -327,13 +330,23 @@ impl World {
         }
     }
 
+    /// Has a replica start again in a moment.
+    pub fn restart(&self, id: ReplicaId) {
+        // The queue lasts as long as the world.
+        let _ = self.blinking.send(id);
+    }
+
+    /// A member has lost its store.
+    pub fn forget_votes(&self, id: ReplicaId) {
+        self.invariants.borrow_mut().one_vote_a_term.forget(id);
+    }
+
     /// Notes that a replica votes.
     pub fn votes(&self, voter: ReplicaId, vote: &Vote) {
         let (term, on) = (vote.leader_id.term, vote.leader_id.voted_for);
         self.check(|invariants| invariants.one_vote_a_term.votes(voter, term, on));
         if !self.is_over() && self.random().random_bool(self.parameters.voters_crash) {
-            // The queue lasts as long as the world.
-            let _ = self.blinking.send(voter);
+            self.restart(voter);
         }
     }
 

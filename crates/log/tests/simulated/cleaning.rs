@@ -170,3 +170,25 @@ fn a_request_at_rest_also_cleans_the_active_segment() {
     while log.tidy().unwrap() {}
     assert!(log.allocated_bytes() < 7_000 && !log.is_defragmenting());
 }
+
+#[test]
+fn a_scrub_finds_damage_in_every_file_that_a_start_needs() {
+    let (log, directory) = with_cold_keys(true);
+    (0..40).for_each(|round| churn(&log, round));
+    while log.tidy().unwrap() {}
+    put(&log, 1, b"not durable yet");
+    log.scrub(&|_| ()).unwrap();
+    let is_needed = |name: &String| name.ends_with(".log") || name.ends_with(".deletes");
+    let files =
+        directory.files().into_iter().filter(|(name, bytes)| is_needed(name) && bytes[0] > 0);
+    let mut count = 0;
+    for (name, bytes) in files {
+        let file = directory.open(&name).unwrap();
+        file.write_at(&[!bytes[47]], 47).unwrap();
+        assert!(log.scrub(&|_| ()).unwrap_err().to_string().contains(&name));
+        file.write_at(&bytes[47..48], 47).unwrap();
+        count += 1;
+    }
+    assert!(count > 8);
+    log.scrub(&|_| ()).unwrap();
+}

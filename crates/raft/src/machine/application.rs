@@ -11,6 +11,7 @@ use super::rows::RESTORE_MARK;
 use super::state::{State, Summary};
 use super::transaction::{Effects, Transaction};
 use super::v3_rows::{Current, add_rows, broken};
+use crate::membership::doubt::{RepairCall, RepairReply};
 use crate::planted::{Bug, skips_restore_check};
 use crate::support::levels::LEVEL_3;
 use crate::types::{Entry, Published, Request, Response};
@@ -30,6 +31,8 @@ pub struct Application<'a> {
     pub are_members_changed: bool,
     /// Whether the last entry raised the index over changes that a recovery may have lost.
     pub has_skipped: bool,
+    /// Whether members compare their states at the last entry.
+    pub is_compared: bool,
     rows: Transaction<'a>,
     v3: mvcc::Batch<'a, Current<'a>>,
     bug: Option<Bug>,
@@ -47,7 +50,15 @@ impl<'a> Application<'a> {
         let summary = state.summary();
         let mut rows = Transaction::new(state, &summary, resident, bug);
         rows.needs_previous = needs_previous;
-        Application { summary, are_members_changed: false, has_skipped: false, rows, v3, bug }
+        Application {
+            summary,
+            are_members_changed: false,
+            has_skipped: false,
+            is_compared: false,
+            rows,
+            v3,
+            bug,
+        }
     }
 
     /// Whether it must be committed before the next entry. A sweep changes request tables, so it
@@ -56,6 +67,7 @@ impl<'a> Application<'a> {
         self.rows.size_bytes() + self.v3.size_bytes() >= MAX_APPLIED_BYTES
             || self.rows.has_sweep()
             || self.has_skipped
+            || self.is_compared
     }
 
     /// Applies the next entry. Commands have outcomes only where the entry `is_awaited`.
@@ -155,11 +167,22 @@ impl<'a> Application<'a> {
             Command::Load(writes) | Command::Restore(_, RestoreBatch::Nodes(writes)) => {
                 self.load(writes).map(Output::Loaded)
             }
+            Command::Repair(call) => Ok(Output::Repair(RepairReply::Applied(self.repair(call)))),
             // No leader appends them.
             Command::Members(_) | Command::Authenticated(_) => {
                 Ok(Output::V3(Err(mvcc::Error::NotLeader)))
             }
         }
+    }
+
+    fn repair(&mut self, call: &RepairCall) -> bool {
+        self.is_compared |= *call == RepairCall::Compare;
+        let RepairCall::Admit { id, replaces, nonce } = *call else { return self.is_compared };
+        let members = Arc::make_mut(&mut self.summary.members);
+        let is_admitted = members.url(id).is_some() && members.nonces.get(&id).copied() == replaces;
+        members.nonces.extend(is_admitted.then_some((id, nonce)));
+        self.are_members_changed |= is_admitted;
+        is_admitted
     }
 
     fn load(&mut self, writes: &[Write]) -> Result<Vec<Error>, StoreError> {
@@ -191,7 +214,7 @@ impl<'a> Application<'a> {
             }
             Command::CountDown(due) if due.remaining_ms == 0 => self.rows.prefetch(&due.key),
             Command::CountDown(_) | Command::V3(_) | Command::Load(_) | Command::Restore(..) => {}
-            Command::Members(_) | Command::Authenticated(_) => {}
+            Command::Members(_) | Command::Authenticated(_) | Command::Repair(_) => {}
         }
     }
 

@@ -20,7 +20,8 @@ use serde::{Deserialize, Serialize};
 
 use super::rows::TREE_LEVEL;
 use crate::membership::admission::MemberRequest;
-use crate::support::levels::{AUTH_LEVEL, LEARNER_LEVEL, LEVEL_3, OVERSIZE_LEVEL};
+use crate::membership::doubt::{RepairCall, RepairReply};
+use crate::support::levels::{AUTH_LEVEL, LEARNER_LEVEL, LEVEL_3, OVERSIZE_LEVEL, REPAIR_LEVEL};
 use identity::{FeatureLevel, RestoreMark};
 use kv::v2::{Error, Event, Failure, Write};
 use kv::{Key, Outcome, Submission};
@@ -52,6 +53,9 @@ pub enum Command {
     Authenticated(Box<UnsignedWrite>),
     /// A write of the v2 API that leaves its parents implicit.
     ImplicitWrite(Write),
+    /// A step of a member's repair, or a comparison of states. It has an entry of its own.
+    #[doc(hidden)]
+    Repair(RepairCall),
 }
 
 /// A client's write that names no user. It cannot hold a [`Command`], whose decoding would recurse.
@@ -93,6 +97,7 @@ impl Command {
         match self {
             Command::Restore(run, _) => mark.admits(Some(*run)),
             _ if mark.admits(None) => true,
+            Command::Repair(_) => true,
             Command::Submit(_, submission) => submission.is_read(),
             // A recovery skips revisions even if a restore is unfinished.
             Command::V3(proposal) => matches!(proposal.command(), Ok(mvcc::Command::Skip(_))),
@@ -143,6 +148,7 @@ impl Command {
             Command::V3(proposal) if proposal.needs_access_control() => AUTH_LEVEL,
             Command::Authenticated(_) => AUTH_LEVEL,
             Command::Members(_) => LEARNER_LEVEL,
+            Command::Repair(_) => REPAIR_LEVEL,
             Command::ImplicitWrite(_) => LEVEL_3,
             Command::Write(_) | Command::CountDown(_) | Command::V3(_) | Command::Load(_) => {
                 TREE_LEVEL
@@ -170,6 +176,7 @@ impl Command {
             Command::CountDown(countdown) => countdown.key.as_str().len(),
             // Neither enters the Raft log.
             Command::Members(_) | Command::Authenticated(_) => 0,
+            Command::Repair(_) => 0,
             Command::V3(proposal) | Command::Restore(_, RestoreBatch::V3(proposal)) => {
                 proposal.size_bytes()
             }
@@ -221,6 +228,9 @@ pub enum Output {
     Loaded(Vec<Error>),
     /// Of any command that this restore mark did not admit. The leader turns it into a refusal.
     NotAdmitted(RestoreMark),
+    /// Of [`Command::Repair`].
+    #[doc(hidden)]
+    Repair(RepairReply),
 }
 
 /// Receives the changes that a replica applies. It runs on the storage thread and must not wait.

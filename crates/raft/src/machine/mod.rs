@@ -1,7 +1,9 @@
 //! The replicated state machine: its rows, how entries change them, and how they are read.
 
 pub mod application;
+pub mod applied;
 pub mod command;
+pub mod hashing;
 pub mod reading;
 pub mod request_tables;
 pub mod resident;

@@ -3,128 +3,26 @@
 //! Reads here are of this replica alone: they show what it has applied, which
 //! may be old. [`Replica`](crate::Replica) says when that is new enough.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::sync::atomic::{AtomicU8, Ordering};
-use std::sync::{Arc, RwLock, RwLockReadGuard, RwLockWriteGuard};
+use std::sync::{Arc, Mutex, RwLock, RwLockReadGuard, RwLockWriteGuard};
 use std::time::Duration;
 
-use openraft::Membership;
 use openraft::async_runtime::watch::{WatchReceiver, WatchSender};
-use serde::{Deserialize, Serialize};
-use xxhash_rust::xxh3::Xxh3;
 
+pub use super::applied::{Applied, Members, position};
+use super::hashing::{Capture, StateHash};
 use super::rows::{AFTER_RECORDS, decode_row};
-use super::v3_rows::{Viewed, broken};
-use crate::membership::admission::Admission;
+use super::v3_rows::Viewed;
 use crate::support::clock::Clock;
+use crate::support::lock::lock;
 use crate::support::watch;
-use crate::types::{
-    LogId, Member, Profile, Publication, Published, SnapshotMeta, StoredMembership,
-};
-use disk::{Disk, DiskView, Pairs, Space, StoreError, decode, encode};
-use identity::{FeatureLevel, Nonce, ReplicaId, RestoreMark};
+use crate::types::SnapshotMeta;
+use disk::{Disk, DiskView, Pairs, Space, StoreError, decode};
+use identity::{FeatureLevel, RestoreMark};
 use kv::v2::Ttl;
-use kv::{
-    Answer, Command, Key, Listed, LogPosition, MAX_LISTING_BYTES, Record, Refusal, Scope, Weighed,
-    apply,
-};
+use kv::{Answer, Command, Key, Listed, MAX_LISTING_BYTES, Record, Refusal, Scope, Weighed, apply};
 use tree::{Countdown, Kind, Lease, Timers};
-
-/// Where a replica stands.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Applied {
-    /// The last entry that was applied.
-    pub last: Option<LogId>,
-    /// The modified index of the newest change, or the index floor if that is higher.
-    pub changes: u64,
-}
-
-impl Applied {
-    /// The same for clients.
-    pub fn position(&self) -> Option<LogPosition> {
-        self.last.as_ref().map(position)
-    }
-
-    /// The index of the last entry that was applied; `None` before the first.
-    pub fn index(&self) -> Option<u64> {
-        self.last.as_ref().map(|id| id.index)
-    }
-}
-
-/// A log id for clients.
-pub fn position(id: &LogId) -> LogPosition {
-    LogPosition { index: id.index, term: **id.committed_leader_id() }
-}
-
-/// Who belongs to the cluster, as far as it was applied.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Members {
-    /// The members, and who of them votes.
-    pub membership: StoredMembership,
-    /// What members have told about themselves.
-    pub profiles: BTreeMap<ReplicaId, Profile>,
-    /// The nonces of the members that have begun.
-    pub nonces: BTreeMap<ReplicaId, Nonce>,
-    /// Ids of former members, which are never used again.
-    pub retired: BTreeSet<ReplicaId>,
-}
-
-impl Members {
-    /// Takes note of an entry that changes the members.
-    pub fn change(&mut self, log_id: LogId, membership: Membership<ReplicaId, Member>) {
-        let now = StoredMembership::new(Some(log_id), membership);
-        let before = std::mem::replace(&mut self.membership, now);
-        let founders = self.membership.nodes();
-        self.nonces
-            .extend(founders.filter_map(|(id, member)| Some((*id, member.founder_nonce()?))));
-        for (id, _) in before.nodes() {
-            if self.url(*id).is_none() {
-                self.profiles.remove(id);
-                self.nonces.remove(id);
-                self.retired.insert(*id);
-            }
-        }
-    }
-
-    /// Notes a member that begins. One that had another nonce before has lost its
-    /// data, and with it what it promised and acknowledged.
-    pub fn publish(&mut self, publication: &Publication) -> Published {
-        if let Some(refusal) = self.refusal_of(publication) {
-            return refusal;
-        }
-        let Publication { id, nonce, profile } = publication;
-        self.nonces.insert(*id, *nonce);
-        self.profiles.insert(*id, profile.clone());
-        Published::Noted
-    }
-
-    /// Why a member is not noted, if it is not.
-    pub fn refusal_of(&self, Publication { id, nonce, .. }: &Publication) -> Option<Published> {
-        if self.url(*id).is_none() {
-            return Some(Published::NotMember);
-        }
-        let is_other = self.nonces.get(id).is_some_and(|known| known != nonce);
-        is_other.then_some(Published::OtherNonce)
-    }
-
-    /// Whether a member is listed as a learner: it has no vote, and was not added as a voter.
-    pub fn is_learner(&self, id: ReplicaId) -> bool {
-        let membership = self.membership.membership();
-        membership.get_node(&id).is_some_and(|member| member.admission() != Admission::Voter)
-            && !membership.voter_ids().any(|voter| voter == id)
-    }
-
-    /// How many members are listed as learners.
-    pub fn learner_count(&self) -> usize {
-        self.membership.nodes().filter(|(id, _)| self.is_learner(**id)).count()
-    }
-
-    /// The base URL of a member's peer listener.
-    pub fn url(&self, id: ReplicaId) -> Option<&str> {
-        self.membership.membership().get_node(&id).map(|member| member.peer_url.as_str())
-    }
-}
 
 /// All that is applied besides the records.
 #[derive(Clone, Debug, Default)]
@@ -178,6 +76,9 @@ pub struct State {
     clock: Clock,
     /// The index that was applied last, for those who wait for it.
     progress: watch::Sender<Option<u64>>,
+    /// The state at the latest entry where members compare theirs, until it is taken.
+    captured: Arc<Mutex<Option<Capture>>>,
+    capture_index: watch::Sender<Option<u64>>,
 }
 
 impl State {
@@ -186,7 +87,9 @@ impl State {
         let progress = watch::Sender::new(summary.applied.index());
         let level = Arc::new(AtomicU8::new(summary.level.number()));
         let visible = Visible { summary, expiry: Expiry::default(), isolated: None };
-        State { disk, visible: Arc::new(visible.into()), level, clock: Clock::default(), progress }
+        let (visible, clock) = (Arc::new(visible.into()), Clock::default());
+        let (captured, capture_index) = (Arc::default(), watch::Sender::new(None));
+        State { disk, visible, level, clock, progress, captured, capture_index }
     }
 
     pub(crate) fn with_clock(self, clock: Clock) -> Self {
@@ -442,30 +345,32 @@ impl State {
     /// A number that is the same on all replicas that hold the same records and
     /// remember the same requests. Reads all of them.
     pub fn hash(&self) -> Result<StateHash, StoreError> {
-        let (view, summary, v3) = self.full_view();
-        let mut hash = Xxh3::new();
-        let mut keys = 0;
-        v3.hash_history(&mut |bytes| hash.update(bytes)).map_err(broken)?;
-        let (space, history) = (Space::State(summary.state_number), mvcc::HISTORY_ROWS);
-        let before = Pairs::new(&view, space, Vec::new(), Some(history.start.into()));
-        for row in before.chain(Pairs::new(&view, space, history.end.into(), None)) {
-            let (key, value) = row?;
-            keys += u64::from(&key[..] < AFTER_RECORDS);
-            hash.update(&encode(&(key, value)));
-        }
-        Ok(StateHash { applied: summary.applied, keys, hash: hash.digest() })
+        self.capture().hash(|_| ())
     }
-}
 
-/// What [`State::hash`] finds.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct StateHash {
-    /// Where the replica stood.
-    pub applied: Applied,
-    /// How many records it holds.
-    pub keys: u64,
-    /// XXH3 of all rows in the order of their keys.
-    pub hash: u64,
+    fn capture(&self) -> Capture {
+        let (view, summary, v3) = self.full_view();
+        Capture { view, state_number: summary.state_number, applied: summary.applied, v3 }
+    }
+
+    /// Keeps the state as it is for [`State::next_capture`], in place of an earlier one.
+    pub(crate) fn capture_for_comparison(&self) {
+        let capture = self.capture();
+        *lock(&self.captured) = Some(capture);
+        self.capture_index.send_if_different(self.summary().applied.index());
+    }
+
+    /// Waits for the state at an entry where members compare theirs.
+    pub(crate) async fn next_capture(&self) -> Capture {
+        let mut index = self.capture_index.subscribe();
+        loop {
+            if let Some(capture) = lock(&self.captured).take() {
+                return capture;
+            }
+            // The sender lives as long as this state.
+            let _ = index.changed().await;
+        }
+    }
 }
 
 /// All rows in the order of their keys: the records, and what keys remember.

@@ -7,7 +7,7 @@
 //! committed entries. So a replica announces the [`Generation`] of its store when
 //! it starts, and each other member makes it durable before it answers what it now
 //! knows. Who knows a later one, or another one with the same count, has seen data
-//! that is gone: the replica ends.
+//! that is gone: the replica ends, or is [repaired](super::repair).
 //!
 //! It takes part when a quorum with it has noted the generation, and all others
 //! have or were silent for a moment. It is told by a quorum of the newest members
@@ -31,6 +31,7 @@ use futures::future::join_all;
 use openraft::Membership;
 use tokio::time::{Instant, sleep};
 
+use super::doubt::Roster;
 use super::generations::KnownGenerations;
 use crate::message::{Announcement, Call, Lane, Reply};
 use crate::planted::{Bug, is_planted};
@@ -57,8 +58,21 @@ const TICK: Duration = Duration::from_millis(100);
 type Noted = BTreeMap<ReplicaId, Generation>;
 
 impl Replica {
-    /// Announces this replica until it may take part; `None` when it has ended.
-    pub(crate) async fn announce_until_confirmed(&self) -> Option<Noted> {
+    /// Waits until this replica may take part; `None` when it has ended.
+    pub(crate) async fn enter(&self) -> Option<Noted> {
+        while self.pass_fence().await {
+            if let Some(noted) = self.announce_until_confirmed().await {
+                tokio::task::spawn_local(self.clone().reach_floor());
+                return Some(noted);
+            }
+            // Unless it was found stale, its storage has stopped.
+            self.doubt()?.1?;
+        }
+        None
+    }
+
+    /// Announces this replica until it may take part; `None` when it has ended or is stale.
+    async fn announce_until_confirmed(&self) -> Option<Noted> {
         let (began, mut noted) = (Instant::now(), Noted::new());
         *lock(&self.why_it_waits) = "announcing this replica's restart to the other members".into();
         loop {
@@ -105,7 +119,8 @@ impl Replica {
             if own != announced || is_due {
                 announced = own;
                 if self.announce(&mut noted, self.longest_silence()).await.is_none() {
-                    return;
+                    let Some(again) = self.enter().await else { return };
+                    noted = again;
                 }
             }
         }
@@ -117,7 +132,7 @@ impl Replica {
     }
 
     /// Tells the newest generation to all who have not noted it; `None` when that
-    /// has ended the replica.
+    /// has ended the replica, or shown that it is stale.
     async fn announce(&self, noted: &mut Noted, timeout: Duration) -> Option<()> {
         let members = self.newest_members().await?;
         let own = self.generation();
@@ -138,8 +153,7 @@ impl Replica {
                     if of_this == own || self.is_let_in_anyway() {
                         noted.insert(id, own);
                     } else if !self.generation().continues(of_this) {
-                        self.peers.set_confirmed(false);
-                        self.peers.end(End::Refused(self.outdated(id, of_this)));
+                        self.note_stale(self.outdated(id, of_this));
                         return None;
                     }
                     learned.extend(known.into_iter().filter(|(id, _)| *id != me));
@@ -211,6 +225,9 @@ impl Replica {
         if newest.nodes().next().is_some() {
             return Some(newest);
         }
+        if let Some(reported) = self.reported_members() {
+            return Some(reported);
+        }
         let given = self.settings.members.iter();
         let member = |url: &String| Member { peer_url: url.clone(), nonce: None };
         let given: BTreeMap<ReplicaId, Member> =
@@ -218,6 +235,14 @@ impl Replica {
         let voters = given.keys().copied().collect();
         let founders = Membership::new(vec![voters], given).expect("all voters are members");
         Some(StoredMembership::new(None, founders))
+    }
+
+    /// The members as others have reported them to a replica with a new store.
+    fn reported_members(&self) -> Option<StoredMembership> {
+        let Roster { voters, urls, .. } =
+            Some(lock(&self.fence).roster.clone()).filter(|it| it.since.is_some())?;
+        let nodes = urls.into_iter().map(|(id, peer_url)| (id, Member { peer_url, nonce: None }));
+        Some(StoredMembership::new(None, Membership::new(voters, BTreeMap::from_iter(nodes)).ok()?))
     }
 
     fn generation(&self) -> Generation {

@@ -17,7 +17,8 @@
 //! A member that has lost its data has another nonce. When most of the others know
 //! the old one it ends: it would vote again where it has voted, and miss
 //! entries that it has acknowledged (figure 2 of the paper: persistent state).
-//! Until it is sure it changes nothing and serves nobody.
+//! Until it is sure it changes nothing and serves nobody. With self-repair it asks to be
+//! [admitted again](super::repair) instead.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -27,8 +28,10 @@ use openraft::error::{InitializeError, RaftError};
 use tokio::time::{Instant, sleep};
 use xxhash_rust::xxh3::xxh3_64;
 
+use super::doubt::{Doubt, SelfRepair};
+use super::fence::Remedy;
 use crate::message::{Call, Identity, Lane, NotLeader, Reply};
-use crate::planted::{Bug, is_planted};
+use crate::planted::{Bug, ShortcutBug, is_planted};
 use crate::replica::Replica;
 use crate::storage::job::Job;
 use crate::storage::log::Belonging;
@@ -55,12 +58,14 @@ enum NoCluster {
     NotYet(String),
     /// It never will.
     Never(String),
+    /// It was a member, and its data is gone.
+    Lost,
 }
 
 impl Replica {
     /// Finds out which cluster this replica is of; false when it can be of none.
     pub(crate) async fn belong(&self) -> bool {
-        while self.peers.cluster().get().is_none() {
+        while self.peers.cluster().get().is_none() && self.doubt().is_none() {
             let found = match self.settings.joins {
                 true => self.join().await,
                 false => self.find_or_found().await,
@@ -75,6 +80,15 @@ impl Replica {
                     }
                     log::info!("replica {}: belongs to cluster {cluster}", self.settings.id);
                     self.peers.cluster().set(cluster);
+                }
+                Err(NoCluster::Lost) => {
+                    lock(&self.fence).doubt = Some(Doubt::Emptied);
+                    if let Err(why) = self.try_fence().await {
+                        self.tell_why_it_waits(why);
+                        sleep(RETRY_AFTER).await;
+                        // The witness may have the wrong data itself, and be emptied.
+                        lock(&self.fence).doubt.take_if(|_| self.peers.cluster().get().is_none());
+                    }
                 }
                 Err(NoCluster::Never(why)) => self.peers.end(End::Refused(why)),
                 Err(NoCluster::NotYet(_)) if self.peers.has_ended() => {}
@@ -125,8 +139,8 @@ impl Replica {
         let log = lock(&self.log);
         let founders = log.belonging.as_ref().map(|belonging| belonging.founders.clone());
         let founders = founders.unwrap_or_default();
-        let mut nonces = self.state.members().nonces.clone();
-        nonces.extend(founders.clone());
+        let mut nonces = founders.clone();
+        nonces.extend(self.state.members().nonces.clone());
         Identity { cluster, nonce: log.nonce, started_with, founders, nonces }
     }
 
@@ -191,6 +205,7 @@ impl Replica {
                 Some(known) if *known == own || self.forgets_nonces() => {
                     return Ok(Some(Belonging { cluster: *cluster, founders: founders.clone() }));
                 }
+                Some(_) if self.repairs_itself() => return Err(NoCluster::Lost),
                 Some(_) => refusals.push(self.forgotten(*witness)),
                 None if nonces.is_empty() => {
                     unsure = Some(format!(
@@ -260,9 +275,12 @@ impl Replica {
         founding.id()
     }
 
-    /// Has a running member note that this one begins.
-    async fn join(&self) -> Result<Belonging, NoCluster> {
-        let id = self.settings.id;
+    fn repairs_itself(&self) -> bool {
+        self.options.self_repair == SelfRepair::On
+    }
+
+    /// The cluster of the other members, and those who have told it.
+    pub(super) async fn cluster_of_others(&self) -> Result<(ClusterId, Vec<ReplicaId>), String> {
         let answers = self.ask_around().await;
         let told = answers.iter().filter_map(|(id, identity)| {
             let cluster = identity.as_ref()?.cluster?;
@@ -270,15 +288,22 @@ impl Replica {
         });
         let told: Vec<(ReplicaId, ClusterId)> = told.collect();
         let Some((witness, cluster)) = told.first().copied() else {
-            return Err(NoCluster::NotYet("no member of the cluster answers; start one".into()));
+            return Err("no member of the cluster answers; start one".into());
         };
         if let Some((other, held)) = told.iter().find(|(_, held)| *held != cluster) {
-            return Err(NoCluster::NotYet(format!(
+            return Err(format!(
                 "member {witness} belongs to cluster {cluster}, and member {other} to cluster \
                  {held}; one of them has the data of another cluster"
-            )));
+            ));
         }
-        for (witness, _) in told {
+        Ok((cluster, told.into_iter().map(|(id, _)| id).collect()))
+    }
+
+    /// Has a running member note that this one begins.
+    async fn join(&self) -> Result<Belonging, NoCluster> {
+        let id = self.settings.id;
+        let (cluster, witnesses) = self.cluster_of_others().await.map_err(NoCluster::NotYet)?;
+        for witness in witnesses {
             // It may be of another cluster by now.
             let (meant, to) = (Some(cluster), (witness, &*self.settings.members[&witness]));
             let call = Call::Join(self.publication());
@@ -286,6 +311,9 @@ impl Replica {
             match joined.await {
                 Ok(Reply::Joined(Published::Noted)) => {
                     return Ok(Belonging { cluster, founders: BTreeMap::new() });
+                }
+                Ok(Reply::Joined(Published::OtherNonce)) if self.repairs_itself() => {
+                    return Err(NoCluster::Lost);
                 }
                 Ok(Reply::Joined(Published::OtherNonce)) => {
                     return Err(NoCluster::Never(self.forgotten(witness)));
@@ -360,9 +388,9 @@ impl Replica {
 
     /// Another replica with the id of this one was noted before: this one ends.
     pub(crate) fn end_as_forgotten(&self) {
-        if !self.forgets_nonces() {
+        if !self.forgets_nonces() && !ShortcutBug::CountsOldVote.is_planted() {
             let witness = self.leader().unwrap_or(self.settings.id);
-            self.peers.end(End::Refused(self.forgotten(witness)));
+            self.end_for(Remedy::Distrust, self.forgotten(witness));
         }
     }
 }

@@ -261,7 +261,7 @@ impl Replica {
             Some(_) if member.peer_url == peer_url => return Ok(Ok(Changed::Done)),
             Some(_) | None => {}
         }
-        let must_learn_it = self.checks_address && members.nonces.contains_key(&id);
+        let must_learn_it = !self.options.ignores_address && members.nonces.contains_key(&id);
         if must_learn_it && self.count_alive(&[id].into(), deadline).await == 0 {
             return conflict(&format!(
                 "member {id} must be running to learn its new address; start it at {member}, or \
@@ -272,7 +272,7 @@ impl Replica {
         let rest: BTreeSet<ReplicaId> = membership.voter_ids().filter(|it| *it != id).collect();
         // Of two voters neither can move with a quorum, so etcd's procedure accepts a pause.
         // The change itself commits, because the leader keeps an address until a call fails.
-        let is_pair = !self.checks_address && voters == 2 && rest.len() == 1;
+        let is_pair = self.options.ignores_address && voters == 2 && rest.len() == 1;
         let needed = if is_pair { membership.voter_ids().collect() } else { rest };
         if !needed.is_empty() && self.count_alive(&needed, deadline).await <= voters / 2 {
             return conflict(&format!("the cluster would have no quorum while member {id} moves"));

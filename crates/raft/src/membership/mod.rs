@@ -3,5 +3,9 @@
 pub mod admission;
 pub mod announcing;
 pub mod belonging;
+pub mod doubt;
+pub mod fence;
 pub mod generations;
 pub mod members;
+pub mod readmitting;
+pub mod repair;

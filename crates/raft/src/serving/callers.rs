@@ -7,8 +7,10 @@ use openraft::async_runtime::Instant as _;
 use openraft::entry::RaftEntry;
 
 use super::raising::MAX_INDEX_FLOOR;
+use crate::machine::command::Command;
+use crate::membership::doubt::{Doubt, RepairCall};
 use crate::message::{Announcement, Call, Reply, SnapshotChunk};
-use crate::planted::{Bug, is_planted};
+use crate::planted::{Bug, ShortcutBug, is_planted};
 use crate::replica::Replica;
 use crate::support::lock::lock;
 use crate::transport::network::other_cluster;
@@ -48,11 +50,16 @@ impl Replica {
         if self.state.members().retired.contains(&from) {
             return Some(Reply::Removed);
         }
-        if !self.takes_part() && !call.is_preliminary() {
+        let acknowledges_early = ShortcutBug::RepairsTwoAtOnce.is_planted()
+            && self.doubt().is_some_and(|it| it.0 == Doubt::Emptied);
+        if !self.takes_part() && !call.is_preliminary() && !acknowledges_early {
             let why = format!("replica {id} is waiting for a majority to acknowledge its restart");
             return Some(Reply::Refused(why));
         }
-        self.check_content(from, call).err().map(Reply::Refused)
+        self.check_content(from, call)
+            .and_then(|()| self.check_fence(call))
+            .err()
+            .map(Reply::Refused)
     }
 
     /// Whether a member can honestly say it; the error says what is wrong.
@@ -94,6 +101,8 @@ impl Replica {
             Call::Join(Publication { id, .. }) => ensure(*id == from, || {
                 format!("replica {from} sent a message on behalf of replica {id}")
             }),
+            // The log here may be older than the member that asks.
+            Call::Execute { command: Command::Repair(RepairCall::Report), .. } => Ok(()),
             // A member passes on to the leader whom it lets in.
             Call::ReadIndex
             | Call::Submit { .. }

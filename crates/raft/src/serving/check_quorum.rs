@@ -127,7 +127,9 @@ impl Replica {
         let is_full = self.state.is_disk_full();
         Reply::Probed(Probed {
             reaches_prober: reachability.reaches(now, from),
-            is_eligible: !is_full && reachability.is_eligible(now, membership),
+            is_eligible: !is_full
+                && self.doubt().is_none()
+                && reachability.is_eligible(now, membership),
             is_full,
         })
     }

@@ -232,6 +232,7 @@ pub fn to_event(output: Indexed<Output>) -> Result<Indexed<Event>, Failure> {
         | Output::CountedDown
         | Output::V3(_)
         | Output::Loaded(_)
+        | Output::Repair(_)
         | Output::NotAdmitted(_) => Err(unexpected(&value).into()),
     }
 }

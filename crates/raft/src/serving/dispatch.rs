@@ -43,7 +43,7 @@ impl Replica {
                         (Command::Submit(key, submission), timeout_ms, true)
                     }
                     Call::Execute { command, timeout_ms }
-                        if !matches!(command, Command::Members(_)) =>
+                        if !matches!(command, Command::Members(_) | Command::Repair(_)) =>
                     {
                         (command, timeout_ms, false)
                     }

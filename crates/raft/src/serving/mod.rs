@@ -5,6 +5,7 @@ pub mod callers;
 pub mod check_quorum;
 pub mod clients;
 pub mod compacting;
+pub mod comparing;
 pub mod dispatch;
 pub mod expiring;
 pub mod following;

@@ -67,6 +67,9 @@ impl Replica {
                 let changed = Box::pin(self.serve_member_request(&request, deadline(timeout_ms)));
                 Reply::Changed(changed.await?)
             }
+            Call::Execute { command: Command::Repair(call), timeout_ms } => {
+                Box::pin(self.serve_repair(from, call, deadline(timeout_ms))).await?
+            }
             Call::Submit { .. } | Call::Execute { .. } => unreachable!("commands go in batches"),
             Call::Change { change, timeout_ms } => {
                 Reply::Changed(self.change_members(&change, deadline(timeout_ms)).await?)
@@ -229,6 +232,7 @@ pub fn to_answer(output: Indexed<Output>) -> Result<Answer, Refusal> {
         | Output::CountedDown
         | Output::V3(_)
         | Output::Loaded(_)
+        | Output::Repair(_)
         | Output::NotAdmitted(_) => Err(unexpected(&value)),
     }
 }

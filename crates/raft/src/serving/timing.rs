@@ -90,7 +90,9 @@ impl Replica {
                 continue;
             }
             // A lone candidate only waits for its disk.
-            if self.quorum.may_campaign() && !(is_alone && standing.role == ServerState::Candidate)
+            if self.quorum.may_campaign()
+                && self.doubt().is_none()
+                && !(is_alone && standing.role == ServerState::Candidate)
             {
                 // openraft ignores this on a learner, and fails once it has stopped.
                 let _ = self.raft.trigger().elect(!is_alone).await;

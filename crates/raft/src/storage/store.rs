@@ -17,6 +17,7 @@
 //! purge removes from the log is durable in the records.
 
 mod applying;
+mod doubting;
 mod installing;
 mod recovery;
 mod remains;
@@ -32,6 +33,7 @@ use serde::de::DeserializeOwned;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
+pub use self::doubting::{first_doubt, write_doubt};
 pub use self::remains::Remains;
 pub use self::seeding::Seeding;
 use super::job::Job;
@@ -72,6 +74,8 @@ mod fact {
     pub const SWEEP: &str = "sweep";
     /// Present in a store that release 0.3.0 converted from etcd.
     pub const ORIGIN: &str = "origin";
+    /// Present until a member that may have lost data has caught up.
+    pub const DOUBT: &str = "doubt";
 }
 
 /// The writer of a replica's disk.

@@ -36,7 +36,7 @@ impl Store {
             let response = batch.apply(entry, responder.is_some())?;
             answers.extend(responder.map(|responder| (responder, response)));
         }
-        let Application { are_members_changed, has_skipped, .. } = batch;
+        let Application { are_members_changed, has_skipped, is_compared, .. } = batch;
         let (mut summary, effects, v3_changes) = batch.finish();
         summary.v3 = self.v3.moment();
         let Effects { mut writes, sweep, leases, events, needs_isolation } = effects;
@@ -66,6 +66,9 @@ impl Store {
             expiry.expired += expired as u64;
             leases.into_iter().for_each(|(kind, key, it)| expiry.timers.set(kind, key, it, now));
         });
+        if is_compared {
+            self.state.capture_for_comparison();
+        }
         // Before any response, so that a watch that follows a write does not report that write.
         if let Some(observer) = &mut self.observer {
             observer.changed(events);

@@ -80,6 +80,7 @@ impl Store {
             )?;
         }
         put_fact(&mut writes, fact::CLUSTER, &Belonging { cluster, founders: BTreeMap::new() });
+        writes.remove(disk::Space::Meta, fact::DOUBT);
         if let Some(last) = last.filter(|_| last > written) {
             put_fact(&mut writes, fact::PURGED, &last);
         }

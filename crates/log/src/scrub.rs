@@ -1,0 +1,55 @@
+//! Verifies a log that is open, so that damage does not wait for a read.
+
+use std::sync::Mutex;
+
+use crate::error::{Damage, Error};
+use crate::segment::{self, Expected};
+use crate::shared::Shared;
+use crate::upkeep::{Upkeep, lock};
+
+/// Index files are left out: a start verifies them, and can do without.
+pub fn scrub(log: &Shared, upkeep: &Mutex<Upkeep>, pace: &dyn Fn(u64)) -> Result<(), Error> {
+    let numbers = Vec::from_iter(log.lock().segments.keys().copied());
+    numbers.into_iter().try_for_each(|number| scrub_segment(log, number, pace))?;
+    let mut next = Some(0);
+    while let Some(from) = next {
+        let verified = lock(upkeep).verify_deletes(from)?;
+        verified.iter().for_each(|(_, bytes)| pace(*bytes));
+        next = verified.map(|(number, _)| number + 1);
+    }
+    lock(upkeep).renew_manifest()
+}
+
+fn scrub_segment(log: &Shared, segment: u32, pace: &dyn Fn(u64)) -> Result<(), Error> {
+    let state = log.lock();
+    // While its file is held, it is not reused.
+    let Some(_held) = state.segments.get(&segment).cloned() else { return Ok(()) };
+    let end = state.durable_bytes(segment);
+    drop(state);
+    let name = segment::name(segment);
+    let verify = || {
+        let failed = |error| (0, format!("read failed: {error}"));
+        let file = log.directory.open_uncached(&name).map_err(failed)?;
+        let size_bytes = file.size_bytes().map_err(failed)?;
+        if size_bytes != u64::from(log.segment_bytes) {
+            return Err((
+                0,
+                format!("file size is {size_bytes} bytes, expected {}", log.segment_bytes),
+            ));
+        }
+        let mut expected = Expected { log_id: log.log_id, segment, before: None, bug: None };
+        let mut reached = 0;
+        let scan = segment::scan(&*file, end, &mut expected, |_, place| {
+            pace((place.offset - std::mem::replace(&mut reached, place.offset)).into());
+        })?;
+        (scan.end == end).then_some(()).ok_or((scan.end, "frames are missing".into()))
+    };
+    match verify() {
+        // Cleaning may have removed it meanwhile.
+        Err((offset, why)) if log.lock().segments.contains_key(&segment) => {
+            let path = log.directory.path(&name);
+            Err(Error::Damaged(Damage { path, offset: offset.into(), sequence: None, why }))
+        }
+        _ => Ok(()),
+    }
+}

@@ -1,0 +1,31 @@
+//! Remembers a torn tail across a crash that follows its removal, until the owner has acted on it.
+//!
+//! An empty file has one of two names. Renaming it needs no space.
+
+use std::io;
+
+use crate::files::Directory;
+
+const ARMED: &str = "tail-guard";
+const TRIPPED: &str = "tail-torn";
+
+/// Durably records a torn tail if the guard is armed. Returns whether one is or was found.
+pub fn note(directory: &dyn Directory, is_torn: bool) -> io::Result<bool> {
+    let names = directory.names()?;
+    let exists = |name| names.iter().any(|it| it == name);
+    if is_torn && exists(ARMED) {
+        directory.rename(ARMED, TRIPPED)?;
+    }
+    if is_torn && (exists(ARMED) || exists(TRIPPED)) {
+        directory.sync()?;
+    }
+    Ok(is_torn || exists(TRIPPED))
+}
+
+/// Forgets a recorded torn tail, and has the next one recorded.
+pub fn arm(directory: &dyn Directory) -> io::Result<()> {
+    if directory.rename(TRIPPED, ARMED).is_err() {
+        directory.create(ARMED)?;
+    }
+    directory.sync()
+}

@@ -1,0 +1,37 @@
+//! The part of a [scrub](crate::scrub) that concerns the files of upkeep.
+
+use super::Upkeep;
+use crate::deletes;
+use crate::error::{Damage, Error};
+use crate::manifest::{self, Manifest};
+
+impl Upkeep {
+    /// Verifies the first deletes file from a segment on. Returns its segment and size, if any.
+    pub fn verify_deletes(&self, from: u32) -> Result<Option<(u32, u64)>, Error> {
+        let Some((&number, &bytes)) = self.deletes.range(from..).next() else { return Ok(None) };
+        let directory = &*self.shared.directory;
+        let read = deletes::read(directory, self.shared.log_id, number);
+        read.map(|_| Some((number, bytes))).ok_or_else(|| {
+            let why = "the file is unreadable or its checksum does not match".into();
+            let path = directory.path(&deletes::name(number));
+            Error::Damaged(Damage { path, offset: 0, sequence: None, why })
+        })
+    }
+
+    /// Writes both slots of the manifest again, and checks that a start would find them.
+    pub fn renew_manifest(&mut self) -> Result<(), Error> {
+        self.write_manifest()?;
+        self.write_manifest()?;
+        let directory = &*self.shared.directory;
+        let file =
+            directory.open(manifest::FILE).map_err(|error| (0, format!("open failed: {error}")));
+        file.and_then(|file| Manifest::read(&*file)).map(drop).map_err(|(offset, why)| {
+            Error::Damaged(Damage {
+                path: directory.path(manifest::FILE),
+                offset,
+                sequence: None,
+                why,
+            })
+        })
+    }
+}

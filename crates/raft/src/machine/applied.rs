@@ -1,0 +1,109 @@
+//! How far a replica has applied the log, and the members as of then.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use openraft::Membership;
+use serde::{Deserialize, Serialize};
+
+use crate::membership::admission::Admission;
+use crate::types::{LogId, Member, Profile, Publication, Published, StoredMembership};
+use identity::{Nonce, ReplicaId};
+use kv::LogPosition;
+
+/// Where a replica stands.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Applied {
+    /// The last entry that was applied.
+    pub last: Option<LogId>,
+    /// The modified index of the newest change, or the index floor if that is higher.
+    pub changes: u64,
+}
+
+impl Applied {
+    /// The same for clients.
+    pub fn position(&self) -> Option<LogPosition> {
+        self.last.as_ref().map(position)
+    }
+
+    /// The index of the last entry that was applied; `None` before the first.
+    pub fn index(&self) -> Option<u64> {
+        self.last.as_ref().map(|id| id.index)
+    }
+}
+
+/// A log id for clients.
+pub fn position(id: &LogId) -> LogPosition {
+    LogPosition { index: id.index, term: **id.committed_leader_id() }
+}
+
+/// Who belongs to the cluster, as far as it was applied.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Members {
+    /// The members, and who of them votes.
+    pub membership: StoredMembership,
+    /// What members have told about themselves.
+    pub profiles: BTreeMap<ReplicaId, Profile>,
+    /// The nonces of the members that have begun.
+    pub nonces: BTreeMap<ReplicaId, Nonce>,
+    /// Ids of former members, which are never used again.
+    pub retired: BTreeSet<ReplicaId>,
+}
+
+impl Members {
+    /// Takes note of an entry that changes the members.
+    pub fn change(&mut self, log_id: LogId, membership: Membership<ReplicaId, Member>) {
+        let now = StoredMembership::new(Some(log_id), membership);
+        let before = std::mem::replace(&mut self.membership, now);
+        for (id, member) in self.membership.nodes() {
+            // A founder that was repaired has another nonce.
+            if let Some(nonce) = member.founder_nonce() {
+                self.nonces.entry(*id).or_insert(nonce);
+            }
+        }
+        for (id, _) in before.nodes() {
+            if self.url(*id).is_none() {
+                self.profiles.remove(id);
+                self.nonces.remove(id);
+                self.retired.insert(*id);
+            }
+        }
+    }
+
+    /// Notes a member that begins. One that had another nonce before has lost its
+    /// data, and with it what it promised and acknowledged.
+    pub fn publish(&mut self, publication: &Publication) -> Published {
+        if let Some(refusal) = self.refusal_of(publication) {
+            return refusal;
+        }
+        let Publication { id, nonce, profile } = publication;
+        self.nonces.insert(*id, *nonce);
+        self.profiles.insert(*id, profile.clone());
+        Published::Noted
+    }
+
+    /// Why a member is not noted, if it is not.
+    pub fn refusal_of(&self, Publication { id, nonce, .. }: &Publication) -> Option<Published> {
+        if self.url(*id).is_none() {
+            return Some(Published::NotMember);
+        }
+        let is_other = self.nonces.get(id).is_some_and(|known| known != nonce);
+        is_other.then_some(Published::OtherNonce)
+    }
+
+    /// Whether a member is listed as a learner: it has no vote, and was not added as a voter.
+    pub fn is_learner(&self, id: ReplicaId) -> bool {
+        let membership = self.membership.membership();
+        membership.get_node(&id).is_some_and(|member| member.admission() != Admission::Voter)
+            && !membership.voter_ids().any(|voter| voter == id)
+    }
+
+    /// How many members are listed as learners.
+    pub fn learner_count(&self) -> usize {
+        self.membership.nodes().filter(|(id, _)| self.is_learner(**id)).count()
+    }
+
+    /// The base URL of a member's peer listener.
+    pub fn url(&self, id: ReplicaId) -> Option<&str> {
+        self.membership.membership().get_node(&id).map(|member| member.peer_url.as_str())
+    }
+}

@@ -1,0 +1,49 @@
+//! The hash of all rows of a state.
+
+use std::sync::Arc;
+
+use xxhash_rust::xxh3::Xxh3;
+
+use super::applied::Applied;
+use super::rows::AFTER_RECORDS;
+use super::v3_rows::broken;
+use disk::{DiskView, Pairs, Space, StoreError, encode};
+
+/// A state at one moment. It holds a view, so drop it soon.
+pub struct Capture {
+    pub view: Arc<DiskView>,
+    pub state_number: u32,
+    pub applied: Applied,
+    pub v3: mvcc::Reader,
+}
+
+impl Capture {
+    /// Reads all rows. `pace` hears of the bytes as they are read.
+    pub fn hash(self, mut pace: impl FnMut(usize)) -> Result<StateHash, StoreError> {
+        let (mut hash, mut keys) = (Xxh3::new(), 0);
+        let mut update = |bytes: &[u8]| {
+            hash.update(bytes);
+            pace(bytes.len());
+        };
+        self.v3.hash_history(&mut update).map_err(broken)?;
+        let (space, history) = (Space::State(self.state_number), mvcc::HISTORY_ROWS);
+        let before = Pairs::new(&self.view, space, Vec::new(), Some(history.start.into()));
+        for row in before.chain(Pairs::new(&self.view, space, history.end.into(), None)) {
+            let (key, value) = row?;
+            keys += u64::from(&key[..] < AFTER_RECORDS);
+            update(&encode(&(key, value)));
+        }
+        Ok(StateHash { applied: self.applied, keys, hash: hash.digest() })
+    }
+}
+
+/// What [`State::hash`](crate::State::hash) finds.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct StateHash {
+    /// Where the replica stood.
+    pub applied: Applied,
+    /// How many records it holds.
+    pub keys: u64,
+    /// XXH3 of all rows in the order of their keys.
+    pub hash: u64,
+}

@@ -1,0 +1,284 @@
+//! What members say to each other about a store that may have lost data, and when such members go
+//! on without a leader's admission. No I/O. [`repair`](super::repair) has the safety argument.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::{Deserialize, Serialize};
+
+use identity::{Nonce, ReplicaId};
+
+/// The term and index of an entry. A log that ends at a higher one is more complete.
+pub type Position = (u64, u64);
+
+/// What a replica does about a store that may have lost data.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum SelfRepair {
+    /// It ends.
+    #[default]
+    Off,
+    /// The same, unless the whole cluster has come back from copies.
+    Copies,
+    /// It returns to the cluster by itself.
+    On,
+}
+
+/// Why a member's store cannot be trusted. Variants are stored by position.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum Doubt {
+    /// It may lack its last writes.
+    Torn,
+    /// It is new, and replaces one that is gone or set aside.
+    Emptied,
+    /// It is an older copy. As a stored doubt: it has gone on from copies, and counts as torn.
+    Stale,
+    /// It cannot be used. The replica runs on a stand-in that is never written to a disk.
+    Damaged,
+}
+
+/// A call about a repair. Variants are stored by position.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum RepairCall {
+    /// For any member: what does it hold?
+    Report,
+    /// For the leader: is there a quorum without this member?
+    Confirm(ReplicaId),
+    /// For the leader, and an entry: this member has a new life, unless its nonce has changed.
+    Admit {
+        /// The member.
+        id: ReplicaId,
+        /// The nonce that [`RepairCall::Confirm`] gave.
+        replaces: Option<Nonce>,
+        /// That of its store.
+        nonce: Nonce,
+    },
+    /// An entry: each member takes a digest of its state here.
+    Compare,
+}
+
+/// The response to a [`RepairCall`].
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum RepairReply {
+    /// To [`RepairCall::Report`].
+    Report(Box<Report>),
+    /// The member's nonce, and the count of its generation, as the leader knows them.
+    Confirmed(Option<Nonce>, u64),
+    /// Whether the entry took effect.
+    Applied(bool),
+}
+
+/// The newest members that a replica knows.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Roster {
+    pub(crate) since: Option<Position>,
+    /// Two sets during a change.
+    pub(crate) voters: Vec<BTreeSet<ReplicaId>>,
+    pub(crate) urls: BTreeMap<ReplicaId, String>,
+}
+
+impl Roster {
+    pub(crate) fn all_voters(&self) -> BTreeSet<ReplicaId> {
+        self.voters.iter().flatten().copied().collect()
+    }
+
+    pub(crate) fn is_quorum(&self, counts: impl Fn(&ReplicaId) -> bool) -> bool {
+        let has_majority =
+            |voters: &BTreeSet<_>| 2 * voters.iter().filter(|id| counts(id)).count() > voters.len();
+        !self.voters.is_empty() && self.voters.iter().all(has_majority)
+    }
+}
+
+/// What a member holds.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Report {
+    pub(crate) doubt: Option<Doubt>,
+    pub(crate) takes_part: bool,
+    /// Drawn when its process started.
+    pub(crate) life: u64,
+    /// Whether its log has changed since then.
+    pub(crate) has_served: bool,
+    pub(crate) term: u64,
+    pub(crate) last: Option<Position>,
+    pub(crate) applied: Option<Position>,
+    /// The last entry of each recent term in its log, oldest first.
+    pub(crate) term_ends: Vec<Position>,
+    pub(crate) roster: Roster,
+    /// The count of the caller's generation, as far as it knows.
+    pub(crate) known_count: u64,
+    /// The lives with which it went on from copies.
+    pub(crate) resumed_with: BTreeSet<u64>,
+    /// The index of its latest comparison, and its digest there.
+    pub(crate) digest: Option<(u64, u64)>,
+}
+
+impl Report {
+    /// Whether its log has this entry, as far as it reaches back.
+    fn may_hold(&self, (term, index): Position) -> bool {
+        match self.term_ends.iter().position(|end| index <= end.1) {
+            Some(0) => term <= self.term_ends[0].0,
+            Some(at) => term == self.term_ends[at].0,
+            None => false,
+        }
+    }
+}
+
+/// By member.
+pub type Reports = BTreeMap<ReplicaId, Report>;
+
+/// How a member goes on without an admission.
+#[derive(Debug, PartialEq, Eq)]
+pub struct Resumption {
+    pub term: u64,
+    /// The end of the most complete log.
+    pub floor: Option<Position>,
+    /// Whether older copies are needed for a quorum.
+    pub is_from_copies: bool,
+}
+
+/// Whether a member whose store is torn or stale may go on. `reports` include its own.
+pub fn resumption(me: ReplicaId, roster: &Roster, reports: &Reports) -> Result<Resumption, String> {
+    // One that is starting may yet turn out to be stale.
+    let report = |id: &ReplicaId| reports.get(id).filter(|it| it.takes_part || it.doubt.is_some());
+    let voters = roster.all_voters();
+    let silent = Vec::from_iter(voters.iter().filter(|id| report(id).is_none()));
+    if !silent.is_empty() {
+        return Err(format!("members {silent:?} have not responded"));
+    }
+    let (own, all) = (&reports[&me], Vec::from_iter(voters.iter().filter_map(report)));
+    let is_kept = |it: &Report| matches!(it.doubt, None | Some(Doubt::Torn));
+    let term = all.iter().map(|it| it.term).max().unwrap_or(0);
+    let fullest = all.iter().max_by_key(|it| it.last).unwrap_or(&own);
+    let kept_floor = all.iter().filter(|it| is_kept(it)).map(|it| it.last).max().flatten();
+    let any = |doubt| all.iter().any(|it| it.doubt == Some(doubt));
+    // What a torn tail held may be left only in a store that is stale or damaged.
+    let has_quorum = roster.is_quorum(|id| reports[id].doubt.is_none())
+        || (roster.is_quorum(|id| is_kept(&reports[id]))
+            && kept_floor == fullest.last
+            && !any(Doubt::Damaged));
+    let from_copies = Resumption { term, floor: fullest.last, is_from_copies: true };
+    let why = if has_quorum && is_kept(own) {
+        return Ok(Resumption { term, floor: kept_floor, is_from_copies: false });
+    } else if all.iter().any(|it| it.resumed_with.contains(&own.life)) {
+        return Ok(from_copies);
+    } else if has_quorum {
+        "the other members have no leader yet"
+    } else if any(Doubt::Emptied) || any(Doubt::Damaged) {
+        "no majority of the members is intact"
+    } else if all.iter().any(|it| it.has_served) {
+        "most members run on older copies; to go on from the most complete one, restart all members"
+    } else if !all.iter().filter_map(|it| it.applied).all(|it| fullest.may_hold(it)) {
+        "the members' copies do not share one history"
+    } else {
+        return Ok(from_copies);
+    };
+    Err(why.into())
+}
+
+/// What the digests of the voters say about that of one member.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Comparison {
+    /// A majority has the same.
+    Agrees,
+    /// A majority has another.
+    Differs,
+    /// All have responded, and no majority agrees.
+    NoMajority,
+}
+
+/// `None` while too few have a digest at that index.
+pub fn comparison(
+    (index, own): (u64, u64),
+    roster: &Roster,
+    reports: &Reports,
+) -> Option<Comparison> {
+    let digest = |id: &ReplicaId| reports.get(id)?.digest.filter(|it| it.0 == index).map(|it| it.1);
+    let voters = roster.all_voters();
+    match voters.iter().filter_map(digest).find(|it| roster.is_quorum(|id| digest(id) == Some(*it)))
+    {
+        Some(common) if common == own => Some(Comparison::Agrees),
+        Some(_) => Some(Comparison::Differs),
+        None => voters.iter().all(|id| digest(id).is_some()).then_some(Comparison::NoMajority),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Doubt::{Damaged, Emptied, Stale, Torn};
+    use super::*;
+
+    fn roster() -> Roster {
+        Roster { voters: vec![[1, 2, 3].into()], ..Roster::default() }
+    }
+
+    /// Member `n` has a log up to entry `n`.
+    fn reports(doubts: &[Option<Doubt>]) -> Reports {
+        let report = |(id, doubt): (u64, &Option<Doubt>)| {
+            let (takes_part, last) = (doubt.is_none(), Some((1, id)));
+            (
+                id,
+                Report {
+                    doubt: *doubt,
+                    takes_part,
+                    life: id,
+                    last,
+                    applied: last,
+                    term_ends: vec![(0, 0), (1, id)],
+                    ..Report::default()
+                },
+            )
+        };
+        (1..).zip(doubts).map(report).collect()
+    }
+
+    #[test]
+    fn a_member_resumes_only_when_all_respond_and_nothing_better_can_come() {
+        let resumed = |reports: &Reports| {
+            resumption(1, &roster(), reports).map(|it| (it.floor.unwrap().1, it.is_from_copies))
+        };
+        for (doubts, expected) in [
+            (&[Some(Torn), None][..], Err("not responded")),
+            (&[Some(Torn), Some(Torn), Some(Torn)], Ok((3, false))),
+            (&[Some(Torn), None, Some(Damaged)], Err("no majority")),
+            (&[Some(Torn), Some(Emptied), None], Ok((3, false))),
+            (&[Some(Torn), None, Some(Stale)], Ok((3, true))),
+            (&[Some(Torn), Some(Damaged), Some(Damaged)], Err("no majority")),
+            (&[Some(Stale), None, None], Err("no leader yet")),
+            (&[Some(Stale), Some(Stale), None], Ok((3, true))),
+            (&[Some(Stale), Some(Damaged), None], Err("no majority")),
+        ] {
+            match (resumed(&reports(doubts)), expected) {
+                (Err(why), Err(expected)) => assert!(why.contains(expected), "{doubts:?}: {why}"),
+                (found, expected) => assert_eq!(found.ok(), expected.ok(), "{doubts:?}"),
+            }
+        }
+        let changed = |change: fn(&mut Report)| {
+            let mut reports = reports(&[Some(Stale), Some(Stale), None]);
+            change(reports.get_mut(&3).unwrap());
+            resumed(&reports)
+        };
+        assert!(changed(|it| it.takes_part = false).unwrap_err().contains("not responded"));
+        assert!(changed(|it| it.has_served = true).unwrap_err().contains("restart all"));
+        let forked =
+            |it: &mut Report| (it.last, it.term_ends) = (Some((2, 9)), vec![(1, 1), (2, 9)]);
+        assert!(changed(forked).unwrap_err().contains("one history"));
+        assert!(changed(|it| (it.has_served, it.resumed_with) = (true, [1].into())).is_ok());
+    }
+
+    #[test]
+    fn only_digests_of_one_index_are_compared() {
+        for (digests, expected) in [
+            ([(7, 1), (7, 1), (6, 2)], Some(Comparison::Agrees)),
+            ([(7, 1), (7, 2), (7, 2)], Some(Comparison::Differs)),
+            ([(7, 1), (7, 2), (7, 3)], Some(Comparison::NoMajority)),
+            ([(7, 1), (7, 2), (8, 2)], None),
+        ] {
+            let report = |digest| Report { digest: Some(digest), ..Report::default() };
+            let reports = (1..).zip(digests.map(report)).collect();
+            assert_eq!(comparison(digests[0], &roster(), &reports), expected);
+        }
+    }
+}

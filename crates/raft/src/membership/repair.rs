@@ -1,0 +1,379 @@
+//! How a member whose store may have lost data returns under its old ID.
+//!
+//! Its *former life* may have voted and acknowledged entries that it no longer knows of, and those
+//! messages may still be on their way. So it is *fenced*: it sends and answers nothing that counts.
+//! There are two ways out, and both end with a *term* and a *floor*. The member durably enters that
+//! term with its vote spent, follows only leaders of that term or a later one, and helps elect
+//! nobody whose log ends below the floor. It does not campaign until its own log has reached the
+//! floor. Until then each restart fences it again.
+//!
+//! # Admission
+//!
+//! The leader appends an entry A for the member, in its term T, and responds once A is committed.
+//! The floor is A.
+//!
+//! 1. While the member is fenced it looks crashed, so the run up to A's commit is plain Raft. A is
+//!    appended after the former life has ended, so a quorum *without* the member has it. A former
+//!    life that still runs refuses A, and ends.
+//! 2. Old acknowledgements are for entries before A, or for leaders that A's quorum has replaced.
+//!    Whatever they committed is in every log that has A. A leader that still counts them can
+//!    commit nothing with them that A does not commit anyway.
+//! 3. Old votes are for terms up to T, whose leaders the member no longer elects or follows except
+//!    for A's, or for candidates that lack A. Those also need a vote from A's quorum, which has
+//!    none to give them. So it does no harm if the member votes again in such a term.
+//! 4. What it acknowledges from now on, it has durably, with all that precedes it.
+//! 5. An admission names the nonce that it replaces, so a delayed one changes nothing.
+//!
+//! A corrupt or stale store is set aside only after a leader has confirmed a quorum without the
+//! member, and deleted only after the new store has applied A. The leader confirms and admits one
+//! such member at a time. A member that cut a torn tail keeps its store.
+//!
+//! # Resumption
+//!
+//! After a power cut, too many members may have torn tails to admit one another. So a member also
+//! goes on once *every* voter has reported its term and log since the member started. The term and
+//! the floor are the highest of these. A vote of the former life was for a candidate that has that
+//! term on its disk, and an entry that it helped commit is on another voter too, at or below the
+//! floor. That fails only if all who held the entry lost it, and then waiting would not help. A
+//! damaged store may still hold it, so beside one only a quorum without doubts goes on.
+//!
+//! Stale members resume in the same way, but only if the others are no quorum or may lack what the
+//! stale ones hold, none has lost its store, none has appended an entry since it started, and the
+//! most complete log has all that they have applied. That is a cluster that has come back from
+//! copies. It loses what no copy has.
+
+use std::time::Duration;
+
+use futures::future::join_all;
+use openraft::raft::VoteRequest;
+use tokio::time::{Instant, sleep};
+
+use super::doubt::{
+    Doubt, Position, RepairCall, RepairReply, Report, Reports, Resumption, Roster, SelfRepair,
+    resumption,
+};
+use super::fence::Remedy;
+use crate::machine::command::{Command, Output};
+use crate::message::{Call, Lane, Reply};
+use crate::planted::ShortcutBug;
+use crate::replica::Replica;
+use crate::storage::job::Job;
+use crate::storage::log::Belonging;
+use crate::storage::store::write_doubt;
+use crate::support::lock::lock;
+use crate::transport::peers::End;
+use crate::types::{Vote, position_of};
+use identity::generation::Generation;
+use identity::{ClusterId, ReplicaId};
+use kv::LogPosition;
+
+const RETRY_AFTER: Duration = Duration::from_millis(200);
+/// How long a member may take to report, unless the election timeout is longer.
+const REPORT_TIMEOUT: Duration = Duration::from_millis(300);
+/// How long the leader may take, besides asking for reports.
+const LEADER_TIMEOUT: Duration = Duration::from_secs(2);
+/// How often a member that has not reached its floor asks whether the others still have.
+const FLOOR_INTERVAL: Duration = Duration::from_secs(1);
+/// A new life skips so many generations, for members that know later ones than those who respond.
+const SKIPPED_GENERATIONS: u64 = 1 << 20;
+/// A vote for this ID spends the vote of a term.
+const NOBODY: ReplicaId = ReplicaId::MAX;
+
+impl Replica {
+    /// Why its store is not trusted, if it is not, and what it waits for before it can fetch data.
+    #[doc(hidden)]
+    pub fn doubt(&self) -> Option<(Doubt, Option<String>)> {
+        let fence = lock(&self.fence);
+        Some((fence.doubt?, fence.floor.is_none().then(|| lock(&self.why_it_waits).clone())))
+    }
+
+    /// What the process must do, once the replica has [ended](Replica::ended).
+    #[doc(hidden)]
+    pub fn remedy(&self) -> Option<Remedy> {
+        lock(&self.fence).remedy
+    }
+
+    /// Ends the replica, because its store must not be used again.
+    pub(crate) fn end_for(&self, remedy: Remedy, why: String) {
+        lock(&self.fence).remedy = (self.options.self_repair == SelfRepair::On).then_some(remedy);
+        self.peers.set_confirmed(false);
+        self.peers.end(End::Refused(why));
+    }
+
+    /// Another member knows a later state of this one's store.
+    pub(crate) fn note_stale(&self, why: String) {
+        // A copy may be older than the level. A leader below it confirms no repair.
+        let may_go_on = match self.options.self_repair {
+            SelfRepair::Off => false,
+            SelfRepair::Copies => self.has_repair_level(),
+            SelfRepair::On => true,
+        };
+        if !may_go_on {
+            self.peers.set_confirmed(false);
+            return self.peers.end(End::Refused(why));
+        }
+        self.peers.set_confirmed(false);
+        let mut fence = lock(&self.fence);
+        (fence.doubt, fence.floor, fence.why_stale) = (Some(Doubt::Stale), None, why);
+    }
+
+    /// Waits until the fence is open; false if the replica has ended.
+    pub(crate) async fn pass_fence(&self) -> bool {
+        while !self.peers.has_ended() && self.doubt().is_some_and(|(_, why)| why.is_some()) {
+            if let Err(why) = self.try_fence().await {
+                self.tell_why_it_waits(why);
+                sleep(RETRY_AFTER).await;
+            }
+        }
+        !self.peers.has_ended()
+    }
+
+    /// One attempt. The error says what the replica waits for.
+    pub(super) async fn try_fence(&self) -> Result<(), String> {
+        let Some(doubt) = lock(&self.fence).doubt else { return Ok(()) };
+        let what = match doubt {
+            Doubt::Torn => "may lack its last writes",
+            Doubt::Emptied => "is new",
+            Doubt::Stale => "is an older copy",
+            Doubt::Damaged => "is damaged",
+        };
+        let waits = |why: String| {
+            format!("its store {what}, so it waits for a quorum of the other members: {why}")
+        };
+        let cluster = match self.peers.cluster().get() {
+            Some(cluster) => cluster,
+            None => self.cluster_of_others().await.map_err(waits)?.0,
+        };
+        if ShortcutBug::VotesBeforeAdmission.is_planted() && doubt == Doubt::Emptied {
+            return self.open_fence(cluster, doubt, (0, None), Some(1 << 10)).await;
+        }
+        let (roster, reports) = self.gather_reports(cluster).await;
+        let count = reports.values().map(|it| it.known_count).max().unwrap_or(0);
+        let keeps_store = matches!(doubt, Doubt::Torn | Doubt::Stale);
+        let mut reasons = Vec::new();
+        match keeps_store.then(|| resumption(self.settings.id, &roster, &reports)) {
+            Some(Ok(Resumption { term, floor, is_from_copies })) => {
+                if is_from_copies {
+                    log::warn!(
+                        "replica {}: the members have come back from copies of their data; going \
+                         on from the most complete one. Later writes are lost",
+                        self.settings.id
+                    );
+                    lock(&self.fence).resumed_with.extend(reports.values().map(|it| it.life));
+                }
+                let count = (doubt == Doubt::Stale).then_some(count);
+                return self.open_fence(cluster, Doubt::Torn, (term, floor), count).await;
+            }
+            Some(Err(why)) => reasons.push(why),
+            None => {}
+        }
+        let helpers = reports.iter().filter(|(id, it)| **id != self.settings.id && it.takes_part);
+        // The member with the highest term is the most likely to know the leader.
+        let helper = helpers.max_by_key(|(_, it)| (it.term, it.applied));
+        let admitted = match helper.and_then(|(id, _)| Some((*id, roster.urls.get(id)?.as_str()))) {
+            Some(helper) => self.seek_admission(cluster, helper, doubt, count).await,
+            None => Err(format!("no intact member of cluster {cluster} responds")),
+        };
+        admitted.map_err(|why| waits([reasons, vec![why]].concat().join("; ")))
+    }
+
+    async fn seek_admission(
+        &self,
+        cluster: ClusterId,
+        helper: (ReplicaId, &str),
+        doubt: Doubt,
+        count: u64,
+    ) -> Result<(), String> {
+        let (id, nonce) = (self.settings.id, lock(&self.log).nonce);
+        let timeout = LEADER_TIMEOUT + self.report_timeout();
+        let confirmed = self.ask(cluster, helper, RepairCall::Confirm(id), timeout).await;
+        let discards = matches!(doubt, Doubt::Stale | Doubt::Damaged);
+        if discards && (confirmed.is_ok() || ShortcutBug::DiscardsLastCopy.is_planted()) {
+            let why = lock(&self.fence).why_stale.clone();
+            self.end_for(Remedy::SetAside, why);
+            return Ok(());
+        }
+        let (RepairReply::Confirmed(replaces, known_count), _) = confirmed? else {
+            return Err("the leader gave an unexpected response".into());
+        };
+        if doubt == Doubt::Torn && replaces.is_some_and(|known| known != nonce) {
+            self.note_stale("its store has been replaced since this copy was made".into());
+            return Ok(());
+        }
+        let call = RepairCall::Admit { id, replaces, nonce };
+        let (RepairReply::Applied(true), Some(LogPosition { index, term })) =
+            self.ask(cluster, helper, call, timeout).await?
+        else {
+            return Err("another admission came first".into());
+        };
+        log::info!(
+            "replica {id}: admitted again at entry {index}; it votes once it has that entry"
+        );
+        let count = (doubt == Doubt::Emptied).then_some(count.max(known_count));
+        self.open_fence(cluster, doubt, (term, Some((term, index))), count).await
+    }
+
+    /// Makes the doubt and the term durable. With a `count`, the store skips that generation.
+    async fn open_fence(
+        &self,
+        cluster: ClusterId,
+        doubt: Doubt,
+        (term, floor): (u64, Option<Position>),
+        count: Option<u64>,
+    ) -> Result<(), String> {
+        let own = lock(&self.log).generations.own;
+        let skip = |count: u64| count.max(own.count).saturating_add(SKIPPED_GENERATIONS);
+        let generation =
+            count.map(|count| Generation { count: skip(count), tag: self.settings.seed });
+        self.store_doubt(Some(doubt), generation).await?;
+        if lock(&self.log).belonging.is_none() {
+            let belonging = Belonging { cluster, founders: Default::default() };
+            self.jobs
+                .run(|done| Job::Belong(belonging, done))
+                .await
+                .map_err(|it| it.to_string())?;
+        }
+        self.peers.cluster().set(cluster);
+        let own_term = || lock(&self.log).vote.map_or(0, |vote| vote.leader_id.term);
+        while own_term() < term {
+            let request = VoteRequest::new(Vote::new(term, NOBODY), lock(&self.log).last);
+            // It is refused while the lease of an earlier leader lasts.
+            if !self.raft.vote(request).await.map_err(|it| it.to_string())?.vote_granted {
+                sleep(self.settings.heartbeat).await;
+            }
+        }
+        let mut fence = lock(&self.fence);
+        (fence.doubt, fence.floor) = (Some(doubt), Some(floor));
+        Ok(())
+    }
+
+    async fn store_doubt(
+        &self,
+        doubt: Option<Doubt>,
+        generation: Option<Generation>,
+    ) -> Result<(), String> {
+        // The storage thread first finishes what openraft has given it.
+        self.jobs.run(|done| Job::Note(Vec::new(), done)).await.map_err(|it| it.to_string())?;
+        let disk = self.state.disk().clone();
+        let is_from_copies =
+            |it: &Doubt| *it == Doubt::Torn && self.options.self_repair == SelfRepair::Copies;
+        let doubt = doubt.map(|it| if is_from_copies(&it) { Doubt::Stale } else { it });
+        let write = move || write_doubt(&disk, doubt, generation).map_err(std::io::Error::other);
+        self.blocking.run(write).await.map_err(|it| it.to_string())?;
+        if let Some(generation) = generation {
+            lock(&self.log).generations.own = generation;
+        }
+        Ok(())
+    }
+
+    /// Ends the doubt once the log has reached the floor.
+    pub(crate) async fn reach_floor(self) {
+        let mut asks_at = Instant::now() + FLOOR_INTERVAL;
+        loop {
+            let (doubt, floor) = {
+                let fence = lock(&self.fence);
+                let Some(open) = fence.doubt.zip(fence.floor) else { return };
+                open
+            };
+            let reached = match doubt {
+                Doubt::Torn => lock(&self.log).last,
+                _ => self.state.summary().applied.last,
+            };
+            if reached.map(position_of) >= floor {
+                if self.store_doubt(None, None).await.is_ok() {
+                    let mut fence = lock(&self.fence);
+                    // It may have been found stale meanwhile.
+                    if fence.floor.take().is_some() {
+                        fence.doubt = None;
+                    }
+                }
+                return;
+            }
+            // The log that set the floor may not have been durable.
+            if let (Doubt::Torn, Some(cluster)) = (doubt, self.peers.cluster().get())
+                && Instant::now() >= asks_at
+            {
+                let (roster, reports) = self.gather_reports(cluster).await;
+                if let Ok(now) = resumption(self.settings.id, &roster, &reports) {
+                    lock(&self.fence).floor.iter_mut().for_each(|it| *it = now.floor.min(*it));
+                }
+                asks_at = Instant::now() + FLOOR_INTERVAL;
+            }
+            sleep(self.settings.heartbeat).await;
+        }
+    }
+
+    fn report_timeout(&self) -> Duration {
+        REPORT_TIMEOUT.max(self.settings.election.1)
+    }
+
+    /// The newest members that anybody knows, and the reports of those who respond, and its own.
+    pub(crate) async fn gather_reports(&self, cluster: ClusterId) -> (Roster, Reports) {
+        let (me, own) = (self.settings.id, self.report(self.settings.id).await);
+        let mut urls = self.settings.members.clone();
+        if own.roster.since.is_some() {
+            // Those that it was started with may be long gone, but may also be all that is left.
+            urls.retain(|_, _| own.doubt.is_some());
+        }
+        urls.extend(own.roster.urls.clone());
+        urls.remove(&me);
+        let asked = urls.iter().map(async |(id, url)| {
+            let call = call_of(RepairCall::Report, self.report_timeout());
+            let reply = self.peers.call_in(
+                Some(cluster),
+                (*id, url),
+                Lane::Control,
+                call,
+                self.report_timeout(),
+            );
+            match reply.await.ok()? {
+                Reply::OtherCluster { held: None } => {
+                    Some((*id, Report { doubt: Some(Doubt::Emptied), ..Report::default() }))
+                }
+                reply => match reply_of(reply).ok()? {
+                    (RepairReply::Report(report), _) => Some((*id, *report)),
+                    _ => None,
+                },
+            }
+        });
+        let mut reports = Reports::from_iter(join_all(asked).await.into_iter().flatten());
+        let mut roster = own.roster.clone();
+        reports.insert(me, own);
+        for report in reports.values() {
+            if report.roster.since > roster.since {
+                roster = report.roster.clone();
+            }
+        }
+        lock(&self.fence).roster = roster.clone();
+        (roster, reports)
+    }
+
+    async fn ask(
+        &self,
+        cluster: ClusterId,
+        to: (ReplicaId, &str),
+        call: RepairCall,
+        timeout: Duration,
+    ) -> Result<(RepairReply, Option<LogPosition>), String> {
+        let call = call_of(call, timeout);
+        let reply =
+            self.peers.call_in(Some(cluster), to, Lane::Members, call, timeout + RETRY_AFTER);
+        reply_of(reply.await.map_err(|error| error.to_string())?)
+    }
+}
+
+fn call_of(call: RepairCall, timeout: Duration) -> Call {
+    Call::Execute { command: Command::Repair(call), timeout_ms: timeout.as_millis() as u32 }
+}
+
+fn reply_of(reply: Reply) -> Result<(RepairReply, Option<LogPosition>), String> {
+    match reply {
+        Reply::Executed(Ok(done)) => match done.value {
+            Output::Repair(reply) => Ok((reply, done.position)),
+            other => Err(format!("unexpected response {other:?}")),
+        },
+        Reply::Executed(Err(refusal)) => Err(refusal.to_string()),
+        Reply::Refused(why) => Err(why),
+        other => Err(format!("unexpected response {other:?}")),
+    }
+}

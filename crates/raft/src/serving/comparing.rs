@@ -1,0 +1,91 @@
+//! Members compare digests of their states at one entry, which finds what checksums cannot.
+
+use std::io;
+use std::time::Duration;
+
+use futures::future::LocalBoxFuture;
+use tokio::time::{Instant, sleep};
+
+use super::serve::unexpected;
+use crate::machine::command::Command;
+use crate::membership::doubt::{Comparison, RepairCall, SelfRepair, comparison};
+use crate::membership::fence::Remedy;
+use crate::message::{Call, Lane, Reply};
+use crate::replica::Replica;
+use crate::storage::snapshot::Blocking;
+use crate::support::levels::REPAIR_LEVEL;
+use crate::support::lock::lock;
+use kv::Refusal;
+
+/// The first and the longest pause before it asks for the others' digests again.
+const PAUSES: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(5));
+/// How long it asks. A member that got a snapshot instead of the entry never has a digest.
+const PATIENCE: Duration = Duration::from_secs(1800);
+/// A digest pauses for a millisecond after so many bytes, which leaves the disk to clients.
+const BYTES_PER_MS: usize = 128 << 10;
+
+impl Replica {
+    /// Has all members compare their states. Returns the index at which they do.
+    #[doc(hidden)]
+    pub fn start_comparison(&self, deadline: Instant) -> LocalBoxFuture<'_, Result<u64, Refusal>> {
+        Box::pin(async move {
+            let level = self.state.feature_level().require(REPAIR_LEVEL);
+            level.map_err(|too_low| Refusal::Failed(too_low.to_string()))?;
+            let call = |timeout_ms| Call::Execute {
+                command: Command::Repair(RepairCall::Compare),
+                timeout_ms,
+            };
+            match self.at_leader(deadline, Lane::Members, call).await? {
+                Reply::Executed(done) => Ok(done?.position.map_or(0, |at| at.index)),
+                other => Err(unexpected(&other)),
+            }
+        })
+    }
+
+    /// The index of the latest comparison that had a result here, and that result.
+    #[doc(hidden)]
+    pub fn comparison(&self) -> Option<(u64, Comparison)> {
+        lock(&self.fence).compared
+    }
+
+    /// Takes each digest that is due, and compares it with those of the others.
+    pub(crate) async fn compare_digests(self) {
+        let mut next = self.state.next_capture().await;
+        loop {
+            let (waits, mut bytes) = (matches!(self.blocking, Blocking::OnThreads), 0);
+            let pace = move |more| {
+                bytes += more;
+                if waits && bytes >= BYTES_PER_MS {
+                    std::thread::sleep(Duration::from_millis((bytes / BYTES_PER_MS) as u64));
+                    bytes = 0;
+                }
+            };
+            // A store that cannot be read ends the process.
+            let hash = self.blocking.run(move || next.hash(pace).map_err(io::Error::other));
+            let Ok(hash) = hash.await else { return };
+            let digest = (hash.applied.index().unwrap_or(0), hash.hash);
+            lock(&self.fence).digest = Some(digest);
+            next = tokio::select! {
+                biased;
+                next = self.state.next_capture() => next,
+                () = self.compare(digest) => self.state.next_capture().await,
+            };
+        }
+    }
+
+    async fn compare(&self, digest @ (index, _): (u64, u64)) {
+        let (Some(cluster), began) = (self.peers.cluster().get(), Instant::now()) else { return };
+        while began.elapsed() < PATIENCE {
+            let (roster, reports) = self.gather_reports(cluster).await;
+            if let Some(result) = comparison(digest, &roster, &reports) {
+                let why = format!("its state at entry {index} differs from that of a majority");
+                if result == Comparison::Differs && self.options.self_repair == SelfRepair::On {
+                    return self.end_for(Remedy::Distrust, why);
+                }
+                lock(&self.fence).compared = Some((index, result));
+                return;
+            }
+            sleep((began.elapsed() / 4).clamp(PAUSES.0, PAUSES.1)).await;
+        }
+    }
+}

@@ -1,0 +1,293 @@
+//! Members that repair themselves. Their stores are corrupted, wiped and rolled back amid all the
+//! other faults, one member at a time. Scripts go beyond that, where no majority is intact.
+
+use std::rc::Rc;
+use std::time::Duration;
+
+use kv::Command;
+use raft::{Doubt, ReplicaId, ShortcutBug};
+use rand::Rng;
+use rand::seq::IteratorRandom;
+use store::{Disk, SimulatedDirectory};
+use tokio::task::spawn_local;
+use tokio::time::{Instant, sleep};
+
+use super::healing::heal;
+use super::machine::{cluster_of, crash, start};
+use super::other_disks::is_known_to_be_older;
+use super::parameters::Span;
+use super::replies::{LONG, ask, check_with, replica, separate, until};
+use super::runner::run_script;
+use super::world::{Run, World};
+
+const PAUSE: Span = Span(30, 1_300);
+/// How a lost write shows: another entry takes its place.
+const LOSS: &str = "was another one before";
+const MOMENT: Duration = Duration::from_millis(5);
+
+/// Gives a member other files, or with `None` corrupts its own, and starts it.
+async fn damage(world: &Rc<World>, id: ReplicaId, files: Option<SimulatedDirectory>) {
+    let cluster = cluster_of(world, id);
+    crash(world, id);
+    world.note(|| format!("{id} is damaged"));
+    world.forget_votes(id);
+    {
+        let mut machines = world.machines.borrow_mut();
+        let machine = machines.get_mut(&id).expect("it is a member");
+        machine.doubt = files.is_none().then_some((Doubt::Damaged, cluster));
+        machine.files = files.unwrap_or_default();
+    }
+    sleep(MOMENT).await;
+    start(world, id);
+}
+
+async fn wipe(world: &Rc<World>, id: ReplicaId) {
+    damage(world, id, Some(SimulatedDirectory::default())).await;
+}
+
+fn copy(world: &World, id: ReplicaId) -> SimulatedDirectory {
+    SimulatedDirectory::new(world.machines.borrow()[&id].files.files(), None)
+}
+
+fn is_whole(world: &World, id: ReplicaId) -> bool {
+    let machines = world.machines.borrow();
+    let is_whole =
+        |it: &raft::Replica| it.takes_part() && it.doubt().is_none() && it.is_published();
+    machines[&id].has_left || machines[&id].replica().is_some_and(is_whole)
+}
+
+/// Damages the next member once the last has healed, or the same one again.
+async fn damage_in_turn(world: Rc<World>) {
+    let mut last = None;
+    loop {
+        let pause = PAUSE.draw(&mut world.random());
+        let kind = world.random().random_range(0..5);
+        let any = world.machines.borrow().keys().copied().choose(&mut *world.random());
+        let Some(id) = last.filter(|id| !is_whole(&world, *id)).or(any) else { return };
+        let (old, count) = (copy(&world, id), world.machines.borrow()[&id].generations.own.count);
+        let was_whole = is_whole(&world, id);
+        sleep(if kind == 4 { pause / 8 } else { pause }).await;
+        // Until a majority has the first entries, there is no cluster to repair from.
+        let is_founded = last.is_some() || (1..=3).all(|id| is_whole(&world, id));
+        let is_again = last == Some(id) && !is_whole(&world, id);
+        if world.is_over()
+            || !is_founded
+            || !(is_again || is_whole(&world, id))
+            || cluster_of(&world, id).is_none()
+        {
+            continue;
+        }
+        if kind == 4 && was_whole && !is_again {
+            last = Some(id);
+            tear(&world, id, &old);
+            continue;
+        }
+        let files = match kind {
+            0 => Some(SimulatedDirectory::default()),
+            1 => None,
+            _ if is_known_to_be_older(&world, id, count + 1) => Some(old),
+            _ => continue,
+        };
+        world.count(|counts| {
+            counts.damage_during_repairs += u64::from(is_again);
+            *[&mut counts.empty_disks, &mut counts.corrupt_disks, &mut counts.old_copies]
+                [kind.min(2)] += 1;
+        });
+        last = Some(id);
+        damage(&world, id, files).await;
+    }
+}
+
+fn run(seed: u64, is_printed: bool) -> Run {
+    run_script(seed, None, is_printed, async |world, directory| {
+        world.repairs.set(true);
+        let damaging = spawn_local(damage_in_turn(world.clone()));
+        world.live(directory).await;
+        damaging.abort();
+    })
+}
+
+#[test]
+fn no_write_is_lost_and_redundancy_returns() {
+    let (seeds, seen) = seeds::run_all("raft::repairs", 24, |seed| {
+        let run = run(seed, false);
+        (run.statistics, run.result)
+    });
+    for (path, count) in [
+        ("corrupt stores", seen.corrupt_disks),
+        ("wiped stores", seen.empty_disks),
+        ("stores set aside", seen.stores_set_aside),
+        ("damage during repairs", seen.damage_during_repairs),
+        ("torn tails", seen.torn_tails),
+    ] {
+        assert!(count >= seeds / 8, "{path}: only {count} in {seeds} seeds");
+    }
+}
+
+/// Runs the seed in `SIM_SEED` and prints all that happens.
+#[test]
+#[ignore = "it replays the seed in SIM_SEED"]
+fn replay() {
+    let seed = seeds::number_from_environment("SIM_SEED").expect("SIM_SEED is the seed to replay");
+    run(seed, true).result.unwrap_or_else(|why| panic!("seed {seed}: {why}"));
+}
+
+/// Commits a write on two members only.
+async fn write_on(world: &Rc<World>, pair: [ReplicaId; 2], third: ReplicaId) {
+    separate(world, &pair, &[third]);
+    until("the pair has a leader", || pair.iter().any(|id| world.leads(*id))).await;
+    assert!(ask(world, pair[0], Command::Add(1), LONG).await);
+}
+
+/// Lets all but one member do what they can, and reads.
+async fn read_without(world: &Rc<World>, absent: ReplicaId, others: [ReplicaId; 2]) {
+    separate(world, &[absent], &others);
+    sleep(2 * LONG).await;
+    ask(world, others[0], Command::Get, LONG).await;
+}
+
+#[test]
+fn a_wiped_member_does_not_elect_one_that_lags() {
+    let script = async |world: &Rc<World>, [leader, lagging, wiped]: [ReplicaId; 3]| {
+        write_on(world, [leader, wiped], lagging).await;
+        separate(world, &[leader], &[lagging, wiped]);
+        wipe(world, wiped).await;
+        read_without(world, leader, [lagging, wiped]).await;
+    };
+    check_with(true, ShortcutBug::VotesBeforeAdmission, LOSS, script);
+}
+
+#[test]
+fn a_deposed_leader_cannot_admit_the_member_that_deposed_it() {
+    let script = async |world: &Rc<World>, [old, new, wiped]: [ReplicaId; 3]| {
+        write_on(world, [new, wiped], old).await;
+        separate(world, &[new], &[old, wiped]);
+        wipe(world, wiped).await;
+        read_without(world, new, [old, wiped]).await;
+        ask(world, old, Command::Add(1), LONG).await;
+    };
+    check_with(true, ShortcutBug::CountsOldVote, LOSS, script);
+}
+
+#[test]
+fn two_damaged_members_do_not_admit_each_other() {
+    let script = async |world: &Rc<World>, [old, holder, a, b, c]: [ReplicaId; 5]| {
+        separate(world, &[old, c], &[holder, a, b]);
+        until("the majority has a leader", || [holder, a, b].iter().any(|id| world.leads(*id)))
+            .await;
+        assert!(ask(world, holder, Command::Add(1), LONG).await);
+        separate(world, &[holder], &[old, a, b, c]);
+        let cluster = cluster_of(world, a);
+        for id in [a, b] {
+            crash(world, id);
+            let mut machines = world.machines.borrow_mut();
+            let machine = machines.get_mut(&id).expect("it is a member");
+            (machine.files, machine.doubt) =
+                (SimulatedDirectory::default(), Some((Doubt::Emptied, cluster)));
+            world.forget_votes(id);
+            world.restart(id);
+        }
+        sleep(3 * LONG).await;
+        ask(world, old, Command::Get, LONG).await;
+    };
+    check_with(true, ShortcutBug::RepairsTwoAtOnce, LOSS, script);
+}
+
+#[test]
+fn damaged_stores_are_kept_while_no_majority_is_intact() {
+    let script = async |world: &Rc<World>, [_, a, b]: [ReplicaId; 3]| {
+        let set_doubts = |doubt: Option<Doubt>| {
+            for id in [a, b] {
+                let cluster = cluster_of(world, id);
+                crash(world, id);
+                world.machines.borrow_mut().get_mut(&id).expect("a member").doubt =
+                    doubt.map(|it| (it, cluster));
+                world.restart(id);
+            }
+        };
+        set_doubts(Some(Doubt::Damaged));
+        sleep(3 * LONG).await;
+        assert!(replica(world, a).doubt().is_some_and(|(_, why)| why.is_some()));
+        // An operator has put the stores right.
+        set_doubts(None);
+    };
+    check_with(true, ShortcutBug::DiscardsLastCopy, "no majority is intact", script);
+}
+
+/// Leaves a member an earlier copy, and one sector of the frame that followed it.
+fn tear(world: &World, id: ReplicaId, earlier: &SimulatedDirectory) {
+    let mut files = earlier.files();
+    let is_used = |name: &str, bytes: &[u8]| name.ends_with(".log") && bytes[0] > 0;
+    let (_, bytes) =
+        files.iter_mut().rfind(|(name, it)| is_used(name, it)).expect("it has written");
+    let end =
+        bytes.iter().rposition(|byte| *byte > 0).map_or(0, |at| (at + 1).next_multiple_of(512));
+    let Some(stray) = bytes.get_mut(end + 1024) else { return };
+    *stray = 1;
+    crash(world, id);
+    let files = SimulatedDirectory::new(files, None);
+    // A start that ends after it has removed the tail.
+    assert!(Disk::simulated(&files, 64 << 10).log().was_torn());
+    let files = files.kill();
+    world.machines.borrow_mut().get_mut(&id).expect("it is a member").files = files;
+    world.forget_votes(id);
+    world.restart(id);
+}
+
+#[test]
+fn a_member_with_a_torn_tail_does_not_elect_one_that_lags() {
+    let script = async |world: &Rc<World>, [leader, lagging, torn]: [ReplicaId; 3]| {
+        let earlier = copy(world, torn);
+        write_on(world, [leader, torn], lagging).await;
+        separate(world, &[leader], &[lagging, torn]);
+        tear(world, torn, &earlier);
+        read_without(world, leader, [lagging, torn]).await;
+    };
+    check_with(true, ShortcutBug::TrustsTornTail, LOSS, script);
+}
+
+/// Runs a script on three members that must come together again afterwards.
+fn passes(script: impl AsyncFn(&Rc<World>) + Sync) {
+    let run = |seed| {
+        let run = run_script(seed, None, false, async |world, directory| {
+            world.repairs.set(true);
+            world.start_without_faults(directory, 3).await.expect("it starts");
+            script(world).await;
+            heal(world).await;
+        });
+        (run.statistics, run.result)
+    };
+    assert_eq!(seeds::run_many(0..3, run).1, None);
+}
+
+#[test]
+fn a_cluster_whose_tails_are_all_torn_comes_back() {
+    passes(async |world| {
+        assert!(ask(world, 1, Command::Add(1), LONG).await);
+        sleep(LONG).await;
+        let earlier = [1, 2, 3].map(|id| (id, copy(world, id)));
+        earlier.iter().for_each(|(id, files)| tear(world, *id, files));
+    });
+}
+
+#[test]
+fn an_old_copy_is_set_aside_and_states_agree_afterwards() {
+    passes(async |world| {
+        let old = copy(world, 3);
+        for _ in 0..3 {
+            assert!(ask(world, 1, Command::Add(1), LONG).await);
+            sleep(LONG).await;
+        }
+        damage(world, 3, Some(old)).await;
+        sleep(LONG).await;
+        heal(world).await;
+        assert_eq!(world.counts().stores_set_aside, 1);
+        let index = replica(world, 1)
+            .start_comparison(Instant::now() + LONG)
+            .await
+            .expect("it is committed");
+        let agrees =
+            |id| replica(world, id).comparison() == Some((index, raft::Comparison::Agrees));
+        until("all agree", || (1..=3).all(agrees)).await;
+    });
+}
