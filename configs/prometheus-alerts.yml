@@ -57,6 +57,11 @@ groups:
         for: 5m
         annotations:
           summary: "{{ $labels.instance }}: p99 fsync latency exceeds 100 ms"
+      - alert: GryadkaStoreDamaged
+        expr: gryadka_repair_under_way{job=~"gryadka.*"} + gryadka_scrub_found_damage > 0
+        for: 10m
+        annotations:
+          summary: "{{ $labels.instance }}: the store is damaged and has not been repaired"
       - alert: GryadkaCertificateEnds
         expr: gryadka_certificate_end_timestamp_seconds{job=~"gryadka.*"} - time() < 14 * 86400
         annotations:

@@ -1,6 +1,7 @@
 //! A node: from a deployment file to running actors and listeners, and back
 //! to a quiet process.
 
+mod acceptor_repair;
 mod caspaxos;
 mod certificate;
 mod directories;
@@ -8,6 +9,8 @@ mod disk;
 mod error;
 mod front;
 mod listeners;
+mod repair;
+mod repair_record;
 mod replica;
 mod security;
 mod systemd;
@@ -31,6 +34,8 @@ pub use front::{Endpoint, EtcdFront, Listeners, Serves};
 pub use listeners::try_addresses;
 #[doc(hidden)]
 pub use listeners::{listen_while_founding, try_endpoints};
+#[doc(hidden)]
+pub use repair_record::REPAIR_RECORD;
 pub use security::{check_security, secure_connections, tls_files};
 #[doc(hidden)]
 pub use systemd::notify_systemd;
@@ -38,14 +43,16 @@ pub use systemd::notify_systemd;
 use self::caspaxos::{start_own_acceptor, start_proposer};
 use self::disk::NodeDisk;
 use self::listeners::{Clients, Listener, listen_as_etcd, listen_for_peers, try_addresses_with};
+use self::repair::Repair;
 use self::replica::start_replica;
 use self::security::{Security, reload_when_replaced};
 use self::threads::Pool;
-use crate::actors::{Service, end_with_broken_disk, memory, start_load};
+use crate::actors::{Service, end_with_broken_disk, health_checks, memory, start_load};
 use crate::chaos::Chaos;
 use crate::config::{ChaosAccess, Deployment, NodeOptions, Serving};
 use crate::http::PeerState;
 use crate::http::root_access::BOTH_KINDS_OF_USERS;
+use crate::identity::ClusterId;
 use crate::raft::{self, Replica};
 
 /// How much longer than a request's timeout a node waits for requests once it is told to stop.
@@ -124,6 +131,7 @@ struct Node {
     services: Vec<Service>,
     /// Its replica, and what is to be said when that was removed.
     replica: Option<(Replica, String)>,
+    repair: Option<(Repair, Option<ClusterId>)>,
     listeners: Vec<Listener>,
     /// The connection threads.
     pool: Pool,
@@ -168,14 +176,23 @@ impl Node {
         let (mut services, mut clients, mut arbiters) = (Vec::new(), None, Vec::new());
         if let Some(acceptor) = &actors.acceptor {
             let id = &acceptor.id;
-            let (address, arbiter) = start_own_acceptor(deployment, id, &mut disk)?;
+            let (address, arbiter) =
+                start_own_acceptor(deployment, id, options.self_repair, &mut disk)?;
             peer_state.acceptor = Some((id.clone(), address));
             arbiters.push(arbiter);
         }
         let mut countdowns = None;
         if let Some(proposer) = &actors.proposer {
             let own = peer_state.acceptor.clone();
-            let running = start_proposer(deployment, proposer, own, &disk, &chaos, threads)?;
+            let running = start_proposer(
+                deployment,
+                proposer,
+                own,
+                options.self_repair,
+                &disk,
+                &chaos,
+                threads,
+            )?;
             peer_state.proposers = running.proposers;
             countdowns = Some(running.countdowns);
             arbiters.extend(running.arbiters);
@@ -184,7 +201,7 @@ impl Node {
                 clients = Some(running.clients);
             }
         }
-        let mut replica = None;
+        let (mut replica, mut repair) = (None, None);
         if let Some(actor) = &actors.raft {
             let mut running =
                 start_replica(deployment, actor, options, &etcd, &mut disk, &chaos, threads)
@@ -197,12 +214,28 @@ impl Node {
             security
                 .guard_members(deployment, &running.replica, &mut running.clients.service)
                 .await?;
-            peer_state.replica = Some(running.address);
+            (peer_state.replica, repair) = (Some(running.address), running.repair);
             services.push(running.clients.service.clone());
             if deployment.serving() == Some(Serving::Raft) {
                 clients = Some(running.clients);
             }
             replica = Some((running.replica, replica::farewell(deployment, actor)));
+        }
+        if options.self_repair && actors.acceptor.is_some() && actors.raft.is_some() {
+            log::warn!("self-repair does not cover a store that an acceptor and a replica share");
+        }
+        let v3 = services.iter().find_map(Service::v3);
+        if let Some(disk) = disk.opened() {
+            // A mismatch stops all writes unless the member is repaired, so it is not the default.
+            let compares = v3.clone().filter(|_| repair.is_some() || etcd.scrub_interval.is_some());
+            let interval = etcd.scrub_interval.unwrap_or(health_checks::DAILY);
+            actix::spawn(health_checks::repeat(deployment.node.clone(), interval, disk, compares));
+        }
+        if let Some(v3) = v3 {
+            actix::spawn(health_checks::raise_alarms(v3.clone()));
+            if let Some(interval) = etcd.compaction_check_interval {
+                actix::spawn(health_checks::compare_after_compactions(v3, interval));
+            }
         }
         let pool = match clients {
             Some(_) => Pool::start(&deployment.node, options.threads, threads)?,
@@ -236,7 +269,7 @@ impl Node {
         actix::spawn(security.reload_at(hangup));
         let load = actors.load.as_ref().map(start_load);
         let name = deployment.node.clone();
-        Ok(Node { name, services, replica, listeners, pool, arbiters, load })
+        Ok(Node { name, services, replica, repair, listeners, pool, arbiters, load })
     }
 
     async fn run_until(self, stop: impl Future<Output = &'static str>) -> Result<(), StartError> {
@@ -261,6 +294,12 @@ impl Node {
                         why
                     }
                     end = replica.ended() => {
+                        if let (Some(remedy), Some((repair, cluster))) = (replica.remedy(), &self.repair) {
+                            if let raft::End::Refused(why) = &end && !why.is_empty() {
+                                log::error!("{}: {}", self.name, why.split("; re").next().unwrap_or(why));
+                            }
+                            repair.apply(remedy, *cluster);
+                        }
                         refused = end_if_broken(end, &self.name, &replica);
                         match &refused {
                             Ok(()) => farewell,

@@ -172,6 +172,18 @@ pub fn threads(flag: Option<Threads>, file: Option<Threads>) -> Option<Threads> 
     flag.or_else(variable).or(file)
 }
 
+/// Whether self-repair is on: by the flag, else by `GRYADKA_SELF_REPAIR`, else by the file.
+#[doc(hidden)]
+pub fn self_repair(flag: bool, file: bool) -> bool {
+    const VARIABLE: &str = "GRYADKA_SELF_REPAIR";
+    flag || match &*env::var_os(VARIABLE).unwrap_or_default().to_string_lossy() {
+        "" => file,
+        "true" | "1" => true,
+        "false" | "0" => false,
+        other => fail(EXIT_BAD_CONFIG, format!("{VARIABLE}: {other:?} is not true or false")),
+    }
+}
+
 /// Reads a time as people write it on the command line: 10s, 2m, 500ms.
 /// The error says what was wrong and how to write it.
 pub fn parse_duration(text: &str) -> Result<Duration, String> {

@@ -134,5 +134,6 @@ pub fn end_with_broken_disk(whose: impl Display, error: impl Display) -> ! {
         "{whose}: {error}. The store can no longer be trusted, so this process exits; check \
          the disk and restart it"
     );
+    super::damage::repair_if_damaged(false);
     std::process::exit(74)
 }

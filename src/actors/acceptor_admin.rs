@@ -2,6 +2,7 @@
 
 mod merged;
 mod nodes;
+mod repairs;
 mod sweeps;
 
 use std::collections::BTreeMap;
@@ -35,6 +36,8 @@ pub struct AcceptorAdmin {
     deployed: Arc<[AcceptorAddress]>,
     /// The acceptors of the deployment file. Links prefer these addresses to stored ones.
     founders: Arc<BTreeMap<AcceptorId, AcceptorAddress>>,
+    /// Whether a rescan sends each value to all acceptors, even if a quorum holds it.
+    rewrites: bool,
 }
 
 /// What an acceptor holds of a key.
@@ -129,6 +132,7 @@ impl AcceptorAdmin {
             service,
             deployed: deployed.into(),
             founders: Arc::default(),
+            rewrites: false,
         }
     }
 
@@ -338,8 +342,16 @@ impl AcceptorAdmin {
 
     async fn read_all(&self, keys: Vec<Key>) -> Result<Vec<(Key, Record)>, RescanError> {
         let reads = keys.into_iter().map(async |key| {
-            let read = self.service.submit_within(key.clone(), Command::Get, Self::KEY_TIMEOUT);
-            match read.await {
+            let submit =
+                |command| self.service.submit_within(key.clone(), command, Self::KEY_TIMEOUT);
+            // A restore rejects writes, and a read is enough for safety.
+            if self.rewrites
+                && !key.is_reserved()
+                && let Ok(answer) = submit(crate::caspaxos::repair::rewrite()).await
+            {
+                return Ok((key, answer.outcome.after));
+            }
+            match submit(Command::Get).await {
                 Ok(answer) => Ok((key, answer.outcome.after)),
                 Err(refusal) => Err(RescanError::Refused(key, refusal)),
             }

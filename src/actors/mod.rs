@@ -28,6 +28,7 @@
 //! | `v3` | the etcd v3 keyspace, its watch hub and its lessor |
 //! | `upgrade` | raises the feature level and the index floor |
 //! | `collector` | removes what acceptors hold of deleted keys |
+//! | `health_checks`, `damage` | scrubs and comparisons of states; who repairs what they find |
 //! | `pauses` | notices that the process was paused, so that old requests are not taken for new |
 //! | `load` | starts the load generator that a deployment file asks for |
 //! | `memory` | the budgets for requests, responses and events in transit |
@@ -42,8 +43,10 @@ mod acceptor_admin;
 mod admin;
 mod admission_limit;
 mod collector;
+pub(crate) mod damage;
 mod failed_proposals;
 pub(crate) mod handoff;
+pub(crate) mod health_checks;
 mod keyspace;
 mod load;
 mod local_view;

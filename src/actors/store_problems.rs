@@ -7,6 +7,8 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::{Duration, Instant};
 
+use serde_json::Value;
+
 use crate::caspaxos::{AcceptorId, Call, Reply};
 use crate::store::{AcceptorStore, Disk, StoreError};
 
@@ -18,6 +20,8 @@ const REJECTION_LIFETIME: Duration = Duration::from_secs(60);
 pub(crate) struct StoreProblems {
     own: OnceLock<(AcceptorId, Disk)>,
     observed: Mutex<BTreeMap<AcceptorId, Problems>>,
+    /// The description of a repair that is under way.
+    repair: Mutex<Value>,
 }
 
 #[derive(Default)]
@@ -55,6 +59,14 @@ impl StoreProblems {
             Some((own, disk)) if own == id => disk.is_full().then(|| "its disk is full".into()),
             _ => self.reason(id),
         }
+    }
+
+    pub fn repair(&self) -> Value {
+        self.repair.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    pub fn set_repair(&self, description: Value) {
+        *self.repair.lock().unwrap_or_else(PoisonError::into_inner) = description;
     }
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<AcceptorId, Problems>> {

@@ -46,6 +46,10 @@ struct Arguments {
     /// GRYADKA_THREADS, else the file's setting, else one less than the cores, at most 8)
     #[structopt(long, value_name = "N", requires = "DEPLOYMENT.json")]
     threads: Option<Threads>,
+    /// Replace a store that is corrupt, missing or stale with the others' data (default:
+    /// GRYADKA_SELF_REPAIR, else the file's setting, else off)
+    #[structopt(long, requires = "DEPLOYMENT.json")]
+    self_repair: bool,
     /// Log format: text or json (default: text)
     #[structopt(long, value_name = "FORMAT", requires = "DEPLOYMENT.json")]
     log_format: Option<process::LogFormat>,
@@ -96,6 +100,7 @@ fn run_node(file: PathBuf, arguments: &Arguments) {
         loaded.unwrap_or_else(|error| process::fail(EXIT_BAD_CONFIG, error));
     options.await_restore = arguments.await_restore;
     options.threads = process::threads(arguments.threads, options.threads);
+    options.self_repair = process::self_repair(arguments.self_repair, options.self_repair);
     process::run_node_with(file.display(), deployment, options, arguments.exit_with_stdin);
 }
 

@@ -252,6 +252,11 @@ fn with_v2_admin(scope: actix_web::Scope) -> actix_web::Scope {
                 .default_service(otherwise("GET, POST", JSON)),
         )
         .service(writable("/admin/index-floor", upgrade::raise_index_floor))
+        .service(
+            writable("/admin/scrub", super::admin::scrub::start)
+                .route(web::get().to(super::admin::scrub::show))
+                .default_service(otherwise("GET, POST", JSON)),
+        )
         .service(readable("/admin/backup", backup::in_any_format))
         .service(
             writable("/admin/restore", restore::step)

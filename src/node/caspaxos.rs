@@ -8,8 +8,10 @@ use std::thread::JoinHandle;
 use actix::{Addr, Arbiter, ArbiterHandle, Recipient};
 use rand::seq::IndexedRandom;
 
+use super::acceptor_repair::{Followed, StandIn};
 use super::disk::NodeDisk;
 use super::error::StartError;
+use super::repair::Repair;
 use crate::actors::{
     Acceptor, AcceptorAdmin, Collector, CollectorView, ConfigurationKeeper, Countdowns, LinkTo,
     Location, Preempted, Proposer, ProposerKeyspace, ProposerView, Service, Siblings,
@@ -23,22 +25,45 @@ use crate::kv::Consistency;
 use crate::rpc::{
     AcceptorDestination, AcceptorLink, AcceptorRoute, CountdownClient, PeerClient, ServeAcceptor,
 };
-use crate::store::{AcceptorIdentity, EmbeddedStore, RedisError, RedisStore, read_configuration};
+use crate::store::{
+    AcceptorIdentity, AcceptorStore, ConfigurationFileError, EmbeddedStore, RedisError, RedisStore,
+    read_configuration,
+};
 
 /// Starts the acceptor of this node, on an event loop of its own.
 pub fn start_own_acceptor(
     deployment: &Deployment,
     acceptor: &AcceptorId,
+    self_repair: bool,
     disk: &mut NodeDisk,
 ) -> Result<(Recipient<ServeAcceptor>, Arbiter), StartError> {
-    let failed = |error| StartError::Store { acceptor: acceptor.clone(), error };
     let identity =
         AcceptorIdentity { cluster: deployment.cluster.clone(), acceptor: acceptor.clone() };
-    let opened = disk.get().map_err(failed)?;
-    let store =
-        EmbeddedStore::new(opened, disk.directory(), identity, rand::random()).map_err(failed)?;
+    // A replica would lose its log with the store.
+    let repair = (self_repair && deployment.actors.raft.is_none())
+        .then(|| Repair::new(format!("acceptor {acceptor}"), &deployment.data_dir));
+    let opened = repair
+        .iter()
+        .try_for_each(Repair::check)
+        .and_then(|()| EmbeddedStore::new(disk.get()?, disk.directory(), identity, rand::random()));
+    let opened = opened.map_err(|error| StartError::Store { acceptor: acceptor.clone(), error });
+    let store: Box<dyn AcceptorStore> = match (opened, repair) {
+        (Err(error), Some(repair))
+            if disk.is_damage(&error) && repair.record().members.len() != 1 =>
+        {
+            log::error!("{error}");
+            log::warn!("acceptor {acceptor} waits for a proposer with self-repair to repair it");
+            disk.use_stand_in();
+            Box::new(StandIn(repair))
+        }
+        (opened, Some(repair)) => {
+            disk.opened().into_iter().for_each(|opened| repair.guard(opened));
+            Box::new(Followed::new(opened?, repair))
+        }
+        (opened, None) => Box::new(opened?),
+    };
     log::info!("{}: acceptor {acceptor} in {disk}", deployment.node);
-    let (address, arbiter) = Acceptor::start_over(acceptor, Box::new(store))
+    let (address, arbiter) = Acceptor::start_over(acceptor, store)
         .map_err(|error| StartError::Thread { of: format!("acceptor {acceptor}"), error })?;
     Ok((address.recipient(), arbiter))
 }
@@ -60,12 +85,19 @@ pub fn start_proposer(
     deployment: &Deployment,
     proposer: &ProposerActor,
     own: Option<(AcceptorId, Recipient<ServeAcceptor>)>,
+    self_repair: bool,
     disk: &NodeDisk,
     chaos: &Chaos,
     threads: &mut Vec<JoinHandle<()>>,
 ) -> Result<RunningProposer, StartError> {
     let path = deployment.data_dir.join("configuration.json");
-    let kept = read_configuration(&path).map_err(StartError::Configuration)?;
+    let kept = match read_configuration(&path) {
+        Err(ConfigurationFileError::Damaged { path, .. }) if self_repair => {
+            log::warn!("{path} is damaged; fetching the configuration from the acceptors");
+            None
+        }
+        kept => kept.map_err(StartError::Configuration)?,
+    };
     let founding = founding(deployment, proposer);
     let cluster = kept.as_ref().map(|kept| kept.cluster);
     // While the founding configuration is in force, the deployment file has it; the
@@ -106,6 +138,9 @@ pub fn start_proposer(
     let countdowns = learn_countdowns(deployment, &acceptors, chaos);
     let collector = CollectorView::default();
     actix::spawn(Collector::new(acceptors.clone(), proposer.collection, collector.clone()).run());
+    if self_repair {
+        actix::spawn(acceptors.clone().repair());
+    }
     let clients = ClientState {
         service,
         node: deployment.node.clone(),

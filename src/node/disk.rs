@@ -3,8 +3,9 @@
 use std::fmt;
 use std::path::{Path, PathBuf};
 
+use super::error::StartError;
 use crate::actors::end_with_broken_disk;
-use crate::store::{Disk, OpenError};
+use crate::store::{Disk, OpenError, SimulatedDirectory};
 
 /// The disk of a node, opened when it is needed first.
 pub struct NodeDisk {
@@ -30,6 +31,22 @@ impl NodeDisk {
                 disk.on_failure(|error| end_with_broken_disk("store", error));
                 Ok(self.disk.insert(disk).clone())
             }
+        }
+    }
+
+    /// Closes it, and uses a disk in memory instead.
+    pub fn use_stand_in(&mut self) {
+        self.disk = Some(Disk::simulated(&SimulatedDirectory::default(), 64 << 10));
+    }
+
+    /// A store that is locked, full, forbidden, too new or another member's is not damaged.
+    pub fn is_damage(&self, error: &StartError) -> bool {
+        match (&self.disk, error) {
+            (Some(opened), _) => opened.log().is_damaged(),
+            (None, StartError::ReplicaStore { error, .. } | StartError::Store { error, .. }) => {
+                matches!(error, OpenError::Failed { .. })
+            }
+            (None, _) => false,
         }
     }
 

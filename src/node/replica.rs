@@ -10,13 +10,17 @@ use serde_json::json;
 use super::directories::snapshot_dir;
 use super::disk::NodeDisk;
 use super::error::StartError;
+use super::repair::Repair;
 use crate::actors::{self, Feed, ReplicaKeyspace, Service, V3Feed, start_replica_storage};
 use crate::chaos::Chaos;
 use crate::config::{Deployment, EtcdOptions, NodeOptions, RaftActor, ReadDefault};
 use crate::http::{ClientState, Configurations, Metrics, Protocol};
-use crate::identity::{Nonce, OwnCluster};
+use crate::identity::{ClusterId, Nonce, OwnCluster};
 use crate::kv::Consistency;
-use crate::raft::{Blocking, Jobs, Profile, Replica, ReplicaId, Settings, Snapshots, Store};
+use crate::raft::{
+    Blocking, Doubt, Jobs, Options, Profile, Replica, ReplicaId, SelfRepair, Settings, Snapshots,
+    Store,
+};
 use crate::rpc::{OtherReplicas, ReplicaLinks, ServeReplica};
 use crate::store::{ReplicaIdentity, claim};
 
@@ -28,6 +32,8 @@ pub struct RunningReplica {
     pub clients: ClientState,
     /// For the calls of other replicas.
     pub address: (ReplicaId, Recipient<ServeReplica>),
+    /// Its self-repair, and the cluster that its store belonged to at the start.
+    pub repair: Option<(Repair, Option<ClusterId>)>,
 }
 
 /// Opens what the replica has stored, and starts it.
@@ -41,16 +47,50 @@ pub async fn start_replica(
     threads: &mut Vec<JoinHandle<()>>,
 ) -> Result<RunningReplica, StartError> {
     let id = actor.id;
-    let unopened = |error| StartError::ReplicaStore { id, error };
-    let identity = ReplicaIdentity { cluster: deployment.cluster.clone(), id };
-    let opened = disk.get().map_err(unopened)?;
-    claim(&opened, disk.directory(), identity.into()).map_err(unopened)?;
-    let store = Store::open(opened, Nonce(rand::random()), None);
-    let mut store = store.map_err(|error| StartError::ReplicaData { id, error })?;
-    let cluster = OwnCluster::new(store.cluster());
+    let repair = repair_of(deployment, id, options);
+    let record = repair.as_ref().map(Repair::record).unwrap_or_default();
+    let mut settings = settings(deployment, actor, etcd);
+    let mut extra = Options::default();
+    extra.ignores_address = etcd.is_etcd;
+    extra.self_repair = match (&repair, etcd.is_etcd) {
+        (Some(_), _) => SelfRepair::On,
+        (None, true) => SelfRepair::Copies,
+        (None, false) => SelfRepair::Off,
+    };
+    let has_others =
+        if record.members.is_empty() { actor.members.len() } else { record.members.len() } > 1;
+    let opened = repair
+        .iter()
+        .try_for_each(Repair::check)
+        .map_err(|error| StartError::ReplicaStore { id, error })
+        .and_then(|()| open_store(deployment, id, disk));
+    let mut store = match (opened, &repair) {
+        (Err(error), Some(_)) if has_others && disk.is_damage(&error) => {
+            let cause = error.to_string();
+            log::error!("{}", cause.split("; if its data is damaged").next().unwrap_or_default());
+            extra.doubt = Some(Doubt::Damaged);
+            disk.use_stand_in();
+            open_store(deployment, id, disk)?
+        }
+        (opened, Some(repair)) => {
+            let store = opened?;
+            extra.doubt =
+                repair.doubt_of_new_store().filter(|_| has_others && store.cluster().is_none());
+            disk.opened().into_iter().for_each(|opened| repair.guard(opened));
+            store
+        }
+        (opened, None) => opened?,
+    };
+    if extra.doubt.is_some() {
+        // The members that it was started with may be gone.
+        settings.members.extend(record.members.into_iter().filter(|(other, _)| *other != id));
+    }
+    let cluster =
+        OwnCluster::new(store.cluster().or(record.cluster.filter(|_| extra.doubt.is_some())));
     let snapshots =
         Snapshots::open(&snapshot_dir(deployment, actor), cluster.clone(), Blocking::OnThreads);
     let snapshots = snapshots.map_err(StartError::Snapshots)?;
+    let store_cluster = store.cluster();
     let (state, log) = (store.state().clone(), store.log().clone());
     let feed = Feed::attach(&mut store);
     let v3_feed = V3Feed::attach(&mut store, feed.activity.clone(), etcd);
@@ -62,10 +102,12 @@ pub async fn start_replica(
 
     let links = ReplicaLinks::new(&deployment.cluster, &deployment.node, id, chaos.clone());
     let others = Arc::new(OtherReplicas(links.start()));
-    let (settings, own) = (settings(deployment, actor, etcd), cluster.clone());
-    let started =
-        Replica::start_with(settings, own, (state, log), jobs, snapshots, others, !etcd.is_etcd);
+    let own = cluster.clone();
+    let started = Replica::start_with(settings, own, (state, log), jobs, snapshots, others, extra);
     let replica = started.await.map_err(|error| StartError::Replica { id, error })?;
+    if let Some(repair) = repair.clone() {
+        actix::spawn(repair.follow(id, replica.clone(), cluster.clone()));
+    }
     let view = actors::Replica(replica.clone());
     let (address, raft) = view.clone().start_with_handle();
     let submit = vec![address.clone().recipient()];
@@ -102,7 +144,27 @@ pub async fn start_replica(
         metrics: Metrics::new(disk.opened().as_ref(), deployment.slow())
             .with_directory(disk.directory()),
     };
-    Ok(RunningReplica { replica, clients, address: (id, address.recipient()) })
+    let repair = repair.map(|repair| (repair, store_cluster));
+    Ok(RunningReplica { replica, clients, address: (id, address.recipient()), repair })
+}
+
+fn repair_of(deployment: &Deployment, id: ReplicaId, options: NodeOptions) -> Option<Repair> {
+    // An acceptor would lose its registers with the store.
+    (options.self_repair && deployment.actors.acceptor.is_none())
+        .then(|| Repair::new(format!("replica {id}"), &deployment.data_dir))
+}
+
+fn open_store(
+    deployment: &Deployment,
+    id: ReplicaId,
+    disk: &mut NodeDisk,
+) -> Result<Store, StartError> {
+    let unopened = |error| StartError::ReplicaStore { id, error };
+    let identity = ReplicaIdentity { cluster: deployment.cluster.clone(), id };
+    let opened = disk.get().map_err(unopened)?;
+    claim(&opened, disk.directory(), identity.into()).map_err(unopened)?;
+    Store::open(opened, Nonce(rand::random()), None)
+        .map_err(|error| StartError::ReplicaData { id, error })
 }
 
 fn settings(deployment: &Deployment, actor: &RaftActor, etcd: &EtcdOptions) -> Settings {

@@ -49,6 +49,7 @@ mod remote;
 mod replica_api;
 mod replica_tree;
 mod security;
+mod self_repair;
 mod slow_listing;
 mod snapshot_catch_up;
 mod suite;

@@ -55,6 +55,9 @@ pub(super) struct ClusterFile {
     /// Only validated here; `NodeOptions` holds it.
     #[serde(default, rename = "threads")]
     pub _threads: Option<Threads>,
+    /// Only validated here; `NodeOptions` holds it.
+    #[serde(default, rename = "self_repair")]
+    pub _self_repair: bool,
 }
 
 /// Where the certificates of all nodes are.
@@ -84,6 +87,9 @@ pub(super) struct NodeFields {
     /// Only validated here; `NodeOptions` holds it.
     #[serde(rename = "threads")]
     pub _threads: Option<Threads>,
+    /// Only validated here; `NodeOptions` holds it.
+    #[serde(default, rename = "self_repair")]
+    pub _self_repair: bool,
 }
 
 #[derive(Deserialize)]

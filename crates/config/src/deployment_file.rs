@@ -52,6 +52,9 @@ struct DeploymentFile {
     /// Only validated here; `NodeOptions` holds it.
     #[serde(default, rename = "threads")]
     _threads: Option<Threads>,
+    /// Only validated here; `NodeOptions` holds it.
+    #[serde(default, rename = "self_repair")]
+    _self_repair: bool,
 }
 
 impl<'de> Deserialize<'de> for Deployment {

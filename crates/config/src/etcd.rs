@@ -20,6 +20,10 @@ pub struct EtcdOptions {
     pub client_urls: Vec<String>,
     /// Replaces the default interval of progress notifications.
     pub watch_progress_interval: Option<Duration>,
+    /// Replaces the daily interval of scrubs, and has each end with a comparison of states.
+    pub scrub_interval: Option<Duration>,
+    /// How often the members compare their states if there has been a compaction.
+    pub compaction_check_interval: Option<Duration>,
     /// Whether to record the duration of each gRPC method.
     pub extensive_metrics: bool,
     /// How long a token of the Auth service is valid.
@@ -42,6 +46,8 @@ impl Default for EtcdOptions {
             max_streams: None,
             client_urls: Vec::new(),
             watch_progress_interval: None,
+            scrub_interval: None,
+            compaction_check_interval: None,
             extensive_metrics: false,
             auth_token_ttl: Duration::from_secs(300),
             bcrypt_cost: 10,

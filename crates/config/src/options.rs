@@ -27,6 +27,9 @@ pub struct NodeOptions {
     pub threads: Option<Threads>,
     /// `listen.redis`: where the node's proposer serves Redis clients.
     pub redis: Option<SocketAddr>,
+    /// Whether stores that are corrupt, missing or stale are replaced without an operator. The
+    /// process may then start itself again, with the same arguments.
+    pub self_repair: bool,
 }
 
 impl NodeOptions {
@@ -46,7 +49,14 @@ impl NodeOptions {
         let given = MemoryBudget::deserialize(&fields["memory_budget_mib"]).ok();
         let threads = Threads::deserialize(&fields["threads"]).ok().or(self.threads);
         let redis = SocketAddr::deserialize(&fields["listen"]["redis"]).ok();
-        NodeOptions { memory_budget: given.or(self.memory_budget), threads, redis, ..self }
+        let self_repair = fields["self_repair"].as_bool().unwrap_or(self.self_repair);
+        NodeOptions {
+            memory_budget: given.or(self.memory_budget),
+            threads,
+            redis,
+            self_repair,
+            ..self
+        }
     }
 
     /// The deployment file. It omits default options, which earlier releases would reject.
@@ -70,6 +80,9 @@ impl NodeOptions {
         }
         if let Some(address) = self.redis {
             file["listen"]["redis"] = address.to_string().into();
+        }
+        if self.self_repair {
+            file["self_repair"] = true.into();
         }
         serde_json::to_string_pretty(&file)
     }

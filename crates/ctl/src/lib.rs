@@ -39,6 +39,7 @@ pub mod plan;
 mod rebuild;
 mod recover;
 mod rescan;
+mod scrub;
 pub mod single;
 mod status;
 mod stored;
@@ -73,6 +74,8 @@ pub use output::warn;
 pub use output::{output_failure, say};
 pub use rebuild::{RebuildError, RebuildPlan, replace_member, write_members};
 pub use recover::{WHAT_MAY_BE_LOST, found_anew, lock_own_store, parse_index_bump, recover};
+#[doc(hidden)]
+pub use scrub::scrub;
 pub use status::show_status;
 #[doc(hidden)]
 pub use status::{StatusOptions, show_status_at, show_status_of};

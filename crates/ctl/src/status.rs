@@ -240,8 +240,9 @@ async fn complete(
         Some(format!("{who} has not answered it for {seconds:.1} s"))
     });
     let full = (told["disk"]["isFull"] == true).then(|| "its disk is full".to_owned());
+    let repair = super::scrub::trouble(&told["repair"]);
     shown["troubles"] =
-        refused.into_iter().chain(full).chain(silent).collect::<Vec<String>>().into();
+        refused.into_iter().chain(full).chain(repair).chain(silent).collect::<Vec<String>>().into();
     shown
 }
 

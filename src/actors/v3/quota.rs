@@ -58,22 +58,25 @@ impl V3 {
 
     /// Raises this member's NOSPACE alarm, and returns the error for the write that did not fit.
     pub(super) async fn report_quota(&self) -> Error {
-        let (member_id, alarm) = (self.0.id, AlarmType::Nospace.into());
-        if !self.alarms().contains(&AlarmMember { member_id, alarm }) {
-            let request = AlarmRequest { action: AlarmAction::Activate.into(), member_id, alarm };
-            let raise = async {
-                self.submit(self.as_member().signed(&Proposal::new(&Command::Alarm(request))?))
-                    .await
-            };
-            match raise.await {
-                Ok((output, _)) if output.succeeded() => log::warn!(
-                    "the v3 data has reached its quota; compact, defragment and disarm the NOSPACE \
-                     alarm to allow writes again"
-                ),
-                Ok(_) => {}
-                Err(error) => log::debug!("the NOSPACE alarm was not raised: {error}"),
-            }
+        match self.raise_alarm(AlarmType::Nospace).await {
+            Ok(true) => log::warn!(
+                "the v3 data has reached its quota; compact, defragment and disarm the NOSPACE \
+                 alarm to allow writes again"
+            ),
+            Ok(false) => {}
+            Err(error) => log::debug!("the NOSPACE alarm was not raised: {error}"),
         }
         Error::NoSpace
+    }
+
+    /// Raises an alarm of this member. Returns whether it is new.
+    pub(crate) async fn raise_alarm(&self, kind: AlarmType) -> Result<bool, Error> {
+        let (member_id, alarm) = (self.0.id, kind.into());
+        if self.alarms().contains(&AlarmMember { member_id, alarm }) {
+            return Ok(false);
+        }
+        let request = AlarmRequest { action: AlarmAction::Activate.into(), member_id, alarm };
+        let proposal = self.as_member().signed(&Proposal::new(&Command::Alarm(request))?);
+        Ok(self.submit(proposal).await?.0.succeeded())
     }
 }

@@ -153,6 +153,12 @@ impl Candidate {
         founded.chain(accepted.map(|it| &it.1)).find(|it| self.fits(it) && !knows_another(it))
     }
 
+    /// Whether it is empty, and a running cluster knows it with other data.
+    pub fn has_lost_its_data(&self, heard: &Heard) -> bool {
+        let knows_it = |it: &Standing| matches!(it, Standing::Running { nonces, .. } if self.is_replaced_in(nonces));
+        self.origin.data.is_none() && heard.values().any(knows_it)
+    }
+
     fn is_replaced_in(&self, nonces: &BTreeMap<ReplicaId, Nonce>) -> bool {
         nonces.get(&self.id).is_some_and(|nonce| *nonce != self.nonce)
     }

@@ -7,6 +7,7 @@ use std::{fs, io};
 
 use gryadka::config::HttpUrl;
 use gryadka::identity::ReplicaId;
+use gryadka::node::REPAIR_RECORD;
 use gryadka::raft::Seeding;
 use gryadka::{rpc, store};
 use serde::{Deserialize, Serialize};
@@ -83,7 +84,7 @@ fn discover(own: &[HttpUrl], others: &[HttpUrl]) -> Result<Identity, String> {
 
 /// Whether the store has been part of a cluster. Until then it holds no vote and no entry.
 pub fn has_joined(directory: &Path) -> Result<bool, String> {
-    if directory.join(JOINED).exists() {
+    if directory.join(JOINED).exists() || directory.join(REPAIR_RECORD).exists() {
         return Ok(true);
     }
     let disk = store::Disk::open(&directory.join(STORE)).map_err(|error| error.to_string())?;

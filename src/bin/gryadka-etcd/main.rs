@@ -144,7 +144,12 @@ fn serve(plan: &Plan) -> Result<(), Box<dyn Error>> {
     }
     rpc::wait_at_least(member.election_timeout());
 
-    let found = survey::survey(layout, false)?;
+    let found =
+        match plan.node.self_repair && !plan.forces_new_cluster && survey::can_be_repaired(layout)?
+        {
+            true => Found::Member,
+            false => survey::survey(layout, false)?,
+        };
     let has_data = matches!(found, Found::Etcd)
         || !matches!(found, Found::Nothing) && layout.own().join(identity::STORE).exists();
     let identity = start::prepare(plan, found, &front)?;
@@ -157,7 +162,10 @@ fn serve(plan: &Plan) -> Result<(), Box<dyn Error>> {
         (true, false) => log::warn!("--force-new-cluster has no effect: this member has no data"),
         (false, _) => {}
     }
-    let ended = process::run_as_etcd(deployment, plan.node, front, stop);
+    // A repair starts the process again, which would force a new cluster again.
+    let mut node = plan.node;
+    node.self_repair &= !plan.forces_new_cluster;
+    let ended = process::run_as_etcd(deployment, node, front, stop);
     ended.map_err(|error| with_etcds_remedy(error, id))
 }
 

@@ -31,6 +31,8 @@ pub struct Meeting<'a> {
     pub election_timeout: Duration,
     /// Whom to ask if its own data does not list it, because it had only begun to join etcd.
     pub initial_urls: Vec<HttpUrl>,
+    /// Whether an emptied member returns to its cluster by itself.
+    pub self_repair: bool,
     /// Makes a candidate durable.
     pub save: &'a dyn Fn(&Candidate) -> Result<(), String>,
 }
@@ -44,10 +46,11 @@ struct Responses {
 
 impl Meeting<'_> {
     /// Waits until a charter has been chosen. Meanwhile `prepare` runs on a thread of its own.
+    /// There is none for a member that is to be repaired.
     pub fn run(
         &self,
         prepare: impl FnOnce() -> Result<Candidate, String> + Send + 'static,
-    ) -> Result<(Candidate, Charter), String> {
+    ) -> Result<(Candidate, Option<Charter>), String> {
         actix::System::new().block_on(async {
             let (shown, standing) = watch::channel(json(&Standing::Converting));
             let _listeners =
@@ -62,7 +65,7 @@ impl Meeting<'_> {
         &self,
         me: &mut Candidate,
         shown: &watch::Sender<String>,
-    ) -> Result<Charter, String> {
+    ) -> Result<Option<Charter>, String> {
         let (responses, inquirer) =
             (Rc::<RefCell<Responses>>::default(), Rc::<Inquirer>::default());
         let patience = self.election_timeout.max(MIN_PATIENCE);
@@ -89,12 +92,18 @@ impl Meeting<'_> {
                     since = Instant::now();
                 }
                 let is_converting = heard.values().any(|it| *it == Standing::Converting);
-                let has_waited = since.elapsed() >= patience
+                if self.self_repair && me.has_lost_its_data(heard) {
+                    return Ok(None);
+                }
+                // The silent member may be the last one that has the cluster's data.
+                let needs_all = self.self_repair && me.origin.data.is_none();
+                let has_waited = !needs_all
+                    && since.elapsed() >= patience
                     && (!is_converting || began.elapsed() >= CONVERSION_PATIENCE);
                 (*tried == asked).then(|| me.next(heard, has_waited))
             };
             match step {
-                Some(Step::Enter(charter)) => return Ok(charter),
+                Some(Step::Enter(charter)) => return Ok(Some(charter)),
                 Some(Step::Promise(ballot)) => me.promise = ballot,
                 Some(Step::Accept(ballot, charter)) => {
                     (me.promise, me.accepted) = (ballot, Some((ballot, charter)));

@@ -102,6 +102,7 @@ impl Plan {
         }
         let mut node = NodeOptions::default();
         node.auto_compaction = auto_compaction(given)?;
+        node.self_repair = gryadka::process::self_repair(given.is_on("self-repair"), false);
         let threads = Some(given.text("threads")).filter(|text| !text.is_empty());
         node.threads =
             threads.map(str::parse).transpose().map_err(|why| invalid("threads", why))?;
@@ -271,6 +272,9 @@ fn api(given: &Given, notes: &mut Vec<Note>) -> Result<EtcdOptions, String> {
     api.max_streams =
         u32::try_from(given.number("max-concurrent-streams")).ok().filter(|it| *it > 0);
     api.watch_progress_interval = given.duration("watch-progress-notify-interval");
+    api.scrub_interval = given.duration("corrupt-check-time").filter(|it| !it.is_zero());
+    let interval = given.duration("compact-hash-check-time").filter(|it| !it.is_zero());
+    api.compaction_check_interval = interval.filter(|_| given.is_on("compact-hash-check-enabled"));
     api.extensive_metrics = given.choice("metrics", &[("basic", false), ("extensive", true)])?;
     api.client_cert_auth = given.is_on("client-cert-auth");
     api.auth_token_ttl = token_ttl(given, notes)?.unwrap_or(api.auth_token_ttl);

@@ -38,7 +38,12 @@ pub fn read(
         let file = read_file(&path).and_then(|text| yaml::read(&text));
         let mut file = file.map_err(|why| format!("{}: {why}", path.display()))?;
         set_threads(given.text("threads").to_owned(), threads.as_deref(), &mut file)?;
-        let is_replaced = |flag: &&String| !["config-file", "threads"].contains(&flag.as_str());
+        if given.is_on("self-repair") {
+            let setting = Setting::find("self-repair").expect("it is in the table");
+            file.set(setting, "--self-repair", "true")?;
+        }
+        let is_replaced =
+            |flag: &&String| !["config-file", "threads", "self-repair"].contains(&flag.as_str());
         let flags = spelled.iter().filter(is_replaced).map(|it| format!("--{it}"));
         let known = |it: &&Variable| it.flag != "config-file" && Setting::find(&it.flag).is_some();
         let variables = variables.iter().filter(known).map(|it| it.name.clone());

@@ -132,10 +132,18 @@ fn found_cluster(
         front,
         election_timeout: plan.member.election_timeout(),
         initial_urls: plan.bootstrap.as_ref().map(Bootstrap::urls).unwrap_or_default(),
+        self_repair: plan.node.self_repair,
         save: &|candidate| bind(layout, candidate, None),
     };
-    let (candidate, charter) = meeting.run(prepare)?;
-    enter(layout, candidate, charter)
+    match meeting.run(prepare)? {
+        (candidate, Some(charter)) => enter(layout, candidate, charter),
+        (Candidate { id, origin, .. }, None) => {
+            let first = |(id, urls): (u64, Vec<_>)| Some((id, urls.into_iter().next()?));
+            let members = origin.members.into_iter().filter_map(first).collect();
+            let identity = Identity { id, members, join: true };
+            identity.write(&layout.own()).map(|()| identity)
+        }
+    }
 }
 
 /// Records what others may rely on. etcd must not accept another write after that.

@@ -5,6 +5,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use disk::Disk;
+use gryadka::node::REPAIR_RECORD;
 use gryadka::raft::Seeding;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -115,6 +116,14 @@ pub fn survey(layout: &Layout, is_dry: bool) -> Result<Found, String> {
         _ if layout.staged().exists() => Err(unfinished(&member)),
         _ => Ok(Found::Nothing),
     }
+}
+
+/// Whether it is known to be a member's directory, whatever has become of the store.
+pub fn can_be_repaired(layout: &Layout) -> Result<bool, String> {
+    let own = layout.own();
+    Ok(own.join(REPAIR_RECORD).exists()
+        && !layout.has_etcd_files()?
+        && Identity::read(&own)?.is_some())
 }
 
 /// Whether etcd's files are still those that release 0.3.0 converted, perhaps defragmented.

@@ -14,6 +14,7 @@ mod legacy;
 mod log;
 mod nodes;
 mod recover;
+mod scrub;
 mod upgrade;
 mod user;
 mod v3;
@@ -202,6 +203,7 @@ enum Command {
     Restore(backup::Restore),
     AbortRestore(backup::AbortRestore),
     Recover(recover::Arguments),
+    Scrub(scrub::Arguments),
     Upgrade(upgrade::Command),
     /// Generate a shell completion script
     #[structopt(after_help = "EXAMPLES:
@@ -294,6 +296,7 @@ fn main() {
         Command::Restore(arguments) => backup::run_restore(arguments),
         Command::AbortRestore(arguments) => backup::run_abort(arguments),
         Command::ImportEtcd(arguments) => import_etcd::run(arguments),
+        Command::Scrub(arguments) => scrub::run(arguments),
         Command::Upgrade(command) => upgrade::run(command),
         Command::Recover(arguments) => recover::run(arguments),
         Command::Completions { shell } => {

@@ -114,6 +114,10 @@ struct Arguments {
     /// GRYADKA_THREADS, else one less than the cores, at most 8)
     #[structopt(long, value_name = "N")]
     threads: Option<Threads>,
+    /// Replace a store that is corrupt, missing or stale with the others' data (default:
+    /// GRYADKA_SELF_REPAIR, else off)
+    #[structopt(long)]
+    self_repair: bool,
     /// Log format: text or json (default: text)
     #[structopt(long, value_name = "FORMAT")]
     log_format: Option<process::LogFormat>,
@@ -148,6 +152,7 @@ impl Arguments {
         options.memory_budget = self.memory_budget_mib;
         options.threads = process::threads(self.threads, None);
         options.await_restore = self.await_restore;
+        options.self_repair = process::self_repair(self.self_repair, false);
         Ok(options)
     }
 
@@ -194,7 +199,8 @@ fn dashboard_address(listen: &Listen, port: NonZeroU16) -> Result<SocketAddr, St
 fn main() {
     let arguments: Arguments = process::arguments();
     process::start_log(arguments.log_format.unwrap_or_default());
-    let options = arguments.options().unwrap_or_else(|error| process::fail(EXIT_BAD_CONFIG, error));
+    let mut options =
+        arguments.options().unwrap_or_else(|error| process::fail(EXIT_BAD_CONFIG, error));
     let (program, cluster) = (program(), arguments.rebuild.clone());
     let is_forced = arguments.force_new_cluster && arguments.yes_i_lose;
     let bump = arguments.bump_index.unwrap_or(gryadka::kv::DEFAULT_INDEX_BUMP);
@@ -207,6 +213,8 @@ fn main() {
     let admin = admin.unwrap_or_else(|error| process::fail(EXIT_BAD_CONFIG, error));
     deployment.listen.admin = admin;
     if let Some(cluster) = cluster {
+        // A repair starts the process again, which would rebuild it again.
+        options.self_repair = false;
         let rebuilt = actix::System::new().block_on(rebuild::run(line, &deployment, &cluster));
         deployment = rebuilt.unwrap_or_else(|error| process::fail(1, error));
         deployment.listen.admin = admin;

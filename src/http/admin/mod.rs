@@ -9,4 +9,5 @@ pub mod copies;
 pub mod load;
 pub mod page;
 pub mod restore;
+pub mod scrub;
 pub mod upgrade;

@@ -7,6 +7,7 @@ use actix_web::{HttpResponse, web};
 use serde_json::{Map, Value, json};
 
 use super::redundancy::Redundancy;
+use crate::actors::health_checks;
 use crate::actors::{MemberView, V3};
 use crate::http::admin::configuration;
 use crate::http::field_aliases;
@@ -116,6 +117,14 @@ pub(crate) async fn variables(state: &ClientState) -> Map<String, Value> {
             "segments": segments, "writtenBytes": written_bytes, "liveBytes": live_bytes, "isFull": is_full,
         }));
     }
+    let mut repair = health_checks::describe(state.service.v3().as_ref());
+    if let Configurations::Acceptors { acceptors, .. } = &state.configuration
+        && let (Value::Object(all), Value::Object(more)) =
+            (&mut repair, acceptors.describe_repair())
+    {
+        all.extend(more);
+    }
+    all.insert("repair".into(), repair);
     if let Some(v3) = state.service.v3() {
         all.insert("v3".into(), describe_v3(&v3, state));
     }

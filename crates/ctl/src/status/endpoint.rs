@@ -62,6 +62,16 @@ fn from_metrics(text: &str) -> Value {
             "members": members.collect::<Map<String, Value>>(),
             "faultTolerance": get("gryadka_fault_tolerance"),
         },
+        "repair": {
+            "isUnderWay": get("gryadka_repair_under_way") == Some(1),
+            "fetchedBytes": get("gryadka_snapshot_received_bytes"),
+            "totalBytes": get("gryadka_snapshot_total_bytes"),
+            "fetchedKeys": get("gryadka_repair_fetched_keys"),
+            "totalKeys": get("gryadka_repair_total_keys"),
+            "scrub": {
+                "damage": (get("gryadka_scrub_found_damage") == Some(1)).then_some("a scrub has found damage"),
+            },
+        },
         "v3": v3,
     })
 }

@@ -127,6 +127,12 @@ function drawTolerance(nodes) {
   $("tolerance").className = spare > 0 && spare < Infinity ? "good" : spare === 0 && nodes.length === 1 ? "remark" : "bad";
 }
 
+function repair(figures) {
+  const [keys, size] = ["repair_total_keys", "snapshot_total_bytes"].map(name => one(figures, `gryadka_${name}`));
+  if (keys) return `repairing an acceptor: ${number(one(figures, "gryadka_repair_fetched_keys"))} of ${number(keys)} keys`;
+  return size ? `repairing: ${bytes(one(figures, "gryadka_snapshot_received_bytes"))} of ${bytes(size)}` : "awaiting repair";
+}
+
 function role(figures) {
   if (one(figures, "etcd_server_is_leader")) return "leader";
   return one(figures, "etcd_server_has_leader") ? "follower" : "no leader known";
@@ -158,6 +164,8 @@ function drawNodes(nodes) {
     const troubles = unavailable(figures, isRaft ? "replica" : "acceptor").sort();
     if (one(figures, "gryadka_restoring")) troubles.push("restore unfinished");
     if (one(figures, "gryadka_disk_full")) troubles.push("disk full");
+    if (one(figures, "gryadka_repair_under_way")) troubles.push(repair(figures));
+    if (one(figures, "gryadka_scrub_found_damage")) troubles.push("store damaged");
     if (one(figures, "gryadka_open_listeners")) troubles.push("no authentication (insecure)");
     if (one(figures, "gryadka_killed")) troubles.push("simulated crash");
     make("td", troubles.join("\n") || "none", row, troubles.length ? "words bad lines" : "words");

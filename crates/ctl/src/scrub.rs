@@ -1,0 +1,84 @@
+//! Has all nodes verify their stores, and Raft members compare their states.
+
+use std::time::{Duration, Instant};
+
+use futures::future::join_all;
+use serde_json::{Value, json};
+
+use super::ControlError;
+use super::output::say;
+use client::{Endpoint, Operator};
+
+const PATH: &str = "/v2/admin/scrub";
+const TIMEOUT: Duration = Duration::from_secs(10);
+const POLL: Duration = Duration::from_millis(200);
+/// How long a comparison may take after the scrub, besides as long again.
+const PATIENCE: Duration = Duration::from_secs(30);
+
+/// Waits for the result of each node. Fails unless all are intact.
+pub async fn scrub(endpoints: &[Endpoint]) -> Result<(), ControlError> {
+    let nodes = Vec::from_iter(endpoints.iter().map(|it| Operator::new(it.url())));
+    let body = json!({});
+    let started = join_all(nodes.iter().map(|node| node.post(PATH, &body, TIMEOUT))).await;
+    let index = started.iter().filter_map(|it| it.as_ref().ok()?["comparesAt"].as_u64()).max();
+    let results = nodes.iter().zip(started).map(async |(node, started)| {
+        started.map_err(|error| error.to_string())?;
+        wait(node, index).await
+    });
+    let mut failed = Vec::new();
+    for (endpoint, result) in endpoints.iter().zip(join_all(results).await) {
+        failed.extend(result.is_err().then(|| endpoint.name()));
+        let (Ok(line) | Err(line)) = result;
+        say(&format!("{}: {line}", endpoint.name()));
+    }
+    match failed[..] {
+        [] => Ok(()),
+        _ => Err(ControlError::NotNow(format!("not verified: {}", failed.join(", ")))),
+    }
+}
+
+async fn wait(node: &Operator, index: Option<u64>) -> Result<String, String> {
+    let (began, mut deadline) = (Instant::now(), None);
+    loop {
+        let state = node.get(PATH, TIMEOUT).await.map_err(|error| error.to_string())?;
+        if state["scrub"]["isRunning"] == false {
+            let is_compared = state["comparedIndex"].as_u64() >= index;
+            if let Some(trouble) =
+                trouble(&state).filter(|_| is_compared || state["agrees"] != false)
+            {
+                return Err(trouble);
+            } else if state["scrub"]["finished"] == 0 {
+                return Err("it has restarted; see its log".into());
+            } else if is_compared {
+                let megabytes = state["scrub"]["bytes"].as_u64().unwrap_or(0).div_ceil(1_000_000);
+                let compared = if index.is_some() { ", and a majority has its state" } else { "" };
+                return Ok(format!("{megabytes} MB are intact{compared}"));
+            } else if Instant::now()
+                > *deadline.get_or_insert(Instant::now() + began.elapsed() + PATIENCE)
+            {
+                return Err("its bytes are intact, but the comparison has no result".into());
+            }
+        }
+        tokio::time::sleep(POLL).await;
+    }
+}
+
+/// What is wrong according to a node's description of its checks and its repair.
+pub(crate) fn trouble(state: &Value) -> Option<String> {
+    let megabytes = |field: &str| state[field].as_u64().unwrap_or(0) / 1_000_000;
+    if let Some(why) = state["waitsFor"].as_str().or(state["scrub"]["damage"].as_str()) {
+        Some(why.into())
+    } else if let Some(keys) = state["totalKeys"].as_u64() {
+        let who =
+            state["acceptor"].as_str().map_or("an acceptor".into(), |id| format!("acceptor {id}"));
+        Some(format!("{who} is being repaired, and holds {} of {keys} keys", state["fetchedKeys"]))
+    } else if state["isUnderWay"] == true {
+        Some(format!(
+            "it is being repaired, and has fetched {} of {} MB",
+            megabytes("fetchedBytes"),
+            megabytes("totalBytes")
+        ))
+    } else {
+        (state["agrees"] == false).then(|| "no majority has its state".into())
+    }
+}

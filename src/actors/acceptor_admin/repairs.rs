@@ -1,0 +1,126 @@
+//! Carries out the [repair](crate::caspaxos::repair) of acceptors.
+//!
+//! Each proposer with self-repair watches. The one that made the latest step goes on, and the others
+//! take over if the configuration rests for longer than a rescan should take.
+
+use std::time::{Duration, Instant};
+
+use serde_json::{Value, json};
+use tokio::time::sleep;
+
+use super::AcceptorAdmin;
+use crate::caspaxos::repair::{Next, Repairer, Statuses};
+use crate::caspaxos::{Configuration, ConfigurationStep, Epoch};
+use crate::rpc::RepeatedWarning;
+
+const POLL: Duration = Duration::from_millis(500);
+/// How long another proposer may take for a step, and for each key of a rescan.
+const PATIENCE: Duration = Duration::from_secs(3);
+const PATIENCE_PER_KEY: Duration = Duration::from_millis(1);
+
+impl AcceptorAdmin {
+    /// Repairs acceptors for as long as the node runs.
+    pub(crate) async fn repair(self) {
+        let (mut repairer, mut warning) = (Repairer::default(), RepeatedWarning::default());
+        let (mut own, mut seen) = (Epoch(0), (Epoch(0), Instant::now()));
+        let mut has_progressed = false;
+        loop {
+            if !std::mem::take(&mut has_progressed) {
+                sleep(POLL.mul_f64(0.5 + rand::random::<f64>())).await;
+            }
+            let Some(cluster) = self.view.cluster().get() else { continue };
+            let now = self.configuration();
+            let statuses = self.survey(&now).await;
+            if now.epoch != seen.0 {
+                seen = (now.epoch, Instant::now());
+            }
+            let keys = statuses.values().map(|it| it.registers).max().unwrap_or(0);
+            let fetched = now.patient().and_then(|it| Some(statuses.get(&it.id)?.registers));
+            let next = repairer.next(cluster, &now, statuses);
+            self.view.store_problems.set_repair(describe(&now, &next, fetched, keys));
+            let is_its_turn = now.patient().is_none()
+                || own == now.epoch
+                || seen.1.elapsed() > PATIENCE + PATIENCE_PER_KEY.mul_f64(keys as f64);
+            let done = match next {
+                Next::Wait(why) => Err(why),
+                Next::Step(step) if is_its_turn => {
+                    self.make_repair_step(&now, step, keys).await.map(|epoch| own = epoch)
+                }
+                Next::Wipe(patient) if is_its_turn => {
+                    log::warn!("acceptor {}: the others hold all keys; emptying it", patient.id);
+                    self.wipe(patient.id, patient.address).await.map_err(|it| it.to_string())
+                }
+                _ => continue,
+            };
+            has_progressed = done.is_ok();
+            if let Err(why) = done {
+                warning.say(&format_args!("self-repair: {why}"));
+            }
+        }
+    }
+
+    /// What this node knows of a repair, for `/debug`.
+    pub(crate) fn describe_repair(&self) -> Value {
+        self.view.store_problems.repair()
+    }
+
+    async fn survey(&self, now: &Configuration) -> Statuses {
+        let outside = now.patient().filter(|it| now.acceptors().all(|id| *id != it.id));
+        let outside = async {
+            let patient = outside?;
+            Some((patient.id.clone(), self.status(patient.id, patient.address).await))
+        };
+        let (members, outside) = futures::join!(self.statuses(), outside);
+        members.into_iter().chain(outside).filter_map(|(id, it)| Some((id, it?))).collect()
+    }
+
+    async fn make_repair_step(
+        &self,
+        now: &Configuration,
+        step: ConfigurationStep,
+        keys: u64,
+    ) -> Result<Epoch, String> {
+        if step.is_rescanned {
+            let rewriting = AcceptorAdmin { rewrites: true, ..self.clone() };
+            let show_progress = async {
+                loop {
+                    sleep(POLL).await;
+                    let statuses = self.survey(now).await;
+                    let fetched =
+                        now.patient().and_then(|it| Some(statuses.get(&it.id)?.registers));
+                    self.view.store_problems.set_repair(describe(
+                        now,
+                        &Next::Nothing,
+                        fetched,
+                        keys,
+                    ));
+                }
+            };
+            tokio::select! {
+                done = rewriting.rescan_all(now.epoch) => done.map_err(|it| it.to_string())?,
+                () = show_progress => {}
+            }
+        }
+        let epoch = self.reconfigure(step).await.map_err(|it| it.to_string())?;
+        match (now.patient(), self.configuration().patient()) {
+            (None, Some(patient)) => log::warn!("acceptor {} is being repaired", patient.id),
+            (Some(patient), None) => log::info!("acceptor {} is repaired", patient.id),
+            _ => {}
+        }
+        Ok(epoch)
+    }
+}
+
+fn describe(now: &Configuration, next: &Next, fetched: Option<u64>, keys: u64) -> Value {
+    let waits_for = if let Next::Wait(why) = next { Some(why) } else { None };
+    match now.patient() {
+        None if waits_for.is_none() => Value::Null,
+        patient => json!({
+            "isUnderWay": true,
+            "acceptor": patient.map(|it| it.id),
+            "waitsFor": waits_for,
+            "fetchedKeys": fetched.unwrap_or(0),
+            "totalKeys": keys,
+        }),
+    }
+}

@@ -1,0 +1,28 @@
+//! `gryadkactl scrub`.
+
+use gryadka::ctl::{ControlError, scrub};
+use structopt::StructOpt;
+
+use super::nodes::{Nodes, Prefer};
+
+#[derive(StructOpt)]
+#[structopt(
+    about = "Verify all stored bytes, and compare the states of Raft members",
+    after_help = "EXAMPLES:
+    gryadkactl scrub --cluster cluster.json
+
+EXIT CODES:
+    0  all nodes are intact
+    1  a node is damaged, differs or is unavailable
+    2  invalid arguments or files"
+)]
+pub struct Arguments {
+    #[structopt(flatten)]
+    nodes: Nodes,
+}
+
+/// Runs the command and exits.
+pub fn run(Arguments { nodes }: Arguments) -> ! {
+    let endpoints = nodes.endpoints(Prefer::Endpoints);
+    super::run(scrub(&endpoints), ControlError::exit_status, "interrupted; the nodes go on")
+}

@@ -1,0 +1,21 @@
+//! `/v2/admin/scrub`: this node's check of its stored bytes.
+
+use actix_web::{HttpResponse, web};
+
+use crate::actors::health_checks;
+use crate::http::{ApiError, ClientState};
+use crate::kv::Refusal;
+
+/// `GET /v2/admin/scrub`.
+pub async fn show(state: web::Data<ClientState>) -> HttpResponse {
+    HttpResponse::Ok().json(health_checks::describe(state.service.v3().as_ref()))
+}
+
+/// `POST /v2/admin/scrub`. It also has a leader start a comparison, at `comparesAt`.
+pub async fn start(state: web::Data<ClientState>) -> Result<HttpResponse, ApiError> {
+    let Some(disk) = &state.disk else {
+        return Err(ApiError::NotFound("this node has no store of its own".into()));
+    };
+    let index = health_checks::start(disk, state.service.v3()).await.map_err(Refusal::Unknown)?;
+    Ok(HttpResponse::Accepted().json(serde_json::json!({ "comparesAt": index })))
+}

@@ -1,0 +1,176 @@
+//! The process's part in self-repair: which store it starts on, and when that changes.
+//!
+//! A member cannot change its store while it runs, so the process executes itself again. While its
+//! store is damaged it runs on a stand-in in memory, until the others have confirmed a quorum.
+
+use std::os::unix::process::CommandExt;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+use std::{env, io};
+
+use super::repair_record::{Record, Stage};
+use crate::actors::damage;
+use crate::identity::{ClusterId, OwnCluster, ReplicaId};
+use crate::raft::{Doubt, Remedy, Replica};
+use crate::store::{Disk, OpenError, StoppedStore};
+
+const POLL: Duration = Duration::from_millis(250);
+/// `EX_IOERR` of sysexits.
+const DISK_STATUS: i32 = 74;
+
+/// The self-repair of a node's store.
+#[derive(Clone)]
+pub struct Repair {
+    /// Whose store it is, for the log.
+    name: String,
+    data_dir: PathBuf,
+    record: Arc<Mutex<Record>>,
+}
+
+impl Repair {
+    pub fn new(name: String, data_dir: &Path) -> Repair {
+        Repair {
+            name,
+            data_dir: data_dir.into(),
+            record: Mutex::new(Record::read(data_dir)).into(),
+        }
+    }
+
+    pub fn record(&self) -> Record {
+        self.record.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    /// Fails if an earlier process has found the store damaged, and it still is.
+    pub fn check(&self) -> Result<(), OpenError> {
+        let (mut record, store) = (self.record(), self.data_dir.join("store"));
+        let failed =
+            |why: String| OpenError::Failed { directory: store.display().to_string(), why };
+        if record.keeps_failing() && matches!(record.stage, Stage::Corrupt | Stage::Diverged) {
+            give_up("it has been damaged five times within an hour; replace the disk");
+        }
+        let checked = match record.stage {
+            Stage::Intact | Stage::Replacing => return Ok(()),
+            // An operator may have put the right file back.
+            Stage::Corrupt => StoppedStore::open(&store)
+                .and_then(|it| it.verify())
+                .map(|_| record.stage = Stage::Intact),
+            Stage::Diverged => Err(failed("its state differs from that of the others".into())),
+            Stage::SettingAside(_) => {
+                or_give_up(record.set_aside(&self.data_dir));
+                Ok(())
+            }
+        };
+        self.change(|it| *it = record);
+        checked
+    }
+
+    /// What a replica must know of a store that belongs to no cluster: it may not be the first.
+    pub fn doubt_of_new_store(&self) -> Option<Doubt> {
+        let record = self.record();
+        (record.cluster.is_some() || record.stage == Stage::Replacing).then_some(Doubt::Emptied)
+    }
+
+    /// Has damage that is found from now on start a repair, if there are others to repair from.
+    pub fn guard(&self, disk: Disk) {
+        let repair = self.clone();
+        damage::on_damage(move |is_certain| {
+            if (is_certain || disk.log().is_damaged()) && repair.record().members.len() > 1 {
+                repair.restart(|record| record.note_failure(Stage::Corrupt));
+            }
+        });
+    }
+
+    /// Keeps the record current, and deletes what was set aside once the replica is whole.
+    pub async fn follow(self, id: ReplicaId, replica: Replica, cluster: OwnCluster) {
+        let mut is_repaired = self.record().stage == Stage::Replacing;
+        loop {
+            let (members, record) = (replica.state().members(), self.record());
+            let is_whole = replica.doubt().is_none() && replica.takes_part();
+            is_repaired |= replica.doubt().is_some_and(|(doubt, _)| doubt == Doubt::Emptied);
+            let urls =
+                members.membership.nodes().map(|(id, it)| (*id, it.peer_url.clone())).collect();
+            let current = (cluster.get(), urls);
+            if is_whole
+                && members.url(id).is_some()
+                && (is_repaired || current != (record.cluster, record.members))
+            {
+                let repair = self.clone();
+                let _ =
+                    tokio::task::spawn_blocking(move || repair.settle(current, is_repaired)).await;
+                is_repaired = false;
+            }
+            tokio::time::sleep(POLL).await;
+        }
+    }
+
+    /// Records the cluster and its members. After a repair, deletes what was set aside.
+    pub fn settle(&self, (cluster, members): (Option<ClusterId>, Members), is_repaired: bool) {
+        let is_same_cluster = self.record().cluster == cluster;
+        if is_repaired
+            && is_same_cluster
+            && let Err(error) = Record::remove_set_aside(&self.data_dir)
+        {
+            log::warn!("the store that was set aside cannot be deleted: {error}");
+        }
+        self.change(|record| {
+            (record.cluster, record.members) = (cluster, members);
+            if record.stage == Stage::Replacing {
+                record.stage = Stage::Intact;
+            }
+        });
+        if is_repaired {
+            log::info!("{}: the store is repaired, and this member votes again", self.name);
+        }
+    }
+
+    /// Does what a member has ended for.
+    pub fn apply(&self, remedy: Remedy, cluster: Option<ClusterId>) -> ! {
+        self.restart(|record| match remedy {
+            Remedy::SetAside => {
+                // A stale store tells its cluster itself.
+                record.cluster = cluster.or(record.cluster);
+                let target = or_give_up(record.set_aside(&self.data_dir));
+                log::warn!(
+                    "a quorum of the others is intact; the store is now in {}",
+                    target.display()
+                );
+            }
+            _ => record.note_failure(Stage::Diverged),
+        })
+    }
+
+    /// A record that cannot be written, as on a full disk, is written with the next change.
+    fn change(&self, change: impl FnOnce(&mut Record)) {
+        let mut record = self.record.lock().unwrap_or_else(PoisonError::into_inner);
+        change(&mut record);
+        if let Err(error) = record.write(&self.data_dir) {
+            log::warn!("{}: the repair record cannot be written: {error}", self.data_dir.display());
+        }
+    }
+
+    /// Changes the record and executes this program again. Other threads that try wait for that.
+    fn restart(&self, change: impl FnOnce(&mut Record)) -> ! {
+        let mut record = self.record.lock().unwrap_or_else(PoisonError::into_inner);
+        change(&mut record);
+        or_give_up(record.write(&self.data_dir));
+        log::warn!("{}: starting again, to repair the store", self.name);
+        let mut arguments = env::args_os();
+        // The link would rename the process, but outlasts an upgrade that replaces the file.
+        let path = env::current_exe().ok().filter(|path| path.exists());
+        let mut program = Command::new(path.unwrap_or_else(|| "/proc/self/exe".into()));
+        give_up(program.arg0(arguments.next().unwrap_or_default()).args(arguments).exec())
+    }
+}
+
+type Members = std::collections::BTreeMap<ReplicaId, String>;
+
+fn or_give_up<T>(result: io::Result<T>) -> T {
+    result.unwrap_or_else(|error| give_up(error))
+}
+
+fn give_up(why: impl std::fmt::Display) -> ! {
+    log::error!("the store cannot be repaired: {why}");
+    std::process::exit(DISK_STATUS)
+}

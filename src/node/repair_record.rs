@@ -1,0 +1,149 @@
+//! What a repair needs to know when the store cannot tell, and how a store is set aside.
+//!
+//! The files move into a directory within `store/`, which may be a mount point or a link.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::io::{self, ErrorKind};
+use std::path::{Path, PathBuf};
+use std::time::{Duration, SystemTime};
+
+use serde::{Deserialize, Serialize};
+
+use crate::identity::{ClusterId, ReplicaId};
+use crate::store::sync_directory;
+
+/// The name of the record in the data directory. It exists once the member has joined.
+pub const REPAIR_RECORD: &str = "repair.json";
+/// Holds a store of this cluster, until the repair is done.
+const DAMAGED: &str = "damaged-";
+/// Holds a store whose cluster is not known. It is never deleted.
+const UNIDENTIFIED: &str = "unidentified-";
+/// A disk is given up if it has been found damaged in use this often within the period.
+const MAX_FAILURES: usize = 5;
+const PERIOD: Duration = Duration::from_secs(3600);
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Stage {
+    #[default]
+    Intact,
+    /// A checksum did not match.
+    Corrupt,
+    /// Its state differs from that of the others.
+    Diverged,
+    /// The files are moving into this directory.
+    SettingAside(String),
+    /// A new store is being filled.
+    Replacing,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Record {
+    pub cluster: Option<ClusterId>,
+    /// The peer URLs of replicas, or the names of acceptors.
+    pub members: BTreeMap<ReplicaId, String>,
+    pub stage: Stage,
+    /// When a running member found damage, in seconds since 1970.
+    failures: Vec<u64>,
+}
+
+impl Record {
+    /// The record may be as damaged as the store. It then says nothing.
+    pub fn read(data_dir: &Path) -> Record {
+        let bytes = fs::read(data_dir.join(REPAIR_RECORD)).unwrap_or_default();
+        serde_json::from_slice(&bytes).unwrap_or_default()
+    }
+
+    pub fn write(&self, data_dir: &Path) -> io::Result<()> {
+        disk::replace_json(&data_dir.join(REPAIR_RECORD), self)
+    }
+
+    pub fn note_failure(&mut self, stage: Stage) {
+        self.failures.retain(is_recent);
+        self.failures.push(now());
+        self.stage = stage;
+    }
+
+    pub fn keeps_failing(&self) -> bool {
+        self.failures.iter().filter(|at| is_recent(at)).count() >= MAX_FAILURES
+    }
+
+    /// Moves the files of the store away, or goes on with that after a crash.
+    pub fn set_aside(&mut self, data_dir: &Path) -> io::Result<PathBuf> {
+        let store = data_dir.join("store");
+        let prefix = if self.cluster.is_some() { DAMAGED } else { UNIDENTIFIED };
+        let mut free = (1..).map(|number: u64| format!("{prefix}{number}"));
+        let name = match &self.stage {
+            Stage::SettingAside(name) => name.clone(),
+            _ => free.find(|name| !store.join(name).exists()).expect("the numbers do not end"),
+        };
+        let target = store.join(&name);
+        self.stage = Stage::SettingAside(name);
+        self.write(data_dir)?;
+        disk::create_directory(&target)?;
+        for entry in fs::read_dir(&store)?.collect::<io::Result<Vec<_>>>()? {
+            if !entry.file_type()?.is_dir() {
+                fs::rename(entry.path(), target.join(entry.file_name()))?;
+            }
+        }
+        sync_directory(&target).and_then(|()| sync_directory(&store))?;
+        self.stage = Stage::Replacing;
+        self.write(data_dir).map(|()| target)
+    }
+
+    /// Deletes what was set aside of this cluster.
+    pub fn remove_set_aside(data_dir: &Path) -> io::Result<()> {
+        for entry in fs::read_dir(data_dir.join("store"))? {
+            let entry = entry?;
+            let number = entry
+                .file_name()
+                .to_str()
+                .and_then(|it| it.strip_prefix(DAMAGED)?.parse::<u64>().ok());
+            match number.map(|_| fs::remove_dir_all(entry.path())) {
+                Some(Err(error)) if error.kind() != ErrorKind::NotADirectory => return Err(error),
+                _ => {}
+            }
+        }
+        Ok(())
+    }
+}
+
+fn now() -> u64 {
+    SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_secs()
+}
+
+fn is_recent(at: &u64) -> bool {
+    now().abs_diff(*at) < PERIOD.as_secs()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_store_of_this_cluster_is_ever_deleted() {
+        let directory = tempfile::tempdir().unwrap();
+        let (data, store) = (directory.path(), directory.path().join("store"));
+        fs::create_dir(&store).unwrap();
+        let set_aside = |cluster| {
+            fs::write(store.join("manifest"), "m").unwrap();
+            Record { cluster, ..Record::default() }.set_aside(data).unwrap().join("manifest")
+        };
+        let (unknown, first, second) =
+            (set_aside(None), set_aside(ClusterId::new(1)), set_aside(ClusterId::new(1)));
+        assert!(first.exists() && second != first && !store.join("manifest").exists());
+        assert_eq!(Record::read(data).stage, Stage::Replacing);
+        Record::remove_set_aside(data).unwrap();
+        assert_eq!([unknown, first, second].map(|it| it.exists()), [true, false, false]);
+    }
+
+    #[test]
+    fn only_recent_failures_condemn_a_disk() {
+        let mut record = Record { failures: vec![1; 9], ..Record::default() };
+        for _ in 0..MAX_FAILURES {
+            assert!(!record.keeps_failing());
+            record.note_failure(Stage::Corrupt);
+        }
+        assert!(record.keeps_failing());
+    }
+}
