@@ -107,6 +107,10 @@ impl RaftLogReader<Types> for LogStore {
         end: u64,
     ) -> Result<Vec<Entry>, io::Error> {
         let mut entries = self.read(start..end).await?;
+        // A stream to a member whose log has reverted may outlast the purge of its next entry.
+        if entries.first().is_some_and(|first| first.index() != start) {
+            entries.clear();
+        }
         // On the disk, small commands take less than they are counted for in a message.
         entries.truncate(count_fitting(entries.iter(), CHUNK_BYTES));
         Ok(entries)
