@@ -1,6 +1,7 @@
 //! Disks that have no space left, or that take a write and do not answer.
 
 mod streams;
+mod transfers;
 
 use std::fs;
 use std::os::unix::fs::MetadataExt;
@@ -26,10 +27,18 @@ on_both_protocols! {
 
 /// The data of each node is on a disk of its own: one in memory, gone with its process.
 fn on_small_disks(protocol: Protocol, nodes: usize, size: &str) -> Cluster {
-    let mount = format!("mkdir -p data && mount -t tmpfs -o size={size} none data && exec \"$@\"");
     let address = own_address();
-    let file = file_at(&address, protocol, nodes);
-    Cluster::with_command(protocol, &file, address, move || {
+    of_file_on_small_disks(protocol, &file_at(&address, protocol, nodes), address, size)
+}
+
+fn of_file_on_small_disks(
+    protocol: Protocol,
+    file: &serde_json::Value,
+    address: String,
+    size: &str,
+) -> Cluster {
+    let mount = format!("mkdir -p data && mount -t tmpfs -o size={size} none data && exec \"$@\"");
+    Cluster::with_command(protocol, file, address, move || {
         let mut command = Command::new("unshare");
         command.args(["--mount", "sh", "-c", &mount, "sh"]).arg(program("gryadka"));
         command
