@@ -78,7 +78,6 @@ fn scrub(disk: &Disk) {
     let damage = disk.log().scrub(&pace).err().map(|error| error.to_string());
     if let Some(damage) = &damage {
         log::error!("a scrub has found damage: {damage}");
-        repair_if_damaged(true);
     }
     let mut scrub = latest();
     (scrub.is_running, scrub.has_found_damage, scrub.damage) = (false, damage.is_some(), damage);
@@ -94,6 +93,26 @@ pub(crate) async fn repeat(node: String, interval: Duration, disk: Disk, v3: Opt
         sleep(Duration::from_millis((period - elapsed) as u64)).await;
         if let Err(why) = start(&disk, v3.clone()).await {
             log::warn!("the periodic check was not started: {why}");
+        }
+    }
+}
+
+/// Starts a repair once a scrub has found damage and the others can do without this member, which
+/// serves until then. Each member decides in its own time slot, so that two do not go at once.
+pub(crate) async fn repair_after_scrubs(
+    rank_and_count: impl Fn() -> (usize, usize),
+    can_be_spared: impl AsyncFn() -> bool,
+) {
+    const SLOT_MS: u128 = 400;
+    loop {
+        let (rank, count) = rank_and_count();
+        let period = SLOT_MS * count.max(1) as u128;
+        let now = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_millis();
+        let elapsed = (now + SLOT_MS * rank as u128) % period;
+        sleep(Duration::from_millis((period - elapsed) as u64)).await;
+        let has_found_damage = latest().has_found_damage;
+        if has_found_damage && can_be_spared().await {
+            repair_if_damaged(true);
         }
     }
 }

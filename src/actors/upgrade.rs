@@ -92,6 +92,10 @@ impl Upgrader<'_> {
     }
 
     async fn check_members(&self, level: FeatureLevel) -> Result<(), ChangeError> {
+        if let Some(patient) = self.acceptors.and_then(|it| it.configuration().patient()) {
+            let why = format!("acceptor {} is being repaired; wait for that", patient.id);
+            return Err(Refusal::Failed(why).into());
+        }
         let checks = self.peers().into_iter().map(|peer| self.check_member(peer, level));
         join_all(checks).await.into_iter().collect()
     }

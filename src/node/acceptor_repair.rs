@@ -5,17 +5,19 @@ use super::repair::Repair;
 use super::repair_record::Stage;
 use crate::caspaxos::repair::stand_in;
 use crate::caspaxos::{Call, Epoch, Reply};
+use crate::identity::Nonce;
 use crate::raft::Remedy;
 use crate::store::{AcceptorStore, EmbeddedStore, StoreError};
 
 /// Takes the place of a damaged store, until a proposer wipes it.
-pub struct StandIn(pub Repair);
+pub struct StandIn(pub Repair, pub Nonce);
 
 impl AcceptorStore for StandIn {
     fn serve(&mut self, calls: &[Call]) -> Result<Vec<Reply>, StoreError> {
         let held = self.0.record().cluster;
-        let reply =
-            |call| stand_in(held, call).unwrap_or_else(|| self.0.apply(Remedy::SetAside, None));
+        let reply = |call| {
+            stand_in(held, self.1, call).unwrap_or_else(|| self.0.apply(Remedy::SetAside, None))
+        };
         Ok(calls.iter().map(reply).collect())
     }
 }

@@ -12,6 +12,7 @@ use super::acceptor_repair::{Followed, StandIn};
 use super::disk::NodeDisk;
 use super::error::StartError;
 use super::repair::Repair;
+use crate::actors::health_checks::repair_after_scrubs;
 use crate::actors::{
     Acceptor, AcceptorAdmin, Collector, CollectorView, ConfigurationKeeper, Countdowns, LinkTo,
     Location, Preempted, Proposer, ProposerKeyspace, ProposerView, Service, Siblings,
@@ -21,6 +22,7 @@ use crate::caspaxos::{AcceptorAddress, AcceptorId, Configuration, Settings};
 use crate::chaos::Chaos;
 use crate::config::{AcceptorPlace, AcceptorRef, Deployment, ProposerActor};
 use crate::http::{ClientState, Configurations, Metrics, Protocol};
+use crate::identity::Nonce;
 use crate::kv::Consistency;
 use crate::rpc::{
     AcceptorDestination, AcceptorLink, AcceptorRoute, CountdownClient, PeerClient, ServeAcceptor,
@@ -54,10 +56,14 @@ pub fn start_own_acceptor(
             log::error!("{error}");
             log::warn!("acceptor {acceptor} waits for a proposer with self-repair to repair it");
             disk.use_stand_in();
-            Box::new(StandIn(repair))
+            Box::new(StandIn(repair, Nonce(rand::random())))
         }
         (opened, Some(repair)) => {
             disk.opened().into_iter().for_each(|opened| repair.guard(opened));
+            if deployment.actors.proposer.is_none() {
+                // It cannot ask the other acceptors.
+                actix::spawn(repair_after_scrubs(|| (0, 1), async || true));
+            }
             Box::new(Followed::new(opened?, repair))
         }
         (opened, None) => Box::new(opened?),
@@ -140,6 +146,14 @@ pub fn start_proposer(
     actix::spawn(Collector::new(acceptors.clone(), proposer.collection, collector.clone()).run());
     if self_repair {
         actix::spawn(acceptors.clone().repair());
+    }
+    if let Some((id, _)) = links.own.filter(|_| self_repair) {
+        let (ranked, spared, own) = (acceptors.clone(), acceptors.clone(), id.clone());
+        let rank = move || {
+            let now = ranked.configuration();
+            (now.acceptors().filter(|other| **other < own).count(), now.acceptors().count())
+        };
+        actix::spawn(repair_after_scrubs(rank, async move || spared.can_spare(&id).await));
     }
     let clients = ClientState {
         service,

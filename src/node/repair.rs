@@ -47,8 +47,8 @@ impl Repair {
         let (mut record, store) = (self.record(), self.data_dir.join("store"));
         let failed =
             |why: String| OpenError::Failed { directory: store.display().to_string(), why };
-        if record.keeps_failing() && matches!(record.stage, Stage::Corrupt | Stage::Diverged) {
-            give_up("it has been damaged five times within an hour; replace the disk");
+        if record.keeps_failing() {
+            give_up("it has been damaged again and again within an hour; replace the disk");
         }
         let checked = match record.stage {
             Stage::Intact | Stage::Replacing => return Ok(()),
@@ -107,10 +107,9 @@ impl Repair {
 
     /// Records the cluster and its members. After a repair, deletes what was set aside.
     pub fn settle(&self, (cluster, members): (Option<ClusterId>, Members), is_repaired: bool) {
-        let is_same_cluster = self.record().cluster == cluster;
         if is_repaired
-            && is_same_cluster
-            && let Err(error) = Record::remove_set_aside(&self.data_dir)
+            && let Some(cluster) = cluster
+            && let Err(error) = Record::remove_set_aside(&self.data_dir, cluster)
         {
             log::warn!("the store that was set aside cannot be deleted: {error}");
         }
@@ -118,6 +117,7 @@ impl Repair {
             (record.cluster, record.members) = (cluster, members);
             if record.stage == Stage::Replacing {
                 record.stage = Stage::Intact;
+                record.attempts.clear();
             }
         });
         if is_repaired {

@@ -15,12 +15,14 @@ use crate::store::sync_directory;
 
 /// The name of the record in the data directory. It exists once the member has joined.
 pub const REPAIR_RECORD: &str = "repair.json";
-/// Holds a store of this cluster, until the repair is done.
+/// With a cluster's ID, it holds a store of that cluster until the repair is done.
 const DAMAGED: &str = "damaged-";
 /// Holds a store whose cluster is not known. It is never deleted.
 const UNIDENTIFIED: &str = "unidentified-";
 /// A disk is given up if it has been found damaged in use this often within the period.
-const MAX_FAILURES: usize = 5;
+const MAX_FAILURES: usize = 10;
+/// The same for stores that were set aside without a repair that ended.
+const MAX_ATTEMPTS: usize = 5;
 const PERIOD: Duration = Duration::from_secs(3600);
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -45,6 +47,8 @@ pub struct Record {
     pub stage: Stage,
     /// When a running member found damage, in seconds since 1970.
     failures: Vec<u64>,
+    /// When stores were set aside since the last repair ended.
+    pub attempts: Vec<u64>,
 }
 
 impl Record {
@@ -65,13 +69,16 @@ impl Record {
     }
 
     pub fn keeps_failing(&self) -> bool {
-        self.failures.iter().filter(|at| is_recent(at)).count() >= MAX_FAILURES
+        let recent = |times: &[u64]| times.iter().filter(|at| is_recent(at)).count();
+        recent(&self.failures) >= MAX_FAILURES
+            && matches!(self.stage, Stage::Corrupt | Stage::Diverged)
+            || recent(&self.attempts) >= MAX_ATTEMPTS
     }
 
     /// Moves the files of the store away, or goes on with that after a crash.
     pub fn set_aside(&mut self, data_dir: &Path) -> io::Result<PathBuf> {
         let store = data_dir.join("store");
-        let prefix = if self.cluster.is_some() { DAMAGED } else { UNIDENTIFIED };
+        let prefix = self.cluster.map_or(UNIDENTIFIED.into(), |it| format!("{DAMAGED}{it}-"));
         let mut free = (1..).map(|number: u64| format!("{prefix}{number}"));
         let name = match &self.stage {
             Stage::SettingAside(name) => name.clone(),
@@ -88,17 +95,20 @@ impl Record {
         }
         sync_directory(&target).and_then(|()| sync_directory(&store))?;
         self.stage = Stage::Replacing;
+        self.attempts.retain(is_recent);
+        self.attempts.push(now());
         self.write(data_dir).map(|()| target)
     }
 
-    /// Deletes what was set aside of this cluster.
-    pub fn remove_set_aside(data_dir: &Path) -> io::Result<()> {
+    /// Deletes what was set aside of a cluster.
+    pub fn remove_set_aside(data_dir: &Path, cluster: ClusterId) -> io::Result<()> {
+        let prefix = format!("{DAMAGED}{cluster}-");
         for entry in fs::read_dir(data_dir.join("store"))? {
             let entry = entry?;
             let number = entry
                 .file_name()
                 .to_str()
-                .and_then(|it| it.strip_prefix(DAMAGED)?.parse::<u64>().ok());
+                .and_then(|it| it.strip_prefix(&prefix)?.parse::<u64>().ok());
             match number.map(|_| fs::remove_dir_all(entry.path())) {
                 Some(Err(error)) if error.kind() != ErrorKind::NotADirectory => return Err(error),
                 _ => {}
@@ -133,8 +143,21 @@ mod tests {
             (set_aside(None), set_aside(ClusterId::new(1)), set_aside(ClusterId::new(1)));
         assert!(first.exists() && second != first && !store.join("manifest").exists());
         assert_eq!(Record::read(data).stage, Stage::Replacing);
-        Record::remove_set_aside(data).unwrap();
+        let foreign = set_aside(ClusterId::new(2));
+        Record::remove_set_aside(data, ClusterId::new(1).unwrap()).unwrap();
+        assert!(foreign.exists());
         assert_eq!([unknown, first, second].map(|it| it.exists()), [true, false, false]);
+    }
+
+    #[test]
+    fn repairs_that_never_end_condemn_a_disk() {
+        let (directory, mut record) = (tempfile::tempdir().unwrap(), Record::default());
+        fs::create_dir(directory.path().join("store")).unwrap();
+        for _ in 0..MAX_ATTEMPTS {
+            assert!(!Record::read(directory.path()).keeps_failing());
+            record.set_aside(directory.path()).unwrap();
+        }
+        assert!(Record::read(directory.path()).keeps_failing());
     }
 
     #[test]

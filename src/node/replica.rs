@@ -11,6 +11,7 @@ use super::directories::snapshot_dir;
 use super::disk::NodeDisk;
 use super::error::StartError;
 use super::repair::Repair;
+use crate::actors::health_checks::repair_after_scrubs;
 use crate::actors::{self, Feed, ReplicaKeyspace, Service, V3Feed, start_replica_storage};
 use crate::chaos::Chaos;
 use crate::config::{Deployment, EtcdOptions, NodeOptions, RaftActor, ReadDefault};
@@ -107,6 +108,13 @@ pub async fn start_replica(
     let replica = started.await.map_err(|error| StartError::Replica { id, error })?;
     if let Some(repair) = repair.clone() {
         actix::spawn(repair.follow(id, replica.clone(), cluster.clone()));
+        let (ranked, spared) = (replica.clone(), replica.clone());
+        let rank = move || {
+            let members = ranked.state().members();
+            let ids = || members.membership.nodes().map(|(id, _)| *id);
+            (ids().filter(|other| *other < id).count(), ids().count())
+        };
+        actix::spawn(repair_after_scrubs(rank, async move || spared.can_be_spared().await));
     }
     let view = actors::Replica(replica.clone());
     let (address, raft) = view.clone().start_with_handle();

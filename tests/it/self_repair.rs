@@ -40,6 +40,11 @@ fn corrupt(data: &Path) {
     fs::File::options().write(true).open(oldest).unwrap().write_all_at(b"\xff\xfe", 45).unwrap();
 }
 
+fn has_set_aside(cluster: &Cluster, node: usize) -> bool {
+    let entries = fs::read_dir(data(cluster, node).join("store")).into_iter().flatten().flatten();
+    entries.into_iter().any(|entry| entry.path().is_dir())
+}
+
 fn replace(from: &Path, to: &Path) {
     let _ = fs::remove_dir_all(to);
     assert!(Command::new("cp").arg("-a").args([from, to]).status().unwrap().success());
@@ -125,8 +130,7 @@ fn heals(
             let damaged = Instant::now();
             wait_until("it is repaired", || repairs(&cluster) > before);
             times.push(damaged.elapsed());
-            let set_aside = data(&cluster, node).join("store/damaged-1");
-            wait_until("the damaged store is deleted", || !set_aside.exists());
+            wait_until("the damaged store is deleted", || !has_set_aside(&cluster, node));
             load.expect_service(&cluster, &[0, 1, 2]);
             let gaps = [1, 2].map(|other| load.gap((node + other) % 3, round_began));
             others_gap = gaps.into_iter().fold(others_gap, Duration::max);
@@ -251,8 +255,22 @@ fn damaged_acceptors_wait_and_change_nothing_while_no_majority_is_intact() {
     wait_until("it says why they wait", || repair().contains("waits for a quorum"));
     let status = ctl(&cluster, "status");
     assert!(String::from_utf8_lossy(&status.stdout).contains("repair"), "{status:?}");
-    assert!((1..3).all(|node| !data(&cluster, node).join("store/damaged-1").exists()));
+    assert!((1..3).all(|node| !has_set_aside(&cluster, node)));
 }
+
+fn latent_damage_on_a_majority_is_repaired_in_turn(protocol: Protocol) {
+    crate::support::deadlines::lengthen();
+    let cluster = start(protocol, true);
+    crate::support::write(&format!("{}/k", cluster.url(0)), b"v");
+    wait_for_records(&cluster);
+    (1..3).for_each(|node| corrupt(&data(&cluster, node)));
+    assert_eq!(ctl(&cluster, "scrub").status.code(), Some(1));
+    let is_repaired = |node| cluster.log(node).contains("the store is repaired");
+    wait_until("both are repaired", || (1..3).all(is_repaired));
+    wait_until("the key is there", || get(&format!("{}/k", cluster.url(1))).body == b"v");
+}
+
+on_both_protocols! { latent_damage_on_a_majority_is_repaired_in_turn }
 
 /// Removes a key from a member's state, with valid checksums.
 fn diverge(cluster: &mut Cluster, node: usize, key: &str) {
@@ -291,7 +309,7 @@ fn a_state_that_differs_is_repaired_and_without_a_majority_raises_the_alarm() {
         !ctl(&cluster, "scrub").status.success()
             && cluster.log(0).contains("raised the CORRUPT alarm")
     });
-    assert!((0..3).all(|node| !data(&cluster, node).join("store/damaged-1").exists()));
+    assert!((0..3).all(|node| !has_set_aside(&cluster, node)));
 }
 
 #[test]

@@ -20,10 +20,10 @@ use serde::{Deserialize, Serialize};
 
 use super::planted::{Planted, is_planted};
 use super::{
-    AcceptorAddress, AcceptorId, AcceptorStatus, Configuration, ConfigurationStep, Quorum, Reply,
-    Request,
+    AcceptorAddress, AcceptorId, AcceptorStatus, Call, Configuration, ConfigurationStep, Quorum,
+    Reply, Request,
 };
-use identity::ClusterId;
+use identity::{ClusterId, Nonce};
 use kv::{Command, Compare};
 
 /// The entry of [`Configuration::addresses`] that holds the [`Patient`].
@@ -186,10 +186,16 @@ pub fn rewrite() -> Command {
 ///
 /// It claims a register, so nobody bootstraps a cluster with it or admits it before a wipe.
 /// `held` is the cluster of that store, if that is known.
-pub fn stand_in(held: Option<ClusterId>, call: &super::Call) -> Option<Reply> {
+pub fn stand_in(held: Option<ClusterId>, nonce: Nonce, call: &Call) -> Option<Reply> {
     match (&call.request, held) {
         (Request::Status, _) => {
-            Some(Reply::Status(AcceptorStatus { registers: 1, ..AcceptorStatus::default() }))
+            let cluster = held.filter(|held| call.cluster.is_some_and(|it| it != *held));
+            Some(Reply::Status(AcceptorStatus {
+                cluster,
+                nonce,
+                registers: 1,
+                ..AcceptorStatus::default()
+            }))
         }
         (_, Some(held)) if call.cluster != Some(held) => Some(Reply::OtherCluster { held }),
         (request, _) if request.is_wipe() && call.cluster.is_some() => None,

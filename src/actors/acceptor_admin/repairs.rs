@@ -10,13 +10,13 @@ use tokio::time::sleep;
 
 use super::AcceptorAdmin;
 use crate::caspaxos::repair::{Next, Repairer, Statuses};
-use crate::caspaxos::{Configuration, ConfigurationStep, Epoch};
+use crate::caspaxos::{AcceptorId, Configuration, ConfigurationStep, Epoch};
 use crate::rpc::RepeatedWarning;
 
 const POLL: Duration = Duration::from_millis(500);
 /// How long another proposer may take for a step, and for each key of a rescan.
-const PATIENCE: Duration = Duration::from_secs(3);
-const PATIENCE_PER_KEY: Duration = Duration::from_millis(1);
+const PATIENCE: Duration = Duration::from_secs(2);
+const PATIENCE_PER_KEY: Duration = Duration::from_micros(250);
 
 impl AcceptorAdmin {
     /// Repairs acceptors for as long as the node runs.
@@ -38,9 +38,11 @@ impl AcceptorAdmin {
             let fetched = now.patient().and_then(|it| Some(statuses.get(&it.id)?.registers));
             let next = repairer.next(cluster, &now, statuses);
             self.view.store_problems.set_repair(describe(&now, &next, fetched, keys));
+            let rescanned =
+                if matches!(&next, Next::Step(it) if it.is_rescanned) { keys } else { 0 };
             let is_its_turn = now.patient().is_none()
                 || own == now.epoch
-                || seen.1.elapsed() > PATIENCE + PATIENCE_PER_KEY.mul_f64(keys as f64);
+                || seen.1.elapsed() > PATIENCE + PATIENCE_PER_KEY.mul_f64(rescanned as f64);
             let done = match next {
                 Next::Wait(why) => Err(why),
                 Next::Step(step) if is_its_turn => {
@@ -57,6 +59,15 @@ impl AcceptorAdmin {
                 warning.say(&format_args!("self-repair: {why}"));
             }
         }
+    }
+
+    /// Whether the others are a quorum without an acceptor, and none is being repaired.
+    pub(crate) async fn can_spare(&self, id: &AcceptorId) -> bool {
+        let (now, ours) = (self.configuration(), self.view.cluster().get());
+        let mut others = self.survey(&now).await;
+        others.retain(|other, it| other != id && it.cluster == ours && it.is_confirmed);
+        let others = Vec::from_iter(others.into_keys());
+        now.patient().is_none() && now.prepare.is_met_by(&others) && now.accept.is_met_by(&others)
     }
 
     /// What this node knows of a repair, for `/debug`.

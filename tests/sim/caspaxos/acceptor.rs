@@ -219,7 +219,9 @@ impl SimAcceptor {
     /// Serves calls at once. An error is a broken invariant.
     pub fn serve(&mut self, calls: &[Call]) -> Result<Vec<Reply>, String> {
         if self.is_corrupt {
-            let replies = Vec::from_iter(calls.iter().map(|call| stand_in(None, call)));
+            let replies = Vec::from_iter(
+                calls.iter().map(|call| stand_in(None, self.stored.membership.nonce, call)),
+            );
             self.is_corrupt = !replies.contains(&None);
             return Ok(replies.into_iter().map(|it| it.unwrap_or(Reply::NotAMember)).collect());
         }

@@ -103,7 +103,8 @@ pub struct Report {
     pub(crate) term: u64,
     pub(crate) last: Option<Position>,
     pub(crate) applied: Option<Position>,
-    /// The last entry of each recent term in its log, oldest first.
+    /// The last entry of each recent term in its log, oldest first. The first is the oldest entry
+    /// that it can tell of.
     pub(crate) term_ends: Vec<Position>,
     pub(crate) roster: Roster,
     /// The count of the caller's generation, as far as it knows.
@@ -115,13 +116,12 @@ pub struct Report {
 }
 
 impl Report {
-    /// Whether its log has this entry, as far as it reaches back.
+    /// Whether its log has this entry. What is older than its log is believed unless it is stale:
+    /// a store that was rolled back and is ahead nevertheless has a history of its own.
     fn may_hold(&self, (term, index): Position) -> bool {
-        match self.term_ends.iter().position(|end| index <= end.1) {
-            Some(0) => term <= self.term_ends[0].0,
-            Some(at) => term == self.term_ends[at].0,
-            None => false,
-        }
+        let Some(end) = self.term_ends.iter().find(|end| index <= end.1) else { return false };
+        let is_purged = index < self.term_ends[0].1;
+        term == end.0 || (is_purged && term < end.0 && self.doubt != Some(Doubt::Stale))
     }
 }
 
@@ -150,7 +150,8 @@ pub fn resumption(me: ReplicaId, roster: &Roster, reports: &Reports) -> Result<R
     let (own, all) = (&reports[&me], Vec::from_iter(voters.iter().filter_map(report)));
     let is_kept = |it: &Report| matches!(it.doubt, None | Some(Doubt::Torn));
     let term = all.iter().map(|it| it.term).max().unwrap_or(0);
-    let fullest = all.iter().max_by_key(|it| it.last).unwrap_or(&own);
+    let whole = all.iter().filter(|it| it.doubt != Some(Doubt::Emptied));
+    let fullest = whole.max_by_key(|it| it.last).unwrap_or(&own);
     let kept_floor = all.iter().filter(|it| is_kept(it)).map(|it| it.last).max().flatten();
     let any = |doubt| all.iter().any(|it| it.doubt == Some(doubt));
     // What a torn tail held may be left only in a store that is stale or damaged.
@@ -264,6 +265,13 @@ mod tests {
         assert!(changed(|it| it.has_served = true).unwrap_err().contains("restart all"));
         let forked =
             |it: &mut Report| (it.last, it.term_ends) = (Some((2, 9)), vec![(1, 1), (2, 9)]);
+        let purged =
+            |it: &mut Report| (it.last, it.term_ends) = (Some((2, 9)), vec![(2, 5), (2, 9)]);
+        assert!(changed(purged).is_ok());
+        let stale = |it: &mut Report| {
+            (it.doubt, it.last, it.term_ends) = (Some(Stale), Some((2, 9)), vec![(2, 5), (2, 9)]);
+        };
+        assert!(changed(stale).unwrap_err().contains("one history"));
         assert!(changed(forked).unwrap_err().contains("one history"));
         assert!(changed(|it| (it.has_served, it.resumed_with) = (true, [1].into())).is_ok());
     }

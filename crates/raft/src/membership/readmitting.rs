@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use futures::future::LocalBoxFuture;
 use openraft::{EntryPayload, RaftState};
 use tokio::time::{Instant, timeout_at};
 
@@ -30,6 +31,18 @@ impl Replica {
     pub fn has_repair_level(&self) -> bool {
         let stamp = self.state.disk().feature_level().unwrap_or_default();
         stamp.max(self.state.feature_level()) >= REPAIR_LEVEL
+    }
+
+    /// Whether the others are a quorum without this member, and none is being repaired.
+    #[doc(hidden)]
+    pub fn can_be_spared(&self) -> LocalBoxFuture<'_, bool> {
+        Box::pin(async move {
+            let Some(cluster) = self.peers.cluster().get() else { return false };
+            let (roster, mut reports) = self.gather_reports(cluster).await;
+            reports.remove(&self.settings.id);
+            reports.values().all(|it| it.doubt.is_none())
+                && roster.is_quorum(|id| reports.get(id).is_some_and(|it| it.takes_part))
+        })
     }
 
     /// What this replica tells a member.
@@ -200,6 +213,9 @@ fn term_ends(state: &RaftState<Types>) -> Vec<Position> {
                 None => high = middle,
             }
         }
+    }
+    if next.is_none() {
+        ends.push(ids.purged().copied().or(ids.get(0)).map(position_of).unwrap_or_default());
     }
     ends.reverse();
     ends

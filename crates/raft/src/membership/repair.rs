@@ -42,6 +42,7 @@
 //! most complete log has all that they have applied. That is a cluster that has come back from
 //! copies. It loses what no copy has.
 
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use futures::future::join_all;
@@ -113,6 +114,7 @@ impl Replica {
             return self.peers.end(End::Refused(why));
         }
         self.peers.set_confirmed(false);
+        self.has_caught_up.store(false, Ordering::Relaxed);
         let mut fence = lock(&self.fence);
         (fence.doubt, fence.floor, fence.why_stale) = (Some(Doubt::Stale), None, why);
     }
