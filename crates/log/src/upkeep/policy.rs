@@ -5,7 +5,7 @@
 //! System*). Deletes can only be dropped from the oldest segment, which therefore gets every
 //! second turn once deletes files pile up.
 //!
-//! Under load, garbage may reach about half the live data. While the log rests, or on request, it is
+//! Under load, garbage may reach half the live data. While the log rests, or on request, it is
 //! cleaned *thoroughly*: every segment goes of which an eighth is garbage.
 
 use crate::segment_index::Sizes;
@@ -137,11 +137,11 @@ impl Census {
         self.sealed.len() as u64 * self.segment_bytes + self.deletes_bytes
     }
 
-    /// Garbage and index files together may take 9/16 as much as the live data, or as much in a
+    /// Garbage and index files together may take half as much as the live data, or as much in a
     /// small log. Garbage always gets most of that, or tiny values would be cleaned all the time.
     fn tolerated_bytes(&self) -> u64 {
         let allowed = match self.is_upgraded {
-            true => (self.live_bytes / 16 * 9).max(self.live_bytes.min(2 * self.segment_bytes)),
+            true => (self.live_bytes / 2).max(self.live_bytes.min(2 * self.segment_bytes)),
             // Cold data is copied too.
             false => self.live_bytes,
         };
