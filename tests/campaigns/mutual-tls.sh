@@ -1,0 +1,19 @@
+#!/usr/bin/env bash
+# rates of gryadka-etcd and etcd with an ordinary gRPC client, and mutual TLS on every connection
+#
+#   bin/campaign mutual-tls
+#
+# Both run as three members with the same flags. examples/v3_load.rs loads the leader for 3 s a
+# run, in five alternating rounds. V3_LOAD names that program instead of building it.
+set -euo pipefail
+# shellcheck source=tests/campaigns/lib/run.sh
+source "$(dirname "${BASH_SOURCE[0]}")/lib/run.sh"
+
+help_if_asked "$@"
+fetch_etcd_35
+install_packages openssl:openssl
+if [[ -z ${V3_LOAD:-} ]]; then
+  cargo build --release --example v3_load --manifest-path "$root/Cargo.toml"
+  V3_LOAD=$root/target/release/examples/v3_load
+fi
+run_isolated mutual_tls.py "$(absolute "$V3_LOAD")"
