@@ -90,14 +90,15 @@ impl Reader {
         let (mut scan, mut heads) = (query.index.scan(span, start), Heads::new(end, max_bytes));
         let (mut rows, mut page) = (history(query.rows, start.min(end)..end), new_page());
         loop {
+            // The rows go first, because most watchers are only a few changes behind.
+            if page.add_rows(&mut rows, query.index, span)? {
+                return Ok(page.found);
+            }
             scan.visit_chunk(|key, versions| heads.add(key, versions, start));
             require(heads.bytes <= query.budget_bytes, over_budget())?;
             if scan.is_done() {
                 let found = heads.merge(query.index, new_page())?;
                 return Ok(Found { was_costly: page.found.was_costly, ..found });
-            }
-            if page.add_rows(&mut rows, query.index, span)? {
-                return Ok(page.found);
             }
             page.found.was_costly = true;
         }
