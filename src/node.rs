@@ -227,9 +227,15 @@ impl Node {
         let v3 = services.iter().find_map(Service::v3);
         if let Some(disk) = disk.opened() {
             // A mismatch stops all writes unless the member is repaired, so it is not the default.
-            let compares = v3.clone().filter(|_| repair.is_some() || etcd.scrub_interval.is_some());
+            let compares = repair.is_some() || etcd.scrub_interval.is_some();
             let interval = etcd.scrub_interval.unwrap_or(health_checks::DAILY);
-            actix::spawn(health_checks::repeat(deployment.node.clone(), interval, disk, compares));
+            actix::spawn(health_checks::repeat(
+                deployment.node.clone(),
+                interval,
+                disk,
+                v3.clone(),
+                compares,
+            ));
         }
         if let Some(v3) = v3 {
             actix::spawn(health_checks::raise_alarms(v3.clone()));

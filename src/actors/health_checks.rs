@@ -44,17 +44,33 @@ fn latest() -> MutexGuard<'static, Scrub> {
     SCRUB.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Starts a scrub unless one is running, and on a leader a comparison. Returns the index of that.
-pub(crate) async fn start(disk: &Disk, v3: Option<V3>) -> Result<Option<u64>, String> {
-    if !std::mem::replace(&mut latest().is_running, true) {
-        let disk = disk.clone();
-        let thread = std::thread::Builder::new().name("scrub".into()).spawn(move || scrub(&disk));
-        thread.inspect_err(|_| latest().is_running = false).map_err(|error| error.to_string())?;
-    }
-    compare(v3).await
+/// Whether a scrub has found damage, or may be about to.
+pub(crate) fn is_suspect() -> bool {
+    let scrub = latest();
+    scrub.is_running || scrub.has_found_damage
 }
 
-async fn compare(v3: Option<V3>) -> Result<Option<u64>, String> {
+/// Starts a scrub unless one is running.
+pub(crate) fn start(disk: &Disk, v3: Option<V3>) -> Result<(), String> {
+    if !std::mem::replace(&mut latest().is_running, true) {
+        let tell = move || {
+            let scrub = latest();
+            v3.iter()
+                .for_each(|it| it.replica().note_scrub(scrub.is_running, scrub.has_found_damage));
+        };
+        let disk = disk.clone();
+        let thread = std::thread::Builder::new().name("scrub".into()).spawn(move || {
+            tell();
+            scrub(&disk);
+            tell();
+        });
+        thread.inspect_err(|_| latest().is_running = false).map_err(|error| error.to_string())?;
+    }
+    Ok(())
+}
+
+/// On a leader, starts a comparison and returns its index.
+pub(crate) async fn compare(v3: Option<V3>) -> Result<Option<u64>, String> {
     let can_compare =
         |v3: &V3| v3.replica().leader() == Some(v3.member_id()) && v3.replica().has_repair_level();
     let Some(v3) = v3.filter(can_compare) else { return Ok(None) };
@@ -85,13 +101,26 @@ fn scrub(disk: &Disk) {
 }
 
 /// Checks once in each interval, at a time that depends on the node's name and not on its start.
-pub(crate) async fn repeat(node: String, interval: Duration, disk: Disk, v3: Option<V3>) {
+pub(crate) async fn repeat(
+    node: String,
+    interval: Duration,
+    disk: Disk,
+    v3: Option<V3>,
+    compares: bool,
+) {
     let period = interval.as_millis().max(1);
     loop {
         let now = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_millis();
         let elapsed = (now + u128::from(xxh3_64(node.as_bytes()))) % period;
         sleep(Duration::from_millis((period - elapsed) as u64)).await;
-        if let Err(why) = start(&disk, v3.clone()).await {
+        let checked = async {
+            start(&disk, v3.clone())?;
+            while latest().is_running {
+                sleep(POLL).await;
+            }
+            compare(v3.clone().filter(|_| compares)).await
+        };
+        if let Err(why) = checked.await {
             log::warn!("the periodic check was not started: {why}");
         }
     }
@@ -104,14 +133,17 @@ pub(crate) async fn repair_after_scrubs(
     can_be_spared: impl AsyncFn() -> bool,
 ) {
     const SLOT_MS: u128 = 400;
+    let mut is_found = false;
     loop {
         let (rank, count) = rank_and_count();
         let period = SLOT_MS * count.max(1) as u128;
         let now = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_millis();
         let elapsed = (now + SLOT_MS * rank as u128) % period;
         sleep(Duration::from_millis((period - elapsed) as u64)).await;
-        let has_found_damage = latest().has_found_damage;
-        if has_found_damage && can_be_spared().await {
+        // By the second turn, scrubs that were started together are known to the others.
+        let was_found = std::mem::replace(&mut is_found, latest().has_found_damage);
+        let began = Instant::now();
+        if was_found && is_found && can_be_spared().await && began.elapsed().as_millis() < SLOT_MS {
             repair_if_damaged(true);
         }
     }

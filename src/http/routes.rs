@@ -257,6 +257,7 @@ fn with_v2_admin(scope: actix_web::Scope) -> actix_web::Scope {
                 .route(web::get().to(super::admin::scrub::show))
                 .default_service(otherwise("GET, POST", JSON)),
         )
+        .service(writable("/admin/compare", super::admin::scrub::compare))
         .service(readable("/admin/backup", backup::in_any_format))
         .service(
             writable("/admin/restore", restore::step)

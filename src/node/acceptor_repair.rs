@@ -3,7 +3,8 @@
 
 use super::repair::Repair;
 use super::repair_record::Stage;
-use crate::caspaxos::repair::stand_in;
+use crate::actors::health_checks::is_suspect;
+use crate::caspaxos::repair::{SUSPECT, stand_in};
 use crate::caspaxos::{Call, Epoch, Reply};
 use crate::identity::Nonce;
 use crate::raft::Remedy;
@@ -57,7 +58,16 @@ impl Followed {
 
 impl AcceptorStore for Followed {
     fn serve(&mut self, calls: &[Call]) -> Result<Vec<Reply>, StoreError> {
-        self.store.serve(calls).inspect(|_| _ = self.record())
+        let mut replies = self.store.serve(calls)?;
+        self.record();
+        for reply in &mut replies {
+            if let Reply::Status(status) = reply
+                && is_suspect()
+            {
+                status.known.insert(SUSPECT.into(), Default::default());
+            }
+        }
+        Ok(replies)
     }
 
     fn why_full(&self) -> String {

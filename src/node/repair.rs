@@ -10,7 +10,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 use std::{env, io};
 
-use super::repair_record::{Record, Stage};
+use super::repair_record::{Record, Stage, store_id};
 use crate::actors::damage;
 use crate::identity::{ClusterId, OwnCluster, ReplicaId};
 use crate::raft::{Doubt, Remedy, Replica};
@@ -48,7 +48,9 @@ impl Repair {
         let failed =
             |why: String| OpenError::Failed { directory: store.display().to_string(), why };
         if record.keeps_failing() {
-            give_up("it has been damaged again and again within an hour; replace the disk");
+            give_up(
+                "it has been damaged again and again within an hour; replace the disk, or delete repair.json to try again",
+            );
         }
         let checked = match record.stage {
             Stage::Intact | Stage::Replacing => return Ok(()),
@@ -58,7 +60,7 @@ impl Repair {
                 .map(|_| record.stage = Stage::Intact),
             Stage::Diverged => Err(failed("its state differs from that of the others".into())),
             Stage::SettingAside(_) => {
-                or_give_up(record.set_aside(&self.data_dir));
+                or_give_up(record.set_aside(&self.data_dir, None));
                 Ok(())
             }
         };
@@ -115,6 +117,7 @@ impl Repair {
         }
         self.change(|record| {
             (record.cluster, record.members) = (cluster, members);
+            record.store_id = store_id(&self.data_dir);
             if record.stage == Stage::Replacing {
                 record.stage = Stage::Intact;
                 record.attempts.clear();
@@ -129,9 +132,7 @@ impl Repair {
     pub fn apply(&self, remedy: Remedy, cluster: Option<ClusterId>) -> ! {
         self.restart(|record| match remedy {
             Remedy::SetAside => {
-                // A stale store tells its cluster itself.
-                record.cluster = cluster.or(record.cluster);
-                let target = or_give_up(record.set_aside(&self.data_dir));
+                let target = or_give_up(record.set_aside(&self.data_dir, cluster));
                 log::warn!(
                     "a quorum of the others is intact; the store is now in {}",
                     target.display()

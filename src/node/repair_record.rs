@@ -45,6 +45,8 @@ pub struct Record {
     /// The peer URLs of replicas, or the names of acceptors.
     pub members: BTreeMap<ReplicaId, String>,
     pub stage: Stage,
+    /// What tells that cluster's store from others: see [`store_id`].
+    pub store_id: Option<u64>,
     /// When a running member found damage, in seconds since 1970.
     failures: Vec<u64>,
     /// When stores were set aside since the last repair ended.
@@ -72,13 +74,21 @@ impl Record {
         let recent = |times: &[u64]| times.iter().filter(|at| is_recent(at)).count();
         recent(&self.failures) >= MAX_FAILURES
             && matches!(self.stage, Stage::Corrupt | Stage::Diverged)
-            || recent(&self.attempts) >= MAX_ATTEMPTS
+            || recent(&self.attempts) > MAX_ATTEMPTS
     }
 
     /// Moves the files of the store away, or goes on with that after a crash.
-    pub fn set_aside(&mut self, data_dir: &Path) -> io::Result<PathBuf> {
+    /// `cluster` is that which the store has told itself.
+    pub fn set_aside(
+        &mut self,
+        data_dir: &Path,
+        cluster: Option<ClusterId>,
+    ) -> io::Result<PathBuf> {
         let store = data_dir.join("store");
-        let prefix = self.cluster.map_or(UNIDENTIFIED.into(), |it| format!("{DAMAGED}{it}-"));
+        let is_recorded = self.store_id.is_some() && self.store_id == store_id(data_dir);
+        let owner = cluster.or(self.cluster.filter(|_| is_recorded));
+        self.cluster = cluster.or(self.cluster);
+        let prefix = owner.map_or(UNIDENTIFIED.into(), |it| format!("{DAMAGED}{it}-"));
         let mut free = (1..).map(|number: u64| format!("{prefix}{number}"));
         let name = match &self.stage {
             Stage::SettingAside(name) => name.clone(),
@@ -118,6 +128,12 @@ impl Record {
     }
 }
 
+/// The ID of the store's log, from its manifest. The rest of the store may be unreadable.
+pub fn store_id(data_dir: &Path) -> Option<u64> {
+    let manifest = fs::read(data_dir.join("store/manifest")).ok()?;
+    Some(u64::from_le_bytes(*manifest.get(8..)?.first_chunk()?))
+}
+
 fn now() -> u64 {
     SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_secs()
 }
@@ -137,7 +153,7 @@ mod tests {
         fs::create_dir(&store).unwrap();
         let set_aside = |cluster| {
             fs::write(store.join("manifest"), "m").unwrap();
-            Record { cluster, ..Record::default() }.set_aside(data).unwrap().join("manifest")
+            Record::default().set_aside(data, cluster).unwrap().join("manifest")
         };
         let (unknown, first, second) =
             (set_aside(None), set_aside(ClusterId::new(1)), set_aside(ClusterId::new(1)));
@@ -146,6 +162,10 @@ mod tests {
         let foreign = set_aside(ClusterId::new(2));
         Record::remove_set_aside(data, ClusterId::new(1).unwrap()).unwrap();
         assert!(foreign.exists());
+        fs::write(store.join("manifest"), [1; 16]).unwrap();
+        let mut record =
+            Record { cluster: ClusterId::new(1), store_id: Some(7), ..Record::default() };
+        assert!(record.set_aside(data, None).unwrap().ends_with("unidentified-2"));
         assert_eq!([unknown, first, second].map(|it| it.exists()), [true, false, false]);
     }
 
@@ -153,9 +173,9 @@ mod tests {
     fn repairs_that_never_end_condemn_a_disk() {
         let (directory, mut record) = (tempfile::tempdir().unwrap(), Record::default());
         fs::create_dir(directory.path().join("store")).unwrap();
-        for _ in 0..MAX_ATTEMPTS {
+        for _ in 0..=MAX_ATTEMPTS {
             assert!(!Record::read(directory.path()).keeps_failing());
-            record.set_aside(directory.path()).unwrap();
+            record.set_aside(directory.path(), None).unwrap();
         }
         assert!(Record::read(directory.path()).keeps_failing());
     }

@@ -258,19 +258,39 @@ fn damaged_acceptors_wait_and_change_nothing_while_no_majority_is_intact() {
     assert!((1..3).all(|node| !has_set_aside(&cluster, node)));
 }
 
-fn latent_damage_on_a_majority_is_repaired_in_turn(protocol: Protocol) {
+#[test]
+fn latent_damage_on_both_followers_is_repaired_in_turn() {
+    let protocol = Protocol::Raft;
     crate::support::deadlines::lengthen();
-    let cluster = start(protocol, true);
+    let address = own_address();
+    let mut file = file_at(&address, protocol, 3);
+    file["self_repair"] = true.into();
+    // The leader must stay the same.
+    file["raft"] = serde_json::json!({ "election_ms": { "min": 3000, "max": 4000 } });
+    let cluster = Cluster::of_file(protocol, &file, address);
+    crate::support::write(&format!("{}/k", cluster.url(0)), b"v");
+    wait_for_records(&cluster);
+    let spared = cluster.leader().unwrap_or(0);
+    let damaged = [1, 2].map(|other| (spared + other) % 3);
+    damaged.iter().for_each(|node| corrupt(&data(&cluster, *node)));
+    assert_eq!(ctl(&cluster, "scrub").status.code(), Some(1));
+    let is_repaired = |node| cluster.log(node).contains("the store is repaired");
+    wait_until("both are repaired", || damaged.into_iter().all(is_repaired));
+    wait_until("the key is there", || get(&format!("{}/k", cluster.url(1))).body == b"v");
+}
+
+#[test]
+fn acceptors_with_latent_damage_serve_while_they_are_needed() {
+    let cluster = start(Protocol::Caspaxos, true);
     crate::support::write(&format!("{}/k", cluster.url(0)), b"v");
     wait_for_records(&cluster);
     (1..3).for_each(|node| corrupt(&data(&cluster, node)));
     assert_eq!(ctl(&cluster, "scrub").status.code(), Some(1));
-    let is_repaired = |node| cluster.log(node).contains("the store is repaired");
-    wait_until("both are repaired", || (1..3).all(is_repaired));
-    wait_until("the key is there", || get(&format!("{}/k", cluster.url(1))).body == b"v");
+    // Three turns of each.
+    std::thread::sleep(Duration::from_secs(4));
+    assert!((1..3).all(|node| !cluster.log(node).contains("starting again")));
+    crate::support::write(&format!("{}/k", cluster.url(1)), b"w");
 }
-
-on_both_protocols! { latent_damage_on_a_majority_is_repaired_in_turn }
 
 /// Removes a key from a member's state, with valid checksums.
 fn diverge(cluster: &mut Cluster, node: usize, key: &str) {

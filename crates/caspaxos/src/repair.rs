@@ -29,6 +29,9 @@ use kv::{Command, Compare};
 /// The entry of [`Configuration::addresses`] that holds the [`Patient`].
 const ENTRY: &str = "#repair";
 
+/// In [`AcceptorStatus::known`], it says that a scrub has found damage, or may be about to.
+pub const SUSPECT: &str = "#suspect";
+
 /// Of the acceptors that have responded.
 pub type Statuses = BTreeMap<AcceptorId, AcceptorStatus>;
 

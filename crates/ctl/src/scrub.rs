@@ -12,21 +12,32 @@ use client::{Endpoint, Operator};
 const PATH: &str = "/v2/admin/scrub";
 const TIMEOUT: Duration = Duration::from_secs(10);
 const POLL: Duration = Duration::from_millis(200);
-/// How long a comparison may take after the scrub, besides as long again.
+/// How long a comparison may take after the scrub, besides twice as long as that.
 const PATIENCE: Duration = Duration::from_secs(30);
 
 /// Waits for the result of each node. Fails unless all are intact.
 pub async fn scrub(endpoints: &[Endpoint]) -> Result<(), ControlError> {
     let nodes = Vec::from_iter(endpoints.iter().map(|it| Operator::new(it.url())));
     let body = json!({});
-    let started = join_all(nodes.iter().map(|node| node.post(PATH, &body, TIMEOUT))).await;
-    let index = started.iter().filter_map(|it| it.as_ref().ok()?["comparesAt"].as_u64()).max();
-    let results = nodes.iter().zip(started).map(async |(node, started)| {
-        started.map_err(|error| error.to_string())?;
-        wait(node, index).await
+    let scrubs = nodes.iter().map(async |node| {
+        node.post(PATH, &body, TIMEOUT).await.map_err(|error| error.to_string())?;
+        wait(node, None, Duration::ZERO).await
     });
+    let (began, mut results) = (Instant::now(), join_all(scrubs).await);
+    // A comparison reads the values, which would stop the damaged members.
+    if results.iter().all(Result::is_ok) {
+        let started = nodes.iter().map(|node| node.post("/v2/admin/compare", &body, TIMEOUT));
+        let started = join_all(started).await;
+        let index = started.iter().filter_map(|it| it.as_ref().ok()?["comparesAt"].as_u64()).max();
+        let patience = 2 * began.elapsed() + PATIENCE;
+        let compared = nodes.iter().zip(started).map(async |(node, started)| {
+            started.map_err(|error| error.to_string())?;
+            wait(node, index, patience).await
+        });
+        results = join_all(compared).await;
+    }
     let mut failed = Vec::new();
-    for (endpoint, result) in endpoints.iter().zip(join_all(results).await) {
+    for (endpoint, result) in endpoints.iter().zip(results) {
         failed.extend(result.is_err().then(|| endpoint.name()));
         let (Ok(line) | Err(line)) = result;
         say(&format!("{}: {line}", endpoint.name()));
@@ -37,14 +48,14 @@ pub async fn scrub(endpoints: &[Endpoint]) -> Result<(), ControlError> {
     }
 }
 
-async fn wait(node: &Operator, index: Option<u64>) -> Result<String, String> {
-    let (began, mut deadline) = (Instant::now(), None);
+async fn wait(node: &Operator, index: Option<u64>, patience: Duration) -> Result<String, String> {
+    let began = Instant::now();
     loop {
         let state = node.get(PATH, TIMEOUT).await.map_err(|error| error.to_string())?;
         if state["scrub"]["isRunning"] == false {
             let is_compared = state["comparedIndex"].as_u64() >= index;
-            if let Some(trouble) =
-                trouble(&state).filter(|_| is_compared || state["agrees"] != false)
+            if let Some(trouble) = trouble(&state)
+                .filter(|_| (is_compared && index.is_some()) || state["agrees"] != false)
             {
                 return Err(trouble);
             } else if state["scrub"]["finished"] == 0 {
@@ -53,9 +64,7 @@ async fn wait(node: &Operator, index: Option<u64>) -> Result<String, String> {
                 let megabytes = state["scrub"]["bytes"].as_u64().unwrap_or(0).div_ceil(1_000_000);
                 let compared = if index.is_some() { ", and a majority has its state" } else { "" };
                 return Ok(format!("{megabytes} MB are intact{compared}"));
-            } else if Instant::now()
-                > *deadline.get_or_insert(Instant::now() + began.elapsed() + PATIENCE)
-            {
+            } else if began.elapsed() > patience {
                 return Err("its bytes are intact, but the comparison has no result".into());
             }
         }
@@ -72,6 +81,8 @@ pub(crate) fn trouble(state: &Value) -> Option<String> {
         let who =
             state["acceptor"].as_str().map_or("an acceptor".into(), |id| format!("acceptor {id}"));
         Some(format!("{who} is being repaired, and holds {} of {keys} keys", state["fetchedKeys"]))
+    } else if state["isUnderWay"] == true && state["totalBytes"] == 0 {
+        Some("it awaits repair; its log says what it waits for".into())
     } else if state["isUnderWay"] == true {
         Some(format!(
             "it is being repaired, and has fetched {} of {} MB",

@@ -209,7 +209,7 @@ async fn complete(
     told: impl Future<Output = Option<Result<Value, OperatorError>>>,
 ) -> Value {
     let (version, health, told) =
-        futures::join!(client.get("/version", TIMEOUT), client.get("/readyz", TIMEOUT), told);
+        futures::join!(client.get("/version", TIMEOUT), client.get("/health", TIMEOUT), told);
     let (told, refused) = match told {
         Some(Ok(told)) => (told, None),
         Some(Err(error @ OperatorError::Refused { .. })) => (Value::Null, Some(error.to_string())),

@@ -9,14 +9,14 @@ use serde_json::{Value, json};
 use tokio::time::sleep;
 
 use super::AcceptorAdmin;
-use crate::caspaxos::repair::{Next, Repairer, Statuses};
+use crate::caspaxos::repair::{Next, Repairer, SUSPECT, Statuses};
 use crate::caspaxos::{AcceptorId, Configuration, ConfigurationStep, Epoch};
 use crate::rpc::RepeatedWarning;
 
 const POLL: Duration = Duration::from_millis(500);
 /// How long another proposer may take for a step, and for each key of a rescan.
 const PATIENCE: Duration = Duration::from_secs(2);
-const PATIENCE_PER_KEY: Duration = Duration::from_micros(250);
+const PATIENCE_PER_KEY: Duration = Duration::from_millis(1);
 
 impl AcceptorAdmin {
     /// Repairs acceptors for as long as the node runs.
@@ -61,11 +61,12 @@ impl AcceptorAdmin {
         }
     }
 
-    /// Whether the others are a quorum without an acceptor, and none is being repaired.
+    /// Whether the others are an intact quorum without an acceptor, and none is being repaired.
     pub(crate) async fn can_spare(&self, id: &AcceptorId) -> bool {
         let (now, ours) = (self.configuration(), self.view.cluster().get());
         let mut others = self.survey(&now).await;
         others.retain(|other, it| other != id && it.cluster == ours && it.is_confirmed);
+        others.retain(|_, it| !it.known.contains_key(&SUSPECT.into()));
         let others = Vec::from_iter(others.into_keys());
         now.patient().is_none() && now.prepare.is_met_by(&others) && now.accept.is_met_by(&others)
     }

@@ -16,7 +16,8 @@ use crate::identity::ClusterId;
 use crate::rpc::CallId;
 
 /// What is done about an acceptor that lost data.
-const ANEW: &str = "remove it and add it again: gryadkactl acceptors shrink";
+const ANEW: &str =
+    "unless self-repair does so, remove it and add it again: gryadkactl acceptors shrink";
 
 impl Proposer {
     pub(super) fn configured(&mut self, configuration: Configuration) {

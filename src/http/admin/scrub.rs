@@ -1,6 +1,7 @@
 //! `/v2/admin/scrub`: this node's check of its stored bytes.
 
 use actix_web::{HttpResponse, web};
+use serde_json::json;
 
 use crate::actors::health_checks;
 use crate::http::{ApiError, ClientState};
@@ -11,11 +12,17 @@ pub async fn show(state: web::Data<ClientState>) -> HttpResponse {
     HttpResponse::Ok().json(health_checks::describe(state.service.v3().as_ref()))
 }
 
-/// `POST /v2/admin/scrub`. It also has a leader start a comparison, at `comparesAt`.
+/// `POST /v2/admin/scrub`.
 pub async fn start(state: web::Data<ClientState>) -> Result<HttpResponse, ApiError> {
     let Some(disk) = &state.disk else {
         return Err(ApiError::NotFound("this node has no store of its own".into()));
     };
-    let index = health_checks::start(disk, state.service.v3()).await.map_err(Refusal::Unknown)?;
-    Ok(HttpResponse::Accepted().json(serde_json::json!({ "comparesAt": index })))
+    health_checks::start(disk, state.service.v3()).map_err(Refusal::Failed)?;
+    Ok(HttpResponse::Accepted().json(json!({})))
+}
+
+/// `POST /v2/admin/compare`: a Raft leader starts a comparison of states, at `comparesAt`.
+pub async fn compare(state: web::Data<ClientState>) -> Result<HttpResponse, ApiError> {
+    let index = health_checks::compare(state.service.v3()).await.map_err(Refusal::Unknown)?;
+    Ok(HttpResponse::Accepted().json(json!({ "comparesAt": index })))
 }

@@ -22,7 +22,6 @@ pub async fn describe(node: &Operator) -> Result<Value, OperatorError> {
         told["leaderName"] = leader.map_or(Value::Null, |leader| leader["name"].clone());
         told["role"] =
             if told["isLearner"] == true { "learner".into() } else { role.to_lowercase().into() };
-        told["redundancy"]["kind"] = "replica".into();
     }
     Ok(told)
 }
@@ -50,6 +49,7 @@ fn from_metrics(text: &str) -> Value {
     let term = get("gryadka_raft_term");
     json!({
         "term": term,
+        "role": term.map(|_| if get("etcd_server_is_leader") == Some(1) { "leader" } else { "follower" }),
         "isLearner": get("etcd_server_is_learner") == Some(1),
         "uptimeSeconds": get("process_start_time_seconds").map(|start| (now - start).max(0)),
         "log": { "appliedIndex": term.and(get("etcd_server_proposals_applied_total")) },
@@ -58,7 +58,7 @@ fn from_metrics(text: &str) -> Value {
             "isFull": get("gryadka_disk_full") == Some(1),
         },
         "redundancy": {
-            "kind": "acceptor",
+            "kind": if term.is_some() { "replica" } else { "acceptor" },
             "members": members.collect::<Map<String, Value>>(),
             "faultTolerance": get("gryadka_fault_tolerance"),
         },

@@ -96,6 +96,8 @@ impl Roster {
 pub struct Report {
     pub(crate) doubt: Option<Doubt>,
     pub(crate) takes_part: bool,
+    /// Whether a scrub has found damage, or may be about to.
+    pub(crate) is_suspect: bool,
     /// Drawn when its process started.
     pub(crate) life: u64,
     /// Whether its log has changed since then.
@@ -150,8 +152,7 @@ pub fn resumption(me: ReplicaId, roster: &Roster, reports: &Reports) -> Result<R
     let (own, all) = (&reports[&me], Vec::from_iter(voters.iter().filter_map(report)));
     let is_kept = |it: &Report| matches!(it.doubt, None | Some(Doubt::Torn));
     let term = all.iter().map(|it| it.term).max().unwrap_or(0);
-    let whole = all.iter().filter(|it| it.doubt != Some(Doubt::Emptied));
-    let fullest = whole.max_by_key(|it| it.last).unwrap_or(&own);
+    let fullest = all.iter().max_by_key(|it| it.last).unwrap_or(&own);
     let kept_floor = all.iter().filter(|it| is_kept(it)).map(|it| it.last).max().flatten();
     let any = |doubt| all.iter().any(|it| it.doubt == Some(doubt));
     // What a torn tail held may be left only in a store that is stale or damaged.
@@ -245,6 +246,7 @@ mod tests {
             (&[Some(Torn), Some(Torn), Some(Torn)], Ok((3, false))),
             (&[Some(Torn), None, Some(Damaged)], Err("no majority")),
             (&[Some(Torn), Some(Emptied), None], Ok((3, false))),
+            (&[Some(Torn), None, Some(Emptied)], Err("no majority")),
             (&[Some(Torn), None, Some(Stale)], Ok((3, true))),
             (&[Some(Torn), Some(Damaged), Some(Damaged)], Err("no majority")),
             (&[Some(Stale), None, None], Err("no leader yet")),

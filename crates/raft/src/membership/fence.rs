@@ -25,6 +25,8 @@ pub struct Fence {
     pub floor: Option<Option<Position>>,
     /// Who has found it stale.
     pub why_stale: String,
+    pub is_scrubbing: bool,
+    pub has_found_damage: bool,
     pub remedy: Option<Remedy>,
     /// The newest members that others have reported.
     pub roster: Roster,

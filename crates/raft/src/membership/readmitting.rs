@@ -33,15 +33,26 @@ impl Replica {
         stamp.max(self.state.feature_level()) >= REPAIR_LEVEL
     }
 
-    /// Whether the others are a quorum without this member, and none is being repaired.
+    /// Takes note of its store's scrub, for the others.
+    #[doc(hidden)]
+    pub fn note_scrub(&self, is_running: bool, has_found_damage: bool) {
+        let mut fence = lock(&self.fence);
+        (fence.is_scrubbing, fence.has_found_damage) = (is_running, has_found_damage);
+    }
+
+    /// Whether the others are a quorum without this member, none is being repaired, and the data
+    /// would come from an intact one.
     #[doc(hidden)]
     pub fn can_be_spared(&self) -> LocalBoxFuture<'_, bool> {
         Box::pin(async move {
             let Some(cluster) = self.peers.cluster().get() else { return false };
             let (roster, mut reports) = self.gather_reports(cluster).await;
             reports.remove(&self.settings.id);
+            let serves = |id: &ReplicaId| reports.get(id).is_some_and(|it| it.takes_part);
+            let is_intact = |id: &ReplicaId| serves(id) && !reports[id].is_suspect;
+            let has_intact_leader = self.leader().as_ref().is_some_and(is_intact);
             reports.values().all(|it| it.doubt.is_none())
-                && roster.is_quorum(|id| reports.get(id).is_some_and(|it| it.takes_part))
+                && (roster.is_quorum(is_intact) || (has_intact_leader && roster.is_quorum(serves)))
         })
     }
 
@@ -59,6 +70,7 @@ impl Replica {
         Report {
             doubt: fence.doubt,
             takes_part: self.takes_part(),
+            is_suspect: fence.has_found_damage || fence.is_scrubbing,
             life: self.settings.seed,
             has_served: log.last.map(position_of) != fence.first_last,
             term: log.vote.map_or(0, |vote| vote.leader_id.term).max(term),

@@ -52,6 +52,12 @@ impl Replica {
     pub(crate) async fn compare_digests(self) {
         let mut next = self.state.next_capture().await;
         loop {
+            // A read of the damage would stop a member that the others may need.
+            if lock(&self.fence).has_found_damage {
+                drop(next);
+                next = self.state.next_capture().await;
+                continue;
+            }
             let (waits, mut bytes) = (matches!(self.blocking, Blocking::OnThreads), 0);
             let pace = move |more| {
                 bytes += more;
