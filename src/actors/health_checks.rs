@@ -188,6 +188,8 @@ pub(crate) fn describe(v3: Option<&V3>) -> Value {
         "isUnderWay": doubt.is_some(),
         "store": doubt.map(|it| format!("{it:?}").to_lowercase()),
         "waitsFor": waits_for.flatten(),
+        "fetchedKeys": 0,
+        "totalKeys": 0,
         "fetchedBytes": fetched.unwrap_or(0),
         "totalBytes": total.unwrap_or(0),
         "scrub": latest().clone(),

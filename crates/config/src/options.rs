@@ -61,6 +61,12 @@ impl NodeOptions {
 
     /// The deployment file. It omits default options, which earlier releases would reject.
     pub(super) fn render(self, deployment: &Deployment) -> serde_json::Result<String> {
+        if self.self_repair {
+            // Appended as text, which keeps the order of the other fields.
+            let others = NodeOptions { self_repair: false, ..self }.render(deployment)?;
+            let fields = others.strip_suffix("\n}").expect("it is an object with fields");
+            return Ok(format!("{fields},\n  \"self_repair\": true\n}}"));
+        }
         if self == Self::default() {
             return serde_json::to_string_pretty(deployment);
         }
@@ -80,9 +86,6 @@ impl NodeOptions {
         }
         if let Some(address) = self.redis {
             file["listen"]["redis"] = address.to_string().into();
-        }
-        if self.self_repair {
-            file["self_repair"] = true.into();
         }
         serde_json::to_string_pretty(&file)
     }

@@ -51,12 +51,14 @@ pub async fn scrub(endpoints: &[Endpoint]) -> Result<(), ControlError> {
 async fn wait(node: &Operator, index: Option<u64>, patience: Duration) -> Result<String, String> {
     let began = Instant::now();
     loop {
-        let state = node.get(PATH, TIMEOUT).await.map_err(|error| error.to_string())?;
+        let mut state = node.get(PATH, TIMEOUT).await.map_err(|error| error.to_string())?;
         if state["scrub"]["isRunning"] == false {
             let is_compared = state["comparedIndex"].as_u64() >= index;
-            if let Some(trouble) = trouble(&state)
-                .filter(|_| (is_compared && index.is_some()) || state["agrees"] != false)
-            {
+            if index.is_none() || !is_compared {
+                // That is the result of an earlier comparison.
+                state["agrees"] = Value::Null;
+            }
+            if let Some(trouble) = trouble(&state) {
                 return Err(trouble);
             } else if state["scrub"]["finished"] == 0 {
                 return Err("it has restarted; see its log".into());
@@ -77,12 +79,12 @@ pub(crate) fn trouble(state: &Value) -> Option<String> {
     let megabytes = |field: &str| state[field].as_u64().unwrap_or(0) / 1_000_000;
     if let Some(why) = state["waitsFor"].as_str().or(state["scrub"]["damage"].as_str()) {
         Some(why.into())
-    } else if let Some(keys) = state["totalKeys"].as_u64() {
+    } else if let Some(keys) = state["totalKeys"].as_u64().filter(|keys| *keys > 0) {
         let who =
             state["acceptor"].as_str().map_or("an acceptor".into(), |id| format!("acceptor {id}"));
         Some(format!("{who} is being repaired, and holds {} of {keys} keys", state["fetchedKeys"]))
     } else if state["isUnderWay"] == true && state["totalBytes"] == 0 {
-        Some("it awaits repair; its log says what it waits for".into())
+        Some("a repair is awaited or under way; see its log".into())
     } else if state["isUnderWay"] == true {
         Some(format!(
             "it is being repaired, and has fetched {} of {} MB",

@@ -106,7 +106,7 @@ impl Replica {
         options: Options,
     ) -> LocalBoxFuture<'static, Result<Self, StartError>> {
         Box::pin(async move {
-            let config = config(&settings).map_err(StartError::Settings)?;
+            let config = config(&settings, options).map_err(StartError::Settings)?;
             let doubt = first_doubt(state.disk(), options, lock(&log).belonging.is_some());
             let doubt = doubt.map_err(|error| StartError::Raft(error.to_string()))?;
             let first_last = lock(&log).last.map(super::types::position_of);

@@ -55,7 +55,7 @@ pub struct Options {
 }
 
 /// The same, for openraft.
-pub fn config(settings: &Settings) -> Result<Config, String> {
+pub fn config(settings: &Settings, options: Options) -> Result<Config, String> {
     let (election_min, election_max) = settings.election;
     let config = Config {
         cluster_name: String::new(),
@@ -77,7 +77,7 @@ pub fn config(settings: &Settings) -> Result<Config, String> {
         max_payload_entries: 4096,
         install_snapshot_timeout: Duration::from_secs(3600).as_millis() as u64,
         // The log of a repaired member is shorter than what its former life acknowledged.
-        allow_log_reversion: Some(true),
+        allow_log_reversion: Some(options.self_repair != SelfRepair::Off),
         ..Config::default()
     };
     let config = config.validate().map_err(|error| error.to_string())?;

@@ -15,7 +15,11 @@ fn cluster(text: &str, edits: &[Edit]) -> Result<Cluster, String> {
 
 #[test]
 fn only_the_node_that_has_it_is_deployed_differently() {
-    let edits = [(OF_P2, Some(json!("0.0.0.0:6379"))), ("/insecure", Some(json!(true)))];
+    let edits = [
+        (OF_P2, Some(json!("0.0.0.0:6379"))),
+        ("/insecure", Some(json!(true))),
+        ("/self_repair", Some(json!(false))),
+    ];
     let cluster = cluster(CASPAXOS, &edits).unwrap();
     let out = tempfile::tempdir().unwrap();
     for file in write_deployment(&cluster, &[], out.path()).unwrap() {
