@@ -486,7 +486,10 @@ fn a_damaged_member_is_rebuilt_by_one_command() {
     content[middle] ^= 1;
     std::fs::write(&path, content).unwrap();
     let former = procfile().find(|(id, _)| *id == 2).unwrap().1;
-    assert!(told(&mut terminals, former, 2).contains("raftkvd --rebuild"));
+    assert!(
+        told(&mut terminals, &former.replace(" --self-repair", ""), 2)
+            .contains("raftkvd --rebuild")
+    );
     let elsewhere = rebuild.replace("22379", "22389");
     assert!(told(&mut terminals, &elsewhere, 1).contains("does not belong to the cluster"));
     assert_eq!(terminals.members(1).into_keys().collect::<Vec<_>>(), [1, 2, 3]);
@@ -502,7 +505,9 @@ fn a_damaged_member_is_rebuilt_by_one_command() {
     let (options, _) = options.split_once(" from now on").expect("how it is started");
     let options = options.to_owned();
     terminals.members.get_mut(&2).unwrap().kill();
-    assert!(told(&mut terminals, former, 2).contains("its data is gone"));
+    assert!(
+        told(&mut terminals, &former.replace(" --self-repair", ""), 2).contains("its data is gone")
+    );
     // The same command again starts the same member, as that of its log does.
     for command in [rebuild, &format!("bin/raftexample {options} --port 22380")] {
         terminals.start(2, command);

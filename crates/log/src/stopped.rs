@@ -55,6 +55,7 @@ pub fn dump(
 /// Removes the files of a log, and no others. If it is interrupted, what remains is rejected as
 /// damaged or holds nothing, and it can be repeated.
 pub fn destroy(directory: &dyn Directory) -> io::Result<()> {
+    crate::tail_guard::remove(directory)?;
     let names = directory.names()?;
     let stages: [fn(&str) -> bool; 3] = [
         |name| [manifest::FILE, SPARE, TEMPORARY].contains(&name),

@@ -29,3 +29,10 @@ pub fn arm(directory: &dyn Directory) -> io::Result<()> {
     }
     directory.sync()
 }
+
+/// Removes its file, under either name.
+pub fn remove(directory: &dyn Directory) -> io::Result<()> {
+    let names = directory.names()?;
+    let mut own = names.iter().filter(|name| [ARMED, TRIPPED].contains(&name.as_str()));
+    own.try_for_each(|name| directory.remove(name))
+}

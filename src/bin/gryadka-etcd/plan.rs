@@ -273,8 +273,9 @@ fn api(given: &Given, notes: &mut Vec<Note>) -> Result<EtcdOptions, String> {
         u32::try_from(given.number("max-concurrent-streams")).ok().filter(|it| *it > 0);
     api.watch_progress_interval = given.duration("watch-progress-notify-interval");
     api.scrub_interval = given.duration("corrupt-check-time").filter(|it| !it.is_zero());
-    let interval = given.duration("compact-hash-check-time").filter(|it| !it.is_zero());
-    api.compaction_check_interval = interval.filter(|_| given.is_on("compact-hash-check-enabled"));
+    let interval = given.duration("compact-hash-check-time").or(Some(Duration::from_secs(60)));
+    let is_enabled = given.is_on("compact-hash-check-enabled");
+    api.compaction_check_interval = interval.filter(|_| is_enabled);
     api.extensive_metrics = given.choice("metrics", &[("basic", false), ("extensive", true)])?;
     api.client_cert_auth = given.is_on("client-cert-auth");
     api.auth_token_ttl = token_ttl(given, notes)?.unwrap_or(api.auth_token_ttl);

@@ -108,7 +108,7 @@ pub const SETTINGS: &[Setting] = &[
     honoured("self-repair", Bool, "false", "Replace a store that is corrupt, missing or stale with the others' data; by default GRYADKA_SELF_REPAIR; etcd lacks this flag"),
     honoured("corrupt-check-time", Time, "0", "Interval at which stored bytes are verified and the members compare their states; 0 verifies daily"),
     honoured("compact-hash-check-enabled", Bool, "false", "Have the members compare their states after compactions"),
-    honoured("compact-hash-check-time", Time, "1m", "Shortest interval of those comparisons"),
+    honoured("compact-hash-check-time", Time, "0", "Shortest interval of those comparisons; 0 means 1m"),
     honoured("threads", Text, "", "Threads that serve clients, 1 to 64; by default GRYADKA_THREADS, else one less than the cores, at most 8; etcd lacks this flag"),
     honoured("listen-dashboard-urls", Text, "", "Where to serve the dashboard, under the TLS and login rules of clients; etcd lacks this flag"),
     honoured("advertise-client-urls", Text, "http://localhost:2379", "Client URLs in the member list"),
