@@ -80,13 +80,14 @@ mod stopped;
 mod tail_guard;
 mod throttle;
 mod upkeep;
+mod view;
 mod worker;
 
 #[doc(hidden)]
 pub use cold::without_waiting;
 pub use error::{Damage, Error};
 pub use files::{Directory, File, RealDirectory, create_private, inherit_owner};
-pub use log::{Log, Usage, View};
+pub use log::{Log, Usage};
 pub use planted::Bug;
 pub use record::Change;
 pub use recovery::TornTail;
@@ -94,3 +95,4 @@ pub use shared::{Durability, Pair, Work};
 pub use simulated::{Dice, SimulatedDirectory};
 pub use stopped::{Contents, destroy, dump, verify};
 pub use upkeep::RESERVE_BYTES;
+pub use view::View;

@@ -14,16 +14,17 @@ use bytes::Bytes;
 use crate::error::Error;
 use crate::files::Directory;
 use crate::frame::SECTOR;
-use crate::index::{Index, ViewId};
+use crate::index::Index;
 use crate::manifest::{self, Manifest};
 use crate::readable::Readable;
-use crate::record::{Change, RECORD_BYTES};
+use crate::record::Change;
 use crate::recovery::{self, Reading, Recovered, TornTail};
 use crate::scrub::scrub;
-use crate::shared::{Durability, NoRoom, Pair, Shared, State, Work};
+use crate::shared::{Durability, NoRoom, Shared, State, Work};
 use crate::tail_guard;
 use crate::throttle::Throttle;
 use crate::upkeep::{RESERVE_BYTES, Upkeep, create_segment, lock};
+use crate::view::View;
 use crate::worker::Worker;
 
 /// What deletes leave of the reserve: half of it, and a margin for those in flight.
@@ -381,8 +382,7 @@ impl Log {
 
     /// All that is there now. While the view is open it sees no later changes.
     pub fn view(&self) -> View {
-        let id = self.shared.readable().index.begin_view();
-        View { shared: self.shared.clone(), id }
+        View::begin(&self.shared)
     }
 
     /// Does one step of what is due beside reads and writes. False when nothing is.
@@ -405,78 +405,6 @@ pub struct Usage {
     pub written_bytes: u64,
     /// What the records take that count, in bytes.
     pub live_bytes: u64,
-}
-
-/// A [`Log`] as it was at one moment. Segments are not removed while one is open that may
-/// see them: drop it soon.
-pub struct View {
-    shared: Arc<Shared>,
-    id: Arc<ViewId>,
-}
-
-impl View {
-    /// Whether a key is there.
-    pub fn contains(&self, space: u32, key: &[u8]) -> bool {
-        self.shared.readable().index.get(Some(*self.id), space, key).is_some()
-    }
-
-    /// The value of a key.
-    pub fn get(&self, space: u32, key: &[u8]) -> Result<Option<Vec<u8>>, Error> {
-        self.shared.get(Some(*self.id), space, key)
-    }
-
-    /// The values of keys. Neighbors on the disk are read together, and keys are found fastest
-    /// in ascending order. The values may share their memory.
-    #[doc(hidden)]
-    pub fn get_many(&self, space: u32, keys: &[&[u8]]) -> Result<Vec<Option<Bytes>>, Error> {
-        self.shared.get_many(*self.id, space, keys)
-    }
-
-    /// The pairs in a range of keys, in their order, until they take more than
-    /// `limit_bytes`. The first one is given however large it is.
-    pub fn scan(
-        &self,
-        space: u32,
-        bounds: (Bound<&[u8]>, Bound<&[u8]>),
-        limit_bytes: usize,
-    ) -> Result<Vec<Pair>, Error> {
-        self.shared.scan(Some(*self.id), space, bounds, limit_bytes)
-    }
-
-    /// The first `limit` keys in a range, in order. Reads nothing from the disk.
-    pub fn keys(
-        &self,
-        space: u32,
-        bounds: (Bound<&[u8]>, Bound<&[u8]>),
-        limit: usize,
-    ) -> Vec<Vec<u8>> {
-        let readable = self.shared.readable();
-        let found = readable.index.range(Some(*self.id), space, bounds);
-        found.take(limit).map(|(key, _)| key.to_vec()).collect()
-    }
-
-    /// Gives `visit` the keys from `from` on, in order, with the lengths of their values. Reads
-    /// nothing from the disk.
-    #[doc(hidden)]
-    pub fn sizes(&self, space: u32, from: &[u8], mut visit: impl FnMut(&[u8], usize)) {
-        /// A commit may have to wait for so many keys.
-        const LOCKED_KEYS: usize = 1024;
-        let mut next = Some(from.to_vec());
-        while let Some(from) = next {
-            let readable = self.shared.readable();
-            let bounds = (Bound::Included(&from[..]), Bound::Unbounded);
-            let mut found = readable.index.range(Some(*self.id), space, bounds);
-            for (key, place) in found.by_ref().take(LOCKED_KEYS) {
-                visit(key, place.bytes as usize - RECORD_BYTES - key.len());
-            }
-            next = found.next().map(|(key, _)| key.to_vec());
-        }
-    }
-
-    /// The pair with the highest key.
-    pub fn last(&self, space: u32) -> Result<Option<Pair>, Error> {
-        self.shared.last(Some(*self.id), space)
-    }
 }
 
 /// Creates an empty log.

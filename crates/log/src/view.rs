@@ -1,0 +1,87 @@
+//! Reads that see one state of a log.
+
+use std::ops::Bound;
+use std::sync::Arc;
+
+use bytes::Bytes;
+
+use crate::error::Error;
+use crate::index::ViewId;
+use crate::record::RECORD_BYTES;
+use crate::shared::{Pair, Shared};
+
+/// A [`Log`](crate::Log) as it was at one moment. Segments are not removed while one is open that may
+/// see them: drop it soon.
+pub struct View {
+    shared: Arc<Shared>,
+    id: Arc<ViewId>,
+}
+
+impl View {
+    pub(crate) fn begin(shared: &Arc<Shared>) -> View {
+        View { id: shared.readable().index.begin_view(), shared: shared.clone() }
+    }
+
+    /// Whether a key is there.
+    pub fn contains(&self, space: u32, key: &[u8]) -> bool {
+        self.shared.readable().index.get(Some(*self.id), space, key).is_some()
+    }
+
+    /// The value of a key.
+    pub fn get(&self, space: u32, key: &[u8]) -> Result<Option<Vec<u8>>, Error> {
+        self.shared.get(Some(*self.id), space, key)
+    }
+
+    /// The values of keys. Neighbors on the disk are read together, and keys are found fastest
+    /// in ascending order. The values may share their memory.
+    #[doc(hidden)]
+    pub fn get_many(&self, space: u32, keys: &[&[u8]]) -> Result<Vec<Option<Bytes>>, Error> {
+        self.shared.get_many(*self.id, space, keys)
+    }
+
+    /// The pairs in a range of keys, in their order, until they take more than
+    /// `limit_bytes`. The first one is given however large it is.
+    pub fn scan(
+        &self,
+        space: u32,
+        bounds: (Bound<&[u8]>, Bound<&[u8]>),
+        limit_bytes: usize,
+    ) -> Result<Vec<Pair>, Error> {
+        self.shared.scan(Some(*self.id), space, bounds, limit_bytes)
+    }
+
+    /// The first `limit` keys in a range, in order. Reads nothing from the disk.
+    pub fn keys(
+        &self,
+        space: u32,
+        bounds: (Bound<&[u8]>, Bound<&[u8]>),
+        limit: usize,
+    ) -> Vec<Vec<u8>> {
+        let readable = self.shared.readable();
+        let found = readable.index.range(Some(*self.id), space, bounds);
+        found.take(limit).map(|(key, _)| key.to_vec()).collect()
+    }
+
+    /// Gives `visit` the keys from `from` on, in order, with the lengths of their values. Reads
+    /// nothing from the disk.
+    #[doc(hidden)]
+    pub fn sizes(&self, space: u32, from: &[u8], mut visit: impl FnMut(&[u8], usize)) {
+        /// A commit may have to wait for so many keys.
+        const LOCKED_KEYS: usize = 1024;
+        let mut next = Some(from.to_vec());
+        while let Some(from) = next {
+            let readable = self.shared.readable();
+            let bounds = (Bound::Included(&from[..]), Bound::Unbounded);
+            let mut found = readable.index.range(Some(*self.id), space, bounds);
+            for (key, place) in found.by_ref().take(LOCKED_KEYS) {
+                visit(key, place.bytes as usize - RECORD_BYTES - key.len());
+            }
+            next = found.next().map(|(key, _)| key.to_vec());
+        }
+    }
+
+    /// The pair with the highest key.
+    pub fn last(&self, space: u32) -> Result<Option<Pair>, Error> {
+        self.shared.last(Some(*self.id), space)
+    }
+}
