@@ -62,6 +62,27 @@ impl Identity {
         }
     }
 
+    /// Like [`Identity::read`], but writes an unusable file again from the repair record, which
+    /// lists the members.
+    pub fn recover(directory: &Path, peer_url: &HttpUrl) -> Result<Option<Identity>, String> {
+        #[derive(Deserialize)]
+        struct Record {
+            members: BTreeMap<ReplicaId, HttpUrl>,
+        }
+        let recorded = || {
+            let bytes = fs::read(directory.join(REPAIR_RECORD)).ok()?;
+            let Record { members } = serde_json::from_slice(&bytes).ok()?;
+            let id = *members.iter().find(|(_, url)| *url == peer_url)?.0;
+            Some(Identity { id, members, join: true })
+        };
+        let read = Identity::read(directory);
+        let Some(identity) = recorded().filter(|_| !matches!(read, Ok(Some(_)))) else {
+            return read;
+        };
+        log::warn!("{} is unusable; writing it again", directory.join(FILE).display());
+        identity.write(directory).map(|()| Some(identity))
+    }
+
     pub fn write(&self, directory: &Path) -> Result<(), String> {
         let (path, text) =
             (directory.join(FILE), serde_json::to_vec(self).expect("numbers and text"));
@@ -133,5 +154,18 @@ mod tests {
         fs::remove_file(directory.join(FILE)).unwrap();
         fs::create_dir(directory.join("store")).unwrap();
         assert!(survey(&layout, false).err().unwrap().contains("member.json: missing"));
+    }
+
+    #[test]
+    fn the_repair_record_replaces_a_corrupt_file() {
+        let root = tempfile::tempdir().unwrap();
+        let first = parse(STORED.as_bytes()).unwrap();
+        let recover = |url: &str| Identity::recover(root.path(), &url.parse().unwrap());
+        fs::write(root.path().join(FILE), &STORED[..30]).unwrap();
+        assert!(recover("http://localhost:2380").is_err());
+        fs::write(root.path().join(REPAIR_RECORD), STORED).unwrap();
+        assert!(recover("http://localhost:2381").is_err());
+        assert_eq!(recover("http://localhost:2380"), Ok(Some(Identity { join: true, ..first })));
+        assert!(Identity::read(root.path()).unwrap().is_some());
     }
 }

@@ -144,12 +144,11 @@ fn serve(plan: &Plan) -> Result<(), Box<dyn Error>> {
     }
     rpc::wait_at_least(member.election_timeout());
 
-    let found =
-        match plan.node.self_repair && !plan.forces_new_cluster && survey::can_be_repaired(layout)?
-        {
-            true => Found::Member,
-            false => survey::survey(layout, false)?,
-        };
+    let repairs = plan.node.self_repair && !plan.forces_new_cluster;
+    let found = match repairs && survey::can_be_repaired(layout, &member.peer_url)? {
+        true => Found::Member,
+        false => survey::survey(layout, false)?,
+    };
     let has_data = matches!(found, Found::Etcd)
         || !matches!(found, Found::Nothing) && layout.own().join(identity::STORE).exists();
     let identity = start::prepare(plan, found, &front)?;

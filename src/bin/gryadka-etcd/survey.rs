@@ -5,6 +5,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use disk::Disk;
+use gryadka::config::HttpUrl;
 use gryadka::node::REPAIR_RECORD;
 use gryadka::raft::Seeding;
 use serde::de::DeserializeOwned;
@@ -119,11 +120,11 @@ pub fn survey(layout: &Layout, is_dry: bool) -> Result<Found, String> {
 }
 
 /// Whether it is known to be a member's directory, whatever has become of the store.
-pub fn can_be_repaired(layout: &Layout) -> Result<bool, String> {
+pub fn can_be_repaired(layout: &Layout, peer_url: &HttpUrl) -> Result<bool, String> {
     let own = layout.own();
     Ok(own.join(REPAIR_RECORD).exists()
         && !layout.has_etcd_files()?
-        && Identity::read(&own)?.is_some())
+        && Identity::recover(&own, peer_url)?.is_some())
 }
 
 /// Whether etcd's files are still those that release 0.3.0 converted, perhaps defragmented.
