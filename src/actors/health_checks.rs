@@ -12,6 +12,7 @@ use xxhash_rust::xxh3::xxh3_64;
 use super::damage::repair_if_damaged;
 use super::v3::V3;
 use crate::raft::Comparison;
+use crate::rpc::RepeatedWarning;
 use crate::store::Disk;
 
 /// The default interval.
@@ -133,7 +134,7 @@ pub(crate) async fn repair_after_scrubs(
     can_be_spared: impl AsyncFn() -> bool,
 ) {
     const SLOT_MS: u128 = 400;
-    let mut is_found = false;
+    let (mut is_found, mut warning) = (false, RepeatedWarning::default());
     loop {
         let (rank, count) = rank_and_count();
         let period = SLOT_MS * count.max(1) as u128;
@@ -143,8 +144,11 @@ pub(crate) async fn repair_after_scrubs(
         // By the second turn, scrubs that were started together are known to the others.
         let was_found = std::mem::replace(&mut is_found, latest().has_found_damage);
         let began = Instant::now();
-        if was_found && is_found && can_be_spared().await && began.elapsed().as_millis() < SLOT_MS {
-            repair_if_damaged(true);
+        if was_found && is_found {
+            if can_be_spared().await && began.elapsed().as_millis() < SLOT_MS {
+                repair_if_damaged(true);
+            }
+            warning.say(&"the damaged store serves until intact members can do without it");
         }
     }
 }

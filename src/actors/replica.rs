@@ -282,6 +282,7 @@ impl LocalView for Replica {
             "voterSets": metrics.membership_config.membership().get_joint_config(),
             "isConfirmed": self.0.takes_part(),
             "fullMembers": self.0.full_members(),
+            "unfitMembers": self.0.unfit_members(),
             "learners": learners,
             "retired": summary.members.retired,
             "replication": replication,

@@ -260,6 +260,16 @@ fn damaged_acceptors_wait_and_change_nothing_while_no_majority_is_intact() {
 
 #[test]
 fn latent_damage_on_both_followers_is_repaired_in_turn() {
+    latent_damage_is_repaired([1, 2]);
+}
+
+#[test]
+fn latent_damage_on_the_leader_and_a_follower_is_repaired_in_turn() {
+    latent_damage_is_repaired([0, 1]);
+}
+
+/// The damaged nodes are counted from the leader.
+fn latent_damage_is_repaired(damaged: [usize; 2]) {
     let protocol = Protocol::Raft;
     crate::support::deadlines::lengthen();
     let address = own_address();
@@ -270,8 +280,8 @@ fn latent_damage_on_both_followers_is_repaired_in_turn() {
     let cluster = Cluster::of_file(protocol, &file, address);
     crate::support::write(&format!("{}/k", cluster.url(0)), b"v");
     wait_for_records(&cluster);
-    let spared = cluster.leader().unwrap_or(0);
-    let damaged = [1, 2].map(|other| (spared + other) % 3);
+    let leader = cluster.leader().unwrap_or(0);
+    let damaged = damaged.map(|other| (leader + other) % 3);
     damaged.iter().for_each(|node| corrupt(&data(&cluster, *node)));
     assert_eq!(ctl(&cluster, "scrub").status.code(), Some(1));
     let is_repaired = |node| cluster.log(node).contains("the store is repaired");
@@ -286,8 +296,8 @@ fn acceptors_with_latent_damage_serve_while_they_are_needed() {
     wait_for_records(&cluster);
     (1..3).for_each(|node| corrupt(&data(&cluster, node)));
     assert_eq!(ctl(&cluster, "scrub").status.code(), Some(1));
-    // Three turns of each.
-    std::thread::sleep(Duration::from_secs(4));
+    let is_needed = |node| cluster.log(node).contains("serves until intact members");
+    wait_until("both have decided", || (1..3).all(is_needed));
     assert!((1..3).all(|node| !cluster.log(node).contains("starting again")));
     crate::support::write(&format!("{}/k", cluster.url(1)), b"w");
 }
@@ -349,6 +359,8 @@ fn damaged_members_wait_and_change_nothing_while_no_majority_is_intact() {
         wait_until("it says why it waits", || repair().contains("waits for a quorum"));
     }
     assert_eq!([1, 2].map(|node| manifest(&cluster, node)), before);
+    let status = || String::from_utf8(ctl(&cluster, "status").stdout).unwrap();
+    wait_until("status counts them out", || status().contains("1 of 3 replicas serving"));
 }
 
 #[test]

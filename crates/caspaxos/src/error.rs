@@ -144,8 +144,8 @@ pub enum Unidentified {
     /// Acceptors are empty whose cluster was founded.
     #[error(
         "acceptor {holder} belongs to the existing cluster {cluster}, which has no quorum because \
-         the data of {} is missing; restore that data, or remove the data of all acceptors to \
-         bootstrap a new cluster",
+         the data of {} is missing or damaged; restore that data, or go on from what is left with \
+         `gryadkactl recover`. Removing the data of all acceptors starts an empty cluster",
         Names(.empty)
     )]
     Lost {

@@ -5,8 +5,9 @@
 
 use std::time::{Duration, Instant};
 
+use futures::future::join_all;
 use serde_json::{Value, json};
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 use super::AcceptorAdmin;
 use crate::caspaxos::repair::{Next, Repairer, SUSPECT, Statuses};
@@ -14,6 +15,8 @@ use crate::caspaxos::{AcceptorId, Configuration, ConfigurationStep, Epoch};
 use crate::rpc::RepeatedWarning;
 
 const POLL: Duration = Duration::from_millis(500);
+/// A damaged acceptor decides within its time slot, so it does not wait longer for a hung one.
+const SPARING_TIMEOUT: Duration = Duration::from_millis(300);
 /// How long another proposer may take for a step, and for each key of a rescan.
 const PATIENCE: Duration = Duration::from_secs(2);
 const PATIENCE_PER_KEY: Duration = Duration::from_millis(1);
@@ -64,8 +67,12 @@ impl AcceptorAdmin {
     /// Whether the others are an intact quorum without an acceptor, and none is being repaired.
     pub(crate) async fn can_spare(&self, id: &AcceptorId) -> bool {
         let (now, ours) = (self.configuration(), self.view.cluster().get());
-        let mut others = self.survey(&now).await;
-        others.retain(|other, it| other != id && it.cluster == ours && it.is_confirmed);
+        let asked = now.acceptors().filter(|other| *other != id).map(async |other| {
+            let status = timeout(SPARING_TIMEOUT, self.status(other.clone(), None)).await;
+            Some((other.clone(), status.ok()??))
+        });
+        let mut others = Statuses::from_iter(join_all(asked).await.into_iter().flatten());
+        others.retain(|_, it| it.cluster == ours && it.is_confirmed);
         others.retain(|_, it| !it.known.contains_key(&SUSPECT.into()));
         let others = Vec::from_iter(others.into_keys());
         now.patient().is_none() && now.prepare.is_met_by(&others) && now.accept.is_met_by(&others)

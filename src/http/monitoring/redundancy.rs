@@ -114,8 +114,12 @@ fn acceptor_problem(
 }
 
 fn replica_problem(replica: &Value, id: u64) -> Option<String> {
-    if replica["fullMembers"].as_array().is_some_and(|full| full.contains(&id.into())) {
+    let is_among = |list: &str| replica[list].as_array().is_some_and(|it| it.contains(&id.into()));
+    if is_among("fullMembers") {
         return Some("its disk is full".into());
+    }
+    if is_among("unfitMembers") {
+        return Some("it is being repaired, or cannot reach a quorum".into());
     }
     if replica["id"] == id {
         return (replica["isConfirmed"] != true).then(|| UNCONFIRMED.into());

@@ -124,6 +124,11 @@ fn no_write_is_lost_and_redundancy_returns() {
     }
 }
 
+#[test]
+fn a_copy_from_an_earlier_repair_is_admitted_again() {
+    assert_eq!(run(72, false).result.err(), None);
+}
+
 /// Runs the seed in `SIM_SEED` and prints all that happens.
 #[test]
 #[ignore = "it replays the seed in SIM_SEED"]

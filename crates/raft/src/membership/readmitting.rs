@@ -1,5 +1,6 @@
 //! What the other members do for one that is being [repaired](super::repair).
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use futures::future::LocalBoxFuture;
@@ -7,6 +8,7 @@ use openraft::{EntryPayload, RaftState};
 use tokio::time::{Instant, timeout_at};
 
 use super::doubt::{Doubt, Position, RepairCall, RepairReply, Report, Roster};
+use super::repair::REPORT_TIMEOUT;
 use crate::machine::command::{Command, Output};
 use crate::machine::state::position;
 use crate::message::{Call, Lane, NotLeader, Reply};
@@ -40,20 +42,37 @@ impl Replica {
         (fence.is_scrubbing, fence.has_found_damage) = (is_running, has_found_damage);
     }
 
-    /// Whether the others are a quorum without this member, none is being repaired, and the data
-    /// would come from an intact one.
+    /// Whether the others are a quorum without this damaged member, none is being repaired, and the
+    /// data would come from an intact one. A leader that cannot be spared hands over to such a one.
     #[doc(hidden)]
     pub fn can_be_spared(&self) -> LocalBoxFuture<'_, bool> {
         Box::pin(async move {
             let Some(cluster) = self.peers.cluster().get() else { return false };
-            let (roster, mut reports) = self.gather_reports(cluster).await;
+            let (roster, mut reports) = self.gather_reports_within(cluster, REPORT_TIMEOUT).await;
             reports.remove(&self.settings.id);
             let serves = |id: &ReplicaId| reports.get(id).is_some_and(|it| it.takes_part);
-            let is_intact = |id: &ReplicaId| serves(id) && !reports[id].is_suspect;
+            let is_intact = |id: &ReplicaId| serves(id) && reports[id].is_intact();
             let has_intact_leader = self.leader().as_ref().is_some_and(is_intact);
-            reports.values().all(|it| it.doubt.is_none())
-                && (roster.is_quorum(is_intact) || (has_intact_leader && roster.is_quorum(serves)))
+            let is_spared = reports.values().all(|it| it.doubt.is_none())
+                && (roster.is_quorum(is_intact) || (has_intact_leader && roster.is_quorum(serves)));
+            if !is_spared
+                && self.leader() == Some(self.settings.id)
+                && let Some(to) = roster.all_voters().into_iter().find(is_intact)
+            {
+                self.transfer_leadership(to, Instant::now() + self.election_timeout()).await;
+            }
+            is_spared
         })
+    }
+
+    /// The voters that respond but cannot help a quorum, as during a repair.
+    #[doc(hidden)]
+    pub fn unfit_members(&self) -> BTreeSet<ReplicaId> {
+        let members = self.state.members();
+        let mut unfit =
+            self.quorum.reachability.unfit(Instant::now(), members.membership.membership());
+        unfit.extend(self.doubt().map(|_| self.settings.id));
+        unfit
     }
 
     /// What this replica tells a member.
@@ -204,8 +223,19 @@ impl Replica {
 
     fn is_replaced_by(&self, entry: &Entry) -> bool {
         let EntryPayload::Normal(Request::Execute(commands)) = &entry.payload else { return false };
-        matches!(commands[..], [Command::Repair(RepairCall::Admit { id, replaces, nonce })]
-            if id == self.settings.id && replaces != Some(nonce) && replaces == Some(lock(&self.log).nonce))
+        let replaces_it = matches!(commands[..], [Command::Repair(RepairCall::Admit { id, replaces, nonce })]
+            if id == self.settings.id && replaces != Some(nonce) && replaces == Some(lock(&self.log).nonce));
+        replaces_it && Some(position_of(entry.log_id)) > self.admitted_through()
+    }
+
+    /// Admissions up to here are superseded: a copy that was made during a repair is admitted again
+    /// under the nonce that one of them has replaced.
+    fn admitted_through(&self) -> Option<Position> {
+        let admission = {
+            let fence = lock(&self.fence);
+            fence.floor.flatten().filter(|_| fence.doubt == Some(Doubt::Emptied))
+        };
+        admission.max(self.state.summary().applied.last.map(position_of))
     }
 }
 

@@ -36,6 +36,8 @@
 //! term on its disk, and an entry that it helped commit is on another voter too, at or below the
 //! floor. That fails only if all who held the entry lost it, and then waiting would not help. A
 //! damaged store may still hold it, so beside one only a quorum without doubts goes on.
+//! An admitted member acknowledges entries, so it may hold the last copy of one: if its new log is
+//! the most complete of all, it counts as torn.
 //!
 //! Stale members resume in the same way, but only if the others are no quorum or may lack what the
 //! stale ones hold, none has lost its store, none has appended an entry since it started, and the
@@ -51,7 +53,7 @@ use tokio::time::{Instant, sleep};
 
 use super::doubt::{
     Doubt, Position, RepairCall, RepairReply, Report, Reports, Resumption, Roster, SelfRepair,
-    resumption,
+    is_refilled, resumption,
 };
 use super::fence::Remedy;
 use crate::machine::command::{Command, Output};
@@ -70,7 +72,7 @@ use kv::LogPosition;
 
 const RETRY_AFTER: Duration = Duration::from_millis(200);
 /// How long a member may take to report, unless the election timeout is longer.
-const REPORT_TIMEOUT: Duration = Duration::from_millis(300);
+pub(super) const REPORT_TIMEOUT: Duration = Duration::from_millis(300);
 /// How long the leader may take, besides asking for reports.
 const LEADER_TIMEOUT: Duration = Duration::from_secs(2);
 /// How often a member that has not reached its floor asks whether the others still have.
@@ -151,7 +153,8 @@ impl Replica {
         }
         let (roster, reports) = self.gather_reports(cluster).await;
         let count = reports.values().map(|it| it.known_count).max().unwrap_or(0);
-        let keeps_store = matches!(doubt, Doubt::Torn | Doubt::Stale);
+        let keeps_store = matches!(doubt, Doubt::Torn | Doubt::Stale)
+            || is_refilled(&reports[&self.settings.id], &roster, &reports);
         let mut reasons = Vec::new();
         match keeps_store.then(|| resumption(self.settings.id, &roster, &reports)) {
             Some(Ok(Resumption { term, floor, is_from_copies })) => {
@@ -311,6 +314,14 @@ impl Replica {
 
     /// The newest members that anybody knows, and the reports of those who respond, and its own.
     pub(crate) async fn gather_reports(&self, cluster: ClusterId) -> (Roster, Reports) {
+        self.gather_reports_within(cluster, self.report_timeout()).await
+    }
+
+    pub(super) async fn gather_reports_within(
+        &self,
+        cluster: ClusterId,
+        timeout: Duration,
+    ) -> (Roster, Reports) {
         let (me, own) = (self.settings.id, self.report(self.settings.id).await);
         let mut urls = self.settings.members.clone();
         if own.roster.since.is_some() {
@@ -320,14 +331,8 @@ impl Replica {
         urls.extend(own.roster.urls.clone());
         urls.remove(&me);
         let asked = urls.iter().map(async |(id, url)| {
-            let call = call_of(RepairCall::Report, self.report_timeout());
-            let reply = self.peers.call_in(
-                Some(cluster),
-                (*id, url),
-                Lane::Control,
-                call,
-                self.report_timeout(),
-            );
+            let call = call_of(RepairCall::Report, timeout);
+            let reply = self.peers.call_in(Some(cluster), (*id, url), Lane::Control, call, timeout);
             match reply.await.ok()? {
                 Reply::OtherCluster { held: None } => {
                     Some((*id, Report { doubt: Some(Doubt::Emptied), ..Report::default() }))

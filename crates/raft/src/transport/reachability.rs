@@ -153,6 +153,17 @@ impl Reachability {
         self.said_lately(now, |said| said.is_full)
     }
 
+    /// Who said lately that it is not eligible. Nobody is while a quorum is unreachable, so then
+    /// it says nothing about the member.
+    pub fn unfit(
+        &self,
+        now: Instant,
+        members: &Membership<ReplicaId, Member>,
+    ) -> BTreeSet<ReplicaId> {
+        let has_quorum = self.is_eligible(now, members);
+        self.said_lately(now, |said| has_quorum && !said.is_eligible)
+    }
+
     /// The others that said lately that they and a quorum can call one another.
     pub fn eligible(&self, now: Instant) -> BTreeSet<ReplicaId> {
         self.said_lately(now, |said| said.is_eligible)
