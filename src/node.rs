@@ -226,6 +226,9 @@ impl Node {
         }
         let v3 = services.iter().find_map(Service::v3);
         if let Some(disk) = disk.opened() {
+            if let Some(v3) = v3.clone() {
+                actix::spawn(health_checks::scrub_on_request(disk.clone(), v3));
+            }
             // A mismatch stops all writes unless the member is repaired, so it is not the default.
             let compares = repair.is_some() || etcd.scrub_interval.is_some();
             let interval = etcd.scrub_interval.unwrap_or(health_checks::DAILY);

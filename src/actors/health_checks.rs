@@ -165,6 +165,18 @@ pub(crate) async fn compare_after_compactions(v3: V3, interval: Duration) {
     }
 }
 
+/// Scrubs when another member asks for it.
+pub(crate) async fn scrub_on_request(disk: Disk, v3: V3) {
+    loop {
+        sleep(POLL).await;
+        if v3.replica().is_scrub_wanted()
+            && let Err(why) = start(&disk, Some(v3.clone()))
+        {
+            log::warn!("the scrub that a member waits for was not started: {why}");
+        }
+    }
+}
+
 /// Raises the CORRUPT alarm once for each comparison that this member has failed.
 pub(crate) async fn raise_alarms(v3: V3) {
     let mut handled = None;

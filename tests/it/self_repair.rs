@@ -283,7 +283,13 @@ fn latent_damage_is_repaired(damaged: [usize; 2]) {
     let leader = cluster.leader().unwrap_or(0);
     let damaged = damaged.map(|other| (leader + other) % 3);
     damaged.iter().for_each(|node| corrupt(&data(&cluster, *node)));
-    assert_eq!(ctl(&cluster, "scrub").status.code(), Some(1));
+    // The other one's damage must be found before the repair reads its data.
+    let scrubbed = ["scrub", "--endpoints", &cluster.url(damaged[1])].map(String::from);
+    let output = Command::new(program("gryadkactl")).args(scrubbed).output().unwrap();
+    assert_eq!(output.status.code(), Some(1));
+    if damaged[0] != leader {
+        assert_eq!(ctl(&cluster, "scrub").status.code(), Some(1));
+    }
     let is_repaired = |node| cluster.log(node).contains("the store is repaired");
     wait_until("both are repaired", || damaged.into_iter().all(is_repaired));
     wait_until("the key is there", || get(&format!("{}/k", cluster.url(1))).body == b"v");
@@ -361,6 +367,24 @@ fn damaged_members_wait_and_change_nothing_while_no_majority_is_intact() {
     assert_eq!([1, 2].map(|node| manifest(&cluster, node)), before);
     let status = || String::from_utf8(ctl(&cluster, "status").stdout).unwrap();
     wait_until("status counts them out", || status().contains("1 of 3 replicas serving"));
+}
+
+#[test]
+fn a_leader_without_self_repair_admits_a_member_with_it() {
+    let mut cluster = start(Protocol::Raft, false);
+    crate::support::write(&format!("{}/k", cluster.url(0)), b"v");
+    let node = (cluster.leader().unwrap_or(0) + 1) % 3;
+    let key = format!("{}/k?consistency=linearizable", cluster.url(node));
+    wait_until("it has the key", || get(&key).status == 200);
+    cluster.kill(node);
+    fs::remove_dir_all(data(&cluster, node)).unwrap();
+    let path = cluster.dir.path().join(format!("deployment/p{}.json", node + 1));
+    let mut file: serde_json::Value = serde_json::from_slice(&fs::read(&path).unwrap()).unwrap();
+    file["self_repair"] = true.into();
+    fs::write(path, file.to_string()).unwrap();
+    cluster.launch(node);
+    wait_until("it is repaired", || cluster.log(node).contains("the store is repaired"));
+    (0..3).for_each(|node| cluster.wait_ready(node));
 }
 
 #[test]

@@ -55,7 +55,6 @@ pub fn dump(
 /// Removes the files of a log, and no others. If it is interrupted, what remains is rejected as
 /// damaged or holds nothing, and it can be repeated.
 pub fn destroy(directory: &dyn Directory) -> io::Result<()> {
-    crate::tail_guard::remove(directory)?;
     let names = directory.names()?;
     let stages: [fn(&str) -> bool; 3] = [
         |name| [manifest::FILE, SPARE, TEMPORARY].contains(&name),
@@ -66,5 +65,5 @@ pub fn destroy(directory: &dyn Directory) -> io::Result<()> {
         names.iter().filter(|name| is_due(name)).try_for_each(|name| directory.remove(name))?;
         directory.sync()?;
     }
-    Ok(())
+    crate::tail_guard::remove(directory)
 }

@@ -11,7 +11,6 @@ use tokio::time::{Instant, sleep};
 
 use super::machine::state::State;
 use super::machine::state_machine::StateMachine;
-use super::membership::fence::Fence;
 use super::message::{Call, Lane};
 use super::replica::{Inner, Replica};
 use super::serving::reserve::REFRESH_BYTES;
@@ -23,7 +22,7 @@ use super::storage::job::Jobs;
 use super::storage::log::SharedLog;
 use super::storage::log_store::LogStore;
 use super::storage::snapshot::Snapshots;
-use super::storage::store::first_doubt;
+use super::storage::store::first_fence;
 use super::support::lock::lock;
 use super::support::runtime::Runtime;
 use super::support::throttle::Throttle;
@@ -107,9 +106,10 @@ impl Replica {
     ) -> LocalBoxFuture<'static, Result<Self, StartError>> {
         Box::pin(async move {
             let config = config(&settings, options).map_err(StartError::Settings)?;
-            let doubt = first_doubt(state.disk(), options, lock(&log).belonging.is_some());
-            let doubt = doubt.map_err(|error| StartError::Raft(error.to_string()))?;
             let first_last = lock(&log).last.map(super::types::position_of);
+            let has_cluster = lock(&log).belonging.is_some();
+            let fence = first_fence(state.disk(), options, has_cluster, first_last);
+            let fence = fence.map_err(|error| StartError::Raft(error.to_string()))?;
             let peers = OwnPeers::new(peers, cluster);
             let quorum = Arc::new(QuorumCheck::new(settings.id, settings.election.1));
             let retention =
@@ -141,7 +141,7 @@ impl Replica {
                 settings,
                 options,
                 blocking: snapshots.blocking,
-                fence: Fence { doubt, first_last, ..Fence::default() }.into(),
+                fence: fence.into(),
                 started: Instant::now(),
                 raft,
                 incoming: Incoming::new(state.disk().clone(), snapshots.blocking),

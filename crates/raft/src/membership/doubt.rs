@@ -56,6 +56,8 @@ pub enum RepairCall {
     },
     /// An entry: each member takes a digest of its state here.
     Compare,
+    /// For any member: verify your store, because a repair is about to read it.
+    Scrub,
 }
 
 /// The response to a [`RepairCall`].
@@ -144,15 +146,7 @@ pub struct Resumption {
     pub is_from_copies: bool,
 }
 
-/// Whether a new store has been given a log that no voter's surpasses.
-pub fn is_refilled(report: &Report, roster: &Roster, reports: &Reports) -> bool {
-    let is_behind_it = |id| reports.get(id).is_some_and(|it| it.last <= report.last);
-    report.doubt == Some(Doubt::Emptied)
-        && report.last.is_some()
-        && roster.all_voters().iter().all(is_behind_it)
-}
-
-/// Whether a member whose store is torn, stale or refilled may go on. `reports` include its own.
+/// Whether a member whose store is torn or stale may go on. `reports` include its own.
 pub fn resumption(me: ReplicaId, roster: &Roster, reports: &Reports) -> Result<Resumption, String> {
     // One that is starting may yet turn out to be stale.
     let report = |id: &ReplicaId| reports.get(id).filter(|it| it.takes_part || it.doubt.is_some());
@@ -162,13 +156,11 @@ pub fn resumption(me: ReplicaId, roster: &Roster, reports: &Reports) -> Result<R
         return Err(format!("members {silent:?} have not responded"));
     }
     let (own, all) = (&reports[&me], Vec::from_iter(voters.iter().filter_map(report)));
-    let doubt =
-        |it: &Report| if is_refilled(it, roster, reports) { Some(Doubt::Torn) } else { it.doubt };
-    let is_kept = |it: &Report| matches!(doubt(it), None | Some(Doubt::Torn));
+    let is_kept = |it: &Report| matches!(it.doubt, None | Some(Doubt::Torn));
     let term = all.iter().map(|it| it.term).max().unwrap_or(0);
     let fullest = all.iter().max_by_key(|it| it.last).unwrap_or(&own);
     let kept_floor = all.iter().filter(|it| is_kept(it)).map(|it| it.last).max().flatten();
-    let any = |wanted| all.iter().any(|it| doubt(it) == Some(wanted));
+    let any = |doubt| all.iter().any(|it| it.doubt == Some(doubt));
     // What a torn tail held may be left only in a store that is stale or damaged.
     let has_quorum = roster.is_quorum(|id| reports[id].doubt.is_none())
         || (roster.is_quorum(|id| is_kept(&reports[id]))
@@ -260,8 +252,7 @@ mod tests {
             (&[Some(Torn), Some(Torn), Some(Torn)], Ok((3, false))),
             (&[Some(Torn), None, Some(Damaged)], Err("no majority")),
             (&[Some(Torn), Some(Emptied), None], Ok((3, false))),
-            (&[Some(Torn), None, Some(Emptied)], Ok((3, false))),
-            (&[Some(Torn), Some(Emptied), Some(Stale)], Err("no majority")),
+            (&[Some(Torn), None, Some(Emptied)], Err("no majority")),
             (&[Some(Torn), None, Some(Stale)], Ok((3, true))),
             (&[Some(Torn), Some(Damaged), Some(Damaged)], Err("no majority")),
             (&[Some(Stale), None, None], Err("no leader yet")),

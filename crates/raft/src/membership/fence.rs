@@ -27,6 +27,14 @@ pub struct Fence {
     pub why_stale: String,
     pub is_scrubbing: bool,
     pub has_found_damage: bool,
+    /// Whether another member has asked for a scrub that has not begun.
+    pub is_scrub_wanted: bool,
+    /// The life of the leader that it has asked for one.
+    pub asked_to_scrub: Option<u64>,
+    /// When it last tried to hand over leadership because of damage.
+    pub handed_over_at: Option<Instant>,
+    /// The entry that admitted its store in place of another.
+    pub admission: Option<Position>,
     pub remedy: Option<Remedy>,
     /// The newest members that others have reported.
     pub roster: Roster,

@@ -9,3 +9,4 @@ pub mod generations;
 pub mod members;
 pub mod readmitting;
 pub mod repair;
+pub mod sparing;

@@ -3,12 +3,10 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use futures::future::LocalBoxFuture;
 use openraft::{EntryPayload, RaftState};
 use tokio::time::{Instant, timeout_at};
 
 use super::doubt::{Doubt, Position, RepairCall, RepairReply, Report, Roster};
-use super::repair::REPORT_TIMEOUT;
 use crate::machine::command::{Command, Output};
 use crate::machine::state::position;
 use crate::message::{Call, Lane, NotLeader, Reply};
@@ -35,36 +33,6 @@ impl Replica {
         stamp.max(self.state.feature_level()) >= REPAIR_LEVEL
     }
 
-    /// Takes note of its store's scrub, for the others.
-    #[doc(hidden)]
-    pub fn note_scrub(&self, is_running: bool, has_found_damage: bool) {
-        let mut fence = lock(&self.fence);
-        (fence.is_scrubbing, fence.has_found_damage) = (is_running, has_found_damage);
-    }
-
-    /// Whether the others are a quorum without this damaged member, none is being repaired, and the
-    /// data would come from an intact one. A leader that cannot be spared hands over to such a one.
-    #[doc(hidden)]
-    pub fn can_be_spared(&self) -> LocalBoxFuture<'_, bool> {
-        Box::pin(async move {
-            let Some(cluster) = self.peers.cluster().get() else { return false };
-            let (roster, mut reports) = self.gather_reports_within(cluster, REPORT_TIMEOUT).await;
-            reports.remove(&self.settings.id);
-            let serves = |id: &ReplicaId| reports.get(id).is_some_and(|it| it.takes_part);
-            let is_intact = |id: &ReplicaId| serves(id) && reports[id].is_intact();
-            let has_intact_leader = self.leader().as_ref().is_some_and(is_intact);
-            let is_spared = reports.values().all(|it| it.doubt.is_none())
-                && (roster.is_quorum(is_intact) || (has_intact_leader && roster.is_quorum(serves)));
-            if !is_spared
-                && self.leader() == Some(self.settings.id)
-                && let Some(to) = roster.all_voters().into_iter().find(is_intact)
-            {
-                self.transfer_leadership(to, Instant::now() + self.election_timeout()).await;
-            }
-            is_spared
-        })
-    }
-
     /// The voters that respond but cannot help a quorum, as during a repair.
     #[doc(hidden)]
     pub fn unfit_members(&self) -> BTreeSet<ReplicaId> {
@@ -89,7 +57,7 @@ impl Replica {
         Report {
             doubt: fence.doubt,
             takes_part: self.takes_part(),
-            is_suspect: fence.has_found_damage || fence.is_scrubbing,
+            is_suspect: fence.has_found_damage || fence.is_scrubbing || fence.is_scrub_wanted,
             life: self.settings.seed,
             has_served: log.last.map(position_of) != fence.first_last,
             term: log.vote.map_or(0, |vote| vote.leader_id.term).max(term),
@@ -112,6 +80,10 @@ impl Replica {
     ) -> Result<Reply, NotLeader> {
         let served = match call {
             RepairCall::Report => Ok((RepairReply::Report(self.report(from).await.into()), None)),
+            RepairCall::Scrub => {
+                lock(&self.fence).is_scrub_wanted = true;
+                Ok((RepairReply::Applied(true), None))
+            }
             _ if !self.takes_part() => return Err(NotLeader(None)),
             RepairCall::Confirm(id) | RepairCall::Admit { id, .. }
                 if id == from && !self.counts_old_vote() =>
@@ -164,6 +136,8 @@ impl Replica {
                     None,
                 )));
             }
+            // Without self-repair, this leader would take the shorter log for a broken invariant.
+            _ = self.raft.trigger().allow_next_revert(&id, true).await;
             if counts_old_vote {
                 return Ok(Ok((
                     RepairReply::Applied(true),
@@ -225,17 +199,8 @@ impl Replica {
         let EntryPayload::Normal(Request::Execute(commands)) = &entry.payload else { return false };
         let replaces_it = matches!(commands[..], [Command::Repair(RepairCall::Admit { id, replaces, nonce })]
             if id == self.settings.id && replaces != Some(nonce) && replaces == Some(lock(&self.log).nonce));
-        replaces_it && Some(position_of(entry.log_id)) > self.admitted_through()
-    }
-
-    /// Admissions up to here are superseded: a copy that was made during a repair is admitted again
-    /// under the nonce that one of them has replaced.
-    fn admitted_through(&self) -> Option<Position> {
-        let admission = {
-            let fence = lock(&self.fence);
-            fence.floor.flatten().filter(|_| fence.doubt == Some(Doubt::Emptied))
-        };
-        admission.max(self.state.summary().applied.last.map(position_of))
+        // A copy that was made during a repair is admitted again under the nonce that it had.
+        replaces_it && Some(position_of(entry.log_id)) > lock(&self.fence).admission
     }
 }
 

@@ -25,7 +25,7 @@
 //! 5. An admission names the nonce that it replaces, so a delayed one changes nothing.
 //!
 //! A corrupt or stale store is set aside only after a leader has confirmed a quorum without the
-//! member, and deleted only after the new store has applied A. The leader confirms and admits one
+//! member, and deleted only after the new store has A. The leader confirms and admits one
 //! such member at a time. A member that cut a torn tail keeps its store.
 //!
 //! # Resumption
@@ -36,8 +36,8 @@
 //! term on its disk, and an entry that it helped commit is on another voter too, at or below the
 //! floor. That fails only if all who held the entry lost it, and then waiting would not help. A
 //! damaged store may still hold it, so beside one only a quorum without doubts goes on.
-//! An admitted member acknowledges entries, so it may hold the last copy of one: if its new log is
-//! the most complete of all, it counts as torn.
+//! A member whose new log has A may hold the last copy of a later entry, so after a restart it
+//! counts as torn.
 //!
 //! Stale members resume in the same way, but only if the others are no quorum or may lack what the
 //! stale ones hold, none has lost its store, none has appended an entry since it started, and the
@@ -53,7 +53,7 @@ use tokio::time::{Instant, sleep};
 
 use super::doubt::{
     Doubt, Position, RepairCall, RepairReply, Report, Reports, Resumption, Roster, SelfRepair,
-    is_refilled, resumption,
+    resumption,
 };
 use super::fence::Remedy;
 use crate::machine::command::{Command, Output};
@@ -153,8 +153,7 @@ impl Replica {
         }
         let (roster, reports) = self.gather_reports(cluster).await;
         let count = reports.values().map(|it| it.known_count).max().unwrap_or(0);
-        let keeps_store = matches!(doubt, Doubt::Torn | Doubt::Stale)
-            || is_refilled(&reports[&self.settings.id], &roster, &reports);
+        let keeps_store = matches!(doubt, Doubt::Torn | Doubt::Stale);
         let mut reasons = Vec::new();
         match keeps_store.then(|| resumption(self.settings.id, &roster, &reports)) {
             Some(Ok(Resumption { term, floor, is_from_copies })) => {
@@ -230,7 +229,8 @@ impl Replica {
         let skip = |count: u64| count.max(own.count).saturating_add(SKIPPED_GENERATIONS);
         let generation =
             count.map(|count| Generation { count: skip(count), tag: self.settings.seed });
-        self.store_doubt(Some(doubt), generation).await?;
+        let admission = floor.filter(|_| doubt == Doubt::Emptied);
+        self.store_doubt(Some(doubt), generation, admission).await?;
         if lock(&self.log).belonging.is_none() {
             let belonging = Belonging { cluster, founders: Default::default() };
             self.jobs
@@ -249,6 +249,7 @@ impl Replica {
         }
         let mut fence = lock(&self.fence);
         (fence.doubt, fence.floor) = (Some(doubt), Some(floor));
+        fence.admission = admission.or(fence.admission);
         Ok(())
     }
 
@@ -256,6 +257,7 @@ impl Replica {
         &self,
         doubt: Option<Doubt>,
         generation: Option<Generation>,
+        admission: Option<Position>,
     ) -> Result<(), String> {
         // The storage thread first finishes what openraft has given it.
         self.jobs.run(|done| Job::Note(Vec::new(), done)).await.map_err(|it| it.to_string())?;
@@ -263,7 +265,8 @@ impl Replica {
         let is_from_copies =
             |it: &Doubt| *it == Doubt::Torn && self.options.self_repair == SelfRepair::Copies;
         let doubt = doubt.map(|it| if is_from_copies(&it) { Doubt::Stale } else { it });
-        let write = move || write_doubt(&disk, doubt, generation).map_err(std::io::Error::other);
+        let write =
+            move || write_doubt(&disk, doubt, generation, admission).map_err(std::io::Error::other);
         self.blocking.run(write).await.map_err(|it| it.to_string())?;
         if let Some(generation) = generation {
             lock(&self.log).generations.own = generation;
@@ -285,7 +288,7 @@ impl Replica {
                 _ => self.state.summary().applied.last,
             };
             if reached.map(position_of) >= floor {
-                if self.store_doubt(None, None).await.is_ok() {
+                if self.store_doubt(None, None, None).await.is_ok() {
                     let mut fence = lock(&self.fence);
                     // It may have been found stale meanwhile.
                     if fence.floor.take().is_some() {
@@ -355,7 +358,7 @@ impl Replica {
         (roster, reports)
     }
 
-    async fn ask(
+    pub(super) async fn ask(
         &self,
         cluster: ClusterId,
         to: (ReplicaId, &str),

@@ -33,7 +33,7 @@ use serde::de::DeserializeOwned;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
-pub use self::doubting::{first_doubt, write_doubt};
+pub use self::doubting::{first_fence, write_doubt};
 pub use self::remains::Remains;
 pub use self::seeding::Seeding;
 use super::job::Job;
@@ -76,6 +76,8 @@ mod fact {
     pub const ORIGIN: &str = "origin";
     /// Present until a member that may have lost data has caught up.
     pub const DOUBT: &str = "doubt";
+    /// The position of the entry that admitted this store in place of another.
+    pub const ADMISSION: &str = "admission";
 }
 
 /// The writer of a replica's disk.

@@ -1,7 +1,8 @@
 //! A doubt about the store outlasts restarts until the member has caught up.
 
 use super::{fact, put_fact, read_fact};
-use crate::membership::doubt::{Doubt, SelfRepair};
+use crate::membership::doubt::{Doubt, Position, SelfRepair};
+use crate::membership::fence::Fence;
 use crate::membership::generations::StoredGeneration;
 use crate::planted::ShortcutBug;
 use crate::settings::Options;
@@ -9,29 +10,32 @@ use crate::support::levels::REPAIR_LEVEL;
 use disk::{Disk, Durability, Space, StoreError, Writes};
 use identity::generation::Generation;
 
-/// The doubt with which a replica starts. A new one is durable on return.
-pub fn first_doubt(
+/// How a replica starts whose log ends at `first_last`. A new doubt is durable on return.
+pub fn first_fence(
     disk: &Disk,
     options: Options,
     has_cluster: bool,
-) -> Result<Option<Doubt>, StoreError> {
+    first_last: Option<Position>,
+) -> Result<Fence, StoreError> {
+    let admission: Option<Position> = read_fact(&disk.view(), fact::ADMISSION)?;
     let heeds_tails =
         options.self_repair == SelfRepair::On && !ShortcutBug::TrustsTornTail.is_planted();
     let doubt = match read_fact(&disk.view(), fact::DOUBT)? {
         // Turning self-repair off is how an operator accepts the risk.
-        Some(Doubt::Torn) if !heeds_tails => write_doubt(disk, None, None).map(|()| None)?,
+        Some(Doubt::Torn) if !heeds_tails => write_doubt(disk, None, None, None).map(|()| None)?,
         Some(Doubt::Stale) => Some(Doubt::Torn),
+        Some(Doubt::Emptied) if admission.is_some() && first_last >= admission => Some(Doubt::Torn),
         Some(stored) => Some(stored),
         None if !has_cluster => options.doubt,
         None if heeds_tails && disk.log().was_torn() && disk.feature_level()? >= REPAIR_LEVEL => {
-            write_doubt(disk, Some(Doubt::Torn), None).map(|()| Some(Doubt::Torn))?
+            write_doubt(disk, Some(Doubt::Torn), None, None).map(|()| Some(Doubt::Torn))?
         }
         None => None,
     };
     if heeds_tails {
         disk.log().guard_tail();
     }
-    Ok(doubt)
+    Ok(Fence { doubt, first_last, admission, ..Fence::default() })
 }
 
 /// Records a doubt or its end, durably, and gives the store a new generation.
@@ -39,6 +43,7 @@ pub fn write_doubt(
     disk: &Disk,
     doubt: Option<Doubt>,
     own: Option<Generation>,
+    admission: Option<Position>,
 ) -> Result<(), StoreError> {
     let mut writes = Writes::default();
     match doubt {
@@ -47,6 +52,9 @@ pub fn write_doubt(
     }
     if let Some(own) = own {
         put_fact(&mut writes, fact::STORE_GENERATION, &StoredGeneration { own, took_part: false });
+    }
+    if let Some(admission) = admission {
+        put_fact(&mut writes, fact::ADMISSION, &admission);
     }
     // Earlier releases would ignore the doubt.
     disk.stamp(REPAIR_LEVEL, &mut writes)?;
