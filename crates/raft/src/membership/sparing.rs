@@ -47,6 +47,12 @@ impl Replica {
             self.hand_over_to_intact(&roster.all_voters(), &reports).await;
             return None;
         }
+        let serves = |id: &ReplicaId| *id != me && reports.get(id).is_some_and(|it| it.takes_part);
+        if reports.values().any(|it| it.doubt.is_some()) || !roster.is_quorum(serves) {
+            // The wait may be long, and the scrub must be recent.
+            lock(&self.fence).asked_to_scrub = None;
+            return None;
+        }
         let report = reports.get(&leader).filter(|it| it.is_intact())?;
         if lock(&self.fence).asked_to_scrub != Some(report.life) {
             let to = (leader, roster.urls.get(&leader)?.as_str());
@@ -54,8 +60,7 @@ impl Replica {
             lock(&self.fence).asked_to_scrub = Some(report.life);
             return None;
         }
-        let serves = |id: &ReplicaId| *id != me && reports.get(id).is_some_and(|it| it.takes_part);
-        Some(reports.values().all(|it| it.doubt.is_none()) && roster.is_quorum(serves))
+        Some(true)
     }
 
     async fn hand_over_to_intact(&self, voters: &BTreeSet<ReplicaId>, reports: &Reports) {

@@ -20,11 +20,14 @@ pub fn first_fence(
     let admission: Option<Position> = read_fact(&disk.view(), fact::ADMISSION)?;
     let heeds_tails =
         options.self_repair == SelfRepair::On && !ShortcutBug::TrustsTornTail.is_planted();
-    let doubt = match read_fact(&disk.view(), fact::DOUBT)? {
+    let stored = match read_fact(&disk.view(), fact::DOUBT)? {
+        Some(Doubt::Emptied) if admission.is_some() && first_last >= admission => Some(Doubt::Torn),
+        stored => stored,
+    };
+    let doubt = match stored {
         // Turning self-repair off is how an operator accepts the risk.
         Some(Doubt::Torn) if !heeds_tails => write_doubt(disk, None, None, None).map(|()| None)?,
         Some(Doubt::Stale) => Some(Doubt::Torn),
-        Some(Doubt::Emptied) if admission.is_some() && first_last >= admission => Some(Doubt::Torn),
         Some(stored) => Some(stored),
         None if !has_cluster => options.doubt,
         None if heeds_tails && disk.log().was_torn() && disk.feature_level()? >= REPAIR_LEVEL => {
