@@ -1,19 +1,29 @@
-# The programs in a container (docs/install.md):
+# The programs in a container (docs/containers.md):
 #
 #   docker build -f configs/Dockerfile -t gryadka .
+ARG BASE=debian:bookworm-slim
+
 FROM rust:1.95-bookworm AS build
 WORKDIR /source
 COPY . .
-RUN cargo build --release --bins --features zookeeper && cd target/release && \
+RUN cargo build --locked --release --bins --features zookeeper && cd target/release && \
   strip gryadka gryadka-etcd gryadkactl perseus raftkvd
 
-FROM debian:bookworm-slim
+FROM $BASE
 COPY --from=build /source/target/release/gryadka /source/target/release/gryadkactl \
   /source/target/release/gryadka-etcd /source/target/release/perseus \
   /source/target/release/raftkvd /usr/bin/
 # Data of nodes, and the paths that a deployment file has.
 WORKDIR /var/lib/gryadka
-RUN useradd --system --home-dir /var/lib/gryadka gryadka && chown gryadka .
-USER gryadka
+RUN groupadd --gid 999 gryadka && \
+  useradd --system --uid 999 --gid 999 --home-dir /var/lib/gryadka gryadka && \
+  chown gryadka:gryadka . && ln -s /usr/bin/gryadka-etcd /usr/local/bin/etcd
+# Kubernetes can verify runAsNonRoot only for a number.
+USER 999:999
 VOLUME /var/lib/gryadka
+# It tries the usual client ports of gryadka and etcd. A large store takes a while to load.
+HEALTHCHECK --interval=10s --timeout=10s --start-period=5m CMD \
+  for node in ${GRYADKA_ENDPOINTS:-127.0.0.1:8001 127.0.0.1:2379}; do \
+    gryadkactl status --endpoints "$node" && exit; \
+  done; exit 1
 ENTRYPOINT ["/usr/bin/gryadka"]

@@ -4,7 +4,7 @@
 #   bin/campaign package
 #
 # Nodes run there as the service of systemd runs them: its user, its directory, and no
-# other file of this machine.
+# other file of this machine. Then `bin/campaign image` runs on the same programs.
 set -euo pipefail
 source "$(dirname "${BASH_SOURCE[0]}")/../../bin/lib.sh"
 source "$root/bin/packages.sh"
@@ -25,6 +25,7 @@ trap clean_up EXIT
 debootstrap --variant=minbase bookworm "$system" http://deb.debian.org/debian >/dev/null
 rm -f "$system"/var/cache/apt/archives/*.deb
 cp target/debian/gryadka_*.deb "$system/root/gryadka.deb"
+home=$HOME
 export HOME=/root DEBIAN_FRONTEND=noninteractive
 export GRYADKA_CLUSTER=/etc/gryadka/cluster.json GRYADKA_CACERT=/etc/gryadka/certs/ca.pem
 
@@ -112,3 +113,8 @@ chroot "$system" apt-get install -y -qq --no-install-recommends systemd man-db >
 typed 'systemd-analyze verify gryadka@p1.service'
 typed 'systemd-analyze security --offline=true gryadka@p1.service | tail -1'
 typed 'man gryadkactl | head -5'
+typed 'ls /usr/share/gryadka/prometheus-alerts.yml /usr/share/gryadka/grafana-dashboard.json'
+
+# The manifests' ports and settings are their own.
+unset GRYADKA_CLUSTER GRYADKA_CACERT GRYADKA_TOKEN
+HOME=$home GRYADKA_BIN=$system/usr/bin tests/campaigns/image.sh

@@ -1,0 +1,207 @@
+"""Runs the commands and settings of the shipped manifests in containers of the image."""
+
+import json
+import os
+import re
+import shutil
+import signal
+import subprocess
+import sys
+from contextlib import closing
+from pathlib import Path
+from types import SimpleNamespace
+
+import yaml
+from containers import Container, Engine, run
+from harness import say, wait_for, workspace
+from kube_control_plane import ControlPlane
+from stores import etcd_program
+
+DATA = "/var/lib/gryadka"
+
+
+def output(line, *more):
+    return run(line, *more, stdout=subprocess.PIPE).stdout.strip()
+
+
+def etcdctl(host, line):
+    return output(f"{etcd_program('etcdctl')} --endpoints={host}:2379 {line}")
+
+
+def is_served(url):
+    return subprocess.run(["curl", "-sfo/dev/null", "-m5", "--noproxy", "*", url], check=False).returncode == 0
+
+
+def compose(engine, configs):
+    file = yaml.safe_load(output(f"docker-compose -f {configs}/compose.yaml config"))
+    containers = {}
+
+    def new_volume(path):
+        """An engine fills it from the image, with the owner."""
+        run(f"cp -a {engine.files}{DATA} {path}")
+
+    for name, service in file["services"].items():
+        engine.connect(name)
+        volumes = [volume.split(":") for volume in service["volumes"]]
+        mounts = {inside: engine.directory / source for source, inside, _ in volumes}
+        new_volume(mounts[DATA])
+        command = [word.replace("$$", "$") for word in service["entrypoint"] + service["command"]]
+        containers[name] = Container(engine, name, command, service.get("environment", {}), mounts)
+    assert not containers["p1"].is_healthy()
+    for container in containers.values():
+        container.start()
+    for name, container in containers.items():
+        wait_for(f"{name} to be healthy", container.is_healthy)
+    assert output("redis-cli -h p1 SET lock me NX PX 900000") == "OK"
+    assert output("redis-cli -h p2 SET lock you NX PX 900000") == ""
+    assert etcdctl("e1", "put color green") == "OK"
+    assert is_served("http://p1:8201/")
+    for name in ("p1", "e1"):
+        container = containers[name]
+        container.stop(signal.SIGKILL)
+        shutil.rmtree(container.mounts[DATA])
+        new_volume(container.mounts[DATA])
+        container.start()
+        wait_for(f"{name} to be healthy on a new volume", container.is_healthy)
+    assert output("redis-cli -h p1 GET lock") == "me"
+    assert etcdctl("e1", "get color --print-value-only") == "green"
+    assert [container.stop() for container in containers.values()] == [0] * 6
+
+
+class Pod(Container):
+    @classmethod
+    def of(cls, engine, host, spec, metadata, volumes):
+        (container,) = spec["containers"]
+        environment = {}
+
+        def expand(text):
+            return re.sub(r"\$\((\w+)\)", lambda found: environment[found[1]], text)
+
+        for it in container["env"]:
+            field = it.get("valueFrom", {}).get("fieldRef", {}).get("fieldPath")
+            environment[it["name"]] = metadata[field.split(".")[1]] if field else expand(it["value"])
+        mounts = {it["mountPath"]: volumes[it["name"]] for it in container["volumeMounts"]}
+        security = container["securityContext"]
+        pod = cls(engine, host, list(map(expand, container["command"])), environment, mounts)
+        if "runAsUser" in security:
+            pod.user = f"{security['runAsUser']}:{security['runAsGroup']}"
+        pod.has_tmp = not security.get("readOnlyRootFilesystem")
+        pod.spec = container
+        return pod
+
+    def passes(self, probe):
+        """Asks from the pod's network, since kubeadm's probes use the host's loopback."""
+        request = self.spec[f"{probe}Probe"]["httpGet"]
+        ports = {it["name"]: it["containerPort"] for it in self.spec.get("ports", [])}
+        port = ports.get(request["port"], request["port"])
+        url = f"http://{request.get('host', self.name)}:{port}{request['path']}"
+        line = f"ip netns exec {self.name} curl -sfo/dev/null -m5 --noproxy * {url}"
+        return subprocess.run(line.split(), check=False).returncode == 0
+
+    def wait_for(self, *probes):
+        for probe in probes:
+            wait_for(f"the {probe} probe of {self.name}", lambda probe=probe: self.passes(probe))
+
+
+def control_plane(directory, kube_bin, urls, mutual_tls):
+    store = SimpleNamespace(directory=directory, base_port=20000, urls=urls, mutual_tls=mutual_tls)
+    return closing(ControlPlane(store, kube_bin, None))
+
+
+def statefulset(engine, configs, kube_bin):
+    """The API server that validates the manifest keeps its data in the manifest's pods."""
+    path = configs / "statefulset.yaml"
+    (spec,) = [it["spec"] for it in yaml.safe_load_all(path.read_text()) if it["kind"] == "StatefulSet"]
+    template, pods = spec["template"]["spec"], []
+
+    def new_volume(volume):
+        (volume / "lost+found").mkdir(0o700, parents=True)
+        os.chown(volume, 0, template["securityContext"]["fsGroup"])
+        volume.chmod(0o2775)
+
+    for name in (f"gryadka-{n}" for n in range(spec["replicas"])):
+        host, volume = f"{name}.{spec['serviceName']}.t.svc", engine.directory / name
+        engine.connect(host)
+        new_volume(volume)
+        pods.append(Pod.of(engine, host, template, {"name": name, "namespace": "t"}, {"data": volume}))
+    # Alone it must be alive, or it would be restarted while it waits for the others.
+    pods[0].start()
+    pods[0].wait_for("startup", "liveness")
+    assert not pods[0].passes("readiness")
+    for pod in pods[1:]:
+        pod.start()
+    for pod in pods:
+        pod.wait_for("readiness")
+    urls = [f"http://{pod.name}:2379" for pod in pods]
+    with control_plane(engine.directory, kube_bin, urls, False) as kube:
+        kube.start_apiserver("5m")
+        labels = {f"pod-security.kubernetes.io/{mode}": "restricted" for mode in ("enforce", "warn")}
+        kube.api("POST", "/api/v1/namespaces", {"metadata": {"name": "t", "labels": labels}})
+        say(kube.kubectl("apply", "--validate=strict", "--warnings-as-errors", "-f", path).strip())
+        for pod in pods:
+            assert pod.stop() == 0
+            shutil.rmtree(pod.mounts[DATA])
+            new_volume(pod.mounts[DATA])
+            pod.start()
+            pod.wait_for("startup", "readiness")
+    assert etcdctl(pods[0].name, "get --keys-only /registry/statefulsets/t/gryadka")
+    assert [pod.stop() for pod in pods] == [0] * 3
+
+
+def static_pod(engine, configs, kube_bin):
+    host = engine.directory / "host"
+    shutil.copytree(configs / "kubeadm-patches", host / "patches")
+    address, version = engine.connect("cp1"), "kubeadm.k8s.io/v1beta4"
+    node = {"name": "cp1", "criSocket": "unix:///none.sock"}
+    init = {"localAPIEndpoint": {"advertiseAddress": address}, "nodeRegistration": node}
+    release = output(f"{kube_bin}/kubeadm version -o short")
+    documents = [
+        {"apiVersion": version, "kind": "InitConfiguration", "patches": {"directory": "/patches"}, **init},
+        {"apiVersion": version, "kind": "ClusterConfiguration", "kubernetesVersion": release},
+    ]
+    (host / "config.yaml").write_text(yaml.safe_dump_all(documents))
+    certificates = ["etcd-ca", "etcd-server", "etcd-peer", "apiserver-etcd-client"]
+    for phase in [f"certs {name}" for name in certificates] + ["etcd local"]:
+        output(f"{kube_bin}/kubeadm --rootfs {host} init phase {phase} --config /config.yaml")
+    manifest = yaml.safe_load((host / "etc/kubernetes/manifests/etcd.yaml").read_text())
+    volumes = {it["name"]: host / it["hostPath"]["path"][1:] for it in manifest["spec"]["volumes"]}
+    pod = Pod.of(engine, "cp1", manifest["spec"], {}, volumes)
+    assert pod.spec["image"] == "gryadka:latest"
+    pod.start()
+    pod.wait_for("startup", "liveness", "readiness")
+    (host / "certs").mkdir()
+    client = "apiserver-etcd-client"
+    for name, source in [("ca.pem", "etcd/ca.crt"), ("client.pem", f"{client}.crt"), ("client.key", f"{client}.key")]:
+        shutil.copy(host / "etc/kubernetes/pki" / source, host / "certs" / name)
+    with control_plane(host, kube_bin, [f"https://{address}:2379"], True) as kube:
+        kube.start_apiserver("5m")
+        kube.api("POST", "/api/v1/namespaces", {"metadata": {"name": "t"}})
+        assert pod.stop() == 0
+        pod.start()
+        pod.wait_for("readiness")
+        kube.wait("the namespace", lambda: kube.call("GET", "/api/v1/namespaces/t")[0] == 200)
+        kube.api("POST", "/api/v1/namespaces/t/pods?dryRun=All", mirror(manifest))
+    assert pod.stop() == 0
+
+
+def mirror(manifest):
+    """As the kubelet reports a static pod, which needs no service account."""
+    metadata = {"name": "etcd", "annotations": {"kubernetes.io/config.mirror": "x"}}
+    return {**manifest, "metadata": metadata, "spec": {**manifest["spec"], "nodeName": "cp1"}}
+
+
+def main():
+    files, inspection, configs, kube_bin = map(Path, sys.argv[1:])
+    with workspace() as directory:
+        engine = Engine(files, inspection, directory)
+        assert re.fullmatch(r"[1-9]\d*:\d+", engine.image["User"]), json.dumps(engine.image)
+        compose(engine, configs)
+        say("PASS compose.yaml")
+        statefulset(engine, configs, kube_bin)
+        say("PASS statefulset.yaml")
+        static_pod(engine, configs, kube_bin)
+        say("PASS kubeadm's static pod")
+
+
+if __name__ == "__main__":
+    main()
