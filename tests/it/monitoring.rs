@@ -186,7 +186,11 @@ fn show_v3(page: &Browser, cluster: &Cluster) {
         assert!(output.status.success(), "{line}: {output:?}");
     }
     let row = "return document.querySelector('#v3').rows[1]?.innerText";
-    wait_until("it shows the v3 keyspace", || page.run(row) == "p1\t4\t3\t2\t1\t1");
+    wait_until("it shows the v3 keyspace", || {
+        page.run(row)
+            .as_str()
+            .is_some_and(|it| it.starts_with("p1\t4\t3\t2\t1\t1\t") && it.ends_with("B\tnone"))
+    });
     health::wait_for_status(cluster, "v3: revision 4, compacted 3, keys 2, leases 1, watchers 1");
 }
 

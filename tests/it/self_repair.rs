@@ -367,6 +367,8 @@ fn damaged_members_wait_and_change_nothing_while_no_majority_is_intact() {
     assert_eq!([1, 2].map(|node| manifest(&cluster, node)), before);
     let status = || String::from_utf8(ctl(&cluster, "status").stdout).unwrap();
     wait_until("status counts them out", || status().contains("1 of 3 replicas serving"));
+    let page = crate::support::browser::Browser::open(&cluster.admin_url(1));
+    wait_until("the dashboard shows it", || page.content().contains("awaiting repair"));
 }
 
 #[test]

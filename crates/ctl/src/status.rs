@@ -27,7 +27,7 @@ const SETTLING_POLLS: u32 = 10;
 /// ready or `within` is over; with `watch` again and again, after so long each. It belongs
 /// to an actix system.
 ///
-/// Fails when one of them is not ready, or when they belong to different clusters.
+/// Fails when one of them is not ready or rejects writes, or when they belong to different clusters.
 pub async fn show_status(
     file: &Path,
     within: Duration,
@@ -108,10 +108,11 @@ async fn show(
         if let Some(mismatch) = mismatch {
             return Err(ControlError::NotNow(mismatch));
         }
-        return match waits_for[..] {
-            [] => Ok(()),
-            _ => Err(ControlError::NotNow(format!("not ready: {}", waits_for.join(", ")))),
+        let failure = match waits_for[..] {
+            [] => summary::why_writes_fail(&statuses, !within.is_zero()),
+            _ => Some(format!("not ready: {}", waits_for.join(", "))),
         };
+        return failure.map_or(Ok(()), |why| Err(ControlError::NotNow(why)));
     }
 }
 
@@ -229,15 +230,20 @@ async fn complete(
         Ok(health) => shown["chaos"] = health["chaos"].clone(),
         Err(error) => shown["reason"] = error.to_string().into(),
     }
-    for field in ["role", "leaderName", "term", "uptimeSeconds", "redundancy", "v3"] {
+    for field in ["role", "leaderName", "term", "uptimeSeconds", "redundancy", "v3", "memberNames"]
+    {
         shown[field] = told[field].clone();
     }
     shown["appliedIndex"] = told["log"]["appliedIndex"].clone();
     shown["diskBytes"] = told["disk"]["writtenBytes"].clone();
+    shown["diskFreeBytes"] = told["disk"]["freeBytes"].clone();
+    shown["isDiskFull"] = told["disk"]["isFull"].clone();
     let contacts = told["silentSeconds"].as_object().into_iter().flatten();
     let silent = contacts.filter_map(|(who, seconds)| {
         let seconds = seconds.as_f64().filter(|seconds| *seconds >= SILENT.as_secs_f64())?;
-        Some(format!("{who} has not answered it for {seconds:.1} s"))
+        let name = told["memberNames"][who.trim_start_matches("replica ")].as_str();
+        let name = name.map(|name| format!(" ({name})")).unwrap_or_default();
+        Some(format!("{who} has not answered it for {seconds:.1} s{name}"))
     });
     let full = (told["disk"]["isFull"] == true).then(|| "its disk is full".to_owned());
     let repair = super::scrub::trouble(&told["repair"]);

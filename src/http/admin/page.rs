@@ -20,11 +20,12 @@ use charts::uplot;
 const SCRIPT: &str = "text/javascript; charset=utf-8";
 
 /// Path, content and type of each file.
-const FILES: [(&str, &str, &str); 12] = [
+const FILES: [(&str, &str, &str); 13] = [
     ("/", include_str!("page/index.html"), "text/html; charset=utf-8"),
     ("/page.css", include_str!("page/page.css"), "text/css; charset=utf-8"),
     ("/views.js", include_str!("page/views.js"), SCRIPT),
     ("/store.js", include_str!("page/store.js"), SCRIPT),
+    ("/redis.js", include_str!("page/redis.js"), SCRIPT),
     ("/page.js", include_str!("page/page.js"), SCRIPT),
     ("/keys.js", include_str!("page/keys.js"), SCRIPT),
     ("/editor.js", include_str!("page/editor.js"), SCRIPT),
@@ -87,6 +88,9 @@ pub async fn viewer(request: HttpRequest, state: web::Data<ClientState>) -> Http
         "role": listed.map(|it| it.user.role),
         "keys": listed.and_then(|it| it.user.keys.as_ref()),
         "etcdUser": login.map(|it| it.principal().name.to_string()),
+        // The gateway would need a quorum to tell.
+        "etcdRoles": login.and_then(|it| Some(it.auth().account(&it.principal().name).ok()?.user.roles.clone())),
+        "redis": state.service.redis_address().is_some(),
         "replacesEtcd": etcd.is_etcd,
         "v2": !etcd.is_etcd || etcd.serves_v2,
         "v3": state.service.v3().is_some() && state.service.has_keyspace(),
@@ -95,7 +99,9 @@ pub async fn viewer(request: HttpRequest, state: web::Data<ClientState>) -> Http
 
 /// `GET /nodes`: what `GET /metrics` of each node says, or why it says nothing.
 pub async fn nodes(state: web::Data<ClientState>) -> HttpResponse {
-    let urls = members::client_urls(&state);
+    let mut urls = members::client_urls(&state);
+    // A member that has lost its store knows no members.
+    urls.entry(state.node.clone()).or_default();
     // The limit covers all nodes together, and a slow one must not make the rest time out.
     let bounds = Bounds {
         connections: urls.len().max(1),

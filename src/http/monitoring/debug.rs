@@ -4,6 +4,7 @@
 use std::time::Duration;
 
 use actix_web::{HttpResponse, web};
+use etcd_proto::AlarmType;
 use serde_json::{Map, Value, json};
 
 use super::redundancy::Redundancy;
@@ -115,6 +116,7 @@ pub(crate) async fn variables(state: &ClientState) -> Map<String, Value> {
         let is_full = disk.is_full();
         all.insert("disk".into(), json!({
             "segments": segments, "writtenBytes": written_bytes, "liveBytes": live_bytes, "isFull": is_full,
+            "freeBytes": state.metrics.free_bytes(),
         }));
     }
     let mut repair = health_checks::describe(state.service.v3().as_ref());
@@ -142,6 +144,9 @@ pub(crate) async fn variables(state: &ClientState) -> Map<String, Value> {
         Configurations::Fixed(configuration) => {
             all.insert("configuration".into(), configuration.clone());
             let members = state.service.members().unwrap_or_default();
+            let names = members.iter().filter(|it| !it.name.is_empty());
+            let names = names.map(|it| (it.id.to_string(), it.name.clone().into()));
+            all.insert("memberNames".into(), Map::from_iter(names).into());
             let leader = members.into_iter().find(|member| member.is_leader);
             state.service.state().map(|told| with_progress(told, leader))
         }
@@ -160,10 +165,13 @@ fn describe_v3(v3: &V3, state: &ClientState) -> Value {
     // Without a quota, the disk is the limit.
     let limit = || state.metrics.free_bytes().map(|free| free.saturating_add(allocated_bytes));
     let quota_bytes = v3.quota_bytes().or_else(limit);
+    let is_active = |kind| v3.alarms().iter().any(|it| it.alarm() == kind);
     json!({
         "sizeBytes": size_bytes,
         "allocatedBytes": allocated_bytes,
         "quotaBytes": quota_bytes,
+        "hasQuota": v3.quota_bytes().is_some(),
+        "alarms": { "NOSPACE": is_active(AlarmType::Nospace), "CORRUPT": is_active(AlarmType::Corrupt) },
         "isLearner": v3.replica().state().members().is_learner(v3.header(0).member_id),
         "revision": status.revision,
         "authRevision": v3.auth().revision(),

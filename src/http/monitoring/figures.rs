@@ -64,6 +64,7 @@ fn complete(mut description: Map<String, Value>, versions: (&str, &str)) -> Valu
         description.insert("hasLeader".into(), (!leader.is_null()).into());
         let is_leader = !leader.is_null() && description.get("id") == Some(&leader);
         description.insert("isLeader".into(), is_leader.into());
+        description.insert("leaderId".into(), leader.as_u64().map(|id| id.to_string()).into());
     }
     if description.contains_key("acceptors") && !description.contains_key("shards") {
         let only = Value::Object(description.clone());
@@ -130,7 +131,8 @@ impl Figure {
     }
 }
 
-/// Collects the numbers at a path, and what its stars stand for in each.
+/// Collects the numbers at a path, and what its stars stand for in each. A last star may stand for
+/// a text, which counts as 1.
 fn find(
     description: &Value,
     path: &[&str],
@@ -155,6 +157,7 @@ fn find(
         ("*", Value::Array(each)) => {
             each.iter().enumerate().for_each(|(number, inner)| enter(number.to_string(), inner));
         }
+        ("*", Value::String(text)) => enter(text.clone(), &1.into()),
         (name, _) => {
             if let Some(inner) = description.get(name) {
                 find(inner, rest, stars, values);
@@ -204,6 +207,7 @@ const FIGURES: &[Figure] = &[
     figure(Kind::Gauge, "gryadka_log_written_bytes", "disk/writtenBytes", &[], "Size of the store, including data that compaction will remove."),
     figure(Kind::Gauge, "gryadka_log_live_bytes", "disk/liveBytes", &[], "Size of the live data in the store."),
     figure(Kind::Gauge, "gryadka_disk_full", "disk/isFull", &[], "1 if writes are rejected because the disk is full."),
+    figure(Kind::Gauge, "gryadka_disk_free_bytes", "disk/freeBytes", &[], "Free space of the store's file system."),
     figure(Kind::Gauge, "gryadka_repair_under_way", "repair/isUnderWay", &[], "1 while this replica, or any acceptor, is being repaired or waits for that."),
     figure(Kind::Gauge, "gryadka_repair_fetched_keys", "repair/fetchedKeys", &[], "Keys on the acceptor that is being repaired."),
     figure(Kind::Gauge, "gryadka_repair_total_keys", "repair/totalKeys", &[], "Keys on the fullest acceptor, during a repair."),
@@ -247,6 +251,8 @@ const FIGURES: &[Figure] = &[
     figure(Kind::Gauge, "gryadka_raft_match_index", "replication/*/matchIndex", &["replica"], "Highest log index known to be on a replica; reported by the leader only."),
     figure(Kind::Time, "gryadka_replica_round_trip_seconds", "contacts/*/roundTripMs", &["replica"], "Latest round-trip time to another replica."),
     figure(Kind::Time, "gryadka_replica_silent_seconds", "contacts/*/silentMs", &["replica"], "Time spent waiting for a response from another replica."),
+    figure(Kind::Gauge, "gryadka_leader_info", "leaderId/*", &["member"], "1 for the member that leads."),
+    figure(Kind::Gauge, "gryadka_member_info", "memberNames/*/*", &["member", "name"], "1 for the name of each member."),
     figure(Kind::Gauge, "etcd_server_id", "etcd/id/*", &["server_id"], "1 for this member's ID, in hexadecimal."),
     figure(Kind::Gauge, "etcd_server_version", "etcd/server/*", &["server_version"], "1 for the release of etcd whose API this member serves."),
     figure(Kind::Gauge, "etcd_cluster_version", "etcd/cluster/*", &["cluster_version"], "1 for the release of etcd whose API the cluster serves."),
@@ -257,6 +263,8 @@ const FIGURES: &[Figure] = &[
     figure(Kind::Gauge, "etcd_mvcc_db_total_size_in_bytes", "v3/allocatedBytes", &[], "Size of the data with its garbage, without the Raft log."),
     figure(Kind::Gauge, "etcd_mvcc_db_total_size_in_use_in_bytes", "v3/sizeBytes", &[], "Size of the data without its garbage."),
     figure(Kind::Gauge, "etcd_server_quota_backend_bytes", "v3/quotaBytes", &[], "The quota; without one, the size of the data plus the free disk space."),
+    figure(Kind::Gauge, "gryadka_has_quota", "v3/hasQuota", &[], "1 if a quota is set."),
+    figure(Kind::Gauge, "gryadka_alarm_active", "v3/alarms/*", &["alarm"], "1 if any member has raised this alarm."),
     figure(Kind::Gauge, "etcd_server_is_learner", "v3/isLearner", &[], "1 if this member is a learner."),
     figure(Kind::Gauge, "gryadka_v3_keys", "v3/keys", &[], "Live v3 keys."),
     figure(Kind::Gauge, "gryadka_v3_versions", "v3/versions", &[], "Stored versions of v3 keys, including history and tombstones."),

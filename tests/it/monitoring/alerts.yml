@@ -14,6 +14,8 @@ tests:
       - {series: 'gryadka_request_duration_seconds_count{job="gryadka",instance="p3",outcome="unknown"}', values: 0+9x20}
       - {series: 'gryadka_deleted_keys{job="gryadka",instance="p1"}', values: 0+9000x20}
       - {series: 'gryadka_deleted_keys_oldest_seconds{job="gryadka",instance="p1"}', values: 60+60x20}
+      - {series: 'gryadka_alarm_active{job="gryadka",instance="p1",alarm="NOSPACE"}', values: 1+0x20}
+      - {series: 'gryadka_alarm_active{job="gryadka",instance="p1",alarm="CORRUPT"}', values: 0+0x20}
       # No alert for many tombstones that are collected in time.
       - {series: 'gryadka_deleted_keys{job="gryadka-dev",instance="d"}', values: 900000+0x20}
       - {series: 'gryadka_deleted_keys_oldest_seconds{job="gryadka-dev",instance="d"}', values: 90+0x20}
@@ -31,3 +33,4 @@ tests:
           - {labels: '{alertname="GryadkaMemberNotServing"}', value: 1}
           - {labels: '{alertname="GryadkaUnknownOutcomes"}', value: 1}
           - {labels: '{alertname="GryadkaTombstoneBacklog"}', value: 1}
+          - {labels: '{alertname="GryadkaAlarm"}', value: 1}

@@ -1,6 +1,9 @@
 //! The dashboard's keys, locks, leases and usage, in a real browser. With `SCREENSHOTS=DIRECTORY`,
 //! each view is saved there.
 
+mod redis;
+mod sick;
+
 use std::path::Path;
 use std::process::Command;
 use std::time::Instant;

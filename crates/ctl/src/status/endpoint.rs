@@ -20,8 +20,10 @@ pub async fn describe(node: &Operator) -> Result<Value, OperatorError> {
         let mut members = members["members"].as_array().into_iter().flatten();
         let leader = members.find(|member| member["id"] == stats["leaderInfo"]["leader"]);
         told["leaderName"] = leader.map_or(Value::Null, |leader| leader["name"].clone());
-        told["role"] =
-            if told["isLearner"] == true { "learner".into() } else { role.to_lowercase().into() };
+        told["role"] = role.to_lowercase().into();
+    }
+    if told["isLearner"] == true {
+        told["role"] = "learner".into();
     }
     Ok(told)
 }
@@ -36,12 +38,25 @@ fn from_metrics(text: &str) -> Value {
         let id = name.strip_prefix("gryadka_member_serving{member=\"")?.strip_suffix("\"}")?;
         Some((id.to_owned(), json!({ "problem": (serves == 0).then_some("does not serve") })))
     });
+    let names = samples.clone().filter_map(|(name, _)| {
+        let labels = name.strip_prefix("gryadka_member_info{member=\"")?.strip_suffix("\"}")?;
+        labels.split_once("\",name=\"").map(|(id, name)| (id.to_owned(), name.into()))
+    });
+    let names: Map<String, Value> = names.collect();
+    let leader = samples.clone().find_map(|(name, _)| {
+        names.get(name.strip_prefix("gryadka_leader_info{member=\"")?.strip_suffix("\"}")?)
+    });
+    let is_active = |alarm| get(&format!("gryadka_alarm_active{{alarm=\"{alarm}\"}}")) == Some(1);
     let now = std::time::UNIX_EPOCH.elapsed().unwrap_or_default().as_secs() as i64;
     let v3 = get("gryadka_v3_keys").map(|keys| {
         json!({
             "revision": get("etcd_debugging_mvcc_current_revision"),
             "compactedRevision": get("etcd_debugging_mvcc_compact_revision"),
             "keys": keys,
+            "sizeBytes": get("etcd_mvcc_db_total_size_in_use_in_bytes"),
+            "quotaBytes": get("etcd_server_quota_backend_bytes"),
+            "hasQuota": get("gryadka_has_quota") == Some(1),
+            "alarms": { "NOSPACE": is_active("NOSPACE"), "CORRUPT": is_active("CORRUPT") },
             "leases": get("gryadka_v3_leases"),
             "watchers": get("gryadka_v3_watchers"),
         })
@@ -49,12 +64,15 @@ fn from_metrics(text: &str) -> Value {
     let term = get("gryadka_raft_term");
     json!({
         "term": term,
+        "leaderName": leader,
+        "memberNames": names,
         "role": term.map(|_| if get("etcd_server_is_leader") == Some(1) { "leader" } else { "follower" }),
         "isLearner": get("etcd_server_is_learner") == Some(1),
         "uptimeSeconds": get("process_start_time_seconds").map(|start| (now - start).max(0)),
         "log": { "appliedIndex": term.and(get("etcd_server_proposals_applied_total")) },
         "disk": {
             "writtenBytes": get("gryadka_log_written_bytes"),
+            "freeBytes": get("gryadka_disk_free_bytes"),
             "isFull": get("gryadka_disk_full") == Some(1),
         },
         "redundancy": {

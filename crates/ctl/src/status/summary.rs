@@ -24,7 +24,42 @@ pub fn lines(statuses: &[Value]) -> Vec<String> {
         let (node, id) = (status["node"].as_str()?, status["unusedAcceptor"].as_str()?);
         Some(format!("{node}: holds no copy: acceptor {id} is not in the configuration"))
     });
-    unused.chain(redundancy(statuses).unwrap_or_default()).chain(v3(statuses)).collect()
+    let last = [v3(statuses), space(statuses)].into_iter().flatten().chain(alarms(statuses));
+    unused.chain(redundancy(statuses).unwrap_or_default()).chain(last).collect()
+}
+
+/// An active alarm, or a full disk. A script that waits for the nodes may be about to free space,
+/// so for it only CORRUPT counts.
+pub fn why_writes_fail(statuses: &[Value], has_waited: bool) -> Option<String> {
+    let full = statuses.iter().filter(|status| status["isDiskFull"] == true);
+    let full = full.filter_map(|it| Some(format!("the disk of {} is full", it["node"].as_str()?)));
+    alarms(statuses).chain(full).find(|why| !has_waited || why.starts_with("alarm CORRUPT"))
+}
+
+fn alarms(statuses: &[Value]) -> impl Iterator<Item = String> {
+    [
+        ("CORRUPT", "members hold different data, so writes are rejected; see `gryadkactl scrub`"),
+        ("NOSPACE", "v3 puts are rejected; compact, defragment, and run `etcdctl alarm disarm`"),
+    ]
+    .into_iter()
+    .filter(|(name, _)| statuses.iter().any(|status| status["v3"]["alarms"][name] == true))
+    .map(|(name, effect)| format!("alarm {name}: {effect}"))
+}
+
+/// The node with the least free disk space, and the one closest to its quota.
+fn space(statuses: &[Value]) -> Option<String> {
+    let size = |bytes: u64| indicatif::DecimalBytes(bytes);
+    let disks = statuses
+        .iter()
+        .filter_map(|it| Some((it["diskFreeBytes"].as_u64()?, it["node"].as_str()?)));
+    let disk = disks.min().map(|(free, node)| format!("{} free on the disk of {node}", size(free)));
+    let quotas = statuses.iter().map(|it| &it["v3"]).filter(|it| it["hasQuota"] == true);
+    let quotas = quotas.filter_map(|it| it["sizeBytes"].as_u64().zip(it["quotaBytes"].as_u64()));
+    let quota = quotas.min_by_key(|(used, quota)| quota.saturating_sub(*used));
+    let quota =
+        quota.map(|(used, quota)| format!("{} of the quota of {} used", size(used), size(quota)));
+    let parts = Vec::from_iter(disk.into_iter().chain(quota));
+    (!parts.is_empty()).then(|| format!("space: {}", parts.join(", ")))
 }
 
 /// Whether [`lines`] names a member that does not serve.
@@ -49,9 +84,11 @@ fn v3(statuses: &[Value]) -> Option<String> {
 fn redundancy(statuses: &[Value]) -> Option<Vec<String>> {
     let view = cluster_view(statuses)?;
     let (kind, members) = (view["kind"].as_str()?, view["members"].as_object()?);
-    let problems = members
-        .iter()
-        .filter_map(|(id, member)| Some(format!("{kind} {id}: {}", member["problem"].as_str()?)));
+    let problems = members.iter().filter_map(|(id, member)| {
+        let name = statuses.iter().find_map(|status| status["memberNames"][id].as_str());
+        let name = name.map(|name| format!(" ({name})")).unwrap_or_default();
+        Some(format!("{kind} {id}: {}{name}", member["problem"].as_str()?))
+    });
     let mut lines: Vec<String> = problems.collect();
     let verdict = match view["faultTolerance"].as_i64()? {
         ..0 => "no quorum".to_owned(),

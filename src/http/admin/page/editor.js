@@ -85,7 +85,7 @@ async function read(key) {
 }
 
 function openEditor({ in: space, key }) {
-  $("editor").hidden = !viewer.v2 || viewer.role === "read" || space === "v3";
+  $("editor").hidden = !viewer.v2 || viewer.role === "read" || space === "v3" || isRedis(space);
   if (!$("editor").hidden && key && v2.mayRead(key)) read(toText(rooted(key)).slice(1));
 }
 

@@ -10,7 +10,7 @@ const SHOWN_VALUE_BYTES = 1 << 16;
 // The fragment of a page -> the cursor of the page before it.
 const earlierPages = new Map();
 
-// The v2 keys come first. `from` is the keyspace that `after` belongs to.
+// Keyspaces are listed in the order of their names. `from` is the keyspace that `after` belongs to.
 async function readPage({ space, prefix = "", from, after }, signal) {
   const entries = [];
   for (const each of spacesOf({ space }).filter(each => !from || each >= from)) {
@@ -39,7 +39,7 @@ view("keys", "list", (parameters, signal) => async () => {
   const total = spacesOf(parameters).includes("v3") ? await v3.count(prefix, signal) : null;
   const rows = entries.map(entry => [
     badge(entry.space),
-    entry.isDirectory ? link(brief(entry.key), "keys", { space, prefix: entry.key })
+    entry.isDirectory ? link(brief(entry.key), "keys", { space: entry.key === REDIS_ROOT ? "v2" : space, prefix: entry.key })
       : element("a", {
         href: fragment("keys", { ...parameters, in: entry.space, key: entry.key, revision: 0 }),
         "aria-current": entry.space === parameters.in && entry.key === parameters.key && "true",
@@ -59,7 +59,7 @@ view("keys", "list", (parameters, signal) => async () => {
 }, ["in", "key", "revision"]);
 
 async function otherMatches(space, prefix, signal) {
-  const other = space === "v2" ? "v3" : "v2";
+  const other = space !== "v2" ? "v2" : viewer.redis ? "redis" : "v3";
   const found = viewer[other] && (await keyspaces[other].page(prefix, "", 1, signal)).entries.length > 0;
   return found && warning(link(`Keys with this prefix exist in the ${other} keyspace.`, "keys", { space: other, prefix }));
 }
@@ -140,9 +140,9 @@ function historyOf({ rows, older, end }, parameters) {
 
 view("keys", "detail", (parameters, signal) => {
   const { in: space, key } = parameters;
-  if (!key || !["v2", "v3"].includes(space)) return null;
+  if (!key || !Object.hasOwn(keyspaces, space ?? "")) return null;
   const revision = space === "v3" && Number(parameters.revision) || 0;
-  let history = { rows: [], end: "v2 keeps no versions; these are the states that this page has seen." };
+  let history = { rows: [], end: `${space} keeps no versions; these are the states that this page has seen.` };
   let known = null;
 
   async function readV3() {
@@ -157,7 +157,7 @@ view("keys", "detail", (parameters, signal) => {
   }
 
   async function readV2() {
-    const [entry, last] = [await v2.get(key, signal), history.rows[0]];
+    const [entry, last] = [await keyspaces[space].get(key, signal), history.rows[0]];
     // Renewing a TTL raises the index too.
     const isChanged = entry ? entry.value !== last?.value || entry.created !== last.created : last && !last.isDeleted;
     if (isChanged) history.rows = [entry ?? { isDeleted: true }, ...history.rows].slice(0, HISTORY_ROWS);
@@ -167,7 +167,7 @@ view("keys", "detail", (parameters, signal) => {
   return async () => {
     const content = [element("h3", { class: "key" }, badge(space), " ", brief(key, 4096))];
     if (revision) content.push(warning(`At revision ${revision}. `, link("Show the current value.", "keys", { ...parameters, revision: 0 })));
-    if (!viewer[space] || !keyspaces[space].mayRead(key)) {
+    if (!viewer[isRedis(space) ? "redis" : space] || !keyspaces[space].mayRead(key)) {
       const why = viewer.isLimited ? "This user may not read this key." : `There is no such ${space} key on this node.`;
       return { content: [...content, warning(await elsewhere(space, key, signal) ?? why)] };
     }

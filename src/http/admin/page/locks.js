@@ -23,6 +23,7 @@ function claimant({ ttl, value }) {
 // The lock that an entry holds or waits for. In v3, each contender puts NAME/LEASE.
 function lockName(entry) {
   const { space, key, lease } = entry;
+  if (isRedis(space)) return entry.ttl == null ? null : key;
   if (space === "v2") return claimant(entry) === null ? null : key;
   return lease && key.endsWith(`/${lease}`) ? key.slice(0, -lease.length) : null;
 }
@@ -50,7 +51,7 @@ class LockSearch {
   async step(signal) {
     if (!this.after) this.passTime = Date.now();
     const { entries, next } = await (this.space === "v3" ? this.v3Page(signal)
-      : v2.page(this.prefix, this.after, SEARCH_PAGE_KEYS, signal));
+      : keyspaces[this.space].page(this.prefix, this.after, SEARCH_PAGE_KEYS, signal));
     for (const name of entries.map(lockName).filter(Boolean)) {
       this.names.set(name, this.space === "v3" ? (this.names.get(name) ?? 0) + 1 : 1);
     }
@@ -76,7 +77,7 @@ class LockSearch {
 
   // The contenders in order, of which the first is the holder, and their number.
   async read(name, signal) {
-    const queue = await (this.space === "v3" ? v3Queue(name, signal) : v2Queue(name, signal));
+    const queue = await (this.space === "v3" ? v3Queue(name, signal) : v2Queue(this.space, name, signal));
     if (queue.count > 0) this.names.set(name, queue.count);
     else this.names.delete(name);
     const hasValues = this.space === "v3" && queue.count > 0 && queue.entries.some(({ value }) => value !== "");
@@ -93,19 +94,20 @@ async function v3Queue(name, signal) {
   return range({ ...span(name, end), sort_target: "CREATE", sort_order: "ASCEND", limit: SHOWN_CONTENDERS }, signal);
 }
 
-async function v2Queue(name, signal) {
-  const entry = await v2.get(name, signal);
+async function v2Queue(space, name, signal) {
+  const entry = await keyspaces[space].get(name, signal);
   return entry && lockName(entry) ? { entries: [entry], count: 1 } : { count: 0 };
 }
 
 function drawLock({ space, name, entries, count, hasValues }, times) {
   const kind = space === "v2" ? "gryadkactl lock or election; waiters are not recorded"
+    : isRedis(space) ? "key with a TTL: a lock, or else a counter or a cached value"
     : hasValues ? `election or service registration, ${counted(count, "key")}` : `lock, ${number(count - 1)} waiting`;
   const rows = entries.map((entry, at) => [
     at === 0 ? element("b", { class: "good" }, hasValues ? "oldest (leader)" : "holder")
       : `${hasValues ? "next" : "waiter"} ${at}`,
     keyLink(space, entry.key, brief(space === "v2" ? claimant(entry) || entry.key : entry.value || entry.key)),
-    entry.lease ? leaseLink(entry.lease) : "", String(entry.created), expiry(entry, times),
+    entry.lease ? leaseLink(entry.lease) : "", isRedis(space) ? "" : String(entry.created), expiry(entry, times),
   ]);
   const columns = { place: "wide words", "value or key": "name", lease: "lease", "fencing token": "wide", expires: "short" };
   return element("article", {},

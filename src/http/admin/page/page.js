@@ -113,7 +113,8 @@ addEventListener("resize", resizeCharts);
 function unavailable(figures, kind) {
   return all(figures, "gryadka_member_serving").filter(({ value }) => !value).map(({ labels: { member } }) => {
     const silence = all(figures, `gryadka_${kind}_silent_seconds`).find(({ labels }) => labels[kind] === member);
-    return `${kind} ${member} ${silence?.value >= 0.5 ? `unresponsive for ${seconds(silence.value)}` : "not serving"}`;
+    const name = all(figures, "gryadka_member_info").find(({ labels }) => labels.member === member)?.labels.name;
+    return `${name ?? `${kind} ${member}`} ${silence?.value >= 0.5 ? `unresponsive for ${seconds(silence.value)}` : "not serving"}`;
   });
 }
 
@@ -127,6 +128,20 @@ function drawTolerance(nodes) {
   $("tolerance").className = spare > 0 && spare < Infinity ? "good" : spare === 0 && nodes.length === 1 ? "remark" : "bad";
 }
 
+const alarms = figures => all(figures, "gryadka_alarm_active").filter(({ value }) => value).map(({ labels }) => labels.alarm);
+const alarmEffects = {
+  NOSPACE: "The quota is reached, so v3 puts are rejected. Compact, defragment, and run etcdctl alarm disarm.",
+  CORRUPT: "Members hold different data, so writes are rejected. Run gryadkactl scrub to see which.",
+};
+
+// Returns whether any is active.
+function drawAlarms(nodes) {
+  const active = [...new Set(nodes.flatMap(({ figures }) => alarms(figures ?? {})))];
+  $("alarms").hidden = active.length === 0;
+  $("alarms").textContent = active.map(name => `Alarm ${name}: ${alarmEffects[name]}`).join(" ");
+  return active.length > 0;
+}
+
 function repair(figures) {
   const [keys, size] = ["repair_total_keys", "snapshot_total_bytes"].map(name => one(figures, `gryadka_${name}`));
   if (keys) return `repairing an acceptor: ${number(one(figures, "gryadka_repair_fetched_keys"))} of ${number(keys)} keys`;
@@ -135,6 +150,7 @@ function repair(figures) {
 
 function role(figures) {
   if (one(figures, "etcd_server_is_leader")) return "leader";
+  if (one(figures, "etcd_server_is_learner")) return "learner";
   return one(figures, "etcd_server_has_leader") ? "follower" : "no leader known";
 }
 
@@ -144,7 +160,7 @@ function drawNodes(nodes) {
   const isRaft = nodes.some(({ figures }) => figures && one(figures, "etcd_server_has_leader") != null);
   const head = make("tr", "", make("thead", "", table));
   const columns = ["node", "status", "problems", ...isRaft ? ["role", "term", "applied", "lag"] : [],
-    "p99 (ms)", "watchers", "TTL keys", "store size", "memory", "uptime", "version"];
+    "p99 (ms)", "watchers", "TTL keys", "store size", "free disk", "memory", "uptime", "version"];
   columns.forEach((name, at) => make("th", name, head, at < 3 ? "words" : ""));
   const newest = Math.max(...nodes.map(({ figures }) =>
     figures ? one(figures, "etcd_server_proposals_applied_total") ?? 0 : 0));
@@ -162,6 +178,7 @@ function drawNodes(nodes) {
     if (one(figures, "gryadka_fault_tolerance") < 0) make("td", "○ no quorum", row, "words bad");
     else make("td", "● up", row, "words good");
     const troubles = unavailable(figures, isRaft ? "replica" : "acceptor").sort();
+    troubles.push(...alarms(figures).map(name => `alarm ${name}`));
     if (one(figures, "gryadka_restoring")) troubles.push("restore unfinished");
     if (one(figures, "gryadka_disk_full")) troubles.push("disk full");
     if (one(figures, "gryadka_repair_under_way")) troubles.push(repair(figures));
@@ -176,7 +193,7 @@ function drawNodes(nodes) {
     const age = Date.now() / 1000 - one(figures, "process_start_time_seconds");
     cells.push(point?.p99 == null ? "-" : point.p99.toFixed(1),
       number(one(figures, "gryadka_watchers")), number(one(figures, "gryadka_ttl_keys")),
-      bytes(one(figures, "gryadka_log_written_bytes")),
+      bytes(one(figures, "gryadka_log_written_bytes")), bytes(one(figures, "gryadka_disk_free_bytes")),
       bytes(one(figures, "process_resident_memory_bytes")), seconds(Math.max(age, 0)), release);
     cells.forEach(cell => make("td", cell, row));
   }
@@ -195,12 +212,14 @@ function drawV3(nodes) {
   $("v3-part").hidden = replicas.length === 0;
   $("v3").replaceChildren();
   const head = make("tr", "", make("thead", "", $("v3")));
-  ["node", ...Object.keys(v3Columns)].forEach(name => make("th", name, head));
+  ["node", ...Object.keys(v3Columns), "size", "quota"].forEach(name => make("th", name, head));
   const body = make("tbody", "", $("v3"));
   for (const { name, figures } of replicas) {
     const row = make("tr", "", body);
     make("td", name, row);
     Object.values(v3Columns).forEach(metric => make("td", number(one(figures, metric)), row));
+    make("td", bytes(one(figures, "etcd_mvcc_db_total_size_in_use_in_bytes")), row);
+    make("td", one(figures, "gryadka_has_quota") ? bytes(one(figures, "etcd_server_quota_backend_bytes")) : "none", row);
   }
 }
 
@@ -237,7 +256,7 @@ function takeIn(answers) {
   const up = nodes.filter(({ figures }) => figures && !(one(figures, "gryadka_fault_tolerance") < 0)).length;
   const rate = Object.values(points).reduce((total, { done }) => total + done, 0);
   $("summary").textContent = `${up} of ${nodes.length} nodes up, ${number(Math.round(rate))} requests/s`;
-  $("summary").className = up === nodes.length ? "good" : "bad";
+  $("summary").className = !drawAlarms(nodes) && up === nodes.length ? "good" : "bad";
   const upset = nodes.filter(({ figures }) => figures
     && one(figures, "gryadka_chaos_in_force"));
   $("chaos").hidden = upset.length === 0;

@@ -21,8 +21,9 @@ function showTab() {
   }
   $("search").hidden = !hasSearch(tab);
   $("prefix").value = escaped(prefix);
-  $("space").value = space ?? "";
-  $("space").hidden = !(viewer.v2 && viewer.v3) && !space;
+  $("space").value = isRedis(space) ? "redis" : space ?? "";
+  $("space").hidden = spacesOf({}).length < 2 && !space;
+  [$("redis-space").hidden, $("v3-space").hidden] = [!viewer.redis, !viewer.v3];
   $("search").onsubmit = $("space").onchange = event => {
     if (event.type === "submit") event.preventDefault();
     location.hash = fragment(tab, { space: $("space").value, prefix: unescaped($("prefix").value) });

@@ -70,10 +70,11 @@ async function readViewer() {
   if (found.keys) {
     ranges = [found.keys, `/${found.keys}`].flatMap(key => [[key, `${key}\0`], [`${key}/`, `${key}0`]]);
   } else if (found.etcdUser) {
-    const { roles = [] } = await gateway("auth/user/get", { name: found.etcdUser });
+    const roles = found.etcdRoles ?? [];
     found.isLimited = !roles.includes("root");
     if (found.isLimited) [found.v2, ranges] = [false, await rangesOf(roles)];
   }
+  if (found.redis) Object.assign(found, await usedDatabases());
   found.ranges = [];
   for (const [from, to] of ranges.sort(([one], [other]) => one < other ? -1 : 1)) {
     const last = found.ranges.at(-1);
@@ -91,7 +92,8 @@ async function rangesOf(roles) {
   });
 }
 
-const spacesOf = ({ space }) => ["v2", "v3"].filter(each => viewer[each] && (!space || space === each));
+const spacesOf = ({ space }) => Object.keys(keyspaces).sort()
+  .filter(each => viewer[each] && (!space || space === each || space === "redis" && isRedis(each)));
 
 // ---- v3 ----
 
@@ -232,10 +234,12 @@ const v2 = {
   },
 };
 
+// redis.js adds the Redis databases.
 const keyspaces = { v2, v3 };
 
 // The key of the other keyspace that somebody may have meant, with or without a leading slash.
 async function elsewhere(space, key, signal) {
+  if (isRedis(space)) return null;
   const other = space === "v2" ? "v3" : "v2";
   const names = other === "v2" ? [rooted(key)] : [rooted(key), rooted(key).slice(1)];
   for (const name of names.filter(name => viewer[other] && keyspaces[other].mayRead(name))) {

@@ -103,7 +103,7 @@ function place() {
 const link = (words, tab, parameters) => element("a", { href: fragment(tab, parameters) }, words);
 const keyLink = (space, key, words = brief(key)) => link(words, "keys", { prefix: key, in: space, key });
 const leaseLink = id => link(id, "leases", { id });
-const badge = space => element("span", { class: `badge ${space}` }, space);
+const badge = space => element("span", { class: `badge ${isRedis(space) ? "redis" : space}` }, space);
 
 // The prefix, with a link to each of its parents.
 function parents(tab, { space, prefix = "" }) {

@@ -1,0 +1,82 @@
+"use strict";
+// Shows Redis keys under their own names. They are stored as v2 keys below /redis/, as
+// crates/resp/src/key.rs describes. Database 0 is the keyspace "redis", and database 3 is "redis-3".
+
+const REDIS_ROOT = "/redis/";
+const REDIS_DATABASES = 16;
+
+/** @param {string | undefined} space */
+const isRedis = space => Boolean(space?.startsWith("redis"));
+
+/** @param {string} key */
+const escapeRedis = key => key.replace(/[^!-~]|[%/]|^[_.]/g, byte => `%${hex(byte)}`);
+
+/**
+ * The key that a stored name stands for, or null if there is none.
+ * @param {string} name
+ */
+function unescapeRedis(name) {
+  const key = name === "%" ? "" : name.replace(/%([0-9A-F]{2})/g, unhex);
+  return (escapeRedis(key) || "%") === name ? key : null;
+}
+
+/**
+ * @param {string} space
+ * @param {string} directory
+ */
+function redisDatabase(space, directory) {
+  const stored = key => directory + (escapeRedis(key) || "%");
+  const named = entry => ({ ...entry, space, key: unescapeRedis(entry.key.slice(directory.length)) });
+  return {
+    async page(prefix, after, limit, signal) {
+      const found = await v2.page(directory + escapeRedis(prefix), after, limit, signal);
+      // The other databases are directories in that of database 0.
+      const isInOther = directory === REDIS_ROOT && found.next?.startsWith(`${REDIS_ROOT}.db`);
+      const next = isInOther ? `${REDIS_ROOT}.dc` : found.next;
+      return { entries: found.entries.map(named).filter(({ key }) => key !== null), next };
+    },
+    mayRead: key => v2.mayRead(stored(key)),
+    async get(key, signal) {
+      const entry = await v2.get(stored(key), signal);
+      return entry && named(entry);
+    },
+  };
+}
+
+keyspaces.redis = redisDatabase("redis", REDIS_ROOT);
+for (let at = 1; at < REDIS_DATABASES; at++) {
+  keyspaces[`redis-${at}`] = redisDatabase(`redis-${at}`, `${REDIS_ROOT}.db${at}/`);
+}
+
+// Among the v2 keys, one directory stands for all Redis keys. Its own prefix shows them as stored.
+keyspaces.v2 = {
+  ...v2,
+  async page(prefix, after, limit, signal) {
+    const found = await v2.page(prefix, after, limit, signal);
+    if (!viewer.redis || rooted(prefix).startsWith(REDIS_ROOT)) return found;
+    const isInside = key => key?.startsWith(REDIS_ROOT);
+    const first = found.entries.find(({ key }) => isInside(key));
+    const entries = found.entries.flatMap(entry => !isInside(entry.key) ? entry
+      : entry === first && !isInside(after) ? { space: "v2", key: REDIS_ROOT, value: "", isDirectory: true } : []);
+    return { entries, next: isInside(found.next) ? REDIS_ROOT + fromText("\u{10ffff}") : found.next };
+  },
+};
+
+/**
+ * The databases above 0 that have keys, as fields of the viewer. Without a quorum they stay the same.
+ * @returns {Promise<Object<string, true>>}
+ */
+async function usedDatabases() {
+  const used = {};
+  try {
+    for (let after = ".db"; ;) {
+      const { node } = await v2Read(REDIS_ROOT, `&recursive=true&hidden=true&limit=1&after=${encodeURIComponent(after)}`);
+      const [, number] = node?.nodes?.[0]?.key.match(/^\/redis\/\.db(\d+)(\/|$)/) ?? [];
+      if (!keyspaces[`redis-${number}`] || used[`redis-${number}`]) return used;
+      used[`redis-${number}`] = true;
+      after = `.db${number}/\u{10ffff}`;
+    }
+  } catch {
+    return Object.fromEntries(Object.entries(viewer ?? {}).filter(([name]) => name.startsWith("redis-")));
+  }
+}

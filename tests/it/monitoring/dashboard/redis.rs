@@ -1,0 +1,45 @@
+//! Redis keys and locks in the dashboard.
+
+use super::*;
+use crate::support::{Cluster, Protocol, file_at, write};
+
+#[test]
+fn redis_keys_and_locks_have_their_own_names() {
+    let address = own_address();
+    let mut file = file_at(&address, Protocol::Caspaxos, 1);
+    file["nodes"]["p1"]["listen"]["redis"] = format!("{address}:6379").into();
+    let client = ::redis::Client::open(format!("redis://{address}:6379")).unwrap();
+    let cluster = Cluster::of_file(Protocol::Caspaxos, &file, address);
+    let set = |database: u8, key: &[u8], more: &[&str]| {
+        wait_until("the key is set", || {
+            let mut commands = ::redis::pipe();
+            commands.cmd("SELECT").arg(database).cmd("SET").arg(key).arg(more);
+            client.get_connection().and_then(|mut it| commands.exec(&mut it)).is_ok()
+        });
+    };
+    set(0, b"lock:a/b c", &["owner-1", "EX", "864000"]);
+    set(0, b"_plain%\xff", &["v"]);
+    set(3, MARKUP.as_bytes(), &["owner-2", "EX", "864000"]);
+    set(12, b"lock:other", &["w"]);
+    write(&format!("{}/shop/x", cluster.url(0)), b"y");
+
+    let page = Browser::open(&format!("{}/#locks", cluster.admin_url(0)));
+    shows(&page, "#locks", "redis lock:a/b c key with a TTL");
+    shows(&page, "#locks", "holder owner-1 10.0 d");
+    shows(&page, "#locks", &format!("redis-3 {MARKUP} key with a TTL"));
+    page.screenshot("redis-locks");
+    visit(&page, "keys");
+    shows(&page, "#list tbody", r"redis _plain%\xFF v 1 B redis lock:a/b c owner-1");
+    shows(&page, "#list tbody", "v2 /redis/ directory v2 /shop/x y");
+    page.screenshot("redis-keys");
+    visit(&page, "keys?prefix=lock:");
+    shows(&page, "#list", "2 rows on this page");
+    shows(&page, "#list tbody", "redis-12 lock:other w");
+    click(&page, "#list tbody a");
+    shows(&page, "#detail", "redis lock:a/b c owner-1");
+    visit(&page, "usage");
+    shows(&page, "#usage", "redis 2 keys");
+    assert_eq!(page.run("return document.querySelectorAll('main img').length"), 0);
+    let console = complaints(&page);
+    assert!(console.iter().all(|line| line.contains("status of 404")), "{console:?}");
+}

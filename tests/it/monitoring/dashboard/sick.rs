@@ -1,0 +1,82 @@
+//! What the dashboard and `gryadkactl status` say of a cluster that does not serve.
+
+use super::*;
+
+const ETCD: &str = "--listen-client-urls=http://HOST:12379 --advertise-client-urls=http://HOST:12379 \
+    --listen-peer-urls=http://HOST:12380 --initial-advertise-peer-urls=http://HOST:12380 \
+    --listen-dashboard-urls=http://HOST:18200 --bcrypt-cost=4 --name=first";
+
+/// Waits until `status` prints a text and ends with an exit code.
+fn status_says(node: &Node, expected: &str, code: i32) {
+    let mut status = Command::new(program("gryadkactl"));
+    status.args(["status", "--endpoints", &format!("{}:12379", node.host)]);
+    wait_until(&format!("status says {expected:?} and exits with {code}"), || {
+        let output = status.output().unwrap();
+        String::from_utf8_lossy(&output.stdout).contains(expected)
+            && output.status.code() == Some(code)
+    });
+}
+
+#[test]
+fn alarms_and_the_quota_are_shown() {
+    let directory = tempfile::tempdir().unwrap();
+    let flags = format!("{ETCD} --quota-backend-bytes=3000000");
+    let etcd = Node::start(directory.path(), "gryadka-etcd", &flags);
+    let raftkvd = Node::raftkvd(directory.path(), "");
+    status_says(&etcd, "of the quota of 3.00 MB used", 0);
+    status_says(&raftkvd, "free on the disk of raftkvd-1", 0);
+    let page = Browser::open("about:blank");
+    for (node, quota) in [(&etcd, "3.0 MB"), (&raftkvd, "none")] {
+        page.go(&format!("http://{}:18200/", node.host));
+        shows(&page, "#v3 td:last-child", quota);
+        let member = node.v3("", "maintenance/status", json!({}))["header"]["member_id"].take();
+        for alarm in ["NOSPACE", "CORRUPT"] {
+            let change = |action| json!({ "action": action, "memberID": member, "alarm": alarm });
+            node.v3("", "maintenance/alarm", change("ACTIVATE"));
+            shows(&page, "#alarms", &format!("Alarm {alarm}: "));
+            shows(&page, "#nodes td.bad", &format!("alarm {alarm}"));
+            page.screenshot(alarm);
+            status_says(node, &format!("alarm {alarm}: "), 1);
+            node.v3("", "maintenance/alarm", change("DEACTIVATE"));
+            wait_until("the banner is gone", || text(&page, "#alarms").is_empty());
+            status_says(node, "1 of 1 replicas serving", 0);
+        }
+    }
+}
+
+#[test]
+fn root_sees_the_members_by_name_without_a_quorum() {
+    let directory = tempfile::tempdir().unwrap();
+    let first = Node::start(directory.path(), "gryadka-etcd", ETCD);
+    let (host, other) = (&first.host, tempfile::tempdir().unwrap());
+    let peer = format!("http://{host}:22380");
+    first.v3("", "cluster/member/add", json!({ "peerURLs": [peer] }));
+    let flags = format!(
+        "--name=second --listen-client-urls=http://{host}:22379 \
+         --advertise-client-urls=http://{host}:22379 --listen-peer-urls={peer} \
+         --initial-advertise-peer-urls={peer} --initial-cluster-state=existing \
+         --initial-cluster=first=http://{host}:12380,second={peer}"
+    );
+    let mut command = Command::new(program("gryadka-etcd"));
+    command.current_dir(other.path()).args(flags.split(' '));
+    let second = start(command, &other.path().join("log"));
+    wait_until("the second has published its name", || {
+        first.v3("", "cluster/member/list", json!({})).to_string().contains("second")
+    });
+    status_says(&first, "2 of 2 replicas serving", 0);
+    first.v3("", "kv/put", pair("color", "green"));
+    first.v3("", "auth/user/add", json!({ "name": "root", "password": "secret" }));
+    first.v3("", "auth/user/grant", json!({ "user": "root", "role": "root" }));
+    first.v3("", "auth/enable", json!({}));
+    drop(second);
+    status_says(&first, "does not serve (second)", 1);
+
+    let page = Browser::open(&format!("http://root:secret@{host}:18200/"));
+    shows(&page, "#tolerance", "no quorum");
+    shows(&page, "#nodes", "first ○ no quorum second ");
+    shows(&page, "#nodes", "second ✕ unreachable");
+    page.screenshot("no-quorum");
+    visit(&page, "keys");
+    shows(&page, "#list", "first has no quorum, so this is its own copy");
+    shows(&page, "#list tbody", "color green");
+}
