@@ -59,6 +59,11 @@ fn raftkvd_members_open() {
 }
 
 #[test]
+fn gryadka_etcd_members_open() {
+    opens_in_every_release("gryadka-etcd");
+}
+
+#[test]
 fn backups_restore_into_both_protocols() {
     for release in releases_with("raft.backup") {
         let expected = Fixture::unpack(&release, "raft").expected;
