@@ -45,7 +45,7 @@ groups:
       - alert: GryadkaAlarm
         expr: max by (job, alarm) (gryadka_alarm_active{job=~"gryadka.*"}) == 1
         annotations:
-          summary: "{{ $labels.job }} is rejecting writes: the {{ $labels.alarm }} alarm is active"
+          summary: "{{ $labels.job }} is rejecting v3 writes: the {{ $labels.alarm }} alarm is active"
       - alert: GryadkaTombstoneBacklog
         # Raise the ten minutes if collection.retain_ms is longer than five.
         expr: max by (job) (gryadka_deleted_keys{job=~"gryadka.*"}) > 10000 and max by (job) (gryadka_deleted_keys_oldest_seconds{job=~"gryadka.*"}) > 600

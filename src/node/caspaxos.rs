@@ -167,7 +167,8 @@ pub fn start_proposer(
         chaos: chaos.clone(),
         chaos_nodes: deployment.chaos_nodes.clone(),
         disk: disk.opened(),
-        metrics: Metrics::new(disk.opened().as_ref(), deployment.slow()),
+        metrics: Metrics::new(disk.opened().as_ref(), deployment.slow())
+            .with_directory(disk.directory()),
     };
     Ok(RunningProposer { clients, proposers, countdowns, arbiters })
 }

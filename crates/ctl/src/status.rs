@@ -237,19 +237,32 @@ async fn complete(
     shown["appliedIndex"] = told["log"]["appliedIndex"].clone();
     shown["diskBytes"] = told["disk"]["writtenBytes"].clone();
     shown["diskFreeBytes"] = told["disk"]["freeBytes"].clone();
+    shown["alarms"] = match told.is_null() && shown["ready"] == true {
+        true => alarm_of_probe(client).await,
+        false => told["v3"]["alarms"].clone(),
+    };
     shown["isDiskFull"] = told["disk"]["isFull"].clone();
     let contacts = told["silentSeconds"].as_object().into_iter().flatten();
     let silent = contacts.filter_map(|(who, seconds)| {
         let seconds = seconds.as_f64().filter(|seconds| *seconds >= SILENT.as_secs_f64())?;
         let name = told["memberNames"][who.trim_start_matches("replica ")].as_str();
-        let name = name.map(|name| format!(" ({name})")).unwrap_or_default();
-        Some(format!("{who} has not answered it for {seconds:.1} s{name}"))
+        Some(summary::about(who, name, &format!(" has not answered it for {seconds:.1} s")))
     });
     let full = (told["disk"]["isFull"] == true).then(|| "its disk is full".to_owned());
     let repair = super::scrub::trouble(&told["repair"]);
     shown["troubles"] =
         refused.into_iter().chain(full).chain(repair).chain(silent).collect::<Vec<String>>().into();
     shown
+}
+
+/// etcd's probe names an alarm even to a caller who may not read the details.
+async fn alarm_of_probe(client: &Operator) -> Value {
+    match client.get("/health?serializable=true", TIMEOUT).await {
+        Err(OperatorError::Refused { message, .. }) => {
+            message.strip_prefix("ALARM ").map_or(Value::Null, |name| json!({ name: true }))
+        }
+        _ => Value::Null,
+    }
 }
 
 fn table(statuses: &[Value]) -> Vec<Vec<String>> {

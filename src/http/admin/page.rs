@@ -6,7 +6,7 @@ use std::time::Duration;
 use actix_web::http::header::{CACHE_CONTROL, CONTENT_SECURITY_POLICY};
 use actix_web::{HttpMessage, HttpRequest, HttpResponse, body, web};
 use futures::future::join_all;
-use serde_json::{Value, json};
+use serde_json::{Map, Value, json};
 
 use crate::actors::V3;
 use crate::client::{Bounds, ErrorKind, http_client};
@@ -88,13 +88,20 @@ pub async fn viewer(request: HttpRequest, state: web::Data<ClientState>) -> Http
         "role": listed.map(|it| it.user.role),
         "keys": listed.and_then(|it| it.user.keys.as_ref()),
         "etcdUser": login.map(|it| it.principal().name.to_string()),
-        // The gateway would need a quorum to tell.
-        "etcdRoles": login.and_then(|it| Some(it.auth().account(&it.principal().name).ok()?.user.roles.clone())),
+        "etcdRoles": login.and_then(permissions_by_role),
         "redis": state.service.redis_address().is_some(),
         "replacesEtcd": etcd.is_etcd,
         "v2": !etcd.is_etcd || etcd.serves_v2,
         "v3": state.service.v3().is_some() && state.service.has_keyspace(),
     }))
+}
+
+/// From this member's own state, because the gateway would need a quorum.
+fn permissions_by_role(login: &V3) -> Option<Map<String, Value>> {
+    let auth = login.auth();
+    let roles = auth.account(&login.principal().name).ok()?.user.roles.iter();
+    let permissions = |name| auth.role(name).map_or(&[][..], |role| &role.key_permission);
+    Some(roles.map(|name| (name.clone(), json!(permissions(name)))).collect())
 }
 
 /// `GET /nodes`: what `GET /metrics` of each node says, or why it says nothing.
@@ -120,7 +127,11 @@ pub async fn nodes(state: web::Data<ClientState>) -> HttpResponse {
             Err(why) => json!({ "node": node, "url": url, "error": why }),
         }
     });
-    let each: Vec<Value> = join_all(each).await;
+    let mut each: Vec<Value> = join_all(each).await;
+    let members = state.service.members().unwrap_or_default().into_iter();
+    each.extend(members.filter(|it| it.name.is_empty()).map(|it| {
+        json!({ "node": format!("{:x}", it.id), "url": it.peer_url, "error": "added, but not started" })
+    }));
     HttpResponse::Ok().json(each)
 }
 

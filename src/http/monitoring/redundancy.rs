@@ -61,7 +61,8 @@ impl Redundancy {
         let proposer = admin.describe().await?;
         let members = statuses.into_iter().map(|(id, status)| {
             let problem = acceptor_problem(status, &proposer["acceptors"][&id], cluster);
-            (id, Member::new(problem))
+            let is_repaired = configuration.patient().is_some_and(|it| it.id.to_string() == id);
+            (id, Member::new(problem.or(is_repaired.then(|| "it is being repaired".into()))))
         });
         let quorums = [&configuration.prepare, &configuration.accept]
             .map(|quorum| (&quorum.acceptors[..], quorum.size));

@@ -43,6 +43,7 @@ fn change_is_counted_by_outcome(cluster: &Cluster) {
 /// Leaves only the first of three nodes running.
 pub fn tolerance_follows_failures(cluster: &mut Cluster) {
     wait_for_tolerance(cluster, 1, "tolerates 1 more failure");
+    wait_for_status(cluster, "free on the disk of p");
     change_is_counted_by_outcome(cluster);
     cluster.kill(2);
     if cluster.protocol == Protocol::Caspaxos {

@@ -28,6 +28,18 @@ pub fn lines(statuses: &[Value]) -> Vec<String> {
     unused.chain(redundancy(statuses).unwrap_or_default()).chain(last).collect()
 }
 
+/// A line about a member such as `replica 2`. Its name replaces one of etcd's IDs, which are
+/// hashes. Otherwise it comes last, because scripts read the start of the line.
+pub fn about(member: &str, name: Option<&str>, rest: &str) -> String {
+    match (member.split_once(' '), name) {
+        (Some((kind, id)), Some(name)) if id.parse::<u32>().is_err() => {
+            format!("{kind} {name}{rest}")
+        }
+        (_, Some(name)) => format!("{member}{rest} ({name})"),
+        (_, None) => format!("{member}{rest}"),
+    }
+}
+
 /// An active alarm, or a full disk. A script that waits for the nodes may be about to free space,
 /// so for it only CORRUPT counts.
 pub fn why_writes_fail(statuses: &[Value], has_waited: bool) -> Option<String> {
@@ -38,11 +50,11 @@ pub fn why_writes_fail(statuses: &[Value], has_waited: bool) -> Option<String> {
 
 fn alarms(statuses: &[Value]) -> impl Iterator<Item = String> {
     [
-        ("CORRUPT", "members hold different data, so writes are rejected; see `gryadkactl scrub`"),
+        ("CORRUPT", "members hold different data, so v3 writes are rejected; replace those in `etcdctl alarm list`, and disarm it"),
         ("NOSPACE", "v3 puts are rejected; compact, defragment, and run `etcdctl alarm disarm`"),
     ]
     .into_iter()
-    .filter(|(name, _)| statuses.iter().any(|status| status["v3"]["alarms"][name] == true))
+    .filter(|(name, _)| statuses.iter().any(|status| status["alarms"][name] == true))
     .map(|(name, effect)| format!("alarm {name}: {effect}"))
 }
 
@@ -86,8 +98,7 @@ fn redundancy(statuses: &[Value]) -> Option<Vec<String>> {
     let (kind, members) = (view["kind"].as_str()?, view["members"].as_object()?);
     let problems = members.iter().filter_map(|(id, member)| {
         let name = statuses.iter().find_map(|status| status["memberNames"][id].as_str());
-        let name = name.map(|name| format!(" ({name})")).unwrap_or_default();
-        Some(format!("{kind} {id}: {}{name}", member["problem"].as_str()?))
+        Some(about(&format!("{kind} {id}"), name, &format!(": {}", member["problem"].as_str()?)))
     });
     let mut lines: Vec<String> = problems.collect();
     let verdict = match view["faultTolerance"].as_i64()? {

@@ -119,7 +119,7 @@ function drawLock({ space, name, entries, count, hasValues }, times) {
 view("locks", "locks", (parameters, signal) => {
   const searches = spacesOf(parameters).map(space => new LockSearch(space, parameters.prefix ?? ""));
   const known = () => searches.flatMap(search => [...search.names].map(([name, count]) =>
-    ({ search, name, count, hasValues: search.valued.has(name) })));
+    ({ search, space: search.space, name, count, hasValues: search.valued.has(name) })));
   const isSearching = () => searches.some(({ isFirstPass }) => isFirstPass);
   return async () => {
     const until = Date.now() + 1000;
@@ -127,7 +127,8 @@ view("locks", "locks", (parameters, signal) => {
       do await search.step(signal); while (search.isFirstPass && Date.now() < until);
     }
     // Locks come first, then longer queues. A name counts as a lock until it has been read.
-    const order = (one, other) =>
+    const seemsCached = ({ space, name }) => isRedis(space) && !/lock|mutex|leader/i.test(name);
+    const order = (one, other) => seemsCached(one) - seemsCached(other) ||
       one.hasValues - other.hasValues || other.count - one.count || (one.name < other.name ? -1 : 1);
     const chosen = known().sort(order).slice(0, SHOWN_LOCKS);
     const read = await mapFew(chosen, ({ search, name }) => search.read(name, signal));

@@ -131,7 +131,7 @@ function drawTolerance(nodes) {
 const alarms = figures => all(figures, "gryadka_alarm_active").filter(({ value }) => value).map(({ labels }) => labels.alarm);
 const alarmEffects = {
   NOSPACE: "The quota is reached, so v3 puts are rejected. Compact, defragment, and run etcdctl alarm disarm.",
-  CORRUPT: "Members hold different data, so writes are rejected. Run gryadkactl scrub to see which.",
+  CORRUPT: "Members hold different data, so v3 writes are rejected. Replace those in etcdctl alarm list, and run etcdctl alarm disarm.",
 };
 
 // Returns whether any is active.
@@ -154,6 +154,9 @@ function role(figures) {
   return one(figures, "etcd_server_has_leader") ? "follower" : "no leader known";
 }
 
+// A node that refuses its metrics to the one that serves this page is running.
+const isGuarded = error => /^40[13] /.test(error);
+
 function drawNodes(nodes) {
   const table = $("nodes");
   table.replaceChildren();
@@ -170,7 +173,7 @@ function drawNodes(nodes) {
     make("td", name, row).title = url;
     if (!figures) {
       // The client listeners of gryadka-etcd may want a certificate that members do not have.
-      const mayBeUp = viewer.replacesEtcd && url.startsWith("https:");
+      const mayBeUp = viewer.replacesEtcd && url.startsWith("https:") || isGuarded(error);
       make("td", mayBeUp ? "? no metrics" : "✕ unreachable", row, mayBeUp ? "words" : "words bad");
       make("td", error, row, "words").colSpan = columns.length - 2;
       continue;
@@ -253,7 +256,8 @@ function takeIn(answers) {
   drawTolerance(nodes);
   drawV3(nodes);
   note(time, points);
-  const up = nodes.filter(({ figures }) => figures && !(one(figures, "gryadka_fault_tolerance") < 0)).length;
+  const up = nodes.filter(({ figures, error }) =>
+    figures ? !(one(figures, "gryadka_fault_tolerance") < 0) : isGuarded(error) && !own.lacksQuorum).length;
   const rate = Object.values(points).reduce((total, { done }) => total + done, 0);
   $("summary").textContent = `${up} of ${nodes.length} nodes up, ${number(Math.round(rate))} requests/s`;
   $("summary").className = !drawAlarms(nodes) && up === nodes.length ? "good" : "bad";

@@ -30,10 +30,11 @@ function redisDatabase(space, directory) {
   return {
     async page(prefix, after, limit, signal) {
       const found = await v2.page(directory + escapeRedis(prefix), after, limit, signal);
+      const entries = found.entries.map(named).filter(({ key }) => key !== null);
       // The other databases are directories in that of database 0.
-      const isInOther = directory === REDIS_ROOT && found.next?.startsWith(`${REDIS_ROOT}.db`);
-      const next = isInOther ? `${REDIS_ROOT}.dc` : found.next;
-      return { entries: found.entries.map(named).filter(({ key }) => key !== null), next };
+      if (directory !== REDIS_ROOT || !found.next?.startsWith(`${REDIS_ROOT}.db`)) return { entries, next: found.next };
+      const rest = await this.page(prefix, `${REDIS_ROOT}.dc`, Math.max(limit - entries.length, 1), signal);
+      return { entries: [...entries, ...rest.entries], next: rest.next };
     },
     mayRead: key => v2.mayRead(stored(key)),
     async get(key, signal) {

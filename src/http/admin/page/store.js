@@ -70,9 +70,9 @@ async function readViewer() {
   if (found.keys) {
     ranges = [found.keys, `/${found.keys}`].flatMap(key => [[key, `${key}\0`], [`${key}/`, `${key}0`]]);
   } else if (found.etcdUser) {
-    const roles = found.etcdRoles ?? [];
-    found.isLimited = !roles.includes("root");
-    if (found.isLimited) [found.v2, ranges] = [false, await rangesOf(roles)];
+    const roles = found.etcdRoles ?? {};
+    found.isLimited = !roles.root;
+    if (found.isLimited) [found.v2, ranges] = [false, rangesOf(roles)];
   }
   if (found.redis) Object.assign(found, await usedDatabases());
   found.ranges = [];
@@ -84,9 +84,8 @@ async function readViewer() {
   return found;
 }
 
-async function rangesOf(roles) {
-  const all = await mapFew(roles, role => gateway("auth/role/get", { role }));
-  return all.flatMap(({ perm = [] }) => perm).filter(({ permType }) => permType !== "WRITE").map(permission => {
+function rangesOf(roles) {
+  return Object.values(roles).flat().filter(({ permType }) => permType !== "WRITE").map(permission => {
     const [from, to] = [atob(permission.key ?? ""), atob(permission.range_end ?? "")];
     return [from === "\0" ? "" : from, to === "\0" ? END : to || `${from}\0`];
   });

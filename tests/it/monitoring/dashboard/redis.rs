@@ -28,6 +28,9 @@ fn redis_keys_and_locks_have_their_own_names() {
     shows(&page, "#locks", "holder owner-1 10.0 d");
     shows(&page, "#locks", &format!("redis-3 {MARKUP} key with a TTL"));
     page.screenshot("redis-locks");
+    (0..25).for_each(|at| set(3, format!("cache:{at}").as_bytes(), &["c", "EX", "864000"]));
+    shows(&page, "#locks", "more locks are not shown");
+    shows(&page, "#locks article", "lock:a/b c");
     visit(&page, "keys");
     shows(&page, "#list tbody", r"redis _plain%\xFF v 1 B redis lock:a/b c owner-1");
     shows(&page, "#list tbody", "v2 /redis/ directory v2 /shop/x y");

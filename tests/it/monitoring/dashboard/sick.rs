@@ -67,9 +67,10 @@ fn root_sees_the_members_by_name_without_a_quorum() {
     first.v3("", "kv/put", pair("color", "green"));
     first.v3("", "auth/user/add", json!({ "name": "root", "password": "secret" }));
     first.v3("", "auth/user/grant", json!({ "user": "root", "role": "root" }));
+    first.v3("", "auth/user/add", json!({ "name": "ann", "password": "first" }));
     first.v3("", "auth/enable", json!({}));
     drop(second);
-    status_says(&first, "does not serve (second)", 1);
+    status_says(&first, "replica second: does not serve", 1);
 
     let page = Browser::open(&format!("http://root:secret@{host}:18200/"));
     shows(&page, "#tolerance", "no quorum");
@@ -79,4 +80,19 @@ fn root_sees_the_members_by_name_without_a_quorum() {
     visit(&page, "keys");
     shows(&page, "#list", "first has no quorum, so this is its own copy");
     shows(&page, "#list tbody", "color green");
+    page.go("about:blank");
+    page.go(&format!("http://ann:first@{host}:18200/"));
+    shows(&page, "#viewer", "to ann, only the keys of its roles");
+}
+
+#[test]
+fn status_finds_an_alarm_without_a_token() {
+    let directory = tempfile::tempdir().unwrap();
+    let users = json!({ "root": { "role": "admin", "token": Token::of("secret") } });
+    std::fs::write(directory.path().join("users.json"), users.to_string()).unwrap();
+    let node = Node::raftkvd(directory.path(), " --users users.json");
+    status_says(&node, "raftkvd-1", 0);
+    let alarm = json!({ "action": "ACTIVATE", "memberID": "1", "alarm": "CORRUPT" });
+    node.v3("root:secret", "maintenance/alarm", alarm);
+    status_says(&node, "alarm CORRUPT: ", 1);
 }
