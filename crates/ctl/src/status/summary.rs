@@ -145,6 +145,13 @@ mod tests {
     }
 
     #[test]
+    fn a_name_replaces_only_a_hashed_id() {
+        assert_eq!(about("replica 2", Some("p2"), ": down"), "replica 2: down (p2)");
+        assert_eq!(about("replica 1597125349989746729", Some("m2"), ": down"), "replica m2: down");
+        assert_eq!(about("acceptor a2", None, ": down"), "acceptor a2: down");
+    }
+
+    #[test]
     fn a_partitioned_node_does_not_speak_for_the_cluster() {
         for (views, expected) in [([-1, 0, 0], 0), ([2, 1, 2], 1), ([-2, -1, -1], -1)] {
             let statuses = views.map(|spare| json!({ "redundancy": { "faultTolerance": spare } }));

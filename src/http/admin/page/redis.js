@@ -59,7 +59,10 @@ keyspaces.v2 = {
     const first = found.entries.find(({ key }) => isInside(key));
     const entries = found.entries.flatMap(entry => !isInside(entry.key) ? entry
       : entry === first && !isInside(after) ? { space: "v2", key: REDIS_ROOT, value: "", isDirectory: true } : []);
-    return { entries, next: isInside(found.next) ? REDIS_ROOT + fromText("\u{10ffff}") : found.next };
+    const end = REDIS_ROOT + fromText("\u{10ffff}");
+    if (!isInside(found.next) || found.next >= end) return { entries, next: found.next };
+    const rest = await this.page(prefix, end, Math.max(limit - entries.length, 1), signal);
+    return { entries: [...entries, ...rest.entries], next: rest.next };
   },
 };
 
