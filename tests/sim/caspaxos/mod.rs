@@ -91,6 +91,11 @@ fn every_seed_is_linearizable_and_goes_on_after_faults() {
     assert!(seen.done * 2 > seen.operations, "most operations should be done:\n{seen}");
 }
 
+#[test]
+fn a_second_store_that_is_admitted_in_one_step_is_repaired_again() {
+    assert_eq!(run_quietly(6487, Flaw::Nothing).1, Ok(()));
+}
+
 /// Searches for a seed in which an acceptor is wiped after a collection has raised its age.
 #[test]
 fn an_acceptor_that_is_wiped_drops_its_age() {

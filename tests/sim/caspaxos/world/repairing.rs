@@ -2,7 +2,7 @@
 //! self-repair does about that.
 
 use caspaxos::repair::{Next, Repairer, Statuses};
-use caspaxos::{Configuration, Reply, Request};
+use caspaxos::{Configuration, Reply, Request, StoreVersion};
 use rand::Rng;
 use rand::seq::IteratorRandom;
 
@@ -18,6 +18,8 @@ pub struct Repairing {
     damaged: Vec<usize>,
     /// So many were damaged at once that no repair is possible.
     pub has_lost_majority: bool,
+    /// Each acceptor whose store was destroyed, with the version that the store had.
+    pub destroyed: Vec<(usize, StoreVersion)>,
 }
 
 impl World {
@@ -108,6 +110,8 @@ impl World {
         if !self.repairing.damaged.contains(&acceptor) {
             self.repairing.damaged.push(acceptor);
         }
+        let version = self.acceptors[acceptor].stored().membership.claim().store_version();
+        self.repairing.destroyed.push((acceptor, version));
         self.cut_power(acceptor);
         self.acceptors[acceptor].exchange_disk(copy.unwrap_or_else(IdleDisk::empty));
         self.acceptors[acceptor].is_corrupt = is_corrupt;

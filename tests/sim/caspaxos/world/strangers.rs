@@ -77,6 +77,11 @@ impl World {
         match self.true_disks.contains_key(&acceptor) {
             true => self.statistics.old_copies_found += 1,
             false if self.parameters.repairs && self.had_old_copies.contains(&acceptor) => {}
+            // A slow proposer has admitted a new store in the step that had admitted the lost one.
+            false
+                if self.repairing.destroyed.iter().any(|(of, lost)| {
+                    *of == acceptor && lost.epoch == old.told.epoch && lost.epoch == old.known.epoch
+                }) => {}
             // What an old copy of the witness was told by an old copy of it.
             false if self.had_old_copies.contains(&witness) => {}
             // It may have its newest disk back by now.
