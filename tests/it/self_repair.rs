@@ -236,7 +236,13 @@ fn a_repaired_acceptor_holds_the_keys_that_nobody_writes() {
     cluster.kill(2);
     fs::remove_dir_all(data(&cluster, 2)).unwrap();
     cluster.launch(2);
-    wait_until("it is repaired", || (0..3).any(|it| cluster.log(it).contains("a3 is repaired")));
+    wait_until("status succeeds", || {
+        let output = ctl(&cluster, "status");
+        let is_repairing =
+            String::from_utf8_lossy(&output.stdout).contains("is being repaired, and");
+        assert!(!(is_repairing && output.status.success()), "{output:?}");
+        (0..3).any(|it| cluster.log(it).contains("a3 is repaired")) && output.status.success()
+    });
     let keys = || cluster.ask(0, "/acceptors")?[2]["status"]["registers"].as_u64();
     wait_until("it has all keys", || keys() >= Some(20));
 }

@@ -86,7 +86,10 @@ async fn show(
             statuses.iter().filter(is_away).filter_map(|status| status["node"].as_str()).collect();
         let is_settling = settling_polls < SETTLING_POLLS && summary::has_problems(&statuses);
         settling_polls += u32::from(waits_for.is_empty() && is_settling);
-        if (!waits_for.is_empty() || is_settling) && began.elapsed() < within {
+        // The health check of one node must not fail for the repair of another's acceptor.
+        let is_repairing = (statuses.len() > 1 || !within.is_zero())
+            && statuses.iter().any(|status| status["isRepairing"] == true);
+        if (!waits_for.is_empty() || is_settling || is_repairing) && began.elapsed() < within {
             tokio::time::sleep(POLL).await;
             continue;
         }
@@ -109,6 +112,7 @@ async fn show(
             return Err(ControlError::NotNow(mismatch));
         }
         let failure = match waits_for[..] {
+            [] if is_repairing => Some("a repair is under way".into()),
             [] => summary::why_writes_fail(&statuses, !within.is_zero()),
             _ => Some(format!("not ready: {}", waits_for.join(", "))),
         };
@@ -241,6 +245,7 @@ async fn complete(
         true => alarm_of_probe(client).await,
         false => told["v3"]["alarms"].clone(),
     };
+    shown["isRepairing"] = told["repair"]["isUnderWay"].clone();
     shown["isDiskFull"] = told["disk"]["isFull"].clone();
     let contacts = told["silentSeconds"].as_object().into_iter().flatten();
     let silent = contacts.filter_map(|(who, seconds)| {
