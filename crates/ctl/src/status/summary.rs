@@ -24,8 +24,9 @@ pub fn lines(statuses: &[Value]) -> Vec<String> {
         let (node, id) = (status["node"].as_str()?, status["unusedAcceptor"].as_str()?);
         Some(format!("{node}: holds no copy: acceptor {id} is not in the configuration"))
     });
-    let last = [v3(statuses), space(statuses)].into_iter().flatten().chain(alarms(statuses));
-    unused.chain(redundancy(statuses).unwrap_or_default()).chain(last).collect()
+    // Scripts read the last lines.
+    let first = space(statuses).into_iter().chain(alarms(statuses)).chain(unused);
+    first.chain(redundancy(statuses).unwrap_or_default()).chain(v3(statuses)).collect()
 }
 
 /// A line about a member such as `replica 2`. Its name replaces one of etcd's IDs, which are
