@@ -35,6 +35,8 @@ pub struct Fence {
     pub handed_over_at: Option<Instant>,
     /// The entry that admitted its store in place of another.
     pub admission: Option<Position>,
+    /// Whether that has happened since the process last asked.
+    pub is_newly_admitted: bool,
     pub remedy: Option<Remedy>,
     /// The newest members that others have reported.
     pub roster: Roster,

@@ -90,6 +90,12 @@ impl Replica {
         Some((fence.doubt?, fence.floor.is_none().then(|| lock(&self.why_it_waits).clone())))
     }
 
+    /// Whether a new store has been admitted since the last call.
+    #[doc(hidden)]
+    pub fn take_admission(&self) -> bool {
+        std::mem::take(&mut lock(&self.fence).is_newly_admitted)
+    }
+
     /// What the process must do, once the replica has [ended](Replica::ended).
     #[doc(hidden)]
     pub fn remedy(&self) -> Option<Remedy> {
@@ -250,6 +256,7 @@ impl Replica {
         let mut fence = lock(&self.fence);
         (fence.doubt, fence.floor) = (Some(doubt), Some(floor));
         fence.admission = admission.or(fence.admission);
+        fence.is_newly_admitted |= admission.is_some();
         Ok(())
     }
 
