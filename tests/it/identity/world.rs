@@ -238,7 +238,8 @@ impl World {
         wait_until("the node answers", || {
             let url = format!("{}/k", self.cluster.url(index));
             answer = request("PUT", &url, Some(("text/plain", b"v"))).ok();
-            answer.is_some()
+            // An attempt to reach a dead leader may be under way at the deadline.
+            answer.as_ref().is_some_and(|it| it.status != 504)
         });
         let answer = answer.unwrap();
         assert_eq!(answer.status, 503, "{}", answer.text());
