@@ -130,7 +130,8 @@ impl Retention {
         if self.state.is_disk_full() { configured.min(when_full) } else { configured }
     }
 
-    fn purged(&self) -> Option<u64> {
+    /// The index of the last entry that is gone.
+    pub(crate) fn purged(&self) -> Option<u64> {
         lock(&self.log).purged.map(|id| id.index)
     }
 

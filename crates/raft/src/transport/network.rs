@@ -30,7 +30,7 @@ use crate::storage::snapshot::Snapshots;
 use crate::support::lock::lock;
 use crate::support::throttle::Throttle;
 use crate::support::watch;
-use crate::types::{Member, Types, Vote};
+use crate::types::{LogId, Member, Types, Vote};
 use identity::{ClusterId, ReplicaId};
 
 /// Makes the ways to the other replicas.
@@ -209,6 +209,10 @@ impl Way {
 impl Follower for Way {
     fn is_distant(&self) -> bool {
         self.network.quorum.reachability.distance(self.to) >= DISTANT
+    }
+
+    fn is_purged_after(&self, last: Option<LogId>) -> bool {
+        last.map(|id| id.index) < self.network.retention.purged()
     }
 
     fn send(

@@ -12,6 +12,9 @@
 //!   answer for both, and so confirm reads that began after it was given.
 //!
 //! In both cases the stream ends, and openraft starts another after the acknowledged entries.
+//!
+//! It also ends when its next entry has been purged, as after a follower has lost its log. openraft
+//! has abandoned such a stream, but would send empty messages on it for as long as they succeed.
 
 use std::sync::Arc;
 
@@ -40,6 +43,9 @@ type Answer = Result<StreamAppendResult<Types>, RPCError<Types>>;
 pub trait Follower: Sync {
     /// Whether waiting for its answers would delay entries noticeably.
     fn is_distant(&self) -> bool;
+
+    /// Whether the leader has purged the entry after this one.
+    fn is_purged_after(&self, last: Option<LogId>) -> bool;
 
     /// Sends one message.
     fn send(&self, request: Request) -> BoxFuture<'_, Response>;
@@ -99,7 +105,9 @@ impl<'f, F: Follower, S: Stream<Item = Request> + Unpin> Pipeline<'f, F, S> {
             {
                 return None;
             }
-            let goes_on = matches!(response, Ok(AppendEntriesResponse::Success));
+            let is_abandoned =
+                sent.prev == sent.last && pipeline.follower.is_purged_after(sent.last);
+            let goes_on = matches!(response, Ok(AppendEntriesResponse::Success)) && !is_abandoned;
             let answer = response.map(|it| it.into_stream_result(sent.prev, sent.last));
             Some((answer, goes_on.then_some(pipeline)))
         })
@@ -155,6 +163,7 @@ impl<'f, F: Follower, S: Stream<Item = Request> + Unpin> Pipeline<'f, F, S> {
 mod tests {
     use std::pin::pin;
     use std::sync::Mutex;
+    use std::time::Duration;
 
     use futures::channel::mpsc;
     use futures::{FutureExt, poll};
@@ -172,6 +181,10 @@ mod tests {
     impl Follower for Scripted {
         fn is_distant(&self) -> bool {
             self.0
+        }
+
+        fn is_purged_after(&self, last: Option<LogId>) -> bool {
+            last < Some(LogId::new_term_index(1, 1))
         }
 
         fn send(&self, _: Request) -> BoxFuture<'_, Response> {
@@ -220,6 +233,22 @@ mod tests {
         assert_eq!(run(false, 3, &[1, 2], vec![Success]).await, (1, vec![1]));
         assert_eq!(run(true, 3, &[1, 2], vec![Success, Success]).await, (2, vec![1, 3]));
         assert_eq!(run(true, 40, &[1; 40], vec![]).await.0, MAX_MESSAGES);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_stream_ends_once_its_next_entry_is_purged() {
+        let follower = Scripted(false, Mutex::default());
+        let (vote, prev_log_id) = (Vote::new(1, 1), Some(LogId::new_term_index(1, 0)));
+        let empty = || Request { vote, prev_log_id, entries: Vec::new(), leader_commit: None };
+        let requests = stream::iter([empty()]).chain(stream::pending());
+        let (thrifty, log) = (Thrifty::new(1, Arc::default), watch::Sender::new(Some(9)));
+        let answers = Pipeline::new(2, &follower, thrifty, requests, log.subscribe()).answers();
+        let respond = async {
+            tokio::time::sleep(Duration::from_secs(1)).await;
+            follower.1.lock().unwrap().remove(0).send(Success).unwrap();
+        };
+        let count = tokio::time::timeout(Duration::from_secs(2), answers.count());
+        assert_eq!(tokio::join!(count, respond).0, Ok(1));
     }
 
     #[tokio::test(start_paused = true)]
