@@ -52,6 +52,9 @@ pub struct Options {
     pub self_repair: SelfRepair,
     /// What the process knows of the store.
     pub doubt: Option<Doubt>,
+    /// Has openraft assert that no follower's log shrinks, for simulations in which none can.
+    #[doc(hidden)]
+    pub asserts_log_growth: bool,
 }
 
 /// The same, for openraft.
@@ -77,7 +80,8 @@ pub fn config(settings: &Settings, options: Options) -> Result<Config, String> {
         max_payload_entries: 4096,
         install_snapshot_timeout: Duration::from_secs(3600).as_millis() as u64,
         // The log of a repaired member is shorter than what its former life acknowledged.
-        allow_log_reversion: Some(options.self_repair != SelfRepair::Off),
+        // A leader cannot tell which members have self-repair.
+        allow_log_reversion: Some(!options.asserts_log_growth),
         ..Config::default()
     };
     let config = config.validate().map_err(|error| error.to_string())?;

@@ -45,6 +45,8 @@ pub struct Machine {
     pub has_left: bool,
     /// What its process knows of its store, beyond what the store says.
     pub doubt: Option<(Doubt, Option<ClusterId>)>,
+    /// Its next life has no self-repair.
+    pub accepts_torn_tail: bool,
     /// Its disk hangs at such a job, for as long as this is set.
     pub hangs_at: Option<fn(&Job) -> bool>,
 }
@@ -91,6 +93,7 @@ impl Machine {
             newest: None,
             has_left: false,
             doubt: None,
+            accepts_torn_tail: false,
             hangs_at: None,
         }
     }
@@ -142,7 +145,9 @@ pub fn start(world: &Rc<World>, id: ReplicaId) {
     let stand_in = (doubt == Some(Doubt::Damaged)).then(SimulatedDirectory::default);
     let disk = Disk::simulated(stand_in.as_ref().unwrap_or(&machine.files), 64 << 10);
     let mut options = Options::default();
-    options.self_repair = if world.repairs.get() { SelfRepair::On } else { SelfRepair::Off };
+    let repairs = world.repairs.get() && !std::mem::take(&mut machine.accepts_torn_tail);
+    options.self_repair = if repairs { SelfRepair::On } else { SelfRepair::Off };
+    options.asserts_log_growth = !world.repairs.get();
     options.doubt = doubt;
     world.count(|counts| counts.torn_tails += u64::from(disk.log().was_torn()));
     let number = machine.lives;

@@ -136,8 +136,6 @@ impl Replica {
                     None,
                 )));
             }
-            // Without self-repair, this leader would take the shorter log for a broken invariant.
-            _ = self.raft.trigger().allow_next_revert(&id, true).await;
             if counts_old_vote {
                 return Ok(Ok((
                     RepairReply::Applied(true),
