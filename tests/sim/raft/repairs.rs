@@ -1,6 +1,7 @@
 //! Members that repair themselves. Their stores are corrupted, wiped and rolled back amid all the
 //! other faults, one member at a time. Scripts go beyond that, where no majority is intact.
 
+use std::collections::BTreeSet;
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -98,12 +99,52 @@ async fn damage_in_turn(world: Rc<World>) {
     }
 }
 
+/// The members with torn tails that wait, if a lost store leaves no intact majority besides them.
+fn torn_beside_lost(world: &World) -> Vec<ReplicaId> {
+    let machines = world.machines.borrow();
+    let doubt = |id: &ReplicaId| Some(machines.get(id)?.replica()?.doubt()?.0);
+    let is_lost = |id: &ReplicaId| matches!(doubt(id), Some(Doubt::Damaged | Doubt::Emptied));
+    let lacks_majority = |voters: &BTreeSet<ReplicaId>| {
+        voters.iter().any(is_lost)
+            && 2 * voters.iter().filter(|id| doubt(id).is_none()).count() <= voters.len()
+    };
+    let is_stuck = |replica: &raft::Replica| {
+        let members = replica.metrics().membership_config;
+        matches!(replica.doubt(), Some((Doubt::Torn, Some(_))))
+            && members.membership().get_joint_config().iter().any(lacks_majority)
+    };
+    let stuck = machines.iter().filter(|(_, it)| it.replica().is_some_and(is_stuck));
+    stuck.map(|(id, _)| *id).collect()
+}
+
+/// A power cut may tear one member's tail while another's store is lost. The cluster must then wait
+/// for an operator, who restarts the torn member without self-repair, and later with it again.
+async fn accept_torn_tails(world: Rc<World>) {
+    loop {
+        let before = torn_beside_lost(&world);
+        sleep(4 * LONG).await;
+        for id in torn_beside_lost(&world).into_iter().filter(|id| before.contains(id)) {
+            world.note(|| format!("an operator accepts the torn tail of {id}"));
+            world.count(|counts| counts.torn_tails_accepted += 1);
+            for accepts in [true, false] {
+                crash(&world, id);
+                world.machines.borrow_mut().get_mut(&id).expect("a member").accepts_torn_tail =
+                    accepts;
+                world.restart(id);
+                sleep(LONG / 4).await;
+            }
+        }
+    }
+}
+
 fn run(seed: u64, is_printed: bool) -> Run {
     run_script(seed, None, is_printed, async |world, directory| {
         world.repairs.set(true);
         let damaging = spawn_local(damage_in_turn(world.clone()));
+        let operating = spawn_local(accept_torn_tails(world.clone()));
         world.live(directory).await;
         damaging.abort();
+        operating.abort();
     })
 }
 
@@ -122,11 +163,17 @@ fn no_write_is_lost_and_redundancy_returns() {
     ] {
         assert!(count >= seeds / 8, "{path}: only {count} in {seeds} seeds");
     }
+    assert!(seen.torn_tails_accepted <= 1 + seeds / 100, "an operator is needed too often");
 }
 
 #[test]
 fn a_copy_from_an_earlier_repair_is_admitted_again() {
     assert_eq!(run(72, false).result.err(), None);
+}
+
+#[test]
+fn a_repaired_member_gets_the_entries_after_its_snapshot() {
+    assert_eq!(run(1322, false).result.err(), None);
 }
 
 /// Runs the seed in `SIM_SEED` and prints all that happens.
@@ -272,6 +319,22 @@ fn a_cluster_whose_tails_are_all_torn_comes_back() {
         sleep(LONG).await;
         let earlier = [1, 2, 3].map(|id| (id, copy(world, id)));
         earlier.iter().for_each(|(id, files)| tear(world, *id, files));
+    });
+}
+
+#[test]
+fn a_torn_tail_beside_a_corrupt_store_waits_for_an_operator() {
+    passes(async |world| {
+        assert!(ask(world, 1, Command::Add(1), LONG).await);
+        sleep(LONG).await;
+        tear(world, 2, &copy(world, 2));
+        damage(world, 3, None).await;
+        sleep(2 * LONG).await;
+        assert_eq!(torn_beside_lost(world), [2]);
+        let operating = spawn_local(accept_torn_tails(world.clone()));
+        heal(world).await;
+        operating.abort();
+        assert_eq!(world.counts().torn_tails_accepted, 1);
     });
 }
 

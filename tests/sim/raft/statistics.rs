@@ -30,6 +30,7 @@ seeds::statistics! {
     /// Stores that were corrupted, and damage that came during a repair.
     corrupt_disks,
     damage_during_repairs,
+    torn_tails_accepted,
     /// Stores that were set aside, and starts with a torn tail.
     stores_set_aside,
     torn_tails,
