@@ -126,6 +126,12 @@ fn deletes_and_expiries_free_a_full_disk(protocol: Protocol) {
     fill(&mut cluster, 0);
     let is_rejected = || put(&format!("{url}/new"), b"v").status == 507;
     assert!(is_rejected());
+    wait_until("status fails for that reason", || {
+        let mut status = Command::new(program("gryadkactl"));
+        let output = status.args(["status", "--endpoints", &url]).output().unwrap();
+        let said = String::from_utf8_lossy(&output.stderr);
+        output.status.code() == Some(1) && said.contains("the disk of p1 is full")
+    });
 
     assert_eq!(v2("DELETE", "one", "").status, 200);
     assert_eq!(v2("DELETE", "compared?prevValue=other", "").status, 412);

@@ -2,6 +2,8 @@
 //!
 //! `bin/campaign self-repair` runs it in full.
 
+mod mixed;
+
 use std::fs;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
@@ -265,6 +267,25 @@ fn damaged_acceptors_wait_and_change_nothing_while_no_majority_is_intact() {
 }
 
 #[test]
+fn a_member_is_repaired_while_another_hangs() {
+    let address = own_address();
+    let mut file = file_at(&address, Protocol::Raft, 5);
+    file["self_repair"] = true.into();
+    let mut cluster = Cluster::of_file(Protocol::Raft, &file, address);
+    let leader = cluster.leader().unwrap();
+    let [damaged, hung] = [1, 2].map(|other| (leader + other) % 5);
+    crate::support::write(&format!("{}/k", cluster.url(damaged)), b"v");
+    wait_until("it has a record", || data(&cluster, damaged).join("repair.json").exists());
+    cluster.node(hung).signal("STOP");
+    corrupt(&data(&cluster, damaged));
+    let scrub = ["scrub", "--endpoints", &cluster.url(damaged)].map(String::from);
+    let output = Command::new(program("gryadkactl")).args(scrub).output().unwrap();
+    assert_eq!(output.status.code(), Some(1));
+    wait_until("it is repaired", || cluster.log(damaged).contains("the store is repaired"));
+    wait_until("it has the key", || get(&format!("{}/k", cluster.url(damaged))).body == b"v");
+}
+
+#[test]
 fn latent_damage_on_both_followers_is_repaired_in_turn() {
     latent_damage_is_repaired([1, 2]);
 }
@@ -378,30 +399,19 @@ fn damaged_members_wait_and_change_nothing_while_no_majority_is_intact() {
 }
 
 #[test]
-fn a_leader_without_self_repair_admits_a_member_with_it() {
-    let mut cluster = start(Protocol::Raft, false);
-    crate::support::write(&format!("{}/k", cluster.url(0)), b"v");
-    let node = (cluster.leader().unwrap_or(0) + 1) % 3;
-    let key = format!("{}/k?consistency=linearizable", cluster.url(node));
-    wait_until("it has the key", || get(&key).status == 200);
-    cluster.kill(node);
-    fs::remove_dir_all(data(&cluster, node)).unwrap();
-    let path = cluster.dir.path().join(format!("deployment/p{}.json", node + 1));
-    let mut file: serde_json::Value = serde_json::from_slice(&fs::read(&path).unwrap()).unwrap();
-    file["self_repair"] = true.into();
-    fs::write(path, file.to_string()).unwrap();
-    cluster.launch(node);
-    wait_until("it is repaired", || cluster.log(node).contains("the store is repaired"));
-    (0..3).for_each(|node| cluster.wait_ready(node));
-}
-
-#[test]
 fn without_self_repair_a_scrub_only_reports() {
     let cluster = start(Protocol::Raft, false);
     corrupt(&data(&cluster, 1));
     let output = ctl(&cluster, "scrub");
-    assert!(String::from_utf8_lossy(&output.stdout).contains("is damaged at offset"), "{output:?}");
+    let said = String::from_utf8_lossy(&output.stdout);
+    let is_damage = |line: &str| line.starts_with("p2: ") && line.contains("is damaged at offset");
+    assert!(said.lines().any(is_damage), "{output:?}");
     assert_eq!(output.status.code(), Some(1));
     assert_eq!(cluster.ask(1, "/debug").unwrap()["repair"]["scrub"]["hasFoundDamage"], true);
     assert!(!data(&cluster, 1).join("repair.json").exists());
+    wait_until("status fails for that reason", || {
+        let output = ctl(&cluster, "status");
+        assert_eq!(output.status.code(), Some(1), "{output:?}");
+        String::from_utf8_lossy(&output.stderr).contains("the store of p2 is damaged")
+    });
 }

@@ -23,7 +23,9 @@ pub async fn scrub(endpoints: &[Endpoint]) -> Result<(), ControlError> {
         node.post(PATH, &body, TIMEOUT).await.map_err(|error| error.to_string())?;
         wait(node, None, Duration::ZERO).await
     });
-    let (began, mut results) = (Instant::now(), join_all(scrubs).await);
+    let began = Instant::now();
+    let (names, mut results) =
+        futures::join!(join_all(endpoints.iter().map(name)), join_all(scrubs));
     // A comparison reads the values, which would stop the damaged members.
     if results.iter().all(Result::is_ok) {
         let started = nodes.iter().map(|node| node.post("/v2/admin/compare", &body, TIMEOUT));
@@ -37,15 +39,27 @@ pub async fn scrub(endpoints: &[Endpoint]) -> Result<(), ControlError> {
         results = join_all(compared).await;
     }
     let mut failed = Vec::new();
-    for (endpoint, result) in endpoints.iter().zip(results) {
-        failed.extend(result.is_err().then(|| endpoint.name()));
+    for (name, result) in names.iter().zip(results) {
+        failed.extend(result.is_err().then_some(name.as_str()));
         let (Ok(line) | Err(line)) = result;
-        say(&format!("{}: {line}", endpoint.name()));
+        say(&format!("{name}: {line}"));
     }
     match failed[..] {
         [] => Ok(()),
         _ => Err(ControlError::NotNow(format!("not verified: {}", failed.join(", ")))),
     }
+}
+
+/// The name that the user gave, or else the node's own, or else its address.
+async fn name(endpoint: &Endpoint) -> String {
+    let mut name = endpoint.name().to_owned();
+    if endpoint.url().ends_with(&format!("//{name}"))
+        && let Ok(version) = Operator::new(endpoint.url()).get("/version", TIMEOUT).await
+        && let Some(own) = version["node"].as_str()
+    {
+        name = own.to_owned();
+    }
+    name
 }
 
 async fn wait(node: &Operator, index: Option<u64>, patience: Duration) -> Result<String, String> {

@@ -89,7 +89,10 @@ async fn show(
         // The health check of one node must not fail for the repair of another's acceptor.
         let is_repairing = (statuses.len() > 1 || !within.is_zero())
             && statuses.iter().any(|status| status["isRepairing"] == true);
-        if (!waits_for.is_empty() || is_settling || is_repairing) && began.elapsed() < within {
+        let damaged = statuses.iter().find(|status| status["isDamaged"] == true);
+        let damaged = damaged.and_then(|status| status["node"].as_str());
+        let is_healing = is_settling || is_repairing || damaged.is_some();
+        if (!waits_for.is_empty() || is_healing) && began.elapsed() < within {
             tokio::time::sleep(POLL).await;
             continue;
         }
@@ -113,7 +116,8 @@ async fn show(
         }
         let failure = match waits_for[..] {
             [] if is_repairing => Some("a repair is under way".into()),
-            [] => summary::why_writes_fail(&statuses, !within.is_zero()),
+            [] => summary::why_writes_fail(&statuses, !within.is_zero())
+                .or(damaged.map(|node| format!("the store of {node} is damaged"))),
             _ => Some(format!("not ready: {}", waits_for.join(", "))),
         };
         return failure.map_or(Ok(()), |why| Err(ControlError::NotNow(why)));
@@ -246,6 +250,7 @@ async fn complete(
         false => told["v3"]["alarms"].clone(),
     };
     shown["isRepairing"] = told["repair"]["isUnderWay"].clone();
+    shown["isDamaged"] = told["repair"]["scrub"]["damage"].is_string().into();
     shown["isDiskFull"] = told["disk"]["isFull"].clone();
     let contacts = told["silentSeconds"].as_object().into_iter().flatten();
     let silent = contacts.filter_map(|(who, seconds)| {

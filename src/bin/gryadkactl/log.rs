@@ -65,7 +65,9 @@ pub fn run(command: Log) -> ! {
 }
 
 fn missing(directory: &Path) -> ! {
-    fail(EXIT_BAD_CONFIG, format!("{} holds no store", directory.display()))
+    let inner = directory.join("store");
+    let hint = if inner.is_dir() { format!("; try {}", inner.display()) } else { String::new() };
+    fail(EXIT_BAD_CONFIG, format!("{} holds no store{hint}", directory.display()))
 }
 
 fn unreadable(error: &OpenError) -> ! {

@@ -4,6 +4,13 @@ use serde_json::Value;
 
 use config::Deployment;
 
+const CORRUPT: (&str, &str) = (
+    "CORRUPT",
+    "members hold different data, so v3 writes are rejected; replace those in `etcdctl alarm list`, and disarm it",
+);
+const NOSPACE: (&str, &str) =
+    ("NOSPACE", "v3 puts are rejected; compact, defragment, and run `etcdctl alarm disarm`");
+
 /// Marks the nodes whose acceptor is not in the configuration, as after `shrink` or `recover`.
 pub fn note_copies(nodes: &[&Deployment], statuses: &mut [Value]) {
     let Some(view) = cluster_view(statuses).filter(|view| view["kind"] == "acceptor") else {
@@ -46,17 +53,19 @@ pub fn about(member: &str, name: Option<&str>, rest: &str) -> String {
 pub fn why_writes_fail(statuses: &[Value], has_waited: bool) -> Option<String> {
     let full = statuses.iter().filter(|status| status["isDiskFull"] == true);
     let full = full.filter_map(|it| Some(format!("the disk of {} is full", it["node"].as_str()?)));
-    alarms(statuses).chain(full).find(|why| !has_waited || why.starts_with("alarm CORRUPT"))
+    match has_waited {
+        true => alarm(statuses, CORRUPT),
+        false => alarms(statuses).chain(full).next(),
+    }
 }
 
 fn alarms(statuses: &[Value]) -> impl Iterator<Item = String> {
-    [
-        ("CORRUPT", "members hold different data, so v3 writes are rejected; replace those in `etcdctl alarm list`, and disarm it"),
-        ("NOSPACE", "v3 puts are rejected; compact, defragment, and run `etcdctl alarm disarm`"),
-    ]
-    .into_iter()
-    .filter(|(name, _)| statuses.iter().any(|status| status["alarms"][name] == true))
-    .map(|(name, effect)| format!("alarm {name}: {effect}"))
+    [CORRUPT, NOSPACE].into_iter().filter_map(|it| alarm(statuses, it))
+}
+
+fn alarm(statuses: &[Value], (name, effect): (&str, &str)) -> Option<String> {
+    let is_active = statuses.iter().any(|status| status["alarms"][name] == true);
+    is_active.then(|| format!("alarm {name}: {effect}"))
 }
 
 /// The node with the least free disk space, and the one closest to its quota.
