@@ -36,7 +36,7 @@ const FILES: [(&str, &str, &str); 13] = [
     ("/uplot.js", uplot::SCRIPT, SCRIPT),
 ];
 
-/// The methods of the v3 gateway that the page calls. None of them changes anything.
+/// The v3 methods that the dashboard's listener serves. None of them changes anything.
 pub const V3_READS: [&str; 7] = [
     "kv/range",
     "kv/rangestream",

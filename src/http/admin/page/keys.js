@@ -42,8 +42,8 @@ view("keys", "list", (parameters, signal) => async () => {
     entry.isDirectory ? link(brief(entry.key), "keys", { space: entry.key === REDIS_ROOT ? "v2" : space, prefix: entry.key })
       : element("a", {
         href: fragment("keys", { ...parameters, in: entry.space, key: entry.key, revision: 0 }),
-        "aria-current": entry.space === parameters.in && entry.key === parameters.key && "true",
-      }, brief(entry.key)),
+        "aria-current": entry.space === parameters.in && entry.key === (parameters.key ?? "") && "true",
+      }, brief(entry.key) || element("i", {}, "empty name")),
     entry.isDirectory ? element("i", {}, "directory") : brief(entry.value, 80),
     entry.isDirectory ? "" : bytes(entry.value.length), expiry(entry, times),
   ]);
@@ -139,8 +139,8 @@ function historyOf({ rows, older, end }, parameters) {
 }
 
 view("keys", "detail", (parameters, signal) => {
-  const { in: space, key } = parameters;
-  if (!key || !Object.hasOwn(keyspaces, space ?? "")) return null;
+  const { in: space, key = "" } = parameters;
+  if (!(key || isRedis(space)) || !Object.hasOwn(keyspaces, space ?? "")) return null;
   const revision = space === "v3" && Number(parameters.revision) || 0;
   let history = { rows: [], end: `${space} keeps no versions; these are the states that this page has seen.` };
   let known = null;

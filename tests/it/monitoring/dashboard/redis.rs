@@ -42,6 +42,11 @@ fn redis_keys_and_locks_have_their_own_names() {
     shows(&page, "#detail", "redis lock:a/b c owner-1");
     visit(&page, "usage");
     shows(&page, "#usage", "redis 2 keys");
+    set(0, b"", &["nameless"]);
+    visit(&page, "keys?space=redis");
+    shows(&page, "#list tbody", "redis empty name nameless");
+    click(&page, "#list tbody a");
+    shows(&page, "#detail", "nameless");
     assert_eq!(page.run("return document.querySelectorAll('main img').length"), 0);
     let console = complaints(&page);
     assert!(console.iter().all(|line| line.contains("status of 404")), "{console:?}");
