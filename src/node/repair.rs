@@ -90,8 +90,6 @@ impl Repair {
         loop {
             let (members, record) = (replica.state().members(), self.record());
             let is_whole = replica.doubt().is_none() && replica.takes_part();
-            is_repaired |= replica.doubt().is_some_and(|(doubt, _)| doubt == Doubt::Emptied);
-            // A short repair fits between two looks.
             is_repaired |= replica.take_admission();
             let urls =
                 members.membership.nodes().map(|(id, it)| (*id, it.peer_url.clone())).collect();

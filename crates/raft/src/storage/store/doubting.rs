@@ -63,3 +63,27 @@ pub fn write_doubt(
     disk.stamp(REPAIR_LEVEL, &mut writes)?;
     disk.commit(writes, Durability::Now)
 }
+
+#[cfg(test)]
+mod tests {
+    use disk::SimulatedDirectory;
+
+    use super::*;
+
+    #[test]
+    fn a_new_store_whose_log_has_its_admission_counts_as_torn() {
+        let admission = Some((2, 10));
+        for (self_repair, last, expected) in [
+            (SelfRepair::On, Some((2, 9)), Some(Doubt::Emptied)),
+            (SelfRepair::On, admission, Some(Doubt::Torn)),
+            (SelfRepair::Off, Some((2, 9)), Some(Doubt::Emptied)),
+            (SelfRepair::Off, admission, None),
+        ] {
+            let disk = Disk::simulated(&SimulatedDirectory::default(), 64 << 10);
+            write_doubt(&disk, Some(Doubt::Emptied), None, admission).unwrap();
+            let fence =
+                first_fence(&disk, Options { self_repair, ..Options::default() }, true, last);
+            assert_eq!(fence.unwrap().doubt, expected, "{self_repair:?}, {last:?}");
+        }
+    }
+}
