@@ -45,7 +45,7 @@ pub struct Machine {
     pub has_left: bool,
     /// What its process knows of its store, beyond what the store says.
     pub doubt: Option<(Doubt, Option<ClusterId>)>,
-    /// Its next life has no self-repair.
+    /// It starts without self-repair.
     pub accepts_torn_tail: bool,
     /// Its disk hangs at such a job, for as long as this is set.
     pub hangs_at: Option<fn(&Job) -> bool>,
@@ -145,7 +145,7 @@ pub fn start(world: &Rc<World>, id: ReplicaId) {
     let stand_in = (doubt == Some(Doubt::Damaged)).then(SimulatedDirectory::default);
     let disk = Disk::simulated(stand_in.as_ref().unwrap_or(&machine.files), 64 << 10);
     let mut options = Options::default();
-    let repairs = world.repairs.get() && !std::mem::take(&mut machine.accepts_torn_tail);
+    let repairs = world.repairs.get() && !machine.accepts_torn_tail;
     options.self_repair = if repairs { SelfRepair::On } else { SelfRepair::Off };
     options.asserts_log_growth = !world.repairs.get();
     options.doubt = doubt;
