@@ -13,13 +13,14 @@
 //!
 //! In both cases the stream ends, and openraft starts another after the acknowledged entries.
 //!
-//! It also ends when its next entry has been purged, as after a follower has lost its log. openraft
-//! has abandoned such a stream, but would send empty messages on it for as long as they succeed.
+//! openraft abandons the stream of a follower that has lost its log, and ignores its answers. But
+//! the stream would go on until it has caught up. So every stream also ends after a number of
+//! messages, or as soon as its next entry has been purged.
 
 use std::sync::Arc;
 
 use futures::future::BoxFuture;
-use futures::stream::{self, Fuse, FuturesOrdered, Stream, StreamExt};
+use futures::stream::{self, Fuse, FuturesOrdered, Stream, StreamExt, Take};
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::error::RPCError;
 use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, StreamAppendResult};
@@ -34,6 +35,8 @@ use identity::ReplicaId;
 /// No further message is sent while this many are in flight, or this many bytes of entries.
 const MAX_MESSAGES: usize = 16;
 const MAX_BYTES: usize = 256 << 10;
+/// A stream ends after this many messages.
+const STREAM_MESSAGES: usize = 1024;
 
 type Request = AppendEntriesRequest<Types>;
 type Response = Result<AppendEntriesResponse<Types>, RPCError<Types>>;
@@ -56,7 +59,7 @@ pub struct Pipeline<'f, F, S> {
     to: ReplicaId,
     follower: &'f F,
     thrifty: Arc<Thrifty>,
-    requests: Fuse<S>,
+    requests: Fuse<Take<S>>,
     /// The index of the entry that the leader appended last.
     appended: watch::Receiver<Option<u64>>,
     in_flight: FuturesOrdered<BoxFuture<'f, (Sent, Response)>>,
@@ -85,7 +88,7 @@ impl<'f, F: Follower, S: Stream<Item = Request> + Unpin> Pipeline<'f, F, S> {
             to,
             follower,
             thrifty,
-            requests: requests.fuse(),
+            requests: requests.take(STREAM_MESSAGES).fuse(),
             appended,
             in_flight: FuturesOrdered::new(),
             in_flight_bytes: 0,
@@ -249,6 +252,30 @@ mod tests {
         };
         let count = tokio::time::timeout(Duration::from_secs(2), answers.count());
         assert_eq!(tokio::join!(count, respond).0, Ok(1));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_stream_that_never_catches_up_ends_with_every_message_answered() {
+        for is_distant in [false, true] {
+            let follower = Scripted(is_distant, Mutex::default());
+            let id = |index| LogId::new_term_index(1, index);
+            let requests = stream::iter(1..).map(|last| Request {
+                vote: Vote::new(1, 1),
+                prev_log_id: Some(id(last)),
+                entries: vec![Entry { log_id: id(last + 1), payload: EntryPayload::Blank }],
+                leader_commit: None,
+            });
+            let (thrifty, log) = (Thrifty::new(1, Arc::default), watch::Sender::new(Some(9999)));
+            let answers = Pipeline::new(2, &follower, thrifty, requests, log.subscribe()).answers();
+            let respond = async {
+                for _ in 0..2 * STREAM_MESSAGES {
+                    tokio::time::sleep(Duration::from_millis(1)).await;
+                    follower.1.lock().unwrap().drain(..).for_each(|it| it.send(Success).unwrap());
+                }
+            };
+            let count = tokio::time::timeout(Duration::from_secs(60), answers.count());
+            assert_eq!(tokio::join!(count, respond).0, Ok(STREAM_MESSAGES));
+        }
     }
 
     #[tokio::test(start_paused = true)]
