@@ -30,10 +30,10 @@ use crate::store::STORE_FORMAT;
 const HELP_COLUMNS: usize = 80;
 
 /// Quiets the libraries. openraft calls it an error when a change of members must be finished by
-/// another leader, which then does so.
+/// another leader, which then does so. Its warning that a follower has lost entries stays.
 #[doc(hidden)]
-pub const LIBRARY_LOG_FILTER: &str =
-    "actix_server=warn,openraft=error,openraft::raft::api::management=off,tracing=warn";
+pub const LIBRARY_LOG_FILTER: &str = "actix_server=warn,openraft=error,\
+    openraft::progress::entry::update=warn,openraft::raft::api::management=off,tracing=warn";
 
 /// How the lines of the log are written.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]

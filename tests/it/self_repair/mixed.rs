@@ -58,7 +58,7 @@ fn a_leader_without_self_repair_refills_a_torn_member_that_resumes() {
     };
     let mut round = 0;
     // A tail that the manifest has recorded counts as corrupt, and needs an admission.
-    wait_until("it resumes without an admission", || {
+    wait_until("it resumes without an admission, and the leader warns", || {
         round += 1;
         let value = format!("round {round} ").repeat(300).into_bytes();
         replicate(&cluster, node, b"before");
@@ -69,6 +69,7 @@ fn a_leader_without_self_repair_refills_a_torn_member_that_resumes() {
         cluster.launch(node);
         replicate(&cluster, node, b"after");
         assert!((0..3).all(|node| cluster.node(node).is_running()));
-        counts(&cluster) == [admissions, tails + 1]
+        let is_logged = (0..3).any(|node| cluster.log(node).contains("follower log is reverted"));
+        is_logged && counts(&cluster) == [admissions, tails + 1]
     });
 }
