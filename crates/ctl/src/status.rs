@@ -86,11 +86,12 @@ async fn show(
             statuses.iter().filter(is_away).filter_map(|status| status["node"].as_str()).collect();
         let is_settling = settling_polls < SETTLING_POLLS && summary::has_problems(&statuses);
         settling_polls += u32::from(waits_for.is_empty() && is_settling);
-        // The health check of one node must not fail for the repair of another's acceptor.
-        let is_repairing = (statuses.len() > 1 || !within.is_zero())
-            && statuses.iter().any(|status| status["isRepairing"] == true);
-        let damaged = statuses.iter().find(|status| status["isDamaged"] == true);
-        let damaged = damaged.and_then(|status| status["node"].as_str());
+        // A failed health check may stop a node that still serves, and that the quorum needs.
+        let is_health_check = statuses.len() == 1 && within.is_zero();
+        let first_with =
+            |flag: &str| statuses.iter().find(|it| !is_health_check && it[flag] == true);
+        let is_repairing = first_with("isRepairing").is_some();
+        let damaged = first_with("isDamaged").and_then(|status| status["node"].as_str());
         let is_healing = is_settling || is_repairing || damaged.is_some();
         if (!waits_for.is_empty() || is_healing) && began.elapsed() < within {
             tokio::time::sleep(POLL).await;
