@@ -132,7 +132,14 @@ pub fn restore(member: &Member, file: &Path, drops_later_writes: bool) -> Result
                 members.iter().find(|it| it.peer_urls.contains(&member.peer_url.to_string()))
             }
         };
-        let id = listed.ok_or("neither the snapshot nor the directory lists this member")?.id;
+        let unlisted = match members {
+            [] => {
+                "neither the snapshot nor the directory comes from a gryadka-etcd cluster. Nothing \
+                 was restored; use `etcdutl snapshot restore`, and start either server"
+            }
+            _ => "neither the snapshot nor the directory lists this member",
+        };
+        let id = listed.ok_or(unlisted)?.id;
         if let Some(held) = held.as_ref().filter(|_| !drops_later_writes) {
             check_nothing_is_lost(held, &data)?;
         }

@@ -65,3 +65,14 @@ fn writes_after_the_snapshot_are_dropped_only_on_request() {
     assert_eq!(site.ctl(1, "get a"), "a\n1\n");
     assert!(site.range(1, 0).0 > 1_000_000_000);
 }
+
+#[test]
+fn a_snapshot_of_etcd_for_an_empty_directory_is_left_to_etcdutl() {
+    let site = Site::new(1);
+    let mut etcd = site.serve(ETCD, 1, "");
+    site.ctl(1, "snapshot save before.db");
+    etcd.kill();
+    assert!(site.shell("mv 1/member away"));
+    let refusal = site.offline(1, "snapshot restore before.db", "", 1);
+    assert!(refusal.contains("use `etcdutl snapshot restore`"), "{refusal}");
+}
