@@ -3,8 +3,9 @@
 #
 #   bin/campaign mutual-tls
 #
-# Both run as three members with the same flags. examples/v3_load.rs loads the leader for 3 s a
-# run, in five alternating rounds. V3_LOAD names that program instead of building it.
+# Both run as three members with the same flags, and a second gryadka-etcd cluster without TLS shows
+# its cost. examples/v3_load.rs loads the leader for 3 s a run, in five alternating rounds. V3_LOAD
+# names that program instead of building it.
 set -euo pipefail
 # shellcheck source=tests/campaigns/lib/run.sh
 source "$(dirname "${BASH_SOURCE[0]}")/lib/run.sh"

@@ -27,15 +27,17 @@ def issue_certificates(directory):
         subprocess.run(f"{new} {rest}".split(), cwd=directory, check=True, capture_output=True)
 
 
-def start(program, directory, base_port, stack):
+def start(program, scheme, directory, base_port, stack):
     """Returns the client URLs."""
-    clients, peers = ([f"https://{HOST}:{base_port + at + n}" for n in range(3)] for at in (0, 10))
+    clients, peers = (
+        [f"{scheme}://{HOST}:{base_port + at + n}" for n in range(3)] for at in (0, 10)
+    )
     members = ",".join(f"m{base_port + n}={url}" for n, url in enumerate(peers))
     for n, (client, peer) in enumerate(zip(clients, peers, strict=True)):
         flags = f"""--name m{base_port + n} --initial-cluster {members}
             --listen-client-urls {client} --advertise-client-urls {client}
             --listen-peer-urls {peer} --initial-advertise-peer-urls {peer}"""
-        for side in ("", "peer-"):
+        for side in ("", "peer-") if scheme == "https" else ():
             flags += f""" --{side}client-cert-auth --{side}trusted-ca-file ca.pem
                 --{side}cert-file own.pem --{side}key-file own.key"""
         log = stack.enter_context((directory / f"m{base_port + n}.log").open("w"))
@@ -56,25 +58,28 @@ def leader(directory, urls):
 
 
 def main():
-    programs = [Path(os.environ["GRYADKA_BIN"], "gryadka-etcd"), etcd_program("etcd")]
+    ours = Path(os.environ["GRYADKA_BIN"], "gryadka-etcd")
+    subjects = [(ours, "https"), (etcd_program("etcd"), "https"), (ours, "http")]
     files = {"GRYADKA_CACERT": "ca.pem", "GRYADKA_CERT": "own.pem", "GRYADKA_KEY": "own.key"}
     rates = defaultdict(list)
     with workspace() as directory, ExitStack() as stack:
         issue_certificates(directory)
-        clusters = [start(it, directory, 20000 + 100 * n, stack) for n, it in enumerate(programs)]
+        clusters = [start(*it, directory, 20000 + 100 * n, stack) for n, it in enumerate(subjects)]
 
         def rate(urls, kind, calls):
             url = wait_for("a leader", lambda: leader(directory, urls))
             command = [sys.argv[1], url, kind, str(calls), "3"]
-            return float(subprocess.check_output(command, cwd=directory, env=files))
+            env = files if url.startswith("https") else {}
+            return float(subprocess.check_output(command, cwd=directory, env=env))
 
         for row in ROWS * ROUNDS:
             rates[row].append([rate(urls, *row) for urls in clusters])
     for (kind, calls), rounds in rates.items():
         what = f"{kind}, {calls} at once"
-        figure(f"{what}: gryadka-etcd, per second", median(ours for ours, _ in rounds))
-        figure(f"{what}: etcd, per second", median(etcd for _, etcd in rounds))
-        figure(f"{what}: ratio", median(ours / etcd for ours, etcd in rounds))
+        figure(f"{what}: gryadka-etcd, per second", median(ours for ours, _, _ in rounds))
+        figure(f"{what}: etcd, per second", median(etcd for _, etcd, _ in rounds))
+        figure(f"{what}: ratio", median(ours / etcd for ours, etcd, _ in rounds))
+        figure(f"{what}: share of the rate without TLS", median(a / b for a, _, b in rounds))
 
 
 if __name__ == "__main__":
