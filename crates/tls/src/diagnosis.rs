@@ -4,12 +4,14 @@ use std::io;
 use std::path::Path;
 
 use rustls::pki_types::CertificateDer;
-use rustls::{AlertDescription, CertificateError, Error};
+use rustls::{AlertDescription, CertificateError, Error, OtherError};
 use x509_parser::public_key::PublicKey;
 
 use super::error::TlsError;
 use super::fields::{AltNames, parse};
 use super::pem_file::certificates;
+
+const UNTRUSTED: &str = "its certificate is not signed by a trusted CA";
 
 /// Why TLS rejected an incoming handshake. `None` if the connection merely ended or timed out,
 /// as those of load balancers' probes do.
@@ -17,9 +19,14 @@ pub fn rejection(error: &io::Error) -> Option<String> {
     let error: &Error = error.get_ref()?.downcast_ref()?;
     Some(match error {
         Error::NoCertificatesPresented => "it presented no certificate".into(),
-        Error::InvalidCertificate(
-            CertificateError::UnknownIssuer | CertificateError::BadSignature,
-        ) => "its certificate is not signed by a trusted CA".into(),
+        Error::InvalidCertificate(CertificateError::UnknownIssuer) => UNTRUSTED.into(),
+        // The verifier does not tell a short key from a wrong signature.
+        Error::InvalidCertificate(CertificateError::BadSignature) => {
+            format!("{UNTRUSTED}, or its chain has an RSA key below 2,048 bits")
+        }
+        Error::InvalidCertificate(CertificateError::Other(OtherError(why))) => {
+            format!("its certificate {}", describe_flaw(why.as_ref()))
+        }
         // Operators search for etcd's words in these two.
         Error::InvalidCertificate(
             why @ (CertificateError::NotValidForName
@@ -34,6 +41,20 @@ pub fn rejection(error: &io::Error) -> Option<String> {
         Error::General(why) => why.clone(),
         error => error.to_string(),
     })
+}
+
+/// Describes a verifier's error for which rustls has no variant.
+fn describe_flaw(why: &(dyn std::error::Error + 'static)) -> String {
+    match why.downcast_ref() {
+        Some(
+            webpki::Error::UnsupportedSignatureAlgorithmContext(_)
+            | webpki::Error::UnsupportedSignatureAlgorithmForPublicKeyContext(_),
+        ) => "is signed with an unsupported algorithm or key, such as SHA-1 or P-224".into(),
+        Some(webpki::Error::MalformedDnsIdentifier) => {
+            "has an invalid DNS name, or a wildcard that a name constraint does not allow".into()
+        }
+        _ => format!("is invalid: {why}"),
+    }
 }
 
 /// The IP addresses and DNS names among a certificate's subject alternative names.

@@ -24,6 +24,9 @@ issue() {
 }
 trust() { issue $1 $1 "${@:2}"; cat $1.pem >>trusted.pem; }
 CA=basicConstraints=critical,CA:TRUE CLIENT=extendedKeyUsage=clientAuth
+# Otherwise curl refuses to present a weak certificate.
+printf 'openssl_conf=a\n[a]\nssl_conf=b\n[b]\nsystem_default=c\n[c]\n' >lax.cnf
+echo CipherString=DEFAULT@SECLEVEL=0 >>lax.cnf
 "#;
 
 #[derive(Clone, Copy, PartialEq, Debug)]
@@ -107,7 +110,7 @@ const CASES: &[(Verdict, &str)] = &[
 ];
 
 const TLS: &str = "--cert-file=server.pem --key-file=server.key --trusted-ca-file=trusted.pem";
-const CURL: &str = "curl -sS -m 100 --ciphers DEFAULT@SECLEVEL=0 --cacert ca.pem";
+const CURL: &str = "env OPENSSL_CONF=lax.cnf curl -sS -m 100 --cacert ca.pem";
 
 fn https(member: u8) -> String {
     let url = format!("https://HOST:1{member}379");
@@ -144,6 +147,28 @@ fn clients_are_admitted_as_by_etcd() {
         }
     }
     assert!(wrong.is_empty(), "{wrong:#?}");
+}
+
+#[test]
+fn the_log_explains_certificates_that_only_etcd_admits() {
+    let site = Site::new();
+    let certificates = r#"trust ca P-256 $CA; issue server ca P-256 subjectAltName=IP:HOST
+        issue weak ca 1024 $CLIENT; issue old ca P-256 $CLIENT -sha1
+        trust narrow P-256 "$CA nameConstraints=critical,permitted;DNS:etcd"
+        issue wild narrow P-256 'subjectAltName=DNS:*.etcd'"#;
+    site.shell(&format!("{ISSUE} {certificates}")).unwrap();
+    let member = site.start(1, &https(1));
+    wait_until_ready(&member);
+    for (name, why) in
+        [("weak", "RSA key below 2,048 bits"), ("old", "such as SHA-1"), ("wild", "a wildcard")]
+    {
+        let call = format!("{CURL} --cert {name}.pem --key {name}.key https://HOST:11379/version");
+        // The log takes one rejection a second.
+        wait_until(why, || {
+            assert!(site.shell(&call).is_err(), "{name} is admitted");
+            member.log().contains(why)
+        });
+    }
 }
 
 #[test]
