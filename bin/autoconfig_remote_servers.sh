@@ -61,7 +61,7 @@ copy() {
 program_sum=$(cksum <"$node")
 
 # What is done on the host, in the node's directory, with the node's name as $1.
-runs='pid=$(cat node.pid 2>/dev/null) && tr "\0" " " <"/proc/$pid/cmdline" 2>/dev/null | grep -qF "$PWD/gryadka "'
+runs='pid=$(cat node.pid 2>/dev/null) && tr "\0" " " 2>/dev/null <"/proc/$pid/cmdline" | grep -qF "$PWD/gryadka "'
 # systemd-run makes one dollar of two.
 start="$runs"' && exit 0
 rm -f node.pid

@@ -140,7 +140,7 @@ read_arguments() {
 # PIDS_COMMAND, they must be the caller's own (see are_own). It then puts the
 # matrix in force where chaos is allowed: the given one, or else the file `matrix` of
 # this repository if it has as many rows as the cluster has nodes. Without either
-# everything gets through.
+# everything gets through. If the nodes refuse the matrix, the script exits.
 wait_and_upload() {
   local control matrix=$2
   control=$(binary gryadkactl)
@@ -160,7 +160,10 @@ wait_and_upload() {
     "$control" chaos upload --cluster "$1" "$matrix"
   else
     "$control" chaos heal --cluster "$1"
-  fi
+  fi || {
+    echo "the nodes run, but the matrix was not set" >&2
+    exit 1
+  }
 }
 
 # read_load CLUSTER.json ARGUMENT...: sorts the arguments of a script whose options

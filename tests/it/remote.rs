@@ -140,6 +140,15 @@ fn nodes_are_started_over_ssh_once_and_stopped() {
     // And once more, with the data of before.
     hosts.must(&[file]);
     assert_eq!(get(&url).text(), "v");
+    // A matrix of the wrong size is not a failed start.
+    fs::write(hosts.dir.path().join("small"), "0\n").unwrap();
+    let refused = hosts.run(&[file, "small"]);
+    let complaint = String::from_utf8_lossy(&refused.stderr);
+    assert_eq!(refused.status.code(), Some(1), "{complaint}");
+    assert!(complaint.ends_with("the nodes run, but the matrix was not set\n"), "{complaint}");
     hosts.must(&["--stop", file]);
+    // A node that died leaves its PID file behind. No process has this PID.
+    fs::write(hosts.dir.path().join("remote/r0/node.pid"), "4194305\n").unwrap();
+    assert!(hosts.must(&["--stop", file]).starts_with("r0 does not run\n"));
     assert_eq!(hosts.run(&["--frobnicate"]).status.code(), Some(2));
 }
