@@ -16,7 +16,8 @@ use structopt::StructOpt;
 use structopt::clap::{App, ArgMatches, ErrorKind};
 use tokio::signal::unix::{SignalKind, signal};
 
-use self::panics::end_on_panic;
+#[doc(hidden)]
+pub use self::panics::end_on_panic;
 #[doc(hidden)]
 pub use self::tracing_events::log_tracing_events;
 use crate::actors::Service;

@@ -86,6 +86,7 @@ fn base_port(text: &str) -> Result<u16, String> {
 }
 
 fn main() {
+    gryadka::process::end_on_panic();
     let arguments: Arguments = process::arguments();
     process::start_log(arguments.log_format.unwrap_or_default());
     match arguments.deployment.clone() {

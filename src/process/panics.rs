@@ -19,7 +19,8 @@ const GUARDED_SOURCES: [&str; 8] = [
     "crates/log/src/",
 ];
 
-pub(super) fn end_on_panic() {
+/// Makes a panic on any thread end the process. Each program of this package calls this first.
+pub fn end_on_panic() {
     let report = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |panic| {
         report(panic);

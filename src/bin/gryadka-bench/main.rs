@@ -311,6 +311,7 @@ fn print(text: &str, uses_stderr: bool) -> Result<(), BenchError> {
 }
 
 fn main() {
+    gryadka::process::end_on_panic();
     start_log(LogFormat::Text);
     let arguments: Arguments = process::arguments();
     let Arguments { rounds, duration, keys, subjects, compared, files, instead } = arguments;

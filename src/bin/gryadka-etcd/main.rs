@@ -62,6 +62,7 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 const MAX_FILE_BYTES: u64 = 1 << 20;
 
 fn main() {
+    gryadka::process::end_on_panic();
     client::keep_peer_schemes();
     HttpUrl::allow_unix();
     let (action, given) = read_arguments().unwrap_or_else(|why| fail(EXIT_BAD_CONFIG, why));

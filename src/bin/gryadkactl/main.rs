@@ -236,6 +236,7 @@ struct ClusterFile {
 const INTERRUPTED: i32 = 130;
 
 fn main() {
+    gryadka::process::end_on_panic();
     gryadka::ctl::run_if_lock_guard();
     let words = legacy::translate(std::env::args_os().collect());
     let words = coordination::with_lossy_command(words);

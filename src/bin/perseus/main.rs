@@ -196,6 +196,7 @@ fn plan(run: Run) -> Result<LoadPlan, String> {
 }
 
 fn main() -> ExitCode {
+    gryadka::process::end_on_panic();
     env_logger::init();
     let arguments = process::arguments();
     process::secure_connections();

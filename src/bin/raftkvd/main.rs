@@ -197,6 +197,7 @@ fn dashboard_address(listen: &Listen, port: NonZeroU16) -> Result<SocketAddr, St
 }
 
 fn main() {
+    gryadka::process::end_on_panic();
     let arguments: Arguments = process::arguments();
     process::start_log(arguments.log_format.unwrap_or_default());
     let mut options =

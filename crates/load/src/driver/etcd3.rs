@@ -5,7 +5,7 @@ use std::time::Duration;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
-use client::{ClientError, ErrorKind, MAX_ANSWER_BYTES};
+use client::{Bounds, ClientError, ErrorKind, MAX_ANSWER_BYTES, http_client};
 use kv::{Command, Key, Verdict};
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -34,8 +34,8 @@ struct KeyValue {
 impl Etcd3 {
     /// To the member that serves clients at `http://HOST:PORT`.
     pub fn new(url: &str, timeout: Duration) -> Etcd3 {
-        let connector = awc::Connector::new().limit(1).timeout(timeout);
-        let client = awc::Client::builder().connector(connector).disable_timeout().finish();
+        let (connect, handshake, idle) = (timeout, timeout, Duration::from_secs(15));
+        let client = http_client(Bounds { connections: 1, connect, handshake, idle });
         Etcd3 { url: url.to_owned(), timeout, reads_are_stale: false, client }
     }
 

@@ -1,7 +1,8 @@
 //! A client of one node, in the words of its product.
 
 mod etcd3;
-#[cfg_attr(not(feature = "zookeeper"), path = "zookeeper_disabled.rs")]
+// The unit tests always compile the real driver, so that it is linted.
+#[cfg_attr(not(any(test, feature = "zookeeper")), path = "zookeeper_disabled.rs")]
 mod zookeeper;
 
 use std::str::FromStr;

@@ -60,6 +60,12 @@ struct Arguments {
 }
 
 fn main() -> ExitCode {
+    // A panic on one of the storage engine's threads must end the migration too.
+    let report = std::panic::take_hook();
+    std::panic::set_hook(Box::new(move |panic| {
+        report(panic);
+        std::process::abort();
+    }));
     let Arguments { cluster_id, paths } = match Arguments::from_args_safe() {
         Ok(arguments) => arguments,
         Err(help) if !help.use_stderr() => help.exit(),
