@@ -61,8 +61,6 @@ const DRAIN_MARGIN: Duration = Duration::from_secs(1);
 const HAND_OVER_TIMEOUT: Duration = Duration::from_secs(1);
 /// The status of a process that has found an invariant broken (`EX_SOFTWARE` of sysexits).
 pub(crate) const BROKEN_STATUS: i32 = 70;
-/// How long answers may take to leave the node after that.
-const FLUSH_TIMEOUT: Duration = Duration::from_millis(100);
 
 /// Runs a node until `stop` is ready, then stops it cleanly: it accepts
 /// nothing new, answers what is under way and closes its stores.
@@ -326,7 +324,8 @@ impl Node {
         let timeout = Service::timeout() + DRAIN_MARGIN;
         let drained = self.services.iter().map(|service| service.drained(timeout));
         futures::future::join_all(drained).await;
-        tokio::time::sleep(FLUSH_TIMEOUT).await;
+        let closed = futures::future::join_all(self.listeners.iter().map(Listener::close));
+        let _ = tokio::time::timeout(Service::timeout(), closed).await;
         drop((self.listeners, self.pool));
         for arbiter in &self.arbiters {
             arbiter.stop();

@@ -189,7 +189,7 @@ impl<'a> Clients<'a> {
 
 /// A listener at work; dropping it closes it and all of its connections.
 pub struct Listener {
-    task: tokio::task::JoinHandle<()>,
+    task: accept::AcceptLoop,
     grpc: Option<grpc::Api>,
     redis: Option<Arc<redis::Api>>,
 }
@@ -204,11 +204,12 @@ impl Listener {
             redis.stop();
         }
     }
-}
 
-impl Drop for Listener {
-    fn drop(&mut self) {
-        self.task.abort();
+    /// Waits until dropping it interrupts no client. Peers are served until then.
+    pub async fn close(&self) {
+        if self.grpc.is_some() || self.redis.is_some() {
+            self.task.close().await;
+        }
     }
 }
 

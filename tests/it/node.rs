@@ -9,8 +9,8 @@ use std::time::{Duration, Instant};
 
 use crate::support::campaign::judge;
 use crate::support::{
-    Cluster, Protocol, TIMEOUT, form_request, get, program, put, request, start, wait_for_end,
-    wait_until, write,
+    Cluster, Protocol, form_request, get, program, put, request, start, wait_for_end, wait_until,
+    write,
 };
 
 on_both_protocols! {
@@ -18,7 +18,8 @@ on_both_protocols! {
     idle_connections_make_room_and_leave_descriptors_for_the_node
     sigterm_and_ctrl_c_stop_cleanly_and_data_stays
     what_is_under_way_is_answered_before_the_node_stops
-    a_client_that_disconnects_cancels_nothing
+    a_stopping_node_responds_on_a_connection_that_is_in_use
+    clients_that_disconnect_return_their_permits
     a_node_with_only_a_load_counts_and_ends_with_it;
     once:
     a_port_that_is_taken_is_named
@@ -247,22 +248,39 @@ fn what_is_under_way_is_answered_before_the_node_stops(protocol: Protocol) {
     assert_eq!(wait_for_end(cluster.node(0)).code(), Some(0));
 }
 
-fn a_client_that_disconnects_cancels_nothing(protocol: Protocol) {
-    let cluster = Cluster::start(protocol, 3);
-    for number in 0..50 {
+fn a_stopping_node_responds_on_a_connection_that_is_in_use(protocol: Protocol) {
+    crate::support::deadlines::lengthen();
+    let mut cluster = Cluster::start(protocol, 1);
+    let mut stream = TcpStream::connect(cluster.host(0)).unwrap();
+    stream.write_all(b"PUT /k HTTP/1.1\r\nHost: localhost\r\nContent-Length: 1\r\n\r\n").unwrap();
+    cluster.node(0).signal("TERM");
+    wait_until("it refuses new connections", || TcpStream::connect(cluster.host(0)).is_err());
+    stream.write_all(b"v").unwrap();
+    let mut response = String::new();
+    stream.read_to_string(&mut response).unwrap();
+    assert!(response.starts_with("HTTP/1.1 503"), "{response}");
+    assert!(response.contains("connection: close"), "{response}");
+    assert_eq!(wait_for_end(cluster.node(0)).code(), Some(0));
+}
+
+fn clients_that_disconnect_return_their_permits(protocol: Protocol) {
+    crate::support::deadlines::lengthen();
+    let mut cluster = Cluster::start(protocol, 3);
+    let in_flight = |cluster: &Cluster| cluster.ask(0, "/debug")?["underWay"]["commands"].as_u64();
+    (1..3).for_each(|peer| cluster.node(peer).signal("STOP"));
+    let send = |number| {
         let mut stream = TcpStream::connect(cluster.host(0)).unwrap();
         let head =
             format!("PUT /gone{number} HTTP/1.1\r\nHost: localhost\r\nContent-Length: 1\r\n\r\nv");
         stream.write_all(head.as_bytes()).unwrap();
-        drop(stream);
-    }
-    // Each was read whole before its connection ended, or not at all; none
-    // leaves a place taken, so that the node goes on to serve.
-    let written = |number: usize| get(&format!("{}/gone{number}", cluster.url(1))).status == 200;
-    let started = Instant::now();
-    let count = || (0..50).filter(|number| written(*number)).count();
-    wait_until("most of the writes took effect", || count() >= 40);
-    assert!(started.elapsed() < TIMEOUT);
+        stream
+    };
+    let clients = Vec::from_iter((0..50).map(send));
+    wait_until("writes hold permits", || in_flight(&cluster) > Some(1));
+    drop(clients);
+    (1..3).for_each(|peer| cluster.node(peer).signal("CONT"));
+    wait_until("all permits are back", || in_flight(&cluster) == Some(0));
+    write(&format!("{}/k", cluster.url(0)), b"v");
 }
 
 fn a_node_with_only_a_load_counts_and_ends_with_it(protocol: Protocol) {

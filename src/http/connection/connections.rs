@@ -13,13 +13,15 @@ use std::sync::atomic::AtomicUsize;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::task::Poll;
+use std::time::Duration;
 
 use actix_web::HttpRequest;
 use actix_web::dev::Extensions;
 use actix_web::http::Method;
 use prometheus::IntGauge;
+use tokio::time::Instant;
 
-use super::activity::{Stage, Streaming};
+use super::activity::{Stage, Streaming, TIMEOUT};
 use super::idleness::Idleness;
 use crate::http::{Activity, ApiError};
 use crate::kv::Refusal;
@@ -190,6 +192,12 @@ impl Connections {
     /// The watching connections of all listeners.
     pub(crate) fn watching_anywhere(&self) -> usize {
         self.0.watching.len()
+    }
+
+    /// How many of the served connections have been idle for at least this long.
+    pub(crate) fn idle_for(&self, duration: Duration) -> usize {
+        let (moment, served) = (Instant::now() + TIMEOUT - duration, self.0.served.members());
+        served.by_number.values().filter(|idleness| idleness.times_out_before(moment)).count()
     }
 
     /// Notes a new connection in its extensions. When all are in use, the one that has

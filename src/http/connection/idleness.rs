@@ -45,6 +45,11 @@ impl Idleness {
         Some(self.state.load(Relaxed)).filter(|state| *state < BUSY)
     }
 
+    /// Whether it is idle, with a timeout before this moment.
+    pub fn times_out_before(&self, moment: Instant) -> bool {
+        self.rank().is_some_and(|rank| u128::from(rank) < (moment - *EPOCH).as_nanos())
+    }
+
     /// Tells it to close. Fails if it has been used since it had this rank.
     pub fn dismiss(&self, rank: u64) -> bool {
         let is_dismissed = self.state.compare_exchange(rank, DISMISSED, Relaxed, Relaxed).is_ok();

@@ -21,14 +21,14 @@ impl Persistence {
     }
 
     /// Sets the response's framing, and returns whether it is the last on its connection.
-    pub fn apply(self, response: &mut HttpResponse, has_unread_body: bool) -> bool {
+    pub fn apply(self, response: &mut HttpResponse, is_last: bool) -> bool {
         // HTTP/1.0 has no chunks, so a body of unknown length ends with the connection.
         let is_unframed = self.is_http_10 && response.body().size() == BodySize::Stream;
         let head = response.head_mut();
         if is_unframed {
             head.no_chunking(true);
         }
-        if self.must_close || has_unread_body || is_unframed {
+        if self.must_close || is_last || is_unframed {
             head.set_connection_type(ConnectionType::Close);
         }
         // Heads are pooled, and a leftover HTTP/1.0 would imply `Close`. The encoder sets the

@@ -12,8 +12,9 @@ use tokio::net::TcpStream;
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::{JoinHandle, JoinSet, yield_now};
 use tokio::time::sleep;
+use tokio_util::sync::CancellationToken;
 
-use super::caps::CountedSocket;
+use super::caps::{Cap, CountedSocket};
 use super::dispatch::{Entrance, Server};
 use super::sockets::Socket;
 use crate::node::threads::{Placement, Pool};
@@ -23,6 +24,40 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 /// How many sockets may wait for a thread. The rest of a burst waits in the system's backlog,
 /// where it neither counts against the limits nor displaces handshakes.
 const QUEUED_SOCKETS: usize = 4;
+/// A client that has used its connection this recently may be about to send another request.
+const IDLE_TIME: Duration = Duration::from_secs(1);
+/// How often a closing listener looks at its connections.
+const CLOSE_POLL: Duration = Duration::from_millis(100);
+
+/// The task that accepts. Dropping it closes the listener and all of its connections.
+pub struct AcceptLoop {
+    task: JoinHandle<()>,
+    closing: CancellationToken,
+    closed: CancellationToken,
+    cap: Cap,
+}
+
+impl AcceptLoop {
+    /// Refuses new connections, and waits until none is in use. A client whose request meets a
+    /// closing socket gets a reset, and cannot know whether the request took effect.
+    pub async fn close(&self) {
+        self.closing.cancel();
+        self.closed.cancelled().await;
+        loop {
+            // The first pause lets watches send their last response.
+            sleep(CLOSE_POLL).await;
+            if self.cap.is_idle_for(IDLE_TIME) {
+                return;
+            }
+        }
+    }
+}
+
+impl Drop for AcceptLoop {
+    fn drop(&mut self) {
+        self.task.abort();
+    }
+}
 
 /// A socket on its way to a thread.
 struct Accepted {
@@ -35,22 +70,28 @@ struct Accepted {
 }
 
 /// Accepts on the caller's event loop and serves on `pool`, where each thread builds its own
-/// server. Aborting the task closes the listener and all of its connections.
+/// server.
 pub fn start(
     listener: Socket,
     entrance: Entrance,
     pool: &Pool,
     build: impl Fn() -> LocalBoxFuture<'static, Server> + Send + Sync + 'static,
-) -> JoinHandle<()> {
+) -> AcceptLoop {
     let entrance = Arc::new(entrance);
     let shared = entrance.clone();
     let queues =
         pool.spawn_on_each(QUEUED_SOCKETS, move |queue| serve(shared.clone(), build(), queue));
     let (balancer, is_local) = (pool.balancer(), pool.size() == 0);
-    actix::spawn(async move {
+    let (closing, closed) = (CancellationToken::new(), CancellationToken::new());
+    let (told, is_open, cap) = (closing.clone(), closed.clone().drop_guard(), entrance.cap.clone());
+    let task = actix::spawn(async move {
         let mut handshakes = Handshakes::default();
         let mut accept = async || {
-            let (socket, peer) = listener.accept().await?;
+            let (socket, peer) = tokio::select! {
+                biased;
+                accepted = listener.accept() => accepted?,
+                () = told.cancelled() => return Ok(()),
+            };
             let Some(counted) = entrance.cap.count_socket() else { return Ok(()) };
             let socket =
                 if is_local { Either::Left(socket) } else { Either::Right(socket.into_std()?) };
@@ -60,7 +101,8 @@ pub fn start(
             let accepted = Accepted { socket, peer, displaced, counted: (counted, placement) };
             queue.send(accepted).await.map_err(|_| io::Error::other("its thread has ended"))
         };
-        loop {
+        // Closing a listener resets the connections in its backlog.
+        while !told.is_cancelled() || listener.has_backlog() {
             match accept().await {
                 // The loop's other work goes on between two connections.
                 Ok(()) => yield_now().await,
@@ -71,7 +113,11 @@ pub fn start(
                 }
             }
         }
-    })
+        drop((listener, is_open));
+        // The connections live as long as the queues.
+        std::future::pending().await
+    });
+    AcceptLoop { task, closing, closed, cap }
 }
 
 /// Serves one thread's share of a listener's connections, until the queue closes.

@@ -4,6 +4,7 @@
 use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
 use std::sync::atomic::Ordering::Relaxed;
+use std::time::Duration;
 
 use crate::actors::MAX_WATCHERS;
 use crate::http::{Connections, Metrics};
@@ -76,6 +77,12 @@ impl Cap {
         let limit = cap + connections.watching_here() + share.clamp(1, cap);
         let counted = CountedSocket(self.sockets.clone());
         (self.sockets.fetch_add(1, Relaxed) < limit).then_some(counted)
+    }
+
+    /// Whether every open socket is watching, or has been idle for at least this long.
+    pub fn is_idle_for(&self, duration: Duration) -> bool {
+        let idle = self.connections.idle_for(duration) + self.connections.watching_here();
+        self.sockets.load(Relaxed) <= idle
     }
 }
 

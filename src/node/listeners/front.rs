@@ -62,7 +62,8 @@ pub fn listen_as_etcd(
         let site = site(front, endpoint, clients, &peer_parts);
         let socket = bind_endpoint(endpoint)?;
         log::info!("{}: {} listener at {}", clients.state.node, serves.name(), socket.url(is_tls));
-        Ok(clients.drained(serve(socket, entrance, site, pool)))
+        let listener = serve(socket, entrance, site, pool);
+        Ok(if serves == Serves::Peers { listener } else { clients.drained(listener) })
     };
     front.listeners.endpoints.iter().map(listen).collect()
 }

@@ -6,6 +6,7 @@ use std::os::unix::fs::FileTypeExt;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use tokio::net::{TcpListener, TcpStream, UnixListener, UnixStream};
 
 pub enum Socket {
@@ -33,6 +34,16 @@ impl Socket {
                 Ok((as_tcp(listener.accept().await?.0)?, (Ipv4Addr::LOCALHOST, 0).into()))
             }
         }
+    }
+
+    /// Whether connections wait to be accepted. Asks the system, because the event loop's last
+    /// look may be long ago.
+    pub fn has_backlog(&self) -> bool {
+        let listener = match self {
+            Socket::Tcp(listener) => PollFd::new(listener, PollFlags::IN),
+            Socket::Unix(listener, _) => PollFd::new(listener, PollFlags::IN),
+        };
+        poll(&mut [listener], Some(&Timespec::default())) == Ok(1)
     }
 
     /// Its URL, with the port that the system chose.
