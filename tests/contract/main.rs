@@ -9,12 +9,16 @@ mod openraft_suite;
 mod parsers;
 #[path = "../it/support/redis_server.rs"]
 mod redis_server;
+#[path = "../it/support/requirements.rs"]
+mod requirements;
 mod rust_api;
+mod shared_build;
 mod snapshot_files;
 mod snapshot_streams;
 mod stores;
 
 use directory::directory;
+use requirements::require;
 
 /// This would not compile if the library chose an allocator for the programs that use it.
 #[global_allocator]

@@ -13,10 +13,10 @@ use gryadka::kv::{Key, Record};
 
 use crate::support::campaign::rounds;
 use crate::support::load::Load;
-use crate::support::{Cluster, Protocol, get, put, request, wait_until, write};
+use crate::support::{Cluster, Protocol, get, program, put, request, wait_until, write};
 
 fn command(command: &str, cluster: &Cluster, file: &Path, more: &[&str]) -> Command {
-    let mut gryadkactl = Command::new(env!("CARGO_BIN_EXE_gryadkactl"));
+    let mut gryadkactl = Command::new(program("gryadkactl"));
     gryadkactl.arg(command).arg("--cluster").arg(cluster.dir.path().join("cluster.json"));
     gryadkactl.arg(file).args(more);
     gryadkactl
@@ -37,7 +37,7 @@ fn a_backup_goes_to_a_real_etcd_and_back() {
     let [ours, theirs] = ["ours", "theirs"].map(|name| files.path().join(name));
     assert_eq!(said(&gryadkactl("backup", &raft, &ours, &[])), "3 keys\n");
     let with_etcd = |command: &str, file: &Path| {
-        let mut gryadkactl = Command::new(env!("CARGO_BIN_EXE_gryadkactl"));
+        let mut gryadkactl = Command::new(program("gryadkactl"));
         gryadkactl.arg(command).args(["--etcd", &etcd.host(0)]).arg(file).output().unwrap()
     };
     let warning = "warning: this server cannot raise its indices; earlier ones may be reused";
@@ -55,7 +55,7 @@ fn a_backup_goes_to_a_real_etcd_and_back() {
     let (photo, link) = (b"\xff\0", files.path().join("link"));
     write(&format!("{}/photo", raft.url(0)), photo);
     std::os::unix::fs::symlink(&theirs, &link).unwrap();
-    let mut backup = Command::new(env!("CARGO_BIN_EXE_gryadkactl"));
+    let mut backup = Command::new(program("gryadkactl"));
     backup.args(["backup", "--etcd", &raft.host(0)]).arg(&link);
     assert_eq!(said(&backup.output().unwrap()), "4 keys\n");
     assert!(link.is_symlink());

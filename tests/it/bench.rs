@@ -6,7 +6,7 @@ use std::path::Path;
 use std::process::Command;
 use std::sync::{Mutex, PoisonError};
 
-use crate::support::program;
+use crate::support::{Protocol, program, require};
 use serde_json::Value;
 
 #[test]
@@ -44,6 +44,8 @@ static PORTS: Mutex<()> = Mutex::new(());
 
 /// What `gryadka-bench` prints, and the figures that it wrote.
 fn measured(arguments: &[&str], directory: &Path) -> (String, Value) {
+    require("wrk");
+    require("etcd");
     let _held = PORTS.lock().unwrap_or_else(PoisonError::into_inner);
     let json = directory.join("figures.json");
     let mut bench = Command::new(program("gryadka-bench"));
@@ -102,10 +104,12 @@ fn a_curve_that_breaks_off_leaves_the_others_alone() {
     assert_eq!(output.status.code(), Some(1));
 }
 
-#[test]
-fn a_soak_tells_of_each_window() {
+on_both_protocols!(a_soak_tells_of_each_window);
+
+fn a_soak_tells_of_each_window(protocol: Protocol) {
+    let subject = if protocol == Protocol::Raft { "raft" } else { "caspaxos" };
     let directory = crate::support::directory();
-    let arguments = ["soak", "caspaxos", "--windows", "3", "--window", "1s", "--keys", "100"];
+    let arguments = ["soak", subject, "--windows", "3", "--window", "1s", "--keys", "100"];
     let (table, soak) = measured(&arguments, directory.path());
     let windows = soak["windows"].as_array().expect("windows");
     assert_eq!(windows.len(), 3, "{soak}");

@@ -27,7 +27,10 @@ fn keys() -> usize {
 /// Three proposers; their acceptors are embedded, or in these Redis servers.
 fn cluster(address: &str, redis: bool) -> serde_json::Value {
     let mut file = file_at(address, Protocol::Caspaxos, 3);
-    file["collection"] = json!({ "interval_ms": 100, "retain_ms": 2000, "pause_ms": 20 });
+    // A write that takes three quarters of the retention has an unknown outcome, so that must be
+    // longer than a client waits. A campaign has the machine to itself.
+    let retain_ms = rounds(14_000, 2_000);
+    file["collection"] = json!({ "interval_ms": 100, "retain_ms": retain_ms, "pause_ms": 20 });
     if redis {
         move_to_redis(&mut file, address, 6381);
     }
@@ -108,7 +111,7 @@ fn must_be_absent(agent: &ureq::Agent, url: String) {
 /// Until no acceptor holds a deleted register.
 fn wait_until_collected(cluster: &Cluster) -> Duration {
     let began = Instant::now();
-    let timeout = Duration::from_secs(60 + keys() as u64 / 500);
+    let timeout = Duration::from_secs(120 + keys() as u64 / 500);
     loop {
         let acceptors = get(&format!("{}/acceptors", cluster.admin_url(0))).json();
         let left = acceptors.as_array().expect("a list").iter();

@@ -5,7 +5,7 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::Instant;
 
-use crate::support::{Process, TIMEOUT, get, program, request, start, wait_until};
+use crate::support::{Process, TIMEOUT, get, program, request, require, start, wait_until};
 
 /// A base port that no other run of this test has, below the ports that the
 /// system gives to outgoing connections.
@@ -134,7 +134,7 @@ fn a_second_demonstration_neither_joins_nor_harms_the_first() {
     };
     let now = began.elapsed().as_secs() + 2;
     assert!((now..now + TIMEOUT.as_secs()).any(&mut is_served), "a node no longer serves");
-    Command::new("kill").arg("-INT").arg(running.id().to_string()).status().unwrap();
+    Command::new(require("kill")).arg("-INT").arg(running.id().to_string()).status().unwrap();
     assert!(running.wait().unwrap().success());
     assert_eq!(processes_in(&first), 0);
 }
@@ -149,7 +149,7 @@ fn a_node_that_is_killed_is_told_of_and_the_others_go_on() {
     let guide = stdout.find(|line| line.contains("p2 (pid ")).unwrap();
     let pid = guide.split("p2 (pid ").nth(1).unwrap().split(')').next().unwrap().to_string();
     assert!(stdout.any(|line| line.starts_with("1\t")));
-    Command::new("kill").args(["-9", &pid]).status().unwrap();
+    Command::new(require("kill")).args(["-9", &pid]).status().unwrap();
     let rows = rows(&stdout.collect::<Vec<_>>().join("\n"));
     let output = running.wait_with_output().unwrap();
     let said = String::from_utf8_lossy(&output.stderr);

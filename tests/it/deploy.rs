@@ -9,6 +9,7 @@ use std::process::{Child, Command, Output, Stdio};
 use std::time::{Duration, Instant};
 
 use crate::support::program;
+use crate::support::require;
 use gryadka::config::{Cluster, Deployment};
 use tempfile::TempDir;
 
@@ -16,7 +17,7 @@ const ROOT: &str = env!("CARGO_MANIFEST_DIR");
 
 /// Runs the tool in `dir`.
 fn gryadkactl(dir: &Path, args: &[&str]) -> Output {
-    Command::new(env!("CARGO_BIN_EXE_gryadkactl")).args(args).current_dir(dir).output().unwrap()
+    Command::new(program("gryadkactl")).args(args).current_dir(dir).output().unwrap()
 }
 
 fn stdout(output: &Output) -> String {
@@ -163,7 +164,7 @@ fn redis_accepts_the_settings() {
     fs::write(dir.path().join("c.json"), text.replace("6381", &port.to_string())).unwrap();
     stdout(&gryadkactl(dir.path(), &["deploy", "c.json", "a1"]));
 
-    let mut server = Command::new("redis-server");
+    let mut server = Command::new(require("redis-server"));
     server.arg("deployment/a1/redis.conf").current_dir(dir.path());
     let _server = Redis(server.stdout(Stdio::null()).spawn().expect("redis-server is installed"));
     let deadline = Instant::now() + Duration::from_secs(20);

@@ -39,8 +39,8 @@ fn of_file_on_small_disks(
 ) -> Cluster {
     let mount = format!("mkdir -p data && mount -t tmpfs -o size={size} none data && exec \"$@\"");
     Cluster::with_command(protocol, file, address, move || {
-        let mut command = Command::new("unshare");
-        command.args(["--mount", "sh", "-c", &mount, "sh"]).arg(program("gryadka"));
+        let mut command = crate::support::with_own_mounts();
+        command.args(["sh", "-c", &mount, "sh"]).arg(program("gryadka"));
         command
     })
     .started()

@@ -8,7 +8,9 @@ use std::time::Duration;
 use gryadka::perseus::cluster::ends_with_stdin;
 use gryadka::tls::{Authority, Holder};
 
-use crate::support::{Process, own_address, program, request, start, wait_for_end, wait_until};
+use crate::support::{
+    Process, own_address, program, request, require, start, wait_for_end, wait_until,
+};
 
 /// Runs the unit's command as systemd would.
 const SYSTEM: &str = r#"
@@ -52,6 +54,9 @@ fn the_documented_commands_replace_etcd_and_bring_it_back() {
     let script = format!("{SYSTEM}{there}write b\n{back}write c\nsystemctl stop etcd")
         .replace("/etc/", &format!("{root}/"))
         .replace("/usr/bin/gryadka-etcd", program("gryadka-etcd").to_str().unwrap());
+    for name in ["etcd", "etcdctl", "curl"] {
+        require(name);
+    }
     let mut shell = ends_with_stdin("bash");
     shell.args(["-ec", &script]).current_dir(dir.path());
     shell.env("GRYADKA_BIN", program("gryadka-etcd").parent().unwrap());
@@ -114,7 +119,7 @@ impl Site<'_> {
 
     fn try_run(&self, line: &str) -> Option<String> {
         let (tool, rest) = line.split_once(' ').unwrap();
-        let mut command = Command::new(tool);
+        let mut command = Command::new(require(tool));
         command.args(rest.split_whitespace()).current_dir(self.dir).env("NO_PROXY", "*");
         let output = command.env("no_proxy", "*").output().unwrap();
         output.status.success().then(|| String::from_utf8(output.stdout).unwrap())

@@ -9,7 +9,7 @@ use std::time::Duration;
 use crate::support::campaign::rounds;
 use crate::support::fake::Fake;
 use crate::support::{
-    Answer, Cluster, FORM, Protocol, get, request_with, wait_for_end, wait_until,
+    Answer, Cluster, FORM, Protocol, get, request_with, require, wait_for_end, wait_until,
 };
 use gryadka::client::{ClientError, Connection, Expected, Written};
 use rand::rngs::SmallRng;
@@ -230,7 +230,7 @@ fn a_retry_elsewhere_gets_the_answer_of_a_node_that_was_killed_before_it_came(pr
     let process = cluster.node(node).id().expect("it runs").to_string();
     let (kept_back, swallowed) = mpsc::channel();
     let proxy = Fake::before(cluster.host(node), move |answer| {
-        let killed = std::process::Command::new("kill").args(["-9", &process]).status();
+        let killed = std::process::Command::new(require("kill")).args(["-9", &process]).status();
         assert!(killed.expect("kill").success());
         kept_back.send(String::from_utf8_lossy(answer).into_owned()).expect("it is waited for");
         false

@@ -5,10 +5,9 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
-use crate::support::campaign::is_campaign;
 use crate::support::{
-    Process, checkout, get, own_address, program, request, start, use_programs, wait_for_end,
-    wait_until,
+    Process, checkout, get, own_address, program, request, require, start, use_programs,
+    wait_for_end, wait_until,
 };
 use serde_json::Value;
 
@@ -173,14 +172,11 @@ fn a_fourth_acceptor_joins_while_clients_count(name: &str, first_port: u16) {
     assert!(wait_for_end(&mut clients).success());
     let log = clients.log();
     assert!(log.contains("# proposers: 3\n# keys: 9\n# clients: 3\n0\t[0-0-0 0]\t"), "{log}");
-    // Only an idle machine is sure to respond within the clients' second.
-    let may_be_slow = !is_campaign();
-    let has_only_timeouts = log.contains("  errors  timeout  unknown  ");
     for (second, row) in seconds(&clients).iter().enumerate().skip(2) {
         for [attempts, reads, writes, errors] in row {
             let is_clean = attempts == reads && reads == writes && *errors == 0;
-            assert!(is_clean || may_be_slow && has_only_timeouts, "{second}: {log}");
-            assert!(*writes > 0 || may_be_slow, "nothing in second {second}: {log}");
+            assert!(is_clean, "{second}: {log}");
+            assert!(*writes > 0, "nothing in second {second}: {log}");
         }
     }
     // Each counts up by one, so the keys hold what the clients have changed;
@@ -204,5 +200,6 @@ fn on_embedded_stores() {
 
 #[test]
 fn on_redis_servers() {
+    require("redis-server");
     a_fourth_acceptor_joins_while_clients_count("example-redis", 8051);
 }

@@ -10,7 +10,7 @@ use std::process::{Command, Stdio};
 
 use crate::support::browser::Browser;
 use crate::support::{
-    Cluster, Process, Protocol, get, own_address, program, start, wait_until, write,
+    Cluster, Process, Protocol, get, own_address, program, require, start, wait_until, write,
 };
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::{Value, json};
@@ -36,7 +36,7 @@ fn prometheus(directory: &Path, address: &str, clusters: &[&Cluster]) -> Process
     });
     // JSON is YAML too.
     std::fs::write(directory.join("prometheus.yml"), file.to_string()).unwrap();
-    let mut command = Command::new("prometheus");
+    let mut command = Command::new(require("prometheus"));
     command
         .current_dir(directory)
         .args(["--config.file=prometheus.yml", "--storage.tsdb.path=tsdb"]);
@@ -82,12 +82,13 @@ fn a_prometheus_reads_all_that_the_board_shows() {
         });
     }
     let rules = config("prometheus-alerts.yml");
-    let output = Command::new("promtool").args(["check", "rules"]).arg(rules).output().unwrap();
+    let output =
+        Command::new(require("promtool")).args(["check", "rules"]).arg(rules).output().unwrap();
     assert!(output.status.success(), "{output:?}");
     for cluster in &clusters {
         let figures = directory.path().join("figures.txt");
         std::fs::write(&figures, get(&format!("{}/metrics", cluster.url(1))).body).unwrap();
-        let mut promtool = Command::new("promtool");
+        let mut promtool = Command::new(require("promtool"));
         let input = Stdio::from(std::fs::File::open(&figures).unwrap());
         let output = promtool.args(["check", "metrics"]).stdin(input).output().unwrap();
         assert!(output.status.success(), "{output:?}");
@@ -175,7 +176,7 @@ fn the_page_shows_and_changes_a_cluster(protocol: Protocol) {
 
 fn show_v3(page: &Browser, cluster: &Cluster) {
     let etcdctl = |line: &str| {
-        let mut command = Command::new("etcdctl");
+        let mut command = Command::new(require("etcdctl"));
         command.env("ETCDCTL_API", "3").args(["--dial-timeout=60s", "--command-timeout=60s"]);
         command.args(["--endpoints", &cluster.url(0)]).args(line.split(' '));
         command

@@ -9,7 +9,7 @@ use crate::support::hosts::with_hosts;
 use crate::support::redis_server::RedisServer;
 use crate::support::{
     Answer, Cluster, Process, Protocol, checkout, file_at, form_request, get, move_to_redis,
-    own_address, program, request, start, use_programs, wait_for_end, wait_until,
+    own_address, program, request, require, start, use_programs, wait_for_end, wait_until,
 };
 use gryadka::perseus::lab::{Direction, Host};
 use serde_json::{Value, json};
@@ -56,7 +56,7 @@ fn three_redis_acceptors_three_proposers_and_one_redis_killed() {
         run(&mut script(dir, "init-proposer.sh", &[name, "cluster.json"]));
     }
     let mut redis = ["a1", "a2", "a3"].map(|name| {
-        let mut command = Command::new("redis-server");
+        let mut command = Command::new(require("redis-server"));
         command.current_dir(dir).arg(format!("deployment/{name}/redis.conf"));
         start(command, &dir.join(format!("{name}.log")))
     });
@@ -96,6 +96,7 @@ fn wait_for_a_row(load: &Process, serves: [bool; 3]) {
 
 #[test]
 fn one_host_of_redis_acceptors_is_cut_off() {
+    require("redis-server");
     with_hosts("original_steps::one_host_of_redis_acceptors_is_cut_off", |hosts| {
         let acceptor = |host: &Host| json!({ "storage": { "host": host.address, "port": 6379 } });
         let proposer = |host: &Host, id: usize| {

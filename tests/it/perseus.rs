@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use crate::support::campaign::{is_campaign, judge};
-use crate::support::{Cluster, Protocol, REFUSING_ADDRESS, TIMEOUT};
+use crate::support::{Cluster, Protocol, REFUSING_ADDRESS, TIMEOUT, program, require};
 use gryadka::client::{Connection, Endpoint};
 use gryadka::config::LoadFormat;
 use gryadka::perseus::load::{LoadGenerator, LoadPlan};
@@ -20,7 +20,7 @@ on_both_protocols! {
 }
 
 fn perseus() -> Command {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_perseus"));
+    let mut command = Command::new(program("perseus"));
     command.env_remove("RUST_LOG").stdout(Stdio::piped()).stderr(Stdio::piped());
     command
 }
@@ -209,7 +209,7 @@ impl RunningLoad {
     /// Sends the signal; gives the exit code and what was printed after.
     fn signal(mut self, signal: &str) -> (Option<i32>, String) {
         let pid = self.process.id().to_string();
-        assert!(Command::new("kill").args([signal, &pid]).status().unwrap().success());
+        assert!(Command::new(require("kill")).args([signal, &pid]).status().unwrap().success());
         let rest: Result<Vec<String>, _> = self.lines.by_ref().collect();
         (self.process.wait().unwrap().code(), rest.unwrap().join("\n"))
     }

@@ -75,6 +75,7 @@ impl Terminals {
     }
 
     fn bash(&self, command: &str) -> Command {
+        crate::support::require_for_script(command);
         let mut bash = Command::new("bash");
         bash.args(["-c", command]).current_dir(self.dir.path());
         use_programs(&mut bash);

@@ -7,7 +7,8 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
 
 use crate::support::{
-    Process, get, own_address, program, start, use_programs, wait_until, with_long_timeouts, write,
+    Process, get, own_address, program, require, start, use_programs, wait_until,
+    with_long_timeouts, write,
 };
 use serde_json::json;
 use tempfile::TempDir;
@@ -23,9 +24,32 @@ struct Hosts {
 }
 
 fn keygen(path: &Path) {
-    let mut command = Command::new("ssh-keygen");
+    let mut command = Command::new(require("ssh-keygen"));
     command.args(["-q", "-t", "ed25519", "-N", "", "-f"]).arg(path);
     assert!(command.stdin(Stdio::null()).status().expect("ssh-keygen").success());
+}
+
+/// As root, sshd needs a user and a directory that only its installation creates. It gets both in
+/// a mount namespace.
+fn sshd() -> Command {
+    const PREPARE: &str = r#"mount -t tmpfs none /run && mkdir -m 755 /run/sshd &&
+        { cat /etc/passwd; echo sshd:x:65534:65534::/run/sshd:/bin/false; } >/run/passwd &&
+        mount --bind /run/passwd /etc/passwd && exec "$0" "$@""#;
+    if !rustix::process::geteuid().is_root() {
+        return Command::new(require("sshd"));
+    }
+    let mut command = crate::support::with_own_mounts();
+    command.args(["sh", "-c", PREPARE]).arg(require("sshd"));
+    command
+}
+
+impl Drop for Hosts {
+    /// The nodes are not children of the test, and would outlive its failure.
+    fn drop(&mut self) {
+        if std::thread::panicking() {
+            self.run(&["--stop", "remote.json"]);
+        }
+    }
 }
 
 impl Hosts {
@@ -35,8 +59,6 @@ impl Hosts {
         keygen(&at("host_key"));
         keygen(&at("user_key"));
         fs::copy(at("user_key.pub"), at("authorized_keys")).unwrap();
-        // Where sshd wants to put its unprivileged half.
-        fs::create_dir_all("/run/sshd").expect("/run/sshd; the test needs root");
         let addresses: Vec<String> = (0..3).map(|_| own_address()).collect();
         let server = |address: &String| {
             let config = at(&format!("sshd-{address}"));
@@ -47,8 +69,7 @@ impl Hosts {
                 at("authorized_keys").display()
             );
             fs::write(&config, text).unwrap();
-            // It must be called by its whole path, since it starts itself again.
-            let mut command = Command::new("/usr/sbin/sshd");
+            let mut command = sshd();
             command.args(["-D", "-e", "-f"]).arg(&config);
             start(command, &at(&format!("sshd-{address}.log")))
         };

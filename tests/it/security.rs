@@ -21,8 +21,8 @@ use tokio_rustls::rustls::ClientConnection;
 use crate::support::campaign::{is_campaign, judge, rounds};
 use crate::support::redis_server::RedisServer;
 use crate::support::{
-    Cluster, Protocol, file_at, move_to_redis, own_address, program, wait_for_end, wait_until,
-    write,
+    Cluster, Protocol, file_at, move_to_redis, own_address, program, require, wait_for_end,
+    wait_until, write,
 };
 
 on_both_protocols! {
@@ -127,7 +127,7 @@ fn write_secure(directory: &Path, url: &str, value: &str) {
 
 /// The status that curl gets, 000 for none, and the body.
 fn curl(directory: &Path, arguments: &str, url: &str) -> (String, String) {
-    let mut command = Command::new("curl");
+    let mut command = Command::new(require("curl"));
     command.args(["--silent", "--max-time", "20", "--write-out", "\n%{http_code}"]);
     command.args(arguments.split_whitespace()).arg(url);
     let output = text(&run(directory, &mut command));
@@ -299,7 +299,7 @@ fn issue(directory: &Path, file: &str, issuer: &str, extensions: &str) {
         "req -x509 -config /dev/null -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes \
          -subj /CN={file} -keyout {file}.key -out {file}.pem -CA {issuer}.pem -CAkey {issuer}.key"
     );
-    let mut openssl = Command::new("openssl");
+    let mut openssl = Command::new(require("openssl"));
     openssl.args(arguments.split(' '));
     openssl.args(extensions.split_whitespace().flat_map(|extension| ["-addext", extension]));
     let directory = directory.join("certs");

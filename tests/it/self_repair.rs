@@ -238,15 +238,42 @@ fn a_repaired_acceptor_holds_the_keys_that_nobody_writes() {
     cluster.kill(2);
     fs::remove_dir_all(data(&cluster, 2)).unwrap();
     cluster.launch(2);
-    wait_until("status succeeds", || {
-        let output = ctl(&cluster, "status");
-        let is_repairing =
-            String::from_utf8_lossy(&output.stdout).contains("is being repaired, and");
-        assert!(!(is_repairing && output.status.success()), "{output:?}");
-        (0..3).any(|it| cluster.log(it).contains("a3 is repaired")) && output.status.success()
-    });
+    wait_until("it is repaired", || (0..3).any(|it| cluster.log(it).contains("a3 is repaired")));
+    wait_until("status succeeds", || ctl(&cluster, "status").status.success());
     let keys = || cluster.ask(0, "/acceptors")?[2]["status"]["registers"].as_u64();
     wait_until("it has all keys", || keys() >= Some(20));
+}
+
+#[test]
+fn status_fails_until_an_acceptor_is_repaired() {
+    let mut cluster = start(Protocol::Caspaxos, true);
+    crate::support::write(&format!("{}/k", cluster.url(0)), b"v");
+    wait_for_records(&cluster);
+    let intact = ["status".into(), "--endpoints".into(), cluster.urls()[..2].join(",")];
+    let status = || Command::new(program("gryadkactl")).args(&intact).output().unwrap();
+    cluster.kill(2);
+    wait_until("a dead third node alone does not fail it", || status().status.success());
+
+    // Without its deployment file, the node exits in the middle of the repair instead of starting
+    // again. The repair cannot begin while another node is paused.
+    let [file, hidden] = ["deployment/p3.json", "hidden"].map(|name| cluster.dir.path().join(name));
+    corrupt(&data(&cluster, 2));
+    cluster.node(1).signal("STOP");
+    cluster.launch(2);
+    wait_until("it has read the file", || cluster.ask(2, "/debug").is_some());
+    fs::rename(&file, &hidden).unwrap();
+    cluster.node(1).signal("CONT");
+    crate::support::wait_for_end(cluster.node(2));
+    (0..2).for_each(|node| cluster.wait_ready(node));
+    wait_until("status fails for that reason", || {
+        let output = status();
+        assert_eq!(output.status.code(), Some(1), "{output:?}");
+        String::from_utf8_lossy(&output.stdout).contains("is being repaired, and")
+    });
+
+    fs::rename(hidden, file).unwrap();
+    cluster.launch(2);
+    wait_until("status succeeds", || status().status.success());
 }
 
 #[test]

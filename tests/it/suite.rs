@@ -8,7 +8,9 @@ use std::process::{Command, Output, Stdio};
 use std::sync::{Arc, Mutex};
 
 use crate::support::fake::{Behaviour, Fake};
-use crate::support::{Cluster, Protocol, checkout, get, own_address, use_programs, wait_until};
+use crate::support::{
+    Cluster, Protocol, checkout, get, own_address, program, require, use_programs, wait_until,
+};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
@@ -37,7 +39,7 @@ const NAMES: [&str; 13] = [
 ];
 
 fn perseus() -> Command {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_perseus"));
+    let mut command = Command::new(program("perseus"));
     command.env_remove("RUST_LOG").arg("suite");
     command
 }
@@ -184,7 +186,7 @@ fn ctrl_c_revives_the_node_that_is_dead(protocol: Protocol) {
     let mut suite = suite.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
     wait_until("a node is killed", || (0..3).any(|node| is_killed(&cluster, node)));
     let pid = suite.id().to_string();
-    assert!(Command::new("kill").args(["-INT", &pid]).status().unwrap().success());
+    assert!(Command::new(require("kill")).args(["-INT", &pid]).status().unwrap().success());
     assert_eq!(suite.wait().unwrap().code(), Some(130));
     assert!((0..3).all(|node| !is_killed(&cluster, node)), "all live again");
 }

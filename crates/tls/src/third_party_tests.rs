@@ -99,7 +99,9 @@ fn an_existing_ca_signs_whatever_its_key_format() {
         let openssl = |words: &str| {
             let output =
                 Command::new("openssl").args(words.split(' ')).current_dir(&directory).output();
-            assert!(output.as_ref().unwrap().status.success(), "{words}: {output:?}");
+            let output =
+                output.unwrap_or_else(|_| panic!("cannot run here: openssl is not installed"));
+            assert!(output.status.success(), "{words}: {output:?}");
         };
         openssl(generate);
         openssl("req -x509 -key ca.key -subj /C=DE/O=Example/CN=Root -days 5 -out new.pem");

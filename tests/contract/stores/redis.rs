@@ -232,7 +232,13 @@ fn a_server_that_hangs_is_given_up_and_late_answers_go_to_nobody() {
     subject.serve(&[put("k", 1, "a"), put("l", 1, "b")]);
     let process_id = server.lock().unwrap().process_id().to_string();
     let signal = |name: &str| {
-        assert!(Command::new("kill").args([name, &process_id]).status().unwrap().success());
+        assert!(
+            Command::new(crate::require("kill"))
+                .args([name, &process_id])
+                .status()
+                .unwrap()
+                .success()
+        );
     };
     subject.store.set_timeout(Duration::from_secs(1));
     wait_until("the store reconnects", || subject.store.check().is_ok());
@@ -333,7 +339,13 @@ fn store_on(server: &RedisServer) -> RedisStore {
 /// Kills the child process that saves in the background.
 fn kill_background_save(server: &RedisServer) {
     let parent = server.process_id().to_string();
-    assert!(Command::new("pkill").args(["-KILL", "-P", &parent]).status().unwrap().success());
+    assert!(
+        Command::new(crate::require("pkill"))
+            .args(["-KILL", "-P", &parent])
+            .status()
+            .unwrap()
+            .success()
+    );
 }
 
 #[test]

@@ -7,7 +7,7 @@ use serde_json::Value;
 
 use super::{command, output, run};
 use crate::support::fake::{Behaviour, Fake};
-use crate::support::{Cluster, Protocol, form_request};
+use crate::support::{Cluster, Protocol, form_request, program};
 
 /// Names with their TTLs in hours. The fixture of release 0.2.0 has the same contents.
 const TREE: [&str; 5] = ["d/empty/", "d/lease 1", "d/plain", "session/ 2", "session/a"];
@@ -117,7 +117,7 @@ fn a_restore_that_would_drop_a_ttl_writes_nothing() {
     let file = tempfile::NamedTempFile::new().unwrap();
     for (fields, code) in [("\"ttl\":9", 3), ("\"ttl\":0", 2), ("\"dir\":true", 2)] {
         fs::write(&file, format!(r#"{{"key":"k","value":"v",{fields}}}"#)).unwrap();
-        let mut restore = std::process::Command::new(env!("CARGO_BIN_EXE_gryadkactl"));
+        let mut restore = std::process::Command::new(program("gryadkactl"));
         restore.args(["restore", "--lines", "--etcd", level_1.url()]).arg(file.path());
         let output = restore.output().unwrap();
         assert_eq!(output.status.code(), Some(code), "{output:?}");

@@ -12,7 +12,7 @@ use super::proxies::impatient;
 use super::{command, output, run, spawn, wait_for_output};
 use crate::support::fake::Fake;
 use crate::support::{
-    Cluster, Process, Protocol, TIMEOUT, get, put, start, wait_for_end, wait_until,
+    Cluster, Process, Protocol, TIMEOUT, get, put, require, start, wait_for_end, wait_until,
 };
 
 on_all_servers! {
@@ -170,7 +170,8 @@ fn the_command_stops_whichever_process_fails() {
 fn arguments_signals_and_the_terminal_pass_through() {
     let cluster = Cluster::start(Protocol::Caspaxos, 1);
     let lock = command(&cluster, "lock l --ttl 300 --");
-    let mut python = Command::new("python3");
+    require("pgrep");
+    let mut python = Command::new(require("python3"));
     python.arg(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/it/applications/transparency.py"));
     python.arg(lock.get_program()).args(lock.get_args()).current_dir(cluster.dir.path());
     python.envs(lock.get_envs().filter_map(|(name, value)| Some((name, value?))));

@@ -3,7 +3,7 @@
 use std::process::Command;
 
 use super::example;
-use crate::support::{Cluster, REFUSING_ADDRESS, TIMEOUT, program, start, wait_for_end};
+use crate::support::{Cluster, REFUSING_ADDRESS, TIMEOUT, program, require, start, wait_for_end};
 
 on_all_servers! {
     the_examples_work_with_a_node_down
@@ -25,7 +25,7 @@ fn the_examples_work_with_a_node_down(cluster: Cluster) {
     let nodes = [REFUSING_ADDRESS.to_owned(), cluster.host(0)];
     let rust = async { tokio::time::timeout(TIMEOUT, example::run(&nodes)).await };
     assert_eq!(actix::System::new().block_on(rust).unwrap().unwrap(), EXPECTED);
-    let mut python = Command::new("python3");
+    let mut python = Command::new(require("python3"));
     python.arg(concat!(env!("CARGO_MANIFEST_DIR"), "/examples/coordination.py")).args(&nodes);
     assert_eq!(log_of(&cluster, python).trim_end(), EXPECTED);
 }

@@ -7,10 +7,10 @@ use serde_json::Value;
 
 use super::{JSON, exits, pipe, run};
 use crate::support::fake::Fake;
-use crate::support::{Cluster, Protocol, request};
+use crate::support::{Cluster, Protocol, request, require};
 
 fn etcdctl(cluster: &Cluster, line: &str, input: &[u8]) -> String {
-    let mut command = Command::new("etcdctl");
+    let mut command = Command::new(require("etcdctl"));
     command.env("ETCDCTL_API", "3").env("ETCDCTL_ENDPOINTS", cluster.url(0));
     command.args(["--command-timeout=100s", "--dial-timeout=100s"]);
     let output = pipe(command, cluster, line, input);

@@ -293,7 +293,10 @@ fn an_output_that_cannot_be_written_is_an_error() {
 fn without_power(dir: &Path, arguments: &[&str]) -> Output {
     let mut command = command(Path::new("setpriv"), dir);
     let power = ["--inh-caps=-all", "--bounding-set=-dac_override,-dac_read_search"];
-    command.args(power).args(arguments).output().expect("setpriv; the test needs root")
+    if rustix::process::geteuid().is_root() {
+        command.args(power);
+    }
+    command.args(arguments).output().expect("setpriv")
 }
 
 #[test]
@@ -309,8 +312,8 @@ fn what_may_not_be_written_is_told_as_that_and_not_as_damage() {
     let demo = without_power(&closed, &[gryadka, "--duration", "1s"]);
     let member = without_power(&closed, &[raftkvd]);
     let mount = "mount --bind . . && mount -o remount,ro,bind . && cd \"$PWD\" && exec \"$@\"";
-    let mut read_only = command(Path::new("unshare"), path);
-    read_only.args(["-m", "sh", "-c", mount, "sh", raftkvd, "--data-dir", "data"]);
+    let mut read_only = crate::support::with_own_mounts();
+    read_only.current_dir(path).args(["sh", "-c", mount, "sh", raftkvd, "--data-dir", "data"]);
     let read_only = read_only.output().unwrap();
     for (output, status, parts) in [
         (&demo, 1, ["data/demo cannot be written here: Permission denied", "writable directory"]),

@@ -10,7 +10,9 @@ use gryadka::perseus::cluster::ends_with_stdin;
 use serde_json::Value;
 use tempfile::TempDir;
 
-use crate::support::{Process, own_address, program, request, start, wait_for_end, wait_until};
+use crate::support::{
+    Process, own_address, program, request, require, start, wait_for_end, wait_until,
+};
 
 pub const ETCD: &str = "etcd";
 pub const GRYADKA: &str = "gryadka-etcd";
@@ -34,7 +36,7 @@ pub struct Site {
 }
 
 fn etcd_program(name: &str) -> PathBuf {
-    PathBuf::from(std::env::var_os("ETCD_BIN").unwrap_or_default()).join(name)
+    require(PathBuf::from(std::env::var_os("ETCD_BIN").unwrap_or_default()).join(name))
 }
 
 impl Site {
@@ -83,7 +85,7 @@ impl Site {
     /// Starts gryadka-etcd with `words`, and kills it when one of its threads calls `fsync` for the
     /// `count`th time. Each creation, rename and removal is followed by such a call.
     pub fn start_doomed(&self, number: u8, words: &str, count: u32) -> Process {
-        let mut command = ends_with_stdin("strace");
+        let mut command = ends_with_stdin(require("strace"));
         command.args(["-Dfqq", "-o/dev/null", "-etrace=fsync"]);
         command.arg(format!("-einject=fsync:signal=KILL:when={count}")).arg(program(GRYADKA));
         command.args(format!("{words} {}", self.flags(number, "")).split_whitespace());
@@ -109,6 +111,7 @@ impl Site {
 
     /// Whether a shell command succeeds.
     pub fn shell(&self, line: &str) -> bool {
+        crate::support::require_for_script(line);
         let mut shell = Command::new("bash");
         shell.args(["-ec", line]).current_dir(self.dir.path()).env("ETCDCTL_API", "3");
         shell.output().unwrap().status.success()

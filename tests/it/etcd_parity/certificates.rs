@@ -36,6 +36,7 @@ enum Verdict {
     /// docs/replacing-etcd.md names these. Some releases of etcd reject them too.
     OnlyEtcd,
 }
+use crate::support::require;
 use Verdict::{Admitted, OnlyEtcd, Rejected};
 
 /// Each command makes the client certificate `@`, and may make its issuers `@-ca` and `via@`.
@@ -130,7 +131,7 @@ fn clients_are_admitted_as_by_etcd() {
     );
     site.shell(&script).unwrap();
     let ours = site.start(1, &https(1));
-    let _etcd = site.launch(2, site.command(Path::new("etcd"), 2, &https(2)));
+    let _etcd = site.launch(2, site.command(&require("etcd"), 2, &https(2)));
     let admits = |member: u8, case: usize, options: &str| {
         let own = format!("--cert c{case}.pem --key c{case}.key {options}");
         let version = site.shell(&format!("{CURL} {own} https://HOST:1{member}379/version"));

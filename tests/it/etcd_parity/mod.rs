@@ -54,6 +54,7 @@ impl Site {
 
     /// The output of a shell's command, if it succeeds.
     fn shell(&self, line: &str) -> Result<String, String> {
+        crate::support::require_for_script(line);
         let mut shell = Command::new("bash");
         shell.args(["-ec", &line.replace("HOST", &self.host)]).current_dir(&self.dir);
         let output = shell.env("NO_PROXY", "*").env("no_proxy", "*").output().unwrap();

@@ -8,7 +8,7 @@ use std::os::unix::net::{SocketAddr, UnixDatagram, UnixListener};
 use serde_json::{Value, json};
 
 use super::{Site, wait_until_ready};
-use crate::support::{TIMEOUT, get, program, put, start, wait_for_end, wait_until};
+use crate::support::{TIMEOUT, get, program, put, require, start, wait_for_end, wait_until};
 
 #[test]
 fn a_launcher_gets_any_port_a_unix_socket_and_both_signs_of_readiness() {
@@ -106,7 +106,7 @@ fn members_are_listed_before_a_login_and_only_a_new_password_ends_a_watch() {
     assert_eq!(site.try_call(1, "cluster/member/list", &json!({}))["members"][0]["name"], "m1");
     assert!(site.try_call(1, "kv/range", &json!({ "key": "aw==" }))["header"].is_null());
 
-    let mut command = gryadka::perseus::cluster::ends_with_stdin("etcdctl");
+    let mut command = gryadka::perseus::cluster::ends_with_stdin(require("etcdctl"));
     command
         .args(root.replace("HOST", &site.host).split(' ').skip(1))
         .args(["watch", "--rev=1", "k"]);

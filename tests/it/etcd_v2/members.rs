@@ -4,10 +4,10 @@ use std::process::Command;
 
 use serde_json::json;
 
-use crate::support::{Cluster, Protocol, get, request};
+use crate::support::{Cluster, Protocol, get, request, require};
 
 fn etcdctl(cluster: &Cluster, arguments: &str) -> String {
-    let mut command = Command::new("etcdctl");
+    let mut command = Command::new(require("etcdctl"));
     command.env("ETCDCTL_API", "2").args(["--timeout", "60s", "--total-timeout", "60s"]);
     command.args(["--endpoints", &cluster.url(0)]).args(arguments.split(' '));
     let output = command.output().expect("etcdctl is installed");

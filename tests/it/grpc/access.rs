@@ -12,10 +12,10 @@ use serde_json::json;
 use tls::{Files, Tls};
 
 use super::{ending, error, etcdctl, watch};
-use crate::support::{Cluster, Protocol, file_at, own_address, program, wait_until};
+use crate::support::{Cluster, Protocol, file_at, own_address, program, require, wait_until};
 
 fn run(directory: &Path, program: impl AsRef<Path>, arguments: &str) -> String {
-    let mut command = Command::new(program.as_ref());
+    let mut command = Command::new(require(program.as_ref()));
     let output = command.args(arguments.split(' ')).current_dir(directory).output().unwrap();
     String::from_utf8_lossy(&output.stdout).trim().to_owned()
 }

@@ -17,10 +17,11 @@ use ::client::v3::{Client, Duplex, Status};
 use etcd_proto::{Error, WatchCreateRequest, WatchRequest};
 
 use crate::support::Cluster;
+use crate::support::require;
 
 /// What etcd's own client prints, to either stream.
 fn etcdctl(cluster: &Cluster, node: usize, arguments: &str) -> String {
-    let mut command = Command::new("etcdctl");
+    let mut command = Command::new(require("etcdctl"));
     command.env("ETCDCTL_API", "3").args(["--dial-timeout=60s", "--command-timeout=60s"]);
     command.args(["--endpoints", &cluster.url(node)]).args(arguments.split(' '));
     let output = command.current_dir(cluster.dir.path()).output().expect("etcdctl is installed");

@@ -11,17 +11,21 @@ use serde_json::json;
 
 use crate::support::browser::Browser;
 use crate::support::campaign::judge;
+use crate::support::program;
+use crate::support::require;
 use crate::support::wait_until;
 
 /// The command that tries the store of `fake.py` that is wrong in this way.
 fn command(way: &str, fault: &str, directory: &Path) -> Command {
+    crate::support::require_hosts();
+    require("python3");
     let fake = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/it/laboratory/fake.py");
     let start = format!("exec python3 '{}' $ADDRESS 2379 ../state {way}", fake.display());
     let product = json!({
         "name": way, "api": "etcd-v2", "port": 2379, "version": "echo 1", "start": [start],
     });
     std::fs::write(directory.join("fake.json"), product.to_string()).unwrap();
-    let mut perseus = Command::new(env!("CARGO_BIN_EXE_perseus"));
+    let mut perseus = Command::new(program("perseus"));
     perseus.current_dir(directory);
     perseus.args(["experiment", "--runs", "1", "--before", "2s", "--after", "2s"]);
     perseus.args(["--fault", fault, "--victim", "random", "--target", "fake.json"]);
@@ -70,7 +74,7 @@ fn a_store_that_is_wrong_is_called_so_first_of_all() {
             let directory = crate::support::directory();
             let (output, results) = experiment(way, fault, directory.path());
             let history = directory.path().join(format!("out/histories/{way}-{fault}-1.edn"));
-            let mut check = Command::new(env!("CARGO_BIN_EXE_perseus"));
+            let mut check = Command::new(program("perseus"));
             let check = check.arg("check").arg(history).output().unwrap();
             (directory, output, results, check)
         });
@@ -109,7 +113,8 @@ fn all_that_the_laboratory_started_ends_with_it() {
     let mut perseus = command("right", "kill", directory.path()).spawn().unwrap();
     let nodes = || {
         let path = directory.path().join("out/run/right");
-        let found = Command::new("pgrep").args(["--full", "fake.py 198.18.0"]).output().unwrap();
+        let found =
+            Command::new(require("pgrep")).args(["--full", "fake.py 198.18.0"]).output().unwrap();
         let processes = String::from_utf8(found.stdout).unwrap();
         let is_ours = |id: &&str| {
             std::fs::read_link(format!("/proc/{id}/cwd")).is_ok_and(|cwd| cwd.starts_with(&path))
@@ -136,8 +141,9 @@ fn an_outage_is_not_measured_shorter_than_it_is() {
 /// Every round trip is longer than a heartbeat interval.
 #[test]
 fn both_protocols_serve_across_regions() {
+    crate::support::require_hosts();
     let directory = crate::support::directory();
-    let mut perseus = Command::new(env!("CARGO_BIN_EXE_perseus"));
+    let mut perseus = Command::new(program("perseus"));
     perseus.args(["regions", "--target", "caspaxos", "--target", "raft", "--duration", "1s"]);
     perseus.args(["--round-trips", "70ms,70ms,140ms", "--out"]).arg(directory.path());
     let output = perseus.output().unwrap();

@@ -15,7 +15,9 @@ use serde_json::{Value, json};
 
 use crate::support::browser::Browser;
 use crate::support::campaign::{is_campaign, judge, rounds};
-use crate::support::{Process, own_address, program, request, request_with, start, wait_until};
+use crate::support::{
+    Process, own_address, program, request, request_with, require, start, wait_until,
+};
 
 const MARKUP: &str = "<img src=x onerror=alert(1)>";
 /// The statuses that a slow machine can cause.
@@ -76,7 +78,7 @@ impl Node {
 
     fn client(&self, program: impl AsRef<Path>, line: &str, log: &Path) -> Process {
         let (mut command, endpoint) =
-            (Command::new(program.as_ref()), format!("{}:12379", self.host));
+            (Command::new(require(program.as_ref())), format!("{}:12379", self.host));
         command.env("ETCDCTL_API", "3").env("ETCDCTL_DIAL_TIMEOUT", "60s");
         command.env("ETCDCTL_ENDPOINTS", &endpoint).env("GRYADKA_ENDPOINTS", &endpoint);
         command.args(line.split(' '));

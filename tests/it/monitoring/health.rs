@@ -6,8 +6,8 @@ use std::process::Command;
 
 use crate::support::redis_server::RedisServer;
 use crate::support::{
-    Cluster, Protocol, file_at, get, move_to_redis, own_address, program, put, request, wait_until,
-    write,
+    Cluster, Protocol, file_at, get, move_to_redis, own_address, program, put, request, require,
+    wait_until, write,
 };
 
 fn wait_for(cluster: &Cluster, path: &str, text: &str) {
@@ -82,7 +82,7 @@ pub fn http_10_is_framed_correctly(cluster: &Cluster) {
 #[test]
 fn alerts_fire_at_the_default_scrape_interval_and_only_for_our_jobs() {
     let tests = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/it/monitoring/alerts.yml");
-    let output = Command::new("promtool").args(["test", "rules", tests]).output().unwrap();
+    let output = Command::new(require("promtool")).args(["test", "rules", tests]).output().unwrap();
     assert!(output.status.success(), "{output:?}");
 }
 

@@ -7,7 +7,7 @@ use std::process::Command;
 use gryadka::config::Users;
 
 use super::{failure, issue, operate, run, secure_node, text};
-use crate::support::{program, wait_until};
+use crate::support::{program, require, wait_until};
 
 #[test]
 fn concurrent_user_changes_all_reach_the_linked_file() {
@@ -66,7 +66,7 @@ fn keys_and_values_of_one_user_cannot_control_the_terminal_of_another() {
     for words in ["ls ann", "get ann/v", "get ann/v -w table", "get ann/v -w json", "cas ann/v a b"]
     {
         let line = format!("'{}' {words}", program("gryadkactl").display());
-        let mut terminal = Command::new("script");
+        let mut terminal = Command::new(require("script"));
         terminal.args(["-qc", &line, "/dev/null"]).envs(bob.clone());
         let shown = text(&run(directory, &mut terminal));
         assert!(

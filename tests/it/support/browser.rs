@@ -11,7 +11,7 @@ use gryadka::perseus::cluster::Process;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use super::{request, start, wait_until};
+use super::{request, require, start, wait_until};
 
 /// What a reference to an element is called (WebDriver, 12.1).
 const ELEMENT: &str = "element-6066-11e4-a52e-4f735466cecf";
@@ -28,7 +28,7 @@ impl Browser {
     /// Opens a page.
     pub fn open(url: &str) -> Browser {
         let profile = super::directory();
-        let mut command = Command::new("chromedriver");
+        let mut command = Command::new(require("chromedriver"));
         // Browsers leave files where temporary ones are.
         command.arg("--port=0").env("TMPDIR", profile.path());
         let driver = start(command, &profile.path().join("driver.log"));
@@ -45,11 +45,13 @@ impl Browser {
             "--headless=new",
             "--no-sandbox",
             "--disable-gpu",
+            "--disable-background-networking",
+            "--disable-component-update",
             "--window-size=1280,1000",
             &directory,
         ];
         let wanted = json!({ "capabilities": { "alwaysMatch": {
-            "goog:chromeOptions": { "args": arguments },
+            "goog:chromeOptions": { "args": arguments, "binary": require("chromium") },
             "goog:loggingPrefs": { "browser": "ALL" },
         } } });
         let id = ask("POST", &sessions, &wanted)["sessionId"].clone();

@@ -1,5 +1,7 @@
 //! Blocking HTTP requests, each on a connection of its own.
 
+use std::io::Write;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
 use super::{TIMEOUT, wait_until};
@@ -74,16 +76,22 @@ pub const FORM: &str = "application/x-www-form-urlencoded";
 
 /// Sends a request that must get a response. A stalled node may let a deadline pass, and then says
 /// that the request had no effect: 408, or a 503 that did not come at once. Such a request is sent
-/// again, twice at most. A test that expects that response uses [`request`], which is quicker.
+/// again, twice at most, and reported. A test that expects that response uses [`request`].
 fn exchange(method: &str, url: &str, body: Option<(&str, &[u8])>) -> Answer {
     /// Just below the shortest deadline, which is that of a health check.
     const WAITED: Duration = Duration::from_millis(900);
+    static REPEATS: AtomicUsize = AtomicUsize::new(0);
     let send = || request(method, url, body).unwrap_or_else(|error| panic!("{url}: {error}"));
     for _ in 0..2 {
         let (sent, answer) = (Instant::now(), send());
         if answer.status != 408 && (answer.status != 503 || sent.elapsed() < WAITED) {
             return answer;
         }
+        let (count, test) = (REPEATS.fetch_add(1, Ordering::Relaxed) + 1, std::thread::current());
+        let (test, status) = (test.name().unwrap_or("a test"), answer.status);
+        // The test harness would hide `eprintln!` in a test that passes.
+        let line = format!("repeated request {count}: {test}: {method} {url} got {status}\n");
+        std::io::stderr().write_all(line.as_bytes()).expect("standard error is open");
     }
     send()
 }

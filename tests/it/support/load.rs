@@ -45,6 +45,8 @@ struct Shared {
     order: IndexOrder,
     origin: Instant,
     timeout: Duration,
+    /// The least time from the start of a client's operation to the start of its next.
+    period: Option<Duration>,
     stop: AtomicBool,
     history: Mutex<History>,
     errors: Mutex<Vec<String>>,
@@ -78,6 +80,8 @@ struct Client {
 }
 
 const CLIENTS_PER_NODE: usize = 2;
+/// Keeps writers from using all cores while their test waits for something else.
+const WRITE_PERIOD: Duration = Duration::from_millis(10);
 
 fn key(name: String) -> Key {
     Key::try_from(name.as_str()).expect("a key")
@@ -109,7 +113,9 @@ impl Load {
 
     fn writers_numbered(cluster: &Cluster, order: IndexOrder) -> Load {
         let mut load = Load::new(cluster);
-        Arc::get_mut(&mut load.shared).expect("no client runs yet").order = order;
+        let shared = Arc::get_mut(&mut load.shared).expect("no client runs yet");
+        shared.order = order;
+        shared.period = (!is_campaign()).then_some(WRITE_PERIOD);
         for (node, url) in cluster.urls().into_iter().enumerate() {
             load.add_writer(node, vec![url]);
         }
@@ -146,6 +152,7 @@ impl Load {
             order: cluster.protocol.index_order(),
             origin: Instant::now(),
             timeout: deadlines::client_timeout(),
+            period: None,
             stop: AtomicBool::new(false),
             history: Mutex::default(),
             errors: Mutex::default(),
@@ -171,8 +178,10 @@ impl Load {
             actix::System::new().block_on(async {
                 let mut worker = Worker::new(shared, client, number, &urls);
                 while !worker.shared.stop.load(Ordering::Relaxed) {
+                    let pause = worker.shared.period.map(tokio::time::sleep);
                     let (key, command) = next(&mut worker);
                     worker.perform(&key, command).await;
+                    futures::future::OptionFuture::from(pause).await;
                 }
             });
         }));

@@ -15,6 +15,7 @@ mod http;
 pub mod load;
 pub mod recorded;
 pub mod redis_server;
+mod requirements;
 mod threads;
 
 use std::path::{Path, PathBuf};
@@ -29,6 +30,7 @@ use gryadka::identity::ClusterId;
 use gryadka::perseus::cluster::{Cluster as Processes, ClusterError, ends_with_stdin, etcd};
 pub use gryadka::perseus::cluster::{Process, Protocol, cluster_file};
 use gryadka::perseus::lab::Host;
+pub use requirements::*;
 use tempfile::TempDir;
 
 /// Makes a test of each of these functions on each protocol: `caspaxos::NAME`
@@ -86,8 +88,11 @@ pub fn own_address() -> String {
     format!("127.{second}.{third}.{low}")
 }
 
-/// The path of a program of this package.
+/// The path of a program of this package, in `GRYADKA_BIN` or else beside the test.
 pub fn program(name: &str) -> PathBuf {
+    if let Some(directory) = std::env::var_os("GRYADKA_BIN").filter(|path| !path.is_empty()) {
+        return std::path::absolute(directory).expect("a directory").join(name);
+    }
     let this = std::env::current_exe().expect("the test's own path");
     let target = this.parent().and_then(Path::parent).expect("target/<profile>/deps/<test>");
     target.join(name)
@@ -120,12 +125,14 @@ pub fn start(command: Command, log: &Path) -> Process {
 /// Clients that write through a node, to so many keys; `wrk` takes few cycles for itself.
 pub fn wrk(cluster: &Cluster, node: usize, duration: &str, keys: u32) -> Process {
     let script = cluster.dir.path().join("put.lua");
+    // Only a campaign has the cores to itself.
+    let delay = campaign::rounds("delay = function() return 20 end", "");
     let lua = format!(
-        "wrk.method = 'PUT' wrk.body = string.rep('v', 64) i = 0 \
+        "{delay} wrk.method = 'PUT' wrk.body = string.rep('v', 64) i = 0 \
          request = function() i = i + 1 return wrk.format(nil, '/k' .. i % {keys}) end"
     );
     std::fs::write(&script, lua).expect("the script");
-    let mut wrk = Command::new("wrk");
+    let mut wrk = Command::new(require("wrk"));
     wrk.args(["-t1", "-c64", "-d", duration, "-s"]).arg(script).arg(cluster.url(node));
     start(wrk, &cluster.dir.path().join(format!("wrk{node}.log")))
 }
@@ -198,7 +205,8 @@ impl Cluster {
     pub fn etcd(count: usize) -> Cluster {
         let address = own_address();
         let addresses = vec![&address; count];
-        let nodes = |dir: &Path| etcd(&addresses, BASE_PORT, dir, |_| ends_with_stdin("etcd"));
+        let nodes =
+            |dir: &Path| etcd(&addresses, BASE_PORT, dir, |_| ends_with_stdin(require("etcd")));
         Cluster::new(Protocol::Raft, address.clone(), nodes).started()
     }
 
@@ -270,8 +278,9 @@ impl Cluster {
 
     /// Has strace do something to each sync of a node that runs, as its `inject` says.
     pub fn inject_into_syncs(&mut self, index: usize, what: &str) -> Process {
+        require_ptrace();
         let process = self.node(index).id().expect("it runs").to_string();
-        let mut strace = Command::new("strace");
+        let mut strace = Command::new(require("strace"));
         strace.args(["-f", "-q", "-e", "trace=fsync,fdatasync", "-e"]);
         strace.arg(format!("inject=fsync,fdatasync:{what}")).args(["-p", &process]);
         start(strace, &self.dir.path().join("strace.log"))

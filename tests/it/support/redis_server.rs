@@ -7,6 +7,7 @@ use std::path::Path;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
+use super::require;
 use gryadka::config::RedisAddress;
 use gryadka::perseus::cluster::{Process, ends_with_stdin};
 use tempfile::TempDir;
@@ -35,7 +36,7 @@ impl RedisServer {
     /// The same at an address that nobody else uses.
     pub fn at(host: &str, port: u16, arguments: &[&str]) -> RedisServer {
         let directory = super::directory();
-        let mut command = ends_with_stdin("redis-server");
+        let mut command = ends_with_stdin(require("redis-server"));
         command.args(["--port", &port.to_string(), "--bind", host, "--dir"]).arg(directory.path());
         command.args(["--appendonly", "yes", "--appendfsync", "always", "--save", ""]);
         command.args(arguments);

@@ -9,7 +9,7 @@
 //!
 //! ```text
 //! cargo test --workspace --test sim caspaxos::  # 2,000 seeds
-//! SIM_SEEDS=100000 cargo test --release -p sim caspaxos::
+//! SIM_SEEDS=100000 cargo test --release --workspace --test sim caspaxos::
 //! SIM_SEED=1234 cargo test --workspace --test sim -- caspaxos::replay --ignored --nocapture
 //! ```
 

@@ -9,8 +9,8 @@
 //! have been chosen.
 //!
 //! ```text
-//! cargo test --release -p sim exhaustive::
-//! EXHAUSTIVE=long cargo test --release -p sim exhaustive:: -- --nocapture
+//! cargo test --release --workspace --test sim exhaustive::
+//! EXHAUSTIVE=long cargo test --release --workspace --test sim exhaustive:: -- --nocapture
 //! ```
 
 mod acceptor;

@@ -13,7 +13,7 @@
 //!
 //! ```text
 //! cargo test --workspace --test sim raft::  # 64 seeds
-//! SIM_SEEDS=20000 cargo test --release -p sim raft::
+//! SIM_SEEDS=20000 cargo test --release --workspace --test sim raft::
 //! SIM_SEED=1234 cargo test --workspace --test sim -- raft::replay --ignored --nocapture
 //! ```
 

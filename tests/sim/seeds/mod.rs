@@ -6,6 +6,7 @@ pub mod restores;
 mod statistics;
 
 use std::fmt::{Debug, Display};
+use std::io::Write;
 use std::ops::{AddAssign, Range};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Mutex;
@@ -72,7 +73,13 @@ pub fn assert_shows<S: Default + AddAssign + Send>(
         .lines()
         .filter_map(|line| line.strip_prefix(&found)?.parse().ok().filter(|seed| *seed < seeds))
         .find_map(|seed| Some((seed, show(seed).1.err()?)))
-        .or_else(|| run_many(0..seeds, show).1);
+        .or_else(|| {
+            let (seed, why) = run_many(0..seeds, show).1?;
+            // The test harness would hide `eprintln!` in a test that passes.
+            let line = format!("update tests/sim/witnesses.txt: {found}{seed}\n");
+            std::io::stderr().write_all(line.as_bytes()).expect("standard error is open");
+            Some((seed, why))
+        });
     let (seed, why) = failure.expect("no seed shows the bug");
     println!("{found}{seed}\n{why}");
 }

@@ -13,7 +13,9 @@ use tempfile::TempDir;
 use ureq::Agent;
 
 use crate::support::hosts::with_hosts;
-use crate::support::{Answer, Process, TIMEOUT, program, request, start, use_programs, wait_until};
+use crate::support::{
+    Answer, Process, TIMEOUT, program, request, require, start, use_programs, wait_until,
+};
 
 /// The release whose data needs `gryadka-migrate`.
 pub const OLDEST: &str = "900dea8";
@@ -65,6 +67,10 @@ impl Fixture {
     pub fn unpack(release: &Path, kind: &str) -> Fixture {
         let (directory, archive) =
             (crate::support::directory(), release.join(format!("{kind}.tar.xz")));
+        require("xz");
+        if kind == "redis" {
+            require(REDIS);
+        }
         run(Command::new("tar").arg("-xJf").arg(archive).current_dir(&directory), 0);
         let read = |name| fs::read(directory.path().join(name)).unwrap();
         let start = serde_json::from_slice(&read("start.json")).unwrap();
@@ -92,7 +98,7 @@ impl Fixture {
 
     fn spawn(&mut self, is_wanted: impl Fn(&str) -> bool) {
         for words in self.start.commands.iter().filter(|words| is_wanted(&words[0])) {
-            let path = if words[0] == REDIS { REDIS.into() } else { built(&words[0]) };
+            let path = if words[0] == REDIS { require(REDIS) } else { built(&words[0]) };
             let mut command = Command::new(path);
             command.args(&words[1..]).current_dir(&self.directory);
             let log = self.path(&format!("{}.log", self.processes.len()));
