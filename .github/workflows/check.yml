@@ -21,7 +21,7 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 45
     container:
-      # The tests need Debian's packages, and root for network namespaces and mounts.
+      # The tests need Debian's packages, and the right to create namespaces.
       # The version is `rust-version` of Cargo.toml.
       image: rust:1.95.0-bookworm
       options: --privileged --init --tmpfs /dev/shm:exec,size=8g
