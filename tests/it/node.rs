@@ -9,8 +9,8 @@ use std::time::{Duration, Instant};
 
 use crate::support::campaign::judge;
 use crate::support::{
-    Cluster, Protocol, form_request, get, program, put, request, start, wait_for_end, wait_until,
-    write,
+    Cluster, Protocol, TIMEOUT, form_request, get, program, put, request, start, wait_for_end,
+    wait_until, write,
 };
 
 on_both_protocols! {

@@ -1,7 +1,5 @@
 //! A matrix of generated certificates, presented to etcd and to `gryadka-etcd`.
 
-use std::path::Path;
-
 use super::{Site, wait_until_ready};
 use crate::support::wait_until;
 
