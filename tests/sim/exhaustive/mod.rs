@@ -41,6 +41,7 @@ fn explore(scenario: &Scenario) -> Result<usize, String> {
     let mut seen = HashSet::from([start.hash()]);
     let moves = start.moves();
     let mut way = vec![Frame { state: start, came_by: "start".into(), moves }];
+    let mut must_remove = scenario.tasks.iter().flatten().any(|task| matches!(task, Task::Sweep));
     while let Some(frame) = way.last_mut() {
         let Some(next) = frame.moves.pop() else {
             way.pop();
@@ -55,11 +56,13 @@ fn explore(scenario: &Scenario) -> Result<usize, String> {
             Ok(state) => {
                 if seen.insert(state.hash()) {
                     let (came_by, moves) = (frame.state.describe(next), state.moves());
+                    must_remove = must_remove && !came_by.contains("is_gone: true");
                     way.push(Frame { state, came_by, moves });
                 }
             }
         }
     }
+    assert!(!must_remove, "the sweep removes the register in no state");
     Ok(seen.len())
 }
 
@@ -167,6 +170,22 @@ fn a_deletion_during_a_collection() {
     let mut scenario = scenario(tasks, vec![Task::Collect], rounds);
     scenario.before = vec![Command::Add(1)];
     holds("a deletion during a collection", &scenario);
+}
+
+/// The key is created while a sweep finds it absent.
+#[test]
+fn a_sweep() {
+    let rounds = if is_long() { [5, 4] } else { [3, 2] };
+    holds("a sweep", &scenario(vec![add(1)], vec![Task::Sweep], rounds));
+}
+
+/// A tombstone is swept while its key is created again.
+#[test]
+fn the_sweep_of_a_deleted_key() {
+    let rounds = if is_long() { [5, 4] } else { [3, 2] };
+    let mut scenario = scenario(vec![add(10)], vec![Task::Sweep], rounds);
+    scenario.before = vec![Command::Add(1), Command::Delete];
+    holds("the sweep of a deleted key", &scenario);
 }
 
 /// The planted bug breaks a promise in some state.

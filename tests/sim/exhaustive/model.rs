@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use caspaxos::{
     AcceptorId, Bug, Call, Configuration, ConfigurationStep, Effect, Epoch, Event, Proposer, Reply,
-    Settings, Token,
+    Settings, Token, TombstoneFloor,
 };
 use kv::{Command, Key};
 
@@ -23,6 +23,8 @@ const BEFORE: u64 = 1_000;
 pub enum Task {
     Command(Command),
     Collect,
+    /// The collection that nodes run. Its watermark is due when the search begins.
+    Sweep,
     Step(ConfigurationStep),
 }
 
@@ -115,6 +117,11 @@ impl State {
             promises: Part::of(Promises::new(scenario.founding.clone())),
         };
         state.prepare(scenario)?;
+        if let Some(sweeper) =
+            scenario.tasks.iter().position(|tasks| matches!(tasks[..], [Task::Sweep]))
+        {
+            state.raise_watermarks(scenario, sweeper)?;
+        }
         for index in 0..scenario.tasks.len() {
             let actor = (*state.actors[index].part).clone();
             state.go_on(scenario, index, actor)?;
@@ -142,6 +149,31 @@ impl State {
         assert!(!actor.is_waiting, "it was not done: {actor:?}");
         actor.rounds = scenario.rounds[0];
         self.actors[0] = Part::of(actor);
+        Ok(())
+    }
+
+    /// Raises watermarks above all that was done before, until one is due.
+    fn raise_watermarks(&mut self, scenario: &Scenario, index: usize) -> Result<(), String> {
+        let scenario =
+            &Scenario { tasks: vec![Vec::new(); scenario.tasks.len()], ..scenario.clone() };
+        let floor = TombstoneFloor { counter: 10, index: scenario.before.len() as u64 };
+        while self.actors[index].part.proposer.due_floor().is_none() {
+            let (mut actor, mut effects) = ((*self.actors[index].part).clone(), Vec::new());
+            actor.proposer.raise_watermark(
+                actor.now,
+                BEFORE,
+                floor,
+                Duration::ZERO,
+                DEADLINE,
+                &mut effects,
+            );
+            actor.rounds += 1;
+            self.carry_out(index, &mut actor, effects)?;
+            self.actors[index] = Part::of(actor);
+            while !self.messages.is_empty() {
+                *self = self.after(scenario, Move::Deliver(0))?;
+            }
+        }
         Ok(())
     }
 
@@ -300,6 +332,12 @@ impl State {
                     Event::Submitted { id, key: key(), submission, deadline }
                 }
                 Task::Collect => Event::Collect { id, keys: vec![(key(), u64::MAX)], deadline },
+                Task::Sweep => {
+                    let mut effects = Vec::new();
+                    actor.proposer.sweep(actor.now, id, vec![key()], DEADLINE, &mut effects);
+                    self.carry_out(index, &mut actor, effects)?;
+                    continue;
+                }
                 Task::Step(step) => Event::Reconfigure { id, step, deadline },
             };
             self.run(index, &mut actor, event)?;
@@ -310,54 +348,61 @@ impl State {
 
     /// Runs an event and its effects; a back-off is over at once.
     fn run(&mut self, index: usize, actor: &mut Actor, event: Event) -> Result<(), String> {
-        let mut events = vec![event];
-        while let Some(event) = events.pop() {
-            if actor.is_still {
-                return Ok(());
-            }
-            let mut effects = Vec::new();
-            actor.proposer.handle(actor.now, event, &mut effects);
-            actor.begin_rounds(&effects);
-            for effect in effects {
-                match effect {
-                    Effect::Send { .. } if actor.is_still => {}
-                    Effect::Send { to, token, call, .. } => {
-                        let life = actor.life;
-                        self.send(Message::Request { from: index, life, to, token, call });
-                    }
-                    Effect::SetTimer { token, after } if after.is_zero() => {
-                        events.push(Event::TimerFired { token });
-                    }
-                    Effect::SetTimer { token, .. } => {
-                        actor.timers.insert(token.key.clone(), token);
-                    }
-                    Effect::Answer { result, .. } => {
-                        actor.is_waiting = false;
-                        actor.timers.remove(&key());
-                        if let Ok(outcome) = result {
-                            let mut promises = (*self.promises.part).clone();
-                            promises.answered(&outcome)?;
-                            self.promises = Part::of(promises);
-                        }
-                    }
-                    // It knows its cluster.
-                    Effect::Identified(_)
-                    | Effect::Unidentified(_)
-                    | Effect::FoundOldCopy(_)
-                    | Effect::Seeks(_) => {}
-                    Effect::Configured(configuration) => {
+        if actor.is_still {
+            return Ok(());
+        }
+        let mut effects = Vec::new();
+        actor.proposer.handle(actor.now, event, &mut effects);
+        self.carry_out(index, actor, effects)
+    }
+
+    fn carry_out(
+        &mut self,
+        index: usize,
+        actor: &mut Actor,
+        effects: Vec<Effect>,
+    ) -> Result<(), String> {
+        let mut events = Vec::new();
+        actor.begin_rounds(&effects);
+        for effect in effects {
+            match effect {
+                Effect::Send { .. } if actor.is_still => {}
+                Effect::Send { to, token, call, .. } => {
+                    let life = actor.life;
+                    self.send(Message::Request { from: index, life, to, token, call });
+                }
+                Effect::SetTimer { token, after } if after.is_zero() => {
+                    events.push(Event::TimerFired { token });
+                }
+                Effect::SetTimer { token, .. } => {
+                    actor.timers.insert(token.key.clone(), token);
+                }
+                Effect::Answer { result, .. } => {
+                    actor.is_waiting = false;
+                    actor.timers.remove(&key());
+                    if let Ok(outcome) = result {
                         let mut promises = (*self.promises.part).clone();
-                        promises.configured(&configuration)?;
+                        promises.answered(&outcome)?;
                         self.promises = Part::of(promises);
                     }
-                    Effect::Reconfigured { .. } | Effect::Collected { .. } => {
-                        actor.is_waiting = false;
-                        actor.timers.clear();
-                    }
+                }
+                // It knows its cluster.
+                Effect::Identified(_)
+                | Effect::Unidentified(_)
+                | Effect::FoundOldCopy(_)
+                | Effect::Seeks(_) => {}
+                Effect::Configured(configuration) => {
+                    let mut promises = (*self.promises.part).clone();
+                    promises.configured(&configuration)?;
+                    self.promises = Part::of(promises);
+                }
+                Effect::Reconfigured { .. } | Effect::Collected { .. } => {
+                    actor.is_waiting = false;
+                    actor.timers.clear();
                 }
             }
         }
-        Ok(())
+        events.into_iter().rev().try_for_each(|event| self.run(index, actor, event))
     }
 }
 
