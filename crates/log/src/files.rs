@@ -5,6 +5,7 @@ use std::io::{self, IoSliceMut};
 use std::os::unix::fs::{FileExt, MetadataExt, OpenOptionsExt, fchown};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::time::Duration;
 
 use rustix::fs::{Advice, FallocateFlags, IFlags};
 use rustix::io::{Errno, ReadWriteFlags, preadv2};
@@ -173,12 +174,27 @@ fn disable_copy_on_write(file: &fs::File) {
     }
 }
 
+/// The pauses before a failed read is tried again. Unlike a failed sync, it has changed nothing.
+const READ_PAUSES: [Duration; 3] =
+    [Duration::from_millis(10), Duration::from_millis(200), Duration::from_secs(1)];
+
+/// Network storage reports these while it is away.
+fn is_transient(error: &io::Error) -> bool {
+    matches!(Errno::from_io_error(error), Some(Errno::IO | Errno::TIMEDOUT | Errno::NOTCONN))
+}
+
 impl File for fs::File {
     fn size_bytes(&self) -> io::Result<u64> {
         Ok(self.metadata()?.len())
     }
 
     fn read_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<()> {
+        for pause in READ_PAUSES {
+            match self.read_exact_at(buffer, offset) {
+                Err(error) if is_transient(&error) => std::thread::sleep(pause),
+                result => return result,
+            }
+        }
         self.read_exact_at(buffer, offset)
     }
 
@@ -187,7 +203,10 @@ impl File for fs::File {
             Ok(bytes) => Ok(bytes == buffer.len()),
             Err(Errno::AGAIN) => Ok(false),
             // Not every file system can. What else is wrong shows by reading.
-            Err(_) => self.read_exact_at(buffer, offset).map(|()| true),
+            Err(_) => match self.read_exact_at(buffer, offset) {
+                Err(error) if is_transient(&error) => Ok(false),
+                result => result.map(|()| true),
+            },
         }
     }
 
@@ -228,7 +247,7 @@ impl File for Uncached {
         let mut memory = vec![0; length + PHYSICAL_SECTOR];
         let start = memory.as_ptr().align_offset(PHYSICAL_SECTOR);
         let aligned = &mut memory[start..start + length];
-        self.0.read_exact_at(aligned, offset - skipped as u64)?;
+        File::read_at(&self.0, aligned, offset - skipped as u64)?;
         buffer.copy_from_slice(&aligned[skipped..skipped + buffer.len()]);
         Ok(())
     }
