@@ -107,6 +107,10 @@ impl Proposer {
         if configuration.is_none() && !is_older {
             return false;
         }
+        // The fence may have turned a mark away. And before a sweep removes a tombstone, copies from
+        // before the deletion must be known as old, even if the proposer that wrote it has crashed.
+        context.has_written |=
+            configuration.is_some() || fence.collected.watermark_since().is_some();
         if is_older {
             // With the registers that were collected went the lineages by which to settle
             // what was tried on them.

@@ -162,3 +162,30 @@ fn sweeps_retain_tombstones_and_then_remove_them_over_a_lossy_link() {
     let again = cluster.run(proposer, key(0), Command::Set("b".into()), Lifetime::Permanent);
     assert_eq!((again.before.value, again.after.modified_index), (None, 3));
 }
+
+#[test]
+fn a_mark_that_a_watermark_has_fenced_is_repeated() {
+    let mut cluster = Cluster::new();
+    let (mut writer, mut collector) = (cluster.proposer(1), cluster.proposer(2));
+    let (submission, mut effects) = (Command::Set("v".into()).into(), Vec::new());
+    let write = Event::Submitted { id: 1, key: key(0), submission, deadline: SECOND };
+    writer.handle(cluster.now, write, &mut effects);
+    cluster.deliver(&mut writer, std::mem::take(&mut effects));
+    collector.raise_watermark(
+        cluster.now,
+        1,
+        TombstoneFloor::default(),
+        SECOND,
+        SECOND,
+        &mut effects,
+    );
+    cluster.deliver(&mut collector, std::mem::take(&mut effects));
+    let generation =
+        |cluster: &Cluster| cluster.acceptors[2].1.membership().generations.current().count;
+    let before = generation(&cluster);
+    for expected in [before, before + 1, before + 1] {
+        writer.handle(cluster.now, Event::MarkDue, &mut effects);
+        cluster.deliver(&mut writer, std::mem::take(&mut effects));
+        assert_eq!(generation(&cluster), expected);
+    }
+}
