@@ -33,7 +33,7 @@ pub use error::StartError;
 pub use front::{Endpoint, EtcdFront, Listeners, Serves};
 pub use listeners::try_addresses;
 #[doc(hidden)]
-pub use listeners::{listen_while_founding, try_endpoints};
+pub use listeners::{ClusterCall, listen_while_founding, try_endpoints};
 #[doc(hidden)]
 pub use repair_record::REPAIR_RECORD;
 pub use security::{check_security, secure_connections, tls_files};
@@ -130,6 +130,8 @@ struct Node {
     /// Its replica, and what is to be said when that was removed.
     replica: Option<(Replica, String)>,
     repair: Option<(Repair, Option<ClusterId>)>,
+    /// How an operator replaces a member of `gryadka-etcd`.
+    replacement: Option<String>,
     listeners: Vec<Listener>,
     /// The connection threads.
     pool: Pool,
@@ -174,8 +176,7 @@ impl Node {
         let (mut services, mut clients, mut arbiters) = (Vec::new(), None, Vec::new());
         if let Some(acceptor) = &actors.acceptor {
             let id = &acceptor.id;
-            let (address, arbiter) =
-                start_own_acceptor(deployment, id, options.self_repair, &mut disk)?;
+            let (address, arbiter) = start_own_acceptor(deployment, id, options, &mut disk)?;
             peer_state.acceptor = Some((id.clone(), address));
             arbiters.push(arbiter);
         }
@@ -201,9 +202,16 @@ impl Node {
         }
         let (mut replica, mut repair) = (None, None);
         if let Some(actor) = &actors.raft {
-            let mut running =
-                start_replica(deployment, actor, options, &etcd, &mut disk, &chaos, threads)
-                    .await?;
+            let mut running = start_replica(
+                deployment,
+                actor,
+                options,
+                front.as_ref(),
+                &mut disk,
+                &chaos,
+                threads,
+            )
+            .await?;
             if deployment.users.is_some() && running.replica.state().pin_v3().auth().is_enabled() {
                 return Err(StartError::Security(BOTH_KINDS_OF_USERS.into()));
             }
@@ -248,6 +256,7 @@ impl Node {
             Some(_) => Pool::start(&deployment.node, options.threads, threads)?,
             None => Pool::local(),
         };
+        let replacement = front.as_ref().map(|front| front.replacement.clone());
         let mut listeners = Vec::new();
         if let Some(front) = front {
             let parts = disk.opened().zip(replica.clone()).zip(clients.take());
@@ -276,7 +285,7 @@ impl Node {
         actix::spawn(security.reload_at(hangup));
         let load = actors.load.as_ref().map(start_load);
         let name = deployment.node.clone();
-        Ok(Node { name, services, replica, repair, listeners, pool, arbiters, load })
+        Ok(Node { name, services, replica, repair, replacement, listeners, pool, arbiters, load })
     }
 
     async fn run_until(self, stop: impl Future<Output = &'static str>) -> Result<(), StartError> {
@@ -301,12 +310,14 @@ impl Node {
                         why
                     }
                     end = replica.ended() => {
-                        if let (Some(remedy), Some((repair, cluster))) = (replica.remedy(), &self.repair) {
-                            if let raft::End::Refused(why) = &end && !why.is_empty() {
-                                log::error!("{}: {}", self.name, why.split("; re").next().unwrap_or(why));
+                        let end = match (replica.refusal(), &self.repair, &self.replacement) {
+                            (Some((cause, Some(remedy))), Some((repair, cluster)), _) => {
+                                log::error!("{}: {cause}", self.name);
+                                repair.apply(remedy, *cluster)
                             }
-                            repair.apply(remedy, *cluster);
-                        }
+                            (Some((cause, _)), _, Some(how)) => raft::End::Refused(cause.explain(how)),
+                            _ => end,
+                        };
                         refused = end_if_broken(end, &self.name, &replica);
                         match &refused {
                             Ok(()) => farewell,

@@ -54,16 +54,13 @@ pub(crate) fn is_suspect() -> bool {
 /// Starts a scrub unless one is running.
 pub(crate) fn start(disk: &Disk, v3: Option<V3>) -> Result<(), String> {
     if !std::mem::replace(&mut latest().is_running, true) {
-        let tell = move || {
-            let scrub = latest();
-            v3.iter()
-                .for_each(|it| it.replica().note_scrub(scrub.is_running, scrub.has_found_damage));
-        };
         let disk = disk.clone();
         let thread = std::thread::Builder::new().name("scrub".into()).spawn(move || {
-            tell();
-            scrub(&disk);
-            tell();
+            scrub(&disk, |scrub| {
+                v3.iter().for_each(|v3| {
+                    v3.replica().note_scrub(scrub.is_running, scrub.has_found_damage)
+                });
+            });
         });
         thread.inspect_err(|_| latest().is_running = false).map_err(|error| error.to_string())?;
     }
@@ -80,7 +77,9 @@ pub(crate) async fn compare(v3: Option<V3>) -> Result<Option<u64>, String> {
     started.map_err(|it| it.to_string())?.map(Some).map_err(|it| it.to_string())
 }
 
-fn scrub(disk: &Disk) {
+/// `report` sees the start and the end, each before the next scrub can begin.
+fn scrub(disk: &Disk, report: impl Fn(&Scrub)) {
+    report(&latest());
     let began = Instant::now();
     latest().bytes = 0;
     let pace = |bytes| {
@@ -99,6 +98,7 @@ fn scrub(disk: &Disk) {
     let mut scrub = latest();
     (scrub.is_running, scrub.has_found_damage, scrub.damage) = (false, damage.is_some(), damage);
     scrub.finished += 1;
+    report(&scrub);
 }
 
 /// Checks once in each interval, at a time that depends on the node's name and not on its start.
@@ -127,25 +127,15 @@ pub(crate) async fn repeat(
     }
 }
 
-/// Starts a repair once a scrub has found damage and the others can do without this member, which
-/// serves until then. Each member decides in its own time slot, so that two do not go at once.
-pub(crate) async fn repair_after_scrubs(
-    rank_and_count: impl Fn() -> (usize, usize),
-    can_be_spared: impl AsyncFn() -> bool,
-) {
-    const SLOT_MS: u128 = 400;
+/// Starts a repair once a scrub has found damage and this member gets the turn. It serves until then.
+pub(crate) async fn repair_after_scrubs(take_turn: impl AsyncFn() -> bool) {
     let (mut is_found, mut warning) = (false, RepeatedWarning::default());
     loop {
-        let (rank, count) = rank_and_count();
-        let period = SLOT_MS * count.max(1) as u128;
-        let now = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_millis();
-        let elapsed = (now + SLOT_MS * rank as u128) % period;
-        sleep(Duration::from_millis((period - elapsed) as u64)).await;
-        // By the second turn, scrubs that were started together are known to the others.
+        sleep(POLL).await;
+        // By the second look, scrubs that were started together are known to the others.
         let was_found = std::mem::replace(&mut is_found, latest().has_found_damage);
-        let began = Instant::now();
         if was_found && is_found {
-            if can_be_spared().await && began.elapsed().as_millis() < SLOT_MS {
+            if take_turn().await {
                 repair_if_damaged(true);
             }
             warning.say(&"the damaged store serves until intact members can do without it");
@@ -168,12 +158,11 @@ pub(crate) async fn compare_after_compactions(v3: V3, interval: Duration) {
 /// Scrubs when another member asks for it.
 pub(crate) async fn scrub_on_request(disk: Disk, v3: V3) {
     loop {
-        sleep(POLL).await;
-        if v3.replica().is_scrub_wanted()
-            && let Err(why) = start(&disk, Some(v3.clone()))
-        {
+        v3.replica().scrub_wanted().await;
+        if let Err(why) = start(&disk, Some(v3.clone())) {
             log::warn!("the scrub that a member waits for was not started: {why}");
         }
+        sleep(POLL / 4).await;
     }
 }
 

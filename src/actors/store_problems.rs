@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 use serde_json::Value;
 
 use crate::caspaxos::{AcceptorId, Call, Reply};
+use crate::identity::ClusterId;
 use crate::store::{AcceptorStore, Disk, StoreError};
 
 /// How long a rejected write is reported if no other write follows to confirm or refute it.
@@ -19,6 +20,8 @@ const REJECTION_LIFETIME: Duration = Duration::from_secs(60);
 #[derive(Default)]
 pub(crate) struct StoreProblems {
     own: OnceLock<(AcceptorId, Disk)>,
+    /// The cluster in whose quorums the embedded acceptor counts.
+    counts_in: Mutex<Option<ClusterId>>,
     observed: Mutex<BTreeMap<AcceptorId, Problems>>,
     /// The description of a repair that is under way.
     repair: Mutex<Value>,
@@ -34,6 +37,15 @@ impl StoreProblems {
     /// Registers the acceptor that is embedded in this node.
     pub fn set_own(&self, id: AcceptorId, disk: Disk) {
         self.own.get_or_init(|| (id, disk));
+    }
+
+    pub fn set_counts_in(&self, cluster: Option<ClusterId>) {
+        *self.counts_in.lock().unwrap_or_else(PoisonError::into_inner) = cluster;
+    }
+
+    /// The embedded acceptor, and the cluster in whose quorums it counts.
+    pub fn own(&self) -> Option<(&AcceptorId, Option<ClusterId>)> {
+        Some((&self.own.get()?.0, *self.counts_in.lock().unwrap_or_else(PoisonError::into_inner)))
     }
 
     /// Wraps an external store so that its failures are recorded here.

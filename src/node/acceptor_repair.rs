@@ -1,13 +1,21 @@
-//! The stores of an embedded acceptor with self-repair. Proposers
-//! [drive](crate::caspaxos::repair) the repair.
+//! The stores of an embedded acceptor, as its node runs them. Proposers
+//! [drive](crate::caspaxos::repair) a repair.
+
+use std::borrow::Cow;
+use std::sync::Arc;
+use std::time::Instant;
 
 use super::repair::Repair;
 use super::repair_record::Stage;
+use crate::actors::StoreProblems;
 use crate::actors::health_checks::is_suspect;
+use crate::caspaxos::bootstrap_guard::BootstrapGuard;
 use crate::caspaxos::repair::{SUSPECT, stand_in};
 use crate::caspaxos::{Call, Epoch, Reply};
 use crate::identity::Nonce;
+use crate::identity::signs::Obstacle;
 use crate::raft::Remedy;
+use crate::rpc::RepeatedWarning;
 use crate::store::{AcceptorStore, EmbeddedStore, StoreError};
 
 /// Takes the place of a damaged store, until a proposer wipes it.
@@ -23,20 +31,57 @@ impl AcceptorStore for StandIn {
     }
 }
 
-/// An intact store, whose repair record is kept current.
+/// An intact store. It keeps the repair record current, and shows whether it counts.
 pub struct Followed {
     store: EmbeddedStore,
-    repair: Repair,
+    repair: Option<Repair>,
     /// The epoch in which the record was last brought up to date.
     recorded: Option<Epoch>,
+    guard: Option<BootstrapGuard>,
+    started: Instant,
+    warning: RepeatedWarning,
+    problems: Arc<StoreProblems>,
 }
 
 impl Followed {
-    pub fn new(store: EmbeddedStore, repair: Repair) -> Followed {
-        Followed { store, repair, recorded: None }
+    pub fn new(
+        store: EmbeddedStore,
+        repair: Option<Repair>,
+        guard: Option<BootstrapGuard>,
+        problems: Arc<StoreProblems>,
+    ) -> Followed {
+        let (recorded, warning) = Default::default();
+        Followed { store, repair, recorded, guard, started: Instant::now(), warning, problems }
+    }
+
+    /// The positions of the calls that would make or serve a second cluster.
+    fn rejected(&mut self, calls: &[Call]) -> Vec<usize> {
+        let Some(guard) = &mut self.guard else { return Vec::new() };
+        let (now, own) = (self.started.elapsed(), self.store.membership());
+        let is_rejected = |at: &usize| {
+            let obstacle = guard.check(now, own, &calls[*at]);
+            if let Some(Obstacle::Member(cluster)) = obstacle {
+                self.warning.say(&format_args!(
+                    "cluster {cluster} calls this acceptor as its member, so it serves no new \
+                     cluster; start it on an empty data directory and have that cluster repair or \
+                     replace it, or stop that cluster and restart this node"
+                ));
+            }
+            obstacle.is_some()
+        };
+        (0..calls.len()).filter(is_rejected).collect()
+    }
+
+    fn show_whether_it_counts(&self) {
+        let own = self.store.membership();
+        let patient = own.fence.configuration.as_ref().and_then(|known| known.patient());
+        let is_repaired = patient.is_some_and(|patient| Some(patient.id) == own.id);
+        self.problems
+            .set_counts_in(own.cluster.filter(|_| own.generations.serves() && !is_repaired));
     }
 
     fn record(&mut self) -> Option<()> {
+        let repair = self.repair.as_ref()?;
         let membership = self.store.membership();
         let known = membership.fence.configuration.as_ref();
         let now = known.filter(|it| Some(it.epoch) != self.recorded)?;
@@ -48,7 +93,7 @@ impl Followed {
             Some(membership.cluster?),
             (0..).zip(now.acceptors().map(ToString::to_string)).collect(),
         );
-        let repair = self.repair.clone();
+        let repair = repair.clone();
         // Deleting a store must not hold up calls.
         let settle = move || repair.settle(current, repair.record().stage == Stage::Replacing);
         self.recorded = std::thread::Builder::new().spawn(settle).ok().map(|_| now.epoch);
@@ -58,10 +103,15 @@ impl Followed {
 
 impl AcceptorStore for Followed {
     fn serve(&mut self, calls: &[Call]) -> Result<Vec<Reply>, StoreError> {
-        let mut replies = self.store.serve(calls)?;
+        let (rejected, mut served) = (self.rejected(calls), Cow::Borrowed(calls));
+        rejected.iter().rev().for_each(|at| drop(served.to_mut().remove(*at)));
+        let mut replies = self.store.serve(&served)?;
+        rejected.iter().for_each(|at| replies.insert(*at, Reply::NotAMember));
+        self.show_whether_it_counts();
         self.record();
         for reply in &mut replies {
             if let Reply::Status(status) = reply
+                && self.repair.is_some()
                 && is_suspect()
             {
                 status.known.insert(SUSPECT.into(), Default::default());

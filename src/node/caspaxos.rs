@@ -20,7 +20,7 @@ use crate::actors::{
 };
 use crate::caspaxos::{AcceptorAddress, AcceptorId, Configuration, Settings};
 use crate::chaos::Chaos;
-use crate::config::{AcceptorPlace, AcceptorRef, Deployment, ProposerActor};
+use crate::config::{AcceptorPlace, AcceptorRef, Deployment, NodeOptions, ProposerActor};
 use crate::http::{ClientState, Configurations, Metrics, Protocol};
 use crate::identity::Nonce;
 use crate::kv::Consistency;
@@ -36,13 +36,13 @@ use crate::store::{
 pub fn start_own_acceptor(
     deployment: &Deployment,
     acceptor: &AcceptorId,
-    self_repair: bool,
+    options: NodeOptions,
     disk: &mut NodeDisk,
 ) -> Result<(Recipient<ServeAcceptor>, Arbiter), StartError> {
     let identity =
         AcceptorIdentity { cluster: deployment.cluster.clone(), acceptor: acceptor.clone() };
     // A replica would lose its log with the store.
-    let repair = (self_repair && deployment.actors.raft.is_none())
+    let repair = (options.self_repair && deployment.actors.raft.is_none())
         .then(|| Repair::new(format!("acceptor {acceptor}"), &deployment.data_dir));
     let opened = repair
         .iter()
@@ -53,20 +53,24 @@ pub fn start_own_acceptor(
         (Err(error), Some(repair))
             if disk.is_damage(&error) && repair.record().members.len() != 1 =>
         {
-            log::error!("{error}");
+            log::error!("{}", error.cause());
             log::warn!("acceptor {acceptor} waits for a proposer with self-repair to repair it");
             disk.use_stand_in();
+            repair.retry_store();
             Box::new(StandIn(repair, Nonce(rand::random())))
         }
-        (opened, Some(repair)) => {
-            disk.opened().into_iter().for_each(|opened| repair.guard(opened));
-            if deployment.actors.proposer.is_none() {
-                // It cannot ask the other acceptors.
-                actix::spawn(repair_after_scrubs(|| (0, 1), async || true));
+        (opened, repair) => {
+            if let Some((repair, disk)) = repair.as_ref().zip(disk.opened()) {
+                repair.guard(disk);
             }
-            Box::new(Followed::new(opened?, repair))
+            if repair.is_some() && deployment.actors.proposer.is_none() {
+                // It cannot ask the other acceptors.
+                actix::spawn(repair_after_scrubs(async || true));
+            }
+            let heeds_callers = deployment.listen.peer.is_some() && !options.await_restore;
+            let guard = heeds_callers.then(Default::default);
+            Box::new(Followed::new(opened?, repair, guard, disk.problems.clone()))
         }
-        (opened, None) => Box::new(opened?),
     };
     log::info!("{}: acceptor {acceptor} in {disk}", deployment.node);
     let (address, arbiter) = Acceptor::start_over(acceptor, store)
@@ -124,7 +128,7 @@ pub fn start_proposer(
         own,
         founding: founding.addresses,
         chaos: chaos.clone(),
-        problems: Arc::default(),
+        problems: disk.problems.clone(),
     };
     if let (Some((id, _)), Some(disk)) = (&links.own, disk.opened()) {
         links.problems.set_own(id.clone(), disk);
@@ -147,13 +151,9 @@ pub fn start_proposer(
     if self_repair {
         actix::spawn(acceptors.clone().repair());
     }
-    if let Some((id, _)) = links.own.filter(|_| self_repair) {
-        let (ranked, spared, own) = (acceptors.clone(), acceptors.clone(), id.clone());
-        let rank = move || {
-            let now = ranked.configuration();
-            (now.acceptors().filter(|other| **other < own).count(), now.acceptors().count())
-        };
-        actix::spawn(repair_after_scrubs(rank, async move || spared.can_spare(&id).await));
+    if let Some((id, _)) = links.own.filter(|_| self_repair && deployment.actors.raft.is_none()) {
+        let acceptors = acceptors.clone();
+        actix::spawn(repair_after_scrubs(async move || acceptors.take_turn(&id).await));
     }
     let clients = ClientState {
         service,

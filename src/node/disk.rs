@@ -2,9 +2,10 @@
 
 use std::fmt;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use super::error::StartError;
-use crate::actors::end_with_broken_disk;
+use crate::actors::{StoreProblems, end_with_broken_disk};
 use crate::store::{Disk, OpenError, SimulatedDirectory};
 
 /// The disk of a node, opened when it is needed first.
@@ -12,6 +13,8 @@ pub struct NodeDisk {
     directory: PathBuf,
     was_there: bool,
     disk: Option<Disk>,
+    /// What the acceptor on it reports to the proposer of this node.
+    pub(super) problems: Arc<StoreProblems>,
 }
 
 impl NodeDisk {
@@ -19,7 +22,7 @@ impl NodeDisk {
     pub fn new(data_dir: &Path) -> Self {
         let directory = data_dir.join("store");
         let was_there = directory.exists();
-        NodeDisk { directory, was_there, disk: None }
+        NodeDisk { directory, was_there, disk: None, problems: Arc::default() }
     }
 
     /// Opens it, or gives it as it was opened before.

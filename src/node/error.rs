@@ -91,6 +91,26 @@ pub enum StartError {
     OldData(OldData),
 }
 
+impl StartError {
+    /// What is wrong with a damaged store, without the remedy, which depends on the server.
+    #[doc(hidden)]
+    pub fn damage(&self) -> Option<String> {
+        match self {
+            StartError::Store { error: OpenError::Failed { directory, why }, .. }
+            | StartError::ReplicaStore { error: OpenError::Failed { directory, why }, .. } => {
+                Some(format!("{directory}: {why}"))
+            }
+            StartError::ReplicaData { error, .. } => Some(error.to_string()),
+            _ => None,
+        }
+    }
+
+    /// The message for a member that repairs itself, and so needs no remedy.
+    pub(super) fn cause(&self) -> String {
+        self.damage().unwrap_or_else(|| self.to_string())
+    }
+}
+
 /// The ports that Linux gives to outgoing connections unless it is told otherwise.
 const OUTGOING_PORTS: RangeInclusive<u16> = 32768..=60999;
 

@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use crate::config::EtcdOptions;
+use crate::identity::ClusterId;
 use crate::tls::Tls;
 
 /// Replaces the listeners, certificates and users of a deployment.
@@ -21,6 +22,10 @@ pub struct EtcdFront {
     pub peer_tls: Option<Tls>,
     /// How the cluster was founded, for initial members that start later. Null if unknown.
     pub charter: serde_json::Value,
+    /// The cluster that it has bootstrapped, if that began without data.
+    pub empty_cluster: Option<ClusterId>,
+    /// How an operator replaces this member.
+    pub replacement: String,
 }
 
 /// The addresses of a node, and the rules for requests there.

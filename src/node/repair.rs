@@ -7,7 +7,7 @@ use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::{Arc, Mutex, PoisonError};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use std::{env, io};
 
 use super::repair_record::{Record, Stage, store_id};
@@ -17,6 +17,8 @@ use crate::raft::{Doubt, Remedy, Replica};
 use crate::store::{Disk, OpenError, StoppedStore};
 
 const POLL: Duration = Duration::from_millis(250);
+/// The shortest and the longest pause before a store that failed is verified again.
+const RETRY_PAUSES: (Duration, Duration) = (Duration::from_secs(3), Duration::from_secs(300));
 /// `EX_IOERR` of sysexits.
 const DISK_STATUS: i32 = 74;
 
@@ -66,6 +68,37 @@ impl Repair {
         };
         self.change(|it| *it = record);
         checked
+    }
+
+    /// While the member runs on a stand-in, verifies its store again and again, and returns to it
+    /// if it is intact. The reads may have failed only for a while.
+    pub fn retry_store(&self) {
+        // Checksums say nothing about a state that differs from the others'.
+        if self.record().stage == Stage::Diverged {
+            return;
+        }
+        let (repair, store) = (self.clone(), self.data_dir.join("store"));
+        let retry = move || {
+            let began = Instant::now();
+            // A store may pass the verification, and fail again when it is opened.
+            let mut pause = RETRY_PAUSES.0 * (1 << repair.record().recent_failures().min(7));
+            loop {
+                std::thread::sleep(pause);
+                let attempt = Instant::now();
+                let verified = StoppedStore::open(&store).and_then(|stopped| stopped.verify());
+                if matches!(verified, Ok(Some(_))) {
+                    log::warn!("{}: the store can be read again", repair.name);
+                    repair.restart(|record| record.note_failure(record.stage.clone()));
+                }
+                // A large store must not keep its disk busy.
+                pause = (began.elapsed() / 4)
+                    .max(2 * attempt.elapsed())
+                    .clamp(RETRY_PAUSES.0, RETRY_PAUSES.1);
+            }
+        };
+        if let Err(error) = std::thread::Builder::new().name("verify".into()).spawn(retry) {
+            log::warn!("{}: the store will not be tried again: {error}", self.name);
+        }
     }
 
     /// What a replica must know of a store that belongs to no cluster: it may not be the first.

@@ -70,11 +70,14 @@ impl Record {
         self.stage = stage;
     }
 
+    pub fn recent_failures(&self) -> usize {
+        self.failures.iter().filter(|at| is_recent(at)).count()
+    }
+
     pub fn keeps_failing(&self) -> bool {
-        let recent = |times: &[u64]| times.iter().filter(|at| is_recent(at)).count();
-        recent(&self.failures) >= MAX_FAILURES
+        self.recent_failures() >= MAX_FAILURES
             && matches!(self.stage, Stage::Corrupt | Stage::Diverged)
-            || recent(&self.attempts) > MAX_ATTEMPTS
+            || self.attempts.iter().filter(|at| is_recent(at)).count() > MAX_ATTEMPTS
     }
 
     /// Moves the files of the store away, or goes on with that after a crash.

@@ -10,6 +10,7 @@ use serde_json::json;
 use super::directories::snapshot_dir;
 use super::disk::NodeDisk;
 use super::error::StartError;
+use super::front::EtcdFront;
 use super::repair::Repair;
 use crate::actors::health_checks::repair_after_scrubs;
 use crate::actors::{self, Feed, ReplicaKeyspace, Service, V3Feed, start_replica_storage};
@@ -42,17 +43,20 @@ pub async fn start_replica(
     deployment: &Deployment,
     actor: &RaftActor,
     options: NodeOptions,
-    etcd: &Arc<EtcdOptions>,
+    front: Option<&EtcdFront>,
     disk: &mut NodeDisk,
     chaos: &Chaos,
     threads: &mut Vec<JoinHandle<()>>,
 ) -> Result<RunningReplica, StartError> {
-    let id = actor.id;
+    let (id, etcd) = (actor.id, &front.map(|front| front.options.clone()).unwrap_or_default());
     let repair = repair_of(deployment, id, options);
     let record = repair.as_ref().map(Repair::record).unwrap_or_default();
     let mut settings = settings(deployment, actor, etcd);
     let mut extra = Options::default();
     extra.ignores_address = etcd.is_etcd;
+    extra.can_be_called = deployment.listen.peer.is_some();
+    extra.awaits_restore = options.await_restore;
+    extra.empty_cluster = front.and_then(|front| front.empty_cluster);
     extra.self_repair = match (&repair, etcd.is_etcd) {
         (Some(_), _) => SelfRepair::On,
         (None, true) => SelfRepair::Copies,
@@ -66,11 +70,11 @@ pub async fn start_replica(
         .map_err(|error| StartError::ReplicaStore { id, error })
         .and_then(|()| open_store(deployment, id, disk));
     let mut store = match (opened, &repair) {
-        (Err(error), Some(_)) if has_others && disk.is_damage(&error) => {
-            let cause = error.to_string();
-            log::error!("{}", cause.split("; if its data is damaged").next().unwrap_or_default());
+        (Err(error), Some(repair)) if has_others && disk.is_damage(&error) => {
+            log::error!("replica {id}: {}", error.cause());
             extra.doubt = Some(Doubt::Damaged);
             disk.use_stand_in();
+            repair.retry_store();
             open_store(deployment, id, disk)?
         }
         (opened, Some(repair)) => {
@@ -108,13 +112,8 @@ pub async fn start_replica(
     let replica = started.await.map_err(|error| StartError::Replica { id, error })?;
     if let Some(repair) = repair.clone() {
         actix::spawn(repair.follow(id, replica.clone(), cluster.clone()));
-        let (ranked, spared) = (replica.clone(), replica.clone());
-        let rank = move || {
-            let members = ranked.state().members();
-            let ids = || members.membership.nodes().map(|(id, _)| *id);
-            (ids().filter(|other| *other < id).count(), ids().count())
-        };
-        actix::spawn(repair_after_scrubs(rank, async move || spared.can_be_spared().await));
+        let spared = replica.clone();
+        actix::spawn(repair_after_scrubs(async move || spared.can_be_spared().await));
     }
     let view = actors::Replica(replica.clone());
     let (address, raft) = view.clone().start_with_handle();

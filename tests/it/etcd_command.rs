@@ -188,8 +188,9 @@ fn a_member_with_etcds_tls_rules_is_joined_reset_moved_renewed_and_forced_to_go_
     let mut second = site.start(2, &joining);
     assert_eq!(wait_for_end(&mut second).code(), Some(1), "{}", second.log());
     let remove = format!("member remove {}", id_of_second());
+    assert!(second.log().contains("its data is gone"));
     assert!(second.log().contains(&format!(
-        "its data is gone; restore its data directory, or replace it: `etcdctl {remove}`"
+        "restore its newest data, start it with --self-repair, or replace it: `etcdctl {remove}`"
     )));
     site.etcdctl(11379, &remove);
     site.etcdctl(11379, &format!("member add m/2 --learner --peer-urls https://{host}:12380"));

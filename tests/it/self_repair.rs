@@ -3,6 +3,7 @@
 //! `bin/campaign self-repair` runs it in full.
 
 mod mixed;
+mod signals;
 
 use std::fs;
 use std::os::unix::fs::FileExt;
@@ -36,7 +37,7 @@ fn data(cluster: &Cluster, node: usize) -> PathBuf {
 }
 
 /// Changes a byte in the first frame of the oldest segment.
-fn corrupt(data: &Path) {
+pub fn corrupt(data: &Path) {
     let files = fs::read_dir(data.join("store")).unwrap().map(|entry| entry.unwrap().path());
     let oldest = files.filter(|path| path.extension().is_some_and(|it| it == "log")).min().unwrap();
     fs::File::options().write(true).open(oldest).unwrap().write_all_at(b"\xff\xfe", 45).unwrap();

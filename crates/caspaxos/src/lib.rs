@@ -49,6 +49,8 @@
 pub mod acceptor;
 mod annotation;
 mod ballot;
+#[doc(hidden)]
+pub mod bootstrap_guard;
 mod change_function;
 mod configuration;
 mod error;

@@ -124,6 +124,13 @@ impl Repairer {
     }
 }
 
+/// The first step, for an acceptor that still serves. Only one such step can follow a
+/// configuration, so it gives the acceptor the turn to leave.
+pub fn leave(now: &Configuration, id: &AcceptorId) -> ConfigurationStep {
+    let lists = (without(&now.prepare, id), without(&now.accept, id));
+    Patient::new(now, id).step(now, lists, false, false)
+}
+
 impl Patient {
     fn new(now: &Configuration, id: &AcceptorId) -> Patient {
         let position = |quorum: &Quorum| quorum.acceptors.iter().position(|it| it == id);

@@ -174,7 +174,8 @@ async fn note_acceptors(nodes: &[&Deployment], statuses: &mut [Value]) {
             _ => "",
         };
         let shown = &mut statuses[index];
-        if !trouble.is_empty() && shown["ready"] != false {
+        // This is more precise than what the node says about its own acceptor.
+        if !trouble.is_empty() && (shown["ready"] != false || shown["storeCounts"] == false) {
             shown["reason"] = format!("acceptor {id} {trouble}").into();
         }
         shown["ready"] = (trouble.is_empty() && shown["ready"] != false).into();
@@ -194,8 +195,10 @@ async fn status(node: &Deployment) -> Value {
     });
     let Some(url) = client else { return shown };
     let told = async {
-        let admin = Operator::new(&admin?);
-        Some(admin.get("/debug", TIMEOUT).await)
+        match admin {
+            Some(admin) => Some(Operator::new(&admin).get("/debug", TIMEOUT).await),
+            None => endpoint::describe(&Operator::new(&url)).await.ok().map(Ok),
+        }
     };
     complete(shown, &Operator::new(&url), told).await
 }
@@ -234,8 +237,11 @@ async fn complete(
     }
     shown["clusterId"] = version["clusterId"].clone();
     shown["release"] = version["gryadka"].clone();
-    shown["ready"] = health.is_ok().into();
+    shown["ready"] = health.as_ref().is_ok_and(|health| health["store"].is_null()).into();
     match health {
+        Ok(health) if health["store"].is_string() => {
+            (shown["reason"], shown["storeCounts"]) = (health["store"].clone(), false.into());
+        }
         Ok(health) => shown["chaos"] = health["chaos"].clone(),
         Err(error) => shown["reason"] = error.to_string().into(),
     }

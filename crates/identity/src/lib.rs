@@ -8,6 +8,8 @@ pub mod generation;
 mod raise;
 mod restore_mark;
 mod restore_step;
+#[doc(hidden)]
+pub mod signs;
 
 pub use cluster::{BadClusterId, ClusterId, Founding, Nonce, OwnCluster};
 pub use feature_level::{FeatureLevel, LevelTooLow};

@@ -13,7 +13,8 @@
 //! | `levels` | what needs which feature level |
 //! | `clock` | how fast TTLs count down |
 //! | `admission` | when a new member gets its vote |
-//! | `doubt`, `fence` | when a store that may have lost data can be used again |
+//! | `doubt`, `cause`, `condition`, `turns` | when a store that may have lost data can be used again |
+//! | `history`, `observations` | whether members share one history |
 //! | `command` | the interface to state machines: commands, outputs, events |
 //! | [`types`](Types) | what an entry, a member and an answer are |
 //! | `generations` | which copy of a member's data is an older one |
@@ -142,8 +143,9 @@ pub use membership::admission::{Admission, MAX_LEARNERS, MemberRequest};
 pub use membership::generations::{KnownGenerations, ReplicaGenerations};
 #[doc(hidden)]
 pub use membership::{
+    cause::Cause,
+    condition::Remedy,
     doubt::{Comparison, Doubt, RepairCall, RepairReply, Report, Roster, SelfRepair},
-    fence::Remedy,
 };
 pub use message::{
     Announcement, Call, ChangeError, Changed, Identity, Lane, MemberChange, Message, Reply,

@@ -90,6 +90,14 @@ pub enum ShortcutBug {
     DiscardsLastCopy,
     /// A member that has cut a torn tail takes part at once.
     TrustsTornTail,
+    /// An empty member bootstraps although a cluster calls it.
+    IgnoresCallers,
+    /// A member compares only indices with its leader, and no histories with its peers.
+    IgnoresForks,
+    /// A member does not check who responds at its registered URL.
+    TrustsDirectory,
+    /// A leader admits a member without verifying the store that it will copy.
+    CopiesUnverifiedStore,
 }
 
 thread_local! {

@@ -8,13 +8,15 @@ use std::time::Duration;
 use openraft::Raft;
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::metrics::RaftMetrics;
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::{Notify, mpsc, oneshot};
 use tokio::time::{Instant, sleep};
 
 use super::machine::state::State;
 use super::machine::state_machine::StateMachine;
-use super::membership::fence::Fence;
+use super::membership::condition::Repair;
 use super::membership::generations::ReplicaGenerations;
+use super::membership::observations::{Callers, Digests, Leaving, Vetting};
+use super::membership::turns::{Scrubs, Turn};
 use super::serving::writes::WaitingWrite;
 use super::settings::{Options, Settings};
 use super::storage::compaction::Retention;
@@ -57,7 +59,14 @@ pub struct Inner {
     pub(super) settings: Settings,
     pub(super) options: Options,
     pub(super) blocking: Blocking,
-    pub(super) fence: Mutex<Fence>,
+    pub(super) repair: Mutex<Repair>,
+    pub(super) callers: Mutex<Callers>,
+    pub(super) vetting: Mutex<Vetting>,
+    pub(super) leaving: Mutex<Leaving>,
+    pub(super) turn: Mutex<Turn>,
+    pub(super) scrubs: Mutex<Scrubs>,
+    pub(super) scrub_due: Notify,
+    pub(super) digests: Mutex<Digests>,
     pub(super) started: Instant,
     pub(super) raft: Raft<Types, StateMachine>,
     pub(super) state: State,

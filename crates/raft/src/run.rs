@@ -22,7 +22,7 @@ use super::storage::job::Jobs;
 use super::storage::log::SharedLog;
 use super::storage::log_store::LogStore;
 use super::storage::snapshot::Snapshots;
-use super::storage::store::first_fence;
+use super::storage::store::first_condition;
 use super::support::lock::lock;
 use super::support::runtime::Runtime;
 use super::support::throttle::Throttle;
@@ -107,9 +107,9 @@ impl Replica {
         Box::pin(async move {
             let config = config(&settings, options).map_err(StartError::Settings)?;
             let first_last = lock(&log).last.map(super::types::position_of);
-            let has_cluster = lock(&log).belonging.is_some();
-            let fence = first_fence(state.disk(), options, has_cluster, first_last);
-            let fence = fence.map_err(|error| StartError::Raft(error.to_string()))?;
+            let stored = lock(&log).belonging.as_ref().map(|belonging| belonging.cluster);
+            let repair = first_condition(state.disk(), options, stored, first_last);
+            let repair = repair.map_err(|error| StartError::Raft(error.to_string()))?;
             let peers = OwnPeers::new(peers, cluster);
             let quorum = Arc::new(QuorumCheck::new(settings.id, settings.election.1));
             let retention =
@@ -141,7 +141,14 @@ impl Replica {
                 settings,
                 options,
                 blocking: snapshots.blocking,
-                fence: fence.into(),
+                repair: repair.into(),
+                callers: Default::default(),
+                vetting: Default::default(),
+                leaving: Default::default(),
+                turn: Default::default(),
+                scrubs: Default::default(),
+                scrub_due: Default::default(),
+                digests: Default::default(),
                 started: Instant::now(),
                 raft,
                 incoming: Incoming::new(state.disk().clone(), snapshots.blocking),
@@ -169,6 +176,7 @@ impl Replica {
                 told_of_snapshot: Throttle::default(),
                 told_of_full: Throttle::default(),
             }));
+            replica.enforce_condition();
             if !options.ignores_address {
                 replica.check_address().await?;
             }
@@ -212,6 +220,8 @@ impl Replica {
             return;
         }
         tokio::task::spawn_local(self.clone().go_on_announcing(noted));
+        let cluster = self.peers.cluster().get().expect("it takes part");
+        tokio::task::spawn_local(self.clone().keep_vetting(cluster));
         let me = self.settings.id;
         let mut leader_shown = None;
         let mut publishing = Instant::now();

@@ -8,7 +8,7 @@ use openraft::{Config, SnapshotPolicy};
 use super::membership::doubt::{Doubt, SelfRepair};
 use super::planted::Bug;
 use super::types::Profile;
-use identity::ReplicaId;
+use identity::{ClusterId, ReplicaId};
 
 /// How a replica is set up.
 #[derive(Clone, Debug)]
@@ -52,6 +52,12 @@ pub struct Options {
     pub self_repair: SelfRepair,
     /// What the process knows of the store.
     pub doubt: Option<Doubt>,
+    /// Whether it has a peer listener, where an existing cluster could call it.
+    pub can_be_called: bool,
+    /// Whether it bootstraps in order to replace an existing cluster with a backup.
+    pub awaits_restore: bool,
+    /// The cluster that its process has bootstrapped without data before the replica started.
+    pub empty_cluster: Option<ClusterId>,
     /// Has openraft assert that no follower's log shrinks, for simulations in which none can.
     #[doc(hidden)]
     pub asserts_log_growth: bool,

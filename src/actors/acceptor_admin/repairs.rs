@@ -1,7 +1,7 @@
 //! Carries out the [repair](crate::caspaxos::repair) of acceptors.
 //!
 //! Each proposer with self-repair watches. The one that made the latest step goes on, and the others
-//! take over if the configuration rests for longer than a rescan should take.
+//! take over if the repair shows no progress for a while.
 
 use std::time::{Duration, Instant};
 
@@ -10,23 +10,27 @@ use serde_json::{Value, json};
 use tokio::time::{sleep, timeout};
 
 use super::AcceptorAdmin;
-use crate::caspaxos::repair::{Next, Repairer, SUSPECT, Statuses};
+use crate::caspaxos::repair::{Next, Repairer, SUSPECT, Statuses, leave};
 use crate::caspaxos::{AcceptorId, Configuration, ConfigurationStep, Epoch};
 use crate::rpc::RepeatedWarning;
 
 const POLL: Duration = Duration::from_millis(500);
-/// A damaged acceptor decides within its time slot, so it does not wait longer for a hung one.
+/// How long a damaged acceptor waits for the status of another.
 const SPARING_TIMEOUT: Duration = Duration::from_millis(300);
 /// How long another proposer may take for a step, and for each key of a rescan.
 const PATIENCE: Duration = Duration::from_secs(2);
 const PATIENCE_PER_KEY: Duration = Duration::from_millis(1);
+/// The most for a rescan that fills the acceptor, and so shows its progress.
+const MAX_FILLING_PATIENCE: Duration = Duration::from_secs(3);
+/// The most for any other rescan.
+const MAX_PATIENCE: Duration = Duration::from_secs(30);
 
 impl AcceptorAdmin {
     /// Repairs acceptors for as long as the node runs.
     pub(crate) async fn repair(self) {
         let (mut repairer, mut warning) = (Repairer::default(), RepeatedWarning::default());
         let (mut own, mut seen) = (Epoch(0), (Epoch(0), Instant::now()));
-        let mut has_progressed = false;
+        let (mut has_progressed, mut fewest_missing) = (false, u64::MAX);
         loop {
             if !std::mem::take(&mut has_progressed) {
                 sleep(POLL.mul_f64(0.5 + rand::random::<f64>())).await;
@@ -34,18 +38,23 @@ impl AcceptorAdmin {
             let Some(cluster) = self.view.cluster().get() else { continue };
             let now = self.configuration();
             let statuses = self.survey(&now).await;
-            if now.epoch != seen.0 {
-                seen = (now.epoch, Instant::now());
-            }
             let keys = statuses.values().map(|it| it.registers).max().unwrap_or(0);
             let fetched = now.patient().and_then(|it| Some(statuses.get(&it.id)?.registers));
+            let missing = keys - fetched.unwrap_or(0);
+            if now.epoch != seen.0 || missing < fewest_missing {
+                (seen, fewest_missing) = ((now.epoch, Instant::now()), missing);
+            }
             let next = repairer.next(cluster, &now, statuses);
             self.view.store_problems.set_repair(describe(&now, &next, fetched, keys));
             let rescanned =
                 if matches!(&next, Next::Step(it) if it.is_rescanned) { keys } else { 0 };
+            let is_filling =
+                now.patient().is_some_and(|patient| now.accept.acceptors.contains(&patient.id));
+            let limit = if is_filling { MAX_FILLING_PATIENCE } else { MAX_PATIENCE };
             let is_its_turn = now.patient().is_none()
                 || own == now.epoch
-                || seen.1.elapsed() > PATIENCE + PATIENCE_PER_KEY.mul_f64(rescanned as f64);
+                || seen.1.elapsed()
+                    > limit.min(PATIENCE + PATIENCE_PER_KEY.mul_f64(rescanned as f64));
             let done = match next {
                 Next::Wait(why) => Err(why),
                 Next::Step(step) if is_its_turn => {
@@ -64,9 +73,31 @@ impl AcceptorAdmin {
         }
     }
 
+    /// Whether a damaged acceptor may leave for its repair. If the others can do without it, this
+    /// takes it out of the configuration.
+    pub(crate) async fn take_turn(&self, id: &AcceptorId) -> bool {
+        let now = self.configuration();
+        now.acceptors().all(|member| member != id)
+            || now.patient().is_some_and(|patient| patient.id == *id)
+            || (self.can_spare(&now, id).await
+                && self.make_repair_step(&now, leave(&now, id), 0).await.is_ok())
+    }
+
+    /// Why the acceptor of this node does not count towards quorums, although it should.
+    pub(crate) fn own_problem(&self) -> Option<String> {
+        let ((id, counts_in), now) = (self.view.store_problems.own()?, self.configuration());
+        if now.patient().is_some_and(|patient| patient.id == *id) {
+            return Some(format!("acceptor {id} is being repaired"));
+        }
+        let is_missed =
+            counts_in != self.view.cluster().get() && now.acceptors().any(|member| member == id);
+        is_missed
+            .then(|| format!("acceptor {id} has lost its data, or is not confirmed to be current"))
+    }
+
     /// Whether the others are an intact quorum without an acceptor, and none is being repaired.
-    pub(crate) async fn can_spare(&self, id: &AcceptorId) -> bool {
-        let (now, ours) = (self.configuration(), self.view.cluster().get());
+    async fn can_spare(&self, now: &Configuration, id: &AcceptorId) -> bool {
+        let ours = self.view.cluster().get();
         let asked = now.acceptors().filter(|other| *other != id).map(async |other| {
             let status = timeout(SPARING_TIMEOUT, self.status(other.clone(), None)).await;
             Some((other.clone(), status.ok()??))

@@ -7,7 +7,7 @@
 //! | `plan`, `addresses`, `certificates`, `bootstrap`, `logging` | its translation |
 //! | `layout`, `identity`, `survey` | the data directory, the member's ID, and whose data is there |
 //! | `conversion` | a store from etcd's files |
-//! | `founding`, `meeting` | how a majority agrees on a new cluster |
+//! | `founding`, `meeting`, `lookout` | how a majority agrees on a new cluster, unless one exists |
 //! | `start` | all that precedes the replica |
 //! | `action`, `check`, `snapshots` | `--check`, `snapshot save` and `snapshot restore` |
 //! | `help` | `--help` and `--version` |
@@ -24,6 +24,7 @@ mod help;
 mod identity;
 mod layout;
 mod logging;
+mod lookout;
 mod meeting;
 mod plan;
 mod settings;
@@ -152,9 +153,14 @@ fn serve(plan: &Plan) -> Result<(), Box<dyn Error>> {
     };
     let has_data = matches!(found, Found::Etcd)
         || !matches!(found, Found::Nothing) && layout.own().join(identity::STORE).exists();
-    let identity = start::prepare(plan, found, &front)?;
-    front.charter = start::charter(layout);
-    let id = identity.id;
+    let mut identity = start::prepare(plan, found, &front)?;
+    let (id, charter) = (identity.id, start::charter(layout));
+    front.charter = serde_json::to_value(&charter)?;
+    let began_empty = charter.filter(|charter| charter.origin.data.is_none());
+    front.empty_cluster = began_empty.map(|charter| charter.cluster);
+    front.replacement = meeting::replacement(id);
+    // The directory may be another member's, so the replica needs the URL from the flags.
+    identity.members.insert(id, member.peer_url.clone());
     let mut deployment = member.deployment(identity);
     match (plan.forces_new_cluster, has_data) {
         (true, true) => force_new_cluster(&mut deployment, &member.peer_url)?,
@@ -169,15 +175,18 @@ fn serve(plan: &Plan) -> Result<(), Box<dyn Error>> {
     ended.map_err(|error| with_etcds_remedy(error, id))
 }
 
-/// A replica explains how to replace it with raftkvd's routes, which this server lacks.
 fn with_etcds_remedy(error: StartError, id: ReplicaId) -> Box<dyn Error> {
-    match &error {
-        StartError::Stranger(why) if why.contains("an id that was never used") => {
-            let cause = why.split("; re").next().and_then(|it| it.split(": to add it").next());
-            let remedy = format!("restore its data directory, or {}", meeting::replacement(id));
-            format!("member {id:x} cannot take part: {}; {remedy}", cause.unwrap_or(why)).into()
+    match (error.damage(), error) {
+        (Some(damage), _) => {
+            let replacement = meeting::replacement(id);
+            format!(
+                "member {id:x}: {damage}; if its data is damaged, start it with --self-repair, or \
+                 {replacement}; without other members, restore a snapshot"
+            )
+            .into()
         }
-        _ => error.into(),
+        (_, StartError::Stranger(why)) => format!("member {id:x} cannot take part: {why}").into(),
+        (_, error) => error.into(),
     }
 }
 

@@ -7,13 +7,17 @@ use std::time::Duration;
 
 use actix_web::http::StatusCode;
 use gryadka::config::HttpUrl;
-use gryadka::node::{self, EtcdFront};
-use gryadka::rpc::{FOUNDING_PATH, Inquirer, MEMBERS_PATH, RepeatedWarning};
-use tokio::sync::watch;
+use gryadka::identity::signs::Observation;
+use gryadka::node::{self, ClusterCall, EtcdFront};
+use gryadka::rpc::{FOUNDING_PATH, Inquirer, MEMBERS_PATH, RepeatedWarning, discover};
+use tokio::net::TcpStream;
+use tokio::sync::{mpsc, watch};
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::founding::{Candidate, Charter, Heard, Standing, Step, candidates};
+use crate::identity::Identity;
+use crate::lookout::{Lookout, MAX_URLS, Peer};
 
 const STEP_PAUSE: Duration = Duration::from_millis(20);
 const ASK_PAUSE: Duration = Duration::from_millis(50);
@@ -22,8 +26,9 @@ const SILENCE_PAUSE: Duration = Duration::from_millis(200);
 const MIN_PATIENCE: Duration = Duration::from_secs(1);
 /// How long it waits for one that is converting, which otherwise needs a snapshot later.
 const CONVERSION_PATIENCE: Duration = Duration::from_secs(60);
-/// Bounds the URLs that other members can make this one ask.
-const MAX_URLS: usize = 300;
+/// How long an emptied member tries to find itself in a running cluster before it may exit.
+const LOOKUP_PATIENCE: Duration = Duration::from_secs(10);
+const QUEUED_CALLS: usize = 64;
 
 /// A member that looks for its cluster.
 pub struct Meeting<'a> {
@@ -33,31 +38,37 @@ pub struct Meeting<'a> {
     pub initial_urls: Vec<HttpUrl>,
     /// Whether an emptied member returns to its cluster by itself.
     pub self_repair: bool,
-    /// Makes a candidate durable.
-    pub save: &'a dyn Fn(&Candidate) -> Result<(), String>,
+    /// Whether the operator wants a new cluster in place of an existing one.
+    pub replaces_cluster: bool,
+    /// Where earlier starts have seen members of a cluster.
+    pub member_urls: Vec<HttpUrl>,
+    /// Makes a candidate durable, with such URLs.
+    pub save: &'a Save<'a>,
 }
 
-#[derive(Default)]
-struct Responses {
-    heard: Heard,
-    /// The URLs that have been asked at least once.
-    tried: BTreeSet<HttpUrl>,
+type Save<'a> = dyn Fn(&Candidate, &[HttpUrl]) -> Result<(), String> + 'a;
+
+/// How a member has found its cluster.
+pub enum Outcome {
+    Bootstrap(Box<Charter>),
+    /// It has lost its data, and is to be repaired.
+    Rejoin(Identity),
 }
 
 impl Meeting<'_> {
-    /// Waits until a charter has been chosen. Meanwhile `prepare` runs on a thread of its own.
-    /// There is none for a member that is to be repaired.
+    /// Waits until the member has a cluster. Meanwhile `prepare` runs on a thread of its own.
     pub fn run(
         &self,
         prepare: impl FnOnce() -> Result<Candidate, String> + Send + 'static,
-    ) -> Result<(Candidate, Option<Charter>), String> {
+    ) -> Result<(Candidate, Outcome), String> {
         actix::System::new().block_on(async {
             let (shown, standing) = watch::channel(json(&Standing::Converting));
-            let _listeners =
-                node::listen_while_founding(self.front, standing).map_err(|it| it.to_string())?;
+            let (caller, calls) = mpsc::channel(QUEUED_CALLS);
+            let _listeners = node::listen_while_founding(self.front, standing, caller)
+                .map_err(|it| it.to_string())?;
             let mut me = spawn_blocking(prepare).await.map_err(|error| error.to_string())??;
-            let charter = self.agree(&mut me, &shown).await?;
-            Ok((me, charter))
+            let outcome = self.agree(&mut me, &shown, calls).await?;
+            Ok((me, outcome))
         })
     }
 
@@ -65,45 +76,53 @@ impl Meeting<'_> {
         &self,
         me: &mut Candidate,
         shown: &watch::Sender<String>,
-    ) -> Result<Option<Charter>, String> {
-        let (responses, inquirer) =
-            (Rc::<RefCell<Responses>>::default(), Rc::<Inquirer>::default());
-        let patience = self.election_timeout.max(MIN_PATIENCE);
+        mut calls: mpsc::Receiver<ClusterCall>,
+    ) -> Result<Outcome, String> {
+        let (lookout, inquirer) = (Rc::<RefCell<Lookout>>::default(), Rc::<Inquirer>::default());
+        let mut saved = self.member_urls.clone();
+        for url in &saved {
+            lookout.borrow_mut().signs.observe(Peer::At(url.clone()), Observation::Member);
+        }
         let (mut asked, mut warning) = (BTreeSet::new(), RepeatedWarning::default());
         let (began, mut has_notified) = (Instant::now(), false);
         // When the candidate or the number of other candidates changed last.
         let (mut since, mut count) = (began, 0);
         shown.send_replace(json(&Standing::Candidate(me.clone().into())));
         loop {
-            let step = {
-                let Responses { heard, tried } = &*responses.borrow();
-                for url in self.urls(me, heard) {
+            let (step, members) = {
+                let seen = &mut *lookout.borrow_mut();
+                while let Ok(call) = calls.try_recv() {
+                    seen.note_call(me, call);
+                }
+                let members = if self.heeds_signs(me) { seen.member_urls() } else { Vec::new() };
+                for url in self.urls(me, &seen.heard).into_iter().chain(members.clone()) {
                     if asked.len() < MAX_URLS && asked.insert(url.clone()) {
                         actix::spawn(keep_asking(
                             url,
                             inquirer.clone(),
-                            responses.clone(),
-                            patience,
+                            lookout.clone(),
+                            self.patience(),
                         ));
                     }
                 }
-                let now = candidates(heard).count();
+                let now = candidates(&seen.heard).count();
                 if std::mem::replace(&mut count, now) < now {
                     since = Instant::now();
                 }
-                let is_converting = heard.values().any(|it| *it == Standing::Converting);
-                if self.self_repair && me.has_lost_its_data(heard) {
-                    return Ok(None);
-                }
-                // The silent member may be the last one that has the cluster's data.
-                let needs_all = self.self_repair && me.origin.data.is_none();
-                let has_waited = !needs_all
-                    && since.elapsed() >= patience
-                    && (!is_converting || began.elapsed() >= CONVERSION_PATIENCE);
-                (*tried == asked).then(|| me.next(heard, has_waited))
+                let step = || self.next(me, seen, began.elapsed(), since.elapsed());
+                ((seen.tried == asked).then(step), members)
             };
+            if members != saved {
+                (self.save)(me, &members)?;
+                saved = members;
+            }
+            if matches!(step, Some(Step::Wait(_) | Step::Exit(_)))
+                && let Some(identity) = self.find_itself(me, &lookout).await
+            {
+                return Ok(Outcome::Rejoin(identity));
+            }
             match step {
-                Some(Step::Enter(charter)) => return Ok(Some(charter)),
+                Some(Step::Enter(charter)) => return Ok(Outcome::Bootstrap(charter.into())),
                 Some(Step::Promise(ballot)) => me.promise = ballot,
                 Some(Step::Accept(ballot, charter)) => {
                     (me.promise, me.accepted) = (ballot, Some((ballot, charter)));
@@ -113,7 +132,7 @@ impl Meeting<'_> {
                     sleep(MIN_PATIENCE).await;
                     return Err(refusal(me, &why));
                 }
-                Some(Step::Wait(why)) if began.elapsed() >= patience => {
+                Some(Step::Wait(why)) if began.elapsed() >= self.patience() => {
                     warning.say(&format_args!("no cluster yet: {why}"));
                     // Operators start one member after another, and `systemctl start` waits.
                     if !std::mem::replace(&mut has_notified, true) {
@@ -127,10 +146,86 @@ impl Meeting<'_> {
                     continue;
                 }
             }
-            (self.save)(me)?;
+            (self.save)(me, &saved)?;
             shown.send_replace(json(&Standing::Candidate(me.clone().into())));
             since = Instant::now();
         }
+    }
+
+    fn patience(&self) -> Duration {
+        self.election_timeout.max(MIN_PATIENCE)
+    }
+
+    fn heeds_signs(&self, me: &Candidate) -> bool {
+        me.origin.data.is_none() && !self.replaces_cluster
+    }
+
+    /// The step of the protocol, unless there is a sign of an existing cluster.
+    fn next(
+        &self,
+        me: &Candidate,
+        seen: &Lookout,
+        listened: Duration,
+        unchanged: Duration,
+    ) -> Step {
+        let is_converting = seen.heard.values().any(|peer| *peer == Standing::Converting);
+        // It needs all voters, because the silent one may be the last that has the cluster's data.
+        let may_be_repaired = self.self_repair && me.origin.data.is_none();
+        let has_waited = !may_be_repaired
+            && unchanged >= self.patience()
+            && (!is_converting || listened >= CONVERSION_PATIENCE);
+        let obstacle = seen.signs.obstacle(me.origin.members.len() == 1, listened);
+        let step =
+            match (me.next(&seen.heard, has_waited), obstacle.filter(|_| self.heeds_signs(me))) {
+                (Step::Promise(_) | Step::Accept(..), Some(_))
+                    if !self.self_repair && me.has_lost_its_data(&seen.heard) =>
+                {
+                    Step::Exit("it was a member of a running cluster, but its data is gone".into())
+                }
+                (Step::Promise(_) | Step::Accept(..), Some(obstacle)) => {
+                    Step::Wait(obstacle.to_string())
+                }
+                (step, _) => step,
+            };
+        match step {
+            Step::Exit(why)
+                if may_be_repaired
+                    && (listened < LOOKUP_PATIENCE || me.has_lost_its_data(&seen.heard)) =>
+            {
+                Step::Wait(why)
+            }
+            step => step,
+        }
+    }
+
+    /// Who an emptied member is in the running cluster. The ID from its flags is wrong after a
+    /// change of its URL, or a restore with another token.
+    async fn find_itself(&self, me: &Candidate, lookout: &RefCell<Lookout>) -> Option<Identity> {
+        let peers = lookout.borrow().member_urls();
+        if !self.self_repair || me.origin.data.is_some() || peers.is_empty() {
+            return None;
+        }
+        let found = discover(me.origin.members.get(&me.id)?, &peers, Duration::ZERO).await;
+        let (id, members) = match found {
+            Ok(found) => found,
+            // The cluster has no leader, or spells the URL differently.
+            Err(_)
+                if me.origin.members.len() > 1 && me.has_lost_its_data(&lookout.borrow().heard) =>
+            {
+                let first = |(id, urls): (&u64, &Vec<HttpUrl>)| Some((*id, urls.first()?.clone()));
+                (me.id, me.origin.members.iter().filter_map(first).collect())
+            }
+            Err(_) => {
+                sleep(SILENCE_PAUSE).await;
+                return None;
+            }
+        };
+        // A founder that is late has lost nothing, and enters with its nonce.
+        lookout.borrow().knows_other_store(id, me.nonce).then_some(Identity {
+            id,
+            members,
+            join: true,
+        })
     }
 
     /// A member that lagged in etcd learns of newer members from the others. One with several URLs
@@ -149,20 +244,28 @@ impl Meeting<'_> {
 async fn keep_asking(
     url: HttpUrl,
     inquirer: Rc<Inquirer>,
-    responses: Rc<RefCell<Responses>>,
+    lookout: Rc<RefCell<Lookout>>,
     patience: Duration,
 ) {
+    let observe = |seen| lookout.borrow_mut().signs.observe(Peer::At(url.clone()), seen);
     loop {
-        let standing = ask(&inquirer, &url, 2 * patience).await;
-        let pause = if standing.is_some() { ASK_PAUSE } else { SILENCE_PAUSE };
-        {
-            let Responses { heard, tried } = &mut *responses.borrow_mut();
-            tried.insert(url.clone());
-            match standing {
-                Some(standing) => heard.insert(url.clone(), standing),
-                None => heard.remove(&url),
-            };
+        // A timeout does not tell a process that hangs from a host that is down.
+        let probe = async {
+            sleep(SILENCE_PAUSE).await;
+            let accepts = TcpStream::connect((url.host(), url.port())).await.is_ok();
+            observe(if accepts { Observation::Unresponsive } else { Observation::Absent });
+            std::future::pending().await
+        };
+        let began = Instant::now();
+        let standing = tokio::select! {
+            standing = ask(&inquirer, &url, 2 * patience) => standing,
+            never = probe => never,
+        };
+        if standing.is_none() && began.elapsed() < patience {
+            observe(Observation::Absent);
         }
+        let pause = if standing.is_some() { ASK_PAUSE } else { SILENCE_PAUSE };
+        lookout.borrow_mut().note_response(&url, standing);
         sleep(pause).await;
     }
 }
@@ -185,7 +288,7 @@ fn json(standing: &Standing) -> String {
 
 fn refusal(Candidate { id, origin, .. }: &Candidate, why: &str) -> String {
     let first = match origin.data {
-        None => "restore its data directory",
+        None => "restore its data directory, start it with --self-repair",
         Some(_) => "stop all members and restore one snapshot on each",
     };
     format!("member {id:x} cannot take part: {why}; {first}, or {}", replacement(*id))

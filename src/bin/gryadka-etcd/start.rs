@@ -9,6 +9,7 @@ use std::path::Path;
 use std::time::Instant;
 
 use disk::replace_json;
+use gryadka::config::HttpUrl;
 use gryadka::identity::Nonce;
 use gryadka::node::EtcdFront;
 use gryadka::raft::{Admission, Member, Seeding};
@@ -18,7 +19,7 @@ use crate::conversion::{Source, open_store};
 use crate::founding::{Candidate, Charter, Origin};
 use crate::identity::{self, Identity, STORE};
 use crate::layout::{Layout, create_private, failed, remove, rename};
-use crate::meeting::Meeting;
+use crate::meeting::{Meeting, Outcome};
 use crate::plan::Plan;
 use crate::survey::{self, CONVERTED, Found, RECORD, Record};
 
@@ -41,7 +42,7 @@ pub fn prepare(plan: &Plan, found: Found, front: &EtcdFront) -> Result<Identity,
             identity
         }
         Found::Candidate(record) => match *record {
-            Record { candidate, charter: Some(charter) } => enter(layout, candidate, charter)?,
+            Record { candidate, charter: Some(charter), .. } => enter(layout, candidate, charter)?,
             Record { candidate, .. } => found_cluster(plan, front, move || Ok(candidate))?,
         },
         Found::Etcd => {
@@ -85,10 +86,10 @@ pub fn check_empty(plan: &Plan) -> Result<(), String> {
     }
 }
 
-/// The charter for initial members that start later; null on a member that was added.
-pub fn charter(layout: &Layout) -> serde_json::Value {
+/// The charter for initial members that start later; none on a member that was added.
+pub fn charter(layout: &Layout) -> Option<Charter> {
     let record = survey::read::<Record>(&layout.own().join(FOUNDED)).ok().flatten();
-    serde_json::to_value(record.and_then(|it| it.charter)).expect("numbers and text")
+    record?.charter
 }
 
 /// Deletes data that nobody relies on. A partly deleted store must not look like a complete one.
@@ -105,7 +106,7 @@ fn convert(layout: &Layout, bcrypt_cost: u32) -> Result<Candidate, String> {
     discard(layout)?;
     let converted = source.convert(&staged.join(STORE), bcrypt_cost).and_then(|origin| {
         let candidate = Candidate::new(source.history.id, Nonce(rand::random()), origin);
-        write_record(&staged, &candidate, None)?;
+        write_record(&staged, &candidate, None, &[])?;
         rename(&staged, &own).map(|()| candidate)
     });
     match &converted {
@@ -128,43 +129,53 @@ fn found_cluster(
         let charter = candidate.alone();
         return enter(layout, candidate, charter);
     }
+    let record = survey::read::<Record>(&layout.own().join(RECORD)).ok().flatten();
     let meeting = Meeting {
         front,
         election_timeout: plan.member.election_timeout(),
         initial_urls: plan.bootstrap.as_ref().map(Bootstrap::urls).unwrap_or_default(),
         self_repair: plan.node.self_repair,
-        save: &|candidate| bind(layout, candidate, None),
+        replaces_cluster: plan.forces_new_cluster || plan.node.await_restore,
+        member_urls: record.map(|record| record.member_urls).unwrap_or_default(),
+        save: &|candidate, member_urls| bind(layout, candidate, None, member_urls),
     };
     match meeting.run(prepare)? {
-        (candidate, Some(charter)) => enter(layout, candidate, charter),
-        (Candidate { id, origin, .. }, None) => {
-            let first = |(id, urls): (u64, Vec<_>)| Some((id, urls.into_iter().next()?));
-            let members = origin.members.into_iter().filter_map(first).collect();
-            let identity = Identity { id, members, join: true };
-            identity.write(&layout.own()).map(|()| identity)
-        }
+        (candidate, Outcome::Bootstrap(charter)) => enter(layout, candidate, *charter),
+        (_, Outcome::Rejoin(identity)) => identity.write(&layout.own()).map(|()| identity),
     }
 }
 
 /// Records what others may rely on. etcd must not accept another write after that.
-fn bind(layout: &Layout, candidate: &Candidate, charter: Option<&Charter>) -> Result<(), String> {
+fn bind(
+    layout: &Layout,
+    candidate: &Candidate,
+    charter: Option<&Charter>,
+    member_urls: &[HttpUrl],
+) -> Result<(), String> {
     create_private(&layout.own())?;
-    layout.guard()?;
-    write_record(&layout.own(), candidate, charter)
+    if charter.is_some() || candidate.promise != (0, 0) {
+        layout.guard()?;
+    }
+    write_record(&layout.own(), candidate, charter, member_urls)
 }
 
 fn write_record(
     own: &Path,
     candidate: &Candidate,
     charter: Option<&Charter>,
+    member_urls: &[HttpUrl],
 ) -> Result<(), String> {
-    let record = Record { candidate: candidate.clone(), charter: charter.cloned() };
+    let record = Record {
+        candidate: candidate.clone(),
+        charter: charter.cloned(),
+        member_urls: member_urls.into(),
+    };
     replace_json(&own.join(RECORD), &record).map_err(failed(own))
 }
 
 /// Prepares the store for a chosen charter.
 fn enter(layout: &Layout, candidate: Candidate, charter: Charter) -> Result<Identity, String> {
-    bind(layout, &candidate, Some(&charter))?;
+    bind(layout, &candidate, Some(&charter), &[])?;
     let (Candidate { id, nonce, origin: own, .. }, store) = (candidate, layout.own().join(STORE));
     let Charter { cluster, origin, urls, founders } = charter;
     let is_founder = founders.contains_key(&id);
@@ -183,14 +194,12 @@ fn enter(layout: &Layout, candidate: Candidate, charter: Charter) -> Result<Iden
     if is_founder {
         let disk = open_store(&store, id)?;
         if keeps_state {
-            let member =
-                |(id, url): (&u64, &gryadka::config::HttpUrl)| match origin.voters.contains(id) {
-                    true => (
-                        *id,
-                        Member { peer_url: url.to_string(), nonce: founders.get(id).copied() },
-                    ),
-                    false => (*id, Member::new(url.to_string(), Admission::Learner)),
-                };
+            let member = |(id, url): (&u64, &HttpUrl)| match origin.voters.contains(id) {
+                true => {
+                    (*id, Member { peer_url: url.to_string(), nonce: founders.get(id).copied() })
+                }
+                false => (*id, Member::new(url.to_string(), Admission::Learner)),
+            };
             let members = BTreeMap::from_iter(urls.iter().map(member));
             Seeding::new(disk.clone())
                 .and_then(|it| it.finish(members, origin.voters, origin.removed))

@@ -2,7 +2,7 @@
 
 use std::fs;
 use std::path::Path;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use disk::Disk;
 use gryadka::config::HttpUrl;
@@ -20,7 +20,7 @@ use crate::layout::{Layout, failed};
 pub const RECORD: &str = "founding.json";
 /// What release 0.3.0 wrote instead, when it left etcd's files in place.
 pub const CONVERTED: &str = "converted.json";
-/// Files that are copied without their times differ by less.
+/// Small files that are copied without their times differ by less.
 const COPY_TIME: Duration = Duration::from_millis(500);
 
 /// An initial member's part in founding its cluster.
@@ -29,6 +29,9 @@ pub struct Record {
     pub candidate: Candidate,
     /// Once it is known to be chosen.
     pub charter: Option<Charter>,
+    /// Where an empty member has seen members of an existing cluster.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub member_urls: Vec<HttpUrl>,
 }
 
 #[derive(Deserialize)]
@@ -141,9 +144,9 @@ fn is_left_over(layout: &Layout, file_digest: u64, is_dry: bool) -> Result<bool,
         }
     };
     // Two restores of one snapshot have the same contents.
-    let time = |path: &Path| fs::metadata(path).and_then(|it| it.modified()).map_err(failed(path));
-    let converted_at = time(&layout.own().join(CONVERTED))? + COPY_TIME;
-    if source.history.is_restored && time(&layout.database())? > converted_at {
+    let restored_at = fs::metadata(layout.database()).and_then(|file| file.modified());
+    let restored_at = restored_at.map_err(failed(&layout.database()))?;
+    if source.history.is_restored && is_after_last_use(restored_at, &file_times(&layout.own())) {
         return Ok(false);
     }
     let is_identical = source.directory.digest().is_ok_and(|it| it == file_digest);
@@ -154,6 +157,30 @@ fn is_left_over(layout: &Layout, file_digest: u64, is_dry: bool) -> Result<bool,
     let disk = Disk::open(&layout.own().join(STORE)).map_err(|error| error.to_string())?;
     let converted = Seeding::converted_from(&disk).map_err(|error| error.to_string())?;
     Ok(converted == Some((digests.all, source.history.last.1)))
+}
+
+/// When a file was created, if the file system knows, and when it was last modified.
+type FileTimes = (Option<SystemTime>, SystemTime);
+
+fn file_times(own: &Path) -> Vec<FileTimes> {
+    let directories = [own.to_owned(), own.join(STORE)].map(fs::read_dir);
+    let entries = directories.into_iter().flatten().flatten().flatten();
+    let files = entries.filter_map(|entry| entry.metadata().ok()).filter(fs::Metadata::is_file);
+    files.filter_map(|file| Some((file.created().ok(), file.modified().ok()?))).collect()
+}
+
+/// Whether the times of this server's files show that it has not run since that moment.
+///
+/// A copy that has not kept the times shows nothing. It has written one file after another, whereas
+/// a store that has served has created files while others were in use.
+fn is_after_last_use(moment: SystemTime, files: &[FileTimes]) -> bool {
+    let is_original = |&(created, modified): &FileTimes| {
+        let overlaps = |(other, _): &FileTimes| created < *other && *other < Some(modified);
+        created.is_none_or(|created| modified < created) || files.iter().any(overlaps)
+    };
+    files.iter().all(|(_, modified)| *modified < moment)
+        && files.iter().any(|(_, modified)| *modified + COPY_TIME < moment)
+        && files.iter().any(is_original)
 }
 
 fn unfinished(member: &Path) -> String {
@@ -170,6 +197,25 @@ pub fn read<T: DeserializeOwned>(path: &Path) -> Result<Option<T>, String> {
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(None),
         text => {
             text.and_then(|text| Ok(serde_json::from_slice(&text)?)).map(Some).map_err(failed(path))
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_original_file_times_show_a_later_restore() {
+        let at = |second| SystemTime::UNIX_EPOCH + Duration::from_secs(second);
+        for (what, times, expected) in [
+            ("the original", [(1, 5), (2, 2)], true),
+            ("a copy with its times", [(20, 5), (21, 2)], true),
+            ("a copy without them", [(6, 7), (7, 8)], false),
+            ("such a copy that has served since", [(6, 12), (7, 8)], false),
+        ] {
+            let files = times.map(|(created, modified)| (Some(at(created)), at(modified)));
+            assert_eq!(is_after_last_use(at(10), &files), expected, "{what}");
         }
     }
 }

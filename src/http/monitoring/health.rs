@@ -1,31 +1,40 @@
 //! Whether a node lives, serves, and which release it is.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use actix_web::{HttpRequest, HttpResponse, web};
 use serde_json::{Value, json};
 
 use super::redundancy::Redundancy;
-use crate::http::ClientState;
+use crate::http::{ClientState, Configurations};
 use crate::kv::Refusal;
 use crate::raft::TREE_LEVEL;
 use crate::store::Disk;
 
 /// How long a quorum may take to answer a health check.
 const TIMEOUT: Duration = Duration::from_secs(1);
+/// How long a check waits for a store that has just been opened to count.
+const CONFIRMATION_TIME: Duration = Duration::from_millis(250);
 
 /// `GET /health`, `GET /readyz`: whether a read through the protocol works, and clients
 /// that ask for the members first find this node among them. With `?verbose` it says what
-/// was looked at, a line each.
+/// was looked at, a line each. `/readyz` also fails while this node's own store does not count.
 pub async fn health(request: HttpRequest, state: web::Data<ClientState>) -> HttpResponse {
-    let checked = check_quorum(&state, TIMEOUT).await;
+    let mut checked = check_quorum(&state, TIMEOUT).await;
+    let store = if checked.is_ok() { check_store(&state).await } else { Ok(()) };
+    if request.path() == "/readyz" {
+        checked = checked.and(store.clone().map_err(Refusal::Failed));
+    }
     if form_urlencoded::parse(request.query_string().as_bytes()).any(|(name, _)| name == "verbose")
     {
         return checks(checked, &state).await;
     }
     match checked {
         Ok(()) => {
-            let shown = json!({ "health": "true", "node": state.node });
+            let mut shown = json!({ "health": "true", "node": state.node });
+            if let Err(problem) = store {
+                shown["store"] = problem.into();
+            }
             HttpResponse::Ok().json(with_troubles(shown, &state))
         }
         Err(refusal) => {
@@ -42,6 +51,21 @@ pub(super) async fn check_quorum(state: &ClientState, timeout: Duration) -> Resu
     state.check_no_restore_began(true)?;
     let unlisted = || Refusal::Failed("the members do not show this node's client URL yet".into());
     state.service.is_shown().then_some(()).ok_or_else(unlisted)
+}
+
+/// Fails while the cluster lacks the copy or the vote that this node is meant to give it.
+pub(super) async fn check_store(state: &ClientState) -> Result<(), String> {
+    let problem = || match &state.configuration {
+        Configurations::Acceptors { acceptors, .. } => acceptors.own_problem(),
+        Configurations::Fixed(_) => {
+            state.service.v3()?.replica().doubt().map(|_| "its store is being repaired".into())
+        }
+    };
+    let began = Instant::now();
+    while problem().is_some() && began.elapsed() < CONFIRMATION_TIME {
+        tokio::time::sleep(CONFIRMATION_TIME / 25).await;
+    }
+    problem().map_or(Ok(()), Err)
 }
 
 /// Each check in a line, in the form of etcd 3.5.

@@ -56,6 +56,7 @@ impl Check {
             {
                 Err("not supported for learner".into())
             }
+            (Check::NonLearner, _) => health::check_store(state).await,
             _ => Ok(()),
         }
     }

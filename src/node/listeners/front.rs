@@ -1,12 +1,14 @@
 //! The listeners of a node that stands in for etcd.
 
+use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::time::Duration;
 
 use actix_web::{HttpRequest, HttpResponse, web};
+use bytes::Bytes;
 use socket2::SockRef;
 use tokio::net::TcpSocket;
-use tokio::sync::watch;
+use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, sleep};
 
 use super::caps::{Cap, Descriptors};
@@ -14,6 +16,7 @@ use super::dispatch::Entrance;
 use super::http1::{Routes, Site};
 use super::sockets::Socket;
 use super::{Clients, Listener, bind, bind_socket, serve};
+use crate::config::HttpUrl;
 use crate::http::routes::etcd::{
     DASHBOARD_ROUTES, METRICS_ROUTES, V2_AND_V3_ROUTES, V2_DASHBOARD_ROUTES, V3_ROUTES,
 };
@@ -21,8 +24,8 @@ use crate::http::{self, Guard, PeerState, member_list};
 use crate::node::error::StartError;
 use crate::node::front::{Endpoint, EtcdFront, Serves};
 use crate::node::threads::Pool;
-use crate::raft::Replica;
-use crate::rpc::FOUNDING_PATH;
+use crate::raft::{Call, Replica, ReplicaId};
+use crate::rpc::{BATCH_PATH, BatchCalls, FOUNDING_PATH, decode_batch};
 use crate::store::Disk;
 use crate::tls::Callers;
 
@@ -68,18 +71,54 @@ pub fn listen_as_etcd(
     front.listeners.endpoints.iter().map(listen).collect()
 }
 
+/// A call that a member of a cluster has made to one that has no replica yet.
+pub struct ClusterCall {
+    /// The caller.
+    pub from: ReplicaId,
+    /// The member that it wants.
+    pub to: ReplicaId,
+    /// The peer URLs of its cluster, if the call announces them.
+    pub members: BTreeMap<ReplicaId, HttpUrl>,
+}
+
+impl ClusterCall {
+    fn decode(body: &Bytes) -> Option<ClusterCall> {
+        let BatchCalls::Replica { from, to, calls } = decode_batch(body).ok()?.calls else {
+            return None;
+        };
+        let mut members = BTreeMap::new();
+        if let Call::Announce(announcement) =
+            calls.into_iter().find(|message| message.cluster.is_some())?.call
+        {
+            let nodes = announcement.members.nodes();
+            members.extend(
+                nodes.filter_map(|(id, member)| Some((*id, member.peer_url.parse().ok()?))),
+            );
+        }
+        Some(ClusterCall { from, to, members })
+    }
+}
+
 /// Listens until the result is dropped, while the member has no cluster and no replica yet. Peers
-/// get the JSON in `standing`, and probes learn that the member is alive but not ready.
+/// get the JSON in `standing`, and probes learn that the member is alive but not ready. The calls of
+/// running members are rejected, and reported to `calls`.
 pub fn listen_while_founding(
     front: &EtcdFront,
     standing: watch::Receiver<String>,
+    calls: mpsc::Sender<ClusterCall>,
 ) -> Result<impl Sized + use<>, StartError> {
     let cap = Descriptors::available(0).cap();
     let listen = |endpoint: &Endpoint| {
-        let (standing, serves) = (standing.clone(), endpoint.serves);
+        let (standing, calls, serves) = (standing.clone(), calls.clone(), endpoint.serves);
         let routes = Routes::Peers(Box::new(move |config| {
-            let standing = standing.clone();
-            config.default_service(web::to(move |request: HttpRequest| {
+            let (standing, calls) = (standing.clone(), calls.clone());
+            config.default_service(web::to(move |request: HttpRequest, batch: Option<Bytes>| {
+                let batch = batch
+                    .filter(|_| serves == Serves::Peers && request.path().starts_with(BATCH_PATH));
+                if let Some(call) = batch.as_ref().and_then(ClusterCall::decode) {
+                    // A member keeps calling, so a full queue loses nothing.
+                    let _ = calls.try_send(call);
+                }
                 let is_serializable = request.query_string().contains("serializable=true");
                 let (mut response, body) = match (serves, request.path()) {
                     (Serves::Peers, FOUNDING_PATH) => {

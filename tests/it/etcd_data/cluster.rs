@@ -95,8 +95,10 @@ fn a_majority_founds_a_cluster_over_the_urls_that_work_but_not_beside_an_earlier
     assert!(site.shell("rm -r 2"));
     let emptied = [1, 2].map(start);
     wait_until("both wait", || emptied.iter().all(|it| it.log().contains("its data is gone")));
-    assert!(!site.path("1/member/gryadka/founding.json").exists());
+    assert!(!site.path("1/member/snap").exists(), "it has promised nothing");
     members[2].kill();
+    assert!(site.shell("rm -r 3"));
+    members[2] = start(3);
     site.wait_for(1);
     assert_eq!(site.ctl(1, "get a"), "");
 }

@@ -1,6 +1,7 @@
 //! What etcd accepts and rejects, in its settings, certificates and changes of members.
 
 mod certificates;
+mod directories;
 mod limits;
 mod members;
 mod settings;

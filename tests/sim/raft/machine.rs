@@ -47,6 +47,10 @@ pub struct Machine {
     pub doubt: Option<(Doubt, Option<ClusterId>)>,
     /// It starts without self-repair.
     pub accepts_torn_tail: bool,
+    /// Its directory is a copy of that member's.
+    pub runs_as: Option<ReplicaId>,
+    /// Only a scrub finds it.
+    pub has_latent_damage: bool,
     /// Its disk hangs at such a job, for as long as this is set.
     pub hangs_at: Option<fn(&Job) -> bool>,
 }
@@ -94,6 +98,8 @@ impl Machine {
             has_left: false,
             doubt: None,
             accepts_torn_tail: false,
+            runs_as: None,
+            has_latent_damage: false,
             hangs_at: None,
         }
     }
@@ -149,6 +155,8 @@ pub fn start(world: &Rc<World>, id: ReplicaId) {
     options.self_repair = if repairs { SelfRepair::On } else { SelfRepair::Off };
     options.asserts_log_growth = !world.repairs.get();
     options.doubt = doubt;
+    // Nobody can call at the first start, where listening would only use up the period of faults.
+    options.can_be_called = machine.lives > 1;
     world.count(|counts| counts.torn_tails += u64::from(disk.log().was_torn()));
     let number = machine.lives;
     let clock = Clock::with_rate(CLOCK_RATES[nonce.0 as usize % CLOCK_RATES.len()]);
@@ -182,7 +190,7 @@ pub fn start(world: &Rc<World>, id: ReplicaId) {
     let caller = Caller { id, life: life.number };
     life.spawn(write(world.clone(), caller, store, storage, queue));
     let line = Line { from: caller, network: world.calls.clone() };
-    let settings = settings(world, id, machine.founders.clone());
+    let settings = settings(world, machine.runs_as.unwrap_or(id), machine.founders.clone());
     world.note(|| format!("{id} starts, life {}", life.number));
     let starting = {
         // What it does must not keep it: a life is over when its machine drops it.
@@ -202,13 +210,15 @@ pub fn start(world: &Rc<World>, id: ReplicaId) {
                 Ok(replica) => {
                     if let Some(life) = life.upgrade() {
                         let _ = life.replica.set(replica.clone());
+                        life.spawn(scrub(world.clone(), id, replica.clone()));
                         if let Some(services) = life.v3.clone() {
                             life.spawn(services.timers.expire(replica.clone()));
                         }
                     }
                     match replica.ended().await {
                         End::Removed => leave(&world, id),
-                        End::Refused(why) => match replica.remedy() {
+                        End::Refused(why) => match replica.refusal().and_then(|(_, remedy)| remedy)
+                        {
                             Some(remedy) => apply(&world, id, remedy),
                             None => refuse(&world, id, &why),
                         },
@@ -227,6 +237,15 @@ pub fn start(world: &Rc<World>, id: ReplicaId) {
     };
     life.spawn(starting);
     machine.life = Some(life);
+}
+
+async fn scrub(world: Rc<World>, id: ReplicaId, replica: Replica) {
+    loop {
+        replica.scrub_wanted().await;
+        replica.note_scrub(true, false);
+        sleep(Duration::from_millis(20)).await;
+        replica.note_scrub(false, world.machines.borrow()[&id].has_latent_damage);
+    }
 }
 
 fn settings(

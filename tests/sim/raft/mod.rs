@@ -23,6 +23,7 @@ mod coordination;
 mod faults;
 mod filling;
 mod healing;
+mod identities;
 mod inbox;
 mod invariants;
 mod lasting;

@@ -23,7 +23,7 @@ use super::world::{Run, World};
 
 const PAUSE: Span = Span(30, 1_300);
 /// How a lost write shows: another entry takes its place.
-const LOSS: &str = "was another one before";
+pub const LOSS: &str = "was another one before";
 const MOMENT: Duration = Duration::from_millis(5);
 
 /// Gives a member other files, or with `None` corrupts its own, and starts it.
@@ -42,11 +42,11 @@ async fn damage(world: &Rc<World>, id: ReplicaId, files: Option<SimulatedDirecto
     start(world, id);
 }
 
-async fn wipe(world: &Rc<World>, id: ReplicaId) {
+pub async fn wipe(world: &Rc<World>, id: ReplicaId) {
     damage(world, id, Some(SimulatedDirectory::default())).await;
 }
 
-fn copy(world: &World, id: ReplicaId) -> SimulatedDirectory {
+pub fn copy(world: &World, id: ReplicaId) -> SimulatedDirectory {
     SimulatedDirectory::new(world.machines.borrow()[&id].files.files(), None)
 }
 

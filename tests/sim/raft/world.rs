@@ -43,6 +43,8 @@ pub struct World {
     pub bug: Option<Bug>,
     /// Whether members repair themselves. The first three are then never removed.
     pub repairs: Cell<bool>,
+    /// After a restore from copies, only what clients see is checked, and that the members agree.
+    is_restored: Cell<bool>,
     random: RefCell<SmallRng>,
     began: Instant,
     /// The end of the current period of faults.
@@ -96,6 +98,7 @@ pub async fn run(
     let world = Rc::new(World {
         bug,
         repairs: Cell::default(),
+        is_restored: Cell::default(),
         random: RefCell::new(random),
         began: Instant::now(),
         ends: Cell::new(Instant::now() + parameters.duration),
@@ -217,7 +220,7 @@ impl World {
 
     /// Checks what the clients saw; a history that is too hard to judge proves
     /// nothing.
-    fn check_history(&self) -> Result<(), String> {
+    pub fn check_history(&self) -> Result<(), String> {
         match check(&self.history.borrow()) {
             Ok(()) => Ok(()),
             Err(CheckError::GaveUp { .. }) => {
@@ -293,6 +296,9 @@ impl World {
 
     /// Checks what must always be true.
     pub fn check<T>(&self, look: impl FnOnce(&mut Invariants) -> Result<T, String>) -> Option<T> {
+        if self.is_restored.get() {
+            return None;
+        }
         let looked = look(&mut self.invariants.borrow_mut());
         looked.map_err(|why| self.fail(why)).ok()
     }
@@ -336,6 +342,12 @@ impl World {
         let _ = self.blinking.send(id);
     }
 
+    /// All members are restored from copies, which begins a new history.
+    pub fn restore(&self) {
+        self.is_restored.set(true);
+        self.history.take();
+    }
+
     /// A member has lost its store.
     pub fn forget_votes(&self, id: ReplicaId) {
         self.invariants.borrow_mut().one_vote_a_term.forget(id);
@@ -358,7 +370,8 @@ impl World {
         messages: Vec<Message>,
     ) -> Option<oneshot::Receiver<Vec<Reply>>> {
         let machines = self.machines.borrow();
-        let life = machines.get(&to)?.life.as_ref()?;
+        let from = machines.get(&from).and_then(|machine| machine.runs_as).unwrap_or(from);
+        let life = machines.get(&to).filter(|machine| machine.runs_as.is_none())?.life.as_ref()?;
         let replica = life.replica.get()?.clone();
         let (answer, answered) = oneshot::channel();
         let (mut candidates, mut commands) = (Vec::new(), 0);

@@ -18,7 +18,8 @@ const LEARNER: Nonce = Nonce(u64::from_be_bytes(*b"\0learner"));
 pub enum Admission {
     /// Once it has caught up. Until then it is listed as a learner.
     Automatic,
-    /// Once it has caught up. It is listed as a voter from the start, as etcd's tools expect.
+    /// Once it has caught up. It is listed as a voter from the start, as etcd's tools expect, unless
+    /// a voter is removed meanwhile.
     Voter,
     /// Once an operator promotes it.
     Learner,

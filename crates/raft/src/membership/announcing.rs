@@ -31,6 +31,8 @@ use futures::future::join_all;
 use openraft::Membership;
 use tokio::time::{Instant, sleep};
 
+use super::cause::Cause;
+use super::condition::Event;
 use super::doubt::Roster;
 use super::generations::KnownGenerations;
 use crate::message::{Announcement, Call, Lane, Reply};
@@ -75,15 +77,30 @@ impl Replica {
     async fn announce_until_confirmed(&self) -> Option<Noted> {
         let (began, mut noted) = (Instant::now(), Noted::new());
         *lock(&self.why_it_waits) = "announcing this replica's restart to the other members".into();
-        loop {
+        let mut has_vetted_again = false;
+        while !self.peers.has_ended() {
             // Short at first, so that one silent member hardly delays the start.
             let timeout = began.elapsed().clamp(SILENCE, self.longest_silence());
+            let vetted = match self.vet_start(timeout).await {
+                Ok(vetted) => vetted,
+                Err(why) => {
+                    self.tell_why_it_waits(why);
+                    sleep(RETRY_AFTER).await;
+                    continue;
+                }
+            };
             self.announce(&mut noted, timeout).await?;
             let members = self.newest_members().await?;
             let own = self.generation();
             let others = members.nodes().map(|(id, _)| *id).filter(|id| *id != self.settings.id);
             let (mut aware, silent): (BTreeSet<ReplicaId>, BTreeSet<ReplicaId>) =
                 others.partition(|id| noted.get(id) == Some(&own));
+            // A peer may have started between the two calls.
+            let is_vetted = vetted.all.is_empty() || aware.is_subset(&vetted.all);
+            if !is_vetted && !std::mem::replace(&mut has_vetted_again, true) {
+                continue;
+            }
+            aware.retain(|id| !vetted.others.contains(id));
             aware.insert(self.settings.id);
             let has_waited = began.elapsed() >= SILENCE;
             if is_quorum(&aware, members.membership()) && (silent.is_empty() || has_waited) {
@@ -93,7 +110,13 @@ impl Replica {
                 *lock(&self.heard) = StoredMembership::default();
                 return Some(noted);
             }
-            if has_waited {
+            if !vetted.others.is_empty() {
+                self.tell_why_it_waits(format!(
+                    "its data contradicts that of members {:?}; start all members, so that a \
+                     majority decides",
+                    vetted.others
+                ));
+            } else if has_waited {
                 self.tell_why_it_waits(format!(
                     "waiting for a majority of the members to acknowledge this replica's restart; \
                      there is no answer from {silent:?}: start them"
@@ -101,6 +124,7 @@ impl Replica {
             }
             sleep(RETRY_AFTER).await;
         }
+        None
     }
 
     /// Has the store marked while it grows, and tells the others: those that were
@@ -114,6 +138,11 @@ impl Replica {
             if is_due {
                 due = Instant::now() + MARK_EVERY;
                 lock(&self.log).generations.is_mark_due = true;
+                // A member that has lost its store learns from an announcement where the others are.
+                let contacts = self.contacts();
+                noted.retain(|id, _| {
+                    contacts.get(id).is_none_or(|contact| contact.silence < SILENCE)
+                });
             }
             let own = self.generation();
             if own != announced || is_due {
@@ -153,7 +182,8 @@ impl Replica {
                     if of_this == own || self.is_let_in_anyway() {
                         noted.insert(id, own);
                     } else if !self.generation().continues(of_this) {
-                        self.note_stale(self.outdated(id, of_this));
+                        let (known, own) = (of_this.count, self.generation().count);
+                        self.handle(Event::Stale(Cause::OlderCopy { witness: id, known, own }));
                         return None;
                     }
                     learned.extend(known.into_iter().filter(|(id, _)| *id != me));
@@ -170,7 +200,7 @@ impl Replica {
         }
     }
 
-    fn is_let_in_anyway(&self) -> bool {
+    pub(super) fn is_let_in_anyway(&self) -> bool {
         let bugs = [Bug::OldCopyIsLetIn, Bug::EmptiedMemberIsLetIn];
         bugs.iter().any(|bug| is_planted(self.settings.bug, *bug))
     }
@@ -181,7 +211,12 @@ impl Replica {
         from: ReplicaId,
         Announcement { generation, members }: Announcement,
     ) -> Result<Reply, String> {
+        let url = members.membership().get_node(&from).map(|member| member.peer_url.clone());
         self.hear(members);
+        let refutes = !generation.continues(self.generations().of(from));
+        if refutes && !self.is_let_in_anyway() && !Box::pin(self.may_refute(from, url)).await {
+            return Err(format!("replica {} may have another history", self.settings.id));
+        }
         let mut known = self.note_known(vec![(from, generation)]).await?;
         known.insert(self.settings.id, self.generation());
         let members = self.newest_members().await.ok_or("the replica has stopped")?;
@@ -240,24 +275,12 @@ impl Replica {
     /// The members as others have reported them to a replica with a new store.
     fn reported_members(&self) -> Option<StoredMembership> {
         let Roster { voters, urls, .. } =
-            Some(lock(&self.fence).roster.clone()).filter(|it| it.since.is_some())?;
+            Some(lock(&self.repair).roster.clone()).filter(|it| it.since.is_some())?;
         let nodes = urls.into_iter().map(|(id, peer_url)| (id, Member { peer_url, nonce: None }));
         Some(StoredMembership::new(None, Membership::new(voters, BTreeMap::from_iter(nodes)).ok()?))
     }
 
     fn generation(&self) -> Generation {
         lock(&self.log).generations.own
-    }
-
-    fn outdated(&self, witness: ReplicaId, known: Generation) -> String {
-        let (id, own) = (self.settings.id, self.generation());
-        let other = if own.count == known.count { "a different generation " } else { "" };
-        format!(
-            "its data is an older copy or lacks its latest writes: member {witness} has recorded \
-             generation {} of its store, but the store is at {other}{}; rejoining could lose \
-             acknowledged writes; restore the newest data, or remove the member (curl -X DELETE \
-             http://ANOTHER-MEMBER/{id}) and add a new member with an id that was never used",
-            known.count, own.count
-        )
     }
 }

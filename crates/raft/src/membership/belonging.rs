@@ -9,6 +9,9 @@
 //! hold the data of a cluster that was founded before. The id also covers the feature level
 //! of their release, which the first leader commits before it notes any member.
 //!
+//! The flags may be out of date, so a founder also heeds the [signs](identity::signs) of a cluster
+//! that calls it, and asks the members which that cluster announces.
+//!
 //! `gryadka-etcd` agrees on its cluster before the replica starts, and needs only a majority.
 //!
 //! **A member that was added** has a running one note its nonce in the log, and
@@ -28,8 +31,9 @@ use openraft::error::{InitializeError, RaftError};
 use tokio::time::{Instant, sleep};
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::doubt::{Doubt, SelfRepair};
-use super::fence::Remedy;
+use super::cause::{Cause, replacement};
+use super::condition::Event;
+use super::doubt::SelfRepair;
 use crate::message::{Call, Identity, Lane, NotLeader, Reply};
 use crate::planted::{Bug, ShortcutBug, is_planted};
 use crate::replica::Replica;
@@ -39,7 +43,8 @@ use crate::support::lock::lock;
 use crate::transport::peers::End;
 use crate::types::{Member, Publication, Published, Request, Response};
 use disk::encode_at;
-use identity::{ClusterId, FeatureLevel, Founding, Nonce, Raise, ReplicaId};
+use identity::signs::Observation;
+use identity::{ClusterId, FeatureLevel, Founding, Nonce, Raise, ReplicaId, RestoreMark};
 use kv::Refusal;
 
 /// How long another replica may take to tell its cluster, unless the election timeout is longer.
@@ -49,6 +54,9 @@ const JOIN_TIMEOUT: Duration = Duration::from_secs(2);
 /// After so long the others are asked again.
 const RETRY_AFTER: Duration = Duration::from_millis(200);
 
+/// Bounds the calls that a member list from elsewhere causes.
+const MAX_ASKED: usize = 300;
+
 /// What other members tell of themselves; `None`: nothing.
 type Answers = [(ReplicaId, Option<Identity>)];
 
@@ -57,7 +65,7 @@ enum NoCluster {
     /// It may know soon.
     NotYet(String),
     /// It never will.
-    Never(String),
+    Never(Cause),
     /// It was a member, and its data is gone.
     Lost,
 }
@@ -82,15 +90,16 @@ impl Replica {
                     self.peers.cluster().set(cluster);
                 }
                 Err(NoCluster::Lost) => {
-                    lock(&self.fence).doubt = Some(Doubt::Emptied);
+                    self.handle(Event::Lost);
                     if let Err(why) = self.try_fence().await {
                         self.tell_why_it_waits(why);
                         sleep(RETRY_AFTER).await;
-                        // The witness may have the wrong data itself, and be emptied.
-                        lock(&self.fence).doubt.take_if(|_| self.peers.cluster().get().is_none());
+                        if self.peers.cluster().get().is_none() {
+                            self.handle(Event::LossUnconfirmed);
+                        }
                     }
                 }
-                Err(NoCluster::Never(why)) => self.peers.end(End::Refused(why)),
+                Err(NoCluster::Never(cause)) => self.handle(Event::Rejected(cause)),
                 Err(NoCluster::NotYet(_)) if self.peers.has_ended() => {}
                 Err(NoCluster::NotYet(why)) => {
                     self.tell_why_it_waits(format!("no cluster yet: {why}"));
@@ -154,13 +163,51 @@ impl Replica {
         is_planted(self.settings.bug, Bug::EmptiedMemberIsLetIn)
     }
 
-    fn nonce(&self) -> Nonce {
+    pub(super) fn nonce(&self) -> Nonce {
         lock(&self.log).nonce
     }
 
-    /// Asks all other members that this replica was started with.
-    async fn ask_around(&self) -> Vec<(ReplicaId, Option<Identity>)> {
-        let others = self.settings.members.iter().filter(|(id, _)| **id != self.settings.id);
+    /// Takes note of a call in the name of a cluster, which is rejected.
+    pub(crate) fn note_caller(&self, from: ReplicaId, cluster: ClusterId, call: &Call) {
+        if self.options.awaits_restore || ShortcutBug::IgnoresCallers.is_planted() {
+            return;
+        }
+        let own = self.peers.cluster().get();
+        if own.is_none() {
+            lock(&self.callers).signs.observe(from, Observation::Member);
+        }
+        let Call::Announce(announcement) = call else { return };
+        if own.is_some_and(|own| own != cluster) {
+            lock(&self.vetting).other_cluster = Some((cluster, announcement.members.clone()));
+        } else if let Some(url) = self.settings.members.get(&self.settings.id)
+            && announcement.members.nodes().any(|(_, member)| member.is_at(url))
+        {
+            let members = announcement.members.nodes().take(MAX_ASKED);
+            lock(&self.callers).members =
+                members.map(|(id, member)| (*id, member.peer_url.clone())).collect();
+        }
+    }
+
+    /// The members that it was started with, and those that callers have announced.
+    pub(super) fn seed_members(&self) -> BTreeMap<ReplicaId, String> {
+        let announced = lock(&self.callers).members.clone();
+        announced.into_iter().chain(self.settings.members.clone()).collect()
+    }
+
+    /// Whether its cluster began without data, and has been neither restored nor recovered.
+    pub(super) fn has_bootstrapped_empty(&self, cluster: ClusterId) -> bool {
+        let is_founder =
+            lock(&self.log).belonging.as_ref().is_some_and(|own| !own.founders.is_empty());
+        (is_founder || self.options.empty_cluster == Some(cluster))
+            && self.state.restore_mark() == RestoreMark::default()
+    }
+
+    /// Asks these members, except itself, which cluster they belong to.
+    pub(super) async fn identify(
+        &self,
+        members: &BTreeMap<ReplicaId, String>,
+    ) -> Vec<(ReplicaId, Option<Identity>)> {
+        let others = members.iter().filter(|(id, _)| **id != self.settings.id).take(MAX_ASKED);
         let timeout = TIMEOUT.max(self.settings.election.1);
         let asked = others.map(async |(id, url)| {
             let reply = self.peers.call(*id, url, Lane::Control, Call::Identify, timeout).await;
@@ -172,10 +219,25 @@ impl Replica {
 
     /// Founds a cluster, or finds that it was founded with this replica.
     async fn find_or_found(&self) -> Result<Belonging, NoCluster> {
-        let answers = self.ask_around().await;
-        match self.founded_before(&answers)? {
-            Some(belonging) => Ok(belonging),
-            None => self.found_with(&answers),
+        let mut answers = self.identify(&self.seed_members()).await;
+        for (id, identity) in &answers {
+            let seen = match identity {
+                Some(Identity { cluster: Some(_), .. }) => Observation::Member,
+                Some(_) => Observation::Empty,
+                None => Observation::Absent,
+            };
+            lock(&self.callers).signs.observe(*id, seen);
+        }
+        if let Some(belonging) = self.founded_before(&answers)? {
+            return Ok(belonging);
+        }
+        answers.retain(|(id, _)| self.settings.members.contains_key(id));
+        let belonging = self.found_with(&answers)?;
+        let listens =
+            answers.is_empty() && self.options.can_be_called && !self.options.awaits_restore;
+        match lock(&self.callers).signs.obstacle(listens, self.started.elapsed()) {
+            Some(obstacle) => Err(NoCluster::NotYet(obstacle.to_string())),
+            None => Ok(belonging),
         }
     }
 
@@ -206,18 +268,14 @@ impl Replica {
                     return Ok(Some(Belonging { cluster: *cluster, founders: founders.clone() }));
                 }
                 Some(_) if self.repairs_itself() => return Err(NoCluster::Lost),
-                Some(_) => refusals.push(self.forgotten(*witness)),
+                Some(_) => refusals.push(Cause::DataLost { witness: *witness }),
                 None if nonces.is_empty() => {
                     unsure = Some(format!(
                         "member {witness} belongs to cluster {cluster} but does not know its \
                          members yet"
                     ));
                 }
-                None => refusals.push(format!(
-                    "member {witness} belongs to cluster {cluster}, which was bootstrapped \
-                     without this replica: to add it, give it an id that was never used, and \
-                     --join (\"join\": true)"
-                )),
+                None => refusals.push(Cause::NotAMember { witness: *witness, cluster: *cluster }),
             }
         }
         // One may have the data of another cluster itself.
@@ -225,7 +283,8 @@ impl Replica {
         match (refusals.pop(), unsure) {
             (Some(why), _) if is_sure => Err(NoCluster::Never(why)),
             (Some(why), _) => Err(NoCluster::NotYet(format!(
-                "{why}; alternatively, that member has the wrong data directory"
+                "{}; alternatively, that member has the wrong data directory",
+                why.explain(&replacement(me))
             ))),
             (None, Some(why)) => Err(NoCluster::NotYet(why)),
             (None, None) => Ok(None),
@@ -281,7 +340,7 @@ impl Replica {
 
     /// The cluster of the other members, and those who have told it.
     pub(super) async fn cluster_of_others(&self) -> Result<(ClusterId, Vec<ReplicaId>), String> {
-        let answers = self.ask_around().await;
+        let answers = self.identify(&self.seed_members()).await;
         let told = answers.iter().filter_map(|(id, identity)| {
             let cluster = identity.as_ref()?.cluster?;
             Some((*id, cluster))
@@ -305,7 +364,8 @@ impl Replica {
         let (cluster, witnesses) = self.cluster_of_others().await.map_err(NoCluster::NotYet)?;
         for witness in witnesses {
             // It may be of another cluster by now.
-            let (meant, to) = (Some(cluster), (witness, &*self.settings.members[&witness]));
+            let Some(url) = self.seed_members().remove(&witness) else { continue };
+            let (meant, to) = (Some(cluster), (witness, url.as_str()));
             let call = Call::Join(self.publication());
             let joined = self.peers.call_in(meant, to, Lane::Members, call, JOIN_TIMEOUT);
             match joined.await {
@@ -316,7 +376,7 @@ impl Replica {
                     return Err(NoCluster::Lost);
                 }
                 Ok(Reply::Joined(Published::OtherNonce)) => {
-                    return Err(NoCluster::Never(self.forgotten(witness)));
+                    return Err(NoCluster::Never(Cause::DataLost { witness }));
                 }
                 Ok(Reply::Joined(Published::NotMember)) => {
                     return Err(NoCluster::NotYet(format!(
@@ -329,16 +389,6 @@ impl Replica {
             }
         }
         Err(NoCluster::NotYet(format!("cannot join cluster {cluster} while it has no leader")))
-    }
-
-    fn forgotten(&self, witness: ReplicaId) -> String {
-        let id = self.settings.id;
-        format!(
-            "it was a member before, according to member {witness}, but its data is gone; \
-             rejoining could lose acknowledged writes; restore the data, or remove the member \
-             (curl -X DELETE http://ANOTHER-MEMBER/{id}) and add a new member with an id that was \
-             never used"
-        )
     }
 
     /// What this replica has noted in the log about itself.
@@ -390,7 +440,7 @@ impl Replica {
     pub(crate) fn end_as_forgotten(&self) {
         if !self.forgets_nonces() && !ShortcutBug::CountsOldVote.is_planted() {
             let witness = self.leader().unwrap_or(self.settings.id);
-            self.end_for(Remedy::Distrust, self.forgotten(witness));
+            self.handle(Event::Diverged(Cause::DataLost { witness }));
         }
     }
 }

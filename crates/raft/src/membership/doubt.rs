@@ -37,13 +37,25 @@ pub enum Doubt {
     Damaged,
 }
 
+impl Doubt {
+    /// What follows "its store" in a message.
+    pub(crate) fn describe(self) -> &'static str {
+        match self {
+            Doubt::Torn => "may lack its last writes",
+            Doubt::Emptied => "is new",
+            Doubt::Stale => "is an older copy",
+            Doubt::Damaged => "is damaged",
+        }
+    }
+}
+
 /// A call about a repair. Variants are stored by position.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum RepairCall {
     /// For any member: what does it hold?
     Report,
-    /// For the leader: is there a quorum without this member?
+    /// For the leader: is there a quorum without this member, and is it its turn?
     Confirm(ReplicaId),
     /// For the leader, and an entry: this member has a new life, unless its nonce has changed.
     Admit {

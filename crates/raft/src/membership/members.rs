@@ -235,6 +235,20 @@ impl Replica {
                 return Err(NotLeader(Some(leader)));
             }
         }
+        // The list must not promise that a member which has yet to catch up replaces this voter.
+        let pending = membership.nodes().filter(|(other, member)| {
+            **other != id && !rest.contains(other) && member.admission() == Admission::Voter
+        });
+        let as_learner =
+            |member: &Member| Member::new(member.peer_url.clone(), Admission::Automatic);
+        let learners =
+            BTreeMap::from_iter(pending.map(|(other, member)| (*other, as_learner(member))));
+        if !learners.is_empty()
+            && let Err(error) =
+                self.commit_change(ChangeMembers::SetNodes(learners), deadline).await?
+        {
+            return Ok(Err(error));
+        }
         self.commit_change(ChangeMembers::RemoveVoters(BTreeSet::from([id])), deadline).await
     }
 

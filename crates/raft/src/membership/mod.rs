@@ -3,10 +3,15 @@
 pub mod admission;
 pub mod announcing;
 pub mod belonging;
+pub mod cause;
+pub mod condition;
 pub mod doubt;
-pub mod fence;
 pub mod generations;
+pub mod history;
 pub mod members;
+pub mod observations;
 pub mod readmitting;
 pub mod repair;
 pub mod sparing;
+pub mod turns;
+pub mod vetting;

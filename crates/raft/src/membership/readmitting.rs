@@ -1,12 +1,14 @@
 //! What the other members do for one that is being [repaired](super::repair).
 
 use std::collections::BTreeSet;
-use std::time::Duration;
 
 use openraft::{EntryPayload, RaftState};
 use tokio::time::{Instant, timeout_at};
 
-use super::doubt::{Doubt, Position, RepairCall, RepairReply, Report, Roster};
+use super::cause::Cause;
+use super::condition::Event;
+use super::doubt::{Position, RepairCall, RepairReply, Report, Roster};
+use super::turns::Denial;
 use crate::machine::command::{Command, Output};
 use crate::machine::state::position;
 use crate::message::{Call, Lane, NotLeader, Reply};
@@ -14,14 +16,10 @@ use crate::planted::ShortcutBug;
 use crate::replica::Replica;
 use crate::support::levels::REPAIR_LEVEL;
 use crate::support::lock::lock;
-use crate::transport::peers::End;
 use crate::types::{Entry, Request, Response, Types, position_of};
-use identity::ReplicaId;
+use identity::{Nonce, ReplicaId};
 use kv::v2::Indexed;
 use kv::{LogPosition, Refusal};
-
-/// How long a member whose turn it is may take to show that it is fetching.
-const ADMISSION_TIME: Duration = Duration::from_secs(2);
 
 type Served = Result<(RepairReply, Option<LogPosition>), Refusal>;
 
@@ -51,23 +49,26 @@ impl Replica {
             voters: members.membership().get_joint_config().clone(),
             urls: members.nodes().map(|(id, it)| (*id, it.peer_url.clone())).collect(),
         };
+        // In this order, so that the log has what is applied.
+        let applied = self.state.summary().applied;
         let term_ends = self.raft.with_raft_state(term_ends).await.unwrap_or_default();
-        let (applied, term) = (self.state.summary().applied, self.metrics().current_term);
-        let (log, fence) = (lock(&self.log), lock(&self.fence));
+        let (term, is_suspect) = (self.metrics().current_term, lock(&self.scrubs).is_suspect());
+        let (digest, last_applied) = (lock(&self.digests).own, self.state.summary().applied.last);
+        let (log, repair) = (lock(&self.log), lock(&self.repair));
         Report {
-            doubt: fence.doubt,
+            doubt: repair.condition.doubt(),
             takes_part: self.takes_part(),
-            is_suspect: fence.has_found_damage || fence.is_scrubbing || fence.is_scrub_wanted,
+            is_suspect,
             life: self.settings.seed,
-            has_served: log.last.map(position_of) != fence.first_last,
+            has_served: log.last.map(position_of) != repair.first_last,
             term: log.vote.map_or(0, |vote| vote.leader_id.term).max(term),
-            last: log.last.max(applied.last).map(position_of),
+            last: log.last.max(last_applied).map(position_of),
             applied: applied.last.map(position_of),
             term_ends,
-            roster: if fence.roster.since > roster.since { fence.roster.clone() } else { roster },
+            roster: if repair.roster.since > roster.since { repair.roster.clone() } else { roster },
             known_count: log.generations.of(to).count,
-            resumed_with: fence.resumed_with.clone(),
-            digest: fence.digest,
+            resumed_with: repair.resumed_with.clone(),
+            digest,
         }
     }
 
@@ -81,7 +82,8 @@ impl Replica {
         let served = match call {
             RepairCall::Report => Ok((RepairReply::Report(self.report(from).await.into()), None)),
             RepairCall::Scrub => {
-                lock(&self.fence).is_scrub_wanted = true;
+                lock(&self.scrubs).request(from);
+                self.scrub_due.notify_one();
                 Ok((RepairReply::Applied(true), None))
             }
             _ if !self.takes_part() => return Err(NotLeader(None)),
@@ -123,12 +125,11 @@ impl Replica {
             if members.url(id).is_none() || id == self.settings.id {
                 return failed(format!("replica {id} is not a follower in this cluster"));
             }
-            // A member that keeps its store needs no turn.
             let known = members.nonces.get(&id).copied();
-            let keeps_store =
-                matches!(call, RepairCall::Admit { nonce, .. } if Some(nonce) == known);
-            if !keeps_store && let Some(other) = self.who_is_repaired(id).await {
-                return failed(format!("member {other} is being repaired first"));
+            let claimed =
+                if let RepairCall::Admit { nonce, .. } = call { Some(nonce) } else { None };
+            if let Err(denial) = self.give_turn(id, claimed).await {
+                return failed(denial.to_string());
             }
             if let RepairCall::Confirm(_) = call {
                 return Ok(Ok((
@@ -153,37 +154,43 @@ impl Replica {
         }))
     }
 
-    /// Another member that is fetching its data. If there is none, this one takes the turn.
-    async fn who_is_repaired(&self, id: ReplicaId) -> Option<ReplicaId> {
-        let (_, reports) = self.gather_reports(self.peers.cluster().get()?).await;
-        if reports.get(&id).is_some_and(|it| it.doubt == Some(Doubt::Torn)) {
-            return None;
+    /// `claimed` is the nonce of the store that is about to be admitted.
+    async fn give_turn(&self, id: ReplicaId, claimed: Option<Nonce>) -> Result<(), Denial> {
+        let cluster = self.peers.cluster().get().expect("a leader has a cluster");
+        let (roster, reports) = self.gather_reports(cluster).await;
+        if let Some(claimed) = claimed {
+            let url = roster.urls.get(&id).ok_or(Denial::NotAtItsUrl)?.clone();
+            let there =
+                self.identify(&[(id, url)].into()).await.pop().and_then(|(_, identity)| identity);
+            there.filter(|identity| identity.nonce == claimed).ok_or(Denial::NotAtItsUrl)?;
         }
-        let is_fetching = |it: &Report| it.doubt == Some(Doubt::Emptied) && it.takes_part;
-        let fetching = reports.iter().filter(|(_, it)| is_fetching(it)).map(|(id, _)| *id);
-        let is_done = |id| reports.get(&id).is_some_and(|it| it.doubt.is_none());
-        let mut fence = lock(&self.fence);
-        let latest =
-            fence.admitted.filter(|(id, at)| at.elapsed() < ADMISSION_TIME && !is_done(*id));
-        let other = fetching.chain(latest.map(|it| it.0)).find(|other| *other != id);
-        if other.is_none() {
-            fence.admitted = Some((id, Instant::now()));
+        let now = self.started.elapsed();
+        let given = lock(&self.turn).request(id, now, (&roster, &reports), &mut lock(&self.scrubs));
+        match given {
+            Ok(()) if claimed.is_some() => lock(&self.scrubs).forget(id),
+            Err(Denial::Verifying) => self.scrub_due.notify_one(),
+            Err(Denial::SourceDamaged) => self.hand_over_to_intact(&roster, &reports).await,
+            Ok(()) | Err(_) => {}
         }
-        other.filter(|_| !ShortcutBug::RepairsTwoAtOnce.is_planted())
+        given
     }
 
     /// What a replica in doubt does not serve, and why.
     pub(crate) fn check_fence(&self, call: &Call) -> Result<(), String> {
         let is_served = match call {
             Call::Vote(rpc) | Call::PreVote(rpc) => {
-                lock(&self.fence).may_vote(rpc.last_log_id.map(position_of))
+                let last = rpc.last_log_id.map(position_of);
+                if !self.is_electable(last) && last >= lock(&self.log).last.map(position_of) {
+                    return Err(
+                        "another member has applied entries that the candidate lacks".into()
+                    );
+                }
+                lock(&self.repair).condition.may_vote(last)
             }
-            Call::TransferLeader(_) => lock(&self.fence).doubt.is_none(),
-            Call::Announce(_) | Call::Join(_) => !lock(&self.fence).knows_nothing(),
+            Call::TransferLeader(_) => self.doubt().is_none(),
+            Call::Announce(_) | Call::Join(_) => lock(&self.repair).condition.is_witness(),
             Call::Append(rpc) if rpc.entries.iter().any(|it| self.is_replaced_by(it)) => {
-                let why = "another process has taken its place in the cluster, with a new store";
-                self.peers.set_confirmed(false);
-                self.peers.end(End::Refused(why.into()));
+                self.handle(Event::Rejected(Cause::Replaced));
                 false
             }
             _ => true,
@@ -198,7 +205,7 @@ impl Replica {
         let replaces_it = matches!(commands[..], [Command::Repair(RepairCall::Admit { id, replaces, nonce })]
             if id == self.settings.id && replaces != Some(nonce) && replaces == Some(lock(&self.log).nonce));
         // A copy that was made during a repair is admitted again under the nonce that it had.
-        replaces_it && Some(position_of(entry.log_id)) > lock(&self.fence).admission
+        replaces_it && Some(position_of(entry.log_id)) > lock(&self.repair).admission
     }
 }
 

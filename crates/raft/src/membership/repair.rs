@@ -25,8 +25,8 @@
 //! 5. An admission names the nonce that it replaces, so a delayed one changes nothing.
 //!
 //! A corrupt or stale store is set aside only after a leader has confirmed a quorum without the
-//! member, and deleted only after the new store has A. The leader confirms and admits one
-//! such member at a time. A member that cut a torn tail keeps its store.
+//! member, and deleted only after the new store has A. The leader gives one such member at a time
+//! the [turn](super::turns). A member that cut a torn tail keeps its store.
 //!
 //! # Resumption
 //!
@@ -51,11 +51,12 @@ use futures::future::join_all;
 use openraft::raft::VoteRequest;
 use tokio::time::{Instant, sleep};
 
+use super::cause::{Cause, replacement};
+use super::condition::{Condition, Event, Remedy};
 use super::doubt::{
     Doubt, Position, RepairCall, RepairReply, Report, Reports, Resumption, Roster, SelfRepair,
     resumption,
 };
-use super::fence::Remedy;
 use crate::machine::command::{Command, Output};
 use crate::message::{Call, Lane, Reply};
 use crate::planted::ShortcutBug;
@@ -74,7 +75,7 @@ const RETRY_AFTER: Duration = Duration::from_millis(200);
 /// How long a member may take to report, unless the election timeout is longer.
 pub(super) const REPORT_TIMEOUT: Duration = Duration::from_millis(300);
 /// How long the leader may take, besides asking for reports.
-const LEADER_TIMEOUT: Duration = Duration::from_secs(2);
+pub(super) const LEADER_TIMEOUT: Duration = Duration::from_secs(2);
 /// How often a member that has not reached its floor asks whether the others still have.
 const FLOOR_INTERVAL: Duration = Duration::from_secs(1);
 /// A new life skips so many generations, for members that know later ones than those who respond.
@@ -86,45 +87,53 @@ impl Replica {
     /// Why its store is not trusted, if it is not, and what it waits for before it can fetch data.
     #[doc(hidden)]
     pub fn doubt(&self) -> Option<(Doubt, Option<String>)> {
-        let fence = lock(&self.fence);
-        Some((fence.doubt?, fence.floor.is_none().then(|| lock(&self.why_it_waits).clone())))
+        let condition = &lock(&self.repair).condition;
+        let waits = !condition.may_take_part();
+        Some((condition.doubt()?, waits.then(|| lock(&self.why_it_waits).clone())))
     }
 
     /// Whether a new store has been admitted since the last call.
     #[doc(hidden)]
     pub fn take_admission(&self) -> bool {
-        std::mem::take(&mut lock(&self.fence).is_newly_admitted)
+        std::mem::take(&mut lock(&self.repair).is_newly_admitted)
     }
 
-    /// What the process must do, once the replica has [ended](Replica::ended).
+    /// Why the replica has [ended](Replica::ended) as refused, and what the process must do.
     #[doc(hidden)]
-    pub fn remedy(&self) -> Option<Remedy> {
-        lock(&self.fence).remedy
+    pub fn refusal(&self) -> Option<(Cause, Option<Remedy>)> {
+        let Condition::Stopped { cause, remedy } = self.condition() else { return None };
+        Some((cause, remedy))
     }
 
-    /// Ends the replica, because its store must not be used again.
-    pub(crate) fn end_for(&self, remedy: Remedy, why: String) {
-        lock(&self.fence).remedy = (self.options.self_repair == SelfRepair::On).then_some(remedy);
-        self.peers.set_confirmed(false);
-        self.peers.end(End::Refused(why));
+    fn condition(&self) -> Condition {
+        lock(&self.repair).condition.clone()
     }
 
-    /// Another member knows a later state of this one's store.
-    pub(crate) fn note_stale(&self, why: String) {
+    /// The only way in which the condition changes.
+    pub(crate) fn handle(&self, event: Event) {
         // A copy may be older than the level. A leader below it confirms no repair.
-        let may_go_on = match self.options.self_repair {
-            SelfRepair::Off => false,
-            SelfRepair::Copies => self.has_repair_level(),
-            SelfRepair::On => true,
+        let policy = match self.options.self_repair {
+            SelfRepair::Copies if !self.has_repair_level() => SelfRepair::Off,
+            policy => policy,
         };
-        if !may_go_on {
-            self.peers.set_confirmed(false);
-            return self.peers.end(End::Refused(why));
+        if let Event::Stale(cause) = &event {
+            log::warn!("replica {}: {cause}", self.settings.id);
         }
-        self.peers.set_confirmed(false);
-        self.has_caught_up.store(false, Ordering::Relaxed);
-        let mut fence = lock(&self.fence);
-        (fence.doubt, fence.floor, fence.why_stale) = (Some(Doubt::Stale), None, why);
+        let next = self.condition().after(event, policy);
+        lock(&self.repair).condition = next;
+        self.enforce_condition();
+    }
+
+    pub(crate) fn enforce_condition(&self) {
+        let condition = self.condition();
+        if !condition.may_take_part() {
+            self.peers.set_confirmed(false);
+            self.has_caught_up.store(false, Ordering::Relaxed);
+        }
+        if let Condition::Stopped { cause, .. } = condition {
+            *lock(&self.why_it_waits) = cause.to_string();
+            self.peers.end(End::Refused(cause.explain(&replacement(self.settings.id))));
+        }
     }
 
     /// Waits until the fence is open; false if the replica has ended.
@@ -140,13 +149,8 @@ impl Replica {
 
     /// One attempt. The error says what the replica waits for.
     pub(super) async fn try_fence(&self) -> Result<(), String> {
-        let Some(doubt) = lock(&self.fence).doubt else { return Ok(()) };
-        let what = match doubt {
-            Doubt::Torn => "may lack its last writes",
-            Doubt::Emptied => "is new",
-            Doubt::Stale => "is an older copy",
-            Doubt::Damaged => "is damaged",
-        };
+        let Condition::Fenced(doubt) = self.condition() else { return Ok(()) };
+        let what = doubt.describe();
         let waits = |why: String| {
             format!("its store {what}, so it waits for a quorum of the other members: {why}")
         };
@@ -160,6 +164,10 @@ impl Replica {
         let (roster, reports) = self.gather_reports(cluster).await;
         let count = reports.values().map(|it| it.known_count).max().unwrap_or(0);
         let keeps_store = matches!(doubt, Doubt::Torn | Doubt::Stale);
+        if let Some(url) = roster.urls.get(&self.settings.id).filter(|_| keeps_store) {
+            let at_url = self.report_of(cluster, (self.settings.id, url), REPORT_TIMEOUT).await;
+            self.check_identity(at_url, &roster, &reports)?;
+        }
         let mut reasons = Vec::new();
         match keeps_store.then(|| resumption(self.settings.id, &roster, &reports)) {
             Some(Ok(Resumption { term, floor, is_from_copies })) => {
@@ -169,7 +177,7 @@ impl Replica {
                          on from the most complete one. Later writes are lost",
                         self.settings.id
                     );
-                    lock(&self.fence).resumed_with.extend(reports.values().map(|it| it.life));
+                    lock(&self.repair).resumed_with.extend(reports.values().map(|it| it.life));
                 }
                 let count = (doubt == Doubt::Stale).then_some(count);
                 return self.open_fence(cluster, Doubt::Torn, (term, floor), count).await;
@@ -199,15 +207,14 @@ impl Replica {
         let confirmed = self.ask(cluster, helper, RepairCall::Confirm(id), timeout).await;
         let discards = matches!(doubt, Doubt::Stale | Doubt::Damaged);
         if discards && (confirmed.is_ok() || ShortcutBug::DiscardsLastCopy.is_planted()) {
-            let why = lock(&self.fence).why_stale.clone();
-            self.end_for(Remedy::SetAside, why);
+            self.handle(Event::QuorumConfirmed);
             return Ok(());
         }
         let (RepairReply::Confirmed(replaces, known_count), _) = confirmed? else {
             return Err("the leader gave an unexpected response".into());
         };
         if doubt == Doubt::Torn && replaces.is_some_and(|known| known != nonce) {
-            self.note_stale("its store has been replaced since this copy was made".into());
+            self.handle(Event::Stale(Cause::Replaced));
             return Ok(());
         }
         let call = RepairCall::Admit { id, replaces, nonce };
@@ -245,19 +252,29 @@ impl Replica {
                 .map_err(|it| it.to_string())?;
         }
         self.peers.cluster().set(cluster);
-        let own_term = || lock(&self.log).vote.map_or(0, |vote| vote.leader_id.term);
-        while own_term() < term {
-            let request = VoteRequest::new(Vote::new(term, NOBODY), lock(&self.log).last);
-            // It is refused while the lease of an earlier leader lasts.
-            if !self.raft.vote(request).await.map_err(|it| it.to_string())?.vote_granted {
-                sleep(self.settings.heartbeat).await;
-            }
+        while !self.enter_term(term).await? {
+            sleep(self.settings.heartbeat).await;
         }
-        let mut fence = lock(&self.fence);
-        (fence.doubt, fence.floor) = (Some(doubt), Some(floor));
-        fence.admission = admission.or(fence.admission);
-        fence.is_newly_admitted |= admission.is_some();
+        self.handle(Event::Admitted { doubt, floor });
+        let mut repair = lock(&self.repair);
+        repair.admission = admission.or(repair.admission);
+        repair.is_newly_admitted |= admission.is_some();
         Ok(())
+    }
+
+    /// Enters a term with its vote spent. That fails while the lease of an earlier leader lasts.
+    pub(super) async fn enter_term(&self, term: u64) -> Result<bool, String> {
+        let own_term = lock(&self.log).vote.map_or(0, |vote| vote.leader_id.term);
+        if own_term < term {
+            let request = VoteRequest::new(Vote::new(term, NOBODY), lock(&self.log).last);
+            return Ok(self
+                .raft
+                .vote(request)
+                .await
+                .map_err(|error| error.to_string())?
+                .vote_granted);
+        }
+        Ok(true)
     }
 
     async fn store_doubt(
@@ -284,23 +301,14 @@ impl Replica {
     /// Ends the doubt once the log has reached the floor.
     pub(crate) async fn reach_floor(self) {
         let mut asks_at = Instant::now() + FLOOR_INTERVAL;
-        loop {
-            let (doubt, floor) = {
-                let fence = lock(&self.fence);
-                let Some(open) = fence.doubt.zip(fence.floor) else { return };
-                open
-            };
+        while let Condition::CatchingUp { doubt, floor } = self.condition() {
             let reached = match doubt {
                 Doubt::Torn => lock(&self.log).last,
                 _ => self.state.summary().applied.last,
             };
             if reached.map(position_of) >= floor {
                 if self.store_doubt(None, None, None).await.is_ok() {
-                    let mut fence = lock(&self.fence);
-                    // It may have been found stale meanwhile.
-                    if fence.floor.take().is_some() {
-                        fence.doubt = None;
-                    }
+                    self.handle(Event::FloorReached);
                 }
                 return;
             }
@@ -310,7 +318,7 @@ impl Replica {
             {
                 let (roster, reports) = self.gather_reports(cluster).await;
                 if let Ok(now) = resumption(self.settings.id, &roster, &reports) {
-                    lock(&self.fence).floor.iter_mut().for_each(|it| *it = now.floor.min(*it));
+                    self.handle(Event::FloorLowered(now.floor));
                 }
                 asks_at = Instant::now() + FLOOR_INTERVAL;
             }
@@ -318,7 +326,7 @@ impl Replica {
         }
     }
 
-    fn report_timeout(&self) -> Duration {
+    pub(super) fn report_timeout(&self) -> Duration {
         REPORT_TIMEOUT.max(self.settings.election.1)
     }
 
@@ -333,7 +341,7 @@ impl Replica {
         timeout: Duration,
     ) -> (Roster, Reports) {
         let (me, own) = (self.settings.id, self.report(self.settings.id).await);
-        let mut urls = self.settings.members.clone();
+        let mut urls = self.seed_members();
         if own.roster.since.is_some() {
             // Those that it was started with may be long gone, but may also be all that is left.
             urls.retain(|_, _| own.doubt.is_some());
@@ -341,17 +349,7 @@ impl Replica {
         urls.extend(own.roster.urls.clone());
         urls.remove(&me);
         let asked = urls.iter().map(async |(id, url)| {
-            let call = call_of(RepairCall::Report, timeout);
-            let reply = self.peers.call_in(Some(cluster), (*id, url), Lane::Control, call, timeout);
-            match reply.await.ok()? {
-                Reply::OtherCluster { held: None } => {
-                    Some((*id, Report { doubt: Some(Doubt::Emptied), ..Report::default() }))
-                }
-                reply => match reply_of(reply).ok()? {
-                    (RepairReply::Report(report), _) => Some((*id, *report)),
-                    _ => None,
-                },
-            }
+            Some((*id, self.report_of(cluster, (*id, url), timeout).await?))
         });
         let mut reports = Reports::from_iter(join_all(asked).await.into_iter().flatten());
         let mut roster = own.roster.clone();
@@ -361,8 +359,26 @@ impl Replica {
                 roster = report.roster.clone();
             }
         }
-        lock(&self.fence).roster = roster.clone();
+        lock(&self.repair).roster = roster.clone();
         (roster, reports)
+    }
+
+    pub(super) async fn report_of(
+        &self,
+        cluster: ClusterId,
+        member: (ReplicaId, &str),
+        timeout: Duration,
+    ) -> Option<Report> {
+        let call = call_of(RepairCall::Report, timeout);
+        match self.peers.call_in(Some(cluster), member, Lane::Control, call, timeout).await.ok()? {
+            Reply::OtherCluster { held: None } => {
+                Some(Report { doubt: Some(Doubt::Emptied), ..Report::default() })
+            }
+            reply => match reply_of(reply).ok()? {
+                (RepairReply::Report(report), _) => Some(*report),
+                _ => None,
+            },
+        }
     }
 
     pub(super) async fn ask(

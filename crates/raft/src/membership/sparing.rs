@@ -1,16 +1,17 @@
 //! When a member whose scrub has found damage may leave for its [repair](super::repair).
 //!
 //! It still serves, and the repair reads all the leader's data. Damage there would take a second
-//! member out. So it leaves only as a follower, and only after a clean scrub of the leader.
+//! member out. So it leaves only as a follower, after a clean scrub of the leader, and once
+//! the leader has given it the [turn](super::turns). A leader of release 0.4.0 gives that without
+//! the other checks, so the member makes them too.
 
-use std::collections::BTreeSet;
 use std::time::Duration;
 
 use futures::future::LocalBoxFuture;
 use tokio::time::Instant;
 
-use super::doubt::{RepairCall, Reports};
-use super::repair::REPORT_TIMEOUT;
+use super::doubt::{RepairCall, Reports, Roster};
+use super::repair::{LEADER_TIMEOUT, REPORT_TIMEOUT};
 use crate::replica::Replica;
 use crate::support::lock::lock;
 use identity::ReplicaId;
@@ -22,15 +23,16 @@ impl Replica {
     /// Takes note of its store's scrub, for the others.
     #[doc(hidden)]
     pub fn note_scrub(&self, is_running: bool, has_found_damage: bool) {
-        let mut fence = lock(&self.fence);
-        (fence.is_scrubbing, fence.has_found_damage) = (is_running, has_found_damage);
-        fence.is_scrub_wanted &= !is_running;
+        lock(&self.scrubs).note(self.started.elapsed(), is_running, has_found_damage);
+        self.scrub_due.notify_one();
     }
 
-    /// Whether another member waits for a scrub of this one's store.
+    /// Resolves when another member waits for a scrub of this one's store.
     #[doc(hidden)]
-    pub fn is_scrub_wanted(&self) -> bool {
-        lock(&self.fence).is_scrub_wanted
+    pub async fn scrub_wanted(&self) {
+        while !lock(&self.scrubs).is_due() {
+            self.scrub_due.notified().await;
+        }
     }
 
     /// Whether this damaged member may leave now. If not, it takes the next step towards that.
@@ -44,34 +46,40 @@ impl Replica {
         let (roster, reports) = self.gather_reports_within(cluster, REPORT_TIMEOUT).await;
         let leader = self.leader()?;
         if leader == me {
-            self.hand_over_to_intact(&roster.all_voters(), &reports).await;
+            self.hand_over_to_intact(&roster, &reports).await;
             return None;
         }
         let serves = |id: &ReplicaId| *id != me && reports.get(id).is_some_and(|it| it.takes_part);
         if reports.values().any(|it| it.doubt.is_some()) || !roster.is_quorum(serves) {
             // The wait may be long, and the scrub must be recent.
-            lock(&self.fence).asked_to_scrub = None;
+            lock(&self.leaving).asked_to_scrub = None;
             return None;
         }
         let report = reports.get(&leader).filter(|it| it.is_intact())?;
-        if lock(&self.fence).asked_to_scrub != Some(report.life) {
-            let to = (leader, roster.urls.get(&leader)?.as_str());
+        let to = (leader, roster.urls.get(&leader)?.as_str());
+        if lock(&self.leaving).asked_to_scrub != Some(report.life) {
             self.ask(cluster, to, RepairCall::Scrub, REPORT_TIMEOUT).await.ok()?;
-            lock(&self.fence).asked_to_scrub = Some(report.life);
+            lock(&self.leaving).asked_to_scrub = Some(report.life);
             return None;
         }
-        Some(true)
+        let (term, timeout) = (self.term(), LEADER_TIMEOUT + self.report_timeout());
+        self.ask(cluster, to, RepairCall::Confirm(me), timeout).await.ok()?;
+        // The next leader knows nothing of this turn.
+        Some(self.term() == term)
     }
 
-    async fn hand_over_to_intact(&self, voters: &BTreeSet<ReplicaId>, reports: &Reports) {
+    pub(super) async fn hand_over_to_intact(&self, roster: &Roster, reports: &Reports) {
         let (now, applied) = (Instant::now(), reports[&self.settings.id].applied);
         let eligible = self.quorum.reachability.eligible(now);
         let can_lead = |id: &&ReplicaId| {
             reports.get(id).is_some_and(|it| it.is_intact() && it.takes_part && it.last >= applied)
         };
-        let is_due = lock(&self.fence).handed_over_at.is_none_or(|at| now - at > HANDOVER_INTERVAL);
-        if let Some(to) = voters.intersection(&eligible).find(can_lead).filter(|_| is_due) {
-            lock(&self.fence).handed_over_at = Some(now);
+        let is_due =
+            lock(&self.leaving).handed_over_at.is_none_or(|at| now - at > HANDOVER_INTERVAL);
+        if let Some(to) =
+            roster.all_voters().intersection(&eligible).find(can_lead).filter(|_| is_due)
+        {
+            lock(&self.leaving).handed_over_at = Some(now);
             self.transfer_leadership(*to, now + self.election_timeout()).await;
         }
     }

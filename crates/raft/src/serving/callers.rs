@@ -14,7 +14,7 @@ use crate::planted::{Bug, ShortcutBug, is_planted};
 use crate::replica::Replica;
 use crate::support::lock::lock;
 use crate::transport::network::other_cluster;
-use crate::types::{Entry, LogId, Publication, Request, Vote};
+use crate::types::{Entry, LogId, Publication, Request, Vote, position_of};
 use identity::{ClusterId, ReplicaId};
 
 /// The furthest that a term may be above the one that is known: with an election
@@ -39,6 +39,10 @@ impl Replica {
             return None;
         }
         let (id, held) = (self.settings.id, self.peers.cluster().get());
+        // A fenced member may know only peers that have been replaced since.
+        if let Some(cluster) = cluster.filter(|_| cluster != held || !self.takes_part()) {
+            self.note_caller(from, cluster, call);
+        }
         let is_served = is_planted(self.settings.bug, Bug::OtherClusterIsServed);
         if held.is_none() || (cluster != held && !is_served) {
             // One of the two has no quorum and serves nobody, and nothing else tells why.
@@ -70,9 +74,13 @@ impl Replica {
                 self.check_position(rpc.leader_commit, term)?;
                 self.check_position(rpc.prev_log_id, term)?;
                 let first = rpc.prev_log_id.map_or(0, |id| id.index + 1);
-                let applied = self.state.summary().applied.last;
                 let mut entries = rpc.entries.iter().zip(first..);
-                entries.try_for_each(|(entry, index)| check_entry(entry, index, term, applied))
+                entries.try_for_each(|(entry, index)| check_entry(entry, index, term))?;
+                let (applied, ids) =
+                    (self.applied_position(), rpc.entries.iter().map(|entry| entry.log_id));
+                let named = [rpc.prev_log_id, rpc.leader_commit].into_iter().flatten();
+                let mut ids = ids.chain(named.filter(|_| !ShortcutBug::IgnoresForks.is_planted()));
+                ids.try_for_each(|id| self.check_history(position_of(id), applied))
             }
             Call::Vote(rpc) | Call::PreVote(rpc) => {
                 let term = self.check_vote(from, &rpc.vote)?;
@@ -84,7 +92,9 @@ impl Replica {
             }
             Call::Snapshot(SnapshotChunk { vote, meta, .. }) => {
                 let term = self.check_vote(from, vote)?;
-                self.check_position(meta.last_log_id, term)
+                self.check_position(meta.last_log_id, term)?;
+                let last = meta.last_log_id.map(position_of);
+                last.map_or(Ok(()), |last| self.check_history(last, self.applied_position()))
             }
             Call::Announce(Announcement { generation, members }) => {
                 let generations = self.generations();
@@ -187,14 +197,8 @@ fn ensure(holds: bool, why: impl FnOnce() -> String) -> Result<(), String> {
     if holds { Ok(()) } else { Err(why()) }
 }
 
-/// An entry stands where it belongs, and is of no later term than its leader. One that
-/// is applied here is committed and stays what it is (§5.4.3).
-fn check_entry(
-    entry: &Entry,
-    index: u64,
-    leader_term: u64,
-    applied: Option<LogId>,
-) -> Result<(), String> {
+/// An entry stands where it belongs, and is of no later term than its leader.
+fn check_entry(entry: &Entry, index: u64, leader_term: u64) -> Result<(), String> {
     let (found, term) = (entry.index(), **entry.log_id().committed_leader_id());
     ensure(found == index, || format!("received entry {found} where entry {index} was expected"))?;
     ensure(term <= leader_term, || {
@@ -203,9 +207,5 @@ fn check_entry(
     if let EntryPayload::Normal(Request::Raise(raise)) = &entry.payload {
         raise.check(MAX_INDEX_FLOOR)?;
     }
-    let contradicts = applied.is_some_and(|applied| {
-        let last_term = **applied.committed_leader_id();
-        index <= applied.index && term > last_term || index == applied.index && term != last_term
-    });
-    ensure(!contradicts, || format!("entry {index} of term {term} contradicts what is committed"))
+    Ok(())
 }

@@ -23,6 +23,7 @@ use super::serve::{to_answer, unexpected};
 use crate::machine::command::{Command, Output};
 use crate::membership::admission::MemberRequest;
 use crate::message::{Call, ChangeError, Changed, Lane, MemberChange, Reply};
+use crate::planted::ShortcutBug;
 use crate::replica::{Replica, WaitingRead};
 use crate::support::levels::LEVEL_3;
 use crate::transport::reachability::DISTANT;
@@ -202,7 +203,12 @@ impl Replica {
                 Ok(Reply::ReadIndex(position)) if self.has_left_term(position.term) => {
                     Err(Refusal::Failed("the leader changed during the read".into()))
                 }
-                Ok(Reply::ReadIndex(position)) => Ok(position),
+                Ok(Reply::ReadIndex(position)) => {
+                    let applied =
+                        self.applied_position().filter(|_| !ShortcutBug::IgnoresForks.is_planted());
+                    let fits = self.check_history((position.term, position.index), applied);
+                    fits.map(|()| position).map_err(Refusal::Failed)
+                }
                 Ok(other) => Err(unexpected(&other)),
                 Err(refusal) => Err(refusal),
             };

@@ -8,8 +8,9 @@ use tokio::time::{Instant, sleep};
 
 use super::serve::unexpected;
 use crate::machine::command::Command;
+use crate::membership::cause::Cause;
+use crate::membership::condition::Event;
 use crate::membership::doubt::{Comparison, RepairCall, SelfRepair, comparison};
-use crate::membership::fence::Remedy;
 use crate::message::{Call, Lane, Reply};
 use crate::replica::Replica;
 use crate::storage::snapshot::Blocking;
@@ -45,7 +46,7 @@ impl Replica {
     /// The index of the latest comparison that had a result here, and that result.
     #[doc(hidden)]
     pub fn comparison(&self) -> Option<(u64, Comparison)> {
-        lock(&self.fence).compared
+        lock(&self.digests).compared
     }
 
     /// Takes each digest that is due, and compares it with those of the others.
@@ -53,7 +54,7 @@ impl Replica {
         let mut next = self.state.next_capture().await;
         loop {
             // A read of the damage would stop a member that the others may need.
-            if lock(&self.fence).has_found_damage {
+            if lock(&self.scrubs).has_found_damage {
                 drop(next);
                 next = self.state.next_capture().await;
                 continue;
@@ -70,7 +71,7 @@ impl Replica {
             let hash = self.blocking.run(move || next.hash(pace).map_err(io::Error::other));
             let Ok(hash) = hash.await else { return };
             let digest = (hash.applied.index().unwrap_or(0), hash.hash);
-            lock(&self.fence).digest = Some(digest);
+            lock(&self.digests).own = Some(digest);
             next = tokio::select! {
                 biased;
                 next = self.state.next_capture() => next,
@@ -84,11 +85,10 @@ impl Replica {
         while began.elapsed() < PATIENCE {
             let (roster, reports) = self.gather_reports(cluster).await;
             if let Some(result) = comparison(digest, &roster, &reports) {
-                let why = format!("its state at entry {index} differs from that of a majority");
                 if result == Comparison::Differs && self.options.self_repair == SelfRepair::On {
-                    return self.end_for(Remedy::Distrust, why);
+                    return self.handle(Event::Diverged(Cause::StateDiffers { index }));
                 }
-                lock(&self.fence).compared = Some((index, result));
+                lock(&self.digests).compared = Some((index, result));
                 return;
             }
             sleep((began.elapsed() / 4).clamp(PAUSES.0, PAUSES.1)).await;

@@ -48,7 +48,7 @@ impl Replica {
             Received::Next(next_offset) => return Ok(SnapshotReply::Taken { next_offset }),
             Received::Whole(snapshot) => snapshot,
         };
-        if has_bug {
+        if has_bug && meta.last_log_id < self.state.summary().applied.last {
             let (meta, snapshot) = (meta.clone(), snapshot.clone());
             let install = self.jobs.run(|done| Job::Install(meta, snapshot, done)).await;
             install.map_err(|error| error.to_string())?;

@@ -91,10 +91,11 @@ impl Replica {
             }
             // A lone candidate only waits for its disk.
             if self.quorum.may_campaign()
-                && self.doubt().is_none()
                 && !(is_alone && standing.role == ServerState::Candidate)
+                && standing.voters.contains(&me)
+                && self.prepare_campaign().await
             {
-                // openraft ignores this on a learner, and fails once it has stopped.
+                // It fails once openraft has stopped.
                 let _ = self.raft.trigger().elect(!is_alone).await;
             }
             random = dice.random();

@@ -33,7 +33,7 @@ use serde::de::DeserializeOwned;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
-pub use self::doubting::{first_fence, write_doubt};
+pub use self::doubting::{first_condition, write_doubt, write_superseded};
 pub use self::remains::Remains;
 pub use self::seeding::Seeding;
 use super::job::Job;
@@ -78,6 +78,8 @@ mod fact {
     pub const DOUBT: &str = "doubt";
     /// The position of the entry that admitted this store in place of another.
     pub const ADMISSION: &str = "admission";
+    /// The cluster that this store has bootstrapped by mistake, and the one that it belongs to.
+    pub const SUPERSEDED: &str = "superseded";
 }
 
 /// The writer of a replica's disk.

@@ -1,22 +1,24 @@
 //! A doubt about the store outlasts restarts until the member has caught up.
 
 use super::{fact, put_fact, read_fact};
+use crate::membership::cause::Cause;
+use crate::membership::condition::{Condition, Repair};
 use crate::membership::doubt::{Doubt, Position, SelfRepair};
-use crate::membership::fence::Fence;
 use crate::membership::generations::StoredGeneration;
 use crate::planted::ShortcutBug;
 use crate::settings::Options;
 use crate::support::levels::REPAIR_LEVEL;
 use disk::{Disk, Durability, Space, StoreError, Writes};
+use identity::ClusterId;
 use identity::generation::Generation;
 
 /// How a replica starts whose log ends at `first_last`. A new doubt is durable on return.
-pub fn first_fence(
+pub fn first_condition(
     disk: &Disk,
     options: Options,
-    has_cluster: bool,
+    cluster: Option<ClusterId>,
     first_last: Option<Position>,
-) -> Result<Fence, StoreError> {
+) -> Result<Repair, StoreError> {
     let admission: Option<Position> = read_fact(&disk.view(), fact::ADMISSION)?;
     let heeds_tails =
         options.self_repair == SelfRepair::On && !ShortcutBug::TrustsTornTail.is_planted();
@@ -29,7 +31,7 @@ pub fn first_fence(
         Some(Doubt::Torn) if !heeds_tails => write_doubt(disk, None, None, None).map(|()| None)?,
         Some(Doubt::Stale) => Some(Doubt::Torn),
         Some(stored) => Some(stored),
-        None if !has_cluster => options.doubt,
+        None if cluster.is_none() => options.doubt,
         None if heeds_tails && disk.log().was_torn() && disk.feature_level()? >= REPAIR_LEVEL => {
             write_doubt(disk, Some(Doubt::Torn), None, None).map(|()| Some(Doubt::Torn))?
         }
@@ -38,7 +40,25 @@ pub fn first_fence(
     if heeds_tails {
         disk.log().guard_tail();
     }
-    Ok(Fence { doubt, first_last, admission, ..Fence::default() })
+    let condition = match read_fact::<(ClusterId, ClusterId)>(&disk.view(), fact::SUPERSEDED)? {
+        // A recovery makes a new cluster.
+        Some((second, first)) if Some(second) == cluster => {
+            Condition::Stopped { cause: Cause::SecondCluster { cluster: first }, remedy: None }
+        }
+        _ => doubt.map_or(Condition::Intact, Condition::Fenced),
+    };
+    Ok(Repair { condition, first_last, admission, ..Repair::default() })
+}
+
+/// Records durably that the store's cluster must not serve beside the first one.
+pub fn write_superseded(
+    disk: &Disk,
+    second: ClusterId,
+    first: ClusterId,
+) -> Result<(), StoreError> {
+    let mut writes = Writes::default();
+    put_fact(&mut writes, fact::SUPERSEDED, &(second, first));
+    disk.commit(writes, Durability::Now)
 }
 
 /// Records a doubt or its end, durably, and gives the store a new generation.
@@ -81,9 +101,13 @@ mod tests {
         ] {
             let disk = Disk::simulated(&SimulatedDirectory::default(), 64 << 10);
             write_doubt(&disk, Some(Doubt::Emptied), None, admission).unwrap();
-            let fence =
-                first_fence(&disk, Options { self_repair, ..Options::default() }, true, last);
-            assert_eq!(fence.unwrap().doubt, expected, "{self_repair:?}, {last:?}");
+            let repair = first_condition(
+                &disk,
+                Options { self_repair, ..Options::default() },
+                ClusterId::new(1),
+                last,
+            );
+            assert_eq!(repair.unwrap().condition.doubt(), expected, "{self_repair:?}, {last:?}");
         }
     }
 }

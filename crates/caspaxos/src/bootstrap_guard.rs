@@ -1,0 +1,145 @@
+//! Keeps an emptied acceptor out of a second cluster. No I/O and no clock.
+//!
+//! A proposer asks only the acceptors in its deployment file, and the cluster may have gained others
+//! since. The proposers of that cluster still call this acceptor, under a later epoch. While there
+//! is such a [sign](identity::signs), it lets nobody bootstrap with it.
+//!
+//! A call does not say which proposer sends it. If several acceptors bootstrap, the caller may be
+//! the last of their own nodes to be emptied, so the sign ends when the calls do.
+//!
+//! A lone acceptor that has bootstrapped and is then polled by its earlier cluster stops serving.
+//! A restore, a recovery and any change of the acceptors raise the epoch, and rule that out.
+
+use std::time::Duration;
+
+use super::{Call, Epoch, Fence, Membership, MembershipRequest, Request};
+use identity::ClusterId;
+use identity::signs::{Observation, Obstacle, Signs};
+
+/// How long after the last call several acceptors may bootstrap.
+const QUIET_TIME: Duration = Duration::from_secs(3);
+/// A cluster that is alive asks for the status in this many different seconds, without a long gap.
+const POLLS: u32 = 3;
+
+/// What an acceptor has heard from other clusters since its process started.
+#[derive(Default)]
+pub struct BootstrapGuard {
+    signs: Signs<ClusterId>,
+    called_at: Duration,
+    /// The number of seconds with a poll, and the last of them.
+    polls: (u32, Option<u64>),
+}
+
+impl BootstrapGuard {
+    /// Why the acceptor rejects a call, if it does. `now` counts from its start.
+    pub fn check(
+        &mut self,
+        now: Duration,
+        own: &Membership,
+        call: &Call,
+    ) -> Option<Obstacle<&ClusterId>> {
+        use MembershipRequest::{Admit, AdmitStore};
+        let is_exposed =
+            own.cluster.is_none() || (own.fence.epoch == Epoch::FOUNDING && is_alone(&own.fence));
+        let cluster = call.cluster.filter(|_| is_exposed)?;
+        let is_poll = matches!(call.request, Request::Status);
+        if own.cluster == Some(cluster) {
+            let is_superseded = self.polls.0 >= POLLS && !is_poll;
+            return self.signs.obstacle(false, now).filter(|_| is_superseded);
+        }
+        if call.epoch > Epoch::FOUNDING {
+            self.signs.observe(cluster, Observation::Member);
+            if self.polls.0 < POLLS && now > self.called_at + QUIET_TIME {
+                self.polls.0 = 0;
+            }
+            self.called_at = now;
+            if is_poll && self.polls.1 < Some(now.as_secs()) {
+                self.polls = (self.polls.0.saturating_add(1), Some(now.as_secs()));
+            }
+        }
+        match &call.request {
+            Request::Membership(
+                Admit { fence, is_founding: true, .. }
+                | AdmitStore { fence, is_founding: true, .. },
+            ) if own.cluster.is_none()
+                && (is_alone(fence) || now < self.called_at + QUIET_TIME) =>
+            {
+                self.signs.observe(cluster, Observation::Empty);
+                self.signs.obstacle(is_alone(fence), now)
+            }
+            _ => None,
+        }
+    }
+}
+
+fn is_alone(fence: &Fence) -> bool {
+    fence.configuration.as_ref().is_some_and(|known| known.acceptors().count() == 1)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{AcceptorId, Age, Configuration};
+
+    fn call(cluster: u64, epoch: u64, request: Request) -> Call {
+        Call { cluster: ClusterId::new(cluster), epoch: Epoch(epoch), age: Age(0), request }
+    }
+
+    fn fence(names: &str) -> Fence {
+        let ids = Vec::from_iter(names.split(' ').map(AcceptorId::from));
+        let configuration = Some(Configuration::uniform(Epoch(1), &ids, ids.len(), ids.len()));
+        Fence { epoch: Epoch(1), configuration, ..Fence::default() }
+    }
+
+    /// Whether a request of cluster 2 is served in that second, after polls by cluster 1.
+    fn serves(own: &Membership, polls: &[u64], second: u64, request: MembershipRequest) -> bool {
+        let mut guard = BootstrapGuard::default();
+        for at in polls {
+            assert_eq!(
+                guard.check(Duration::from_secs(*at), own, &call(1, 5, Request::Status)),
+                None
+            );
+        }
+        guard
+            .check(Duration::from_secs(second), own, &call(2, 1, Request::Membership(request)))
+            .is_none()
+    }
+
+    #[test]
+    fn an_empty_acceptor_bootstraps_only_without_a_sign() {
+        for (names, polls, second, expected) in [
+            ("a", &[][..], 0, false),
+            ("a", &[], 1, true),
+            ("a", &[0], 99, false),
+            ("a b", &[], 0, true),
+            ("a b", &[5], 7, false),
+            ("a b", &[5], 8, true),
+        ] {
+            let admit =
+                MembershipRequest::Admit { fence: fence(names), counter: 0, is_founding: true };
+            assert_eq!(
+                serves(&Membership::default(), polls, second, admit),
+                expected,
+                "{names} {polls:?}"
+            );
+        }
+    }
+
+    #[test]
+    fn only_an_unchanged_lone_cluster_is_stopped_later() {
+        for (fence, polls, expected) in [
+            (fence("a"), &[1, 2, 3][..], false),
+            (fence("a"), &[1, 1, 1], true),
+            (fence("a"), &[1, 2, 8], true),
+            (fence("a b"), &[1, 2, 3], true),
+            (Fence { epoch: Epoch(2), ..fence("a") }, &[1, 2, 3], true),
+        ] {
+            let own = Membership { cluster: ClusterId::new(2), fence, ..Membership::default() };
+            assert_eq!(
+                serves(&own, polls, 9, MembershipRequest::Mark { tag: 1 }),
+                expected,
+                "{own:?}"
+            );
+        }
+    }
+}

@@ -1,0 +1,120 @@
+//! Whether a member without data may bootstrap a cluster. No I/O and no clock.
+//!
+//! Its flags describe the cluster's first start, and may be years out of date. So it looks for signs
+//! of an existing cluster, and any one of them stops the bootstrap:
+//!
+//! - a peer responds as a member of a cluster, or calls in the name of one. The sign stays when
+//!   the peer goes away, and ends only when that peer responds without a cluster;
+//! - a peer accepts connections but does not respond. The sign ends when it responds, or refuses a
+//!   connection. A connection that times out proves nothing, because its backlog may be full.
+//!
+//! A member whose flags list only itself has nobody to ask, so it listens for calls first.
+//! A restore or a recovery replaces the existing cluster on purpose, and ignores all signs.
+
+use std::collections::BTreeMap;
+use std::fmt::{self, Display};
+use std::time::Duration;
+
+/// How long a member listens whose flags list only itself.
+pub const LISTEN_TIME: Duration = Duration::from_secs(1);
+/// Bounds what callers can make a member remember. One sign is enough to stop it.
+const MAX_SIGNS: usize = 300;
+
+/// What an empty member has seen of a peer.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Observation {
+    /// It has responded or called as a member of a cluster.
+    Member,
+    /// It has responded, and belongs to no cluster.
+    Empty,
+    /// It accepts connections, but has not responded.
+    Unresponsive,
+    /// It accepts no connections.
+    Absent,
+}
+
+/// Why a member does not bootstrap.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Obstacle<Peer> {
+    /// It has not listened for long enough.
+    Listening,
+    /// This peer belongs to a cluster.
+    Member(Peer),
+    /// This peer may belong to one.
+    Unresponsive(Peer),
+}
+
+/// The signs of an existing cluster.
+#[derive(Clone, Debug)]
+pub struct Signs<Peer>(BTreeMap<Peer, Observation>);
+
+impl<Peer> Default for Signs<Peer> {
+    fn default() -> Self {
+        Signs(BTreeMap::new())
+    }
+}
+
+impl<Peer: Ord> Signs<Peer> {
+    /// Records the latest observation of a peer.
+    pub fn observe(&mut self, peer: Peer, observation: Observation) {
+        use Observation::{Absent, Empty, Member, Unresponsive};
+        match (self.0.get(&peer), observation) {
+            (Some(Member), Absent | Unresponsive) => {}
+            (_, Empty | Absent) => drop(self.0.remove(&peer)),
+            (None, _) if self.0.len() >= MAX_SIGNS => {}
+            (_, Member | Unresponsive) => drop(self.0.insert(peer, observation)),
+        }
+    }
+
+    /// The peers that are known to belong to a cluster.
+    pub fn members(&self) -> impl Iterator<Item = &Peer> {
+        self.0.iter().filter(|(_, seen)| **seen == Observation::Member).map(|(peer, _)| peer)
+    }
+
+    /// `None` if a member may bootstrap after it has listened for this long.
+    pub fn obstacle(&self, is_alone: bool, listened: Duration) -> Option<Obstacle<&Peer>> {
+        let member = self.members().next().map(Obstacle::Member);
+        let listening = (is_alone && listened < LISTEN_TIME).then_some(Obstacle::Listening);
+        member.or(self.0.keys().next().map(Obstacle::Unresponsive)).or(listening)
+    }
+}
+
+impl<Peer: Display> Display for Obstacle<Peer> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Obstacle::Listening => write!(f, "listening for calls from an existing cluster"),
+            Obstacle::Member(peer) => write!(
+                f,
+                "peer {peer} belongs to an existing cluster; to bootstrap a new one instead, stop \
+                 that cluster, and start this member again on an empty data directory"
+            ),
+            Obstacle::Unresponsive(peer) => write!(
+                f,
+                "peer {peer} accepts connections but has not responded, and may have a cluster's data"
+            ),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Observation::{Absent, Empty, Member, Unresponsive};
+    use super::*;
+
+    #[test]
+    fn only_a_peer_itself_takes_back_its_membership() {
+        for (observations, expected) in [
+            (&[Absent][..], None),
+            (&[Member, Unresponsive, Absent], Some(Obstacle::Member(&2))),
+            (&[Member, Absent, Empty], None),
+            (&[Empty, Unresponsive], Some(Obstacle::Unresponsive(&2))),
+            (&[Unresponsive, Absent], None),
+        ] {
+            let mut signs = Signs::default();
+            observations.iter().for_each(|seen| signs.observe(2, *seen));
+            assert_eq!(signs.obstacle(false, Duration::ZERO), expected, "{observations:?}");
+            assert_eq!(signs.obstacle(true, LISTEN_TIME), expected, "{observations:?}");
+            assert!(signs.obstacle(true, LISTEN_TIME / 2).is_some());
+        }
+    }
+}

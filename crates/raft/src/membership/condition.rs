@@ -1,0 +1,185 @@
+//! The condition of a replica's store, as a state machine. No I/O and no clock.
+//!
+//! ```text
+//!            lost or stale          admitted or resumed             floor reached
+//!   Intact ----------------> Fenced --------------------> CatchingUp -------------> Intact
+//!                              |
+//!                              | a quorum is confirmed without it
+//!                              v
+//!   any state -------------> Stopped
+//!       diverged or rejected
+//! ```
+//!
+//! Only an intact replica campaigns. A fenced or stopped one sends and answers nothing that counts,
+//! and serves no client. `Stopped` is final: the process exits, or applies the [`Remedy`] and starts
+//! again in `Fenced`. [`repair`](super::repair) has the safety argument.
+
+use std::collections::BTreeSet;
+
+use super::cause::Cause;
+use super::doubt::{Doubt, Position, Roster, SelfRepair};
+
+/// What the process must do for a replica that has stopped.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Remedy {
+    /// Start again on a stand-in, as with a damaged store.
+    Distrust,
+    /// A quorum of the others is intact: set the store aside, and start on a new one.
+    SetAside,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub enum Condition {
+    #[default]
+    Intact,
+    /// It waits for an admission, or for the reports of all voters.
+    Fenced(Doubt),
+    /// It follows a leader until its log has reached the floor.
+    CatchingUp {
+        doubt: Doubt,
+        floor: Option<Position>,
+    },
+    Stopped {
+        cause: Cause,
+        remedy: Option<Remedy>,
+    },
+}
+
+#[derive(Clone, Debug)]
+pub enum Event {
+    /// Its store is new, and a member knows it with another one.
+    Lost,
+    /// No cluster has confirmed that loss. The witness may have the wrong data itself.
+    LossUnconfirmed,
+    /// A member knows a later state of its store.
+    Stale(Cause),
+    /// Its store contradicts the cluster.
+    Diverged(Cause),
+    /// It cannot be a member, and only an operator may decide about its data.
+    Rejected(Cause),
+    /// The leader has given it the turn, with a quorum of the others and a verified store.
+    QuorumConfirmed,
+    /// It is admitted or has resumed, and has durably entered that term.
+    Admitted {
+        doubt: Doubt,
+        floor: Option<Position>,
+    },
+    /// The most complete log of all voters now ends here.
+    FloorLowered(Option<Position>),
+    FloorReached,
+}
+
+/// A replica's condition, and what it has learned on the way there.
+#[derive(Default)]
+pub struct Repair {
+    pub condition: Condition,
+    /// Where its log ended when the process started.
+    pub first_last: Option<Position>,
+    /// The entry that admitted its store in place of another.
+    pub admission: Option<Position>,
+    /// Whether that has happened since the process last asked.
+    pub is_newly_admitted: bool,
+    /// The newest members that others have reported.
+    pub roster: Roster,
+    /// The incarnations with which it has resumed from copies.
+    pub resumed_with: BTreeSet<u64>,
+}
+
+impl Condition {
+    /// The condition after an event. An event that another has overtaken changes nothing.
+    pub fn after(&self, event: Event, policy: SelfRepair) -> Condition {
+        use Condition::{CatchingUp, Fenced, Intact, Stopped};
+        let stop = |cause, remedy: Option<Remedy>| Stopped {
+            cause,
+            remedy: remedy.filter(|_| policy == SelfRepair::On),
+        };
+        match (self, event) {
+            (Stopped { .. }, _) => self.clone(),
+            (_, Event::Rejected(cause)) => stop(cause, None),
+            (_, Event::Diverged(cause)) => stop(cause, Some(Remedy::Distrust)),
+            (_, Event::Stale(cause)) if policy == SelfRepair::Off => stop(cause, None),
+            (Fenced(Doubt::Damaged | Doubt::Emptied), Event::Stale(_)) => self.clone(),
+            (_, Event::Stale(_)) => Fenced(Doubt::Stale),
+            (Intact, Event::Lost) => Fenced(Doubt::Emptied),
+            (Fenced(Doubt::Emptied), Event::LossUnconfirmed) => Intact,
+            (Fenced(doubt @ (Doubt::Stale | Doubt::Damaged)), Event::QuorumConfirmed) => {
+                stop(Cause::Untrusted(*doubt), Some(Remedy::SetAside))
+            }
+            (Fenced(Doubt::Emptied), Event::Admitted { doubt: doubt @ Doubt::Emptied, floor })
+            | (Fenced(Doubt::Torn | Doubt::Stale), Event::Admitted { doubt, floor }) => {
+                CatchingUp { doubt, floor }
+            }
+            (&CatchingUp { doubt: doubt @ Doubt::Torn, floor }, Event::FloorLowered(last)) => {
+                CatchingUp { doubt, floor: floor.min(last) }
+            }
+            (CatchingUp { .. }, Event::FloorReached) => Intact,
+            (
+                _,
+                Event::Lost
+                | Event::LossUnconfirmed
+                | Event::QuorumConfirmed
+                | Event::Admitted { .. }
+                | Event::FloorLowered(_)
+                | Event::FloorReached,
+            ) => self.clone(),
+        }
+    }
+
+    /// Why the store is not trusted.
+    pub fn doubt(&self) -> Option<Doubt> {
+        match *self {
+            Condition::Intact => None,
+            Condition::Fenced(doubt) | Condition::CatchingUp { doubt, .. } => Some(doubt),
+            Condition::Stopped { .. } => Some(Doubt::Damaged),
+        }
+    }
+
+    pub fn may_take_part(&self) -> bool {
+        matches!(self, Condition::Intact | Condition::CatchingUp { .. })
+    }
+
+    /// Whether it may vote for a candidate whose log ends there.
+    pub fn may_vote(&self, last: Option<Position>) -> bool {
+        match *self {
+            Condition::Intact => true,
+            Condition::CatchingUp { doubt: Doubt::Torn, floor } => last >= floor,
+            _ => false,
+        }
+    }
+
+    /// Whether its records of the other members count.
+    pub fn is_witness(&self) -> bool {
+        self.may_take_part() || matches!(self, Condition::Fenced(Doubt::Torn | Doubt::Stale))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Condition::{Fenced, Intact, Stopped};
+    use super::Event::*;
+    use super::SelfRepair::{Copies, Off, On};
+    use super::*;
+
+    #[test]
+    fn a_store_is_given_up_only_with_self_repair_and_after_a_confirmed_quorum() {
+        let (stale, forked) = (|| Stale(Cause::Replaced), || Diverged(Cause::Forked));
+        let admitted = || Admitted { doubt: Doubt::Emptied, floor: Some((1, 1)) };
+        let old = |remedy| Stopped { cause: Cause::Untrusted(Doubt::Stale), remedy };
+        let fork = |remedy| Stopped { cause: Cause::Forked, remedy };
+        for (policy, events, expected) in [
+            (On, vec![QuorumConfirmed], Intact),
+            (On, vec![Lost, FloorReached], Fenced(Doubt::Emptied)),
+            (On, vec![Lost, QuorumConfirmed, admitted(), FloorReached], Intact),
+            (On, vec![Lost, admitted(), stale(), FloorReached], Fenced(Doubt::Stale)),
+            (On, vec![stale(), QuorumConfirmed], old(Some(Remedy::SetAside))),
+            (Copies, vec![stale(), QuorumConfirmed], old(None)),
+            (On, vec![forked(), stale(), admitted()], fork(Some(Remedy::Distrust))),
+            (Off, vec![forked()], fork(None)),
+            (On, vec![Rejected(Cause::Forked), QuorumConfirmed], fork(None)),
+        ] {
+            let found = events.iter().fold(Intact, |now, event| now.after(event.clone(), policy));
+            assert_eq!(found, expected, "{policy:?}: {events:?}");
+        }
+    }
+}

@@ -1,0 +1,173 @@
+//! Which member the leader lets begin a [repair](super::repair). No I/O and no clock.
+//!
+//! 1. **The claim is true.** The leader asks the member at its registered URL. Whoever responds
+//!    there must doubt its own store, and have the nonce that is admitted. So a process elsewhere
+//!    cannot displace a member.
+//! 2. **One member at a time.** A member whose scrub has found damage still serves. It needs the
+//!    turn to leave, and gets it only while the others are a quorum and none is being repaired.
+//! 3. **The source is verified.** A repair reads all the leader's data, and damage there would take
+//!    a second member out. So the leader first completes a scrub that began after the request. If
+//!    that finds damage, it hands over.
+//!
+//! A member with a torn tail keeps its store, and needs only the first.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use super::doubt::{Doubt, Report, Reports, Roster};
+use crate::planted::ShortcutBug;
+use identity::ReplicaId;
+
+/// How long a fenced member keeps the turn without asking again or fetching data.
+const FENCED_TURN: Duration = Duration::from_secs(2);
+/// The same for a member that is leaving, and starts again before it asks.
+const LEAVING_TURN: Duration = Duration::from_secs(30);
+/// How long the result of a scrub counts.
+const VERIFIED_FOR: Duration = Duration::from_secs(60);
+
+/// Why a member does not get the turn.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum Denial {
+    #[error("the leader does not reach it at its registered peer URL")]
+    NotAtItsUrl,
+    #[error("the process at its registered peer URL has an intact store")]
+    Intact,
+    #[error("the other members are not a quorum")]
+    Needed,
+    #[error("member {0} is being repaired first")]
+    Taken(ReplicaId),
+    #[error("the leader is verifying its own store")]
+    Verifying,
+    #[error("the leader's own store is damaged")]
+    SourceDamaged,
+}
+
+/// The scrubs of a replica's own store. Times count from the start of the replica.
+#[derive(Default)]
+pub struct Scrubs {
+    pub has_found_damage: bool,
+    is_running: bool,
+    /// How many have begun.
+    begun: u64,
+    /// The number of the latest one that has ended, and when it did.
+    ended: (u64, Duration),
+    /// The number of the scrub that each member waits for.
+    wanted: BTreeMap<ReplicaId, u64>,
+}
+
+impl Scrubs {
+    pub fn note(&mut self, now: Duration, is_running: bool, has_found_damage: bool) {
+        (self.is_running, self.has_found_damage) = (is_running, has_found_damage);
+        match is_running {
+            true => self.begun += 1,
+            false => self.ended = (self.begun, now),
+        }
+    }
+
+    /// A member asks for a new scrub.
+    pub fn request(&mut self, member: ReplicaId) {
+        self.wanted.insert(member, self.begun + 1);
+    }
+
+    /// The member's next repair needs another scrub.
+    pub fn forget(&mut self, member: ReplicaId) {
+        self.wanted.remove(&member);
+    }
+
+    pub fn is_due(&self) -> bool {
+        !self.is_running && self.wanted.values().any(|number| *number > self.begun)
+    }
+
+    /// Whether a scrub has found damage, or may be about to.
+    pub fn is_suspect(&self) -> bool {
+        self.has_found_damage || self.is_running || self.is_due()
+    }
+
+    fn verify_for(&mut self, member: ReplicaId, now: Duration) -> Result<(), Denial> {
+        let (ended, ended_at) = self.ended;
+        match self.wanted.get(&member) {
+            Some(number) if *number > ended => {}
+            Some(_) if now.saturating_sub(ended_at) < VERIFIED_FOR => {
+                return if self.has_found_damage { Err(Denial::SourceDamaged) } else { Ok(()) };
+            }
+            _ => self.request(member),
+        }
+        Err(Denial::Verifying)
+    }
+}
+
+/// Who has the turn, and until when.
+#[derive(Default)]
+pub struct Turn(Option<(ReplicaId, Duration)>);
+
+impl Turn {
+    /// Gives a member the turn, or extends it.
+    pub fn request(
+        &mut self,
+        member: ReplicaId,
+        now: Duration,
+        (roster, reports): (&Roster, &Reports),
+        scrubs: &mut Scrubs,
+    ) -> Result<(), Denial> {
+        let report = reports.get(&member).ok_or(Denial::NotAtItsUrl)?;
+        let is_leaving = match report.doubt {
+            Some(Doubt::Torn) => return Ok(()),
+            None if !report.is_suspect => return Err(Denial::Intact),
+            doubt => doubt.is_none(),
+        };
+        let serves = |id: &ReplicaId| reports.get(id).is_some_and(|other| other.takes_part);
+        if is_leaving && !roster.is_quorum(|id| *id != member && serves(id)) {
+            return Err(Denial::Needed);
+        }
+        let comes_first = |other: &Report| match is_leaving {
+            true => other.doubt.is_some(),
+            false => other.doubt == Some(Doubt::Emptied) && other.takes_part,
+        };
+        let is_done = |id| reports.get(&id).is_some_and(Report::is_intact);
+        let holder = self.0.filter(|(id, until)| now < *until && !is_done(*id)).map(|(id, _)| id);
+        let ahead = reports.iter().filter(|(_, other)| comes_first(other)).map(|(id, _)| *id);
+        if let Some(other) = ahead.chain(holder).find(|id| *id != member)
+            && !ShortcutBug::RepairsTwoAtOnce.is_planted()
+        {
+            return Err(Denial::Taken(other));
+        }
+        if !ShortcutBug::CopiesUnverifiedStore.is_planted() {
+            scrubs.verify_for(member, now)?;
+        }
+        self.0 = Some((member, now + if is_leaving { LEAVING_TURN } else { FENCED_TURN }));
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn one_of_two_damaged_followers_leaves_after_a_scrub_of_the_leader() {
+        let roster = Roster { voters: vec![[1, 2, 3].into()], ..Roster::default() };
+        let serving = |is_suspect| Report { takes_part: true, is_suspect, ..Report::default() };
+        let mut reports =
+            Reports::from([(1, serving(false)), (2, serving(true)), (3, serving(true))]);
+        let (mut turn, mut scrubs, now) = (Turn::default(), Scrubs::default(), Duration::ZERO);
+        // The leader scrubs between two requests.
+        let mut request = |member, reports: &Reports| {
+            let given = turn.request(member, now, (&roster, reports), &mut scrubs);
+            if scrubs.is_due() {
+                scrubs.note(now, true, false);
+                scrubs.note(now, false, false);
+            }
+            given
+        };
+        assert_eq!(request(4, &reports), Err(Denial::NotAtItsUrl));
+        assert_eq!(request(2, &reports), Err(Denial::Verifying));
+        assert_eq!(request(3, &reports), Err(Denial::Verifying));
+        assert_eq!(request(2, &reports), Ok(()));
+        assert_eq!(request(3, &reports), Err(Denial::Taken(2)));
+        reports.remove(&2);
+        assert_eq!(request(3, &reports), Err(Denial::Needed));
+        reports.insert(2, serving(false));
+        assert_eq!(request(2, &reports), Err(Denial::Intact));
+        assert_eq!(request(3, &reports), Ok(()));
+    }
+}

@@ -1,0 +1,207 @@
+//! A replica asks its peers whether it is the member that its directory names, and whether it shares
+//! their [history](super::history).
+//!
+//! A copy of a member's directory has that member's ID and a newer generation. If it announced
+//! itself, the others would take the real member for a stale copy. So before it announces anything,
+//! a replica calls its own registered URL. It stops if another process responds there under its ID,
+//! or if nobody does and its flags give it another member's URL.
+//!
+//! A running replica compares histories again for as long as it has applied no entry of the current
+//! term. It also follows up the announcements of another cluster that lists it.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::io;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use futures::future::join;
+use tokio::time::Instant;
+
+use super::cause::Cause;
+use super::condition::Event;
+use super::doubt::{Position, Report, Reports, Roster};
+use super::history::{FirstElection, contradicts, is_forked, is_second_cluster, overwrites};
+use crate::planted::ShortcutBug;
+use crate::replica::Replica;
+use crate::storage::store::write_superseded;
+use crate::support::lock::lock;
+use crate::types::{StoredMembership, position_of};
+use identity::{ClusterId, ReplicaId};
+
+const INTERVAL: Duration = Duration::from_secs(1);
+/// How long a replica whose flags give another URL tries to reach itself at the registered one.
+const IDENTITY_TIMEOUT: Duration = Duration::from_secs(3);
+/// For how many election timeouts the most complete copy is awaited.
+const FLOOR_ELECTIONS: u32 = 10;
+
+/// The peers that have responded to a starting replica.
+#[derive(Default)]
+pub struct Vetted {
+    pub all: BTreeSet<ReplicaId>,
+    /// Those with another history.
+    pub others: BTreeSet<ReplicaId>,
+}
+
+impl Replica {
+    /// Fails with the reason if this replica must not announce itself. It may have stopped then.
+    pub(super) async fn vet_start(&self, timeout: Duration) -> Result<Vetted, String> {
+        let (me, members) = (self.settings.id, self.newest_members().await.unwrap_or_default());
+        let is_established = members.log_id().is_some() && members.nodes().count() > 1;
+        let own = members.membership().get_node(&me).filter(|_| is_established);
+        let Some((cluster, own)) = self.peers.cluster().get().zip(own) else {
+            return Ok(Vetted::default());
+        };
+        let at_url = self.report_of(cluster, (me, &own.peer_url), timeout);
+        let (at_url, (roster, reports)) =
+            join(at_url, self.compare_histories(cluster, timeout)).await;
+        self.check_identity(at_url, &roster, &reports)?;
+        if self.peers.has_ended() {
+            return Err("the replica has stopped".into());
+        }
+        if ShortcutBug::IgnoresForks.is_planted() || self.is_let_in_anyway() {
+            return Ok(Vetted::default());
+        }
+        let until = Instant::now() + FLOOR_ELECTIONS * self.settings.election.1;
+        lock(&self.vetting).first_election =
+            Some((FirstElection::new(me, &roster, &reports), until));
+        let others = reports.iter().filter(|(_, other)| contradicts(&reports[&me], other));
+        let others = others.map(|(id, _)| *id).collect();
+        Ok(Vetted { all: reports.into_keys().collect(), others })
+    }
+
+    /// `at_url` is the report of whoever responds at this member's registered URL.
+    pub(super) fn check_identity(
+        &self,
+        at_url: Option<Report>,
+        roster: &Roster,
+        reports: &Reports,
+    ) -> Result<(), String> {
+        let (me, has_waited) = (self.settings.id, self.started.elapsed() > IDENTITY_TIMEOUT);
+        let Some((url, given)) = roster.urls.get(&me).zip(self.settings.members.get(&me)) else {
+            return Ok(());
+        };
+        let has_others_url = roster.urls.iter().any(|(id, url)| *id != me && url == given);
+        match at_url {
+            _ if ShortcutBug::TrustsDirectory.is_planted() => return Ok(()),
+            Some(there) if there.life == self.settings.seed => return Ok(()),
+            Some(_) => {}
+            None if url == given || (has_waited && !has_others_url) => return Ok(()),
+            // Without a peer, its member list may be out of date.
+            None if has_waited && reports.len() > 1 => {}
+            None => {
+                return Err(format!(
+                    "its data is that of the member at {url}, where it does not reach itself"
+                ));
+            }
+        }
+        let cause = Cause::WrongDirectory { url: url.clone() };
+        self.handle(Event::Rejected(cause.clone()));
+        Err(cause.to_string())
+    }
+
+    /// Whether it may call a peer's store stale. Until a leader has added to its log, it may be a
+    /// fork itself, and know generations that the cluster has left behind.
+    pub(super) async fn may_refute(&self, peer: ReplicaId, url: Option<String>) -> bool {
+        let own = self.report(peer).await;
+        let must_ask = !own.has_served && self.has_repair_level();
+        let Some((cluster, url)) = self.peers.cluster().get().zip(url).filter(|_| must_ask) else {
+            return true;
+        };
+        let other = self.report_of(cluster, (peer, &url), self.report_timeout()).await;
+        other.is_some_and(|other| !contradicts(&own, &other))
+    }
+
+    /// Stops this replica if a quorum has another history.
+    async fn compare_histories(&self, cluster: ClusterId, timeout: Duration) -> (Roster, Reports) {
+        let (roster, reports) = self.gather_reports_within(cluster, timeout).await;
+        if is_forked(self.settings.id, &roster, &reports) && !ShortcutBug::IgnoresForks.is_planted()
+        {
+            self.handle(Event::Diverged(Cause::Forked));
+        }
+        (roster, reports)
+    }
+
+    /// Fails if a position in a leader's log contradicts what is applied here.
+    pub(crate) fn check_history(
+        &self,
+        entry @ (term, index): Position,
+        applied: Option<Position>,
+    ) -> Result<(), String> {
+        if !applied.is_some_and(|applied| overwrites(entry, applied)) {
+            return Ok(());
+        }
+        // Until the next read index that fits, it serves no stale reads either.
+        self.has_caught_up.store(false, Ordering::Relaxed);
+        lock(&self.vetting).is_contradicted = true;
+        Err(format!("entry {index} of term {term} contradicts what is committed"))
+    }
+
+    pub(crate) fn applied_position(&self) -> Option<Position> {
+        self.state.summary().applied.last.map(position_of)
+    }
+
+    /// Whether a log that ends there has all that the peers had applied at this replica's start.
+    pub(crate) fn is_electable(&self, last: Option<Position>) -> bool {
+        let first = lock(&self.vetting).first_election;
+        first.is_none_or(|(election, until)| last >= election.floor || Instant::now() >= until)
+    }
+
+    /// Whether it may campaign now. It first skips terms if that is due.
+    pub(crate) async fn prepare_campaign(&self) -> bool {
+        let last = lock(&self.log).last.map(position_of);
+        if self.doubt().is_some() || !self.is_electable(last.max(self.applied_position())) {
+            return false;
+        }
+        let has_served = last != lock(&self.repair).first_last;
+        let term = lock(&self.vetting).first_election.and_then(|(election, _)| election.term);
+        match term.filter(|_| !has_served && self.takes_part()) {
+            Some(term) => self.enter_term(term).await == Ok(true),
+            None => true,
+        }
+    }
+
+    /// Runs until the replica stops.
+    pub(crate) async fn keep_vetting(self, cluster: ClusterId) {
+        let mut was_behind = false;
+        while !self.peers.has_ended() {
+            self.tick(INTERVAL).await;
+            let (is_contradicted, other_cluster) = {
+                let vetting = &mut *lock(&self.vetting);
+                (std::mem::take(&mut vetting.is_contradicted), vetting.other_cluster.take())
+            };
+            let is_behind = self.applied_position().is_some_and(|(term, _)| term < self.term());
+            // An earlier release would reject the votes that share a batch with the question.
+            if is_contradicted || (is_behind && was_behind && self.has_repair_level()) {
+                self.compare_histories(cluster, self.report_timeout()).await;
+            }
+            was_behind = is_behind;
+            if let Some((other, members)) = other_cluster {
+                self.stop_if_second(cluster, other, &members).await;
+            }
+        }
+    }
+
+    async fn stop_if_second(&self, own: ClusterId, other: ClusterId, members: &StoredMembership) {
+        let (me, present, listed) = (self.settings.id, self.state.members(), members.membership());
+        let is_meant = listed
+            .get_node(&me)
+            .zip(present.url(me))
+            .is_some_and(|(member, url)| member.is_at(url));
+        if !is_meant || !self.has_bootstrapped_empty(own) {
+            return;
+        }
+        let url = |id| Some((id, listed.get_node(&id)?.peer_url.clone()));
+        let urls = listed.voter_ids().filter_map(url).collect();
+        let voters =
+            BTreeMap::from_iter(self.identify(&urls).await.into_iter().chain([(me, None)]));
+        if is_second_cluster((me, self.nonce(), &present), other, &voters) {
+            self.peers.set_confirmed(false);
+            let disk = self.state.disk().clone();
+            let write = move || write_superseded(&disk, own, other).map_err(io::Error::other);
+            if let Err(error) = self.blocking.run(write).await {
+                log::warn!("replica {me}: cannot record why it stops: {error}");
+            }
+            self.handle(Event::Rejected(Cause::SecondCluster { cluster: other }));
+        }
+    }
+}

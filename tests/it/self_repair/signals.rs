@@ -1,0 +1,68 @@
+//! What nodes report while a store does not count, and stores that fail only for a while.
+
+use std::fs;
+use std::process::Command;
+
+use super::{data, start, wait_for_records};
+use crate::support::redis_server::RedisServer;
+use crate::support::{
+    Cluster, Protocol, file_at, get, move_to_redis, own_address, program, request, wait_until,
+    write,
+};
+
+fn status(cluster: &Cluster, arguments: [&str; 2]) -> (bool, String) {
+    let mut command = Command::new(program("gryadkactl"));
+    let output = command.arg("status").args(arguments).current_dir(&cluster.dir).output().unwrap();
+    (output.status.success(), String::from_utf8(output.stdout).unwrap())
+}
+
+#[test]
+fn a_node_whose_acceptor_is_lost_serves_but_is_not_ready() {
+    let mut cluster = start(Protocol::Caspaxos, false);
+    let url = cluster.url(2);
+    let ready = || request("GET", &format!("{url}/readyz"), None).unwrap();
+    wait_until("it is ready", || ready().status == 200);
+    cluster.kill(2);
+    fs::remove_dir_all(data(&cluster, 2)).unwrap();
+    cluster.launch(2);
+    cluster.wait_ready(2);
+    wait_until("both give the reason", || {
+        let (ready, (passes, said)) = (ready(), status(&cluster, ["--endpoints", &url]));
+        assert!(ready.status == 503 && !passes, "{ready:?}: {said}");
+        [ready.text(), &said].iter().all(|text| text.contains("acceptor a3 has lost its data"))
+    });
+}
+
+#[test]
+fn status_names_a_dead_redis_acceptor_without_admin_listeners() {
+    let address = own_address();
+    let mut file = file_at(&address, Protocol::Caspaxos, 3);
+    move_to_redis(&mut file, &address, 7001);
+    for node in file["nodes"].as_object_mut().unwrap().values_mut() {
+        node["listen"].as_object_mut().unwrap().remove("admin");
+    }
+    let mut servers = [7001, 7002, 7003].map(|port| RedisServer::at(&address, port, &[]));
+    let cluster = Cluster::of_file(Protocol::Caspaxos, &file, address);
+    servers[0].kill();
+    wait_until("it is named", || {
+        status(&cluster, ["--cluster", "cluster.json"]).1.contains("acceptor a1: ")
+    });
+}
+
+on_both_protocols!(members_return_to_stores_that_can_be_read_again);
+
+fn members_return_to_stores_that_can_be_read_again(protocol: Protocol) {
+    let mut cluster = start(protocol, true);
+    write(&format!("{}/k", cluster.url(0)), b"v");
+    wait_for_records(&cluster);
+    (0..3).for_each(|node| cluster.kill(node));
+    let manifests = [0, 1, 2].map(|node| data(&cluster, node).join("store/manifest"));
+    manifests.iter().for_each(|path| fs::rename(path, path.with_file_name("../away")).unwrap());
+    (0..3).for_each(|node| cluster.launch(node));
+    wait_until("all wait for a repair", || {
+        (0..3).all(|node| cluster.log(node).contains("waits for a"))
+    });
+    manifests.iter().for_each(|path| fs::rename(path.with_file_name("../away"), path).unwrap());
+    (0..3).for_each(|node| cluster.wait_ready(node));
+    assert_eq!(get(&format!("{}/k", cluster.url(0))).text(), "v");
+}
