@@ -183,7 +183,17 @@ fn finds_full_disks_that_end_reads() {
 
 #[test]
 fn finds_snapshots_over_newer_state() {
-    is_found(Bug::SnapshotOverNewerState, &["holds", "not linearizable"]);
+    // A transfer has several pieces, and random delays hardly ever hold all of them back.
+    let run = |seed, bug| {
+        let run = runner::run_script(seed, bug, false, async |world, directory| {
+            world.network.snapshot_echo.set(Some(std::time::Duration::from_millis(300)));
+            world.live(directory).await;
+        });
+        (run.statistics, run.result)
+    };
+    assert_eq!(seeds::run_many(0..16, |seed| run(seed, None)).1, None);
+    let bug = Bug::SnapshotOverNewerState;
+    seeds::assert_shows(bug, 200, &["holds", "not linearizable"], |seed| run(seed, Some(bug)));
 }
 
 #[test]

@@ -1,6 +1,6 @@
 //! The network between the replicas: it batches, loses, copies, delays, reorders and cuts.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;
 use std::rc::Rc;
 use std::time::Duration;
@@ -97,11 +97,17 @@ impl Cut {
 pub struct Network {
     pub parameters: RefCell<NetworkParameters>,
     pub cuts: RefCell<BTreeSet<Cut>>,
+    /// If set, every piece of a snapshot arrives again after this long.
+    pub snapshot_echo: Cell<Option<Duration>>,
 }
 
 impl Network {
     pub fn new(parameters: NetworkParameters) -> Self {
-        Network { parameters: RefCell::new(parameters), cuts: RefCell::default() }
+        Network {
+            parameters: RefCell::new(parameters),
+            cuts: RefCell::default(),
+            snapshot_echo: Cell::default(),
+        }
     }
 
     /// Draws what becomes of a message.
@@ -176,6 +182,13 @@ async fn deliver(
     let copies = world.network.parameters.borrow().copies;
     if lane.may_repeat() && world.random().random_bool(copies) {
         spawn_local(deliver_copy(world.clone(), from.id, to, calls.clone()));
+    }
+    if let Some(delay) = world.network.snapshot_echo.get().filter(|_| lane == Lane::Snapshot) {
+        let (world, calls) = (world.clone(), calls.clone());
+        spawn_local(async move {
+            sleep(delay).await;
+            drop(world.serve(to, from.id, calls));
+        });
     }
     match world.network.draw(&world, from.id, to, true) {
         Fate::Arrives(delay) => sleep(delay).await,

@@ -56,7 +56,8 @@ async fn restore(world: Rc<World>, tool: Tool) {
         pause(&world, PAUSE).await;
         let Some(request) = tool.borrow_mut().next(&mut world.random(), is_ending) else { return };
         world.note(|| format!("the restore asks for {request:?}"));
-        let hangs = !is_ending && world.random().random_ratio(1, 4);
+        let one_in = if matches!(request, Request::Batch { .. }) { 2 } else { 4 };
+        let hangs = !is_ending && world.random().random_ratio(1, one_in);
         let hang = if hangs { HANG.draw(&mut world.random()) } else { Duration::ZERO };
         match request {
             Request::Mark(step) => {
