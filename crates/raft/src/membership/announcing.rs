@@ -176,12 +176,15 @@ impl Replica {
         let (me, mut learned) = (self.settings.id, Vec::new());
         for (id, reply) in join_all(calls).await {
             match reply {
-                Ok(Reply::Announced { known, members }) => {
-                    self.hear(members);
+                Ok(Reply::Announced { known, members: newest }) => {
+                    self.hear(newest);
                     let of_this = known.get(&me).copied().unwrap_or_default();
                     if of_this == own || self.is_let_in_anyway() {
                         noted.insert(id, own);
                     } else if !self.generation().continues(of_this) {
+                        if self.has_other_history(id, &members, SILENCE).await {
+                            continue;
+                        }
                         let (known, own) = (of_this.count, self.generation().count);
                         self.handle(Event::Stale(Cause::OlderCopy { witness: id, known, own }));
                         return None;
@@ -211,12 +214,13 @@ impl Replica {
         from: ReplicaId,
         Announcement { generation, members }: Announcement,
     ) -> Result<Reply, String> {
-        let url = members.membership().get_node(&from).map(|member| member.peer_url.clone());
-        self.hear(members);
-        let refutes = !generation.continues(self.generations().of(from));
-        if refutes && !self.is_let_in_anyway() && !Box::pin(self.may_refute(from, url)).await {
-            return Err(format!("replica {} may have another history", self.settings.id));
+        // The caller goes on without this witness unless the response comes within its timeout.
+        if !generation.continues(self.generations().of(from))
+            && Box::pin(self.has_other_history(from, &members, SILENCE / 3)).await
+        {
+            return Err(format!("replica {} has another history", self.settings.id));
         }
+        self.hear(members);
         let mut known = self.note_known(vec![(from, generation)]).await?;
         known.insert(self.settings.id, self.generation());
         let members = self.newest_members().await.ok_or("the replica has stopped")?;

@@ -54,6 +54,10 @@ impl Replica {
         let at_url = self.report_of(cluster, (me, &own.peer_url), timeout);
         let (at_url, (roster, reports)) =
             join(at_url, self.compare_histories(cluster, timeout)).await;
+        let at_url = match roster.urls.get(&me).filter(|url| **url != own.peer_url) {
+            Some(moved) => self.report_of(cluster, (me, moved), timeout).await,
+            None => at_url,
+        };
         self.check_identity(at_url, &roster, &reports)?;
         if self.peers.has_ended() {
             return Err("the replica has stopped".into());
@@ -99,16 +103,19 @@ impl Replica {
         Err(cause.to_string())
     }
 
-    /// Whether it may call a peer's store stale. Until a leader has added to its log, it may be a
-    /// fork itself, and know generations that the cluster has left behind.
-    pub(super) async fn may_refute(&self, peer: ReplicaId, url: Option<String>) -> bool {
+    /// Whether a peer shows in time that it has another history. A fork may know generations that
+    /// the cluster has left behind, which would make intact members look stale.
+    pub(super) async fn has_other_history(
+        &self,
+        peer: ReplicaId,
+        members: &StoredMembership,
+        timeout: Duration,
+    ) -> bool {
+        let member = members.membership().get_node(&peer).filter(|_| self.has_repair_level());
+        let Some((cluster, member)) = self.peers.cluster().get().zip(member) else { return false };
+        let other = self.report_of(cluster, (peer, &member.peer_url), timeout).await;
         let own = self.report(peer).await;
-        let must_ask = !own.has_served && self.has_repair_level();
-        let Some((cluster, url)) = self.peers.cluster().get().zip(url).filter(|_| must_ask) else {
-            return true;
-        };
-        let other = self.report_of(cluster, (peer, &url), self.report_timeout()).await;
-        other.is_some_and(|other| !contradicts(&own, &other))
+        other.is_some_and(|other| contradicts(&own, &other))
     }
 
     /// Stops this replica if a quorum has another history.
@@ -146,15 +153,15 @@ impl Replica {
         first.is_none_or(|(election, until)| last >= election.floor || Instant::now() >= until)
     }
 
-    /// Whether it may campaign now. It first skips terms if that is due.
-    pub(crate) async fn prepare_campaign(&self) -> bool {
+    /// Whether it may campaign now. A voter first skips terms if that is due.
+    pub(crate) async fn prepare_campaign(&self, is_voter: bool) -> bool {
         let last = lock(&self.log).last.map(position_of);
         if self.doubt().is_some() || !self.is_electable(last.max(self.applied_position())) {
             return false;
         }
         let has_served = last != lock(&self.repair).first_last;
         let term = lock(&self.vetting).first_election.and_then(|(election, _)| election.term);
-        match term.filter(|_| !has_served && self.takes_part()) {
+        match term.filter(|_| is_voter && !has_served && self.takes_part()) {
             Some(term) => self.enter_term(term).await == Ok(true),
             None => true,
         }

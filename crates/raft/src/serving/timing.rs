@@ -92,10 +92,9 @@ impl Replica {
             // A lone candidate only waits for its disk.
             if self.quorum.may_campaign()
                 && !(is_alone && standing.role == ServerState::Candidate)
-                && standing.voters.contains(&me)
-                && self.prepare_campaign().await
+                && self.prepare_campaign(standing.voters.contains(&me)).await
             {
-                // It fails once openraft has stopped.
+                // openraft ignores this on a learner, and fails once it has stopped.
                 let _ = self.raft.trigger().elect(!is_alone).await;
             }
             random = dice.random();
