@@ -36,7 +36,14 @@ impl Lookout {
         self.tried.insert(url.clone());
         let Some(standing) = standing else { return drop(self.heard.remove(url)) };
         let seen = match &standing {
-            Standing::Candidate(peer) if peer.origin.data.is_none() => Observation::Empty,
+            Standing::Candidate(peer) if peer.origin.data.is_none() => {
+                // Its earlier calls may have been noted under one of its URLs that does not work.
+                let own = peer.origin.members.get(&peer.id).filter(|own| own.contains(url));
+                for silent in own.into_iter().flatten().filter(|it| !self.heard.contains_key(*it)) {
+                    self.signs.observe(Peer::At(silent.clone()), Observation::Empty);
+                }
+                Observation::Empty
+            }
             Standing::Candidate(_)
             | Standing::Running { cluster: Some(_), .. }
             | Standing::Older => Observation::Member,
