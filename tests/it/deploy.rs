@@ -299,8 +299,8 @@ fn every_script_helps_and_refuses_what_it_does_not_know() {
     let run = |name: &str, args: &[&str]| script_with(root, &programs, name, args);
     for path in files(&root.join("bin")) {
         let name = path.file_name().unwrap().to_str().unwrap();
-        // These two are read by the others.
-        if ["lib.sh", "packages.sh"].contains(&name) {
+        // These are read by the others.
+        if ["lib.sh", "packages.sh", "unpack.sh"].contains(&name) {
             continue;
         }
         let help = stdout(&run(name, &["--help"]));

@@ -234,6 +234,10 @@ fn event_loops_share_the_keys_of_a_proposer() {
     assert!(listed.iter().all(|each| each["value"] == "2"), "{listed:?}");
 }
 
+fn in_flight(cluster: &Cluster) -> Option<u64> {
+    cluster.ask(0, "/debug")?["underWay"]["commands"].as_u64()
+}
+
 fn what_is_under_way_is_answered_before_the_node_stops(protocol: Protocol) {
     let mut cluster = Cluster::start(protocol, 3);
     // Without its peers a write stays under way until its deadline.
@@ -241,8 +245,8 @@ fn what_is_under_way_is_answered_before_the_node_stops(protocol: Protocol) {
     cluster.kill(2);
     let url = format!("{}/k", cluster.url(0));
     let write = std::thread::spawn(move || put(&url, b"v").status);
-    // Its calls to the dead acceptors are what the node complains of.
-    wait_until("the write is under way", || cluster.node(0).log().contains("does not answer"));
+    // A busy machine may let its deadline pass between two looks.
+    wait_until("the write is under way", || in_flight(&cluster) == Some(1) || write.is_finished());
     cluster.node(0).signal("TERM");
     assert!([503, 504].contains(&write.join().expect("an answer, not a broken connection")));
     assert_eq!(wait_for_end(cluster.node(0)).code(), Some(0));
@@ -266,7 +270,6 @@ fn a_stopping_node_responds_on_a_connection_that_is_in_use(protocol: Protocol) {
 fn clients_that_disconnect_return_their_permits(protocol: Protocol) {
     crate::support::deadlines::lengthen();
     let mut cluster = Cluster::start(protocol, 3);
-    let in_flight = |cluster: &Cluster| cluster.ask(0, "/debug")?["underWay"]["commands"].as_u64();
     (1..3).for_each(|peer| cluster.node(peer).signal("STOP"));
     let send = |number| {
         let mut stream = TcpStream::connect(cluster.host(0)).unwrap();

@@ -36,7 +36,7 @@ pub struct Site {
 }
 
 fn etcd_program(name: &str) -> PathBuf {
-    require(PathBuf::from(std::env::var_os("ETCD_BIN").unwrap_or_default()).join(name))
+    PathBuf::from(std::env::var_os("ETCD_BIN").unwrap_or_default()).join(name)
 }
 
 impl Site {
@@ -73,7 +73,7 @@ impl Site {
     }
 
     pub fn start(&self, server: &str, number: u8, more: &str) -> Process {
-        let path = if server == ETCD { etcd_program(ETCD) } else { program(server) };
+        let path = if server == ETCD { require(etcd_program(ETCD)) } else { program(server) };
         let mut command = ends_with_stdin(path);
         command.args(self.flags(number, more).split_whitespace());
         command.current_dir(self.dir.path()).env_remove("ETCD_BIN");
@@ -120,7 +120,7 @@ impl Site {
     /// Watches a key through all members, and prints to the log.
     pub fn watch(&self, key: &str) -> Process {
         let urls = Vec::from_iter((1..=self.size).map(|number| self.url(number))).join(",");
-        let mut command = ends_with_stdin(etcd_program("etcdctl"));
+        let mut command = ends_with_stdin(require(etcd_program("etcdctl")));
         command.args(["--endpoints", &urls, "--dial-timeout=100s", "watch", key, "--rev=1"]);
         command.env("ETCDCTL_API", "3").env("NO_PROXY", "*").env("no_proxy", "*");
         start(command, &self.path("watch.log"))
@@ -168,7 +168,7 @@ impl Site {
     }
 
     fn command(&self, name: &str, line: &str) -> Command {
-        let mut command = Command::new(etcd_program(name));
+        let mut command = Command::new(require(etcd_program(name)));
         command.args(line.split(' ')).current_dir(self.dir.path());
         command.env("ETCDCTL_API", "3").env("NO_PROXY", "*").env("no_proxy", "*");
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
