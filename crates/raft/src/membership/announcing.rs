@@ -35,6 +35,7 @@ use super::cause::Cause;
 use super::condition::Event;
 use super::doubt::Roster;
 use super::generations::KnownGenerations;
+use super::history::may_refute;
 use crate::message::{Announcement, Call, Lane, Reply};
 use crate::planted::{Bug, is_planted};
 use crate::replica::Replica;
@@ -182,7 +183,8 @@ impl Replica {
                     if of_this == own || self.is_let_in_anyway() {
                         noted.insert(id, own);
                     } else if !self.generation().continues(of_this) {
-                        if self.has_other_history(id, &members, SILENCE).await {
+                        let reports = self.reports_with(id, &members, timeout).await;
+                        if reports.is_some_and(|(own, witness)| !may_refute(&witness, &own)) {
                             continue;
                         }
                         let (known, own) = (of_this.count, self.generation().count);
@@ -216,7 +218,10 @@ impl Replica {
     ) -> Result<Reply, String> {
         // The caller goes on without this witness unless the response comes within its timeout.
         if !generation.continues(self.generations().of(from))
-            && Box::pin(self.has_other_history(from, &members, SILENCE / 3)).await
+            && !Box::pin(self.report(from)).await.has_served
+            && let Some((own, other)) =
+                Box::pin(self.reports_with(from, &members, SILENCE / 3)).await
+            && !may_refute(&own, &other)
         {
             return Err(format!("replica {} has another history", self.settings.id));
         }

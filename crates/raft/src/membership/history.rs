@@ -14,7 +14,8 @@
 //!    position contradicts its own applied entry. A peer with another history does not count towards
 //!    the quorum that acknowledges its start.
 //! 4. **Only a majority stops a member.** It stops once a quorum has applied entries that
-//!    contradict its own. Applied entries are committed, so plain Raft never has such a pair.
+//!    contradict its own. Applied entries are committed, so plain Raft never has such a pair. But a
+//!    member that has served since its start is no copy, and [refutes](may_refute) older ones alone.
 //!
 //! A member that has bootstrapped on an empty directory may learn only later that it belonged to a
 //! cluster, because all others were down. It then stops permanently, and deletes nothing. A few strays
@@ -49,6 +50,12 @@ pub fn contradicts(one: &Report, other: &Report) -> bool {
     let is_purged = ahead.term_ends.first().is_none_or(|oldest| index < oldest.1);
     let end = ahead.term_ends.iter().find(|end| !is_purged && index <= end.1);
     excludes(first, second) || end.is_some_and(|end| end.0 != term)
+}
+
+/// Whether a witness may call another member's store stale. Until a leader has added to its log, it
+/// may be a fork, and know generations that the cluster has left behind.
+pub fn may_refute(witness: &Report, other: &Report) -> bool {
+    witness.has_served || !contradicts(witness, other)
 }
 
 /// Rule 4. `reports` include the member's own.
@@ -116,6 +123,14 @@ mod tests {
             term_ends: term_ends.into(),
             ..Report::default()
         }
+    }
+
+    #[test]
+    fn only_a_witness_that_has_served_refutes_another_history() {
+        let (started, other) = (report(&[(0, 0), (2, 8), (3, 9)]), report(&[(0, 0), (2, 10)]));
+        assert!(may_refute(&started, &report(&[(0, 0), (2, 8)])));
+        assert!(!may_refute(&started, &other));
+        assert!(may_refute(&Report { has_served: true, ..started }, &other));
     }
 
     #[test]

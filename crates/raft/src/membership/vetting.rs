@@ -45,7 +45,12 @@ pub struct Vetted {
 impl Replica {
     /// Fails with the reason if this replica must not announce itself. It may have stopped then.
     pub(super) async fn vet_start(&self, timeout: Duration) -> Result<Vetted, String> {
-        let (me, members) = (self.settings.id, self.newest_members().await.unwrap_or_default());
+        let me = self.settings.id;
+        // Its log may end with its own removal, which is not committed yet.
+        let listing =
+            self.newest_members().await.filter(|it| it.membership().get_node(&me).is_some());
+        let committed = || StoredMembership::clone(&self.metrics().committed_membership_config);
+        let members = listing.unwrap_or_else(committed);
         let is_established = members.log_id().is_some() && members.nodes().count() > 1;
         let own = members.membership().get_node(&me).filter(|_| is_established);
         let Some((cluster, own)) = self.peers.cluster().get().zip(own) else {
@@ -103,19 +108,17 @@ impl Replica {
         Err(cause.to_string())
     }
 
-    /// Whether a peer shows in time that it has another history. A fork may know generations that
-    /// the cluster has left behind, which would make intact members look stale.
-    pub(super) async fn has_other_history(
+    /// This replica's report and a peer's, if the peer responds in time.
+    pub(super) async fn reports_with(
         &self,
         peer: ReplicaId,
         members: &StoredMembership,
         timeout: Duration,
-    ) -> bool {
-        let member = members.membership().get_node(&peer).filter(|_| self.has_repair_level());
-        let Some((cluster, member)) = self.peers.cluster().get().zip(member) else { return false };
-        let other = self.report_of(cluster, (peer, &member.peer_url), timeout).await;
-        let own = self.report(peer).await;
-        other.is_some_and(|other| contradicts(&own, &other))
+    ) -> Option<(Report, Report)> {
+        let member = members.membership().get_node(&peer).filter(|_| self.has_repair_level())?;
+        let cluster = self.peers.cluster().get()?;
+        let other = self.report_of(cluster, (peer, &member.peer_url), timeout).await?;
+        Some((self.report(peer).await, other))
     }
 
     /// Stops this replica if a quorum has another history.
@@ -159,6 +162,9 @@ impl Replica {
         if self.doubt().is_some() || !self.is_electable(last.max(self.applied_position())) {
             return false;
         }
+        // A voter campaigns until its removal is committed.
+        let committed = self.metrics().committed_membership_config.clone();
+        let is_voter = is_voter || committed.voter_ids().any(|id| id == self.settings.id);
         let has_served = last != lock(&self.repair).first_last;
         let term = lock(&self.vetting).first_election.and_then(|(election, _)| election.term);
         match term.filter(|_| is_voter && !has_served && self.takes_part()) {
