@@ -244,7 +244,8 @@ fn what_is_under_way_is_answered_before_the_node_stops(protocol: Protocol) {
     cluster.kill(1);
     cluster.kill(2);
     let url = format!("{}/k", cluster.url(0));
-    let write = std::thread::spawn(move || put(&url, b"v").status);
+    let body = Some(("application/octet-stream", &b"v"[..]));
+    let write = std::thread::spawn(move || request("PUT", &url, body).unwrap().status);
     // A busy machine may let its deadline pass between two looks.
     wait_until("the write is under way", || in_flight(&cluster) == Some(1) || write.is_finished());
     cluster.node(0).signal("TERM");
