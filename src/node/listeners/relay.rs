@@ -8,11 +8,13 @@ use std::future::poll_fn;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::rc::Rc;
+use std::time::Duration;
 
+use actix_http::ResponseHead;
 use actix_http::h1::{ClientCodec, MessageType};
 use bytes::{Buf, Bytes, BytesMut};
-use futures::StreamExt;
 use futures::future::LocalBoxFuture;
+use futures::{FutureExt, StreamExt};
 use h2::server::SendResponse;
 use h2::{Reason, RecvStream, SendStream};
 use http::request::Parts;
@@ -31,6 +33,10 @@ use crate::http::{Portions, SEND_TIMEOUT, Stream};
 
 /// Headers that describe one connection of HTTP/1 (RFC 9113 §8.2.2).
 const HOP_HEADERS: [&str; 4] = ["connection", "keep-alive", "transfer-encoding", "upgrade"];
+/// How much of a rejected request is read before its response is sent regardless.
+const MAX_DISCARDED_BYTES: usize = 64 << 20;
+/// How long that may take.
+const DISCARD_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Serves a connection of HTTP/1 until it closes.
 pub type Http1 = Rc<dyn Fn(Portions, SocketAddr) -> LocalBoxFuture<'static, ()>>;
@@ -65,19 +71,46 @@ impl Relay {
             serving.await;
             drop(counted);
         });
-        let ((head, body), (reader, writer)) = (request.into_parts(), near.split());
+        let ((head, mut body), (reader, writer)) = (request.into_parts(), near.split());
         // A watch must not crowd out other clients, with any of its three sockets.
         let join_watchers = || {
             let near = self.cap.connections.track();
             near.set_busy(true);
             near.join_watchers().and(connection.join_watchers()).ok().map(|()| near)
         };
-        let is_head = head.method == Method::HEAD;
+        let mut reader = FramedRead::new(reader, ClientCodec::default());
+        let mut sending = Box::pin(send_request(writer, &head, &self.host, &mut body).fuse());
+        let reply = tokio::select! {
+            reply = reader.next() => reply.ok_or(io::ErrorKind::UnexpectedEof)?.map_err(io::Error::other)?,
+            _ = poll_fn(|context| response.poll_reset(context)) => return Ok(()),
+            Err(error) = &mut sending => return Err(io::Error::other(error)),
+        };
+        let is_empty =
+            head.method == Method::HEAD || reader.decoder().message_type() == MessageType::None;
+        if is_empty || reply.headers.contains_key("content-length") {
+            drop(sending);
+            let _ = timeout(DISCARD_TIMEOUT, discard(&mut body)).await;
+            return send_response(&reply, (!is_empty).then_some(reader), response).await;
+        }
+        let _watching = join_watchers();
         tokio::select! {
-            result = send_response(reader, response, is_head, join_watchers) => result,
-            Err(error) = send_request(writer, &head, &self.host, body) => Err(io::Error::other(error)),
+            result = send_response(&reply, Some(reader), response) => result,
+            Err(error) = sending => Err(io::Error::other(error)),
         }
     }
+}
+
+/// Reads the rest of a request that the server has responded to. h2 resets a stream that is dropped
+/// before its end, and curl 7 then reports the reset instead of the response.
+async fn discard(body: &mut RecvStream) -> Result<(), h2::Error> {
+    let mut discarded = 0;
+    while discarded < MAX_DISCARDED_BYTES && !body.is_end_stream() {
+        let window = body.flow_control();
+        window.release_capacity(window.used_capacity())?;
+        let Some(data) = body.data().await else { break };
+        discarded += data?.len();
+    }
+    Ok(())
 }
 
 /// Ends without an error if the server stops reading, because its response says why.
@@ -85,7 +118,7 @@ async fn send_request(
     mut writer: WriteHalf<'_>,
     head: &Parts,
     host: &str,
-    mut body: RecvStream,
+    body: &mut RecvStream,
 ) -> Result<(), h2::Error> {
     let is_chunked = !body.is_end_stream() && !head.headers.contains_key("content-length");
     // Frames are taken as they arrive, because h2 needs far more memory for a small one than its
@@ -137,28 +170,18 @@ fn encode(head: &Parts, host: &str, is_chunked: bool) -> Bytes {
 }
 
 async fn send_response(
-    reader: ReadHalf<'_>,
+    head: &ResponseHead,
+    body: Option<FramedRead<ReadHalf<'_>, ClientCodec>>,
     mut response: SendResponse<Bytes>,
-    is_head: bool,
-    join_watchers: impl FnOnce() -> Option<Connection>,
 ) -> io::Result<()> {
-    let mut reader = FramedRead::new(reader, ClientCodec::default());
-    let head = tokio::select! {
-        head = reader.next() => head.ok_or(io::ErrorKind::UnexpectedEof)?.map_err(io::Error::other)?,
-        _ = poll_fn(|context| response.poll_reset(context)) => return Ok(()),
-    };
     let mut builder = Response::builder().status(head.status.as_u16());
     for (name, value) in head.headers.iter().filter(|it| !HOP_HEADERS.contains(&it.0.as_str())) {
         builder = builder.header(name.as_str(), value.as_bytes());
     }
-    let is_empty = is_head || reader.decoder().message_type() == MessageType::None;
-    let _watching = (!is_empty && !head.headers.contains_key("content-length")).then(join_watchers);
     let head = builder.body(()).map_err(io::Error::other)?;
-    let mut stream = response.send_response(head, is_empty).map_err(io::Error::other)?;
-    if is_empty {
-        return Ok(());
-    }
-    let mut body = reader.map_decoder(ClientCodec::into_payload_codec);
+    let mut stream = response.send_response(head, body.is_none()).map_err(io::Error::other)?;
+    let Some(body) = body else { return Ok(()) };
+    let mut body = body.map_decoder(ClientCodec::into_payload_codec);
     loop {
         let chunk = tokio::select! {
             chunk = body.next() => chunk.ok_or(io::ErrorKind::UnexpectedEof)?,

@@ -202,6 +202,16 @@ fn a_client_that_offers_both_protocols_gets_every_api_over_http_2() {
     let from = |origin| ask("", &format!("-H Origin:{origin} -X PUT -d value=1 URL/v2/keys/k"));
     assert!(from("URL").contains(r#""action":"set""#));
     assert!(!from("https://other.test").contains("action"));
+    // These are rejected before their bodies are read.
+    for (request, status) in [
+        ("-H Origin:https://other.test -X PUT URL/v2/keys/k", "HTTP/2 403"),
+        ("URL/nothing", "HTTP/2 404"),
+    ] {
+        for _ in 0..10 {
+            let response = ask("", &format!("-D- -d @put {request}"));
+            assert!(response.starts_with(status), "{request}: {response}");
+        }
+    }
     let watch = r#"-N -d '{"create_request":{"key":"dw=="}}' https://HOST:11379/v3/watch"#;
     let put = r#"-o /dev/null -d '{"key":"dw=="}' https://HOST:11379/v3/kv/put"#;
     let script = format!(
