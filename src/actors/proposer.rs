@@ -136,6 +136,7 @@ impl Proposer {
             let (known, seed) = (configuration.clone(), rand::random());
             let mut core = caspaxos::Proposer::new(id, cluster, known, settings, seed);
             core.confirm_cluster();
+            core.skip_ballots();
             let mut proposer = Proposer {
                 links: BTreeMap::new(),
                 linked_addresses: HashMap::new(),

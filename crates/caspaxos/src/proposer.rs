@@ -42,6 +42,7 @@ mod observer;
 mod reconfiguration;
 mod round;
 mod settings;
+mod skipping;
 mod sweeping;
 mod thrifty;
 #[cfg(test)]
@@ -145,6 +146,7 @@ impl Proposer {
             watermarks_since: Age::default(),
             floor: TombstoneFloor::default(),
             has_written: false,
+            skips_ballots: false,
             cached: Cache::new(settings.cached_bytes),
             contests: Cache::new(contest::CONTESTS_BYTES),
             rounds: 0,

@@ -335,6 +335,7 @@ impl Proposer {
             for fence in admitted.iter().chain([&fence]) {
                 self.follow(fence);
             }
+            self.context.skip_ballots(&fence);
             self.begin_anew(|_| true);
         }
     }

@@ -209,6 +209,9 @@ impl Context {
         let configuration = &self.configuration;
         self.full.retain(|id| configuration.acceptors().any(|acceptor| acceptor == id));
         let has_written = std::mem::take(&mut self.has_written) && !is_alone;
+        if has_written {
+            self.publish_counter();
+        }
         if has_written || !self.full.is_empty() {
             let tag = self.random.random();
             self.send_to_all(Request::Membership(MembershipRequest::Mark { tag }));

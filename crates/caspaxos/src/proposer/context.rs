@@ -65,6 +65,8 @@ pub struct Context {
     pub floor: TombstoneFloor,
     /// Whether a value was sent since the acceptors were marked.
     pub has_written: bool,
+    /// See [`skipping`](super::skipping).
+    pub skips_ballots: bool,
     pub cached: Cache<CachedPromise>,
     pub contests: Cache<Contest>,
     /// The last round that was named.

@@ -32,6 +32,10 @@ impl World {
         let settings = Settings { nearest, ..self.parameters.settings.clone() };
         let mut proposer = Proposer::new(id, cluster, configuration, settings, seed);
         proposer.confirm_cluster();
+        // Planted bugs show sooner while the counters of proposers stay close.
+        if self.flaw == Flaw::Nothing {
+            proposer.skip_ballots();
+        }
         if self.parameters.coordinates {
             proposer.observe(observer_settings());
         }

@@ -1,0 +1,44 @@
+//! Keeps ballots rising across a restore of all acceptors from copies.
+//!
+//! Copies that were taken within one [generation](identity::generation) pass as current. The latest
+//! of them may hold a value under a ballot that the others have never promised. A write that a quorum
+//! of those others acknowledges after the restore must get a higher ballot, or that value replaces it.
+//!
+//! So a proposer that starts skips far beyond the highest counter that a quorum knows. It publishes
+//! its counter then, and with each mark.
+//!
+//! The counter travels as the floor of a fence without an age. That fences nobody and makes no
+//! tombstone due, because only a [watermark](super::sweeping) with a new age does.
+
+use super::Proposer;
+use super::context::Context;
+use crate::{Fence, MembershipRequest, Request, TombstoneFloor};
+
+/// More ballots than a proposer makes between copies that pass as current.
+const SKIPPED_BALLOTS: u64 = 1 << 22;
+
+impl Proposer {
+    /// Has it skip ballots once it knows its cluster.
+    #[doc(hidden)]
+    pub fn skip_ballots(&mut self) {
+        self.context.skips_ballots = true;
+    }
+}
+
+impl Context {
+    /// `known` is what the acceptors have reported.
+    pub(super) fn skip_ballots(&mut self, known: &Fence) {
+        if self.skips_ballots {
+            self.pass(known.floor.counter.saturating_add(SKIPPED_BALLOTS));
+            self.publish_counter();
+        }
+    }
+
+    pub(super) fn publish_counter(&mut self) {
+        if self.skips_ballots {
+            let floor = TombstoneFloor { counter: self.last.counter, index: 0 };
+            let fence = Fence { epoch: self.configuration.epoch, floor, ..Fence::default() };
+            self.send_to_all(Request::Membership(MembershipRequest::RaiseFence { fence }));
+        }
+    }
+}
