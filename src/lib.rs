@@ -15,6 +15,7 @@
 //! | [`caspaxos`] | ballots, the acceptor step, the proposer | clocks, sockets, disks |
 //! | [`files`] | how an operator's file is locked and replaced | its contents |
 //! | [`config`] | cluster and deployment files, their validation | what the actors do |
+//! | [`etcd_bootstrap`] | how the members of `gryadka-etcd` agree on a new cluster | clocks, sockets, disks |
 //! | [`tls`] | certificates, and whose they are | what their owners may do |
 //! | [`client`] | how a client speaks to a node | how a node answers |
 //! | [`linearizability`] | histories of clients, and their verdict | who answered |

@@ -33,7 +33,7 @@ pub use error::StartError;
 pub use front::{Endpoint, EtcdFront, Listeners, Serves};
 pub use listeners::try_addresses;
 #[doc(hidden)]
-pub use listeners::{ClusterCall, listen_while_founding, try_endpoints};
+pub use listeners::{listen_while_founding, try_endpoints};
 #[doc(hidden)]
 pub use repair_record::REPAIR_RECORD;
 pub use security::{check_security, secure_connections, tls_files};

@@ -256,7 +256,7 @@ pub fn run_node_with(
 ) {
     prepare_for_node();
     if let Err(error) = node::run_with(deployment, options, told_to_stop(exits_with_stdin)) {
-        fail(EXIT_BAD_CONFIG, format!("{source}: {error}"));
+        fail(error.disk_status().unwrap_or(EXIT_BAD_CONFIG), format!("{source}: {error}"));
     }
 }
 

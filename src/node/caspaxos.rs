@@ -23,6 +23,7 @@ use crate::chaos::Chaos;
 use crate::config::{AcceptorPlace, AcceptorRef, Deployment, NodeOptions, ProposerActor};
 use crate::http::{ClientState, Configurations, Metrics, Protocol};
 use crate::identity::Nonce;
+use crate::identity::start::{self, Flags, Start, Store};
 use crate::kv::Consistency;
 use crate::rpc::{
     AcceptorDestination, AcceptorLink, AcceptorRoute, CountdownClient, PeerClient, ServeAcceptor,
@@ -49,10 +50,17 @@ pub fn start_own_acceptor(
         .try_for_each(Repair::check)
         .and_then(|()| EmbeddedStore::new(disk.get()?, disk.directory(), identity, rand::random()));
     let opened = opened.map_err(|error| StartError::Store { acceptor: acceptor.clone(), error });
+    let found = match &opened {
+        Ok(store) if store.membership().cluster.is_some() => Store::Member,
+        // The proposers, which know the other acceptors, find out whether it had an earlier store.
+        Ok(_) => Store::New,
+        Err(error) => disk.classify(error),
+    };
+    let is_alone = repair.as_ref().is_some_and(|repair| repair.record().members.len() == 1);
+    let flags = Flags { self_repair: repair.is_some(), is_alone, ..Flags::default() };
+    let start = start::decide_locally(found, flags);
     let store: Box<dyn AcceptorStore> = match (opened, repair) {
-        (Err(error), Some(repair))
-            if disk.is_damage(&error) && repair.record().members.len() != 1 =>
-        {
+        (Err(error), Some(repair)) if start == Start::Repair => {
             log::error!("{}", error.cause());
             log::warn!("acceptor {acceptor} waits for a proposer with self-repair to repair it");
             disk.use_stand_in();

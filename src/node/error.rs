@@ -9,6 +9,9 @@ use crate::config::OldData;
 use crate::raft::{self, ReplicaId};
 use crate::store::{ConfigurationFileError, OpenError, RedisError, SnapshotError, StoreError};
 
+/// The exit code for a disk that has failed (`EX_IOERR` of sysexits).
+pub(super) const DISK_STATUS: i32 = 74;
+
 /// Why a node does not start. Its text names what to change.
 #[derive(Debug, thiserror::Error)]
 pub enum StartError {
@@ -103,6 +106,12 @@ impl StartError {
             StartError::ReplicaData { error, .. } => Some(error.to_string()),
             _ => None,
         }
+    }
+
+    /// The exit code, if the disk has failed or holds corrupt data.
+    #[doc(hidden)]
+    pub fn disk_status(&self) -> Option<i32> {
+        self.damage().map(|_| DISK_STATUS)
     }
 
     /// The message for a member that repairs itself, and so needs no remedy.

@@ -10,17 +10,19 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 use std::{env, io};
 
+use super::error::DISK_STATUS;
 use super::repair_record::{Record, Stage, store_id};
+use super::systemd;
 use crate::actors::damage;
 use crate::identity::{ClusterId, OwnCluster, ReplicaId};
-use crate::raft::{Doubt, Remedy, Replica};
+use crate::raft::{Remedy, Replica};
 use crate::store::{Disk, OpenError, StoppedStore};
 
 const POLL: Duration = Duration::from_millis(250);
 /// The shortest and the longest pause before a store that failed is verified again.
 const RETRY_PAUSES: (Duration, Duration) = (Duration::from_secs(3), Duration::from_secs(300));
-/// `EX_IOERR` of sysexits.
-const DISK_STATUS: i32 = 74;
+/// How long a condemned node waits at most before it lets systemd start it again.
+const CONDEMNED_PAUSE: Duration = Duration::from_secs(600);
 
 /// The self-repair of a node's store.
 #[derive(Clone)]
@@ -50,9 +52,7 @@ impl Repair {
         let failed =
             |why: String| OpenError::Failed { directory: store.display().to_string(), why };
         if record.keeps_failing() {
-            give_up(
-                "it has been damaged again and again within an hour; replace the disk, or delete repair.json to try again",
-            );
+            self.condemn();
         }
         let checked = match record.stage {
             Stage::Intact | Stage::Replacing => return Ok(()),
@@ -68,6 +68,23 @@ impl Repair {
         };
         self.change(|it| *it = record);
         checked
+    }
+
+    /// Exits, because the disk keeps failing. systemd would start the node again within seconds,
+    /// and must do so after other disk errors, so there the node first waits for an operator.
+    fn condemn(&self) -> ! {
+        const WHY: &str = "it has been damaged again and again within an hour; replace the disk, \
+                           or delete repair.json to try again";
+        if systemd::is_supervised() {
+            log::error!("{}: the store is not used: {WHY}", self.name);
+            systemd::notify_systemd(&format!("STATUS=the store is not used: {WHY}"));
+            let began = Instant::now();
+            while began.elapsed() < CONDEMNED_PAUSE && Record::read(&self.data_dir).keeps_failing()
+            {
+                std::thread::sleep(POLL);
+            }
+        }
+        give_up(WHY)
     }
 
     /// While the member runs on a stand-in, verifies its store again and again, and returns to it
@@ -101,10 +118,10 @@ impl Repair {
         }
     }
 
-    /// What a replica must know of a store that belongs to no cluster: it may not be the first.
-    pub fn doubt_of_new_store(&self) -> Option<Doubt> {
+    /// Whether the directory has held a store of a cluster.
+    pub fn had_earlier_store(&self) -> bool {
         let record = self.record();
-        (record.cluster.is_some() || record.stage == Stage::Replacing).then_some(Doubt::Emptied)
+        record.cluster.is_some() || record.stage == Stage::Replacing
     }
 
     /// Has damage that is found from now on start a repair, if there are others to repair from.

@@ -17,6 +17,7 @@ use crate::actors::{self, Feed, ReplicaKeyspace, Service, V3Feed, start_replica_
 use crate::chaos::Chaos;
 use crate::config::{Deployment, EtcdOptions, NodeOptions, RaftActor, ReadDefault};
 use crate::http::{ClientState, Configurations, Metrics, Protocol};
+use crate::identity::start::{self, Flags, Start};
 use crate::identity::{ClusterId, Nonce, OwnCluster};
 use crate::kv::Consistency;
 use crate::raft::{
@@ -69,22 +70,29 @@ pub async fn start_replica(
         .try_for_each(Repair::check)
         .map_err(|error| StartError::ReplicaStore { id, error })
         .and_then(|()| open_store(deployment, id, disk));
-    let mut store = match (opened, &repair) {
-        (Err(error), Some(repair)) if has_others && disk.is_damage(&error) => {
+    let found = match &opened {
+        Ok(store) if store.cluster().is_some() => start::Store::Member,
+        Ok(_) if repair.as_ref().is_some_and(Repair::had_earlier_store) => start::Store::Emptied,
+        Ok(_) => start::Store::New,
+        Err(error) => disk.classify(error),
+    };
+    let flags = Flags { self_repair: repair.is_some(), is_alone: !has_others, ..Flags::default() };
+    let mut store = match (start::decide_locally(found, flags), opened) {
+        (Start::Repair, Err(error)) => {
             log::error!("replica {id}: {}", error.cause());
             extra.doubt = Some(Doubt::Damaged);
             disk.use_stand_in();
-            repair.retry_store();
+            repair.iter().for_each(Repair::retry_store);
             open_store(deployment, id, disk)?
         }
-        (opened, Some(repair)) => {
-            let store = opened?;
-            extra.doubt =
-                repair.doubt_of_new_store().filter(|_| has_others && store.cluster().is_none());
-            disk.opened().into_iter().for_each(|opened| repair.guard(opened));
+        (_, Err(error)) => return Err(error),
+        (start, Ok(store)) => {
+            extra.doubt = (start == Start::Rejoin).then_some(Doubt::Emptied);
+            if let Some((repair, disk)) = repair.as_ref().zip(disk.opened()) {
+                repair.guard(disk);
+            }
             store
         }
-        (opened, None) => opened?,
     };
     if extra.doubt.is_some() {
         // The members that it was started with may be gone.

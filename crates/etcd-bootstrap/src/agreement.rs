@@ -15,17 +15,16 @@
 //!    earlier cluster, or with contradicting data. If the latter two leave a member no majority, it
 //!    exits, which lets a majority that agrees go on.
 
-mod origin;
 #[cfg(test)]
 mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use gryadka::config::HttpUrl;
-use gryadka::identity::{ClusterId, Founding, Nonce, ReplicaId};
+use config::HttpUrl;
+use identity::{ClusterId, Founding, Nonce, ReplicaId};
 use serde::{Deserialize, Serialize};
 
-pub use self::origin::{Data, Origin};
+use crate::origin::{Data, Origin};
 
 /// A round, and the member that leads it.
 pub type Ballot = (u64, ReplicaId);
@@ -53,7 +52,7 @@ pub struct Candidate {
 
 /// What responds at a peer URL.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Standing {
+pub enum PeerStatus {
     /// It is still reading etcd's files.
     Converting,
     Candidate(Box<Candidate>),
@@ -70,7 +69,7 @@ pub enum Standing {
 }
 
 /// The latest response from each URL, unless that has been silent since.
-pub type Heard = BTreeMap<HttpUrl, Standing>;
+pub type Heard = BTreeMap<HttpUrl, PeerStatus>;
 
 /// What a member does next. It makes each step durable before it shows the result.
 #[derive(Debug, PartialEq, Eq)]
@@ -101,7 +100,7 @@ impl Candidate {
         }
         let mut peers = Vec::from_iter(candidates(heard).map(|(_, it)| it));
         let has_data = |it: &Candidate| it.origin.data.is_some();
-        let is_converting = heard.values().any(|it| *it == Standing::Converting);
+        let is_converting = heard.values().any(|it| *it == PeerStatus::Converting);
         if !has_data(self) && (is_converting || peers.iter().any(|it| has_data(it))) {
             return Step::Wait("this member is empty, and waits for those with etcd's data".into());
         }
@@ -123,6 +122,17 @@ impl Candidate {
         }
     }
 
+    /// Takes a step that changes only the candidate itself.
+    pub fn take(&mut self, step: Step) {
+        match step {
+            Step::Promise(ballot) => self.promise = ballot,
+            Step::Accept(ballot, charter) => {
+                (self.promise, self.accepted) = (ballot, Some((ballot, charter)));
+            }
+            Step::Wait(_) | Step::Enter(_) | Step::Exit(_) => {}
+        }
+    }
+
     /// The charter of a cluster whose only member this is.
     pub fn alone(&self) -> Charter {
         let mut origin = self.origin.clone();
@@ -139,14 +149,14 @@ impl Candidate {
         };
         let accepted = all().filter_map(|it| it.accepted.as_ref()).filter(has_quorum);
         let founded = heard.values().filter_map(|it| match it {
-            Standing::Running { cluster, charter: Some(charter), .. } => {
+            PeerStatus::Running { cluster, charter: Some(charter), .. } => {
                 Some(&**charter).filter(|it| Some(it.cluster) == *cluster)
             }
             _ => None,
         });
         let knows_another = |charter: &Charter| {
             heard.values().any(|it| {
-                matches!(it, Standing::Running { cluster, nonces, .. }
+                matches!(it, PeerStatus::Running { cluster, nonces, .. }
                     if *cluster == Some(charter.cluster) && self.is_replaced_in(nonces))
             })
         };
@@ -155,7 +165,7 @@ impl Candidate {
 
     /// Whether it is empty, and a running cluster knows it with other data.
     pub fn has_lost_its_data(&self, heard: &Heard) -> bool {
-        let knows_it = |it: &Standing| matches!(it, Standing::Running { nonces, .. } if self.is_replaced_in(nonces));
+        let knows_it = |it: &PeerStatus| matches!(it, PeerStatus::Running { nonces, .. } if self.is_replaced_in(nonces));
         self.origin.data.is_none() && heard.values().any(knows_it)
     }
 
@@ -209,24 +219,26 @@ impl Candidate {
     }
 
     /// What is wrong with a member, and whether waiting for an operator to change that is futile.
-    fn objection(&self, standing: &Standing) -> Option<(&'static str, bool)> {
-        match standing {
-            Standing::Converting | Standing::Running { cluster: None, .. } => None,
-            Standing::Foreign => Some(("etcd or another program still runs there; stop it", false)),
-            Standing::Running { nonces, .. } if self.is_replaced_in(nonces) => {
+    fn objection(&self, status: &PeerStatus) -> Option<(&'static str, bool)> {
+        match status {
+            PeerStatus::Converting | PeerStatus::Running { cluster: None, .. } => None,
+            PeerStatus::Foreign => {
+                Some(("etcd or another program still runs there; stop it", false))
+            }
+            PeerStatus::Running { nonces, .. } if self.is_replaced_in(nonces) => {
                 Some(("this was a member of its cluster, but its data is gone", true))
             }
             // A cluster is being replaced in place, one member after another.
-            Standing::Running { charter: Some(charter), .. }
+            PeerStatus::Running { charter: Some(charter), .. }
                 if self.origin.data.is_none()
                     && !charter.urls.keys().any(|id| self.origin.members.contains_key(id)) =>
             {
                 Some(("it runs in a cluster with other member IDs; stop it, or join that", false))
             }
-            Standing::Running { .. } | Standing::Older => {
+            PeerStatus::Running { .. } | PeerStatus::Older => {
                 Some(("it belongs to a cluster that was founded without this member's data", true))
             }
-            Standing::Candidate(other) => {
+            PeerStatus::Candidate(other) => {
                 self.difference(other).map(|why| (why, self.origin.data.is_some()))
             }
         }
@@ -294,8 +306,8 @@ impl Candidate {
 }
 
 pub fn candidates(heard: &Heard) -> impl Iterator<Item = (&HttpUrl, &Candidate)> {
-    heard.iter().filter_map(|(url, standing)| match standing {
-        Standing::Candidate(candidate) => Some((url, &**candidate)),
+    heard.iter().filter_map(|(url, status)| match status {
+        PeerStatus::Candidate(candidate) => Some((url, &**candidate)),
         _ => None,
     })
 }

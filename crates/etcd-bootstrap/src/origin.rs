@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use gryadka::config::HttpUrl;
-use gryadka::identity::{FeatureLevel, ReplicaId};
+use config::HttpUrl;
+use identity::{FeatureLevel, ReplicaId};
 use serde::{Deserialize, Serialize};
 
 /// The cluster as one member knows it, from etcd's log or from `--initial-cluster`.

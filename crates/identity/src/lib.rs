@@ -10,6 +10,8 @@ mod restore_mark;
 mod restore_step;
 #[doc(hidden)]
 pub mod signs;
+#[doc(hidden)]
+pub mod start;
 
 pub use cluster::{BadClusterId, ClusterId, Founding, Nonce, OwnCluster};
 pub use feature_level::{FeatureLevel, LevelTooLow};

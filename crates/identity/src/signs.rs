@@ -42,6 +42,8 @@ pub enum Obstacle<Peer> {
     Member(Peer),
     /// This peer may belong to one.
     Unresponsive(Peer),
+    /// A minority of its peers knows a cluster without its store.
+    Disputed,
 }
 
 /// The signs of an existing cluster.
@@ -83,6 +85,7 @@ impl<Peer: Display> Display for Obstacle<Peer> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Obstacle::Listening => write!(f, "listening for calls from an existing cluster"),
+            Obstacle::Disputed => write!(f, "a peer knows a cluster without this member's data"),
             Obstacle::Member(peer) => write!(
                 f,
                 "peer {peer} belongs to an existing cluster; to bootstrap a new one instead, stop \

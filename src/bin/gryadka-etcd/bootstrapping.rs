@@ -1,4 +1,4 @@
-//! Runs a member's part in [founding](crate::founding) a cluster over the peer listeners.
+//! Runs a member's part in the [bootstrap](etcd_bootstrap) of a cluster over the peer listeners.
 
 use std::cell::RefCell;
 use std::collections::BTreeSet;
@@ -6,40 +6,34 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use actix_web::http::StatusCode;
+use etcd_bootstrap::agreement::{Candidate, Charter, Heard, PeerStatus, Step, candidates};
+use etcd_bootstrap::lookout::{ClusterCall, Lookout, MAX_URLS, Peer};
 use gryadka::config::HttpUrl;
 use gryadka::identity::signs::Observation;
-use gryadka::node::{self, ClusterCall, EtcdFront};
+use gryadka::identity::start::Flags;
+use gryadka::node::{self, EtcdFront};
 use gryadka::rpc::{FOUNDING_PATH, Inquirer, MEMBERS_PATH, RepeatedWarning, discover};
 use tokio::net::TcpStream;
 use tokio::sync::{mpsc, watch};
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::founding::{Candidate, Charter, Heard, Standing, Step, candidates};
 use crate::identity::Identity;
-use crate::lookout::{Lookout, MAX_URLS, Peer};
 
 const STEP_PAUSE: Duration = Duration::from_millis(20);
 const ASK_PAUSE: Duration = Duration::from_millis(50);
 const SILENCE_PAUSE: Duration = Duration::from_millis(200);
 /// How long a majority waits at least for the other voters.
 const MIN_PATIENCE: Duration = Duration::from_secs(1);
-/// How long it waits for one that is converting, which otherwise needs a snapshot later.
-const CONVERSION_PATIENCE: Duration = Duration::from_secs(60);
-/// How long an emptied member tries to find itself in a running cluster before it may exit.
-const LOOKUP_PATIENCE: Duration = Duration::from_secs(10);
 const QUEUED_CALLS: usize = 64;
 
 /// A member that looks for its cluster.
-pub struct Meeting<'a> {
+pub struct Bootstrapping<'a> {
     pub front: &'a EtcdFront,
     pub election_timeout: Duration,
     /// Whom to ask if its own data does not list it, because it had only begun to join etcd.
     pub initial_urls: Vec<HttpUrl>,
-    /// Whether an emptied member returns to its cluster by itself.
-    pub self_repair: bool,
-    /// Whether the operator wants a new cluster in place of an existing one.
-    pub replaces_cluster: bool,
+    pub flags: Flags,
     /// Where earlier starts have seen members of a cluster.
     pub member_urls: Vec<HttpUrl>,
     /// Makes a candidate durable, with such URLs.
@@ -55,16 +49,16 @@ pub enum Outcome {
     Rejoin(Identity),
 }
 
-impl Meeting<'_> {
+impl Bootstrapping<'_> {
     /// Waits until the member has a cluster. Meanwhile `prepare` runs on a thread of its own.
     pub fn run(
         &self,
         prepare: impl FnOnce() -> Result<Candidate, String> + Send + 'static,
     ) -> Result<(Candidate, Outcome), String> {
         actix::System::new().block_on(async {
-            let (shown, standing) = watch::channel(json(&Standing::Converting));
+            let (shown, status) = watch::channel(json(&PeerStatus::Converting));
             let (caller, calls) = mpsc::channel(QUEUED_CALLS);
-            let _listeners = node::listen_while_founding(self.front, standing, caller)
+            let _listeners = node::listen_while_founding(self.front, status, caller)
                 .map_err(|it| it.to_string())?;
             let mut me = spawn_blocking(prepare).await.map_err(|error| error.to_string())??;
             let outcome = self.agree(&mut me, &shown, calls).await?;
@@ -78,16 +72,13 @@ impl Meeting<'_> {
         shown: &watch::Sender<String>,
         mut calls: mpsc::Receiver<ClusterCall>,
     ) -> Result<Outcome, String> {
-        let (lookout, inquirer) = (Rc::<RefCell<Lookout>>::default(), Rc::<Inquirer>::default());
-        let mut saved = self.member_urls.clone();
-        for url in &saved {
-            lookout.borrow_mut().signs.observe(Peer::At(url.clone()), Observation::Member);
-        }
+        let lookout = Rc::new(RefCell::new(Lookout::remembering(&self.member_urls)));
+        let (inquirer, mut saved) = (Rc::<Inquirer>::default(), self.member_urls.clone());
         let (mut asked, mut warning) = (BTreeSet::new(), RepeatedWarning::default());
         let (began, mut has_notified) = (Instant::now(), false);
         // When the candidate or the number of other candidates changed last.
         let (mut since, mut count) = (began, 0);
-        shown.send_replace(json(&Standing::Candidate(me.clone().into())));
+        shown.send_replace(json(&PeerStatus::Candidate(me.clone().into())));
         loop {
             let (step, members) = {
                 let seen = &mut *lookout.borrow_mut();
@@ -109,7 +100,8 @@ impl Meeting<'_> {
                 if std::mem::replace(&mut count, now) < now {
                     since = Instant::now();
                 }
-                let step = || self.next(me, seen, began.elapsed(), since.elapsed());
+                let is_settled = since.elapsed() >= self.patience();
+                let step = || seen.next(me, self.flags, began.elapsed(), is_settled);
                 ((seen.tried == asked).then(step), members)
             };
             if members != saved {
@@ -123,10 +115,7 @@ impl Meeting<'_> {
             }
             match step {
                 Some(Step::Enter(charter)) => return Ok(Outcome::Bootstrap(charter.into())),
-                Some(Step::Promise(ballot)) => me.promise = ballot,
-                Some(Step::Accept(ballot, charter)) => {
-                    (me.promise, me.accepted) = (ballot, Some((ballot, charter)));
-                }
+                Some(step @ (Step::Promise(_) | Step::Accept(..))) => me.take(step),
                 Some(Step::Exit(why)) => {
                     // The others log the reason too, if they see this member for long enough.
                     sleep(MIN_PATIENCE).await;
@@ -147,7 +136,7 @@ impl Meeting<'_> {
                 }
             }
             (self.save)(me, &saved)?;
-            shown.send_replace(json(&Standing::Candidate(me.clone().into())));
+            shown.send_replace(json(&PeerStatus::Candidate(me.clone().into())));
             since = Instant::now();
         }
     }
@@ -157,52 +146,14 @@ impl Meeting<'_> {
     }
 
     fn heeds_signs(&self, me: &Candidate) -> bool {
-        me.origin.data.is_none() && !self.replaces_cluster
-    }
-
-    /// The step of the protocol, unless there is a sign of an existing cluster.
-    fn next(
-        &self,
-        me: &Candidate,
-        seen: &Lookout,
-        listened: Duration,
-        unchanged: Duration,
-    ) -> Step {
-        let is_converting = seen.heard.values().any(|peer| *peer == Standing::Converting);
-        // It needs all voters, because the silent one may be the last that has the cluster's data.
-        let may_be_repaired = self.self_repair && me.origin.data.is_none();
-        let has_waited = !may_be_repaired
-            && unchanged >= self.patience()
-            && (!is_converting || listened >= CONVERSION_PATIENCE);
-        let obstacle = seen.signs.obstacle(me.origin.members.len() == 1, listened);
-        let step =
-            match (me.next(&seen.heard, has_waited), obstacle.filter(|_| self.heeds_signs(me))) {
-                (Step::Promise(_) | Step::Accept(..), Some(_))
-                    if !self.self_repair && me.has_lost_its_data(&seen.heard) =>
-                {
-                    Step::Exit("it was a member of a running cluster, but its data is gone".into())
-                }
-                (Step::Promise(_) | Step::Accept(..), Some(obstacle)) => {
-                    Step::Wait(obstacle.to_string())
-                }
-                (step, _) => step,
-            };
-        match step {
-            Step::Exit(why)
-                if may_be_repaired
-                    && (listened < LOOKUP_PATIENCE || me.has_lost_its_data(&seen.heard)) =>
-            {
-                Step::Wait(why)
-            }
-            step => step,
-        }
+        me.origin.data.is_none() && !self.flags.replaces_cluster
     }
 
     /// Who an emptied member is in the running cluster. The ID from its flags is wrong after a
     /// change of its URL, or a restore with another token.
     async fn find_itself(&self, me: &Candidate, lookout: &RefCell<Lookout>) -> Option<Identity> {
         let peers = lookout.borrow().member_urls();
-        if !self.self_repair || me.origin.data.is_some() || peers.is_empty() {
+        if !self.flags.self_repair || me.origin.data.is_some() || peers.is_empty() {
             return None;
         }
         let found = discover(me.origin.members.get(&me.id)?, &peers, Duration::ZERO).await;
@@ -257,33 +208,35 @@ async fn keep_asking(
             std::future::pending().await
         };
         let began = Instant::now();
-        let standing = tokio::select! {
-            standing = ask(&inquirer, &url, 2 * patience) => standing,
+        let status = tokio::select! {
+            status = ask(&inquirer, &url, 2 * patience) => status,
             never = probe => never,
         };
-        if standing.is_none() && began.elapsed() < patience {
+        if status.is_none() && began.elapsed() < patience {
             observe(Observation::Absent);
         }
-        let pause = if standing.is_some() { ASK_PAUSE } else { SILENCE_PAUSE };
-        lookout.borrow_mut().note_response(&url, standing);
+        let pause = if status.is_some() { ASK_PAUSE } else { SILENCE_PAUSE };
+        lookout.borrow_mut().note_response(&url, status);
         sleep(pause).await;
     }
 }
 
-async fn ask(inquirer: &Inquirer, url: &HttpUrl, limit: Duration) -> Option<Standing> {
+async fn ask(inquirer: &Inquirer, url: &HttpUrl, limit: Duration) -> Option<PeerStatus> {
     let get = |path| timeout(limit, inquirer.get(url, path, ""));
     match get(FOUNDING_PATH).await.ok()?.inspect_err(|why| log::debug!("{url}: {why}")).ok()? {
-        (StatusCode::OK, body) => Some(serde_json::from_slice(&body).unwrap_or(Standing::Foreign)),
+        (StatusCode::OK, body) => {
+            Some(serde_json::from_slice(&body).unwrap_or(PeerStatus::Foreign))
+        }
         (StatusCode::NOT_FOUND, _) => match get(MEMBERS_PATH).await {
-            Ok(Ok((StatusCode::OK, _))) => Some(Standing::Older),
-            _ => Some(Standing::Foreign),
+            Ok(Ok((StatusCode::OK, _))) => Some(PeerStatus::Older),
+            _ => Some(PeerStatus::Foreign),
         },
         _ => None,
     }
 }
 
-fn json(standing: &Standing) -> String {
-    serde_json::to_string(standing).expect("numbers and text")
+fn json(status: &PeerStatus) -> String {
+    serde_json::to_string(status).expect("numbers and text")
 }
 
 fn refusal(Candidate { id, origin, .. }: &Candidate, why: &str) -> String {

@@ -6,6 +6,7 @@ use std::path::Path;
 
 use bcrypt::Version;
 use disk::{Disk, ReplicaIdentity, StoreError, claim};
+use etcd_bootstrap::origin::{Data, Origin};
 use etcd_files::{Change, DataDirectory, History, Members};
 use etcd_proto::{Code, Error};
 use gryadka::config::HttpUrl;
@@ -15,7 +16,6 @@ use mvcc::{AuthChange, AuthCommand, Command, Digests, Logged, Record, Replay, Ro
 use prost::Message;
 use xxhash_rust::xxh3::{Xxh3, xxh3_64_with_seed};
 
-use crate::founding::{Data, Origin};
 use crate::layout::Layout;
 use crate::plan::CLUSTER;
 

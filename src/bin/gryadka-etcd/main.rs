@@ -7,7 +7,7 @@
 //! | `plan`, `addresses`, `certificates`, `bootstrap`, `logging` | its translation |
 //! | `layout`, `identity`, `survey` | the data directory, the member's ID, and whose data is there |
 //! | `conversion` | a store from etcd's files |
-//! | `founding`, `meeting`, `lookout` | how a majority agrees on a new cluster, unless one exists |
+//! | `bootstrapping` | the calls by which a majority [agrees on a new cluster](etcd_bootstrap) |
 //! | `start` | all that precedes the replica |
 //! | `action`, `check`, `snapshots` | `--check`, `snapshot save` and `snapshot restore` |
 //! | `help` | `--help` and `--version` |
@@ -15,17 +15,15 @@
 mod action;
 mod addresses;
 mod bootstrap;
+mod bootstrapping;
 mod certificates;
 mod check;
 mod conversion;
-mod founding;
 mod given;
 mod help;
 mod identity;
 mod layout;
 mod logging;
-mod lookout;
-mod meeting;
 mod plan;
 mod settings;
 mod snapshots;
@@ -158,7 +156,7 @@ fn serve(plan: &Plan) -> Result<(), Box<dyn Error>> {
     front.charter = serde_json::to_value(&charter)?;
     let began_empty = charter.filter(|charter| charter.origin.data.is_none());
     front.empty_cluster = began_empty.map(|charter| charter.cluster);
-    front.replacement = meeting::replacement(id);
+    front.replacement = bootstrapping::replacement(id);
     // The directory may be another member's, so the replica needs the URL from the flags.
     identity.members.insert(id, member.peer_url.clone());
     let mut deployment = member.deployment(identity);
@@ -178,7 +176,7 @@ fn serve(plan: &Plan) -> Result<(), Box<dyn Error>> {
 fn with_etcds_remedy(error: StartError, id: ReplicaId) -> Box<dyn Error> {
     match (error.damage(), error) {
         (Some(damage), _) => {
-            let replacement = meeting::replacement(id);
+            let replacement = bootstrapping::replacement(id);
             format!(
                 "member {id:x}: {damage}; if its data is damaged, start it with --self-repair, or \
                  {replacement}; without other members, restore a snapshot"

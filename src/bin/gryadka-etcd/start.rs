@@ -9,17 +9,19 @@ use std::path::Path;
 use std::time::Instant;
 
 use disk::replace_json;
+use etcd_bootstrap::agreement::{Candidate, Charter};
+use etcd_bootstrap::origin::Origin;
 use gryadka::config::HttpUrl;
 use gryadka::identity::Nonce;
+use gryadka::identity::start::Flags;
 use gryadka::node::EtcdFront;
 use gryadka::raft::{Admission, Member, Seeding};
 
 use crate::bootstrap::Bootstrap;
+use crate::bootstrapping::{Bootstrapping, Outcome};
 use crate::conversion::{Source, open_store};
-use crate::founding::{Candidate, Charter, Origin};
 use crate::identity::{self, Identity, STORE};
 use crate::layout::{Layout, create_private, failed, remove, rename};
-use crate::meeting::{Meeting, Outcome};
 use crate::plan::Plan;
 use crate::survey::{self, CONVERTED, Found, RECORD, Record};
 
@@ -43,11 +45,11 @@ pub fn prepare(plan: &Plan, found: Found, front: &EtcdFront) -> Result<Identity,
         }
         Found::Candidate(record) => match *record {
             Record { candidate, charter: Some(charter), .. } => enter(layout, candidate, charter)?,
-            Record { candidate, .. } => found_cluster(plan, front, move || Ok(candidate))?,
+            Record { candidate, .. } => bootstrap_cluster(plan, front, move || Ok(candidate))?,
         },
         Found::Etcd => {
             let (layout, cost) = (layout.clone(), front.options.bcrypt_cost);
-            found_cluster(plan, front, move || convert(&layout, cost))?
+            bootstrap_cluster(plan, front, move || convert(&layout, cost))?
         }
         Found::Nothing => {
             check_empty(plan)?;
@@ -59,7 +61,7 @@ pub fn prepare(plan: &Plan, found: Found, front: &EtcdFront) -> Result<Identity,
                 Bootstrap::New { id, members } => {
                     let origin = Origin::empty(members.clone());
                     let candidate = Candidate::new(*id, Nonce(rand::random()), origin);
-                    found_cluster(plan, front, move || Ok(candidate))?
+                    bootstrap_cluster(plan, front, move || Ok(candidate))?
                 }
             }
         }
@@ -117,7 +119,7 @@ fn convert(layout: &Layout, bcrypt_cost: u32) -> Result<Candidate, String> {
     converted
 }
 
-fn found_cluster(
+fn bootstrap_cluster(
     plan: &Plan,
     front: &EtcdFront,
     prepare: impl FnOnce() -> Result<Candidate, String> + Send + 'static,
@@ -130,16 +132,20 @@ fn found_cluster(
         return enter(layout, candidate, charter);
     }
     let record = survey::read::<Record>(&layout.own().join(RECORD)).ok().flatten();
-    let meeting = Meeting {
+    let bootstrapping = Bootstrapping {
         front,
         election_timeout: plan.member.election_timeout(),
         initial_urls: plan.bootstrap.as_ref().map(Bootstrap::urls).unwrap_or_default(),
-        self_repair: plan.node.self_repair,
-        replaces_cluster: plan.forces_new_cluster || plan.node.await_restore,
+        flags: Flags {
+            self_repair: plan.node.self_repair,
+            replaces_cluster: plan.forces_new_cluster || plan.node.await_restore,
+            can_be_called: true,
+            ..Flags::default()
+        },
         member_urls: record.map(|record| record.member_urls).unwrap_or_default(),
         save: &|candidate, member_urls| bind(layout, candidate, None, member_urls),
     };
-    match meeting.run(prepare)? {
+    match bootstrapping.run(prepare)? {
         (candidate, Outcome::Bootstrap(charter)) => enter(layout, candidate, *charter),
         (_, Outcome::Rejoin(identity)) => identity.write(&layout.own()).map(|()| identity),
     }

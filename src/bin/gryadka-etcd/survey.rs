@@ -5,6 +5,7 @@ use std::path::Path;
 use std::time::{Duration, SystemTime};
 
 use disk::Disk;
+use etcd_bootstrap::agreement::{Candidate, Charter};
 use gryadka::config::HttpUrl;
 use gryadka::node::REPAIR_RECORD;
 use gryadka::raft::Seeding;
@@ -12,7 +13,6 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use crate::conversion::{Source, discard};
-use crate::founding::{Candidate, Charter};
 use crate::identity::{self, Identity, STORE};
 use crate::layout::{Layout, failed};
 

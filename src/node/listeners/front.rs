@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use actix_web::{HttpRequest, HttpResponse, web};
 use bytes::Bytes;
+use etcd_bootstrap::lookout::ClusterCall;
 use socket2::SockRef;
 use tokio::net::TcpSocket;
 use tokio::sync::{mpsc, watch};
@@ -16,7 +17,6 @@ use super::dispatch::Entrance;
 use super::http1::{Routes, Site};
 use super::sockets::Socket;
 use super::{Clients, Listener, bind, bind_socket, serve};
-use crate::config::HttpUrl;
 use crate::http::routes::etcd::{
     DASHBOARD_ROUTES, METRICS_ROUTES, V2_AND_V3_ROUTES, V2_DASHBOARD_ROUTES, V3_ROUTES,
 };
@@ -24,7 +24,7 @@ use crate::http::{self, Guard, PeerState, member_list};
 use crate::node::error::StartError;
 use crate::node::front::{Endpoint, EtcdFront, Serves};
 use crate::node::threads::Pool;
-use crate::raft::{Call, Replica, ReplicaId};
+use crate::raft::{Call, Replica};
 use crate::rpc::{BATCH_PATH, BatchCalls, FOUNDING_PATH, decode_batch};
 use crate::store::Disk;
 use crate::tls::Callers;
@@ -71,32 +71,19 @@ pub fn listen_as_etcd(
     front.listeners.endpoints.iter().map(listen).collect()
 }
 
-/// A call that a member of a cluster has made to one that has no replica yet.
-pub struct ClusterCall {
-    /// The caller.
-    pub from: ReplicaId,
-    /// The member that it wants.
-    pub to: ReplicaId,
-    /// The peer URLs of its cluster, if the call announces them.
-    pub members: BTreeMap<ReplicaId, HttpUrl>,
-}
-
-impl ClusterCall {
-    fn decode(body: &Bytes) -> Option<ClusterCall> {
-        let BatchCalls::Replica { from, to, calls } = decode_batch(body).ok()?.calls else {
-            return None;
-        };
-        let mut members = BTreeMap::new();
-        if let Call::Announce(announcement) =
-            calls.into_iter().find(|message| message.cluster.is_some())?.call
-        {
-            let nodes = announcement.members.nodes();
-            members.extend(
-                nodes.filter_map(|(id, member)| Some((*id, member.peer_url.parse().ok()?))),
-            );
-        }
-        Some(ClusterCall { from, to, members })
+/// The first call in a batch that is made in the name of a cluster.
+fn cluster_call(body: &Bytes) -> Option<ClusterCall> {
+    let BatchCalls::Replica { from, to, calls } = decode_batch(body).ok()?.calls else {
+        return None;
+    };
+    let mut members = BTreeMap::new();
+    if let Call::Announce(announcement) =
+        calls.into_iter().find(|message| message.cluster.is_some())?.call
+    {
+        let nodes = announcement.members.nodes();
+        members.extend(nodes.filter_map(|(id, member)| Some((*id, member.peer_url.parse().ok()?))));
     }
+    Some(ClusterCall { from, to, members })
 }
 
 /// Listens until the result is dropped, while the member has no cluster and no replica yet. Peers
@@ -115,7 +102,7 @@ pub fn listen_while_founding(
             config.default_service(web::to(move |request: HttpRequest, batch: Option<Bytes>| {
                 let batch = batch
                     .filter(|_| serves == Serves::Peers && request.path().starts_with(BATCH_PATH));
-                if let Some(call) = batch.as_ref().and_then(ClusterCall::decode) {
+                if let Some(call) = batch.as_ref().and_then(cluster_call) {
                     // A member keeps calling, so a full queue loses nothing.
                     let _ = calls.try_send(call);
                 }

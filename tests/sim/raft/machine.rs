@@ -8,6 +8,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
+use identity::start::{self, Flags, Start};
 use identity::{ClusterId, Nonce, OwnCluster};
 use raft::{
     Blocking, Clock, Doubt, End, Job, Jobs, Options, Profile, Remedy, ReplicaGenerations,
@@ -154,7 +155,6 @@ pub fn start(world: &Rc<World>, id: ReplicaId) {
     let repairs = world.repairs.get() && !machine.accepts_torn_tail;
     options.self_repair = if repairs { SelfRepair::On } else { SelfRepair::Off };
     options.asserts_log_growth = !world.repairs.get();
-    options.doubt = doubt;
     // Nobody can call at the first start, where listening would only use up the period of faults.
     options.can_be_called = machine.lives > 1;
     world.count(|counts| counts.torn_tails += u64::from(disk.log().was_torn()));
@@ -162,6 +162,19 @@ pub fn start(world: &Rc<World>, id: ReplicaId) {
     let clock = Clock::with_rate(CLOCK_RATES[nonce.0 as usize % CLOCK_RATES.len()]);
     let store = Store::open_with_clock(disk.clone(), nonce, world.bug, clock);
     let mut store = store.expect("a disk is right after a crash");
+    let found = match (doubt, store.cluster()) {
+        (Some(Doubt::Damaged), _) => start::Store::Damaged,
+        (_, Some(_)) => start::Store::Member,
+        (Some(_), None) => start::Store::Emptied,
+        (None, None) => start::Store::New,
+    };
+    let flags = Flags { self_repair: world.repairs.get(), ..Flags::default() };
+    options.doubt = match start::decide_locally(found, flags) {
+        Start::Repair => Some(Doubt::Damaged),
+        Start::Rejoin => Some(Doubt::Emptied),
+        Start::Resume | Start::AskPeers => None,
+        other => panic!("{id} has a store that it cannot start on: {other:?}"),
+    };
     let watcher = Watcher::new(store.state().clone(), world.leases.clone(), id.is_multiple_of(2));
     store.observe(watcher.clone());
     let v3 = world.parameters.uses_v3.then(|| Services::attach(world, &mut store, clock));

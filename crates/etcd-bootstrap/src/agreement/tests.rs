@@ -34,29 +34,29 @@ fn with(mut candidate: Candidate, change: impl FnOnce(&mut Data)) -> Candidate {
     candidate
 }
 
-fn shown(candidate: &Candidate) -> Standing {
-    Standing::Candidate(candidate.clone().into())
+fn shown(candidate: &Candidate) -> PeerStatus {
+    PeerStatus::Candidate(candidate.clone().into())
 }
 
-fn running(charter: &Charter) -> Standing {
+fn running(charter: &Charter) -> PeerStatus {
     let (cluster, nonces) = (Some(charter.cluster), charter.founders.clone());
-    Standing::Running { cluster, nonces, charter: Some(charter.clone().into()) }
+    PeerStatus::Running { cluster, nonces, charter: Some(charter.clone().into()) }
 }
 
-/// Members, and every standing that each has shown.
+/// Members, and every status that each has shown.
 struct World {
     members: Vec<Candidate>,
-    standings: Vec<Vec<Standing>>,
+    statuses: Vec<Vec<PeerStatus>>,
     ends: Vec<Option<Step>>,
 }
 
 impl World {
     fn new(members: Vec<Candidate>) -> World {
-        let standings = members.iter().map(|it| vec![shown(it)]).collect();
-        World { ends: members.iter().map(|_| None).collect(), members, standings }
+        let statuses = members.iter().map(|it| vec![shown(it)]).collect();
+        World { ends: members.iter().map(|_| None).collect(), members, statuses }
     }
 
-    /// `sees` picks which of a member's standings is read, if any.
+    /// `sees` picks which of a member's statuses is read, if any.
     fn step(
         &mut self,
         at: usize,
@@ -67,7 +67,7 @@ impl World {
             return;
         }
         let mut heard = Heard::new();
-        for (other, all) in self.standings.iter().enumerate().filter(|(other, _)| *other != at) {
+        for (other, all) in self.statuses.iter().enumerate().filter(|(other, _)| *other != at) {
             let has_exited = matches!(self.ends[other], Some(Step::Exit(_)));
             if let Some(seen) = sees(other, all.len()).filter(|_| !has_exited) {
                 heard.insert(url(self.members[other].id), all[seen].clone());
@@ -76,17 +76,14 @@ impl World {
         let me = &mut self.members[at];
         match me.next(&heard, has_waited) {
             Step::Wait(_) => return,
-            Step::Promise(ballot) => me.promise = ballot,
-            Step::Accept(ballot, charter) => {
-                (me.promise, me.accepted) = (ballot, Some((ballot, charter)))
-            }
+            step @ (Step::Promise(_) | Step::Accept(..)) => me.take(step),
             Step::Enter(charter) => {
-                self.standings[at].push(running(&charter));
+                self.statuses[at].push(running(&charter));
                 return self.ends[at] = Some(Step::Enter(charter));
             }
             exit @ Step::Exit(_) => return self.ends[at] = Some(exit),
         }
-        self.standings[at].push(shown(me));
+        self.statuses[at].push(shown(me));
     }
 
     /// Lets these members run and see one another.
@@ -148,8 +145,8 @@ fn one_charter_is_chosen_and_has_every_entry_that_a_majority_holds() {
             world.members.iter().filter(|it| it.origin.position() <= charter.origin.position());
         assert!(2 * included.count() > size, "seed {seed}: a committed entry is lost");
         assert!(2 * charter.founders.len() > size, "seed {seed}: too few founders");
-        let proposed = world.standings.iter().flatten().filter_map(|it| match it {
-            Standing::Candidate(it) => Some(it.accepted.as_ref()?.1.cluster),
+        let proposed = world.statuses.iter().flatten().filter_map(|it| match it {
+            PeerStatus::Candidate(it) => Some(it.accepted.as_ref()?.1.cluster),
             _ => None,
         });
         contested += usize::from(BTreeSet::from_iter(proposed).len() > 1);
@@ -206,7 +203,7 @@ fn no_cluster_is_founded_beside_etcd_or_an_earlier_cluster() {
     earlier.settle(&[0, 1, 2]);
     let earlier = running(earlier.charter(0).unwrap());
     let emptied = |id| Candidate { nonce: Nonce(id + 10), ..empty(id, 3) };
-    for third in [Standing::Foreign, Standing::Older, Standing::Converting, earlier.clone()] {
+    for third in [PeerStatus::Foreign, PeerStatus::Older, PeerStatus::Converting, earlier.clone()] {
         let heard = [(url(1), shown(&emptied(1))), (url(3), third)].into();
         assert!(matches!(emptied(2).next(&heard, true), Step::Wait(_)), "{heard:?}");
     }

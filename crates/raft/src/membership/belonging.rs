@@ -43,7 +43,8 @@ use crate::support::lock::lock;
 use crate::transport::peers::End;
 use crate::types::{Member, Publication, Published, Request, Response};
 use disk::encode_at;
-use identity::signs::Observation;
+use identity::signs::{Observation, Obstacle};
+use identity::start::{self, Flags, Peers, Responses, Start, Store};
 use identity::{ClusterId, FeatureLevel, Founding, Nonce, Raise, ReplicaId, RestoreMark};
 use kv::Refusal;
 
@@ -70,15 +71,22 @@ enum NoCluster {
     Lost,
 }
 
+/// What other members say about a replica with a new store.
+#[derive(Default)]
+struct Testimony {
+    responses: Responses,
+    /// The cluster that knows its store.
+    belonging: Option<Belonging>,
+    objection: Option<Cause>,
+    /// Why a response settles nothing.
+    unsure: Option<String>,
+}
+
 impl Replica {
     /// Finds out which cluster this replica is of; false when it can be of none.
     pub(crate) async fn belong(&self) -> bool {
         while self.peers.cluster().get().is_none() && self.doubt().is_none() {
-            let found = match self.settings.joins {
-                true => self.join().await,
-                false => self.find_or_found().await,
-            };
-            match found {
+            match self.find_cluster().await {
                 Ok(belonging) => {
                     let cluster = belonging.cluster;
                     let kept = self.jobs.run(|done| Job::Belong(belonging, done)).await;
@@ -217,9 +225,14 @@ impl Replica {
         join_all(asked).await
     }
 
-    /// Founds a cluster, or finds that it was founded with this replica.
-    async fn find_or_found(&self) -> Result<Belonging, NoCluster> {
-        let mut answers = self.identify(&self.seed_members()).await;
+    /// Asks the other members, and carries out what [`start::decide`] makes of their responses.
+    async fn find_cluster(&self) -> Result<Belonging, NoCluster> {
+        let me = self.settings.id;
+        let mut answers = match self.settings.joins {
+            // The leader compares its nonce, when it asks to join.
+            true => Vec::new(),
+            false => self.identify(&self.seed_members()).await,
+        };
         for (id, identity) in &answers {
             let seen = match identity {
                 Some(Identity { cluster: Some(_), .. }) => Observation::Member,
@@ -228,24 +241,40 @@ impl Replica {
             };
             lock(&self.callers).signs.observe(*id, seen);
         }
-        if let Some(belonging) = self.founded_before(&answers)? {
-            return Ok(belonging);
-        }
+        let Testimony { responses, belonging, objection, unsure } = self.testimony(&answers);
         answers.retain(|(id, _)| self.settings.members.contains_key(id));
-        let belonging = self.found_with(&answers)?;
-        let listens =
-            answers.is_empty() && self.options.can_be_called && !self.options.awaits_restore;
-        match lock(&self.callers).signs.obstacle(listens, self.started.elapsed()) {
-            Some(obstacle) => Err(NoCluster::NotYet(obstacle.to_string())),
-            None => Ok(belonging),
+        let flags = Flags {
+            self_repair: self.repairs_itself(),
+            is_alone: answers.is_empty(),
+            can_be_called: self.options.can_be_called,
+            joins: self.settings.joins,
+            replaces_cluster: self.options.awaits_restore,
+        };
+        let signs = lock(&self.callers).signs.clone();
+        let peers = Peers { responses, signs: &signs, listened: self.started.elapsed() };
+        let objection = || objection.expect("a peer objects");
+        match (start::decide(Store::New, flags, Some(peers)), unsure) {
+            (Start::Resume, _) => Ok(belonging.expect("a peer knows its store")),
+            (Start::Rejoin, _) => Err(NoCluster::Lost),
+            (Start::Exit, _) => Err(NoCluster::Never(objection())),
+            (Start::Wait(Obstacle::Disputed), _) => Err(NoCluster::NotYet(format!(
+                "{}; alternatively, that member has the wrong data directory",
+                objection().explain(&replacement(me))
+            ))),
+            (Start::Join, _) => self.join().await,
+            (Start::Bootstrap | Start::Wait(_), Some(why)) => Err(NoCluster::NotYet(why)),
+            (Start::Bootstrap, None) => self.found_with(&answers),
+            // A member that is missing or differs is the more useful reason.
+            (Start::Wait(obstacle), None) => {
+                self.found_with(&answers).and(Err(NoCluster::NotYet(obstacle.to_string())))
+            }
+            (Start::Repair | Start::AskPeers, _) => unreachable!("the store is new, and has asked"),
         }
     }
 
-    /// The cluster that others say was founded already, if they do.
-    fn founded_before(&self, answers: &Answers) -> Result<Option<Belonging>, NoCluster> {
-        let (me, own) = (self.settings.id, self.nonce());
-        let mut refusals = Vec::new();
-        let mut unsure = None;
+    fn testimony(&self, answers: &Answers) -> Testimony {
+        let (me, own, mut said) = (self.settings.id, self.nonce(), Testimony::default());
+        said.responses.asked = answers.len();
         for (witness, identity) in answers {
             let Some(Identity { cluster: Some(cluster), founders, nonces, .. }) = identity else {
                 continue;
@@ -257,38 +286,35 @@ impl Replica {
                         && !founders.is_empty()
                         && self.founding_level(*cluster, founders).is_none() =>
                 {
-                    unsure = Some(format!(
+                    said.unsure = Some(format!(
                         "cluster {cluster} of member {witness} was bootstrapped with a different \
                          member list than this replica's; start all initial members with the same \
                          list (--cluster)"
                     ));
                 }
-                // Whatever others say: who knows a random number is right.
                 Some(known) if *known == own || self.forgets_nonces() => {
-                    return Ok(Some(Belonging { cluster: *cluster, founders: founders.clone() }));
+                    said.responses.know_this_store += 1;
+                    let founders = founders.clone();
+                    said.belonging.get_or_insert(Belonging { cluster: *cluster, founders });
                 }
-                Some(_) if self.repairs_itself() => return Err(NoCluster::Lost),
-                Some(_) => refusals.push(Cause::DataLost { witness: *witness }),
+                Some(_) => {
+                    said.responses.know_another_store += 1;
+                    said.objection = Some(Cause::DataLost { witness: *witness });
+                }
                 None if nonces.is_empty() => {
-                    unsure = Some(format!(
+                    said.unsure = Some(format!(
                         "member {witness} belongs to cluster {cluster} but does not know its \
                          members yet"
                     ));
                 }
-                None => refusals.push(Cause::NotAMember { witness: *witness, cluster: *cluster }),
+                None => {
+                    said.responses.exclude_it += 1;
+                    said.objection =
+                        Some(Cause::NotAMember { witness: *witness, cluster: *cluster });
+                }
             }
         }
-        // One may have the data of another cluster itself.
-        let is_sure = refusals.len() * 2 > answers.len();
-        match (refusals.pop(), unsure) {
-            (Some(why), _) if is_sure => Err(NoCluster::Never(why)),
-            (Some(why), _) => Err(NoCluster::NotYet(format!(
-                "{}; alternatively, that member has the wrong data directory",
-                why.explain(&replacement(me))
-            ))),
-            (None, Some(why)) => Err(NoCluster::NotYet(why)),
-            (None, None) => Ok(None),
-        }
+        said
     }
 
     /// Founds a cluster with the others, when all have answered.

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use actix_web::http::StatusCode;
+use etcd_bootstrap::origin::Origin;
 use futures::future::{join, join_all};
 use gryadka::config::HttpUrl;
 use gryadka::rpc::Inquirer;
@@ -14,7 +15,6 @@ use tokio_rustls::{TlsAcceptor, TlsConnector};
 
 use super::Report;
 use crate::conversion::Source;
-use crate::founding::Origin;
 use crate::plan::Plan;
 
 /// Where etcd's peer listener hashes its keys up to a revision.
