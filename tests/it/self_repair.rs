@@ -2,6 +2,7 @@
 //!
 //! `bin/campaign self-repair` runs it in full.
 
+mod changes;
 mod mixed;
 mod signals;
 
@@ -101,25 +102,30 @@ fn lock_in_turn(name: usize, urls: &[String], holders: &AtomicUsize, stop: &Atom
     taken
 }
 
+/// Stops the lockers, also when the test fails.
+struct Stop<'a>(&'a AtomicBool);
+
+impl Drop for Stop<'_> {
+    fn drop(&mut self) {
+        self.0.store(true, SeqCst);
+    }
+}
+
+/// How many repairs have ended.
+fn repairs(cluster: &Cluster) -> usize {
+    let sign =
+        if cluster.protocol == Protocol::Raft { "the store is repaired" } else { "is repaired\n" };
+    (0..3).map(|node| cluster.log(node).matches(sign).count()).sum()
+}
+
 /// Damages one member after the other. `damage` returns when the member has been started again.
 fn heals(
     what: &str,
     mut cluster: Cluster,
     mut damage: impl FnMut(&mut Cluster, &Load, usize, usize),
 ) {
-    struct Stop<'a>(&'a AtomicBool);
-    impl Drop for Stop<'_> {
-        fn drop(&mut self) {
-            self.0.store(true, SeqCst);
-        }
-    }
     let (mut load, began) = (Load::writers(&cluster).measuring_faults(), Instant::now());
     let (urls, holders, stop) = (&cluster.urls(), &AtomicUsize::new(0), &AtomicBool::new(false));
-    let sign =
-        if cluster.protocol == Protocol::Raft { "the store is repaired" } else { "is repaired\n" };
-    let repairs = |cluster: &Cluster| -> usize {
-        (0..3).map(|node| cluster.log(node).matches(sign).count()).sum()
-    };
     let (mut times, mut others_gap) = (Vec::new(), Duration::ZERO);
     std::thread::scope(|scope| {
         let lockers = [0, 1].map(|it| scope.spawn(move || lock_in_turn(it, urls, holders, stop)));

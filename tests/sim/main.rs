@@ -1,5 +1,6 @@
 //! The protocols on virtual time, and every order of events in small worlds.
 
+mod bootstrap;
 mod caspaxos;
 mod exhaustive;
 mod raft;

@@ -15,6 +15,7 @@
 
 pub mod acceptor;
 pub mod flaw;
+mod identities;
 mod invariants;
 mod network;
 mod parameters;

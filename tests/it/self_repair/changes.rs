@@ -1,0 +1,195 @@
+//! Repairs amid changes of the members, and restores of all volumes from copies taken under load.
+//!
+//! No deployment file is updated when another member moves, so all of them are soon out of date.
+
+use std::fs;
+use std::process::Command;
+use std::sync::atomic::{AtomicBool, AtomicUsize};
+use std::time::Duration;
+
+use serde_json::{Value, json};
+
+use super::{Stop, ctl, damage_directory, data, has_set_aside, lock_in_turn, repairs, replace};
+use crate::support::campaign::rounds;
+use crate::support::load::Load;
+use crate::support::{
+    Cluster, Process, Protocol, file_at, get, own_address, program, request, start, wait_until,
+    write,
+};
+
+/// The rounds between two restores: a repair beside a fourth member, a move, and two more repairs.
+const ERA: usize = 4;
+
+on_both_protocols!(members_change_and_volumes_are_restored);
+
+fn members_change_and_volumes_are_restored(protocol: Protocol) {
+    crate::support::deadlines::lengthen();
+    let address = own_address();
+    let mut file = file_at(&address, protocol, 3);
+    file["self_repair"] = true.into();
+    if protocol == Protocol::Caspaxos {
+        file["nodes"]["p4"] = json!({ "listen": { "peer": format!("{address}:8104") } });
+        file["acceptors"]["a4"] = json!({ "node": "p4", "storage": { "embedded": {} } });
+    }
+    let mut cluster = Cluster::of_file(protocol, &file, address);
+    for era in 0..rounds(1, 200 / (ERA + 1)) {
+        write(&format!("{}/era{era}", cluster.url(0)), b"v");
+        under_load(&mut cluster, |cluster, load| {
+            for round in 0..rounds(2, ERA) {
+                let (node, kind) = ((era + round) % 3, (era + round) % 4);
+                match round {
+                    0 => with_fourth_member(cluster, era, |it| heal(it, load, node, kind)),
+                    1 => move_member(cluster, load, node),
+                    _ => heal(cluster, load, node, kind),
+                }
+            }
+            load.excuse_all();
+            copy_volumes(cluster, era);
+        });
+        restore_volumes(&mut cluster);
+        let is_kept = |node, era| get(&format!("{}/era{era}", cluster.url(node))).status == 200;
+        assert!((0..=era).all(|era| is_kept(era % 3, era)), "an older key is lost");
+    }
+    under_load(&mut cluster, |cluster, load| heal(cluster, load, 2, 1));
+}
+
+/// Checks the history of the writers, and that the lock has one holder.
+fn under_load(cluster: &mut Cluster, work: impl FnOnce(&mut Cluster, &Load)) {
+    // The latest copy has later values of these keys than the others, which must not come back.
+    for key in ["writer0", "writer1", "writer2", "lock"] {
+        let url = format!("{}/v2/keys/{key}", cluster.url(0));
+        write(&format!("{}/{key}", cluster.url(0)), b"restored");
+        let is_gone = |status| [200, 404].contains(&status);
+        wait_until(key, || request("DELETE", &url, None).is_ok_and(|it| is_gone(it.status)));
+    }
+    let load = Load::writers_after_restore(cluster);
+    let (urls, holders, stop) = (&cluster.urls(), &AtomicUsize::new(0), &AtomicBool::new(false));
+    std::thread::scope(|scope| {
+        let lockers = [0, 1].map(|it| scope.spawn(move || lock_in_turn(it, urls, holders, stop)));
+        let stop = Stop(stop);
+        work(cluster, &load);
+        drop(stop);
+        assert!(lockers.map(|it| it.join().unwrap()).iter().sum::<usize>() > 0);
+    });
+    load.expect_service(cluster, &[0, 1, 2]);
+    load.finish_and_check(cluster);
+}
+
+fn wait_until_whole(cluster: &Cluster) {
+    wait_until("every store counts", || ctl(cluster, "status").status.success());
+    wait_until("damaged stores are deleted", || (0..3).all(|node| !has_set_aside(cluster, node)));
+}
+
+fn heal(cluster: &mut Cluster, load: &Load, node: usize, kind: usize) {
+    (0..3).for_each(|writer| load.wait_for(writer, 10));
+    let before = repairs(cluster);
+    damage_directory(cluster, load, node, kind);
+    wait_until("it is repaired", || repairs(cluster) > before);
+    wait_until_whole(cluster);
+    load.expect_service(cluster, &[0, 1, 2]);
+}
+
+fn change_acceptors(cluster: &Cluster, words: &[&str]) {
+    let mut command = Command::new(program("gryadkactl"));
+    command.current_dir(&cluster.dir).env("GRYADKA_CLUSTER", "cluster.json");
+    let output = command.arg("acceptors").args(words).output().unwrap();
+    assert!(output.status.success(), "{words:?}: {output:?}");
+}
+
+/// Repeats a change of the Raft members until it is done.
+fn change_members(cluster: &Cluster, method: &str, path: &str, body: &str, done: &[u16]) {
+    let url = format!("{}{path}", cluster.url(cluster.leader().unwrap()));
+    let body = (!body.is_empty()).then_some(("application/json", body.as_bytes()));
+    wait_until(path, || request(method, &url, body).is_ok_and(|it| done.contains(&it.status)));
+}
+
+fn with_fourth_member(cluster: &mut Cluster, era: usize, work: impl FnOnce(&mut Cluster)) {
+    if cluster.protocol == Protocol::Caspaxos {
+        change_acceptors(cluster, &["grow", "a4"]);
+        work(cluster);
+        change_acceptors(cluster, &["shrink", "a4"]);
+        return change_acceptors(cluster, &["wipe", "a4"]);
+    }
+    let id = 4 + era;
+    let mut replica = join(cluster, id);
+    wait_until("it votes", || {
+        assert!(replica.is_running(), "{}", replica.log());
+        let list = get(&format!("{}/v2/members", cluster.url(0))).json();
+        let members = list["members"].as_array().unwrap();
+        members.len() == 4 && members.iter().all(|member| member["isLearner"].is_null())
+    });
+    work(cluster);
+    change_members(cluster, "DELETE", &format!("/{id}"), "", &[204, 404, 410]);
+}
+
+fn join(cluster: &Cluster, id: usize) -> Process {
+    let (directory, peer) = (cluster.dir.path(), format!("{}:8104", cluster.address));
+    let mut file: Value =
+        serde_json::from_slice(&fs::read(directory.join("deployment/p1.json")).unwrap()).unwrap();
+    (file["node"], file["data_dir"]) = (format!("p{id}").into(), format!("data/p{id}").into());
+    file["listen"] = json!({ "peer": peer, "client": format!("{}:8004", cluster.address) });
+    let raft = file["actors"]["raft"].as_object_mut().unwrap();
+    raft.extend([("id".into(), id.into()), ("join".into(), true.into())]);
+    raft.remove("snapshot_dir");
+    raft["members"][id.to_string()] = format!("http://{peer}").into();
+    fs::write(directory.join("joiner.json"), file.to_string()).unwrap();
+    let mut command = Command::new(program("gryadka"));
+    command.current_dir(directory).args(["joiner.json", "--exit-with-stdin"]);
+    let replica = start(command, &directory.join(format!("p{id}.log")));
+    let url = format!("http://{peer}");
+    change_members(cluster, "POST", &format!("/{id}"), &url, &[202, 204]);
+    replica
+}
+
+/// Gives a replica the other of its two peer ports. An acceptor moves to the fourth node and back.
+fn move_member(cluster: &mut Cluster, load: &Load, node: usize) {
+    if cluster.protocol == Protocol::Caspaxos {
+        let own = format!("a{}", node + 1);
+        for (from, to) in [(&*own, "a4"), ("a4", &*own)] {
+            change_acceptors(cluster, &["replace", from, to]);
+            change_acceptors(cluster, &["wipe", from]);
+        }
+        return;
+    }
+    let path = cluster.dir.path().join(format!("deployment/p{}.json", node + 1));
+    let file = fs::read_to_string(&path).unwrap();
+    let mut places = [8101, 8111].map(|port| format!("{}:{}", cluster.address, port + node));
+    if !file.contains(&places[0]) {
+        places.reverse();
+    }
+    let [old, new] = places;
+    load.excuse_all();
+    cluster.kill(node);
+    let body = json!({ "peerURLs": [format!("http://{new}")] }).to_string();
+    change_members(cluster, "PUT", &format!("/v2/members/{}", node + 1), &body, &[204]);
+    fs::write(path, file.replace(&old, &new)).unwrap();
+    cluster.launch(node);
+    load.expect_service(cluster, &[0, 1, 2]);
+}
+
+/// Copies the volumes one after another. Acceptors need a majority from one moment.
+fn copy_volumes(cluster: &mut Cluster, era: usize) {
+    let [a, b, c] = [0, 1, 2].map(|node| (node + era) % 3);
+    let groups = match cluster.protocol {
+        Protocol::Raft => vec![vec![a], vec![b], vec![c]],
+        Protocol::Caspaxos => vec![vec![a], vec![b, c]],
+    };
+    for group in groups {
+        group.iter().for_each(|node| cluster.node(*node).signal("STOP"));
+        for &node in &group {
+            replace(&data(cluster, node), &cluster.dir.path().join(format!("volume{node}")));
+        }
+        group.iter().for_each(|node| cluster.node(*node).signal("CONT"));
+        std::thread::sleep(Duration::from_millis([20, 100, 700][era / 3 % 3]));
+    }
+}
+
+fn restore_volumes(cluster: &mut Cluster) {
+    (0..3).for_each(|node| cluster.kill(node));
+    for node in 0..3 {
+        replace(&cluster.dir.path().join(format!("volume{node}")), &data(cluster, node));
+    }
+    (0..3).for_each(|node| cluster.launch(node));
+    (0..3).for_each(|node| cluster.wait_ready(node));
+    wait_until_whole(cluster);
+}
