@@ -1,41 +1,43 @@
-//! **gryadka**: a replicated key-value server made of actors.
+//! **gryadka**: a replicated key-value server built from actix actors.
 //!
-//! A node is one process; its deployment file says which actors it runs. The
-//! layers, from the bottom up (a module imports only from those before it in
-//! this list; `perseus` and those up to `ctl` are crates of their own):
+//! A node is one process, and its deployment file says which actors it runs. Start reading at
+//! [`node`], which assembles them; `docs/architecture.md` follows a request through the code.
 //!
-//! | module | what it knows | what it must not know |
+//! The table lists the layers from the lowest to the highest. A module may import only from the
+//! rows above its own. `perseus` and the rows from `kv` to `ctl` are separate crates.
+//!
+//! | module | responsibility | independent of |
 //! |---|---|---|
-//! | [`kv`] | commands, records, `apply` | how a record is replicated |
-//! | [`tree`] | etcd v2's directories, TTLs and expiry | how nodes are stored, clocks |
-//! | [`mvcc`] | etcd v3's revisions, transactions, leases and watches | how rows are stored, clocks |
-//! | [`resp`] | Redis's protocol, commands and scripts | how a key is replicated, sockets |
-//! | [`etcd_files`] | etcd's data directories and snapshots | our own store |
-//! | [`identity`] | which cluster this is, which store is an old copy | how the others are asked |
-//! | [`caspaxos`] | ballots, the acceptor step, the proposer | clocks, sockets, disks |
-//! | [`files`] | how an operator's file is locked and replaced | its contents |
-//! | [`config`] | cluster and deployment files, their validation | what the actors do |
+//! | [`kv`] | key-value commands, records and `apply` | replication |
+//! | [`tree`] | etcd v2's directories, TTLs and expiry | storage, clocks |
+//! | [`mvcc`] | etcd v3's revisions, transactions, leases and watches | storage, clocks |
+//! | [`resp`] | the Redis protocol, commands and scripts | replication, sockets |
+//! | [`etcd_files`] | etcd's data directories and snapshots | gryadka's store |
+//! | [`identity`] | cluster IDs, and the generations that reveal a stale store | the network |
+//! | [`caspaxos`] | the CASPaxos proposer and acceptor | clocks, sockets, disks |
+//! | [`files`] | locking and replacing an operator's files | file contents |
+//! | [`config`] | parsing and validating cluster and deployment files | actors |
 //! | [`etcd_bootstrap`] | how the members of `gryadka-etcd` agree on a new cluster | clocks, sockets, disks |
-//! | [`tls`] | certificates, and whose they are | what their owners may do |
-//! | [`client`] | how a client speaks to a node | how a node answers |
-//! | [`linearizability`] | histories of clients, and their verdict | who answered |
-//! | [`charts`] | how charts are drawn | what they show |
-//! | [`load`] | workloads and their clients | how clusters are started |
-//! | [`disk`] | the node's ordered maps, their codec, snapshot files | protocols |
-//! | [`store`] | acceptors on the node's disk, on Redis, in memory | who asks |
-//! | [`raft`] | replicas: the log, the state machine, who answers what | sockets, actors |
-//! | [`chaos`] | what becomes of messages where the operator wants them lost | what they say |
-//! | [`backup`] | the lines of a backup, and how damage shows in them | where the keys come from |
-//! | [`ctl`] | how operators change the acceptors, step by step | who serves |
-//! | [`rpc`] | how calls travel between nodes, and what their senders learn | what comes of them |
-//! | [`actors`] | who runs what on which thread | HTTP |
-//! | [`http`] | one file per API: parse, send one message, answer; each protocol's admin and peer routes | how a protocol reaches agreement |
-//! | [`grpc`] | the etcd v3 API: its transports, permissions and handlers | how keys are stored |
-//! | [`redis`] | Redis clients' connections, logins and Sentinel discovery | what commands do |
-//! | [`node`] | the composition root: a deployment file in, a running node out | the laboratory |
-//! | [`perseus`] | suites, the laboratory, benchmarks, processes | what a node is made of |
+//! | [`tls`] | certificates and the identities in them | authorization |
+//! | [`client`] | the client library | the server's implementation |
+//! | [`linearizability`] | client histories and the linearizability checker | the system under test |
+//! | [`charts`] | drawing charts | the meaning of the data |
+//! | [`load`] | workloads and the load generator | starting clusters |
+//! | [`disk`] | a node's ordered maps on disk, their encoding, snapshot files | consensus protocols |
+//! | [`store`] | acceptor storage: embedded, in Redis or in memory | its callers |
+//! | [`raft`] | the Raft replica: log, state machine and request handling | sockets, actors |
+//! | [`chaos`] | fault injection: dropping and delaying messages | message contents |
+//! | [`backup`] | the backup format and its checksums | the source of the keys |
+//! | [`ctl`] | the operator commands of `gryadkactl` | the server's implementation |
+//! | [`rpc`] | batched calls between nodes, and their delivery status | what the calls do |
+//! | [`actors`] | the actors and their threads | HTTP |
+//! | [`http`] | the HTTP APIs, one file each, and the admin and peer routes | consensus internals |
+//! | [`grpc`] | the etcd v3 API: transports, permissions and handlers | storage |
+//! | [`redis`] | Redis connections, authentication and Sentinel discovery | command semantics |
+//! | [`node`] | starting a node from its deployment file | the fault laboratory |
+//! | [`perseus`] | request suites, the fault laboratory, benchmarks, process control | a node's internals |
 //! | [`demo`] | three local nodes under load | |
-//! | [`process`] | what the programs share: arguments, the log, signals, exit codes | what a node does |
+//! | [`process`] | arguments, logging, signals and exit codes for all binaries | what a node does |
 //!
 //! `tests/contract/layers.rs` checks imports against this table. Three more crates lie below
 //! all of it: `crates/log` (the storage engine), `crates/address` (server addresses) and

@@ -2,46 +2,51 @@
 //!
 //! # The protocol
 //!
-//! A **proposer** changes a register in two phases. It picks a **ballot**
-//! above all it knows and asks the **acceptors** to *prepare* it: each
-//! promises to refuse lower ones and answers the value that it has accepted
-//! last. From a **quorum** of promises the proposer takes the value of the
-//! highest ballot, applies the clients' commands to it, and asks the acceptors
-//! to *accept* the result. A quorum of acceptances means that it is chosen: no
-//! later ballot can miss it, because every prepare quorum meets every accept
-//! quorum (§2.2 and the proof in appendix A of the paper).
+//! A **proposer** changes a register in two phases:
 //!
-//! Along with an accept the proposer asks for the promise of its next ballot,
-//! so that its next change of the same key takes one round trip (§2.2.1).
+//! 1. **Prepare.** It picks a **ballot** higher than any it has seen, and sends it to the
+//!    **acceptors**. Each acceptor promises to reject lower ballots, and returns the value that
+//!    it accepted last.
+//! 2. **Accept.** Once a **quorum** has promised, the proposer takes the value with the highest
+//!    ballot, applies the clients' commands to it, and asks the acceptors to accept the result.
 //!
-//! Beyond the paper: commands on one key share a round; reads that need no
-//! write (rule 10); and a [`Lineage`] in each value, by which a
-//! proposer settles whether a refused accept took effect.
+//! The result is *chosen* when a quorum has accepted it. No later ballot can miss it, because
+//! every prepare quorum intersects every accept quorum (§2.2 and appendix A of the paper).
 //!
-//! "Rule N" in comments is one of the rules in `docs/architecture.md`.
+//! An accept request also carries the prepare request for the proposer's next ballot, so its
+//! next change to the same key takes one round trip (§2.2.1).
+//!
+//! This crate adds three things to the paper. Concurrent commands on one key share a round. Most
+//! reads need no write (rule 10). And each value carries a [`Lineage`], a record of its recent
+//! changes, from which a proposer learns whether a partly rejected accept took effect.
+//!
+//! "Rule N" in comments refers to the numbered rules in `docs/architecture.md`.
 //!
 //! # The cluster
 //!
-//! A configuration changes step by step while the cluster serves
-//! ([`Event::Reconfigure`], §2.3), and deleted registers are removed from all
-//! acceptors ([`Event::Collect`], §3.1). Both rest on the [`Fence`], by which
-//! acceptors turn away proposers that missed them. Two questions that the paper
-//! leaves open are asked before an acceptor serves: is it one of this cluster, and does
-//! nobody who answers know a later state of its store? Its [`Membership`] has the
-//! answers.
+//! The set of acceptors changes in steps while the cluster serves ([`Event::Reconfigure`], §2.3).
+//! Garbage collection removes deleted registers from all acceptors ([`Event::Collect`], §3.1).
+//! Both rely on the [`Fence`], with which an acceptor rejects proposers that missed such a step.
 //!
-//! # Where to read on
+//! The paper assumes that acceptors never lose data. Here an acceptor serves only after two
+//! checks: it must belong to this cluster, and no responding member may know a later version of
+//! its store. [`Membership`] holds the state for these checks.
 //!
-//! | file | what it has |
+//! # Where to start
+//!
+//! Read [`acceptor`] first, then `proposer/round.rs`.
+//!
+//! | module | responsibility |
 //! |---|---|
-//! | `ballot`, `configuration`, `lineage`, `register` | what a register holds, and who keeps it |
-//! | `message`, `event`, `error` | what is said |
-//! | [`acceptor`], `registers` | the steps of a register (rules 1 and 2), and where it is kept |
-//! | `membership`, `fence`, `store_version` | whom an acceptor serves |
-//! | `proposer` and below | rounds, and the four tasks of the cluster |
-//! | `repair` | how a damaged acceptor returns by itself |
-//! | `change_function` | commands that are computed from the current value |
-//! | `listing`, `page` | the keys of a prefix |
+//! | `ballot`, `register`, `lineage` | the contents of a register |
+//! | `configuration` | the lists of acceptors and their quorums |
+//! | `message`, `event`, `error` | requests and replies; the proposer's inputs, outputs and errors |
+//! | [`acceptor`], `registers` | prepare and accept (rules 1 and 2), and the storage interface |
+//! | `membership`, `fence`, `store_version` | the checks that reject foreign clusters, outdated proposers and stale stores |
+//! | `proposer` and its submodules | rounds, and cluster-wide tasks such as reconfiguration and garbage collection |
+//! | `repair` | self-repair of a corrupt acceptor |
+//! | `change_function` | commands that compute the new value from the current one |
+//! | `listing`, `page` | listing the keys with a prefix |
 //! | `annotation`, `feed`, `proposer/observer` | TTLs, expiry and watches |
 //!
 //! The same code runs in the server and in the simulator (`tests/sim/caspaxos`).

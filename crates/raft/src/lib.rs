@@ -1,121 +1,92 @@
-//! Raft: a log that a leader replicates (Ongaro and Ousterhout, *In Search of
-//! an Understandable Consensus Algorithm*; "the dissertation" is Ongaro's).
+//! A Raft replica, built on openraft.
 //!
-//! The rules of the paper are openraft's work: terms and votes, the order of
-//! the log, commitment, pre-vote, joint membership, leader transfer. The
-//! [exceptions](#where-we-decide-in-openrafts-stead) are listed below. This
-//! crate is what the paper leaves to an implementer, and what openraft asks
-//! for:
+//! Comments cite Ongaro and Ousterhout, *In Search of an Understandable Consensus Algorithm*, by
+//! section. "The dissertation" is Ongaro's.
 //!
-//! | file | what it decides |
+//! openraft implements the algorithm: elections with pre-vote, log replication, commitment, joint
+//! membership and leadership transfer, with [five exceptions](#where-we-depart-from-openraft).
+//! This crate adds log storage, the state machine, snapshots, request handling, bootstrap and
+//! self-repair.
+//!
+//! The crate uses no actors and no sockets. It sends messages through the [`Peers`] trait, and
+//! writes to disk through a queue of [`Job`]s. A node connects these to its HTTP links and its
+//! storage thread. The simulator in `tests/sim/raft/` connects them to a seeded network and a
+//! simulated disk.
+//!
+//! # Where to start
+//!
+//! [`Replica`] is the entry point, and `run.rs` starts it. To follow a write, read
+//! `serving/clients.rs`, `serving/batches.rs`, `serving/writes.rs`, `storage/store.rs` and
+//! `machine/application.rs`, in that order.
+//!
+//! | module | responsibility |
 //! |---|---|
-//! | `runtime`, `watch` | tokio, made to repeat itself for the simulator |
-//! | `levels` | what needs which feature level |
-//! | `clock` | how fast TTLs count down |
-//! | `admission` | when a new member gets its vote |
-//! | `doubt`, `cause`, `condition`, `turns` | when a store that may have lost data can be used again |
-//! | `history`, `observations` | whether members share one history |
-//! | `command` | the interface to state machines: commands, outputs, events |
-//! | [`types`](Types) | what an entry, a member and an answer are |
-//! | `generations` | which copy of a member's data is an older one |
-//! | [`message`], `peers` | what replicas say to each other, and on which lane |
-//! | `reachability` | which members can call which |
-//! | `log_tail`, `log_sizes`, `log` | what of the log is in memory |
-//! | `rows`, `request_tables` | what keys remember of requests, and how long |
-//! | `resident`, `sweep` | which rows stay in memory; how large ranges are removed |
-//! | `v3_rows` | how [`mvcc`] reaches its rows |
-//! | `applied`, `hashing`, `state`, `reading` | what readers see, and at which index |
-//! | `transaction`, `application` | what entries do to rows, by the rules of [`tree`] |
-//! | `snapshot`, `incoming` | all records, for members that are far behind |
-//! | `job`, `store` | what is on the disk before what is answered |
-//! | `compaction` | when a snapshot is due, and what of the log stays behind it |
-//! | `thrifty` | which followers get their entries in larger batches |
-//! | `pipeline` | how many messages a follower has in flight |
-//! | `sending` | how a snapshot is streamed, and resumed |
-//! | `log_store`, `state_machine`, `network` | log, state and messages as openraft wants them |
-//! | `gathering`, `writes` | one entry for all commands that wait |
-//! | `replica` | what the parts below share |
-//! | `leader` | what a leader does for the others: entries, read indices, hand-over |
-//! | `members` | members come, catch up, and go for good |
-//! | `raising` | the feature level and the index floor |
-//! | `belonging` | which cluster a replica is of, and that it was not emptied |
-//! | `announcing` | that its data is not an older copy |
-//! | `repair`, `readmitting`, `comparing` | how a member returns after damage; how that is found |
-//! | `check_quorum` | a leader that no quorum hears, or can call, gives way |
-//! | `receiving`, `compacting` | the leader's snapshot; when the log is shortened |
-//! | `callers` | what another replica cannot honestly say |
-//! | `serve` | what other replicas ask, and what is asked of the leader |
-//! | `following` | how a follower learns of commits without delay |
-//! | `batches` | the way of every command to an entry |
-//! | `dispatch` | the way of every message from another replica |
-//! | `clients` | what clients ask |
-//! | `v3` | v3 commands, and the pace of physical compaction |
-//! | `expiring` | which replica proposes the end of a TTL, and when |
-//! | `leases` | the same for v3 leases |
-//! | `run` | start, and what a replica does by itself |
+//! | [`types`](Types), [`message`] | log entries, responses, and the messages between replicas |
+//! | `storage` | the Raft log, its compaction, snapshots, and the order in which writes become durable |
+//! | `machine` | the state machine: applies entries by the rules of [`tree`] and [`mvcc`], and serves reads |
+//! | `transport` | replication to followers: batching, pipelining, snapshot streaming, reachability |
+//! | `membership` | bootstrap, membership changes, detection of stale or forked stores, self-repair |
+//! | `serving` | client requests, forwarding, read indices, validation of peer messages, TTL and lease expiry |
+//! | `support` | the deterministic runtime, the TTL clock and feature levels |
+//! | `planted` | deliberate bugs that the simulator must find |
 //!
-//! A file imports only from those above it. Files are grouped by job into `support`, `storage`,
-//! `machine`, `transport`, `membership` and `serving`.
+//! Each file begins with a description of its job. Files never import each other in a cycle.
 //!
-//! It knows no actors and no sockets: [`Peers`] and the queue of [`Job`]s are
-//! its two openings. In a node, links and the storage thread stand behind them;
-//! in `tests/sim/raft/`, a seeded network and a disk that crashes.
+//! The methods of [`Replica`] return boxed futures. openraft is generic, so every crate that
+//! awaited an unboxed future would compile it again.
 //!
-//! What [`Replica`] gives to be awaited is boxed: openraft is generic, and is compiled
-//! by whoever awaits it otherwise.
+//! # Invariants
 //!
-//! # What must hold
+//! Comments in this crate cite these as "rule N".
 //!
-//! Comments of this crate cite these as rules.
+//! 1. Votes, entries and truncations are durable before they are acknowledged (figure 2). A crash
+//!    may lose applied state, because the Raft log can replay it. The applied index is written
+//!    together with the data, so no entry is applied twice.
+//! 2. A client gets its response after its entry is committed and applied. If the leader is lost
+//!    after appending the entry, the outcome is unknown. A request that was rejected before it
+//!    was appended has failed.
+//! 3. A linearizable read waits for a read index whose term a quorum confirmed after the read
+//!    began (§8; §6.4 of the dissertation). Reads never rely on a leader lease, which would
+//!    trust clocks. (Followers do reject votes while they hear from a leader, §4.2.3 of the
+//!    dissertation, and a leader that has lost its quorum rejects writes.)
+//! 4. A snapshot is installed atomically, and never replaces a newer state.
+//! 5. The ID of a member that was removed or has lost its data is never reused, unless the other
+//!    members readmit that member (`membership/repair.rs`).
+//! 6. A replica participates only after a quorum, itself included, has recorded the generation of
+//!    its store, and only if no responding member knows a later generation. This excludes a stale
+//!    copy of the store, which has forgotten votes and entries. `membership/announcing.rs` lists
+//!    the stale copies that this check misses.
 //!
-//! 1. Nothing is answered before it is durable: votes, entries, truncations
-//!    (figure 2). What is applied may be lost in a crash, since the log has it;
-//!    the applied index is written with the data, so that nothing is applied
-//!    twice.
-//! 2. A client's answer comes after commit and apply. What was appended and
-//!    then lost its leader is unknown; what was refused before that has failed.
-//! 3. A linearizable read waits for an index whose term a quorum has confirmed after
-//!    the read began (§8; §6.4 of the dissertation). It rests on no lease, which
-//!    would trust clocks. (Followers refuse votes while they hear a leader, §4.2.3
-//!    of the dissertation; and a leader that no quorum hears refuses writes.)
-//! 4. A snapshot is installed whole or not at all, and never over a state that
-//!    is newer.
-//! 5. The id of a member that is gone, or whose data is gone, is not used again, unless the
-//!    others admit that member again (`repair`).
-//! 6. A replica takes part only once a quorum, itself included, has noted the
-//!    generation of its store, and nobody who answered knows a later one: an older
-//!    copy has forgotten votes and entries. `announcing` says which copies that
-//!    cannot notice.
+//! # Where we depart from openraft
 //!
-//! # Where we decide in openraft's stead
+//! Each of these optimizations depends on the behavior of the pinned release of openraft, so check
+//! them when you upgrade it. Each has planted bugs, which `tests/sim/raft/replies.rs` finds.
 //!
-//! Each of these rests on the behavior of the pinned release of openraft: check them when it
-//! changes. `tests/sim/raft/replies.rs` finds the planted bugs.
+//! 1. **A follower treats the leader's reply as a commit notice** (`serving/following.rs`). The
+//!    reply to a forwarded write proves that its entry is committed. The follower then passes
+//!    openraft a synthetic heartbeat, and openraft commits by log position. The follower has the
+//!    same entry at that position if its log comes from the leader of the entry's term, and it has
+//!    not left that term (§5.3). A read index proves a commit only after an entry of its term has
+//!    been applied. Bugs: `CommitsEarlierLog`, `CommitsLaterLog`, `CommitsReadIndex`.
+//! 2. **A read index needs no heartbeat round** if the leader and the requesting follower form a
+//!    quorum (`serving/leader.rs`). The leader is still in its term when it replies, and the
+//!    follower checks afterwards that it is in that term too. So no later leader existed when the
+//!    read began. openraft's lease only supplies the index. Bug: `AnyFollowerIsQuorum`.
+//! 3. **A follower acknowledges heartbeats while its disk is busy** (`serving/serve/heartbeats.rs`).
+//!    It does so only for a vote and log position that it has acknowledged before, which are
+//!    therefore durable, and it checks the vote again. The reply promises nothing new.
+//!    Bug: `AcknowledgesEarly`.
+//! 4. **Some replies are withheld from openraft** (`transport/pipeline.rs`): a conflict for a message
+//!    that may have overtaken another, and a reply that openraft would also count for a later
+//!    message. openraft sees them as lost, which Raft tolerates. Bug: `ReportsEarlyConflicts`.
+//! 5. **A waiting message without entries is replaced by the next message** (`transport/thrifty.rs`).
+//!    openraft counts a reply for all messages that it has handed over so far. That is safe because
+//!    the newest of them is sent, so the reply is newer than all of them.
+//!    Bug: `SendsOlderMessage`, which a unit test finds.
 //!
-//! 1. **A reply counts as a commit** (`following`). A follower gives openraft a heartbeat that no
-//!    leader sent, and openraft commits by position. The reply proves that the entry is committed.
-//!    The entry at that position is the same one if this log comes from the leader of the entry's
-//!    term, and this replica has not left that term (§5.3). A read index proves a commit only once
-//!    an entry of its term is applied. Bugs: `CommitsEarlierLog`, `CommitsLaterLog`,
-//!    `CommitsReadIndex`.
-//! 2. **A read index needs no heartbeat round** if the leader and the asking follower are a quorum
-//!    (`leader`). The leader is still in its term when it replies, and the follower checks
-//!    afterwards that it is too. So no later leader existed when the read began. openraft's lease
-//!    only supplies the index. Bug: `AnyFollowerIsQuorum`.
-//! 3. **A heartbeat is answered while the disk is busy** (`serve/heartbeats`). The same vote and
-//!    position were acknowledged before, so they are durable, and the vote is checked again. The
-//!    answer promises nothing new. Bug: `AcknowledgesEarly`.
-//! 4. **Some replies are hidden** (`pipeline`): the conflict of a message that may have overtaken
-//!    another, and a reply that openraft would also count for a later message. To openraft they are
-//!    lost, which Raft tolerates. Bug: `ReportsEarlyConflicts`.
-//! 5. **A message without entries is replaced by the next one** (`thrifty`). openraft counts the
-//!    reply for all messages taken so far. That is sound because the one sent is the last one
-//!    taken, so the reply is newer than all of them. Bug: `SendsOlderMessage`, which a unit test
-//!    finds.
+//! # Not implemented
 //!
-//! # What is left out
-//!
-//! Reads of a leader's lease, and witnesses.
+//! Lease-based reads and witness members.
 
 mod machine;
 mod membership;
