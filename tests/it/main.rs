@@ -55,6 +55,7 @@ mod snapshot_catch_up;
 mod suite;
 mod ten_nodes;
 mod threads;
+mod tutorial;
 mod two_clusters;
 mod upgrade;
 mod v3_commands;
