@@ -159,9 +159,9 @@ fn move_member(cluster: &mut Cluster, load: &Load, node: usize) {
     }
     let [old, new] = places;
     load.excuse_all();
-    cluster.kill(node);
     let body = json!({ "peerURLs": [format!("http://{new}")] }).to_string();
     change_members(cluster, "PUT", &format!("/v2/members/{}", node + 1), &body, &[204]);
+    cluster.kill(node);
     fs::write(path, file.replace(&old, &new)).unwrap();
     cluster.launch(node);
     load.expect_service(cluster, &[0, 1, 2]);
