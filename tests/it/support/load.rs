@@ -103,19 +103,19 @@ impl Load {
 
     /// A client on each node, which writes a key of its own and asks no other node.
     pub fn writers(cluster: &Cluster) -> Load {
-        Load::writers_numbered(cluster, cluster.protocol.index_order())
+        Load::writers_numbered(cluster, cluster.protocol.index_order(), !is_campaign())
     }
 
     /// The same where the indices of a key do not start at 1.
     pub fn writers_after_restore(cluster: &Cluster) -> Load {
-        Load::writers_numbered(cluster, IndexOrder::Global)
+        Load::writers_numbered(cluster, IndexOrder::Global, true)
     }
 
-    fn writers_numbered(cluster: &Cluster, order: IndexOrder) -> Load {
+    fn writers_numbered(cluster: &Cluster, order: IndexOrder, is_paced: bool) -> Load {
         let mut load = Load::new(cluster);
         let shared = Arc::get_mut(&mut load.shared).expect("no client runs yet");
         shared.order = order;
-        shared.period = (!is_campaign()).then_some(WRITE_PERIOD);
+        shared.period = is_paced.then_some(WRITE_PERIOD);
         for (node, url) in cluster.urls().into_iter().enumerate() {
             load.add_writer(node, vec![url]);
         }
