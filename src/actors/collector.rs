@@ -17,14 +17,14 @@ use tokio::sync::Notify;
 use tokio::time::{Instant, sleep};
 
 use super::acceptor_admin::AcceptorAdmin;
-use crate::caspaxos::{AcceptorId, AcceptorStatus, Age, Collected, ListPage, TombstoneFloor};
+use crate::caspaxos::{
+    AcceptorId, AcceptorStatus, Age, Collected, ListPage, TombstoneFloor, WATERMARK_LEAP,
+};
 use crate::config::CollectionSettings;
 use crate::kv::Key;
 
 /// How many watermarks are raised per retention period. Each costs a pass over all tombstones.
 const WATERMARKS_PER_RETENTION: u32 = 4;
-/// How far a watermark lies above the ballots that were seen, to cover those that were not.
-const LEAP: u64 = 1 << 22;
 const BATCH_KEYS: usize = 256;
 /// The batches in flight. Clients' calls wait behind them, so only a sweep that is late has more.
 const BATCHES: usize = 4;
@@ -173,7 +173,7 @@ impl Collector {
         }
         turn.age = turn.age.max(Some(newest.age.next_in(newest.epoch)));
         let seen = progress.highest.get().max(newest.floor);
-        let floor = TombstoneFloor { counter: seen.counter.saturating_add(LEAP), ..seen };
+        let floor = TombstoneFloor { counter: seen.counter.saturating_add(WATERMARK_LEAP), ..seen };
         let raised = self.acceptors.raise_watermark(floor, self.retain(), TIMEOUT).await;
         let pause = if raised.is_some() { self.period() } else { self.period() / 2 };
         turn.next_at = Instant::now().checked_add(pause);

@@ -100,6 +100,8 @@ pub use page::{KeyRange, ListEntry, ListKind, ListPage, ListRequest, PageBuilder
 pub use planted::Bug;
 #[doc(hidden)]
 pub use proposer::Countdown;
+#[doc(hidden)]
+pub use proposer::skipping::WATERMARK_LEAP;
 pub use proposer::{Counts, Load, Notice, ObserverSettings, Proposer, Settings, WatcherId};
 pub use register::RegisterValue;
 pub use registers::{MemoryRegisters, Registers};

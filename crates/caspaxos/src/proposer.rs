@@ -42,7 +42,7 @@ mod observer;
 mod reconfiguration;
 mod round;
 mod settings;
-mod skipping;
+pub mod skipping;
 mod sweeping;
 mod thrifty;
 #[cfg(test)]

@@ -14,8 +14,10 @@ use super::Proposer;
 use super::context::Context;
 use crate::{Fence, MembershipRequest, Request, TombstoneFloor};
 
-/// More ballots than a proposer makes between copies that pass as current.
-const SKIPPED_BALLOTS: u64 = 1 << 22;
+/// How far a watermark lies above the ballots that were seen, to cover those that were not.
+pub const WATERMARK_LEAP: u64 = 1 << 22;
+/// More than rounds and watermarks add to a counter between copies that pass as current.
+const SKIPPED_BALLOTS: u64 = 4 * WATERMARK_LEAP;
 
 impl Proposer {
     /// Has it skip ballots once it knows its cluster.
@@ -38,7 +40,10 @@ impl Context {
         if self.skips_ballots {
             let floor = TombstoneFloor { counter: self.last.counter, index: 0 };
             let fence = Fence { epoch: self.configuration.epoch, floor, ..Fence::default() };
-            self.send_to_all(Request::Membership(MembershipRequest::RaiseFence { fence }));
+            let raise = Request::Membership(MembershipRequest::RaiseFence { fence });
+            // A full acceptor would take it from its reserve.
+            let with_space = self.configuration.acceptors().filter(|id| !self.full.contains(id));
+            Vec::from_iter(with_space.cloned()).iter().for_each(|id| self.tell(id, raise.clone()));
         }
     }
 }
