@@ -68,7 +68,12 @@ fn wait_for_records(cluster: &Cluster) {
 fn outdate_copies(cluster: &Cluster, node: usize) {
     let state = |of: usize| match cluster.protocol {
         Protocol::Raft => cluster.ask(of, "/raft").unwrap_or_default(),
-        _ => cluster.ask(of, "/acceptors").unwrap_or_default()[of]["status"].clone(),
+        _ => {
+            let all = cluster.ask(of, "/acceptors").unwrap_or_default();
+            let mut all = all.as_array().into_iter().flatten();
+            let own = all.find(|it| it["id"] == format!("a{}", of + 1));
+            own.map(|it| it["status"].clone()).unwrap_or_default()
+        }
     };
     let name = format!("{}{}", if cluster.protocol == Protocol::Raft { "" } else { "a" }, node + 1);
     let mut own = None;

@@ -53,6 +53,27 @@ fn members_change_and_volumes_are_restored(protocol: Protocol) {
     under_load(&mut cluster, |cluster, load| heal(cluster, load, 2, 1));
 }
 
+#[test]
+fn a_member_returns_although_it_knows_the_addresses_of_none_of_its_peers() {
+    let mut cluster = super::start(Protocol::Raft, true);
+    let (load, copy) = (Load::writers(&cluster), cluster.dir.path().join("copy"));
+    super::wait_for_records(&cluster);
+    load.excuse_all();
+    cluster.kill(0);
+    replace(&data(&cluster, 0), &copy);
+    cluster.launch(0);
+    super::outdate_copies(&cluster, 0);
+    [1, 2].into_iter().for_each(|node| move_member(&mut cluster, &load, node));
+    heal(&mut cluster, &load, 0, 1);
+    load.finish_and_check(&cluster);
+    // Without writes, nobody has a new generation to announce.
+    let before = repairs(&cluster);
+    cluster.kill(0);
+    replace(&copy, &data(&cluster, 0));
+    cluster.launch(0);
+    wait_until("the copy is repaired", || repairs(&cluster) > before);
+}
+
 /// Checks the history of the writers, and that the lock has one holder.
 fn under_load(cluster: &mut Cluster, work: impl FnOnce(&mut Cluster, &Load)) {
     // The latest copy has later values of these keys than the others, which must not come back.

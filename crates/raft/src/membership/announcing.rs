@@ -57,6 +57,10 @@ const MARK_EVERY: Duration = Duration::from_secs(1);
 /// How often it is looked whether the store has been marked.
 const TICK: Duration = Duration::from_millis(100);
 
+/// How often a leader announces itself to members that have noted it already. One may have been
+/// reverted to a copy that knows none of today's members.
+const REMIND_EVERY: Duration = Duration::from_secs(10);
+
 /// What each other member has noted of this replica.
 type Noted = BTreeMap<ReplicaId, Generation>;
 
@@ -132,7 +136,7 @@ impl Replica {
     /// silent too, again and again.
     pub(crate) async fn go_on_announcing(self, mut noted: Noted) {
         let mut due = Instant::now() + MARK_EVERY;
-        let mut announced = self.generation();
+        let (mut announced, mut reminded) = (self.generation(), Instant::now());
         loop {
             self.tick(TICK).await;
             let is_due = Instant::now() >= due;
@@ -144,6 +148,10 @@ impl Replica {
                 noted.retain(|id, _| {
                     contacts.get(id).is_none_or(|contact| contact.silence < SILENCE)
                 });
+                if reminded.elapsed() >= REMIND_EVERY && self.leader() == Some(self.settings.id) {
+                    reminded = Instant::now();
+                    noted.clear();
+                }
             }
             let own = self.generation();
             if own != announced || is_due {

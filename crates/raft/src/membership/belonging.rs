@@ -196,10 +196,11 @@ impl Replica {
         }
     }
 
-    /// The members that it was started with, and those that callers have announced.
+    /// The members that it was started with, and those that callers have announced. A member may
+    /// have moved, so an announced URL counts for more.
     pub(super) fn seed_members(&self) -> BTreeMap<ReplicaId, String> {
         let announced = lock(&self.callers).members.clone();
-        announced.into_iter().chain(self.settings.members.clone()).collect()
+        self.settings.members.clone().into_iter().chain(announced).collect()
     }
 
     /// Whether its cluster began without data, and has been neither restored nor recovered.
@@ -239,7 +240,12 @@ impl Replica {
                 Some(_) => Observation::Empty,
                 None => Observation::Absent,
             };
-            lock(&self.callers).signs.observe(*id, seen);
+            let callers = &mut *lock(&self.callers);
+            callers.signs.observe(*id, seen);
+            if seen == Observation::Absent && self.settings.members.contains_key(id) {
+                // Its cluster may have been stopped, to be replaced by the one in the flags.
+                callers.members.remove(id);
+            }
         }
         let Testimony { responses, belonging, objection, unsure } = self.testimony(&answers);
         answers.retain(|(id, _)| self.settings.members.contains_key(id));
@@ -274,7 +280,8 @@ impl Replica {
 
     fn testimony(&self, answers: &Answers) -> Testimony {
         let (me, own, mut said) = (self.settings.id, self.nonce(), Testimony::default());
-        said.responses.asked = answers.len();
+        // The clusters that know it with another store.
+        let mut earlier = Vec::new();
         for (witness, identity) in answers {
             let Some(Identity { cluster: Some(cluster), founders, nonces, .. }) = identity else {
                 continue;
@@ -298,7 +305,7 @@ impl Replica {
                     said.belonging.get_or_insert(Belonging { cluster: *cluster, founders });
                 }
                 Some(_) => {
-                    said.responses.know_another_store += 1;
+                    earlier.push(*cluster);
                     said.objection = Some(Cause::DataLost { witness: *witness });
                 }
                 None if nonces.is_empty() => {
@@ -314,6 +321,9 @@ impl Replica {
                 }
             }
         }
+        // Whoever knows its random nonce is right, and peers in other clusters are not.
+        earlier.retain(|cluster| said.belonging.as_ref().is_none_or(|own| own.cluster == *cluster));
+        (said.responses.asked, said.responses.know_another_store) = (answers.len(), earlier.len());
         said
     }
 

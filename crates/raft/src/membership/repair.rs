@@ -345,8 +345,8 @@ impl Replica {
         if own.roster.since.is_some() {
             // Those that it was started with may be long gone, but may also be all that is left.
             urls.retain(|_, _| own.doubt.is_some());
+            urls.extend(own.roster.urls.clone());
         }
-        urls.extend(own.roster.urls.clone());
         urls.remove(&me);
         let asked = urls.iter().map(async |(id, url)| {
             Some((*id, self.report_of(cluster, (*id, url), timeout).await?))
