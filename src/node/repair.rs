@@ -21,8 +21,8 @@ use crate::store::{Disk, OpenError, StoppedStore};
 const POLL: Duration = Duration::from_millis(250);
 /// The shortest and the longest pause before a store that failed is verified again.
 const RETRY_PAUSES: (Duration, Duration) = (Duration::from_secs(3), Duration::from_secs(300));
-/// How long a condemned node waits at most before it lets systemd start it again.
-const CONDEMNED_PAUSE: Duration = Duration::from_secs(600);
+/// `EX_UNAVAILABLE` of sysexits. The systemd unit restarts a node after other disk errors.
+const CONDEMNED_STATUS: i32 = 69;
 
 /// The self-repair of a node's store.
 #[derive(Clone)]
@@ -52,7 +52,15 @@ impl Repair {
         let failed =
             |why: String| OpenError::Failed { directory: store.display().to_string(), why };
         if record.keeps_failing() {
-            self.condemn();
+            log::error!(
+                "the store cannot be repaired: it has been damaged again and again within an hour; \
+                 replace the disk, or delete repair.json to try again"
+            );
+            std::process::exit(if systemd::is_supervised() {
+                CONDEMNED_STATUS
+            } else {
+                DISK_STATUS
+            });
         }
         let checked = match record.stage {
             Stage::Intact | Stage::Replacing => return Ok(()),
@@ -68,23 +76,6 @@ impl Repair {
         };
         self.change(|it| *it = record);
         checked
-    }
-
-    /// Exits, because the disk keeps failing. systemd would start the node again within seconds,
-    /// and must do so after other disk errors, so there the node first waits for an operator.
-    fn condemn(&self) -> ! {
-        const WHY: &str = "it has been damaged again and again within an hour; replace the disk, \
-                           or delete repair.json to try again";
-        if systemd::is_supervised() {
-            log::error!("{}: the store is not used: {WHY}", self.name);
-            systemd::notify_systemd(&format!("STATUS=the store is not used: {WHY}"));
-            let began = Instant::now();
-            while began.elapsed() < CONDEMNED_PAUSE && Record::read(&self.data_dir).keeps_failing()
-            {
-                std::thread::sleep(POLL);
-            }
-        }
-        give_up(WHY)
     }
 
     /// While the member runs on a stand-in, verifies its store again and again, and returns to it
