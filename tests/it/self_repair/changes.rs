@@ -214,3 +214,34 @@ fn restore_volumes(cluster: &mut Cluster) {
     (0..3).for_each(|node| cluster.wait_ready(node));
     wait_until_whole(cluster);
 }
+
+#[test]
+fn an_empty_member_prefers_its_flags_to_an_old_cluster_that_still_calls_it() {
+    let mut old = super::start(Protocol::Raft, true);
+    write(&format!("{}/k", old.url(0)), b"old");
+    (0..3).for_each(|node| old.kill(node));
+    // Only the first member has the same addresses in both clusters.
+    let mut file = file_at(&old.address, Protocol::Raft, 3);
+    let other = file_at(&own_address(), Protocol::Raft, 3);
+    for node in ["p2", "p3"] {
+        file["nodes"][node] = other["nodes"][node].clone();
+    }
+    file["self_repair"] = true.into();
+    let mut new = Cluster::prepare(Protocol::Raft, &file, old.address.clone());
+    (0..3).for_each(|node| new.launch(node));
+    let url = format!("{}/k", old.url(0));
+    new.wait_ready(0);
+    write(&url, b"new");
+    new.kill(0);
+    fs::remove_dir_all(data(&new, 0)).unwrap();
+
+    // Without a quorum, the old cluster cannot admit the member. It only tells its members.
+    [1, 2].into_iter().for_each(|node| new.kill(node));
+    old.launch(1);
+    new.launch(0);
+    wait_until("it asks the caller", || new.log(0).contains("asks the cluster that calls it"));
+    wait_until("it waits for them", || new.log(0).contains("waits for a quorum of the other"));
+    [1, 2].into_iter().for_each(|node| new.launch(node));
+    new.wait_ready(0);
+    assert_eq!(get(&url).text(), "new");
+}

@@ -41,7 +41,7 @@ use crate::storage::job::Job;
 use crate::storage::log::Belonging;
 use crate::support::lock::lock;
 use crate::transport::peers::End;
-use crate::types::{Member, Publication, Published, Request, Response};
+use crate::types::{Member, Publication, Published, Request, Response, position_of};
 use disk::encode_at;
 use identity::signs::{Observation, Obstacle};
 use identity::start::{self, Flags, Peers, Responses, Start, Store};
@@ -54,6 +54,10 @@ const TIMEOUT: Duration = Duration::from_millis(300);
 const JOIN_TIMEOUT: Duration = Duration::from_secs(2);
 /// After so long the others are asked again.
 const RETRY_AFTER: Duration = Duration::from_millis(200);
+
+/// How long the peers in its flags get to start, before a replica follows a cluster that lists
+/// them at other URLs.
+const FLAGS_PATIENCE: Duration = Duration::from_secs(5);
 
 /// Bounds the calls that a member list from elsewhere causes.
 const MAX_ASKED: usize = 300;
@@ -95,6 +99,7 @@ impl Replica {
                         return false;
                     }
                     log::info!("replica {}: belongs to cluster {cluster}", self.settings.id);
+                    lock(&self.repair).turn_to(cluster);
                     self.peers.cluster().set(cluster);
                 }
                 Err(NoCluster::Lost) => {
@@ -190,17 +195,47 @@ impl Replica {
         } else if let Some(url) = self.settings.members.get(&self.settings.id)
             && announcement.members.nodes().any(|(_, member)| member.is_at(url))
         {
-            let members = announcement.members.nodes().take(MAX_ASKED);
-            lock(&self.callers).members =
-                members.map(|(id, member)| (*id, member.peer_url.clone())).collect();
+            let since = announcement.members.log_id().map(position_of);
+            let callers = &mut *lock(&self.callers);
+            if callers.source.is_none_or(|known| known.0 != cluster || known.1 <= since) {
+                let members = announcement.members.nodes().take(MAX_ASKED);
+                callers.members = members.map(|(id, it)| (*id, it.peer_url.clone())).collect();
+                callers.source = Some((cluster, since));
+            }
         }
     }
 
-    /// The members that it was started with, and those that callers have announced. A member may
-    /// have moved, so an announced URL counts for more.
+    /// The members that it was started with, and those that callers have announced. Where the two
+    /// differ, the caller counts if it is of this replica's cluster, or the flags lead to nobody.
     pub(super) fn seed_members(&self) -> BTreeMap<ReplicaId, String> {
-        let announced = lock(&self.callers).members.clone();
-        self.settings.members.clone().into_iter().chain(announced).collect()
+        let (given, callers) = (self.settings.members.clone(), lock(&self.callers));
+        let announced = callers.members.clone();
+        match (self.peers.cluster().get(), callers.source) {
+            (Some(own), Some((cluster, _))) if own != cluster => given,
+            (None, _) if !callers.are_flags_outdated => {
+                announced.into_iter().chain(given).collect()
+            }
+            _ => given.into_iter().chain(announced).collect(),
+        }
+    }
+
+    /// Asks the [seed members](Self::seed_members) which cluster they belong to.
+    async fn identify_seeds(&self) -> Vec<(ReplicaId, Option<Identity>)> {
+        let (given, announced) = (&self.settings.members, lock(&self.callers).members.clone());
+        let differ = announced.iter().any(|(id, url)| given.get(id).is_some_and(|it| it != url));
+        let are_outdated = differ
+            && self.started.elapsed() >= FLAGS_PATIENCE
+            && self.identify(given).await.iter().all(|(_, identity)| identity.is_none());
+        if !std::mem::replace(&mut lock(&self.callers).are_flags_outdated, are_outdated)
+            && are_outdated
+        {
+            log::warn!(
+                "replica {}: no peer responds at {given:?}, so it asks the cluster that calls it, \
+                 at {announced:?}",
+                self.settings.id
+            );
+        }
+        self.identify(&self.seed_members()).await
     }
 
     /// Whether its cluster began without data, and has been neither restored nor recovered.
@@ -232,7 +267,7 @@ impl Replica {
         let mut answers = match self.settings.joins {
             // The leader compares its nonce, when it asks to join.
             true => Vec::new(),
-            false => self.identify(&self.seed_members()).await,
+            false => self.identify_seeds().await,
         };
         for (id, identity) in &answers {
             let seen = match identity {
@@ -240,12 +275,7 @@ impl Replica {
                 Some(_) => Observation::Empty,
                 None => Observation::Absent,
             };
-            let callers = &mut *lock(&self.callers);
-            callers.signs.observe(*id, seen);
-            if seen == Observation::Absent && self.settings.members.contains_key(id) {
-                // Its cluster may have been stopped, to be replaced by the one in the flags.
-                callers.members.remove(id);
-            }
+            lock(&self.callers).signs.observe(*id, seen);
         }
         let Testimony { responses, belonging, objection, unsure } = self.testimony(&answers);
         answers.retain(|(id, _)| self.settings.members.contains_key(id));
@@ -280,8 +310,7 @@ impl Replica {
 
     fn testimony(&self, answers: &Answers) -> Testimony {
         let (me, own, mut said) = (self.settings.id, self.nonce(), Testimony::default());
-        // The clusters that know it with another store.
-        let mut earlier = Vec::new();
+        said.responses.asked = answers.len();
         for (witness, identity) in answers {
             let Some(Identity { cluster: Some(cluster), founders, nonces, .. }) = identity else {
                 continue;
@@ -305,7 +334,7 @@ impl Replica {
                     said.belonging.get_or_insert(Belonging { cluster: *cluster, founders });
                 }
                 Some(_) => {
-                    earlier.push(*cluster);
+                    said.responses.know_another_store += 1;
                     said.objection = Some(Cause::DataLost { witness: *witness });
                 }
                 None if nonces.is_empty() => {
@@ -321,9 +350,6 @@ impl Replica {
                 }
             }
         }
-        // Whoever knows its random nonce is right, and peers in other clusters are not.
-        earlier.retain(|cluster| said.belonging.as_ref().is_none_or(|own| own.cluster == *cluster));
-        (said.responses.asked, said.responses.know_another_store) = (answers.len(), earlier.len());
         said
     }
 
@@ -376,7 +402,7 @@ impl Replica {
 
     /// The cluster of the other members, and those who have told it.
     pub(super) async fn cluster_of_others(&self) -> Result<(ClusterId, Vec<ReplicaId>), String> {
-        let answers = self.identify(&self.seed_members()).await;
+        let answers = self.identify_seeds().await;
         let told = answers.iter().filter_map(|(id, identity)| {
             let cluster = identity.as_ref()?.cluster?;
             Some((*id, cluster))

@@ -16,6 +16,8 @@
 
 use std::collections::BTreeSet;
 
+use identity::ClusterId;
+
 use super::cause::Cause;
 use super::doubt::{Doubt, Position, Roster, SelfRepair};
 
@@ -82,8 +84,19 @@ pub struct Repair {
     pub is_newly_admitted: bool,
     /// The newest members that others have reported.
     pub roster: Roster,
+    /// Whose members those are. A replica without a cluster may ask one after another.
+    pub roster_cluster: Option<ClusterId>,
     /// The incarnations with which it has resumed from copies.
     pub resumed_with: BTreeSet<u64>,
+}
+
+impl Repair {
+    /// Forgets the members of any other cluster.
+    pub fn turn_to(&mut self, cluster: ClusterId) {
+        if self.roster_cluster.replace(cluster).is_some_and(|before| before != cluster) {
+            self.roster = Roster::default();
+        }
+    }
 }
 
 impl Condition {

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use tokio::time::Instant;
 
-use super::doubt::Comparison;
+use super::doubt::{Comparison, Position};
 use super::history::FirstElection;
 use crate::types::StoredMembership;
 use identity::signs::Signs;
@@ -14,8 +14,12 @@ use identity::{ClusterId, ReplicaId};
 #[derive(Default)]
 pub struct Callers {
     pub signs: Signs<ReplicaId>,
-    /// From the latest announcement.
+    /// The newest members that the latest cluster to call has announced.
     pub members: BTreeMap<ReplicaId, String>,
+    /// That cluster, and the position of those members in its log.
+    pub source: Option<(ClusterId, Option<Position>)>,
+    /// Whether no peer responds at the URLs that the replica was started with.
+    pub are_flags_outdated: bool,
 }
 
 /// What a replica knows of its peers' histories.

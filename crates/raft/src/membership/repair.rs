@@ -340,6 +340,7 @@ impl Replica {
         cluster: ClusterId,
         timeout: Duration,
     ) -> (Roster, Reports) {
+        lock(&self.repair).turn_to(cluster);
         let (me, own) = (self.settings.id, self.report(self.settings.id).await);
         let mut urls = self.seed_members();
         if own.roster.since.is_some() {
