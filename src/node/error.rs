@@ -108,10 +108,11 @@ impl StartError {
         }
     }
 
-    /// The exit code, if the disk has failed or holds corrupt data.
+    /// The exit code, if the system reported an I/O error. Corrupt data keeps the code of earlier
+    /// releases, which scripts rely on.
     #[doc(hidden)]
     pub fn disk_status(&self) -> Option<i32> {
-        self.damage().map(|_| DISK_STATUS)
+        self.damage().filter(|why| why.contains("(os error ")).map(|_| DISK_STATUS)
     }
 
     /// The message for a member that repairs itself, and so needs no remedy.

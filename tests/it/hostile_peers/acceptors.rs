@@ -263,8 +263,11 @@ fn acceptor_on_disk(cluster: &Cluster) -> Vec<AcceptorReply> {
     let AcceptorReply::Status(it) = status else { panic!("{status:?}") };
     let (cluster, epoch, age) = (it.cluster, it.fence.epoch, it.fence.age);
     // It rises each time that the store is opened, and with marks.
-    let shown =
+    let mut shown =
         AcceptorStatus { claim: StoreClaim::default(), known: BTreeMap::new(), ..it.clone() };
+    // Each start of a proposer adds this much.
+    shown.fence.floor.counter %= 1 << 24;
+    assert!(it.fence.floor.counter < 1 << 27, "{it:?}");
     let mut found = vec![AcceptorReply::Status(shown)];
     let confirm = Request::Membership(MembershipRequest::Confirm {
         store_version: it.claim.store_version(),
