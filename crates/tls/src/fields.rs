@@ -3,6 +3,7 @@
 use std::net::IpAddr;
 
 use rustls::pki_types::{CertificateDer, ServerName};
+use x509_parser::asn1_rs::Tag;
 use x509_parser::certificate::X509Certificate;
 use x509_parser::extensions::GeneralName;
 
@@ -53,5 +54,19 @@ impl AltNames {
 /// The subject's common name (CN). As in Go, the last one counts.
 pub(crate) fn common_name(leaf: &CertificateDer<'_>) -> Option<String> {
     let leaf = parse(leaf)?;
-    leaf.subject().iter_common_name().last()?.as_str().ok().map(str::to_owned)
+    let name = leaf.subject().iter_common_name().last()?;
+    let bytes = name.attr_value().data;
+    match name.attr_value().tag() {
+        Tag::BmpString => {
+            let (pairs, []) = bytes.as_chunks() else { return None };
+            let units = Vec::from_iter(pairs.iter().copied().map(u16::from_be_bytes));
+            String::from_utf16(units.strip_suffix(&[0]).unwrap_or(&units)).ok()
+        }
+        // Go reads these as Latin-1, and before release 1.25 as UTF-8.
+        Tag::T61String => {
+            let latin1 = |_| bytes.iter().copied().map(char::from).collect();
+            Some(str::from_utf8(bytes).map_or_else(latin1, str::to_owned))
+        }
+        _ => name.as_str().ok().map(str::to_owned),
+    }
 }

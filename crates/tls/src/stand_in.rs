@@ -1,4 +1,4 @@
-//! Lets webpki verify three kinds of certificates that Go accepts and the Web PKI forbids.
+//! Lets webpki verify four kinds of certificates that Go accepts and the Web PKI forbids.
 //!
 //! webpki has no options for them, so it reads a copy that differs only in what it objects to:
 //!
@@ -7,6 +7,7 @@
 //! | a leaf of X.509 version 1, which has no extensions | is of version 3 |
 //! | a leaf with `CA:TRUE` | has `CA:FALSE` |
 //! | any with critical policies, which restrict nothing unless a policy is required | has them uncritical |
+//! | any that is valid from before 1970 | is valid from 1970 |
 //!
 //! The issuer's signature is verified over the original bytes. No copy has a right that its
 //! original lacks, so it does not matter if a peer presents such a copy itself.
@@ -21,6 +22,9 @@ use x509_parser::x509::X509Version;
 use super::fields::parse;
 
 const SEQUENCE: u8 = 0x30;
+const UTC_TIME: u8 = 0x17;
+/// As a GeneralizedTime. A UTCTime lacks the century.
+const EPOCH: &[u8] = b"19700101000000Z";
 const TRUE: [u8; 3] = [0x01, 0x01, 0xff];
 /// `[0] EXPLICIT INTEGER 2`.
 const VERSION_3: [u8; 5] = [0xa0, 0x03, 0x02, 0x01, 0x02];
@@ -60,9 +64,19 @@ impl<'a> StandIn<'a> {
             };
             signed.get_mut(flag..flag + TRUE.len()).filter(|bytes| **bytes == TRUE)?[2] = 0;
         }
+        if certificate.validity().not_before.timestamp() < 0 {
+            // The validity follows the issuer, and is too short for a length of several bytes.
+            let issuer = certificate.issuer().as_raw();
+            let end = issuer.as_ptr_range().end.addr().checked_sub(original.as_ptr().addr())?;
+            let epoch = match *signed.get(end + 2)? {
+                UTC_TIME => &EPOCH[2..],
+                _ => EPOCH,
+            };
+            signed.get_mut(end + 4..end + 4 + epoch.len())?.copy_from_slice(epoch);
+        }
         if is_leaf && certificate.version == X509Version::V1 && certificate.extensions().is_empty()
         {
-            signed = sequence(&VERSION_3, contents(original)?);
+            signed = sequence(&VERSION_3, contents(&signed)?);
         }
         (signed != original).then(|| StandIn {
             der: sequence(&signed, signature).into(),

@@ -55,6 +55,7 @@ pub fn check(given: Given) -> (String, bool) {
 impl Report {
     /// Goes on without each setting that is rejected, to find the next.
     fn plan(&mut self, mut given: Given) -> Option<Plan> {
+        self.problems.append(&mut given.hazards);
         let plan = loop {
             match Plan::new(&given) {
                 Ok(plan) => break plan,

@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use crate::settings::{Setting, Treatment};
+use crate::values::Kind;
 
 /// Checked values, and etcd's defaults for the rest.
 #[derive(Default)]
@@ -13,6 +14,8 @@ pub struct Given {
     values: BTreeMap<&'static str, String>,
     /// Lines for the log.
     pub notes: Vec<Note>,
+    /// What does not stop the start, but makes `--check` fail.
+    pub hazards: Vec<String>,
     /// Lets a test prove that every honoured setting is used.
     #[cfg(test)]
     pub read: std::cell::RefCell<std::collections::BTreeSet<&'static str>>,
@@ -29,7 +32,8 @@ pub fn invalid(name: &str, why: impl Display) -> String {
 impl Given {
     /// Sets a value. `source` is how the operator wrote the name.
     pub fn set(&mut self, setting: &Setting, source: &str, text: &str) -> Result<(), String> {
-        let value = setting.kind.normalize(text).map_err(|why| format!("{source}: {why}"))?;
+        let kind = if setting.is_obsolete() { Kind::Text } else { setting.kind };
+        let value = kind.normalize(text).map_err(|why| format!("{source}: {why}"))?;
         self.values.insert(setting.name, value);
         Ok(())
     }
@@ -51,6 +55,11 @@ impl Given {
     /// Whether the setting was given, and is not empty.
     pub fn has(&self, name: &str) -> bool {
         self.values.get(setting(name).name).is_some_and(|value| !value.is_empty())
+    }
+
+    /// The value of a setting, unless it is missing, empty or off.
+    pub fn value_if_on(&self, name: &str) -> Option<&str> {
+        self.values.get(name).map(String::as_str).filter(|value| !["", "false"].contains(value))
     }
 
     /// The value of an honoured setting. An empty one stands for the default.

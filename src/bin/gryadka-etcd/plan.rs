@@ -57,6 +57,7 @@ pub struct Member {
 impl Plan {
     pub fn new(given: &Given) -> Result<Plan, String> {
         let mut notes = given.notes.clone();
+        notes.extend(given.hazards.iter().map(|line| (Level::Warn, line.clone())));
         check_unhonoured(given, &mut notes)?;
         certificates::check_cipher_suites(given, &mut notes)?;
         let listeners = addresses::listeners(given)?;
@@ -101,7 +102,7 @@ impl Plan {
             hosts.extend(urls(given, "advertise-client-urls")?.into_iter().map(|it| it.host));
         }
         let mut node = NodeOptions::default();
-        node.auto_compaction = auto_compaction(given)?;
+        node.auto_compaction = auto_compaction(given, &mut notes)?;
         node.self_repair = gryadka::process::self_repair(given.is_on("self-repair"), false);
         let threads = Some(given.text("threads")).filter(|text| !text.is_empty());
         node.threads =
@@ -231,13 +232,25 @@ fn raft_settings(given: &Given) -> Result<RaftSettings, String> {
     })
 }
 
-fn auto_compaction(given: &Given) -> Result<AutoCompaction, String> {
+fn auto_compaction(given: &Given, notes: &mut Vec<Note>) -> Result<AutoCompaction, String> {
     let modes = [("periodic", "periodic"), ("revision", "revision")];
     let mode = given.choice("auto-compaction-mode", &modes)?;
     let retention = given.text("auto-compaction-retention");
     // Go's durations include fractions such as 0.5h.
-    let plain = values::duration(retention).filter(|_| mode == "periodic" && retention != "0");
-    let plain = plain.map_or(retention.to_owned(), |time| format!("{}ms", time.as_millis()));
+    let plain = match values::duration(retention) {
+        None => retention.to_owned(),
+        Some(Duration::ZERO) => "0".into(),
+        Some(time) if mode == "periodic" => format!("{}ms", time.as_millis().max(1000)),
+        Some(time) => {
+            let line = format!(
+                "--auto-compaction-retention: as in etcd, {retention} keeps {} revisions, one for \
+                 each nanosecond; give a number, or use --auto-compaction-mode=periodic",
+                time.as_nanos()
+            );
+            notes.push((Level::Warn, line));
+            time.as_nanos().to_string()
+        }
+    };
     AutoCompaction::parse(Some(mode), &plain)
         .map_err(|why| invalid("auto-compaction-retention", why))
 }
@@ -276,7 +289,10 @@ fn api(given: &Given, notes: &mut Vec<Note>) -> Result<EtcdOptions, String> {
     let interval = given.duration("compact-hash-check-time").or(Some(Duration::from_secs(60)));
     let is_enabled = given.is_on("compact-hash-check-enabled");
     api.compaction_check_interval = interval.filter(|_| is_enabled);
-    api.extensive_metrics = given.choice("metrics", &[("basic", false), ("extensive", true)])?;
+    api.extensive_metrics = given.text("metrics") == "extensive";
+    if let Err(why) = given.choice("metrics", &[("basic", ()), ("extensive", ())]) {
+        notes.push((Level::Warn, format!("{why}; using basic, as etcd does")));
+    }
     api.client_cert_auth = given.is_on("client-cert-auth");
     api.auth_token_ttl = token_ttl(given, notes)?.unwrap_or(api.auth_token_ttl);
     api.bcrypt_cost = match given.number("bcrypt-cost") {

@@ -38,6 +38,11 @@ impl Setting {
         };
         SETTINGS.iter().find(|setting| setting.name == name)
     }
+
+    /// etcd accepts any value for these.
+    pub fn is_obsolete(&self) -> bool {
+        matches!(self.treatment, Treatment::Needless(OBSOLETE))
+    }
 }
 
 type Str = &'static str;
@@ -237,6 +242,8 @@ pub const SETTINGS: &[Setting] = &[
     needless("peer-heartbeat-interval", Text, OBSOLETE),
     needless("retry-interval", Text, OBSOLETE),
     needless("snapshot", Bool, OBSOLETE),
+    needless("test.coverprofile", Text, OBSOLETE),
+    needless("test.outputdir", Text, OBSOLETE),
     needless("v", Bool, OBSOLETE),
     needless("vv", Bool, OBSOLETE),
 

@@ -175,7 +175,6 @@ fn bad_flags_name_the_setting_and_the_reason() {
         ("--feature-gates Encrypt=true", "unknown gate \"Encrypt\""),
         ("--auth-token jwt,pub-key=k", "another issuer"),
         ("--bcrypt-cost 17", "4 to 16"),
-        ("--metrics all", "one of basic, extensive"),
         ("--cert-file c", "--key-file: is required"),
         ("--tls-min-version TLS1.3 --tls-max-version TLS1.2", "is below"),
         ("--cipher-suites TLS_RSA_WITH_RC4_128_SHA", "no supported suite"),
@@ -264,6 +263,41 @@ fn files_are_read_as_leniently_as_etcd_reads_them() {
     assert_eq!(plan.member.name, "first");
     assert_eq!(plan.member.layout.data_dir.to_str(), Some("own"));
     assert_eq!((plan.logging.level, &*plan.logging.outputs[0]), (log::LevelFilter::Warn, "stdout"));
+}
+
+#[test]
+fn odd_values_that_etcd_accepts_do_not_stop_the_start() {
+    let compaction = |line| plan(line).node.auto_compaction;
+    let by_revision = compaction("--auto-compaction-mode=revision --auto-compaction-retention=5m");
+    assert_eq!(by_revision, AutoCompaction::Revision(300_000_000_000));
+    let often = compaction("--auto-compaction-retention=10ms");
+    assert_eq!(often, AutoCompaction::Periodic(Duration::from_secs(1)));
+    let lenient = plan("ETCD_SNAPSHOT=/backup/etcd.db --v=5 --metrics=all --test.outputdir=out");
+    assert!(notes(&lenient).iter().any(|it| it.contains("one of basic, extensive")));
+    let file =
+        "initial-cluster-token: \"a \\\nb\"\npeer-transport-security: {debug: False, x: off}";
+    assert_eq!(given("--config-file f", file).unwrap().text("initial-cluster-token"), "a b");
+}
+
+#[test]
+fn a_top_level_tls_key_is_a_hazard_unless_its_section_agrees() {
+    for (file, expected) in [
+        ("peer-skip-client-san-verification: true", true),
+        ("experimental-peer-skip-client-san-verification: yes", true),
+        ("client-cert-auth: true", true),
+        ("trusted-ca-file: a\nclient-transport-security: {trusted-ca-file: b}", true),
+        ("peer-trusted-ca-file: ''\npeer-transport-security: {trusted-ca-file: a}", true),
+        ("peer-cert-allowed-cn: a\npeer-transport-security: {allowed-cn: [a]}", false),
+        ("peer-skip-client-san-verification: false", false),
+        ("trusted-ca-file:", false),
+    ] {
+        let (hazards, key) =
+            (given("--config-file f", file).unwrap().hazards, file.split(':').next());
+        assert_eq!(hazards.iter().any(|it| it.contains(key.unwrap())), expected, "{file}");
+    }
+    let hazardous = given("--config-file f", "peer-skip-client-san-verification: true").unwrap();
+    let (report, is_ready) = crate::check::check(hazardous);
+    assert!(!is_ready && report.contains("problem: the top-level key \"peer-skip-"), "{report}");
 }
 
 #[test]

@@ -12,18 +12,62 @@ use crate::values::Kind;
 
 const SECTIONS: [&str; 2] = ["client-transport-security", "peer-transport-security"];
 
+/// The settings that decide who is admitted. etcd reads them only in those sections.
+const ADMISSION: [&str; 13] = [
+    "auto-tls",
+    "client-cert-allowed-cn",
+    "client-cert-allowed-hostname",
+    "client-cert-auth",
+    "client-crl-file",
+    "peer-auto-tls",
+    "peer-cert-allowed-cn",
+    "peer-cert-allowed-hostname",
+    "peer-client-cert-auth",
+    "peer-crl-file",
+    "peer-skip-client-san-verification",
+    "peer-trusted-ca-file",
+    "trusted-ca-file",
+];
+
 /// The settings in a file.
 pub fn read(text: &str) -> Result<Given, String> {
-    let mut given = Given::default();
     let entries = match tree::parse(text.trim_start_matches('\u{feff}'))? {
-        Node::Null => return Ok(given),
+        Node::Null => return Ok(Given::default()),
         Node::Map(entries) => entries,
         Node::Scalar(_) | Node::List(_) => return Err("expected lines of KEY: VALUE".into()),
     };
+    let entries = entries.iter().map(|(key, node)| (key.to_ascii_lowercase(), node));
+    let (sections, top): (Vec<_>, Vec<_>) =
+        entries.partition(|(key, _)| SECTIONS.contains(&&**key));
     // The sections come last. etcd reads TLS settings only there, so nothing may override them.
-    let mut entries =
-        Vec::from_iter(entries.iter().map(|(key, it)| (key.to_ascii_lowercase(), it)));
-    entries.sort_by_key(|(key, _)| SECTIONS.contains(&key.as_str()));
+    let mut given = read_entries(top.iter().chain(&sections))?;
+    let in_sections = read_entries(&sections)?;
+    for (key, node) in &top {
+        given.hazards.extend(hazard(key, node, &in_sections));
+    }
+    Ok(given)
+}
+
+/// etcd ignores a TLS key at the top level, and release 0.3.0 honoured it. Unless the section says
+/// the same, this release admits others than one of them does.
+fn hazard(key: &str, node: &Node, in_sections: &Given) -> Option<String> {
+    let name = Setting::find(key).map(|it| it.name).filter(|name| ADMISSION.contains(name))?;
+    let mut at_top = Given::default();
+    let is_same = set(&mut at_top, name, key, node).is_ok()
+        && at_top.value_if_on(name) == in_sections.value_if_on(name);
+    let section = SECTIONS[usize::from(name.starts_with("peer-"))];
+    (!is_same && !matches!(node, Node::Null)).then(|| {
+        format!(
+            "the top-level key {key:?} is ignored by etcd and was honoured by gryadka 0.3.0, so \
+             they admit different callers; move the setting to {section}, or remove it"
+        )
+    })
+}
+
+fn read_entries<'a>(
+    entries: impl IntoIterator<Item = &'a (String, &'a Node)>,
+) -> Result<Given, String> {
+    let mut given = Given::default();
     for (key, node) in entries {
         match (key.as_str(), node) {
             (key, Node::Map(section)) if SECTIONS.contains(&key) => {
@@ -44,7 +88,7 @@ pub fn read(text: &str) -> Result<Given, String> {
             _ if key.ends_with("skip-client-san-verification") => {
                 given.warn(format!("ignoring {key:?}, as etcd does outside {}", SECTIONS[1]));
             }
-            _ => set(&mut given, &key, &key, node)?,
+            _ => set(&mut given, key, key, node)?,
         }
     }
     Ok(given)
@@ -77,7 +121,9 @@ fn read_security(given: &mut Given, section: &str, key: &str, node: &Node) -> Re
     };
     let is_off = match node {
         Node::Null => true,
-        Node::Scalar(text) => ["", "false"].contains(&&**text),
+        Node::Scalar(text) => {
+            ["", "false"].contains(&&*as_flag(Kind::Bool, text.to_ascii_lowercase()))
+        }
         Node::List(_) | Node::Map(_) => false,
     };
     let source = format!("{section}.{key}");
