@@ -2,12 +2,19 @@
 //!
 //! Clients send a URL (etcd 3.4), `#initially=[...]` (etcd 3.5.0) or a list of addresses (gRPC's C
 //! core). etcd ignores the field, as we do, but the h2 crate resets such streams and has no option
-//! not to. So the value is overwritten in place before h2 reads it.
+//! not to. So such a value is overwritten in place before h2 reads it. A valid one is kept for the
+//! HTTP APIs, which compare it with `Origin`, unless it is split between two reads.
 //!
 //! This keeps HPACK (RFC 7541) in step. Huffman coding does not lengthen an address, so the
 //! replacement is no longer than the decoded value, and our table evicts nothing that the client's
 //! still holds.
 
+mod huffman;
+
+use http::uri::Authority;
+
+/// What an invalid value is overwritten with.
+const MASK: u8 = b'x';
 const PREFACE_BYTES: usize = 24;
 const FRAME_HEADER_BYTES: usize = 9;
 const HEADERS: u8 = 1;
@@ -126,10 +133,14 @@ impl Frames {
             Part::Text(text, length) => {
                 let step = length.min(fields);
                 if text == Text::Authority {
-                    bytes[..step].fill(b'x');
+                    bytes[..step].fill(MASK);
                 }
                 self.next = text.with(length - step);
                 step
+            }
+            Part::Length(Text::Authority) if begins_with_valid_authority(&bytes[..fields]) => {
+                self.next = Part::Done;
+                1
             }
             part => {
                 self.next = part.advance(&mut bytes[0]);
@@ -137,6 +148,19 @@ impl Frames {
             }
         }
     }
+}
+
+/// Whether the bytes begin with a whole HPACK string that is a host, with or without a port.
+fn begins_with_valid_authority(bytes: &[u8]) -> bool {
+    let (length, is_huffman) = (usize::from(bytes[0] & 0x7f), bytes[0] >= 0x80);
+    let Some(value) = bytes.get(1..=length).filter(|_| length < 0x7f) else { return false };
+    let text = if is_huffman { huffman::decode(value) } else { Some(value.to_vec()) };
+    text.is_some_and(|text| !text.contains(&b'@') && Authority::try_from(text).is_ok())
+}
+
+/// The authority that the client sent, unless it has been overwritten.
+pub fn authority_of(uri: &http::Uri) -> Option<&str> {
+    uri.authority().map(Authority::as_str).filter(|text| text.bytes().any(|byte| byte != MASK))
 }
 
 impl Text {
@@ -236,9 +260,24 @@ mod tests {
     fn only_the_authority_changes_however_it_is_encoded_and_split() {
         let expected = connection(0, b'x');
         for size in (1..20).chain([300, usize::MAX]) {
-            let (mut frames, mut bytes) = (Frames::default(), connection(0x80, b'/'));
+            let (mut frames, mut bytes) = (Frames::default(), connection(0x80, 0xff));
             bytes.chunks_mut(size).for_each(|read| frames.mask(read));
             assert!(bytes == expected, "{size}");
+        }
+    }
+
+    #[test]
+    fn a_valid_authority_is_kept() {
+        // The second is from RFC 7541, appendix C.4.1.
+        let huffman = b"\x8c\xf1\xe3\xc2\xe5\xf2\x3a\x6b\xa0\xab\x90\xf4\xff";
+        for (value, expected) in [
+            (&b"\x07[::1]:8"[..], &b"\x07[::1]:8"[..]),
+            (huffman, huffman),
+            (b"\x08http://a", b"\x08xxxxxxxx"),
+        ] {
+            let mut bytes = frame(HEADERS, 4, &[b"\x41", value].concat());
+            Frames::default().mask(&mut bytes);
+            assert_eq!(bytes, frame(HEADERS, 4, &[b"\x41", expected].concat()));
         }
     }
 }

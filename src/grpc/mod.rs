@@ -43,4 +43,6 @@ mod services;
 mod socket;
 mod unsent;
 
+pub(crate) use authority::authority_of;
+
 pub(crate) use server::{Api, Server};

@@ -46,7 +46,7 @@ pub struct Relay {
     pub http1: Http1,
     pub cap: Cap,
     pub peer: IpAddr,
-    /// Stands for `:authority`, which the connection overwrites for the sake of gRPC clients.
+    /// Stands for an `:authority` that the connection has overwritten.
     pub host: String,
     pub certificates: Vec<CertificateDer<'static>>,
 }
@@ -79,7 +79,8 @@ impl Relay {
             near.join_watchers().and(connection.join_watchers()).ok().map(|()| near)
         };
         let mut reader = FramedRead::new(reader, ClientCodec::default());
-        let mut sending = Box::pin(send_request(writer, &head, &self.host, &mut body).fuse());
+        let host = crate::grpc::authority_of(&head.uri).unwrap_or(&self.host);
+        let mut sending = Box::pin(send_request(writer, &head, host, &mut body).fuse());
         let reply = tokio::select! {
             reply = reader.next() => reply.ok_or(io::ErrorKind::UnexpectedEof)?.map_err(io::Error::other)?,
             _ = poll_fn(|context| response.poll_reset(context)) => return Ok(()),

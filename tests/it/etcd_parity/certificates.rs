@@ -20,6 +20,15 @@ issue() {
     openssl x509 -req $signer -set_serial 1$RANDOM -days 2 ${4:+-extfile extensions} "${@:5}" >$1.pem
   [[ $2 != via* ]] || cat $2.pem >>$1.pem
 }
+# backdate NAME ISSUER START SECTION: signs NAME.key again, with an extension from this section.
+backdate() {
+  printf '%s\n' [own] database=$1.index rand_serial=yes policy=any [any] commonName=supplied \
+    [client] $CLIENT [issuer] $CA >$1.cnf
+  touch $1.index
+  openssl req -new -key $1.key -subj /CN=${1##*/} -out $1.csr
+  openssl ca -batch -notext -config $1.cnf -name own -cert $2.pem -keyfile $2.key -in $1.csr \
+    -out $1.pem -outdir . -md sha256 -startdate $3 -days 2 -extensions $4
+}
 trust() { issue $1 $1 "${@:2}"; cat $1.pem >>trusted.pem; }
 CA=basicConstraints=critical,CA:TRUE CLIENT=extendedKeyUsage=clientAuth
 # Otherwise curl refuses to present a weak certificate.
@@ -61,6 +70,12 @@ const CASES: &[(Verdict, &str)] = &[
         "issue via@ ca P-256 \"$CA certificatePolicies=critical,1.2.3.4\"; issue @ via@ P-256 $CLIENT",
     ),
     (Admitted, "issue @ ca P-256 $CA,pathlen:0"),
+    (Admitted, "issue @ ca P-256 $CLIENT; backdate @ ca 00010101000000Z client"),
+    (Admitted, "issue @ ca P-256 $CLIENT; backdate @ ca 690101000000Z client"),
+    (
+        Admitted,
+        "issue via@ ca P-256 $CA; backdate via@ ca 00010101000000Z issuer; issue @ via@ P-256 $CLIENT",
+    ),
     (Admitted, "trust @ P-256 $CA"),
     (Admitted, "trust @ P-256 basicConstraints=CA:FALSE"),
     (Admitted, "issue @ ca P-256 1.2.3.4=ASN1:NULL"),
@@ -103,6 +118,7 @@ const CASES: &[(Verdict, &str)] = &[
     (Rejected, "issue @ forged/ca P-256 $CA"),
     (Rejected, "issue @ forged/ca P-256 certificatePolicies=critical,1.2.3.4"),
     (Rejected, "issue @ forged/ca P-256 $CLIENT -sha512"),
+    (Rejected, "issue @ ca P-256 $CLIENT; backdate @ forged/ca 00010101000000Z client"),
     (OnlyEtcd, "issue @ ca P-256 $CLIENT -sha1"),
     (OnlyEtcd, "issue @ ca 1024 $CLIENT"),
     (OnlyEtcd, "trust @-ca P-224 $CA; issue @ @-ca P-256 $CLIENT"),
@@ -146,6 +162,43 @@ fn clients_are_admitted_as_by_etcd() {
         }
     }
     assert!(wrong.is_empty(), "{wrong:#?}");
+}
+
+#[test]
+fn a_common_name_of_any_string_type_names_the_user() {
+    let site = Site::new();
+    let certificates = r#"trust ca P-256 $CA; issue server ca P-256 subjectAltName=IP:HOST
+        for mask in 4 2048; do # T61String and BMPString
+          printf '[req]\nstring_mask=MASK:%s\ndistinguished_name=req\n' $mask >mask.cnf
+          OPENSSL_CONF=mask.cnf issue root ca P-256 $CLIENT
+          cat root.key root.pem >$mask.pem
+        done"#;
+    site.shell(&format!("{ISSUE} {certificates}")).unwrap();
+    let member = site.start(1, &format!("{} --client-cert-auth --bcrypt-cost=4", https(1)));
+    wait_until_ready(&member);
+    let etcdctl = |mask: u16, words: &str| {
+        let options = "--dial-timeout 100s --command-timeout 100s --endpoints https://HOST:11379";
+        let tls = format!("--cacert ca.pem --cert {mask}.pem --key {mask}.pem");
+        site.shell(&format!("etcdctl {options} {tls} {words}")).unwrap();
+    };
+    for words in ["user add root:secret", "user grant-role root root", "auth enable", "put a b"] {
+        etcdctl(4, words);
+    }
+    etcdctl(2048, "put a b");
+}
+
+#[test]
+fn a_page_behind_a_forwarded_port_may_write_over_http2() {
+    let site = Site::new();
+    let member = site.start(1, "--auto-tls --listen-client-urls=https://HOST:11379");
+    wait_until_ready(&member);
+    for (origin, expected) in [("localhost:8443", "200 2"), ("localhost:8444", "403 2")] {
+        let curl = format!(
+            "curl -sk -o /dev/null -w '%{{http_code}} %{{http_version}}' --json '{{\"key\":\"aw==\"}}' \
+             --connect-to ::HOST:11379 -H 'Origin: https://{origin}' https://localhost:8443/v3/kv/put"
+        );
+        assert_eq!(site.shell(&curl).unwrap(), expected);
+    }
 }
 
 #[test]
