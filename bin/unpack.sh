@@ -92,5 +92,5 @@ provide_test_programs() {
     chromium:chromium chromedriver:chromium-driver ip:iproute2 \
     iptables:iptables iptables-restore:iptables \
     kill:procps pgrep:procps pkill:procps ps:procps strace:strace wrk:wrk curl:curl \
-    python3:python3 openssl:openssl xz:xz-utils
+    python3:python3 openssl:openssl xz:xz-utils faketime:faketime mount:mount
 }

@@ -18,6 +18,7 @@
 //! | [`files`] | locking and replacing an operator's files | file contents |
 //! | [`config`] | parsing and validating cluster and deployment files | actors |
 //! | [`etcd_bootstrap`] | how the members of `gryadka-etcd` agree on a new cluster | clocks, sockets, disks |
+//! | `resolver` | host names and the addresses that worked | what a connection carries |
 //! | [`tls`] | certificates and the identities in them | authorization |
 //! | [`client`] | the client library | the server's implementation |
 //! | [`linearizability`] | client histories and the linearizability checker | the system under test |

@@ -3,6 +3,8 @@
 mod auth;
 mod auto_compaction;
 mod contenders;
+mod counters;
+mod errors;
 mod feed;
 mod leases;
 mod login;
@@ -25,6 +27,8 @@ use futures::future::BoxFuture;
 use mvcc::{Command, Output, Proposal, Reader, RequestLimits, Status};
 use tokio::task::spawn_blocking;
 
+use self::errors::explain;
+pub use self::errors::v3_error;
 pub(crate) use self::feed::V3Feed;
 use self::leases::Leases;
 pub(crate) use self::login::{Login, Requirement};
@@ -241,27 +245,5 @@ impl V3 {
         let mut reader = self.replica().state().v3();
         reader.set_budget(budget_bytes);
         reader
-    }
-}
-
-fn explain(replica: &Replica, refusal: Refusal) -> Error {
-    match refusal {
-        Refusal::Failed(_) if replica.leader().is_none() => Error::NoLeader,
-        refusal => v3_error(refusal),
-    }
-}
-
-/// The etcd error for a request that Raft did not complete. An unknown outcome is a timeout.
-pub fn v3_error(refusal: Refusal) -> Error {
-    match refusal {
-        Refusal::Failed(why) => Error::new(Code::Unavailable, why),
-        Refusal::Unknown(_) => Error::Timeout,
-        Refusal::Stopping => Error::Stopped,
-        Refusal::Overloaded => Error::TooManyRequests,
-        Refusal::Full(_) => Error::NoSpace,
-        Refusal::TooLarge(why) => Error::new(Code::ResourceExhausted, why),
-        Refusal::IdReused | Refusal::Superseded => {
-            Error::new(Code::InvalidArgument, refusal.to_string())
-        }
     }
 }

@@ -12,6 +12,7 @@ use std::time::Duration;
 
 use actix::Recipient;
 use actix_web::http::StatusCode;
+use actix_web::http::header::HeaderName;
 use actix_web::web::{self, Bytes};
 use actix_web::{HttpRequest, HttpResponse, ResponseError};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, SemaphorePermit};
@@ -24,8 +25,9 @@ use crate::chaos::Chaos;
 use crate::identity::FeatureLevel;
 use crate::raft::ReplicaId;
 use crate::rpc::{
-    Batch, BatchCalls, BatchReplies, Held, MAX_OVERSIZED_BYTES, MAX_REQUEST_BYTES, ServeAcceptor,
-    ServeReplica, TRAFFIC, WIRE_VERSION, WireError, decode_batch, encode_replies,
+    Batch, BatchCalls, BatchReplies, CHECK_DEPLOYMENTS, Held, MAX_OVERSIZED_BYTES,
+    MAX_REQUEST_BYTES, ServeAcceptor, ServeReplica, TRAFFIC, WIRE_VERSION, WireError, clocks,
+    decode_batch, encode_replies,
 };
 use crate::store::Disk;
 use crate::tls::Caller;
@@ -89,7 +91,23 @@ pub async fn batch(
     if let Err(why) = check_release(&request, version) {
         return HttpResponse::BadRequest().body(format!("{why}\n"));
     }
-    once::respond(&request, process(request.clone(), state, version, batch, held)).await
+    let reading = clocks::Reading::of(request.headers(), None);
+    // A follower seldom calls its leader, so it reads the leader's clock here.
+    if let (Some(reading), BatchCalls::Replica { from, to, .. }) = (reading, &batch.calls)
+        && from != to
+        && batch.cluster == state.cluster
+        && state.replica.as_ref().is_some_and(|(own, _)| own == to)
+    {
+        clocks::note(clocks::replica_name(*from), reading);
+    }
+    let mut response =
+        once::respond(&request, process(request.clone(), state, version, batch, held)).await;
+    if reading.is_some() {
+        response
+            .headers_mut()
+            .insert(HeaderName::from_static(clocks::HEADER), clocks::own().into());
+    }
+    response
 }
 
 /// Serves a batch that has passed all checks.
@@ -192,8 +210,8 @@ async fn serve(
     let Batch { cluster, sender, calls, .. } = batch;
     if cluster != state.cluster {
         return Err(format!(
-            "node {sender} belongs to cluster {cluster:?}, node {} to {:?}; check the peers of \
-             both deployment files",
+            "node {sender} belongs to cluster {cluster:?}, node {} to {:?}; check the peers \
+             {CHECK_DEPLOYMENTS}",
             state.node, state.cluster
         ));
     }
@@ -225,8 +243,8 @@ fn wanted<'a, Id: PartialEq + Display, Actor>(
         None => "none".to_owned(),
     };
     Err(format!(
-        "node {sender} wants {kind} {wanted}, but node {node} runs {here}; check the {kind}s of \
-         both deployment files"
+        "node {sender} wants {kind} {wanted}, but node {node} runs {here}; check the {kind}s \
+         {CHECK_DEPLOYMENTS}"
     ))
 }
 

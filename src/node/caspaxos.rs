@@ -156,6 +156,9 @@ pub fn start_proposer(
     let countdowns = learn_countdowns(deployment, &acceptors, chaos);
     let collector = CollectorView::default();
     actix::spawn(Collector::new(acceptors.clone(), proposer.collection, collector.clone()).run());
+    for url in deployment.peers.values() {
+        actix::spawn(resolver::keep_fresh(url.host().to_owned()));
+    }
     if self_repair {
         actix::spawn(acceptors.clone().repair());
     }

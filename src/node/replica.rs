@@ -1,5 +1,6 @@
 //! Raft on a node: its replica, and the way to the others.
 
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::thread::JoinHandle;
 use std::time::Duration;
@@ -15,7 +16,7 @@ use super::repair::Repair;
 use crate::actors::health_checks::repair_after_scrubs;
 use crate::actors::{self, Feed, ReplicaKeyspace, Service, V3Feed, start_replica_storage};
 use crate::chaos::Chaos;
-use crate::config::{Deployment, EtcdOptions, NodeOptions, RaftActor, ReadDefault};
+use crate::config::{Deployment, EtcdOptions, HttpUrl, NodeOptions, RaftActor, ReadDefault};
 use crate::http::{ClientState, Configurations, Metrics, Protocol};
 use crate::identity::start::{self, Flags, Start};
 use crate::identity::{ClusterId, Nonce, OwnCluster};
@@ -24,8 +25,13 @@ use crate::raft::{
     Blocking, Doubt, Jobs, Options, Profile, Replica, ReplicaId, SelfRepair, Settings, Snapshots,
     Store,
 };
-use crate::rpc::{OtherReplicas, ReplicaLinks, ServeReplica};
+use crate::rpc::{OtherReplicas, ReplicaLinks, ServeReplica, raised};
 use crate::store::{ReplicaIdentity, claim};
+
+/// Shorter than an idle connection to a peer is kept.
+const KEEP_INTERVAL: Duration = Duration::from_secs(5);
+/// How soon a follower learns the new address of another, while DNS still works.
+const KEEP_NAMED_INTERVAL: Duration = Duration::from_secs(1);
 
 /// A replica that runs.
 pub struct RunningReplica {
@@ -123,6 +129,8 @@ pub async fn start_replica(
         let spared = replica.clone();
         actix::spawn(repair_after_scrubs(async move || spared.can_be_spared().await));
     }
+    let has_tls = etcd.is_etcd && crate::client::tls_generation().is_some();
+    actix::spawn(keep_connections(replica.clone(), has_tls));
     let view = actors::Replica(replica.clone());
     let (address, raft) = view.clone().start_with_handle();
     let submit = vec![address.clone().recipient()];
@@ -161,6 +169,22 @@ pub async fn start_replica(
     };
     let repair = repair.map(|repair| (repair, store_cluster));
     Ok(RunningReplica { replica, clients, address: (id, address.recipient()), repair })
+}
+
+/// Keeps connections to all members open wherever a new one might fail: a certificate may expire,
+/// and a name may stop resolving before a follower first needs another follower.
+async fn keep_connections(replica: Replica, has_tls: bool) {
+    let is_name = |url: HttpUrl| url.host().trim_matches(['[', ']']).parse::<IpAddr>().is_err();
+    let has_names = || {
+        let members = replica.state().members();
+        let mut urls = members.membership.nodes().map(|(_, member)| member.peer_url.parse());
+        urls.any(|url| url.is_ok_and(is_name))
+    };
+    while !has_tls && !has_names() {
+        tokio::time::sleep(KEEP_NAMED_INTERVAL).await;
+    }
+    let interval = if has_names() { KEEP_NAMED_INTERVAL } else { KEEP_INTERVAL };
+    replica.keep_connections(raised(interval)).await;
 }
 
 fn repair_of(deployment: &Deployment, id: ReplicaId, options: NodeOptions) -> Option<Repair> {

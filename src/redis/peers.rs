@@ -8,12 +8,13 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
+use resolver::Responder;
 use serde::Deserialize;
 use tokio::sync::{Notify, broadcast, watch};
 use tokio::time::timeout;
 
 use crate::actors::Service;
-use crate::client::{Bounds, http_client, tls_generation};
+use crate::client::{Bounds, Destination, http_client_to, tls_generation};
 use crate::config::HttpUrl;
 
 /// How often a node is asked while there are subscribers or it has never responded.
@@ -101,17 +102,20 @@ impl Peers {
     }
 
     async fn follow(self: Arc<Self>, name: String, url: HttpUrl, service: Service) {
-        let (mut client, mut failures) = ((tls_generation(), new_client()), 0);
+        let destination = Destination::default();
+        let (mut client, mut failures) = ((tls_generation(), new_client(&destination)), 0);
         let mut is_announced = false;
         loop {
             if client.0 != tls_generation() {
-                client = (tls_generation(), new_client());
+                client = (tls_generation(), new_client(&destination));
             }
             let get = |path| client.1.get(format!("{url}{path}")).send();
             let version = async { get("/version").await.ok()?.json::<Version>().await.ok() };
             let version = timeout(REQUEST_TIMEOUT, version).await.ok().flatten();
+            let version = version.filter(|it| it.node == name);
             let has_responded = version.is_some();
-            if let Some(Version { redis, .. }) = version.filter(|it| it.node == name) {
+            if let Some(Version { redis, .. }) = version {
+                destination.report(Responder::Expected);
                 let address = redis.map(|listener| reachable(listener, url.host()));
                 self.known.send_modify(|known| drop(known.insert(name.clone(), address)));
             }
@@ -128,6 +132,11 @@ impl Peers {
                     is_announced = self.announcements.send(Announcement::PeerDown(address)).is_ok();
                 }
             }
+            if !has_responded {
+                // The node's name may have another address by now.
+                destination.report(Responder::Unknown);
+                client.1 = new_client(&destination);
+            }
             let interval =
                 if has_subscribers() || address.is_none() { INTERVAL } else { IDLE_INTERVAL };
             let _ = timeout(interval, self.ask_now.notified()).await;
@@ -135,9 +144,12 @@ impl Peers {
     }
 }
 
-fn new_client() -> awc::Client {
+fn new_client(destination: &Destination) -> awc::Client {
     let (connect, handshake) = (REQUEST_TIMEOUT, REQUEST_TIMEOUT);
-    http_client(Bounds { connections: 1, connect, handshake, idle: 2 * IDLE_INTERVAL })
+    http_client_to(
+        destination,
+        Bounds { connections: 1, connect, handshake, idle: 2 * IDLE_INTERVAL },
+    )
 }
 
 /// Prefers the node's advertised name, which its certificate has, to the listener's own address.

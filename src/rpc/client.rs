@@ -11,24 +11,28 @@ use actix_web::body::{BodySize, MessageBody};
 use actix_web::http::StatusCode;
 use bytes::Bytes;
 use prometheus::IntCounter;
+use resolver::Responder;
 use tokio::sync::oneshot;
 
 use super::batch::{
-    BATCH_CONTENT_TYPE, BATCH_PATH, Batch, BatchReplies, MAX_REPLY_BYTES, OLDEST_WIRE_VERSION,
-    WIRE_HEADER, WIRE_VERSION, decode, encode_in,
+    BATCH_CONTENT_TYPE, BATCH_PATH, Batch, BatchCalls, BatchReplies, MAX_REPLY_BYTES,
+    OLDEST_WIRE_VERSION, WIRE_HEADER, WIRE_VERSION, decode, encode_in,
 };
+use super::clocks::{self, Reading};
 use super::pool::Pool;
 use super::resending::{MAX_RESENT_BYTES, Resend, Resender};
-use super::schemes;
 use super::session::{SESSION_HEADER, Ticket};
 use super::traffic::TRAFFIC;
 use super::window::MAX_BATCHES;
+use super::{responder, schemes};
 use crate::client::{ErrorKind, peer_url};
 use crate::identity::FeatureLevel;
 use crate::raft::RpcError;
 
 /// Without the timeout, which varies, so that the log sees a repeated warning as such.
 pub(super) const NO_ANSWER: &str = "no answer in time";
+/// How rustls reports a certificate of another host or another CA.
+const BAD_CERTIFICATE: &str = "invalid peer certificate";
 /// How etcd's peer listener responds to a batch.
 const ETCD_NOT_FOUND: &str = "404 page not found";
 const IS_ETCD: &str = "it responds like a member of etcd, and gryadka cannot share a cluster with \
@@ -48,6 +52,15 @@ pub struct PeerClient {
     version: Rc<Cell<u8>>,
     copies: Option<Rc<Copies>>,
     failures: IntCounter,
+    clock: Rc<ClockProbe>,
+}
+
+/// The state of asking the node for its clock.
+#[derive(Default)]
+struct ClockProbe {
+    asked: Cell<Option<Instant>>,
+    /// Kept until the replies show who responded.
+    reading: Cell<Option<Reading>>,
 }
 
 /// What a client needs to resend batches.
@@ -64,7 +77,7 @@ struct Copies {
 enum Failure {
     /// No byte of the batch has left.
     NotSent(String),
-    /// The node could not read it.
+    /// The node could not read it, or is not the one that it is meant for.
     Unread(String),
     /// The node does not know the ticket or the path.
     NotFound(String),
@@ -87,7 +100,14 @@ impl PeerClient {
         let version = Rc::new(Cell::new(WIRE_VERSION));
         let url = peer_url(url);
         let failures = TRAFFIC.failures.with_label_values(&[&url]);
-        PeerClient { url, pool: Rc::new(Pool::new()), version, copies, failures }
+        PeerClient {
+            url,
+            pool: Rc::new(Pool::new()),
+            version,
+            copies,
+            failures,
+            clock: Rc::default(),
+        }
     }
 
     /// Where it leads.
@@ -117,6 +137,13 @@ impl PeerClient {
         if told != version && matches!(result, Err(Failure::Unread(_))) {
             result = self.exchange_in(told, batch).await;
         }
+        match &result {
+            Ok(replies) => self.note_responder(&batch.calls, replies),
+            Err(Failure::NotSent(why)) if why.contains(BAD_CERTIFICATE) => {
+                self.pool.report(Responder::Other(why.clone()));
+            }
+            Err(_) => {}
+        }
         result.map_err(|failure| {
             self.failures.inc();
             let named = |why| format!("{}: {why}", self.url);
@@ -127,6 +154,20 @@ impl PeerClient {
                 }
             }
         })
+    }
+
+    fn note_responder(&self, calls: &BatchCalls, replies: &BatchReplies) {
+        let responder = responder::of_replies(calls, replies);
+        if let Some(reading) =
+            self.clock.reading.take().filter(|_| responder == Responder::Expected)
+        {
+            match calls {
+                BatchCalls::Acceptor { to, .. } => clocks::note(format!("acceptor {to}"), reading),
+                BatchCalls::Replica { from, to, .. } if from == to => {}
+                BatchCalls::Replica { to, .. } => clocks::note(clocks::replica_name(*to), reading),
+            }
+        }
+        self.pool.report(responder);
     }
 
     async fn exchange_in(&self, version: u8, batch: &Batch) -> Result<BatchReplies, Failure> {
@@ -226,9 +267,17 @@ impl PeerClient {
         request: awc::ClientRequest,
         body: BatchBody,
     ) -> Result<BatchReplies, Failure> {
-        let request = request.content_type(BATCH_CONTENT_TYPE);
+        let (mut request, began) = (request.content_type(BATCH_CONTENT_TYPE), Instant::now());
+        let reads_clock = self.clock.asked.get().is_none_or(|at| began - at >= clocks::INTERVAL);
+        if reads_clock {
+            self.clock.asked.set(Some(began));
+            request = request.insert_header((clocks::HEADER, clocks::own()));
+        }
         let sent = request.send_body(body).await.map_err(ErrorKind::from);
         let mut response = sent.map_err(|kind| Failure::MaybeServed(kind.to_string()))?;
+        if reads_clock && response.status().is_success() {
+            self.clock.reading.set(Reading::of(response.headers(), Some(began)));
+        }
         let told = response.headers().get(WIRE_HEADER).and_then(|told| told.to_str().ok());
         let told = told.and_then(|told| told.parse().ok()).unwrap_or(OLDEST_WIRE_VERSION);
         self.version.set(told.clamp(OLDEST_WIRE_VERSION, WIRE_VERSION));
@@ -248,13 +297,18 @@ impl PeerClient {
                 ETCD_NOT_FOUND if response.status() == StatusCode::NOT_FOUND => IS_ETCD.into(),
                 start => format!("{}: {start}", response.status()),
             };
+            let other = responder::of_rejection(&start);
+            let is_misdirected = other.is_some();
+            self.pool.report(other.unwrap_or(Responder::Unknown));
             return Err(match response.status() {
+                StatusCode::CONFLICT if is_misdirected => Failure::Unread(why),
                 StatusCode::BAD_REQUEST => Failure::Unread(why),
                 StatusCode::NOT_FOUND => Failure::NotFound(why),
                 _ => Failure::MaybeServed(why),
             });
         }
-        decode(&body).map_err(|error| Failure::MaybeServed(error.to_string()))
+        let replies = decode(&body).inspect_err(|_| self.pool.report(Responder::Unknown));
+        replies.map_err(|error| Failure::MaybeServed(error.to_string()))
     }
 }
 
@@ -303,7 +357,6 @@ mod tests {
     use actix_web::{App, HttpResponse, HttpServer, web};
 
     use super::*;
-    use crate::rpc::BatchCalls;
 
     /// A node that reads one wire version only, as all did before version 10.
     struct Strict {

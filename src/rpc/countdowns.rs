@@ -63,7 +63,10 @@ impl CountdownClient {
         match (response.status(), body.map_err(|error| error.to_string())?) {
             (StatusCode::OK, body) => decode(&body).map_err(|error| error.to_string()),
             (StatusCode::NOT_FOUND, _) => Ok(CountdownPage::default()),
-            (status, _) => Err(status.to_string()),
+            (status, _) => {
+                self.pool.disconnect();
+                Err(status.to_string())
+            }
         }
     }
 }

@@ -1,5 +1,6 @@
 //! What a member asks its peers before its replica starts, such as the ID for its peer URL.
 
+use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -24,6 +25,8 @@ pub const FOUNDING_PATH: &str = "/peer/v1/founding";
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 const RETRY_AFTER: Duration = Duration::from_millis(250);
+/// A member without a cluster cannot tell who responds, so it follows DNS by reconnecting.
+const CONNECTION_LIFETIME: Duration = Duration::from_secs(1);
 const MAX_RESPONSE_BYTES: usize = 1 << 20;
 
 type Members = BTreeMap<ReplicaId, HttpUrl>;
@@ -96,11 +99,14 @@ async fn ask(pool: &Inquirer, peer: &HttpUrl) -> Result<Members, Failure> {
 }
 
 /// Connections to peer listeners, with this process's peer certificate.
-pub struct Inquirer(Pool);
+pub struct Inquirer {
+    pool: Pool,
+    connected: Cell<Instant>,
+}
 
 impl Default for Inquirer {
     fn default() -> Self {
-        Inquirer(Pool::new())
+        Inquirer { pool: Pool::new(), connected: Cell::new(Instant::now()) }
     }
 }
 
@@ -112,9 +118,13 @@ impl Inquirer {
         path: &str,
         body: &str,
     ) -> Result<(StatusCode, Bytes), String> {
+        if self.connected.get().elapsed() >= CONNECTION_LIFETIME {
+            self.connected.set(Instant::now());
+            self.pool.disconnect();
+        }
         let url = peer_url(&peer.to_string());
         let attempt = async || {
-            let request = self.0.get(&(schemes::choose(&url) + path));
+            let request = self.pool.get(&(schemes::choose(&url) + path));
             let sent = request.send_body(body.to_owned()).await;
             let mut response = sent.map_err(|error| ErrorKind::from(error).to_string())?;
             let body = response.body().limit(MAX_RESPONSE_BYTES).await;

@@ -23,12 +23,14 @@
 mod acceptor;
 mod batch;
 mod client;
+pub(crate) mod clocks;
 mod countdowns;
 mod discovery;
 mod link;
 mod pool;
 mod replica;
 mod resending;
+mod responder;
 mod schemes;
 mod session;
 mod traffic;
@@ -53,6 +55,7 @@ pub(crate) use pool::raised;
 #[doc(hidden)]
 pub use pool::wait_at_least;
 pub use replica::{OtherReplicas, ReplicaLinks, ServeReplica};
+pub(crate) use responder::CHECK_DEPLOYMENTS;
 #[doc(hidden)]
 pub use schemes::prefer_tls;
 pub(crate) use session::{Arrival, SESSION_HEADER, Sessions, Ticket};

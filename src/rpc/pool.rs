@@ -2,16 +2,17 @@
 
 use std::cell::{Cell, RefCell};
 use std::sync::OnceLock;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use awc::http::Method;
+use resolver::Responder;
 
 use super::window::MAX_BATCHES;
-use crate::client::{Bounds, http_client, tls_generation, unix_client};
+use crate::client::{Bounds, Destination, http_client_to, tls_generation, unix_client};
 
-/// How long a connection may take to be made, its name to be looked up
-/// included. It is short because a network that drops packets silently makes
-/// the system wait ever longer before it tries again; a new attempt does not.
+/// How long a connection may take to be made. It is short because a network that drops packets
+/// silently makes the system wait ever longer before it tries again; a new attempt does not. A
+/// lookup that takes longer goes on, and serves the next attempt.
 const CONNECT_TIMEOUT: Duration = Duration::from_millis(200);
 
 /// How long the other node may take for TLS on it: it is busy with other things too.
@@ -20,6 +21,9 @@ const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long a connection is kept without a batch, which is less than the other node keeps
 /// it.
 const IDLE: Duration = Duration::from_secs(15);
+
+/// Connections to an unexpected server are replaced at most this often.
+const RECONNECT_PAUSE: Duration = Duration::from_millis(250);
 
 static LEAST_TIMEOUT: OnceLock<Duration> = OnceLock::new();
 
@@ -39,12 +43,33 @@ pub struct Pool {
     generation: Cell<Option<u64>>,
     /// Over TCP and over Unix sockets, each from its first use on.
     clients: RefCell<[Option<awc::Client>; 2]>,
+    destination: Destination,
+    /// When the connections were last dropped for leading to an unexpected server.
+    dropped: Cell<Option<Instant>>,
 }
 
 impl Pool {
     /// No connections yet.
     pub fn new() -> Pool {
-        Pool { generation: tls_generation().into(), clients: RefCell::default() }
+        let (clients, destination, dropped) = Default::default();
+        Pool { generation: tls_generation().into(), clients, destination, dropped }
+    }
+
+    /// Takes note of who responded. Unless that is the expected node, the next request connects
+    /// again, because the name may have another address by now.
+    pub fn report(&self, responder: Responder) {
+        if responder != Responder::Expected
+            && self.dropped.get().is_none_or(|at| at.elapsed() >= RECONNECT_PAUSE)
+        {
+            self.dropped.set(Some(Instant::now()));
+            self.clients.take();
+        }
+        self.destination.report(responder);
+    }
+
+    /// Drops the connections, for a caller that cannot tell whether they lead to the right node.
+    pub fn disconnect(&self) {
+        self.clients.take();
     }
 
     pub fn post(&self, url: &str) -> awc::ClientRequest {
@@ -66,7 +91,11 @@ impl Pool {
         let client = clients[usize::from(unix.is_some())].get_or_insert_with(|| {
             let (connect, handshake) = (raised(CONNECT_TIMEOUT), raised(HANDSHAKE_TIMEOUT));
             let bounds = Bounds { connections: MAX_BATCHES, connect, handshake, idle: IDLE };
-            if unix.is_some() { unix_client(bounds) } else { http_client(bounds) }
+            if unix.is_some() {
+                unix_client(bounds)
+            } else {
+                http_client_to(&self.destination, bounds)
+            }
         });
         client.request(method, unix.as_deref().unwrap_or(url))
     }

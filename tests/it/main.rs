@@ -37,6 +37,7 @@ mod malformed;
 mod membership;
 mod memory;
 mod monitoring;
+mod names;
 mod node;
 mod original_steps;
 mod perseus;

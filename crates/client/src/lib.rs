@@ -23,6 +23,7 @@
 mod answer;
 mod cluster;
 mod connection;
+mod destination;
 mod endpoint;
 mod entry;
 mod error;
@@ -46,7 +47,10 @@ pub use security::{
     Bounds, Security, TOKEN_VARIABLE, http_client, peer_url, secure, tls_generation,
 };
 #[doc(hidden)]
-pub use security::{keep_peer_schemes, unix_client};
+pub use {
+    destination::Destination,
+    security::{http_client_to, keep_peer_schemes, unix_client},
+};
 
 /// The longest answer that is read, in bytes. One to a change shows a value of a megabyte
 /// and the one before it, and JSON may write each of their bytes in six.

@@ -16,12 +16,16 @@ use address::Address;
 use awc::http::Uri;
 use tls::{Files, Tls, TlsError};
 
+use super::destination::Destination;
+
 /// The authority whose nodes are trusted: a file in PEM.
 pub(super) const AUTHORITIES_VARIABLE: &str = "GRYADKA_CACERT";
 const CERTIFICATE_VARIABLE: &str = "GRYADKA_CERT";
 const KEY_VARIABLE: &str = "GRYADKA_KEY";
 /// What a user is known by.
 pub const TOKEN_VARIABLE: &str = "GRYADKA_TOKEN";
+/// The longest wait for a name, whatever the connect timeout is.
+const MAX_LOOKUP_WAIT: Duration = Duration::from_secs(60);
 
 /// Credentials, for the whole process ([`secure`]) or for one connection
 /// ([`Connection::with_security`](crate::Connection::with_security)).
@@ -104,7 +108,20 @@ impl Credentials {
     }
 
     pub(super) fn http_client(&self, bounds: Bounds) -> awc::Client {
-        self.client_with(awc::Connector::new(), bounds)
+        self.tcp_client(bounds, Destination::default())
+    }
+
+    fn tcp_client(&self, bounds: Bounds, destination: Destination) -> awc::Client {
+        // A lookup gives up just before the attempt does, so that the error names the host.
+        let lookup_limit = bounds.connect.min(MAX_LOOKUP_WAIT).mul_f32(0.9);
+        let connect = fn_service(move |target: ConnectInfo<Uri>| {
+            let destination = destination.clone();
+            async move {
+                let socket = destination.connect(target.hostname(), target.port(), lookup_limit);
+                Ok(Connection::new(target.request().clone(), socket.await?))
+            }
+        });
+        self.client_with(awc::Connector::new().connector(connect), bounds)
     }
 
     fn client_with<S, Io>(&self, connector: awc::Connector<S>, bounds: Bounds) -> awc::Client
@@ -164,6 +181,12 @@ pub struct Bounds {
 /// An HTTP client with the certificates of the process. The caller sets request timeouts.
 pub fn http_client(bounds: Bounds) -> awc::Client {
     Credentials::default().http_client(bounds)
+}
+
+/// As [`http_client`], and `destination` learns which address each connection reached.
+#[doc(hidden)]
+pub fn http_client_to(destination: &Destination, bounds: Bounds) -> awc::Client {
+    Credentials::default().tcp_client(bounds, destination.clone())
 }
 
 /// As [`http_client`], but a URL's `HOST:PORT` names a Unix socket in the working directory.

@@ -267,8 +267,10 @@ async fn complete(
     });
     let full = (told["disk"]["isFull"] == true).then(|| "its disk is full".to_owned());
     let repair = super::scrub::trouble(&told["repair"]);
-    shown["troubles"] =
-        refused.into_iter().chain(full).chain(repair).chain(silent).collect::<Vec<String>>().into();
+    let addresses = told["addressProblems"].as_array().into_iter().flatten();
+    let addresses = addresses.filter_map(|problem| problem.as_str().map(str::to_owned));
+    let troubles = refused.into_iter().chain(full).chain(repair).chain(addresses).chain(silent);
+    shown["troubles"] = troubles.collect::<Vec<String>>().into();
     shown
 }
 

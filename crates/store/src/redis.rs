@@ -19,13 +19,14 @@ mod settings;
 mod signals;
 
 use std::io::Read;
-use std::net::{TcpStream, ToSocketAddrs};
+use std::net::{SocketAddr, TcpStream};
 use std::time::{Duration, Instant};
 
 use redis::{Connection, RedisResult, ServerErrorKind, Value};
+use resolver::Responder;
 
 pub use self::connection::RedisError;
-use self::connection::{TIMEOUT, connect, name, reason, unreachable};
+use self::connection::{TIMEOUT, connect, connect_to_any, name, reason, unreachable};
 use self::durability::Durability;
 pub use self::original::{OriginalAcceptor, OriginalBallot, OriginalRegister};
 use self::scripts::{Names, Naming, Scripts};
@@ -60,6 +61,8 @@ pub struct RedisStore {
     names: Names,
     scripts: Scripts,
     link: Link,
+    /// The address of the latest connection, until the acceptor has served on it.
+    unconfirmed: Option<SocketAddr>,
     timeout: Duration,
     /// What Redis replied to the latest write that it had no room for.
     why_full: String,
@@ -93,6 +96,7 @@ impl RedisStore {
             names: Names::new(cluster, acceptor),
             scripts: Scripts::new(),
             link: Link::Idle,
+            unconfirmed: None,
             timeout: TIMEOUT,
             why_full: String::new(),
         }
@@ -139,7 +143,7 @@ impl RedisStore {
         Ok(())
     }
 
-    fn connect(&self) -> Result<Connection, RedisError> {
+    fn connect(&mut self) -> Result<Connection, RedisError> {
         let began = Instant::now();
         self.try_connect().map_err(|error| match error {
             // One that is silent says nothing now, either.
@@ -155,7 +159,7 @@ impl RedisStore {
     /// another machine in protected mode: the Redis client does not read it.
     fn farewell(&self) -> Option<String> {
         let RedisAddress { host, port } = &self.address;
-        let address = (host.as_str(), *port).to_socket_addrs().ok()?.next()?;
+        let address = *resolver::resolve_blocking(host, *port, Duration::ZERO).ok()?.first()?;
         let stream = TcpStream::connect_timeout(&address, self.timeout).ok()?;
         stream.set_read_timeout(Some(FAREWELL_TIMEOUT)).ok()?;
         let mut said = Vec::new();
@@ -165,9 +169,12 @@ impl RedisStore {
         said.strip_prefix('-').map(|why| why.trim().to_owned())
     }
 
-    fn try_connect(&self) -> Result<Connection, RedisError> {
+    fn try_connect(&mut self) -> Result<Connection, RedisError> {
         let failed = |error: redis::RedisError| unreachable(&self.address, reason(&error));
-        let mut connection = connect(&self.address, self.timeout)?;
+        let (mut connection, at) = connect_to_any(&self.address, self.timeout)?;
+        // Unless the acceptor serves here, the next connection prefers another address.
+        resolver::report(&self.address.host, at, Responder::Unknown);
+        self.unconfirmed = Some(at);
         // Again at each connection: the server may be another one by now.
         self.durability.verify(&mut connection)?;
         let run = settings::run_id(&mut connection, &self.address)?;
@@ -249,6 +256,28 @@ impl RedisStore {
         }
     }
 
+    /// Whether a new connection is worth keeping: not if its server belongs to another cluster.
+    fn is_right_server(&mut self, calls: &[Call], replies: &[Reply]) -> bool {
+        let Some((at, (call, reply))) = self.unconfirmed.zip(calls.iter().zip(replies).next())
+        else {
+            return true;
+        };
+        let held = match reply {
+            Reply::OtherCluster { held } => Some(*held),
+            Reply::Status(status) => status.cluster,
+            Reply::NotAMember => None,
+            _ => call.cluster,
+        };
+        let Some((own, held)) = call.cluster.zip(held) else { return true };
+        let responder = match own == held {
+            true => Responder::Expected,
+            false => Responder::Other(format!("it belongs to another cluster, {held}")),
+        };
+        resolver::report(&self.address.host, at, responder);
+        self.unconfirmed = None;
+        own == held
+    }
+
     fn read(&self, call: &Call, answer: Value) -> Result<Reply, String> {
         let answer = replies::parse(answer)?;
         if answer.is_alarm {
@@ -273,7 +302,9 @@ impl AcceptorStore for RedisStore {
                 calls => replies.extend(self.serve_on(&mut connection, calls)?),
             }
         }
-        self.link = Link::Up(connection);
+        if self.is_right_server(calls, &replies) {
+            self.link = Link::Up(connection);
+        }
         Ok(replies)
     }
 

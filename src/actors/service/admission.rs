@@ -20,6 +20,7 @@ const MIN_RUN_TIME: Duration = Duration::from_millis(1500);
 const MAX_WAIT: Duration = Duration::from_secs(60);
 
 static CONFIGURED_TIMEOUT: OnceLock<Duration> = OnceLock::new();
+static DEFAULT_TIMEOUT: OnceLock<Duration> = OnceLock::new();
 
 impl Admission {
     /// Lengthens the timeout to `wait`, within [`MAX_WAIT`].
@@ -31,7 +32,13 @@ impl Admission {
 impl Service {
     /// How long a command may take in this process.
     pub(crate) fn timeout() -> Duration {
-        CONFIGURED_TIMEOUT.get().copied().unwrap_or(Self::TIMEOUT)
+        CONFIGURED_TIMEOUT.get().or(DEFAULT_TIMEOUT.get()).copied().unwrap_or(Self::TIMEOUT)
+    }
+
+    /// Makes etcd's timeout the default of this process: 5 s for a slow disk, and two elections.
+    #[doc(hidden)]
+    pub fn default_to_etcds_timeout(election_timeout: Duration) {
+        DEFAULT_TIMEOUT.get_or_init(|| Duration::from_secs(5) + 2 * election_timeout);
     }
 
     /// Replaces [`Self::TIMEOUT`] for this process, and lets calls to other nodes take their share

@@ -4,7 +4,6 @@
 //! member's own state only turns strangers away early, after it has tried to catch up.
 
 use std::sync::Arc;
-use std::time::SystemTime;
 
 use bytes::Bytes;
 use etcd_proto::{Code, Error};
@@ -15,6 +14,7 @@ use super::V3;
 use super::login::Login;
 use super::passwords::check_hash;
 use super::tokens::Tokens;
+use crate::rpc::clocks;
 
 /// etcd's text, for which it has no gRPC code.
 const NO_PASSWORD: &str = "auth: authentication failed, password was given for no password user";
@@ -124,7 +124,8 @@ impl V3 {
         }
         let (user, auth) =
             (Principal { name, epoch: account.epoch, is_member: false }, self.auth());
-        Ok(Tokens::issue(auth.token_key().ok_or(Error::AuthNotEnabled)?, &user, SystemTime::now()))
+        let now = self.replica().leader().and_then(clocks::of_replica).unwrap_or_else(clocks::own);
+        Ok(Tokens::issue(auth.token_key().ok_or(Error::AuthNotEnabled)?, &user, now))
     }
 
     /// Whether a user has this hash now, or one of this password in plain text.

@@ -1,11 +1,12 @@
 //! Passes the v3 changes of a store to the watch hubs, the lessor and contenders for locks.
 
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 
 use mvcc::{Changes, Lease, Observer};
 use tokio::sync::{Notify, watch};
 
 use super::contenders::Contenders;
+use super::counters::{COUNTERS, LeaseCounter};
 use super::leases::Leases;
 use super::watches::Watches;
 use crate::config::EtcdOptions;
@@ -18,6 +19,8 @@ pub(crate) struct V3Feed {
     pub contenders: Arc<Contenders>,
     pub auth_changes: watch::Sender<()>,
     activity: Arc<Notify>,
+    /// Only the clone that observes the store uses it.
+    lease_counter: LeaseCounter,
 }
 
 impl V3Feed {
@@ -31,7 +34,9 @@ impl V3Feed {
             contenders: Arc::default(),
             auth_changes: watch::Sender::new(()),
             activity,
+            lease_counter: LeaseCounter::default(),
         };
+        LazyLock::force(&COUNTERS);
         store.observe_v3(feed.clone());
         feed
     }
@@ -46,6 +51,7 @@ impl Observer for V3Feed {
             self.contenders.applied(&changes.tags);
         }
         if !changes.leases.is_empty() {
+            self.lease_counter.count(&changes.leases);
             self.leases.timers.change(std::mem::take(&mut changes.leases));
         }
         if !self.watches.has_watchers() {
@@ -60,6 +66,7 @@ impl Observer for V3Feed {
     fn reset(&mut self, revision: i64, compacted: i64, leases: Vec<Lease>) {
         self.auth_changes.send_replace(());
         self.leases.timers.reset(&leases);
+        self.lease_counter = LeaseCounter::of(&leases);
         self.watches.skip_to(revision, compacted);
     }
 

@@ -3,7 +3,7 @@
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{LazyLock, OnceLock};
-use std::time::SystemTime;
+use std::time::Instant;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -12,6 +12,7 @@ use mvcc::{Auth, Principal};
 
 use super::passwords::Passwords;
 use super::tokens::Tokens;
+use crate::rpc::clocks;
 
 static ANONYMOUS: LazyLock<Principal> = LazyLock::new(Principal::default);
 
@@ -88,7 +89,7 @@ impl Login {
             }
             None => auth
                 .token_key()
-                .and_then(|key| tokens.verify(key, &secret, SystemTime::now()))
+                .and_then(|key| tokens.verify(key, &secret, Instant::now(), clocks::all))
                 .ok_or(Error::InvalidAuthToken)?,
         };
         self.proved.get_or_init(|| principal);

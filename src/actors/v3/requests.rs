@@ -12,6 +12,7 @@ use mvcc::{Command, Output, Proposal, Reader};
 use tokio::time::{sleep, timeout};
 
 use super::V3;
+use super::counters::COUNTERS;
 use crate::actors::memory::{READ_RESPONSES, Reserved, WRITE_RESPONSES};
 
 /// How long a physical compaction waits for its versions to be removed, and how often it looks.
@@ -48,6 +49,7 @@ impl V3 {
     ) -> Result<Reserved<RangeResponse>, Error> {
         mvcc::check_range(&range)?;
         let permit = self.prepare_read(range.serializable).await?;
+        COUNTERS.ranges.inc();
         let read = move |v3: &V3, reader: &Reader| {
             v3.rights(reader.auth())?.check_read(&range.key, &range.range_end)?;
             reader.range(&range)
@@ -88,6 +90,7 @@ impl V3 {
         let mut response = if mvcc::is_read_only(&txn) {
             self.request_limits().check_txn(&txn)?;
             let permit = self.prepare_read(mvcc::is_serializable(&txn)).await?;
+            COUNTERS.ranges.inc();
             let read = move |v3: &V3, reader: &Reader| {
                 v3.rights(reader.auth())?.check_txn(&txn, &mut Vec::new())?;
                 reader.txn(&txn)

@@ -2,10 +2,13 @@
 //!
 //! So any member can verify one, and a login is not a write. As in etcd, using a token restarts
 //! its TTL on that member: many clients never log in a second time.
+//!
+//! The members' clocks may differ, so a token is dated by the leader's clock, which all of them
+//! know. Its age is measured on whichever known clock has passed that date most recently.
 
 use std::collections::HashMap;
 use std::sync::Mutex;
-use std::time::{Duration, SystemTime};
+use std::time::{Duration, Instant};
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
@@ -15,88 +18,122 @@ use ring::hmac::{self, HMAC_SHA256, Key};
 /// How many tokens' last uses are remembered. Further ones expire a TTL after their login.
 const MAX_USES: usize = 1 << 17;
 /// A full table is searched for expired tokens at most this often.
-const PRUNE_INTERVAL_MS: u64 = 1000;
+const PRUNE_INTERVAL: Duration = Duration::from_secs(1);
+/// How far an estimate of another member's clock may lag behind it.
+const MAX_CLOCK_LAG_MS: i64 = 2000;
 
 type Signature = [u8; 32];
 
 pub(super) struct Tokens {
-    ttl_ms: u64,
+    ttl: Duration,
     uses: Mutex<Uses>,
 }
 
 #[derive(Default)]
 struct Uses {
-    last_ms: HashMap<Signature, u64>,
-    pruned_ms: u64,
+    last: HashMap<Signature, Instant>,
+    pruned: Option<Instant>,
 }
 
 impl Tokens {
     pub fn new(ttl: Duration) -> Self {
-        Tokens { ttl_ms: ttl.as_millis().try_into().unwrap_or(u64::MAX), uses: Mutex::default() }
+        Tokens { ttl, uses: Mutex::default() }
     }
 
-    pub fn issue(key: &[u8], user: &Principal, now: SystemTime) -> String {
-        let [epoch, issued] = [user.epoch, unix_ms(now)].map(u64::to_be_bytes);
+    pub fn issue(key: &[u8], user: &Principal, unix_ms: i64) -> String {
+        let (epoch, issued) = (user.epoch.to_be_bytes(), unix_ms.to_be_bytes());
         let claims = [&epoch[..], &issued, user.name.as_bytes()].concat();
         let signature = hmac::sign(&Key::new(HMAC_SHA256, key), &claims);
         URL_SAFE_NO_PAD.encode([signature.as_ref(), &claims].concat())
     }
 
-    /// Whom a token was issued to, unless it is forged or has expired.
-    pub fn verify(&self, key: &[u8], token: &str, now: SystemTime) -> Option<Principal> {
+    /// Whom a token was issued to, unless it is forged or has expired. `clocks` returns what the
+    /// members' clocks show, in milliseconds since 1970.
+    pub fn verify(
+        &self,
+        key: &[u8],
+        token: &str,
+        now: Instant,
+        clocks: impl FnOnce() -> Vec<i64>,
+    ) -> Option<Principal> {
         let token = URL_SAFE_NO_PAD.decode(token).ok()?;
         let (signature, claims): (&Signature, _) = token.split_first_chunk()?;
         hmac::verify(&Key::new(HMAC_SHA256, key), claims, signature).ok()?;
         let (epoch, rest) = claims.split_first_chunk()?;
         let (issued, name) = rest.split_first_chunk()?;
         let (name, epoch) = (str::from_utf8(name).ok()?.into(), u64::from_be_bytes(*epoch));
-        let is_alive = self.renew(signature, u64::from_be_bytes(*issued), unix_ms(now));
+        let is_alive = self.renew(signature, now, || age(i64::from_be_bytes(*issued), &clocks()));
         is_alive.then_some(Principal { name, epoch, is_member: false })
     }
 
-    fn renew(&self, signature: &Signature, issued_ms: u64, now_ms: u64) -> bool {
-        let is_alive = |used_ms: u64| now_ms.saturating_sub(used_ms) < self.ttl_ms;
+    fn renew(&self, signature: &Signature, now: Instant, age: impl FnOnce() -> Duration) -> bool {
+        let is_recent = |used: Instant| now - used < self.ttl;
         let uses = &mut *self.uses.lock().expect("nothing panics while it holds the lock");
-        let used_ms = uses.last_ms.get(signature).copied();
-        if !is_alive(used_ms.unwrap_or(0).max(issued_ms)) {
+        let used = uses.last.get(signature).copied();
+        if !used.map_or_else(|| age() < self.ttl, is_recent) {
             return false;
         }
-        if uses.last_ms.len() >= MAX_USES && now_ms.abs_diff(uses.pruned_ms) >= PRUNE_INTERVAL_MS {
-            uses.last_ms.retain(|_, used_ms| is_alive(*used_ms));
-            uses.pruned_ms = now_ms;
+        if uses.last.len() >= MAX_USES && uses.pruned.is_none_or(|at| now - at >= PRUNE_INTERVAL) {
+            uses.last.retain(|_, used| is_recent(*used));
+            uses.pruned = Some(now);
         }
-        if used_ms.is_some() || uses.last_ms.len() < MAX_USES {
-            uses.last_ms.insert(*signature, now_ms);
+        if used.is_some() || uses.last.len() < MAX_USES {
+            uses.last.insert(*signature, now);
         }
         true
     }
 }
 
-fn unix_ms(time: SystemTime) -> u64 {
-    time.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default().as_millis() as u64
+/// A clock that has not reached the date did not set it. If none has, the token is new.
+fn age(issued_ms: i64, clocks: &[i64]) -> Duration {
+    let ages = clocks.iter().map(|now_ms| now_ms.saturating_sub(issued_ms));
+    let least = ages.filter(|age| *age >= -MAX_CLOCK_LAG_MS).min().unwrap_or(0);
+    Duration::from_millis(least.max(0).cast_unsigned())
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
+    fn ann() -> Principal {
+        Principal { name: "ann".into(), epoch: 3, is_member: false }
+    }
+
     #[test]
     fn a_token_lasts_while_it_is_used_and_cannot_be_altered() {
-        let at = |seconds| SystemTime::UNIX_EPOCH + Duration::from_secs(seconds);
-        let ann = Principal { name: "ann".into(), epoch: 3, is_member: false };
-        let token = Tokens::issue(b"key", &ann, at(100));
+        let (token, start) = (Tokens::issue(b"key", &ann(), 100_000), Instant::now());
+        let verify = |tokens: &Tokens, key: &[u8], token: &str, seconds: i64| {
+            let now = start + Duration::from_secs(seconds as u64);
+            tokens.verify(key, token, now, || vec![seconds * 1000])
+        };
         let [used, other] = [(); 2].map(|()| Tokens::new(Duration::from_secs(10)));
-        assert_eq!(used.verify(b"another key", &token, at(100)), None);
+        assert_eq!(verify(&used, b"another key", &token, 100), None);
         let bytes = URL_SAFE_NO_PAD.decode(&token).unwrap();
         for position in 0..bytes.len() {
             let mut altered = bytes.clone();
             altered[position] ^= 1;
-            assert_eq!(used.verify(b"key", &URL_SAFE_NO_PAD.encode(altered), at(100)), None);
+            assert_eq!(verify(&used, b"key", &URL_SAFE_NO_PAD.encode(altered), 100), None);
         }
-        for seconds in [99, 109, 118] {
-            assert_eq!(used.verify(b"key", &token, at(seconds)).as_ref(), Some(&ann));
+        for seconds in [99, 108, 117] {
+            assert_eq!(verify(&used, b"key", &token, seconds), Some(ann()));
         }
-        assert_eq!(other.verify(b"key", &token, at(110)), None);
-        assert_eq!(used.verify(b"key", &token, at(128)), None);
+        assert_eq!(verify(&other, b"key", &token, 110), None);
+        assert_eq!(verify(&used, b"key", &token, 127), None);
+    }
+
+    #[test]
+    fn a_token_has_the_same_life_whichever_clock_dated_it() {
+        let clocks = [400_000, 1_000_000, 1_600_000];
+        for issued in clocks {
+            let token = Tokens::issue(b"key", &ann(), issued);
+            for (later_ms, expected) in [(0, Some(ann())), (9000, Some(ann())), (10_000, None)] {
+                let (tokens, clocks) =
+                    (Tokens::new(Duration::from_secs(10)), clocks.map(|it| it + later_ms));
+                assert_eq!(
+                    tokens.verify(b"key", &token, Instant::now(), || clocks.into()),
+                    expected
+                );
+            }
+        }
     }
 }

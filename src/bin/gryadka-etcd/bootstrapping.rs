@@ -13,7 +13,6 @@ use gryadka::identity::signs::Observation;
 use gryadka::identity::start::Flags;
 use gryadka::node::{self, EtcdFront};
 use gryadka::rpc::{FOUNDING_PATH, Inquirer, MEMBERS_PATH, RepeatedWarning, discover};
-use tokio::net::TcpStream;
 use tokio::sync::{mpsc, watch};
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep, timeout};
@@ -200,10 +199,15 @@ async fn keep_asking(
 ) {
     let observe = |seen| lookout.borrow_mut().signs.observe(Peer::At(url.clone()), seen);
     loop {
+        // A peer is not absent just because the name server is slow.
+        let resolve = || resolver::resolve(url.host(), url.port(), SILENCE_PAUSE);
+        while resolve().await.is_err_and(|error| error.is_pending()) {
+            observe(Observation::Unresponsive);
+        }
         // A timeout does not tell a process that hangs from a host that is down.
         let probe = async {
             sleep(SILENCE_PAUSE).await;
-            let accepts = TcpStream::connect((url.host(), url.port())).await.is_ok();
+            let accepts = resolver::connect(url.host(), url.port(), patience).await.is_ok();
             observe(if accepts { Observation::Unresponsive } else { Observation::Absent });
             std::future::pending().await
         };

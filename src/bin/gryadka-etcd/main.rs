@@ -43,6 +43,7 @@ use std::io::{Read, Write};
 use std::path::Path;
 use std::sync::Arc;
 
+use gryadka::actors::Service;
 use gryadka::config::{Deployment, EXIT_BAD_CONFIG, HttpUrl};
 use gryadka::identity::ReplicaId;
 use gryadka::node::{self, EtcdFront, StartError};
@@ -143,6 +144,7 @@ fn serve(plan: &Plan) -> Result<(), Box<dyn Error>> {
         rpc::prefer_tls();
     }
     rpc::wait_at_least(member.election_timeout());
+    Service::default_to_etcds_timeout(member.election_timeout());
 
     let repairs = plan.node.self_repair && !plan.forces_new_cluster;
     let found = match repairs && survey::can_be_repaired(layout, &member.peer_url)? {

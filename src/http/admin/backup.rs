@@ -17,8 +17,9 @@ use futures::executor::block_on;
 use futures::{SinkExt, StreamExt, stream};
 use tokio::sync::{Semaphore, SemaphorePermit, oneshot};
 use tokio::task::spawn_blocking;
+use tokio::time::timeout;
 
-use crate::actors::{self, AcceptorAdmin, LocalView};
+use crate::actors::{self, AcceptorAdmin, LocalView, Service};
 use crate::backup::{Entry, EtcdHeading, Format, Writer};
 use crate::http::{ApiError, ClientState, Configurations, Protocol};
 use crate::identity::{ClusterId, FeatureLevel};
@@ -77,7 +78,14 @@ impl Local {
         let Some(v3) = state.service.v3() else {
             return Err(ApiError::NotFound("only a Raft cluster has v3 data".into()));
         };
-        let (replica, caught_up) = (v3.replica().clone(), v3.catch_up().await);
+        let replica = v3.replica().clone();
+        let caught_up = match accepts_stale && !replica.hears_leader() {
+            // Long enough for an election, and short enough for a client's timeout.
+            true => timeout(Service::timeout() / 4, v3.catch_up())
+                .await
+                .unwrap_or(Err(etcd_proto::Error::NoLeader)),
+            false => v3.catch_up().await,
+        };
         let has_data = state.cluster_id.get().is_some()
             && replica.state().members().url(replica.metrics().id).is_some();
         match &caught_up {

@@ -36,11 +36,13 @@ pub async fn all(state: web::Data<ClientState>) -> HttpResponse {
 
 /// Metrics that etcd has under another name. Some of those break Prometheus's naming rules, so only
 /// `gryadka-etcd` has them.
-const ETCD_NAMES: [(&str, &str); 10] = [
+const ETCD_NAMES: [(&str, &str); 12] = [
     ("gryadka_v3_keys", "etcd_debugging_mvcc_keys_total"),
     ("gryadka_v3_watchers", "etcd_debugging_mvcc_watcher_total"),
     ("gryadka_v3_watch_streams", "etcd_debugging_mvcc_watch_stream_total"),
     ("gryadka_v3_lagging_watchers", "etcd_debugging_mvcc_slow_watcher_total"),
+    ("gryadka_v3_lease_ttl_seconds", "etcd_debugging_lease_ttl_total"),
+    ("etcd_mvcc_range_total", "etcd_debugging_mvcc_range_total"),
     ("etcd_mvcc_put_total", "etcd_debugging_mvcc_put_total"),
     ("etcd_mvcc_delete_total", "etcd_debugging_mvcc_delete_total"),
     ("etcd_mvcc_txn_total", "etcd_debugging_mvcc_txn_total"),
@@ -187,6 +189,8 @@ const FIGURES: &[Figure] = &[
     figure(Kind::Counter, "gryadka_processor_seconds_total", "processorSeconds", &[], "CPU time used by the process, with microsecond precision."),
     figure(Kind::Gauge, "gryadka_fault_tolerance", "redundancy/faultTolerance", &[], "Further member failures that the cluster tolerates, as seen from this node; negative without a quorum."),
     figure(Kind::Gauge, "gryadka_member_serving", "redundancy/members/*/serving", &["member"], "1 if an acceptor or voter is reachable, has its data and is not known to be full."),
+    figure(Kind::Gauge, "gryadka_address_problem", "addressProblems/*/*", &["number", "problem"], "1 for each name that does not resolve, and each address at which the wrong server responds."),
+    figure(Kind::Time, "gryadka_peer_clock_difference_seconds", "clockLeadMs/*", &["peer"], "How far a peer's clock is ahead of this node's; negative if it is behind."),
     figure(Kind::Gauge, "gryadka_restoring", "restoring", &[], "1 if clients are rejected because a restore is unfinished."),
     figure(Kind::Gauge, "gryadka_killed", "killed", &[], "1 if fault injection is simulating a crash of this node."),
     figure(Kind::Gauge, "gryadka_chaos_in_force", "chaosInForce", &[], "1 if fault injection is active."),

@@ -1,6 +1,7 @@
 //! The listeners of a node that stands in for etcd.
 
 use std::collections::BTreeMap;
+use std::convert::Infallible;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::time::Duration;
 
@@ -34,9 +35,8 @@ const JOIN_PAUSE: Duration = Duration::from_millis(50);
 /// How long it waits for each answer.
 const JOIN_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Shorter than an idle connection to a peer is kept. Open connections outlive the expiry of a
-/// certificate, which leaves time to renew it.
-const KEEP_INTERVAL: Duration = Duration::from_secs(5);
+/// A restarted member that hears no leader for this long serves gRPC all the same.
+const ALONE_AFTER: Duration = Duration::from_millis(1500);
 
 /// Listens on every endpoint. The addresses of one kind share its limits. The connection threads
 /// serve clients, and the consensus loop everybody else.
@@ -48,9 +48,6 @@ pub fn listen_as_etcd(
     let (descriptors, local) = (Descriptors::available(clients.pool.size()), Pool::local());
     let (peers, scrapers) = (descriptors.cap(), descriptors.cap());
     let has_joined = watch_joining(replica.clone());
-    if front.peer_tls.is_some() {
-        actix::spawn(replica.clone().keep_connections(KEEP_INTERVAL));
-    }
     let peer_parts = (web::Data::new(peer_state), disk, replica);
     let listen = |endpoint: &Endpoint| {
         let Endpoint { serves, is_tls, .. } = *endpoint;
@@ -130,12 +127,19 @@ pub fn listen_while_founding(
     endpoints.map(listen).collect::<Result<Vec<_>, _>>()
 }
 
-/// Becomes true when the replica has caught up with a leader for the first time since its start.
+/// Becomes true for good when the replica has caught up with a leader. Before that it is true while
+/// the replica is alone with its data, so that an operator can ask for its status or a snapshot.
 fn watch_joining(replica: Replica) -> watch::Receiver<bool> {
     let (sender, has_joined) = watch::channel(false);
     actix::spawn(async move {
-        while replica.catch_up(Instant::now() + JOIN_TIMEOUT).await.is_err() {
-            sleep(JOIN_PAUSE).await;
+        let catch_up = async {
+            while replica.catch_up(Instant::now() + JOIN_TIMEOUT).await.is_err() {
+                sleep(JOIN_PAUSE).await;
+            }
+        };
+        tokio::select! {
+            () = catch_up => {}
+            never = watch_isolation(&replica, &sender) => match never {},
         }
         sender.send_replace(true);
         // Launchers wait for etcd's words, and may then look for its client URLs in the member list.
@@ -145,6 +149,18 @@ fn watch_joining(replica: Replica) -> watch::Receiver<bool> {
         log::info!("ready to serve client requests");
     });
     has_joined
+}
+
+async fn watch_isolation(replica: &Replica, is_alone: &watch::Sender<bool>) -> Infallible {
+    let (id, mut since) = (replica.metrics().id, Instant::now());
+    loop {
+        sleep(JOIN_PAUSE).await;
+        if replica.hears_leader() || replica.state().members().url(id).is_none() {
+            since = Instant::now();
+        }
+        let now = since.elapsed() >= ALONE_AFTER;
+        is_alone.send_if_modified(|before| std::mem::replace(before, now) != now);
+    }
 }
 
 fn entrance(front: &EtcdFront, endpoint: &Endpoint, cap: Cap) -> Entrance {

@@ -5,8 +5,6 @@ use std::net::IpAddr;
 use actix_web::dev::RequestHead;
 use actix_web::http::header::HOST;
 use actix_web::http::uri::Authority;
-use futures::future::join_all;
-use tokio::net::lookup_host;
 
 use crate::http::ApiError;
 
@@ -36,8 +34,7 @@ pub async fn is_among(address: IpAddr, hosts: &[String]) -> bool {
         return true;
     }
     let names = hosts.iter().filter(|host| host.parse::<IpAddr>().is_err()).take(MAX_LOOKUPS);
-    let resolved = join_all(names.map(|name| lookup_host((name.as_str(), 0)))).await;
-    resolved.into_iter().flatten().flatten().any(|found| found.ip() == address)
+    resolver::resolves_to(&names.map(String::as_str).collect::<Vec<_>>(), address).await
 }
 
 #[cfg(test)]

@@ -2,6 +2,7 @@
 
 mod certificates;
 mod directories;
+mod failures;
 mod limits;
 mod members;
 mod settings;

@@ -77,6 +77,8 @@ fn indices_leases_and_metrics_read_as_in_etcd() {
     let listed = site.call(1, "lease/leases", &json!({}))["leases"].clone();
     assert_eq!(listed, json!([{ "ID": "1" }, { "ID": "4" }, { "ID": "3" }, { "ID": "2" }]));
 
+    site.call(1, "lease/revoke", &json!({ "ID": 4 }));
+    site.call(1, "kv/range", &json!({ "key": "aw==" }));
     let header = site.call(1, "kv/put", &json!({ "key": "aw==" }))["header"].clone();
     let id: u64 = header["member_id"].as_str().unwrap().parse().unwrap();
     let (metrics, version) =
@@ -86,6 +88,9 @@ fn indices_leases_and_metrics_read_as_in_etcd() {
         format!("etcd_server_id{{server_id=\"{id:x}\"}} 1"),
         "etcd_debugging_mvcc_keys_total 1".into(),
         "etcd_debugging_mvcc_watcher_total 0".into(),
+        "etcd_mvcc_range_total 1".into(),
+        "etcd_debugging_lease_granted_total 4".into(),
+        "etcd_debugging_lease_revoked_total 1".into(),
     ] {
         assert!(metrics.text().lines().any(|it| it == line), "{line}");
     }

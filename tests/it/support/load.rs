@@ -147,9 +147,27 @@ impl Load {
         self.spawn(node, urls, move |worker| (key.clone(), worker.next_write()));
     }
 
+    /// A paced client at each URL. They share a few keys, and all their errors are excused.
+    pub fn at_urls(protocol: Protocol, urls: &[String]) -> Load {
+        let mut load = Load::without_clients(protocol, None);
+        Arc::get_mut(&mut load.shared).expect("no client runs yet").period = Some(2 * WRITE_PERIOD);
+        load.keys = (0..8).map(|number| key(format!("k{number}"))).collect();
+        for (node, url) in urls.iter().enumerate() {
+            let keys = load.keys.clone();
+            load.spawn(node, vec![url.clone()], move |worker| worker.next_command(&keys));
+        }
+        load.excuse_all();
+        load
+    }
+
     fn new(cluster: &Cluster) -> Load {
+        let watches = cluster.protocol == Protocol::Raft && !is_campaign();
+        Load::without_clients(cluster.protocol, watches.then(|| Elections::watch(cluster)))
+    }
+
+    fn without_clients(protocol: Protocol, elections: Option<Elections>) -> Load {
         let shared = Shared {
-            order: cluster.protocol.index_order(),
+            order: protocol.index_order(),
             origin: Instant::now(),
             timeout: deadlines::client_timeout(),
             period: None,
@@ -157,8 +175,7 @@ impl Load {
             history: Mutex::default(),
             errors: Mutex::default(),
             excused: Mutex::default(),
-            elections: (cluster.protocol == Protocol::Raft && !is_campaign())
-                .then(|| Elections::watch(cluster)),
+            elections,
             measures_faults: AtomicBool::new(false),
         };
         let (clients, threads, keys, cold_keys) = Default::default();
@@ -249,6 +266,19 @@ impl Load {
         wait_until(&what, || self.clients[client].answered() >= goal);
     }
 
+    /// Whether each of these clients gets an answer in time to a request that it sends from now on.
+    pub fn are_answered(&self, clients: &[usize], patience: Duration) -> bool {
+        let goals = Vec::from_iter(clients.iter().map(|it| (it, self.clients[*it].answered() + 2)));
+        let deadline = Instant::now() + patience;
+        while goals.iter().any(|(client, goal)| self.clients[**client].answered() < *goal) {
+            if Instant::now() > deadline {
+                return false;
+            }
+            std::thread::sleep(WRITE_PERIOD);
+        }
+        true
+    }
+
     /// The longest time from one answer to the next of a client that ended after `from`,
     /// errors that were excused aside.
     pub fn gap(&self, client: usize, from: Instant) -> Duration {
@@ -299,14 +329,20 @@ impl Load {
         errors.append(&mut self.shared.errors.lock().unwrap());
         let first = &errors[..errors.len().min(5)];
         assert!(errors.is_empty(), "{} errors, the first: {first:#?}", errors.len());
+        self.check_history();
+        if cluster.protocol == Protocol::Raft {
+            assert_all_hold_the_same(cluster);
+        }
+    }
+
+    /// Stops the clients, and checks that what they saw is linearizable.
+    pub fn check_history(mut self) {
+        self.finish();
         let history = self.shared.history.lock().unwrap();
         let excused = self.shared.excused.lock().unwrap();
         println!("{} operations, excused errors: {excused:?}", history.operations().len());
         check_numbered(&history, self.shared.order)
             .unwrap_or_else(|violation| panic!("{violation}"));
-        if cluster.protocol == Protocol::Raft {
-            assert_all_hold_the_same(cluster);
-        }
     }
 }
 

@@ -13,7 +13,6 @@ use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use rustls::ClientConfig;
 use rustls::pki_types::ServerName;
 use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 use tonic::Status;
 use tonic::body::Body;
@@ -49,8 +48,8 @@ impl Transport {
             return Err("expected http://HOST:PORT or https://HOST:PORT".into());
         };
         let host = host.trim_matches(['[', ']']);
-        let socket = TcpStream::connect((host, port)).await?;
-        socket.set_nodelay(true)?;
+        // A lookup gives up just before the attempt does, so that the error names the host.
+        let socket = resolver::connect(host, port, CONNECT_TIMEOUT.mul_f32(0.9)).await?;
         if scheme == "http" {
             return Self::handshake(socket).await;
         }

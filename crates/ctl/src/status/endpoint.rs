@@ -46,6 +46,11 @@ fn from_metrics(text: &str) -> Value {
     let leader = samples.clone().find_map(|(name, _)| {
         names.get(name.strip_prefix("gryadka_leader_info{member=\"")?.strip_suffix("\"}")?)
     });
+    let address_problems = samples.clone().filter_map(|(name, _)| {
+        let labels = name.strip_prefix("gryadka_address_problem{")?.strip_suffix('}')?;
+        // A label's escapes are a subset of JSON's.
+        serde_json::from_str::<String>(labels.split_once("problem=")?.1).ok()
+    });
     let is_active = |alarm| get(&format!("gryadka_alarm_active{{alarm=\"{alarm}\"}}")) == Some(1);
     let now = std::time::UNIX_EPOCH.elapsed().unwrap_or_default().as_secs() as i64;
     let v3 = get("gryadka_v3_keys").map(|keys| {
@@ -66,6 +71,7 @@ fn from_metrics(text: &str) -> Value {
         "term": term,
         "leaderName": leader,
         "memberNames": names,
+        "addressProblems": address_problems.collect::<Vec<_>>(),
         "role": term.map(|_| if get("etcd_server_is_leader") == Some(1) { "leader" } else { "follower" }),
         "isLearner": get("etcd_server_is_learner") == Some(1),
         "uptimeSeconds": get("process_start_time_seconds").map(|start| (now - start).max(0)),

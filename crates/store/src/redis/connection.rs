@@ -1,12 +1,13 @@
 //! Connections to a Redis server, and how they fail.
 
+use std::net::SocketAddr;
 use std::time::Duration;
 use std::{env, fs};
 
 use redis::io::tcp::TcpSettings;
 use redis::{
-    Client, ClientTlsConfig, Connection, ConnectionAddr, ConnectionInfo, ErrorKind,
-    IntoConnectionInfo, Pipeline, RedisConnectionInfo, RedisResult, TlsCertificates, Value,
+    Client, ClientTlsConfig, Connection, ConnectionAddr, ErrorKind, IntoConnectionInfo, Pipeline,
+    RedisConnectionInfo, RedisResult, TlsCertificates, Value,
 };
 
 use crate::acceptor_store::StoreError;
@@ -103,17 +104,21 @@ fn certificates() -> Result<Option<TlsCertificates>, String> {
     Ok(Some(TlsCertificates { client_tls, root_cert: authority? }))
 }
 
-fn open(address: &RedisAddress, server: ConnectionInfo) -> Result<Client, RedisError> {
-    let certificates = certificates().map_err(|why| unreachable(address, why))?;
-    let client = match certificates {
-        None => Client::open(server),
-        Some(certificates) => {
-            let (host, port) = (address.host.clone(), address.port);
-            let secure = ConnectionAddr::TcpTls { host, port, insecure: false, tls_params: None };
-            Client::build_with_tls(server.set_addr(secure), certificates)
-        }
-    };
-    client.map_err(|error| unreachable(address, reason(&error)))
+fn open(
+    address: &RedisAddress,
+    at: SocketAddr,
+    certificates: Option<TlsCertificates>,
+) -> RedisResult<Client> {
+    let server = (at.ip().to_string(), at.port()).into_connection_info()?;
+    // Without Nagle's algorithm, which would hold back the end of a batch.
+    let server = server.set_tcp_settings(TcpSettings::default().set_nodelay(true));
+    let login = with_password(server.redis_settings().clone());
+    let server = server.set_redis_settings(login);
+    let Some(certificates) = certificates else { return Client::open(server) };
+    // The Redis client verifies the host that it connects to, so it resolves the name itself.
+    let (host, port) = (address.host.clone(), address.port);
+    let secure = ConnectionAddr::TcpTls { host, port, insecure: false, tls_params: None };
+    Client::build_with_tls(server.set_addr(secure), certificates)
 }
 
 fn with_password(settings: RedisConnectionInfo) -> RedisConnectionInfo {
@@ -129,17 +134,33 @@ fn with_password(settings: RedisConnectionInfo) -> RedisConnectionInfo {
 
 /// A connection to a server, as it is.
 pub fn connect(address: &RedisAddress, timeout: Duration) -> Result<Connection, RedisError> {
-    let failed = |error: redis::RedisError| unreachable(address, reason(&error));
-    let server = (address.host.as_str(), address.port).into_connection_info();
-    // Without Nagle's algorithm, which would hold back the end of a batch.
-    let tcp = TcpSettings::default().set_nodelay(true);
-    let server = server.map_err(failed)?.set_tcp_settings(tcp);
-    let login = with_password(server.redis_settings().clone());
-    let server = server.set_redis_settings(login);
-    let connection = open(address, server)?.get_connection_with_timeout(timeout).map_err(failed)?;
-    connection.set_read_timeout(Some(timeout)).map_err(failed)?;
-    connection.set_write_timeout(Some(timeout)).map_err(failed)?;
-    Ok(connection)
+    connect_to_any(address, timeout).map(|(connection, _)| connection)
+}
+
+/// A connection to the first address of the server that accepts one, and that address.
+pub fn connect_to_any(
+    address: &RedisAddress,
+    timeout: Duration,
+) -> Result<(Connection, SocketAddr), RedisError> {
+    let certificates = certificates().map_err(|why| unreachable(address, why))?;
+    let candidates = resolver::resolve_blocking(&address.host, address.port, timeout);
+    let mut failure = None;
+    for at in candidates.map_err(|error| unreachable(address, error.to_string()))? {
+        let connected = open(address, at, certificates.clone()).and_then(|client| {
+            let connection = client.get_connection_with_timeout(timeout)?;
+            connection.set_read_timeout(Some(timeout))?;
+            connection.set_write_timeout(Some(timeout))?;
+            Ok(connection)
+        });
+        match connected {
+            Ok(connection) => return Ok((connection, at)),
+            Err(error) => drop(failure.get_or_insert_with(|| reason(&error))),
+        }
+        if certificates.is_some() {
+            break;
+        }
+    }
+    Err(unreachable(address, failure.unwrap_or_default()))
 }
 
 /// Sends the commands as one pipeline; one answer or error each.

@@ -1,0 +1,144 @@
+//! The wall clocks of the other members, as their batches and responses show them.
+//!
+//! No protocol decision depends on a wall clock. Tokens carry a date, though, and an operator
+//! wants to know when the times in the members' logs disagree.
+
+use std::collections::BTreeMap;
+use std::sync::Mutex;
+use std::time::{Duration, Instant, SystemTime};
+
+use actix_web::http::header::HeaderMap;
+
+use crate::raft::{ReplicaId, lock};
+
+/// The sender's wall clock in milliseconds since 1970. A response has it if the request had it.
+pub const HEADER: &str = "gryadka-clock";
+/// A link sends the header at most this often.
+pub(super) const INTERVAL: Duration = Duration::from_secs(1);
+
+/// As in etcd, a smaller difference is not logged.
+const TOLERANCE_MS: i64 = 1000;
+const WARNING_INTERVAL: Duration = Duration::from_secs(30);
+/// A difference is reported for this long after it was measured.
+const REPORTED_FOR: Duration = Duration::from_secs(60);
+/// A clock is forgotten after this long, as its member may have left.
+const KEPT_FOR: Duration = Duration::from_secs(3600);
+const MAX_CLOCKS: usize = 64;
+
+static CLOCKS: Mutex<BTreeMap<String, Clock>> = Mutex::new(BTreeMap::new());
+
+/// What another member's clock showed.
+#[derive(Clone, Copy)]
+pub struct Reading {
+    unix_ms: i64,
+    received: Instant,
+    /// For a response, when its request was sent. The clock was read after that.
+    requested: Option<Instant>,
+}
+
+struct Clock {
+    /// The last two readings.
+    readings: [Reading; 2],
+    warned: Option<Instant>,
+}
+
+impl Reading {
+    pub fn of(headers: &HeaderMap, requested: Option<Instant>) -> Option<Reading> {
+        // 48 bits leave room for the arithmetic below.
+        let unix_ms =
+            headers.get(HEADER)?.to_str().ok()?.parse().ok().filter(|ms: &i64| ms >> 48 == 0)?;
+        Some(Reading { unix_ms, received: Instant::now(), requested })
+    }
+
+    /// The least that the clock shows now, since the reading took time to arrive.
+    fn at_least(&self, now: Instant) -> i64 {
+        self.unix_ms + now.saturating_duration_since(self.received).as_millis() as i64
+    }
+
+    /// How far the clock is certainly ahead of `own_ms`, or behind it if negative.
+    fn certain_lead(&self, own_ms: i64, now: Instant) -> i64 {
+        let at_most = |requested: Instant| self.unix_ms + (now - requested).as_millis() as i64;
+        let behind = self.requested.map_or(0, |requested| (at_most(requested) - own_ms).min(0));
+        behind + (self.at_least(now) - own_ms).max(0)
+    }
+}
+
+impl Clock {
+    /// A delay makes a clock seem late, so the later of two readings is the better one.
+    fn unix_ms(&self, now: Instant) -> i64 {
+        self.readings[0].at_least(now).max(self.readings[1].at_least(now))
+    }
+
+    fn age(&self, now: Instant) -> Duration {
+        now.saturating_duration_since(self.readings[1].received)
+    }
+}
+
+/// This process's wall clock, in milliseconds since 1970.
+pub fn own() -> i64 {
+    SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_millis() as i64
+}
+
+pub fn replica_name(id: ReplicaId) -> String {
+    format!("replica {id}")
+}
+
+/// Records a reading of a member's clock, and warns if it differs from this one.
+pub fn note(member: String, reading: Reading) {
+    let (mut clocks, now) = (lock(&CLOCKS), Instant::now());
+    clocks.retain(|_, clock| clock.age(now) < KEPT_FOR);
+    if clocks.len() >= MAX_CLOCKS && !clocks.contains_key(&member) {
+        return;
+    }
+    let new = Clock { readings: [reading; 2], warned: None };
+    let clock = clocks.entry(member.clone()).or_insert(new);
+    clock.readings = [clock.readings[1], reading];
+    let lead = reading.certain_lead(own(), now);
+    if lead.abs() >= TOLERANCE_MS && clock.warned.is_none_or(|at| now - at >= WARNING_INTERVAL) {
+        clock.warned = Some(now);
+        drop(clocks);
+        let (seconds, side) =
+            (lead.abs() as f64 / 1000.0, if lead > 0 { "ahead of" } else { "behind" });
+        log::warn!(
+            "high clock drift: the clock of {member} is {seconds:.1} s {side} this node's; \
+             synchronize the clocks"
+        );
+    }
+}
+
+/// What a replica's clock shows now, if that is known.
+pub fn of_replica(id: ReplicaId) -> Option<i64> {
+    lock(&CLOCKS).get(&replica_name(id)).map(|clock| clock.unix_ms(Instant::now()))
+}
+
+/// What this clock and all known ones show now.
+pub fn all() -> Vec<i64> {
+    let now = Instant::now();
+    lock(&CLOCKS).values().map(|clock| clock.unix_ms(now)).chain([own()]).collect()
+}
+
+/// By how many milliseconds each recently read clock is ahead of this one.
+pub fn leads() -> BTreeMap<String, i64> {
+    let (clocks, now, own) = (lock(&CLOCKS), Instant::now(), own());
+    let recent = clocks.iter().filter(|(_, clock)| clock.age(now) < REPORTED_FOR);
+    recent.map(|(member, clock)| (member.clone(), clock.unix_ms(now) - own)).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_slow_response_is_not_mistaken_for_a_clock_difference() {
+        let requested = Instant::now();
+        let received = requested + Duration::from_secs(5);
+        // This clock showed 100 s when the request left.
+        let lead = |unix_ms, requested| {
+            Reading { unix_ms, received, requested }.certain_lead(105_000, received)
+        };
+        for (unix_ms, expected) in [(100_000, 0), (105_000, 0), (98_000, -2000), (107_000, 2000)] {
+            assert_eq!(lead(unix_ms, Some(requested)), expected);
+            assert_eq!(lead(unix_ms, None), expected.max(0));
+        }
+    }
+}

@@ -1,0 +1,89 @@
+//! What clients and operators get from a member that is alone, stalls, or has a wrong clock.
+
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
+
+use serde_json::json;
+
+use super::{Site, wait_until_ready};
+use crate::support::{get, program, request_with, require, wait_until};
+
+const THREE: &str =
+    "--initial-cluster=m1=http://HOST:11380,m2=http://HOST:12380,m3=http://HOST:13380";
+const ETCDCTL: &str = "etcdctl --dial-timeout 100s --command-timeout 100s --endpoints HOST:11379";
+
+#[test]
+fn a_lone_restarted_member_gives_its_status_and_a_snapshot() {
+    let site = Site::new();
+    let members = [1, 2, 3].map(|member| site.start(member, THREE));
+    site.call(1, "kv/put", &json!({ "key": "aw==" }));
+    site.call(1, "kv/range", &json!({ "key": "aw==" }));
+    drop(members);
+    let _alone = site.start(1, THREE);
+    site.shell(&format!("{ETCDCTL} endpoint status")).unwrap();
+    site.shell(&format!("timeout 100 {ETCDCTL} snapshot save saved.db")).unwrap();
+
+    // The site's election timeout is 2 s.
+    let began = Instant::now();
+    let error = site.try_call(1, "kv/range", &json!({ "key": "aw==" }));
+    assert!(began.elapsed() >= Duration::from_secs(5 + 2 * 2), "{error}");
+    let texts = ["etcdserver: no leader", "etcdserver: request timed out"];
+    assert!(error["code"] == 14 && texts.contains(&error["message"].as_str().unwrap()), "{error}");
+}
+
+/// The library lies beside the installed program, or in the tree that `bin/check` has unpacked.
+fn libfaketime() -> PathBuf {
+    let prefix = require("faketime").parent().and_then(Path::parent).unwrap().to_owned();
+    let file = format!("lib/{}-linux-gnu/faketime/libfaketimeMT.so.1", std::env::consts::ARCH);
+    let found = [prefix.join(&file), prefix.join("tree/usr").join(&file)]
+        .into_iter()
+        .find(|it| it.exists());
+    found.expect("cannot run here: libfaketime is not installed")
+}
+
+#[test]
+fn tokens_work_on_all_members_whatever_their_clocks_say() {
+    crate::support::deadlines::lengthen();
+    let site = Site::new();
+    let members = [(1, "+0"), (2, "-10m"), (3, "+10m")].map(|(member, offset)| {
+        let mut command =
+            site.command(&program("gryadka-etcd"), member, &format!("{THREE} --bcrypt-cost=4"));
+        command.env("LD_PRELOAD", libfaketime()).env("FAKETIME", offset);
+        command.env("FAKETIME_DONT_FAKE_MONOTONIC", "1").env("FAKETIME_FORCE_MONOTONIC_FIX", "0");
+        site.launch(member, command)
+    });
+    members.iter().for_each(wait_until_ready);
+    wait_until("a log has the drift", || {
+        members.iter().any(|it| it.log().contains("high clock drift"))
+    });
+    let metrics =
+        [1, 2, 3].map(|member| get(&format!("{}/metrics", site.url(member))).text().to_owned());
+    let differences = metrics.iter().flat_map(|text| text.lines());
+    let differences =
+        differences.filter(|line| line.starts_with("gryadka_peer_clock_difference_seconds{"));
+    let seconds = Vec::from_iter(
+        differences.map(|line| line.rsplit(' ').next().unwrap().parse::<f64>().unwrap()),
+    );
+    assert!(
+        !seconds.is_empty() && seconds.iter().all(|it| (480.0..1320.0).contains(&it.abs())),
+        "{seconds:?}"
+    );
+
+    for words in ["user add root:secret", "user grant-role root root", "auth enable"] {
+        site.shell(&format!("{ETCDCTL} {words}")).unwrap();
+    }
+    for issuer in [1, 2, 3] {
+        let login = site.call(
+            issuer,
+            "auth/authenticate",
+            &json!({ "name": "root", "password": "secret" }),
+        );
+        for member in [1, 2, 3] {
+            let (url, token) =
+                (format!("{}/v3/kv/range", site.url(member)), login["token"].as_str().unwrap());
+            let body = Some(("application/json", &br#"{"key":"aw=="}"#[..]));
+            let response = request_with("POST", &url, &[("Authorization", token)], body).unwrap();
+            assert_eq!(response.status, 200, "from {issuer} at {member}: {}", response.text());
+        }
+    }
+}
