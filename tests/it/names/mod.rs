@@ -230,9 +230,8 @@ fn an_acceptor_follows_its_redis_and_reconnects_without_dns() {
         let file = json!({
             "cluster": "c", "node": "p", "data_dir": "data", "listen": { "client": "127.0.0.1:2379" },
             "actors": {
-                "acceptor": { "id": "a", "storage": storage },
                 "proposer": {
-                    "id": "p", "acceptors": [{ "id": "a", "node": "p" }],
+                    "id": "p", "acceptors": [{ "id": "a", "storage": storage }],
                     "quorum": { "read": 1, "write": 1 },
                 },
             },
