@@ -49,7 +49,8 @@ impl World {
         };
         self.statistics.old_copies += 1;
         self.had_old_copies.insert(acceptor);
-        self.come_back_with(acceptor, copy, outage)
+        // It takes several exchanges to find a copy out.
+        self.come_back_with(acceptor, copy, 2 * outage)
     }
 
     pub(super) fn is_known_to_be_old(&self, acceptor: usize, copy: &IdleDisk) -> bool {
