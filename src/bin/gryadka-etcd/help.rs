@@ -21,8 +21,9 @@ one that etcd starts from. It refuses if the member has writes that FILE lacks,
 unless all members get --drop-later-writes. Give each the member's usual flags.
 
 Each flag is also a variable (--data-dir is ETCD_DATA_DIR) and a key of
---config-file. Any flag may have the prefix experimental-. Lists are separated
-by commas. See docs/replacing-etcd.md.
+--config-file, where TLS settings belong in client-transport-security and
+peer-transport-security. Any flag may have the prefix experimental-. Lists are
+separated by commas. See docs/replacing-etcd.md.
 ";
 
 const END: &str = "

@@ -21,8 +21,9 @@ use super::nodes::{Chosen, Nodes, Prefer};
         refreshes every second until Ctrl-C
 
 EXIT CODES:
-    0  all nodes are ready
-    1  a node is not ready, or the nodes belong to different clusters
+    0  all nodes are ready and healthy
+    1  a node is not ready, has an alarm, a full disk or a corrupt store, or is
+       being repaired; or the nodes belong to different clusters
     2  invalid arguments or files")]
 pub struct Status {
     #[structopt(flatten)]

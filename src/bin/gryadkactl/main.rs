@@ -38,7 +38,16 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 #[derive(StructOpt)]
 #[structopt(
     name = "gryadkactl",
-    after_help = "EXAMPLES:
+    after_help = "COMMANDS BY TASK:
+    Use keys             get, put, cas, del, incr, ls, watch, v3
+    Coordinate           lock, elect
+    Set up               deploy, check, certs, user, completions
+    Inspect              status, top, debug, scrub, log
+    Change the cluster   acceptors, upgrade, chaos
+    Back up and recover  backup, restore, abort-restore, recover
+    Move data            import, import-etcd, export-etcd
+
+EXAMPLES:
     gryadkactl put --cluster configs/ten-nodes.json color green
     gryadkactl get --endpoints 127.0.0.1:8001,127.0.0.1:8002 color
     export GRYADKA_CLUSTER=configs/ten-nodes.json

@@ -21,7 +21,7 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 /// Run a member of a Raft cluster.
 ///
-/// Data is stored in raftkvd-ID and snapshots in raftkvd-ID-snap, under the working directory.
+/// Data is stored in raftkvd-ID, under the working directory. raftkvd-ID-snap holds only a lock.
 /// --cluster and --join set the initial membership; after a restart the stored membership
 /// applies.
 ///
@@ -136,7 +136,7 @@ struct Arguments {
     /// Allow non-loopback addresses without TLS or authentication
     #[structopt(long)]
     insecure: bool,
-    /// Store data in DIR and snapshots in DIR-snap, or in DIR/snapshots if DIR is a volume
+    /// Store data in DIR. It also locks DIR-snap, or DIR/snapshots if DIR is a volume
     /// (default: raftkvd-ID)
     #[structopt(long, value_name = "DIR", parse(from_os_str))]
     data_dir: Option<PathBuf>,
