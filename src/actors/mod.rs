@@ -85,7 +85,7 @@ pub use service::{ChangeMembers, List, LocalView, MemberView, Permit, Service, S
 pub(crate) use store_problems::StoreProblems;
 pub(crate) use subscription::{MAX_WATCHERS, Notification, Subscription};
 pub(crate) use upgrade::Upgrader;
-pub(crate) use v3::{Login, Requirement, V3Feed, WatchStream};
+pub(crate) use v3::{COUNTERS, Login, Requirement, V3Feed, WatchStream};
 pub use v3::{V3, v3_error};
 
 pub use crate::aliases::actors::*;

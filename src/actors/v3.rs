@@ -27,6 +27,7 @@ use futures::future::BoxFuture;
 use mvcc::{Command, Output, Proposal, Reader, RequestLimits, Status};
 use tokio::task::spawn_blocking;
 
+pub(crate) use self::counters::COUNTERS;
 use self::errors::explain;
 pub use self::errors::v3_error;
 pub(crate) use self::feed::V3Feed;
@@ -88,13 +89,14 @@ impl V3 {
         etcd: Arc<EtcdOptions>,
         limits: impl Limits,
     ) -> Self {
+        let id = raft.replica().metrics().id;
         let member = Member {
-            id: raft.replica().metrics().id,
+            id,
             raft,
             cluster,
             feed,
             limits: Box::new(limits),
-            tokens: Tokens::new(etcd.auth_token_ttl),
+            tokens: Tokens::new(id, etcd.auth_token_ttl),
             passwords: Passwords::new(etcd.bcrypt_cost),
             etcd,
         };
@@ -223,6 +225,7 @@ impl V3 {
             return Ok(permit);
         }
         let caught_up = self.0.raft.catch_up(timeout, permit).await;
+        let caught_up = caught_up.inspect_err(|_| COUNTERS.failed_reads.inc());
         let permit = caught_up.map_err(|refusal| explain(self.replica(), refusal))?;
         self.readmit_login().await.map(|()| permit)
     }

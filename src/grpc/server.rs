@@ -1,16 +1,18 @@
 //! Runs a call for either transport: admission, the handler, encoding and metrics.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::pin::pin;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::task::Poll;
+use std::time::Duration;
 
 use bytes::Bytes;
 use etcd_proto::{Code, Error};
 use futures::future::LocalBoxFuture;
 use futures::{StreamExt, stream};
 use tokio::sync::Semaphore;
+use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
 use super::call::{Call, Messages, Node, Requests};
@@ -110,6 +112,9 @@ impl Server {
     }
 }
 
+/// How long a call waits at a member that is alone. etcd's client tries a call 100 times.
+const JOIN_WAIT: Duration = Duration::from_millis(100);
+
 /// What a transport knows about a call, apart from its messages.
 pub(super) struct Metadata<'a> {
     pub format: Format,
@@ -135,13 +140,32 @@ pub(super) struct Endpoint {
     metrics: Rc<MethodMetrics>,
     /// Acts for all callers without credentials.
     anonymous: Rc<V3>,
+    /// Whether its gRPC calls are turned away until the member has caught up with a leader.
+    awaits_joining: Cell<bool>,
 }
 
 impl Endpoint {
     fn new(method: Method, node: Rc<Node>, interrupts: Interrupts) -> Rc<Endpoint> {
         let metrics = MethodMetrics::new(&method, &node.state);
         let anonymous = Rc::new(node.v3.acting_for(Login::new(method.requirement, None, None)));
-        Rc::new(Endpoint { method, node, interrupts, metrics, anonymous })
+        let awaits_joining =
+            Cell::new(node.state.etcd().is_etcd && !method.path.contains(".Maintenance/"));
+        Rc::new(Endpoint { method, node, interrupts, metrics, anonymous, awaits_joining })
+    }
+
+    /// A restarted member without a leader accepts connections for the sake of operators. Other
+    /// clients should use another member, and this is the one error after which etcd's client
+    /// repeats even a write.
+    async fn require_joined(&self) -> Result<(), Error> {
+        let replica = self.node.v3.replica();
+        if !replica.has_caught_up() {
+            sleep(JOIN_WAIT).await;
+        }
+        self.awaits_joining.set(!replica.has_caught_up());
+        match self.awaits_joining.get() {
+            true => Err(Error::new(Code::Unavailable, "there is no connection available")),
+            false => Ok(()),
+        }
     }
 
     pub async fn call(&self, metadata: &Metadata<'_>, requests: Requests) -> Result<Reply, Error> {
@@ -198,6 +222,9 @@ impl Endpoint {
             // etcd's clients give a watch up when they hear of no leader.
             let is_stopping = self.interrupts.is_stopping();
             return Err(if is_stopping { Error::Stopped } else { Error::NoLeader });
+        }
+        if self.awaits_joining.get() && matches!(format, Format::Protobuf) {
+            Box::pin(self.require_joined()).await?;
         }
         let users = self.node.users.as_ref().filter(|_| self.method.access != Access::Anyone);
         let identity =

@@ -24,6 +24,7 @@ const REPORTED_FOR: Duration = Duration::from_secs(60);
 /// A clock is forgotten after this long, as its member may have left.
 const KEPT_FOR: Duration = Duration::from_secs(3600);
 const MAX_CLOCKS: usize = 64;
+const REPLICA: &str = "replica ";
 
 static CLOCKS: Mutex<BTreeMap<String, Clock>> = Mutex::new(BTreeMap::new());
 
@@ -80,7 +81,7 @@ pub fn own() -> i64 {
 }
 
 pub fn replica_name(id: ReplicaId) -> String {
-    format!("replica {id}")
+    format!("{REPLICA}{id}")
 }
 
 /// Records a reading of a member's clock, and warns if it differs from this one.
@@ -106,15 +107,13 @@ pub fn note(member: String, reading: Reading) {
     }
 }
 
-/// What a replica's clock shows now, if that is known.
-pub fn of_replica(id: ReplicaId) -> Option<i64> {
-    lock(&CLOCKS).get(&replica_name(id)).map(|clock| clock.unix_ms(Instant::now()))
-}
-
-/// What this clock and all known ones show now.
-pub fn all() -> Vec<i64> {
-    let now = Instant::now();
-    lock(&CLOCKS).values().map(|clock| clock.unix_ms(now)).chain([own()]).collect()
+/// What the known clocks of replicas show now. The first is this one's.
+pub fn of_replicas(own_id: ReplicaId) -> Vec<(ReplicaId, i64)> {
+    let (clocks, now) = (lock(&CLOCKS), Instant::now());
+    let others = clocks.iter().filter_map(|(member, clock)| {
+        Some((member.strip_prefix(REPLICA)?.parse().ok()?, clock.unix_ms(now)))
+    });
+    [(own_id, own())].into_iter().chain(others).collect()
 }
 
 /// By how many milliseconds each recently read clock is ahead of this one.

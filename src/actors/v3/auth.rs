@@ -124,7 +124,8 @@ impl V3 {
         }
         let (user, auth) =
             (Principal { name, epoch: account.epoch, is_member: false }, self.auth());
-        let now = self.replica().leader().and_then(clocks::of_replica).unwrap_or_else(clocks::own);
+        let (clocks, leader) = (clocks::of_replicas(self.member_id()), self.replica().leader());
+        let now = clocks.iter().copied().find(|(id, _)| Some(*id) == leader).unwrap_or(clocks[0]);
         Ok(Tokens::issue(auth.token_key().ok_or(Error::AuthNotEnabled)?, &user, now))
     }
 

@@ -1,4 +1,4 @@
-//! etcd's counters of reads and leases. They start at 0 with the process.
+//! etcd's counters of reads, health checks and leases. They start at 0 with the process.
 
 use std::collections::HashMap;
 use std::sync::LazyLock;
@@ -10,12 +10,24 @@ use prometheus::{
 
 const ONCE: &str = "it is registered once";
 
-pub(super) static COUNTERS: LazyLock<Counters> = LazyLock::new(|| {
+pub(crate) static COUNTERS: LazyLock<Counters> = LazyLock::new(|| {
     let counter = |name, help| register_int_counter!(name, help).expect(ONCE);
     let (name, help) = ("gryadka_v3_lease_ttl_seconds", "TTLs of the granted v3 leases.");
     let buckets = exponential_buckets(1.0, 2.0, 24).expect("they grow");
     Counters {
         ranges: counter("etcd_mvcc_range_total", "v3 ranges and read-only transactions served."),
+        failed_reads: counter(
+            "etcd_server_read_indexes_failed_total",
+            "Linearizable v3 reads that no leader confirmed in time.",
+        ),
+        healthy: counter(
+            "gryadka_health_successes_total",
+            "Requests for etcd's /health that passed.",
+        ),
+        unhealthy: counter(
+            "gryadka_health_failures_total",
+            "Requests for etcd's /health that failed.",
+        ),
         granted: counter("etcd_debugging_lease_granted_total", "Granted v3 leases."),
         renewed: counter("etcd_debugging_lease_renewed_total", "Renewals of v3 leases."),
         revoked: counter("etcd_debugging_lease_revoked_total", "Revoked or expired v3 leases."),
@@ -23,8 +35,11 @@ pub(super) static COUNTERS: LazyLock<Counters> = LazyLock::new(|| {
     }
 });
 
-pub(super) struct Counters {
+pub(crate) struct Counters {
     pub ranges: IntCounter,
+    pub failed_reads: IntCounter,
+    pub healthy: IntCounter,
+    pub unhealthy: IntCounter,
     granted: IntCounter,
     renewed: IntCounter,
     revoked: IntCounter,

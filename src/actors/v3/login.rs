@@ -89,7 +89,10 @@ impl Login {
             }
             None => auth
                 .token_key()
-                .and_then(|key| tokens.verify(key, &secret, Instant::now(), clocks::all))
+                .and_then(|key| {
+                    tokens
+                        .verify(key, &secret, Instant::now(), || clocks::of_replicas(tokens.member))
+                })
                 .ok_or(Error::InvalidAuthToken)?,
         };
         self.proved.get_or_init(|| principal);

@@ -36,7 +36,7 @@ pub async fn all(state: web::Data<ClientState>) -> HttpResponse {
 
 /// Metrics that etcd has under another name. Some of those break Prometheus's naming rules, so only
 /// `gryadka-etcd` has them.
-const ETCD_NAMES: [(&str, &str); 12] = [
+const ETCD_NAMES: [(&str, &str); 14] = [
     ("gryadka_v3_keys", "etcd_debugging_mvcc_keys_total"),
     ("gryadka_v3_watchers", "etcd_debugging_mvcc_watcher_total"),
     ("gryadka_v3_watch_streams", "etcd_debugging_mvcc_watch_stream_total"),
@@ -47,6 +47,8 @@ const ETCD_NAMES: [(&str, &str); 12] = [
     ("etcd_mvcc_delete_total", "etcd_debugging_mvcc_delete_total"),
     ("etcd_mvcc_txn_total", "etcd_debugging_mvcc_txn_total"),
     ("etcd_mvcc_db_total_size_in_bytes", "etcd_debugging_mvcc_db_total_size_in_bytes"),
+    ("gryadka_health_successes_total", "etcd_server_health_success"),
+    ("gryadka_health_failures_total", "etcd_server_health_failures"),
     ("process_open_fds", "os_fd_used"),
     ("process_max_fds", "os_fd_limit"),
 ];

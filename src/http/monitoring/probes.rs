@@ -10,7 +10,7 @@ use etcd_proto::AlarmType;
 use serde_json::json;
 
 use super::health;
-use crate::actors::Service;
+use crate::actors::{COUNTERS, Service};
 use crate::http::{ApiError, ClientState};
 use crate::kv::Key;
 use crate::store::Disk;
@@ -99,6 +99,9 @@ pub async fn health(request: HttpRequest, state: web::Data<ClientState>) -> Http
         Ok(()) => (HttpResponse::Ok(), "true", String::new()),
         Err(reason) => (HttpResponse::ServiceUnavailable(), "false", reason),
     };
+    if state.service.v3().is_some() {
+        if reason.is_empty() { COUNTERS.healthy.inc() } else { COUNTERS.unhealthy.inc() }
+    }
     response.json(json!({ "health": health, "reason": reason }))
 }
 

@@ -23,6 +23,13 @@ fn a_lone_restarted_member_gives_its_status_and_a_snapshot() {
     site.shell(&format!("{ETCDCTL} endpoint status")).unwrap();
     site.shell(&format!("timeout 100 {ETCDCTL} snapshot save saved.db")).unwrap();
 
+    // Another cluster stands in for a majority that this member cannot reach.
+    let _healthy = site.start(4, "");
+    site.call(4, "kv/put", &json!({ "key": "aw==" }));
+    for _ in 0..8 {
+        site.shell(&format!("{ETCDCTL},HOST:14379 put a b")).unwrap();
+    }
+
     // The site's election timeout is 2 s.
     let began = Instant::now();
     let error = site.try_call(1, "kv/range", &json!({ "key": "aw==" }));
