@@ -8,9 +8,11 @@ use std::time::{Duration, Instant};
 const FRESH: Duration = Duration::from_millis(500);
 /// Another lookup starts beside one that has taken this long. The system's resolver waits 5 s for
 /// a lost response, and would miss the return of the name server for as long.
-const OVERDUE: Duration = Duration::from_secs(2);
+const OVERDUE: Duration = Duration::from_secs(1);
+/// A lookup that has taken this long is reported as a problem.
+const SILENT: Duration = Duration::from_secs(2);
 /// How many lookups of one name may run at a time.
-const MAX_LOOKUPS: usize = 4;
+const MAX_LOOKUPS: usize = 5;
 /// How many addresses of one name are kept.
 const MAX_ADDRESSES: usize = 64;
 /// A problem is reported for this long after it was last seen.
@@ -159,7 +161,7 @@ impl Name {
         let waited = self.running.iter().find(|began| !self.is_superseded(**began));
         let why = match self.failure() {
             Some(why) if self.latest.is_some_and(|(_, ended)| is_recent(ended)) => Some(why),
-            _ => waited.filter(|began| now >= **began + OVERDUE).map(|_| NO_RESPONSE),
+            _ => waited.filter(|began| now >= **began + SILENT).map(|_| NO_RESPONSE),
         };
         let unresolved = why.map(|why| format!("the name {host} does not resolve: {why}"));
         let misdirected = self.doubts.iter().filter_map(|(address, (at, responder))| {
@@ -218,13 +220,13 @@ mod tests {
                 began.push(now);
             }
         }
-        assert_eq!(began, [0, 1, 2, 3].map(|number| start + number * OVERDUE));
+        assert_eq!(began, [0, 1, 2, 3, 4].map(|number| start + number * OVERDUE));
         let now = start + Duration::from_secs(60);
         assert_eq!(
             name.problems("m", now),
             [format!("the name m does not resolve: {NO_RESPONSE}")]
         );
-        name.end_lookup(began[3], Ok(vec![ip(2)]), now);
+        name.end_lookup(began[4], Ok(vec![ip(2)]), now);
         name.end_lookup(began[0], Ok(vec![ip(1)]), now);
         assert_eq!(name.candidates(2380).preferred, [at(2)]);
         assert!(name.problems("m", now).is_empty());

@@ -17,7 +17,7 @@ const MAX_NAMES: usize = 1024;
 /// How many lookups may run at a time.
 const MAX_THREADS: usize = 96;
 /// Beyond this many, a name gets no second lookup beside its first.
-const MAX_THREADS_TO_OVERLAP: usize = 16;
+const MAX_THREADS_TO_OVERLAP: usize = 32;
 /// A caller that could use known addresses gives a lookup this long, which is ample for a healthy
 /// name server.
 const GRACE: Duration = Duration::from_millis(20);
