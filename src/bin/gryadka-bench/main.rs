@@ -156,7 +156,9 @@ struct Rows {
     /// Comma-separated workloads. The group grpc: put, put-all-members, put-1000-in-flight,
     /// put-one-client, put-one-client-follower, range, range-all-members, range-one-client,
     /// kube-update, kube-list-page. The group v2: v2-put, v2-get. The group redis: redis-set,
-    /// redis-get, redis-incr, redis-incr-own-keys, redis-incr-hot. Others: watch, memory,
+    /// redis-get, redis-incr, redis-incr-own-keys, redis-incr-hot. The group pipeline, over one
+    /// Redis connection on a slow disk: pipeline-incr, pipeline-renewal, pipeline-one-incr,
+    /// pipeline-one-incr-expire. Others: watch, memory,
     /// compaction, large-store, idle, large-values, increments
     #[structopt(name = "WORKLOADS", default_value = "all")]
     workloads: Vec<Selection>,

@@ -113,6 +113,17 @@ impl Default for ClusterSize {
 pub(super) struct Settings {
     pub(super) threads: Option<usize>,
     pub(super) serves_redis: bool,
+    /// Every sync takes 4 ms longer, and Redis connections keep only the order of each key.
+    pub(super) has_slow_disk: bool,
+}
+
+impl Settings {
+    /// The words that run a program on this disk.
+    fn launcher(self) -> Vec<&'static str> {
+        let strace = "strace -D -f -qq --seccomp-bpf -o /dev/null -e trace=fsync,fdatasync \
+                      -e inject=fsync,fdatasync:delay_enter=4000";
+        if self.has_slow_disk { strace.split(' ').collect() } else { vec!["env"] }
+    }
 }
 
 /// Where clusters run, and whose programs do.
@@ -188,9 +199,14 @@ impl RunningCluster {
     }
 
     /// Starts one Redis that syncs every write, in the place of cluster 1.
-    pub(super) async fn start_redis(place: &Place) -> Result<RunningCluster, BenchError> {
+    pub(super) async fn start_redis(
+        settings: Settings,
+        place: &Place,
+    ) -> Result<RunningCluster, BenchError> {
         let directory = empty_directory(place, 1)?;
-        let mut redis = ends_with_stdin("redis-server");
+        let launcher = settings.launcher();
+        let mut redis = ends_with_stdin(launcher[0]);
+        redis.args(&launcher[1..]).arg("redis-server");
         redis.current_dir(&directory).args(["--port", &REDIS_CLIENT_PORT.to_string()]);
         redis.args(["--bind", "127.0.0.1", "--save", ""]);
         redis.args(["--appendonly", "yes", "--appendfsync", "always"]);
@@ -340,8 +356,10 @@ fn own(
         }
     }
     let mut cluster = Cluster::new(&file, directory, |_| {
-        let mut command = Command::new(programs.join("gryadka"));
-        command.current_dir(directory);
+        let launcher = settings.launcher();
+        let mut command = Command::new(launcher[0]);
+        command.args(&launcher[1..]).arg(programs.join("gryadka")).current_dir(directory);
+        command.envs(settings.has_slow_disk.then_some(("GRYADKA_REDIS_ORDER", "key")));
         command.envs(settings.threads.map(|threads| ("GRYADKA_THREADS", threads.to_string())));
         command
     })?;

@@ -7,6 +7,7 @@
 mod cells;
 mod goals;
 mod http2;
+mod pipeline;
 mod redis;
 mod report;
 mod requests;
@@ -39,8 +40,10 @@ pub(super) async fn measure(
     samples: &mut Vec<Sample>,
 ) -> Result<(), BenchError> {
     for _ in 0..options.rounds {
-        for server in servers(options, threads) {
-            let rows: Vec<_> = rows.iter().copied().filter(|row| row.runs_on(server)).collect();
+        let on_both_disks = |server| [(server, false), (server, true)];
+        for (server, is_slow) in servers(options, threads).into_iter().flat_map(on_both_disks) {
+            let rows = rows.iter().copied().filter(|row| row.has_slow_disk() == is_slow);
+            let rows: Vec<_> = rows.filter(|row| row.runs_on(server)).collect();
             if rows.is_empty() {
                 continue;
             }
@@ -75,11 +78,13 @@ async fn start(
     rows: &[&Row],
     options: &Options,
 ) -> Result<RunningCluster, BenchError> {
+    let has_slow_disk = rows.iter().any(|row| row.has_slow_disk());
+    let serves_redis = rows.iter().any(|row| row.reference() == Server::Redis);
+    let settings = Settings { threads: None, serves_redis, has_slow_disk };
     let Server::Cluster(subject, threads) = server else {
-        return RunningCluster::start_redis(&options.place).await;
+        return RunningCluster::start_redis(settings, &options.place).await;
     };
-    let serves_redis = rows.iter().any(|row| matches!(row.requests, Requests::Redis(_)));
-    let settings = Settings { threads, serves_redis };
+    let settings = Settings { threads, ..settings };
     RunningCluster::start_with(subject, ClusterSize::default(), settings, &options.place, 1).await
 }
 
@@ -129,6 +134,12 @@ async fn measure_row(
         }
         Requests::Redis(command) => {
             redis::measure(command, cluster, &nodes, row.connections, options.duration).await?
+        }
+        Requests::Pipeline(load) => {
+            let (meter, address) = (Meter::start(cluster), cluster.redis_address(0));
+            let outcome = pipeline::drive(address, load, row.depth, options.duration).await;
+            let failed = |error| BenchError::Program { program: "the Redis client".into(), error };
+            (outcome.map_err(failed)?, meter.stop())
         }
     };
     Ok(Sample::new(row.name, server, &outcome, &usage))

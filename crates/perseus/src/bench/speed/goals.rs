@@ -13,6 +13,7 @@ type Series = (&'static str, Server);
 pub const RATE: Field = |sample| sample.per_second;
 pub const CPU: Field = |sample| sample.cpu_us;
 pub const THREAD: Field = |sample| sample.busiest_thread_us;
+const P99: Field = |sample| sample.p99_ms.unwrap_or(f64::INFINITY);
 const MAIN_THREAD: Field = |sample| sample.main_thread_us;
 
 /// The number of connection threads that the goals for scaling apply to.
@@ -38,6 +39,8 @@ const RATES_OVER_ROWS: &[(&str, &str, f64)] = &[
     ("redis-set", "v2-put", 1.5),
     ("redis-get", "v2-get", 1.5),
     ("redis-incr-hot", "redis-incr", 0.5),
+    // Two commits would halve the rate.
+    ("pipeline-one-incr-expire", "pipeline-one-incr", 0.8),
 ];
 
 pub fn select(samples: &[Sample], series: Series) -> Vec<&Sample> {
@@ -67,6 +70,11 @@ pub fn goals(samples: &[Sample], row: &Row, server: Server) -> Vec<(String, f64,
     if threads.is_none() {
         for (_, least) in RATES.iter().filter(|it| it.0 == name) {
             add("rate over etcd's", RATE, reference, RATE, AtLeast(*least));
+        }
+        match name {
+            "pipeline-incr" => add("rate over Redis's", RATE, reference, RATE, AtLeast(0.25)),
+            "pipeline-renewal" => add("p99 over Redis's", P99, reference, P99, AtMost(3.0)),
+            _ => {}
         }
         for (_, other, least) in RATES_OVER_ROWS.iter().filter(|it| it.0 == name) {
             add(&format!("rate over {other}'s"), RATE, (*other, server), RATE, AtLeast(*least));

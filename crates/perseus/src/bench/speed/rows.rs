@@ -2,6 +2,7 @@
 
 use super::super::table::CONNECTIONS;
 use super::super::{Subject, Work};
+use super::pipeline::Load;
 use super::redis::{Command, Counters};
 use super::requests::Grpc;
 use super::sample::Server;
@@ -21,6 +22,8 @@ pub enum Requests {
     Grpc(Grpc),
     V2(Work),
     Redis(Command),
+    /// Over one Redis connection, on a slow disk.
+    Pipeline(Load),
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -49,6 +52,10 @@ const fn increments(name: &'static str, counters: Counters) -> Row {
     unpipelined(name, Requests::Redis(Command::Incr(counters)), Nodes::All)
 }
 
+const fn pipeline(name: &'static str, load: Load, depth: usize) -> Row {
+    Row { name, requests: Requests::Pipeline(load), nodes: Nodes::Leader, connections: 1, depth }
+}
+
 pub const ROWS: &[Row] = &[
     grpc("put", Grpc::Put, Nodes::Leader, 8, 8),
     grpc("put-all-members", Grpc::Put, Nodes::All, 9, 7),
@@ -67,6 +74,10 @@ pub const ROWS: &[Row] = &[
     increments("redis-incr", Counters::Shared),
     increments("redis-incr-own-keys", Counters::PerNode),
     increments("redis-incr-hot", Counters::One),
+    pipeline("pipeline-incr", Load::Incr, 256),
+    pipeline("pipeline-renewal", Load::Renewals, 100_000),
+    pipeline("pipeline-one-incr", Load::Incr, 1),
+    pipeline("pipeline-one-incr-expire", Load::IncrAndExpire, 1),
 ];
 
 impl Row {
@@ -76,7 +87,12 @@ impl Row {
             Requests::Grpc(_) => "grpc",
             Requests::V2(_) => "v2",
             Requests::Redis(_) => "redis",
+            Requests::Pipeline(_) => "pipeline",
         }
+    }
+
+    pub fn has_slow_disk(&self) -> bool {
+        matches!(self.requests, Requests::Pipeline(_))
     }
 
     /// The server that ours are compared with.
@@ -84,7 +100,7 @@ impl Row {
         match self.requests {
             Requests::Grpc(_) => Server::of(Subject::EtcdV3),
             Requests::V2(_) => Server::of(Subject::EtcdV2),
-            Requests::Redis(_) => Server::Redis,
+            Requests::Redis(_) | Requests::Pipeline(_) => Server::Redis,
         }
     }
 
@@ -93,7 +109,7 @@ impl Row {
             Requests::Grpc(_) => subject.now() == Subject::Raft,
             Requests::V2(_) => matches!(subject.now(), Subject::Raft | Subject::Caspaxos),
             // An earlier build may not know the setting.
-            Requests::Redis(_) => subject == Subject::Caspaxos,
+            Requests::Redis(_) | Requests::Pipeline(_) => subject == Subject::Caspaxos,
         };
         server == self.reference() || matches!(server, Server::Cluster(it, _) if is_ours(it))
     }
