@@ -279,7 +279,8 @@ impl Node {
             state.service.set_redis_address(options.redis);
             state.service.start_monitor();
             let clients = Clients::new(deployment, &security, &pool, state);
-            listeners.extend(options.redis.map(|at| clients.listen_for_redis(at)).transpose()?);
+            let redis = options.redis.map(|at| clients.listen_for_redis(at, options.redis_order));
+            listeners.extend(redis.transpose()?);
             listeners.extend(clients.listen()?);
         }
         actix::spawn(security.reload_at(hangup));

@@ -22,7 +22,7 @@ pub use self::panics::end_on_panic;
 pub use self::tracing_events::log_tracing_events;
 use crate::actors::Service;
 use crate::client;
-use crate::config::{Deployment, EXIT_BAD_CONFIG, NodeOptions, Threads};
+use crate::config::{Deployment, EXIT_BAD_CONFIG, NodeOptions, RedisOrder, Threads};
 use crate::node;
 use crate::rpc::WIRE_VERSION;
 use crate::store::STORE_FORMAT;
@@ -182,6 +182,18 @@ pub fn self_repair(flag: bool, file: bool) -> bool {
         "true" | "1" => true,
         "false" | "0" => false,
         other => fail(EXIT_BAD_CONFIG, format!("{VARIABLE}: {other:?} is not true or false")),
+    }
+}
+
+/// The order of Redis commands: by `GRYADKA_REDIS_ORDER`, else by the file.
+#[doc(hidden)]
+pub fn redis_order(file: RedisOrder) -> RedisOrder {
+    const VARIABLE: &str = "GRYADKA_REDIS_ORDER";
+    match &*env::var_os(VARIABLE).unwrap_or_default().to_string_lossy() {
+        "" => file,
+        text => {
+            text.parse().unwrap_or_else(|why| fail(EXIT_BAD_CONFIG, format!("{VARIABLE}: {why}")))
+        }
     }
 }
 

@@ -78,7 +78,7 @@ pub(crate) use proposer::countdowns::Countdowns;
 pub(crate) use proposer::keyspace::ProposerKeyspace;
 pub use proposer::{LinkTo, Preempted, Proposer};
 pub(crate) use quorum_monitor::{OutageWatch, QuorumMonitor};
-pub(crate) use redis::RedisQueues;
+pub(crate) use redis::{Delivery, RedisQueues, WriteOrder};
 pub(crate) use replica::keyspace::{Feed, ReplicaKeyspace};
 pub use replica::{Replica, start_replica_storage};
 pub use service::{ChangeMembers, List, LocalView, MemberView, Permit, Service, Submit, shard_of};

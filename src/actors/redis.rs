@@ -5,31 +5,65 @@
 //! queue is empty. [`resp::commit()`] makes the decisions.
 
 mod guesses;
+mod order;
 mod register;
 mod scripts;
 
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Instant;
 
-use resp::{Batch, Committed, Failed, Queues, Reply, Request, ScriptCache, State};
+use resp::{Batch, Committed, Failed, MAX_REPLY_BYTES, Queues, Reply, Request, ScriptCache, State};
 use tokio::sync::oneshot;
 
 use self::guesses::Guesses;
+use self::order::Turn;
+pub(crate) use self::order::WriteOrder;
 use self::register::KeyRegister;
 use self::scripts::Scripts;
+use super::memory::{READ_RESPONSES, Reservation, SMALL_BYTES};
 use super::service::Service;
 use crate::kv::{Key, Refusal};
 
+/// A request's result, on its way to the connection.
+pub(crate) enum Delivery {
+    /// With a reservation if it is large and may have to wait for earlier ones.
+    Result(Result<Reply, Refusal>, Option<Reservation>),
+    /// The request ran, but there was no memory to keep its reply.
+    Dropped,
+}
+
+impl Delivery {
+    pub fn stopped() -> Delivery {
+        Delivery::Result(Err(Refusal::Unknown("the node stopped during the request".into())), None)
+    }
+
+    fn reserved(reply: Reply) -> Delivery {
+        // The replies of a group's reads share one value.
+        let bytes = reply.size_bytes().min(MAX_REPLY_BYTES);
+        match (bytes > SMALL_BYTES).then(|| READ_RESPONSES.try_reserve(bytes)) {
+            Some(None) => Delivery::Dropped,
+            memory => Delivery::Result(Ok(reply), memory.flatten()),
+        }
+    }
+}
+
 struct Waiter {
-    reply: oneshot::Sender<Result<Reply, Refusal>>,
+    reply: oneshot::Sender<Delivery>,
     /// A request is not started after this. A batch retries until its latest deadline.
     deadline: Instant,
+    /// Whether its connection may have other requests in flight.
+    is_concurrent: bool,
+    turn: Option<Arc<Turn>>,
 }
 
 impl Waiter {
     fn respond(self, result: Result<Reply, Refusal>) {
+        self.turn.iter().for_each(|turn| turn.end());
         // The client may have disconnected.
-        let _ = self.reply.send(result);
+        let _ = self.reply.send(match result {
+            Ok(reply) if self.is_concurrent => Delivery::reserved(reply),
+            result => Delivery::Result(result, None),
+        });
     }
 }
 
@@ -69,14 +103,39 @@ impl RedisQueues {
             return committer.commit_first(request, deadline).await;
         }
         let (reply, result) = oneshot::channel();
-        let was_idle = self.lock().push(&key, request, Waiter { reply, deadline })?;
-        // The key may have become idle since.
+        self.enqueue(key, request, Waiter { reply, deadline, is_concurrent: false, turn: None })?;
+        match result.await.unwrap_or_else(|_| Delivery::stopped()) {
+            Delivery::Result(result, _) => result,
+            Delivery::Dropped => unreachable!("only replies to concurrent requests are dropped"),
+        }
+    }
+
+    /// Queues a request on a key at once, and commits it in another task. A write has a `turn`.
+    pub(crate) fn submit(
+        self: &Arc<Self>,
+        request: Request,
+        turn: Option<Arc<Turn>>,
+    ) -> Result<oneshot::Receiver<Delivery>, Refusal> {
+        let (key, (reply, result)) =
+            (request.key().expect("it has a key").clone(), oneshot::channel());
+        let deadline = Instant::now() + Service::timeout();
+        let waiter = Waiter { reply, deadline, is_concurrent: true, turn: turn.clone() };
+        let queued = self.enqueue(key, request, waiter);
+        queued.inspect_err(|_| turn.iter().for_each(|turn| turn.end())).map(|()| result)
+    }
+
+    fn enqueue(
+        self: &Arc<Self>,
+        key: Key,
+        request: Request,
+        waiter: Waiter,
+    ) -> Result<(), Refusal> {
+        let was_idle = self.lock().push(&key, request, waiter)?;
         if was_idle {
             let committer = Committer { node: self.clone(), key, is_done: false };
             tokio::task::spawn_local(committer.run());
         }
-        let stopped = |_| Err(Refusal::Unknown("the node stopped during the request".into()));
-        result.await.unwrap_or_else(stopped)
+        Ok(())
     }
 
     /// Commits a batch that has the key to itself on this node.
@@ -136,6 +195,9 @@ impl Committer {
 
     /// Commits one batch and responds.
     async fn commit(&self, mut requests: Vec<Request>, mut waiters: Vec<Waiter>) {
+        if let Some(Waiter { turn: Some(turn), deadline, .. }) = waiters.first() {
+            turn.wait(*deadline).await;
+        }
         let now = Instant::now();
         let overdue = waiters.iter().take_while(|waiter| waiter.deadline <= now).count();
         requests.drain(..overdue);

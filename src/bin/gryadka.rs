@@ -102,6 +102,7 @@ fn run_node(file: PathBuf, arguments: &Arguments) {
     options.await_restore = arguments.await_restore;
     options.threads = process::threads(arguments.threads, options.threads);
     options.self_repair = process::self_repair(arguments.self_repair, options.self_repair);
+    options.redis_order = process::redis_order(options.redis_order);
     process::run_node_with(file.display(), deployment, options, arguments.exit_with_stdin);
 }
 

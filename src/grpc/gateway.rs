@@ -9,7 +9,8 @@ use actix_web::http::header::{ContentType, HeaderValue};
 use actix_web::http::{Method, StatusCode};
 use actix_web::{HttpResponse, web};
 use bytes::Bytes;
-use etcd_proto::{Code, Error};
+use etcd_proto::request_op::Request;
+use etcd_proto::{Code, Error, PutRequest, TxnRequest};
 use futures::{StreamExt, TryStreamExt, stream};
 use serde::de::IgnoredAny;
 use serde_json::{Deserializer, json};
@@ -27,7 +28,7 @@ use super::requests::too_large;
 use super::server::{Endpoint, Metadata, Reply, Server};
 use super::unsent::{self, Unsent};
 use crate::actors::memory::{READ_RESPONSES, REQUESTS, Reservation};
-use crate::http::connection::activity::UNBUFFERED;
+use crate::http::connection::activity::{UNBUFFERED, withdraw_if_abandoned};
 use crate::http::request::{body, guard};
 use crate::http::{ApiError, Connections};
 
@@ -98,6 +99,11 @@ async fn call(
         deadline: Deadline::from_header(header("grpc-timeout"))?,
     };
     RECEIVED_BYTES.inc_by(body.len() as u64);
+    if endpoint.method.shape == Shape::Unary {
+        let (path, body) = (endpoint.method.path, body.clone());
+        withdraw_if_abandoned(request.request(), move || is_harmful(path, &body))
+            .map_err(api_error)?;
+    }
     let mut streaming = None;
     if endpoint.method.shape != Shape::Unary {
         streaming = Connections::begin_watch(request.request()).map_err(api_error)?;
@@ -134,6 +140,25 @@ async fn call(
             }))
         }
     })
+}
+
+/// Whether a call could delete a key, or shorten its life by attaching it to a lease.
+fn is_harmful(path: &str, body: &[u8]) -> bool {
+    fn has_harm(txn: &TxnRequest) -> bool {
+        let mut operations = txn.success.iter().chain(&txn.failure).flat_map(|it| &it.request);
+        operations.any(|operation| match operation {
+            Request::RequestRange(_) => false,
+            Request::RequestPut(put) => put.lease != 0,
+            Request::RequestDeleteRange(_) => true,
+            Request::RequestTxn(nested) => has_harm(nested),
+        })
+    }
+    match path.rsplit('/').next() {
+        Some("DeleteRange" | "LeaseRevoke") => true,
+        Some("Put") => serde_json::from_slice(body).is_ok_and(|put: PutRequest| put.lease != 0),
+        Some("Txn") => serde_json::from_slice(body).is_ok_and(|txn| has_harm(&txn)),
+        _ => false,
+    }
 }
 
 /// Counts a large line as unsent until the connection asks for the next. Unlike protobuf events,

@@ -37,7 +37,7 @@ use super::error::StartError;
 use super::security::Security;
 use super::threads::{PerThread, Pool};
 use crate::actors::Countdowns;
-use crate::config::{Deployment, Listen, NodeOptions, Users};
+use crate::config::{Deployment, Listen, NodeOptions, RedisOrder, Users};
 use crate::grpc;
 use crate::http::{self, ClientState, PeerState};
 use crate::redis;
@@ -137,11 +137,15 @@ impl<'a> Clients<'a> {
     }
 
     /// Listens to Redis clients.
-    pub fn listen_for_redis(&self, address: SocketAddr) -> Result<Listener, StartError> {
+    pub fn listen_for_redis(
+        &self,
+        address: SocketAddr,
+        order: RedisOrder,
+    ) -> Result<Listener, StartError> {
         let Deployment { cluster, node, host, .. } = self.deployment.clone();
         let scheme = if self.tls.is_some() { "rediss" } else { "redis" };
         let identity = redis::Identity { cluster, node, host, address, tls: self.tls.clone() };
-        let api = redis::Api::start(&self.state, identity);
+        let api = redis::Api::start(&self.state, identity, order);
         let shared = api.clone();
         let mut listener = self.listen_for_streams("redis", address, move |users| {
             let server = redis::Server::new(shared.clone(), users);

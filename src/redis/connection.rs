@@ -1,12 +1,15 @@
-//! Reads a connection's commands one after another, and decides when the connection ends.
+//! Reads a connection's commands, and decides when the connection ends.
 
+mod backlog;
 mod commands;
+mod pipeline;
+mod requests;
 
 use std::future::pending;
 use std::io;
 use std::rc::Rc;
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -14,6 +17,8 @@ use resp::{Parser, Reply, Session};
 use tokio::sync::broadcast::Receiver;
 use tokio::time::{Instant, sleep_until};
 
+use self::backlog::Backlog;
+use self::pipeline::Pipeline;
 use super::errors::{REVOKED, explain};
 use super::login::Login;
 use super::peers::Announcement;
@@ -56,12 +61,18 @@ pub(crate) async fn serve(
         fresh_since: Some(Moment::now()),
         deadline: None,
         unsent_since: None,
+        pipeline: Pipeline::new(server.api.pipelined.clone()),
+        has_parsed_ahead: false,
+        backlog: Backlog::default(),
         slot,
         server,
     };
     let closed = match client.run().await {
         Ok(()) => client.socket.close().await,
-        Err(error) => Err(error),
+        Err(error) => {
+            client.has_gone.store(true, Relaxed);
+            Err(error)
+        }
     };
     if let Err(error) = closed {
         log::debug!("a Redis connection ended: {error}");
@@ -88,6 +99,18 @@ struct Client {
     deadline: Option<Instant>,
     /// When the first command finished whose reply is being held back.
     unsent_since: Option<Instant>,
+    pipeline: Pipeline,
+    /// Whether a command has left the input and waits for the groups before it.
+    has_parsed_ahead: bool,
+    backlog: Backlog,
+}
+
+/// Once the client has gone, that holds for the rest of its pipeline too.
+fn has_gone(is_known: &AtomicBool, socket: &Socket, since: Since) -> bool {
+    if socket.has_closed() && since.is_old() {
+        is_known.store(true, Relaxed);
+    }
+    is_known.load(Relaxed)
 }
 
 enum Next {
@@ -112,15 +135,36 @@ impl Client {
                         next_turn().await;
                     }
                     self.socket.make_room(is_authenticated).await?;
-                    self.execute(words).await?
+                    self.has_parsed_ahead = true;
+                    let next = self.execute(words).await?;
+                    self.has_parsed_ahead = false;
+                    next
                 }
+                Ok(None) if self.pipeline.has_open_group() => self.complete_group().await?,
                 Ok(None) => self.receive().await?,
                 Err(error) => self.close_with(error.reply()).await,
             };
             if let Next::Close = next {
-                return Ok(());
+                return Box::pin(self.finish()).await;
             }
         }
+    }
+
+    /// Reads the input that has arrived, which may belong to the open group, or starts that group.
+    async fn complete_group(&mut self) -> io::Result<Next> {
+        let parsed_bytes = self.parsed_bytes() + self.pipeline.open_bytes();
+        if !self.socket.read_now(parsed_bytes) {
+            self.start_group().await?;
+        }
+        Ok(Next::Continue)
+    }
+
+    fn parsed_bytes(&self) -> usize {
+        self.parser.held_bytes() + self.session.held_bytes()
+    }
+
+    fn has_gone(&self) -> bool {
+        has_gone(&self.has_gone, &self.socket, self.since)
     }
 
     fn is_authenticated(&self) -> bool {
@@ -143,7 +187,7 @@ impl Client {
         let is_sent = self.socket.try_send().await?;
         self.unsent_since = None;
         let is_authenticated = self.is_authenticated();
-        let parsed_bytes = self.parser.held_bytes() + self.session.held_bytes();
+        let (parsed_bytes, is_idle) = (self.parsed_bytes(), !self.pipeline.has_started());
         // The parser keeps requests small until the login.
         let holds_memory = is_authenticated
             && match self.socket.reserve_input(parsed_bytes).await {
@@ -160,14 +204,14 @@ impl Client {
                 None => pending().await,
             }
         };
-        if is_authenticated {
+        if is_authenticated && is_idle {
             // Pools keep thousands of idle connections, for which only the watchers' cap has room.
             let _ = self.slot.join_watchers();
             self.slot.set_busy(false);
         }
         let announced = async {
             match &mut self.announcements {
-                Some(announcements) if is_sent => announcements.recv().await,
+                Some(announcements) if is_sent && is_idle => announcements.recv().await,
                 Some(_) | None => pending().await,
             }
         };
@@ -179,8 +223,9 @@ impl Client {
                 let reply = Reply::error(format!("ERR timed out waiting for {awaited}"));
                 return Ok(self.close_with(reply).await);
             }
+            () = self.pipeline.first_ended() => return self.write_replies().await.map(|()| Next::Continue),
             read = self.socket.read() => read?,
-            () = self.outages.must_leave(), if is_sent && !is_incomplete => 0,
+            () = self.outages.must_leave(), if is_sent && is_idle && !is_incomplete => 0,
             () = pauses::settled() => return Ok(Next::Continue),
             announcement = announced => {
                 // A client that has missed some learns more by connecting again.
@@ -199,25 +244,35 @@ impl Client {
         if self.is_revoked() {
             return Ok(self.close_with(Reply::error(REVOKED)).await);
         }
-        let task = self.session.task(words, self.is_authenticated());
-        if let Next::Close = self.perform(task).await {
-            return Ok(Next::Close);
+        // The session looks a script up at once, and clients do not wait for the one that loads it.
+        let needs_scripts = |name: &Bytes| {
+            ["evalsha", "script"].iter().any(|it| name.eq_ignore_ascii_case(it.as_bytes()))
+        };
+        if self.pipeline.loads_script && words.first().is_some_and(needs_scripts) {
+            Box::pin(self.finish()).await?;
         }
-        // Otherwise a read or `MULTI` would give the write behind it a new grace period.
-        self.has_gone();
-        self.since = Since::now();
+        let task = self.session.task(words, self.is_authenticated());
+        let next = self.perform(task).await?;
         // Neither failed logins nor the commands of an open transaction gain time.
         if self.is_authenticated() && self.session.held_bytes() == 0 {
             self.deadline = None;
         }
-        if !self.socket.input.is_empty() {
+        Ok(next)
+    }
+
+    /// Follows each reply that is appended.
+    async fn note_reply(&mut self) -> io::Result<()> {
+        // Otherwise a read or `MULTI` would give the write behind it a new grace period.
+        self.has_gone();
+        self.since = Since::now();
+        if !self.socket.input.is_empty() || self.has_parsed_ahead {
             let now = Instant::now();
             if now - *self.unsent_since.get_or_insert(now) >= MAX_REPLY_DELAY {
                 self.unsent_since = None;
                 self.socket.try_send().await?;
             }
         }
-        Ok(Next::Continue)
+        Ok(())
     }
 
     fn announce(&mut self, announcement: &Announcement) {
@@ -228,13 +283,11 @@ impl Client {
         }
     }
 
+    /// Appends a last reply, after those of all earlier commands.
     async fn close_with(&mut self, reply: Reply) -> Next {
-        self.push_short(reply).await;
+        if Box::pin(self.finish()).await.is_ok() {
+            self.push(reply, self.session.protocol(), false).await;
+        }
         Next::Close
-    }
-
-    async fn push_short(&mut self, reply: Reply) {
-        // Only large replies can fail.
-        let _ = self.socket.push(reply, self.session.protocol()).await;
     }
 }

@@ -6,7 +6,10 @@
 //! |---|---|
 //! | `server` | what the connections of a node, and of one thread, share |
 //! | `connection` | reads a connection's commands in order, and decides when it ends |
-//! | `connection::commands` | runs one command, unless it was abandoned |
+//! | `connection::commands` | runs the commands that concern the connection or the node |
+//! | `connection::requests` | runs the commands on keys, unless they were abandoned |
+//! | `connection::pipeline` | the commands without a reply yet: their groups, order and bounds |
+//! | `connection::backlog` | notices that commands wait long for their turn |
 //! | `errors` | the replies for what fails |
 //! | `socket` | buffers requests and replies within the memory budget |
 //! | `login` | who the client is, and which keys it may use |

@@ -3,7 +3,7 @@
 use std::cell::RefCell;
 use std::rc::Rc;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 
 use resp::Session;
 
@@ -12,8 +12,9 @@ use super::metrics::CommandMetrics;
 use super::peers::Peers;
 use super::scan::Scans;
 use crate::actors::{RedisQueues, Service};
-use crate::config::Users;
+use crate::config::{RedisOrder, Users};
 use crate::http::{ClientState, Metrics};
+use crate::raft::Throttle;
 
 /// A node's Redis API.
 pub(crate) struct Api {
@@ -24,11 +25,15 @@ pub(crate) struct Api {
     pub(super) metrics: Metrics,
     /// How many connections there have been.
     pub(super) sessions: AtomicU64,
+    pub(super) order: RedisOrder,
+    /// The weight of all connections' commands that have started and have no reply yet.
+    pub(super) pipelined: Arc<AtomicUsize>,
+    pub(super) backlog_warnings: Throttle,
 }
 
 impl Api {
     /// Starts monitoring the other nodes on the caller's event loop.
-    pub fn start(state: &ClientState, identity: Identity) -> Arc<Api> {
+    pub fn start(state: &ClientState, identity: Identity, order: RedisOrder) -> Arc<Api> {
         let mut others = state.machines.clone();
         others.remove(&state.node);
         Arc::new(Api {
@@ -42,6 +47,9 @@ impl Api {
             scans: Scans::new(state.service.clone()),
             metrics: state.metrics.clone(),
             sessions: AtomicU64::new(0),
+            order,
+            pipelined: Arc::default(),
+            backlog_warnings: Throttle::default(),
         })
     }
 

@@ -10,9 +10,11 @@ use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use bytes::{Buf, BufMut, BytesMut};
+use futures::FutureExt;
 use resp::{MAX_REQUEST_BYTES, Protocol, Reply};
 use tokio::io::{AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::TcpStream;
+use tokio::task::unconstrained;
 use tokio::time::{Instant, timeout};
 
 use crate::actors::Service;
@@ -42,6 +44,14 @@ pub(super) struct Socket {
     /// Covers the peak size of the output buffer, until that is empty again.
     reply_memory: Reservation,
     peak_output_bytes: usize,
+    read_bytes: u64,
+    /// Whether the client has reset the connection. What it sent before still runs, as in Redis.
+    is_reset: bool,
+}
+
+fn is_reset(error: &io::Error) -> bool {
+    use io::ErrorKind::{BrokenPipe, ConnectionReset, UnexpectedEof};
+    matches!(error.kind(), BrokenPipe | ConnectionReset | UnexpectedEof)
 }
 
 impl Socket {
@@ -54,6 +64,8 @@ impl Socket {
             request_memory: None,
             reply_memory: READ_RESPONSES.nothing(),
             peak_output_bytes: 0,
+            read_bytes: 0,
+            is_reset: false,
         }
     }
 
@@ -88,6 +100,31 @@ impl Socket {
     /// Sends replies while it waits for input. Returns the bytes read: 0 at the end of the stream.
     /// It can be canceled.
     pub async fn read(&mut self) -> io::Result<usize> {
+        poll_fn(|context| {
+            let _ = self.poll_send(context)?;
+            self.poll_read(context)
+        })
+        .await
+    }
+
+    /// Reads what has arrived already, if there is memory for it beside `parsed_bytes`. Returns
+    /// whether there was anything. An error or the end of the stream shows at the next read.
+    pub fn read_now(&mut self, parsed_bytes: usize) -> bool {
+        let bytes = parsed_bytes + self.input.len();
+        if bytes > SMALL_BYTES {
+            let bytes = bytes.max(MAX_REQUEST_BYTES);
+            if self.request_memory.is_none() {
+                self.request_memory = REQUESTS.try_reserve(bytes);
+            }
+            if !self.request_memory.as_mut().is_some_and(|memory| memory.try_resize(bytes)) {
+                return false;
+            }
+        }
+        let read = unconstrained(poll_fn(|context| self.poll_read(context))).now_or_never();
+        matches!(read, Some(Ok(1..)))
+    }
+
+    fn poll_read(&mut self, context: &mut Context<'_>) -> Poll<io::Result<usize>> {
         let (least, most) = match self.request_memory {
             Some(_) => (LARGE_READ_BYTES, LARGE_READ_BYTES),
             None => (INPUT_BYTES / 2, SMALL_BYTES),
@@ -95,11 +132,22 @@ impl Socket {
         if self.input.capacity() - self.input.len() < least {
             self.input.reserve(least.max(INPUT_BYTES));
         }
-        poll_fn(|context| {
-            let _ = self.poll_send(context)?;
-            pin!(self.stream.read_buf(&mut (&mut self.input).limit(most))).poll(context)
-        })
-        .await
+        let read =
+            ready!(pin!(self.stream.read_buf(&mut (&mut self.input).limit(most))).poll(context));
+        self.is_reset |= read.as_ref().is_err_and(is_reset);
+        let bytes = read.or_else(|error| if self.is_reset { Ok(0) } else { Err(error) })?;
+        self.read_bytes += bytes as u64;
+        Poll::Ready(Ok(bytes))
+    }
+
+    /// How much of the client's input has been parsed.
+    pub fn parsed_bytes(&self) -> u64 {
+        self.read_bytes - self.input.len() as u64
+    }
+
+    /// How much has arrived beyond that.
+    pub fn waiting_bytes(&self) -> u64 {
+        self.input.len() as u64 + rustix::io::ioctl_fionread(self.tcp()).unwrap_or(0)
     }
 
     /// Appends a reply. A large one is dropped if no memory becomes available for it.
@@ -120,7 +168,7 @@ impl Socket {
 
     /// Whether the client has closed its side.
     pub fn has_closed(&self) -> bool {
-        has_closed(self.tcp())
+        self.is_reset || has_closed(self.tcp())
     }
 
     /// Whether input is waiting: here, in TLS or in the system.
@@ -180,8 +228,20 @@ impl Socket {
         timeout(SEND_TIMEOUT, poll_fn(|context| self.poll_send(context))).await?
     }
 
-    /// The system ends a connection that accepts nothing for [`SEND_TIMEOUT`].
+    /// After a reset, replies are discarded.
     fn poll_send(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        if !self.is_reset {
+            match ready!(self.poll_write(context)) {
+                Err(error) if is_reset(&error) => self.is_reset = true,
+                result => return Poll::Ready(result),
+            }
+        }
+        self.output.clear();
+        Poll::Ready(Ok(()))
+    }
+
+    /// The system ends a connection that accepts nothing for [`SEND_TIMEOUT`].
+    fn poll_write(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         while !self.output.is_empty() {
             match ready!(Pin::new(&mut self.stream).poll_write(context, &self.output))? {
                 0 => return Poll::Ready(Err(io::ErrorKind::WriteZero.into())),

@@ -18,6 +18,7 @@ use super::memory_budget::MemoryBudget;
 use super::names::{self, GivenProposerId};
 use super::original;
 use super::raft::{RaftSettings, RaftSettingsFields};
+use super::redis_order::RedisOrder;
 use super::threads::Threads;
 
 /// A cluster file as it stands; nothing in it is known to fit together.
@@ -58,6 +59,9 @@ pub(super) struct ClusterFile {
     /// Only validated here; `NodeOptions` holds it.
     #[serde(default, rename = "self_repair")]
     pub _self_repair: bool,
+    /// Only validated here; `NodeOptions` holds it.
+    #[serde(default, rename = "redis_order")]
+    pub _redis_order: RedisOrder,
 }
 
 /// Where the certificates of all nodes are.
@@ -90,6 +94,9 @@ pub(super) struct NodeFields {
     /// Only validated here; `NodeOptions` holds it.
     #[serde(default, rename = "self_repair")]
     pub _self_repair: bool,
+    /// Only validated here; `NodeOptions` holds it.
+    #[serde(default, rename = "redis_order")]
+    pub _redis_order: RedisOrder,
 }
 
 #[derive(Deserialize)]

@@ -12,6 +12,7 @@ use super::deployment::{Actors, ChaosNode, Deployment, Serving, TlsFiles};
 use super::listen::ListenFields;
 use super::memory_budget::MemoryBudget;
 use super::names;
+use super::redis_order::RedisOrder;
 use super::threads::Threads;
 
 #[derive(Deserialize)]
@@ -55,6 +56,9 @@ struct DeploymentFile {
     /// Only validated here; `NodeOptions` holds it.
     #[serde(default, rename = "self_repair")]
     _self_repair: bool,
+    /// Only validated here; `NodeOptions` holds it.
+    #[serde(default, rename = "redis_order")]
+    _redis_order: RedisOrder,
 }
 
 impl<'de> Deserialize<'de> for Deployment {

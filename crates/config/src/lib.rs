@@ -56,6 +56,7 @@ mod original;
 mod raft;
 pub mod raftkv;
 mod redis_conf;
+mod redis_order;
 mod replicas;
 #[cfg(test)]
 mod tests;
@@ -84,5 +85,6 @@ pub use memory_budget::MemoryBudget;
 pub use names::parse_acceptor_id;
 pub use options::NodeOptions;
 pub use raft::{ElectionTimes, RaftActor, RaftSettings, ReadDefault};
+pub use redis_order::RedisOrder;
 pub use threads::Threads;
 pub use users::{Role, Token, User, Users};

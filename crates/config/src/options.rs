@@ -8,6 +8,7 @@ use serde_json::Value;
 use super::auto_compaction::AutoCompaction;
 use super::deployment::Deployment;
 use super::memory_budget::MemoryBudget;
+use super::redis_order::RedisOrder;
 use super::threads::Threads;
 
 /// What a deployment file says beyond its [`Deployment`].
@@ -27,6 +28,8 @@ pub struct NodeOptions {
     pub threads: Option<Threads>,
     /// `listen.redis`: where the node's proposer serves Redis clients.
     pub redis: Option<SocketAddr>,
+    /// Which commands of a Redis connection keep their order.
+    pub redis_order: RedisOrder,
     /// Whether stores that are corrupt, missing or stale are replaced without an operator. The
     /// process may then start itself again, with the same arguments.
     pub self_repair: bool,
@@ -54,6 +57,8 @@ impl NodeOptions {
             memory_budget: given.or(self.memory_budget),
             threads,
             redis,
+            redis_order: RedisOrder::deserialize(&fields["redis_order"])
+                .unwrap_or(self.redis_order),
             self_repair,
             ..self
         }
@@ -86,6 +91,9 @@ impl NodeOptions {
         }
         if let Some(address) = self.redis {
             file["listen"]["redis"] = address.to_string().into();
+        }
+        if self.redis_order != RedisOrder::default() {
+            file["redis_order"] = serde_json::to_value(self.redis_order)?;
         }
         serde_json::to_string_pretty(&file)
     }

@@ -4,10 +4,10 @@ use std::sync::{Arc, Mutex, MutexGuard};
 
 use bytes::Bytes;
 
-use crate::draft::{Draft, State, Write};
+use crate::draft::{Draft, Effect, State, Write};
 use crate::limits::MAX_REPLY_BYTES;
 use crate::reply::Reply;
-use crate::request::{Request, Step};
+use crate::request::{Request, Step, Verdict};
 use crate::script::interpreter::Interpreter;
 use crate::script::meter::Abort;
 
@@ -63,7 +63,7 @@ impl Batch {
             Some((_, Ok(Evaluation { write: Some(Write::Set(value, _)), .. }))) => value.len(),
             _ => 0,
         };
-        let steps = self.requests().iter().flat_map(|request| &request.steps);
+        let steps = self.requests().iter().flat_map(Request::all_steps);
         let sizes = steps.map(|step| match step {
             Step::Command(command) => command.value_bytes(),
             Step::Eval(_) | Step::Load(_) => 0,
@@ -119,8 +119,12 @@ impl Batch {
                 if self.requests().iter().any(Request::reads_ttl) =>
             {
                 // Only `before` has the remaining time.
-                let was_withdrawn = |position| replies.get(position) == Some(&WITHDRAWN);
-                Some(self.evaluate_unless(before, None, was_withdrawn).ok()?.replies)
+                let as_before = |position, _| match replies.get(position) {
+                    None => Verdict::Wait,
+                    Some(reply) if *reply == WITHDRAWN => Verdict::Withdraw,
+                    Some(_) => Verdict::Run,
+                };
+                Some(self.evaluate_with(before, None, as_before).ok()?.replies)
             }
             Some(evaluation) => Some(evaluation.ok()?.replies),
             None => Some(self.evaluate_commands(before).replies),
@@ -140,8 +144,8 @@ impl Batch {
 
     /// Evaluates a batch without scripts.
     pub(crate) fn evaluate_commands(&self, state: &State) -> Evaluation {
-        let is_withdrawn = |position: usize| self.requests()[position].is_withdrawn();
-        self.evaluate_unless(state, None, is_withdrawn).expect("only scripts have a budget")
+        let decide = |position: usize, effect| self.requests()[position].verdict(effect);
+        self.evaluate_with(state, None, decide).expect("only scripts have a budget")
     }
 
     /// Evaluates the batch, or as much of it as fits the interpreter's time for one batch.
@@ -149,44 +153,47 @@ impl Batch {
     /// # Errors
     /// The interpreter's budget is not the full one, and a script needs more.
     pub fn evaluate(&self, state: &State, lua: &mut Interpreter) -> Result<Evaluation, TooLong> {
-        self.evaluate_unless(state, Some(lua), |position| self.requests()[position].is_withdrawn())
+        self.evaluate_with(state, Some(lua), |position, it| self.requests()[position].verdict(it))
     }
 
-    fn evaluate_unless(
+    fn evaluate_with(
         &self,
         state: &State,
         mut lua: Option<&mut Interpreter>,
-        is_withdrawn: impl Fn(usize) -> bool,
+        decide: impl Fn(usize, Effect) -> Verdict,
     ) -> Result<Evaluation, TooLong> {
         let (mut draft, mut replies) =
             (Draft::new(state), Vec::with_capacity(self.requests().len()));
         let end = lua.as_ref().map(|lua| lua.now() + lua.budget().batch_time);
         for (position, request) in self.requests().iter().enumerate() {
-            let created = (state.value.is_none() && draft.value().is_some()).then(|| draft.clone());
-            let reply = match lua.as_deref_mut().filter(|_| request.has_script()) {
-                _ if is_withdrawn(position) => WITHDRAWN,
-                _ if request.watched.is_some_and(|version| !draft.is_at(version)) => {
-                    Reply::NullArray
+            let mut lua = lua.as_deref_mut().filter(|_| request.has_script());
+            let (mut changed, mut reply) = (draft.clone(), WITHDRAWN);
+            let mut verdict = decide(position, Effect::Harmless);
+            if verdict == Verdict::Run {
+                if position > 0 && lua.as_ref().is_some_and(|lua| Some(lua.now()) > end) {
+                    break;
                 }
-                None => run(request, &mut draft, None)?,
-                Some(lua) if position > 0 && Some(lua.now()) > end => break,
-                Some(lua) if request.size_bytes > lua.budget().request_bytes => {
-                    return Err(TooLong);
-                }
-                Some(lua) => match run_scripts(request, &mut draft, lua) {
-                    // A page fault or the hypervisor may have taken the time. That must not put a
-                    // lock's script in the queue of the long ones.
-                    Err(TooLong) if lua.ran_out_of_time() => run_scripts(request, &mut draft, lua)?,
-                    reply => reply?,
-                },
-            };
-            // Creating and deleting a key in one batch would write nothing, so `WATCH` would miss
-            // a value that clients have seen.
-            if let Some(created) = created.filter(|_| draft.value().is_none()) {
-                draft = created;
-                break;
+                let mut run = |member| run_member(member, &mut changed, lua.as_deref_mut());
+                reply = match request.is_group() {
+                    true => Reply::Array(request.members().map(run).collect::<Result<_, _>>()?),
+                    false => run(request)?,
+                };
             }
-            replies.push(reply);
+            let effect = draft.effect_of(&changed);
+            if effect != Effect::Harmless {
+                verdict = decide(position, effect);
+            }
+            match verdict {
+                Verdict::Withdraw => replies.push(WITHDRAWN),
+                Verdict::Wait => break,
+                // Creating and deleting a key in one batch would write nothing, so `WATCH` would
+                // miss a value that other clients have seen.
+                Verdict::Run if effect == Effect::Deletes && state.value.is_none() => break,
+                Verdict::Run => {
+                    draft = changed;
+                    replies.push(reply);
+                }
+            }
         }
         Ok(Evaluation { replies, write: draft.into_write(state) })
     }
@@ -196,6 +203,25 @@ impl Batch {
 fn is_same(one: &State, other: &State) -> bool {
     (one.index, &one.value, one.ttl_ms.is_some())
         == (other.index, &other.value, other.ttl_ms.is_some())
+}
+
+/// Runs a request without the rest of its group.
+fn run_member(
+    request: &Request,
+    draft: &mut Draft,
+    lua: Option<&mut Interpreter>,
+) -> Result<Reply, TooLong> {
+    match lua.filter(|_| request.runs_lua()) {
+        _ if request.watched.is_some_and(|version| !draft.is_at(version)) => Ok(Reply::NullArray),
+        None => run(request, draft, None),
+        Some(lua) if request.size_bytes > lua.budget().request_bytes => Err(TooLong),
+        Some(lua) => match run_scripts(request, draft, lua) {
+            // A page fault or the hypervisor may have taken the time. That must not put a lock's
+            // script in the queue of the long ones.
+            Err(TooLong) if lua.ran_out_of_time() => run_scripts(request, draft, lua),
+            reply => reply,
+        },
+    }
 }
 
 fn run_scripts(

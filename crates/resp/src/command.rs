@@ -5,6 +5,9 @@ use bytes::Bytes;
 use crate::draft::{Draft, Lifetime};
 use crate::reply::Reply;
 
+/// The lifetime of a deadline that has passed. A command that would set it deletes the key.
+pub(crate) const EXPIRED: Lifetime = Lifetime::Millis(0);
+
 /// A validated command.
 ///
 /// Its effect may depend on whether the key has a TTL, but not on the remaining time: the proposer
@@ -83,6 +86,30 @@ impl Command {
         Access { read, write }
     }
 
+    /// Whether it deletes the key, unless it changes nothing.
+    pub fn is_deletion(&self) -> bool {
+        use Command::*;
+        matches!(
+            self,
+            Del | GetDel
+                | Expire { ms: ..=0, .. }
+                | GetEx(Ok(EXPIRED))
+                | Set { lifetime: EXPIRED, .. }
+        )
+    }
+
+    pub fn returns_value(&self) -> bool {
+        use Command::*;
+        matches!(
+            self,
+            Get | GetRange(..)
+                | GetEx(_)
+                | MGet(_)
+                | GetDel
+                | Set { returns: SetReply::Previous, .. }
+        )
+    }
+
     /// The size of the new value that it may store.
     pub fn value_bytes(&self) -> usize {
         match self {
@@ -104,6 +131,7 @@ impl Command {
             }
             Command::GetEx(_) if !exists => Reply::Null,
             Command::GetEx(Err(error)) => error.clone(),
+            Command::GetEx(Ok(EXPIRED)) => bulk(draft.delete()),
             Command::GetEx(Ok(lifetime)) => {
                 match lifetime {
                     Lifetime::Keep => {}
@@ -130,7 +158,9 @@ impl Command {
                     SetReply::Count => count(is_done),
                     SetReply::Previous => bulk(draft.value().cloned()),
                 };
-                if is_done {
+                if is_done && *lifetime == EXPIRED {
+                    draft.delete();
+                } else if is_done {
                     draft.set(value.clone(), *lifetime);
                 }
                 reply

@@ -47,6 +47,17 @@ pub enum Write {
     Delete,
 }
 
+/// What a request does to the key that it finds.
+#[doc(hidden)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Effect {
+    /// Neither of the others.
+    Harmless,
+    /// The key may expire sooner than it would have.
+    Shortens,
+    Deletes,
+}
+
 /// A key with the changes that are not committed yet.
 #[derive(Clone, Default)]
 pub(crate) struct Draft {
@@ -99,6 +110,16 @@ impl Draft {
         let value = self.value.take()?;
         self.set_lifetime(Lifetime::Permanent);
         Some(value)
+    }
+
+    /// What a change from this draft to `next` does to the key.
+    pub fn effect_of(&self, next: &Draft) -> Effect {
+        let life = |draft: &Draft| draft.ttl_ms().unwrap_or(u64::MAX);
+        match (&self.value, &next.value) {
+            (Some(_), None) => Effect::Deletes,
+            (Some(_), Some(_)) if life(next) < life(self) => Effect::Shortens,
+            _ => Effect::Harmless,
+        }
     }
 
     /// The write that turns `before`, which the draft began with, into the draft.

@@ -6,7 +6,8 @@
 //! with one write.
 //!
 //! Replies and errors are those of Redis 7.0. Only strings exist, and a command, script or
-//! transaction has at most one key. Nothing here opens a socket or reads a clock of its own.
+//! transaction has at most one key. Nothing here opens a socket. Only a session reads a clock of its
+//! own, to convert an absolute deadline to a TTL.
 
 mod batch;
 mod command;
@@ -30,14 +31,14 @@ mod tests;
 
 pub use batch::{Batch, Evaluation, TooLong, WITHDRAWN};
 pub use commit::{Committed, Failed, Register, Swap, commit};
-pub use draft::{Lifetime, State, Write};
+pub use draft::{Effect, Lifetime, State, Write};
 pub use handshake::{Login, REDIS_VERSION, Sentinel};
 pub use key::{KEY_PREFIX, escape_key, locate_key, unescape_key};
 pub use limits::{Budget, MAX_REPLY_BYTES, MAX_REQUEST_BYTES};
 pub use parser::{Parser, ProtocolError};
 pub use queues::Queues;
 pub use reply::{Protocol, Reply};
-pub use request::Request;
+pub use request::{Request, Verdict};
 pub use scan::Scan;
 pub use script::cache::ScriptCache;
 pub use script::interpreter::Interpreter;

@@ -16,6 +16,8 @@ pub(crate) const MAX_CLIENT_NAME_BYTES: usize = 1024;
 pub(crate) const MAX_PATTERN_BYTES: usize = 512;
 pub(crate) const MAX_SUBSCRIPTIONS: usize = 64;
 pub(crate) const MAX_TRANSACTION_COMMANDS: usize = 1024;
+/// Each script of a group has a budget of its own.
+pub(crate) const MAX_GROUP_SCRIPTS: usize = 4;
 /// Redis rejects a TTL whose deadline overflows. This leaves room for dates until 2109.
 pub(crate) const MAX_TTL_MS: i64 = i64::MAX - (1 << 42);
 

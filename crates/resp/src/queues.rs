@@ -28,7 +28,7 @@ struct Queue<Waiter> {
 }
 
 fn cost(request: &Request) -> usize {
-    REQUEST_OVERHEAD_BYTES + request.size_bytes
+    REQUEST_OVERHEAD_BYTES + request.size_bytes()
 }
 
 impl<Waiter> Default for Queues<Waiter> {

@@ -1,4 +1,4 @@
-//! What runs atomically: a command, a script or a transaction.
+//! What runs atomically: a command, a script, a transaction, or a group of those on one key.
 
 use std::fmt;
 use std::panic::RefUnwindSafe;
@@ -8,8 +8,10 @@ use bytes::Bytes;
 use kv::Key;
 
 use crate::command::{Access, Command};
-use crate::draft::Version;
-use crate::limits::WORD_OVERHEAD_BYTES;
+use crate::draft::{Effect, Version};
+use crate::limits::{
+    MAX_GROUP_SCRIPTS, MAX_REQUEST_BYTES, MAX_TRANSACTION_COMMANDS, WORD_OVERHEAD_BYTES,
+};
 use crate::reply::Reply;
 use crate::script::cache::Script;
 
@@ -22,6 +24,12 @@ pub(crate) enum Step {
     Load(Script),
 }
 
+impl Step {
+    fn may_write(&self) -> bool {
+        !matches!(self, Step::Command(command) if !command.access().write)
+    }
+}
+
 #[derive(Clone, Debug)]
 pub(crate) struct Eval {
     pub script: Script,
@@ -29,15 +37,27 @@ pub(crate) struct Eval {
     pub keys: Vec<Bytes>,
     pub arguments: Vec<Bytes>,
     pub database: u8,
+    /// When it arrived, in milliseconds since 1970. All evaluations convert deadlines alike.
+    pub now_ms: i64,
 }
 
-/// Whether a request must no longer take effect.
-#[derive(Clone)]
-struct Withdrawal(Arc<dyn Fn() -> bool + Send + Sync + RefUnwindSafe>);
+/// Whether a request may have an effect now.
+#[doc(hidden)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Verdict {
+    Run,
+    /// It gets [`WITHDRAWN`](crate::WITHDRAWN).
+    Withdraw,
+    /// The batch ends before it, even if that leaves the batch empty.
+    Wait,
+}
 
-impl fmt::Debug for Withdrawal {
+#[derive(Clone)]
+struct Condition(Arc<dyn Fn(Effect) -> Verdict + Send + Sync + RefUnwindSafe>);
+
+impl fmt::Debug for Condition {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("Withdrawal")
+        f.write_str("Condition")
     }
 }
 
@@ -51,7 +71,10 @@ pub struct Request {
     pub(crate) rights: Access,
     /// It runs only if its key still has this version.
     pub(crate) watched: Option<Version>,
-    withdrawal: Option<Withdrawal>,
+    condition: Option<Condition>,
+    /// The rest of its group.
+    followers: Vec<Request>,
+    follower_bytes: usize,
 }
 
 impl Request {
@@ -74,7 +97,9 @@ impl Request {
             size_bytes: 0,
             rights: Access::ALL,
             watched: None,
-            withdrawal: None,
+            condition: None,
+            followers: Vec::new(),
+            follower_bytes: 0,
         }
     }
 
@@ -85,15 +110,81 @@ impl Request {
         &mut self,
         condition: impl Fn() -> bool + Send + Sync + RefUnwindSafe + 'static,
     ) {
-        self.withdrawal = Some(Withdrawal(Arc::new(condition)));
+        self.decide_with(move |effect| match effect == Effect::Harmless && condition() {
+            true => Verdict::Withdraw,
+            false => Verdict::Run,
+        });
     }
 
-    pub(crate) fn is_withdrawn(&self) -> bool {
-        self.withdrawal.as_ref().is_some_and(|withdrawal| withdrawal.0())
+    /// Has each evaluation ask `condition`: first about [`Effect::Harmless`], and then about any
+    /// other effect that the request turns out to have.
+    #[doc(hidden)]
+    pub fn decide_with(
+        &mut self,
+        condition: impl Fn(Effect) -> Verdict + Send + Sync + RefUnwindSafe + 'static,
+    ) {
+        self.condition = Some(Condition(Arc::new(condition)));
+    }
+
+    pub(crate) fn verdict(&self, effect: Effect) -> Verdict {
+        self.condition.as_ref().map_or(Verdict::Run, |condition| condition.0(effect))
+    }
+
+    /// Makes the next request on the same key a part of this one, so that both or neither commit.
+    /// Each keeps its own reply and errors, and the group's reply is an array of those. Returns
+    /// `next` if it has another key or does not fit.
+    #[doc(hidden)]
+    pub fn join(&mut self, next: Request) -> Option<Request> {
+        let scripts = || self.members().filter(|member| member.runs_lua()).count();
+        let fits = self.followers.len() + 1 < MAX_TRANSACTION_COMMANDS
+            && self.size_bytes() + next.size_bytes <= MAX_REQUEST_BYTES
+            && (!next.runs_lua() || scripts() < MAX_GROUP_SCRIPTS);
+        if self.key.is_none() || self.key != next.key || !fits {
+            return Some(next);
+        }
+        self.follower_bytes += size_of::<Request>() + next.size_bytes;
+        self.followers.push(next);
+        None
+    }
+
+    #[doc(hidden)]
+    pub fn is_group(&self) -> bool {
+        !self.followers.is_empty()
+    }
+
+    pub(crate) fn members(&self) -> impl Iterator<Item = &Request> {
+        std::iter::once(self).chain(&self.followers)
+    }
+
+    pub(crate) fn all_steps(&self) -> impl Iterator<Item = &Step> {
+        self.members().flat_map(|member| &member.steps)
     }
 
     pub(crate) fn reads_ttl(&self) -> bool {
-        self.steps.iter().any(|step| matches!(step, Step::Command(Command::Ttl { .. })))
+        self.all_steps().any(|step| matches!(step, Step::Command(Command::Ttl { .. })))
+    }
+
+    /// Whether its last write deletes the key. That is not known of a script before it runs.
+    #[doc(hidden)]
+    pub fn is_deletion(&self) -> bool {
+        let last = self.all_steps().filter(|step| step.may_write()).last();
+        matches!(last, Some(Step::Command(command)) if command.is_deletion())
+    }
+
+    /// Whether its reply may be as large as a value.
+    #[doc(hidden)]
+    pub fn may_return_value(&self) -> bool {
+        self.all_steps().any(|step| !matches!(step, Step::Command(it) if !it.returns_value()))
+    }
+
+    /// Whether running it adds a script to the cache.
+    #[doc(hidden)]
+    pub fn loads_script(&self) -> bool {
+        self.all_steps().any(|step| match step {
+            Step::Command(_) => false,
+            Step::Eval(eval) => eval.script.is_new,
+            Step::Load(_) => true,
+        })
     }
 
     pub(crate) fn is_transaction(&self) -> bool {
@@ -112,15 +203,20 @@ impl Request {
 
     /// Its approximate size in memory.
     pub fn size_bytes(&self) -> usize {
-        self.size_bytes
+        self.size_bytes + self.follower_bytes
     }
 
     /// Whether it cannot write. Any script may.
     pub fn is_read_only(&self) -> bool {
-        self.steps.iter().all(|step| matches!(step, Step::Command(each) if !each.access().write))
+        !self.all_steps().any(Step::may_write)
     }
 
     pub(crate) fn has_script(&self) -> bool {
+        self.members().any(Request::runs_lua)
+    }
+
+    /// Like [`Request::has_script`], without the rest of its group.
+    pub(crate) fn runs_lua(&self) -> bool {
         self.steps.iter().any(|step| !matches!(step, Step::Command(_)))
     }
 

@@ -6,6 +6,7 @@
 mod scripts;
 
 use std::sync::Arc;
+use std::time::UNIX_EPOCH;
 
 use bytes::Bytes;
 use kv::Key;
@@ -348,7 +349,8 @@ impl Session {
         let (step, key) = if matches!(name, "eval" | "evalsha") {
             self.eval(name, words)?
         } else {
-            let (command, key) = syntax::parse(name, words, self.database.unwrap_or(DATABASES))?;
+            let (command, key) =
+                syntax::parse(name, words, (self.database.unwrap_or(DATABASES), unix_ms()))?;
             (Step::Command(command), key)
         };
         let key = key.map(|key| self.register(key)).transpose()?;
@@ -381,4 +383,9 @@ impl Session {
         }
         Ok(Reply::Status(Bytes::from_static(b"QUEUED")))
     }
+}
+
+/// Rounded down, so that a key with a deadline does not expire early.
+fn unix_ms() -> i64 {
+    UNIX_EPOCH.elapsed().unwrap_or_default().as_millis() as i64
 }

@@ -1,7 +1,6 @@
 //! A connection's subscriptions to Sentinel's announcements.
 //!
-//! Clients cannot publish. Subscribing to any other channel is rejected, because a client that
-//! waits there for the release of a lock would wait forever.
+//! As on a Sentinel, any channel or pattern is accepted. Clients cannot publish.
 
 use std::collections::BTreeSet;
 
@@ -56,11 +55,6 @@ impl Subscriptions {
     }
 
     fn check(&self, names: &[Bytes]) -> Result<(), Rejection> {
-        // Clients mix in names that match nothing, so one of Sentinel's suffices.
-        if !names.iter().any(|name| matches!(name[..], [b'+' | b'-' | b'[', ..] | [b'*'])) {
-            let text = "ERR this server has only Sentinel's channels, such as +switch-master";
-            return Err(Rejection::unsupported(text));
-        }
         if self.count() + names.len() > MAX_SUBSCRIPTIONS
             || names.iter().any(|name| name.len() > MAX_PATTERN_BYTES)
         {

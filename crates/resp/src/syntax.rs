@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use kv::MAX_VALUE_BYTES;
 
-use crate::command::{Command, SetReply, not_an_integer, parse_integer};
+use crate::command::{Command, EXPIRED, SetReply, not_an_integer, parse_integer};
 use crate::draft::Lifetime;
 use crate::limits::MAX_TTL_MS;
 use crate::reply::{Reply, quoted};
@@ -31,6 +31,7 @@ const COMMANDS: &[(&str, usize, usize)] = &[
     ("echo", 2, 2),
     ("exec", 1, 1),
     ("expire", 3, ANY),
+    ("expireat", 3, ANY),
     ("getdel", 2, 2),
     ("getex", 2, ANY),
     ("getrange", 4, 4),
@@ -42,6 +43,7 @@ const COMMANDS: &[(&str, usize, usize)] = &[
     ("msetnx", 3, ANY),
     ("multi", 1, 1),
     ("persist", 2, 2),
+    ("pexpireat", 3, ANY),
     ("ping", 1, 2),
     ("psetex", 4, 4),
     ("psubscribe", 2, ANY),
@@ -125,10 +127,11 @@ pub(crate) fn identify(words: &[Bytes]) -> Result<&'static str, Rejection> {
 }
 
 /// Parses the words that [`identify`] has named. Returns the command and its key in `database`.
+/// An absolute deadline becomes the time that is left at `now_ms`.
 pub(crate) fn parse<'a>(
     name: &'static str,
     words: &'a [Bytes],
-    database: u8,
+    (database, now_ms): (u8, i64),
 ) -> Result<(Command, Option<&'a Bytes>), Rejection> {
     let constant = |reply| Ok((Command::Constant(reply), None));
     let command = match (name, &words[1..]) {
@@ -143,7 +146,7 @@ pub(crate) fn parse<'a>(
         }
         ("get", _) => Command::Get,
         ("getrange", [_, first, last]) => Command::GetRange(integer(first)?, integer(last)?),
-        ("getex", [_, options @ ..]) => get_with_lifetime(options)?,
+        ("getex", [_, options @ ..]) => get_with_lifetime(options, now_ms)?,
         ("getset", [_, value]) => set(value, None, Lifetime::Permanent, SetReply::Previous)?,
         ("type", _) => Command::Type,
         ("mset", pairs) => set_pairs(name, pairs, None, SetReply::Status)?,
@@ -152,12 +155,14 @@ pub(crate) fn parse<'a>(
         ("mget", keys) => single_key(keys).map(|_| Command::MGet(keys.len()))?,
         ("exists", keys) => single_key(keys).map(|_| Command::Exists(keys.len()))?,
         ("del" | "unlink", keys) => single_key(keys).map(|_| Command::Del)?,
-        ("set", [_, value, options @ ..]) => set_with_options(value, options)?,
+        ("set", [_, value, options @ ..]) => set_with_options(value, options, now_ms)?,
         ("setnx", [_, value]) => set(value, Some(false), Lifetime::Permanent, SetReply::Count)?,
         ("setex", [_, ttl, value]) => {
-            set(value, None, lifetime(name, ttl, 1000)?, SetReply::Status)?
+            set(value, None, lifetime(name, ttl, Unit::SECONDS)?, SetReply::Status)?
         }
-        ("psetex", [_, ttl, value]) => set(value, None, lifetime(name, ttl, 1)?, SetReply::Status)?,
+        ("psetex", [_, ttl, value]) => {
+            set(value, None, lifetime(name, ttl, Unit::MILLIS)?, SetReply::Status)?
+        }
         ("incr", _) => Command::Add(1),
         ("decr", _) => Command::Add(-1),
         ("incrby", [_, step]) => Command::Add(integer(step)?),
@@ -168,8 +173,14 @@ pub(crate) fn parse<'a>(
         ("ttl", _) => Command::Ttl { unit_ms: 1000 },
         ("pttl", _) => Command::Ttl { unit_ms: 1 },
         ("persist", _) => Command::Persist,
-        ("expire", [_, ttl, options @ ..]) => expire(name, ttl, 1000, options)?,
-        ("pexpire", [_, ttl, options @ ..]) => expire(name, ttl, 1, options)?,
+        ("expire", [_, ttl, options @ ..]) => expire(name, ttl, Unit::SECONDS, options)?,
+        ("pexpire", [_, ttl, options @ ..]) => expire(name, ttl, Unit::MILLIS, options)?,
+        ("expireat", [_, at, options @ ..]) => {
+            expire(name, at, Unit::SECONDS.absolute(now_ms), options)?
+        }
+        ("pexpireat", [_, at, options @ ..]) => {
+            expire(name, at, Unit::MILLIS.absolute(now_ms), options)?
+        }
         _ => {
             let text = format!("ERR '{name}' is not supported in a transaction or script");
             return Err(Rejection::unsupported(text));
@@ -219,14 +230,14 @@ fn set_pairs(
     set(&pairs[pairs.len() - 1], if_exists, Lifetime::Permanent, returns)
 }
 
-fn get_with_lifetime(options: &[Bytes]) -> Result<Command, Rejection> {
-    let expiring = |ttl, unit_ms| lifetime("getex", ttl, unit_ms).map_err(Rejection::into_reply);
+fn get_with_lifetime(options: &[Bytes], now_ms: i64) -> Result<Command, Rejection> {
     Ok(Command::GetEx(match options {
         [] => Ok(Lifetime::Keep),
         [option] if is(option, "persist") => Ok(Lifetime::Permanent),
-        [option, ttl] if is(option, "ex") => expiring(ttl, 1000),
-        [option, ttl] if is(option, "px") => expiring(ttl, 1),
-        [option, _] if is(option, "exat") || is(option, "pxat") => return Err(absolute_deadline()),
+        [option, time] => {
+            let unit = Unit::of_option(option, now_ms).ok_or_else(syntax_error)?;
+            lifetime("getex", time, unit).map_err(Rejection::into_reply)
+        }
         _ => return Err(syntax_error()),
     }))
 }
@@ -235,13 +246,9 @@ pub(crate) fn syntax_error() -> Rejection {
     Rejection::argument("ERR syntax error")
 }
 
-fn absolute_deadline() -> Rejection {
-    Rejection::unsupported("ERR absolute deadlines are not supported; use EX or PX")
-}
-
-fn set_with_options(value: &Bytes, options: &[Bytes]) -> Result<Command, Rejection> {
+fn set_with_options(value: &Bytes, options: &[Bytes], now_ms: i64) -> Result<Command, Rejection> {
     let (mut if_exists, mut returns) = (None, SetReply::Status);
-    let (mut keeps_ttl, mut ttl) = (false, None::<(&Bytes, i64)>);
+    let (mut keeps_ttl, mut ttl) = (false, None::<(&Bytes, Unit)>);
     let mut options = options.iter();
     while let Some(option) = options.next() {
         if is(option, "nx") && if_exists != Some(true) {
@@ -252,27 +259,24 @@ fn set_with_options(value: &Bytes, options: &[Bytes]) -> Result<Command, Rejecti
             returns = SetReply::Previous;
         } else if is(option, "keepttl") && ttl.is_none() {
             keeps_ttl = true;
-        } else if is(option, "ex") || is(option, "px") {
-            let unit_ms = if is(option, "ex") { 1000 } else { 1 };
-            if keeps_ttl || ttl.is_some_and(|(_, earlier)| earlier != unit_ms) {
+        } else if let Some(unit) = Unit::of_option(option, now_ms) {
+            if keeps_ttl || ttl.is_some_and(|(_, earlier)| earlier != unit) {
                 return Err(syntax_error());
             }
-            ttl = Some((options.next().ok_or_else(syntax_error)?, unit_ms));
-        } else if is(option, "exat") || is(option, "pxat") {
-            return Err(absolute_deadline());
+            ttl = Some((options.next().ok_or_else(syntax_error)?, unit));
         } else {
             return Err(syntax_error());
         }
     }
     let lifetime = match ttl {
-        Some((ttl, unit_ms)) => lifetime("set", ttl, unit_ms)?,
+        Some((ttl, unit)) => lifetime("set", ttl, unit)?,
         None if keeps_ttl => Lifetime::Keep,
         None => Lifetime::Permanent,
     };
     set(value, if_exists, lifetime, returns)
 }
 
-fn expire(name: &str, ttl: &[u8], unit_ms: i64, options: &[Bytes]) -> Result<Command, Rejection> {
+fn expire(name: &str, ttl: &[u8], unit: Unit, options: &[Bytes]) -> Result<Command, Rejection> {
     let is_known = |option: &Bytes| ["nx", "xx", "gt", "lt"].iter().any(|known| is(option, known));
     if let Some(option) = options.iter().find(|option| !is_known(option)) {
         let option = option[..option.len().min(128)].escape_ascii();
@@ -288,19 +292,50 @@ fn expire(name: &str, ttl: &[u8], unit_ms: i64, options: &[Bytes]) -> Result<Com
         return Err(Rejection::argument(text));
     }
     let if_expiring = (!options.is_empty()).then(|| has("xx"));
-    Ok(Command::Expire { ms: milliseconds(name, ttl, unit_ms)?, if_expiring })
+    Ok(Command::Expire { ms: milliseconds(name, ttl, unit)?, if_expiring })
 }
 
-fn lifetime(name: &str, ttl: &[u8], unit_ms: i64) -> Result<Lifetime, Rejection> {
-    match milliseconds(name, ttl, unit_ms)? {
+/// How a command gives the time of an expiry.
+#[derive(Clone, Copy, PartialEq)]
+struct Unit {
+    ms: i64,
+    /// For a deadline, the present time. Both count from 1970.
+    now_ms: Option<i64>,
+}
+
+impl Unit {
+    const SECONDS: Unit = Unit { ms: 1000, now_ms: None };
+    const MILLIS: Unit = Unit { ms: 1, now_ms: None };
+
+    fn absolute(self, now_ms: i64) -> Unit {
+        Unit { now_ms: Some(now_ms), ..self }
+    }
+
+    fn of_option(option: &[u8], now_ms: i64) -> Option<Unit> {
+        let (seconds, millis) = (Unit::SECONDS, Unit::MILLIS);
+        let units = [
+            ("ex", seconds),
+            ("px", millis),
+            ("exat", seconds.absolute(now_ms)),
+            ("pxat", millis.absolute(now_ms)),
+        ];
+        units.into_iter().find(|(name, _)| is(option, name)).map(|(_, unit)| unit)
+    }
+}
+
+fn lifetime(name: &str, time: &[u8], unit: Unit) -> Result<Lifetime, Rejection> {
+    match milliseconds(name, time, unit)? {
         ms @ 1.. => Ok(Lifetime::Millis(ms as u64)),
+        _ if unit.now_ms.is_some() && integer(time)? > 0 => Ok(EXPIRED),
         _ => Err(invalid_ttl(name)),
     }
 }
 
-fn milliseconds(name: &str, ttl: &[u8], unit_ms: i64) -> Result<i64, Rejection> {
-    let ms = integer(ttl)?.checked_mul(unit_ms);
-    ms.filter(|ms| *ms <= MAX_TTL_MS).ok_or_else(|| invalid_ttl(name))
+/// The time until the expiry.
+fn milliseconds(name: &str, time: &[u8], unit: Unit) -> Result<i64, Rejection> {
+    let ms = integer(time)?.checked_mul(unit.ms);
+    let left = ms.map(|ms| unit.now_ms.map_or(ms, |now| ms.saturating_sub(now).min(MAX_TTL_MS)));
+    left.filter(|ms| *ms <= MAX_TTL_MS).ok_or_else(|| invalid_ttl(name))
 }
 
 fn invalid_ttl(name: &str) -> Rejection {

@@ -2,6 +2,7 @@
 
 mod commands;
 mod commits;
+mod groups;
 mod protocol;
 mod scripts;
 mod sessions;

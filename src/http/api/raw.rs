@@ -62,6 +62,7 @@ async fn put(
     if ttl_seconds.is_some() {
         let mut write = Write::new(key.as_str(), operation, value);
         (write.ttl_seconds, write.request_id) = (ttl_seconds, request_id);
+        super::v2::withdraw_if_harmful(request, &write)?;
         return Box::pin(put_with_ttl(state, write)).await;
     }
     let command = operation.command(value);

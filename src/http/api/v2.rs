@@ -23,14 +23,15 @@ use super::indices;
 use super::v2_answer::{Answerer, BYTES, EtcdError, put_cursor};
 use super::v2_json;
 use crate::actors::memory::{REQUESTS, Reservation};
+use crate::http::connection::activity::withdraw_if_abandoned;
 use crate::http::connection::sending;
 use crate::http::request::body::{self, MAX_FORM_BYTES};
 use crate::http::request::form::Form;
 use crate::http::request::{guard, prefer};
 use crate::http::resources::not_here;
 use crate::http::{ClientState, Protocol};
-use crate::kv::Consistency;
 use crate::kv::v2::{Error, ErrorCode, Event, Failure, Indexed, Operation, Write};
+use crate::kv::{Consistency, Refusal};
 
 const NO_IN_ORDER_KEYS: &str = "in-order keys need an order across keys, which CASPaxos does not \
                                 have; use PUT with prevExist=false, or a Raft cluster";
@@ -100,6 +101,16 @@ async fn handle(
     Ok(answerer.event(&event?, no_value))
 }
 
+/// Lets a write that could delete a key or shorten its life end with its client.
+pub(super) fn withdraw_if_harmful(request: &HttpRequest, write: &Write) -> Result<(), Refusal> {
+    let is_harmful = match write.operation {
+        Operation::Create | Operation::CreateInOrder => false,
+        Operation::Delete | Operation::CompareAndDelete(_) => true,
+        _ => write.ttl_seconds.is_some(),
+    };
+    withdraw_if_abandoned(request, move || is_harmful)
+}
+
 async fn apply(
     request: &HttpRequest,
     state: &ClientState,
@@ -109,6 +120,7 @@ async fn apply(
     if write.dir && !is_delete && state.protocol == Protocol::Caspaxos {
         return Err(EtcdError::Invalid { code: 209, cause: NO_DIRECTORIES.into() });
     }
+    withdraw_if_harmful(request, &write)?;
     if !write.is_plain() {
         state.require_keyspace().await?;
     }

@@ -1,7 +1,7 @@
 //! What the connection of a client is about: who answers its requests says so, and
 //! [`Portions`](super::portions::Portions) reads accordingly.
 
-use std::cell::{Cell, RefCell};
+use std::cell::{Cell, LazyCell, RefCell};
 use std::pin::Pin;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -9,6 +9,7 @@ use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
 use actix_web::HttpMessage;
+use actix_web::HttpRequest;
 use actix_web::dev::{Payload, ServiceRequest};
 use actix_web::error::PayloadError;
 use actix_web::http::header::CONTENT_LENGTH;
@@ -18,6 +19,7 @@ use tokio::time::Instant;
 
 use super::idleness::Idleness;
 use super::presence::Since;
+use crate::kv::Refusal;
 
 /// How long a connection may go without a request that is answered. It is longer
 /// than an idle connection is kept.
@@ -36,11 +38,29 @@ pub struct Activity {
     /// Whether the client has closed its side, as of the last attempt to read.
     pub(super) has_closed: Cell<bool>,
     pub(super) since: Cell<Since>,
+    /// Whether the request could delete a key or shorten its life, once its handler knows.
+    is_harmful: RefCell<Option<Harm>>,
     /// Who reads, or was not let read.
     reader: RefCell<Option<Waker>>,
     pub(super) idleness: Arc<Idleness>,
     /// The waker that `idleness` has, to spare its lock.
     registered: RefCell<Option<Waker>>,
+}
+
+/// Evaluated only if the client has gone.
+type Harm = LazyCell<bool, Box<dyn FnOnce() -> bool>>;
+
+pub(crate) const ABANDONED: &str = "the client closed its connection before the write was done";
+
+/// Has a write withdrawn once its client has gone, if it `is_harmful`: a late delete or a short TTL
+/// could free the lock of the next holder. Fails if that is the case already.
+pub(crate) fn withdraw_if_abandoned(
+    request: &HttpRequest,
+    is_harmful: impl FnOnce() -> bool + 'static,
+) -> Result<(), Refusal> {
+    let Some(activity) = request.conn_data::<Rc<Activity>>() else { return Ok(()) };
+    activity.is_harmful.replace(Some(LazyCell::new(Box::new(is_harmful))));
+    if activity.is_withdrawn() { Err(Refusal::Failed(ABANDONED.into())) } else { Ok(()) }
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -70,6 +90,7 @@ impl Activity {
             is_streaming: Cell::new(false),
             has_closed: Cell::new(false),
             since: Cell::new(Since::now()),
+            is_harmful: RefCell::default(),
             reader: RefCell::default(),
             idleness: Arc::new(Idleness::new()),
             registered: RefCell::default(),
@@ -100,15 +121,17 @@ impl Activity {
     /// The request was answered, for the last time on this connection or not.
     pub fn end(&self, is_last: bool) {
         self.since.set(Since::now());
+        self.is_harmful.take();
         self.enter(match is_last {
             true => Stage::Ended,
             false => Stage::waiting(),
         });
     }
 
-    /// Whether the client has stopped waiting for the response.
-    pub(crate) fn is_abandoned(&self) -> bool {
-        self.has_closed.get() && self.since.get().is_old()
+    /// Whether the client has stopped waiting for a write that could do harm.
+    pub(crate) fn is_withdrawn(&self) -> bool {
+        let is_harmful = || self.is_harmful.borrow().as_ref().is_some_and(|harm| **harm);
+        self.has_closed.get() && self.since.get().is_old() && is_harmful()
     }
 
     /// Whom the next stage, or a dismissal, wakes.

@@ -1,7 +1,8 @@
 //! Whether the client of a write is still waiting for it.
 //!
-//! A client that times out closes its connection. Its write must not begin or be tried again after
-//! that, or a late release could free the lock of the next holder. But tools such as `nc -N` close
+//! A client that times out closes its connection. A write that could delete a key or shorten its
+//! life must not begin or be tried again after that, or it could free the lock of the next holder.
+//! But tools such as `nc -N` close
 //! their sending side as soon as they have sent a request, which looks the same. So a closed
 //! connection counts as abandoned only once its request may be older than [`GRACE`].
 

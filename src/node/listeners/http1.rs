@@ -23,6 +23,7 @@ use super::hosts;
 use crate::config::Users;
 use crate::grpc::{self, gateway};
 use crate::http::admin::page::V3_READS;
+use crate::http::connection::activity::ABANDONED;
 use crate::http::connection::presence;
 use crate::http::root_access::{Gate, require_root};
 use crate::http::{
@@ -36,7 +37,6 @@ use crate::node::threads::PerThread;
 const DISCONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long an idle connection is kept open.
 const KEEP_ALIVE: Duration = Duration::from_secs(75);
-const ABANDONED: &str = "the client closed its connection before the write was done";
 
 /// What the client APIs use on one thread. Requests on different threads then share few
 /// reference counts.
@@ -150,11 +150,7 @@ impl Checks {
         let began = (v3.is_none() && self.recorder.is_some()).then(Instant::now);
         let persistence = http::Persistence::of(request.head());
         let write = writes_keys(request.head(), v3.is_some()).then(|| request.uri().clone());
-        let checked = match write.is_some() && activity.is_abandoned() {
-            true => Err(Refusal::Failed(ABANDONED.into()).into()),
-            false => self.check(&request, v3.is_some()),
-        };
-        let response = match (checked, v3) {
+        let response = match (self.check(&request, v3.is_some()), v3) {
             (Ok(()), None) => Either::Left(routes.call(request)),
             (Ok(()), Some(v3)) => {
                 Either::Right(gateway::respond(v3.clone(), request).map(Ok).boxed_local())
@@ -169,7 +165,7 @@ impl Checks {
                 biased;
                 response = response => response,
                 // Dropping the handler keeps the protocol from trying the write again.
-                () = presence::until(|| activity.is_abandoned()), if write.is_some() => {
+                () = presence::until(|| activity.is_withdrawn()), if write.is_some() => {
                     let path = write.as_ref().map_or("", Uri::path);
                     let response = http::refuse(path, Refusal::Unknown(ABANDONED.into()).into());
                     Err(InternalError::from_response(ABANDONED, response).into())

@@ -1,18 +1,12 @@
-//! Runs one command of a connection.
-//!
-//! Many libraries release a lock with a plain `DEL`, which frees the next holder's lock if it runs
-//! late. So a write is withdrawn once its client has gone, the process has been paused, or its time
-//! is up. Writes that were waiting behind a command that timed out are withdrawn too.
+//! Runs the commands that concern the connection or the node, and records all outcomes.
 
-use std::sync::atomic::Ordering::Relaxed;
+use std::io;
 
-use futures::FutureExt;
-use resp::{Action, Reply, Request, Scan, State, Task, WITHDRAWN};
+use resp::{Action, Protocol, Reply, Request, Scan, State, Task, WITHDRAWN};
 use tokio::time::Instant;
 
 use super::{Client, Next};
 use crate::actors::Service;
-use crate::actors::pauses::BACKLOG;
 use crate::config::User;
 use crate::http::connection::presence;
 use crate::http::outcome::Outcome;
@@ -29,17 +23,34 @@ const NO_USERS: &str = "ERR AUTH <password> called without any password configur
 const NOT_SERVING: &str = "MASTERDOWN this node cannot serve commands; use another one";
 
 impl Client {
-    /// Does what a command asks for, and appends its reply.
-    pub(super) async fn perform(&mut self, task: Task) -> Next {
-        let (server, mut may_have_written) = (self.server.clone(), false);
-        let api = &server.api;
-        // What is rare is boxed, to keep the future of each connection small.
-        let reply = match task {
-            Task::Action(Action::Run(request)) => {
-                may_have_written = !request.is_read_only();
-                self.commit(request).await
+    /// Does what a command asks for, or queues it.
+    pub(super) async fn perform(&mut self, task: Task) -> io::Result<Next> {
+        match task {
+            Task::Action(Action::Run(request)) => self.enqueue(request).await?,
+            Task::Action(Action::Reply(reply)) => self.enqueue_reply(reply).await?,
+            Task::Ping(reply) => {
+                let is_serving = self.server.api.service.serves_registers().await;
+                self.enqueue_reply(if is_serving { reply } else { Reply::error(NOT_SERVING) })
+                    .await?;
             }
-            Task::Action(Action::Reply(reply)) => reply,
+            // What is rare is boxed, to keep the future of each connection small.
+            task => {
+                Box::pin(self.finish()).await?;
+                let next = Box::pin(self.perform_alone(task)).await;
+                return self.note_reply().await.map(|()| next);
+            }
+        }
+        Ok(Next::Continue)
+    }
+
+    /// Runs a command after all earlier ones have ended, and appends its reply.
+    async fn perform_alone(&mut self, task: Task) -> Next {
+        let server = self.server.clone();
+        let api = &server.api;
+        let reply = match task {
+            Task::Action(Action::Run(_) | Action::Reply(_)) | Task::Ping(_) => {
+                unreachable!("these are queued")
+            }
             Task::Action(Action::Quit) => return self.close_with(Reply::OK).await,
             Task::Close(reply) => return self.close_with(reply).await,
             Task::Action(Action::Auth(credentials)) => self.log_in(credentials),
@@ -49,16 +60,14 @@ impl Client {
                 Info { api, is_serving, is_sentinel }.render(&sections)
             }
             Task::Action(Action::Sentinel(query)) => {
-                Box::pin(api.discovery.sentinel(query, &self.socket.stream)).await
+                api.discovery.sentinel(query, &self.socket.stream).await
             }
-            Task::Ping(reply) if api.service.serves_registers().await => reply,
-            Task::Ping(_) => Reply::error(NOT_SERVING),
             Task::Role => {
                 api.discovery.role(api.service.serves_registers().await, &self.socket.stream)
             }
-            Task::Watch(request) => Box::pin(self.watch(request)).await,
-            Task::Scan(scan) => Box::pin(self.list("scan", scan)).await,
-            Task::Count(scan) => Box::pin(self.list("dbsize", scan)).await,
+            Task::Watch(request) => self.watch(request).await,
+            Task::Scan(scan) => self.list("scan", scan).await,
+            Task::Count(scan) => self.list("dbsize", scan).await,
             Task::Push(confirmations) => {
                 self.socket.push_messages(confirmations, self.session.protocol());
                 let earlier = self.announcements.take();
@@ -67,61 +76,24 @@ impl Client {
                 return Next::Continue;
             }
         };
-        if self.socket.push(reply, self.session.protocol()).await.is_err() {
-            let error = match may_have_written {
-                true => "UNKNOWN the command ran, but there is no memory for its reply",
-                false => "TRYAGAIN there is no memory for the reply",
-            };
-            self.push_short(Reply::error(error)).await;
-        }
+        self.push(reply, self.session.protocol(), false).await;
         Next::Continue
     }
 
-    /// Runs a command, a script or a transaction.
-    async fn commit(&mut self, mut request: Request) -> Reply {
-        let (name, began) = (request.name(), Instant::now());
-        self.socket.shrink_input(request.size_bytes());
-        let result = match self.authorize(&mut request) {
-            Err(denial) => Ok(denial),
-            Ok(()) if self.outages.is_failing() => {
-                Err(Refusal::Failed("this node cannot serve commands; use another one".into()))
-            }
-            Ok(()) => self.run_unless_abandoned(request, began).await,
+    /// Appends a reply, or an error if there is no memory for it.
+    pub(super) async fn push(&mut self, reply: Reply, protocol: Protocol, may_have_written: bool) {
+        if self.socket.push(reply, protocol).await.is_err() {
+            Box::pin(self.push_no_memory(protocol, may_have_written)).await;
+        }
+    }
+
+    pub(super) async fn push_no_memory(&mut self, protocol: Protocol, may_have_written: bool) {
+        let error = match may_have_written {
+            true => "UNKNOWN the command ran, but there is no memory for its reply",
+            false => "TRYAGAIN there is no memory for the reply",
         };
-        self.conclude(name, began, result)
-    }
-
-    async fn run_unless_abandoned(
-        &self,
-        mut request: Request,
-        began: Instant,
-    ) -> Result<Reply, Refusal> {
-        let may_write = request.key().is_some() && !request.is_read_only();
-        if may_write {
-            let since =
-                self.fresh_since.filter(|it| !it.is_near_pause(BACKLOG) && !self.has_gone());
-            let Some(since) = since else { return Ok(WITHDRAWN) };
-            let deadline = began + Service::timeout_for(request.size_bytes());
-            let has_gone = self.has_gone.clone();
-            request.withdraw_when(move || {
-                has_gone.load(Relaxed) || Instant::now() > deadline || since.precedes_pause()
-            });
-        }
-        // The request may be committing for other connections too, so it must run to its end.
-        let watch = presence::until(|| self.has_gone()).then(|()| std::future::pending());
-        tokio::select! {
-            biased;
-            result = self.server.api.queues.run(request) => result,
-            never = watch, if may_write => never,
-        }
-    }
-
-    /// Once the client has gone, the rest of its pipeline is abandoned too.
-    pub(super) fn has_gone(&self) -> bool {
-        if self.socket.has_closed() && self.since.is_old() {
-            self.has_gone.store(true, Relaxed);
-        }
-        self.has_gone.load(Relaxed)
+        // Only large replies can fail.
+        let _ = self.socket.push(Reply::error(error), protocol).await;
     }
 
     async fn watch(&mut self, mut request: Request) -> Reply {
@@ -152,7 +124,7 @@ impl Client {
     }
 
     /// Records the outcome of a command, and returns its reply.
-    fn conclude(
+    pub(super) fn conclude(
         &mut self,
         name: &'static str,
         began: Instant,
@@ -161,7 +133,7 @@ impl Client {
         let took = began.elapsed();
         if took >= Service::timeout() / 2
             && (result.is_err() || result == Ok(WITHDRAWN))
-            && self.socket.has_input()
+            && (self.socket.has_input() || self.has_parsed_ahead)
         {
             self.fresh_since = None;
         }
@@ -184,7 +156,7 @@ impl Client {
         Ok(Some(action(user.ok_or_else(|| Reply::error(REVOKED))?)))
     }
 
-    fn authorize(&self, request: &mut Request) -> Result<(), Reply> {
+    pub(super) fn authorize(&self, request: &mut Request) -> Result<(), Reply> {
         self.with_user(|user| login::authorize(request, user))?.unwrap_or(Ok(()))
     }
 

@@ -23,11 +23,29 @@ const PATTERN_STEPS_PER_INSTRUCTION: usize = 8;
 /// What the running script may touch.
 pub(super) struct Context {
     pub draft: Draft,
-    pub key: Option<Bytes>,
-    pub database: u8,
-    pub rights: Access,
-    /// Whether it has tried a command that a later Redis or a module may have.
+    key: Option<Bytes>,
+    /// Its database, and the time of its arrival.
+    setting: (u8, i64),
+    rights: Access,
+    has_written: bool,
+    /// Whether it has tried a command that this server lacks. If it then fails, it changes nothing.
     pub was_refused: bool,
+    /// Likewise for a library or function, with the reason.
+    pub lacked: Option<String>,
+}
+
+impl Context {
+    pub fn new(draft: Draft, key: Option<Bytes>, setting: (u8, i64), rights: Access) -> Context {
+        Context {
+            draft,
+            key,
+            setting,
+            rights,
+            has_written: false,
+            was_refused: false,
+            lacked: None,
+        }
+    }
 }
 
 /// The functions that the prelude builds on. It checks the types of their arguments.
@@ -37,6 +55,17 @@ pub(super) fn host(
     context: &Rc<RefCell<Context>>,
 ) -> mlua::Result<Table> {
     let host = lua.create_table()?;
+    let (own_meter, own_context) = (meter.clone(), context.clone());
+    let probe = move |_: &Lua, why: LuaString| {
+        let (mut context, why) = (own_context.borrow_mut(), why.to_string_lossy());
+        if context.has_written {
+            return Err(own_meter.refuse(&why).into());
+        }
+        context.lacked = Some(why);
+        Ok(())
+    };
+    host.set("probe", lua.create_function(probe)?)?;
+
     let (own_meter, context) = (meter.clone(), context.clone());
     let run = move |lua: &Lua, arguments: MultiValue| {
         let reply = command(&arguments, &mut context.borrow_mut(), &own_meter)?;
@@ -85,19 +114,22 @@ fn command(arguments: &MultiValue, context: &mut Context, meter: &Meter) -> Resu
         return Ok(Reply::error("ERR Lua redis lib command arguments must be strings or integers"));
     };
     let parsed =
-        syntax::identify(&words).and_then(|name| syntax::parse(name, &words, context.database));
+        syntax::identify(&words).and_then(|name| syntax::parse(name, &words, context.setting));
     let parsed = parsed.and_then(|(command, key)| match key {
         Some(key) if Some(key) != context.key.as_ref() => Err(Rejection::SecondKey),
         _ => Ok(command),
     });
     match parsed {
         Ok(command) if context.rights.permits(command.access()) => {
+            context.has_written |= command.access().write;
             Ok(command.apply(&mut context.draft))
         }
         Ok(_) => Ok(Access::denied()),
         Err(second @ Rejection::SecondKey) => Err(meter.stop(Abort::Refused(second.into_reply()))),
-        // A script that caught this would go on to commit half of its work.
-        Err(Rejection::Unsupported(error)) if words.first().is_some_and(|it| is_in_redis(it)) => {
+        // A script that caught this after a write would go on to commit half of its work.
+        Err(Rejection::Unsupported(error))
+            if context.has_written && words.first().is_some_and(|it| is_in_redis(it)) =>
+        {
             Err(meter.stop(Abort::Refused(error)))
         }
         Err(rejection) => {

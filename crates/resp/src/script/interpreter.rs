@@ -64,7 +64,7 @@ impl Interpreter {
         let lua = Lua::new_with(StdLib::STRING | StdLib::TABLE | StdLib::MATH, LuaOptions::new())?;
         let meter = Rc::new(Meter::new(clock));
         let (draft, rights) = (Draft::default(), Access::ALL);
-        let context = Context { draft, key: None, database: 0, rights, was_refused: false };
+        let context = Context::new(draft, None, (0, 0), rights);
         let context = Rc::new(RefCell::new(context));
         let prelude = lua.load(include_str!("prelude.lua")).set_name("=redis");
         let (environment, globals, protected_call) = prelude.call(host(&lua, &meter, &context)?)?;
@@ -140,9 +140,8 @@ impl Interpreter {
             Ok(function) => function,
             Err(error) => return Ok(error),
         };
-        let (key, database) = (eval.keys.first().cloned(), eval.database);
-        let context = Context { draft: draft.clone(), key, database, rights, was_refused: false };
-        self.context.replace(context);
+        let (key, setting) = (eval.keys.first().cloned(), (eval.database, eval.now_ms));
+        self.context.replace(Context::new(draft.clone(), key, setting, rights));
         let result = self.call(function, eval);
         let changed = std::mem::take(&mut self.context.borrow_mut().draft);
         self.meter.check()?;
@@ -150,7 +149,9 @@ impl Interpreter {
             Ok((true, value)) => ReplyBuilder::new(&self.meter).build(&value, 0)?,
             Ok((false, error)) => {
                 let reply = self.failure(&error, &eval.script)?;
-                if self.context.borrow().was_refused {
+                if let Some(why) = &self.context.borrow().lacked {
+                    return Err(self.meter.refuse(why));
+                } else if self.context.borrow().was_refused {
                     return Err(Abort::Refused(reply));
                 }
                 reply

@@ -21,13 +21,14 @@ local function refuse_write()
   error("Attempt to modify a readonly table", 2)
 end
 
--- Redis has the members that `lacking` names. Other names give nil, or what `otherwise` does.
+-- A missing name gives nil, or what `otherwise` does. Redis has those that `lacking` names, so a
+-- script that uses one after a write is stopped.
 local function lack(members, prefix, lacking, otherwise)
   local is_lacking = {}
   for name in string.gmatch(lacking, "%S+") do is_lacking[name] = true end
   return setmetatable(members, {
     __index = function(_, name)
-      if is_lacking[name] then refuse("scripts on this server cannot use " .. prefix .. name) end
+      if is_lacking[name] then host.probe("scripts on this server cannot use " .. prefix .. name) end
       return otherwise and otherwise(name)
     end,
   })

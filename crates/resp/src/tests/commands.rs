@@ -146,7 +146,6 @@ fn refusals_change_nothing() {
         MSET k 1 j 1 => -ERR this server supports one key...
         HSET k a 1 => -ERR unknown command 'HSET': this server supports only...
         GETEX k PXAT 5 => -ERR absolute deadlines are not supported...
-        SET k 1 EXAT 5 => -ERR absolute deadlines are not supported...
         EXPIRE k 1 GT => -ERR GT and LT are not supported...
         SCRIPT FLUSH => -ERR unknown subcommand 'FLUSH'...
         SENTINEL FAILOVER x => -ERR unknown subcommand 'FAILOVER'...",
@@ -311,4 +310,36 @@ proptest! {
         prop_assert!(name.as_str().starts_with(prefix.as_str()));
         prop_assert_eq!(unescape_key(name.as_str()), Some(key));
     }
+}
+
+#[test]
+fn absolute_deadlines_become_ttls() {
+    let (mut server, now) = (Server::new(), std::time::UNIX_EPOCH.elapsed().unwrap().as_secs());
+    let (at, at_ms) = (now + 100_000, (now + 100_000) * 1000);
+    for command in [
+        format!("SET k 1 EXAT {at}"),
+        format!("SET k 1 PXAT {at_ms}"),
+        format!("GETEX k EXAT {at}"),
+        format!("EXPIREAT k {at} NX"),
+        format!("PEXPIREAT k {at_ms}"),
+        format!("EVAL \"redis.call('expireat', KEYS[1], {at})\" 1 k"),
+    ] {
+        server.check("SET k 1 => +OK");
+        server.send(words(&command));
+        assert!(matches!(server.state.ttl_ms, Some(90_000_000..=100_000_000)), "{command}");
+    }
+    server.check(
+        "EXPIREAT k -5 => :1
+        EXPIREAT k 5 => :0
+        SET k 1 => +OK
+        GETEX k PXAT 5 => $1 1
+        EXISTS k => :0
+        SET k 1 => +OK
+        SET k 2 GET EXAT 5 => $1 1
+        EXISTS k => :0
+        SET k 1 EXAT 0 => -ERR invalid expire time in 'set' command
+        SET k 1 EX 5 EXAT 5 => -ERR syntax error
+        SET k 1 PXAT 9223372036854775807 => +OK
+        EXPIREAT k 9223372036854775807 => -ERR invalid expire time in 'expireat' command",
+    );
 }

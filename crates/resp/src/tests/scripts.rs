@@ -81,7 +81,7 @@ fn what_only_redis_has_changes_nothing_even_if_the_script_catches_it() {
     let mut server = Server::new();
     let lacking = "_G load loadstring coroutine collectgarbage cmsgpack struct string.dump ('').dump \
         ('').gfind math.random table.foreach redis.setresp cjson.new pairs(redis) unpack({},2^31) \
-        redis.pcall('pexpireat',KEYS[1],1) redis.pcall('TIME') redis.pcall('set',KEYS[1],1,'exat',1) \
+        redis.pcall('hset',KEYS[1],1,1) redis.pcall('TIME') redis.pcall('expire',KEYS[1],1,'gt') \
         cjson.decode(('['):rep(99)) ('a'):rep(300):find(('a?'):rep(300))";
     for expression in lacking.split_whitespace() {
         let source =
@@ -282,4 +282,16 @@ fn patterns_behave_as_in_lua() {
         let expected: String = reference.load(&source).eval().unwrap();
         prop_assert_eq!(server.borrow_mut().eval(&source), show(&Reply::bulk(expected)));
     });
+}
+
+#[test]
+fn a_script_may_probe_for_what_is_lacking_before_it_writes() {
+    Server::new().check_scripts(
+        "redis.pcall('TIME') return redis.call('incr', KEYS[1]) => :1
+        pcall(function() return cmsgpack.pack end) return redis.call('incr', KEYS[1]) => :2
+        if redis.set_repl then redis.set_repl(0) end return redis.call('incr', KEYS[1]) => :3
+        local f = math.random redis.call('incr', KEYS[1]) f() => -ERR scripts on this server cannot use math.random...
+        local t = redis.pcall('TIME') redis.call('incr', KEYS[1]) return t[1] + 1 => -ERR...
+        return redis.call('get', KEYS[1]) => $1 3",
+    );
 }

@@ -103,10 +103,11 @@ fn nothing_relies_on_a_setting_that_was_rejected() {
 }
 
 #[test]
-fn only_sentinel_channels_can_be_subscribed_to() {
+fn any_channel_can_be_subscribed_to() {
     let mut server = Server::new();
     server.check(
-        "SUBSCRIBE lock:released => -ERR this server has only Sentinel's channels...
+        "SUBSCRIBE lock:released => *3 $9 subscribe $13 lock:released :1
+        UNSUBSCRIBE => *3 $11 unsubscribe $13 lock:released :0
         UNSUBSCRIBE => *3 $11 unsubscribe $-1 :0
         SUBSCRIBE +sdown => *3 $9 subscribe $6 +sdown :1
         PSUBSCRIBE x [-+]sdown => *3 $10 psubscribe $1 x :2 *3 $10 psubscribe $9 [-+]sdown :3

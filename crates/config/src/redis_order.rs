@@ -1,0 +1,29 @@
+//! Which commands of a Redis connection take effect in the order in which they were sent.
+
+use std::str::FromStr;
+
+use serde::{Deserialize, Serialize};
+
+/// The setting `redis_order`. Replies are always in order.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+#[non_exhaustive]
+pub enum RedisOrder {
+    /// All of them, so a connection commits one key at a time.
+    #[default]
+    Connection,
+    /// Those on one key. A deletion also waits for the earlier writes that are not deletions.
+    Key,
+}
+
+impl FromStr for RedisOrder {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        match text {
+            "connection" => Ok(RedisOrder::Connection),
+            "key" => Ok(RedisOrder::Key),
+            other => Err(format!("{other:?} is not connection or key")),
+        }
+    }
+}

@@ -1,0 +1,74 @@
+//! Requests that commit together, and those that are withdrawn or wait because of their effect.
+
+use super::*;
+
+fn group(lines: &str) -> Request {
+    let mut requests = lines.split("; ").map(request);
+    let mut group = requests.next().unwrap();
+    requests.for_each(|next| assert!(group.join(next).is_none()));
+    group
+}
+
+fn evaluate(requests: Vec<Request>, state: &State) -> (Vec<String>, Option<Write>) {
+    let mut lua = Interpreter::new(Budget::FULL, Arc::default(), frozen_clock);
+    let Evaluation { replies, write } = Batch::new(requests).evaluate(state, &mut lua).unwrap();
+    (replies.iter().map(show).collect(), write)
+}
+
+fn held(ttl_ms: Option<u64>) -> State {
+    State { value: Some("1".into()), index: 1, ttl_ms }
+}
+
+#[test]
+fn a_group_is_one_write_and_each_member_has_its_own_reply() {
+    let requests = vec![group("INCR k; EVAL nonsense 1 k; EXPIRE k 60; GET k")];
+    let (replies, write) = evaluate(requests, &State::default());
+    assert!(
+        replies[0].starts_with("*4 :1 -ERR") && replies[0].ends_with(" :1 $1 1"),
+        "{replies:?}"
+    );
+    assert_eq!(write, Some(Write::Set("1".into(), Lifetime::Millis(60_000))));
+    assert!(group("INCR k").join(request("INCR other")).is_some());
+    let mut endless = group("GET k");
+    assert!((0..2000).any(|_| endless.join(request("GET k")).is_some()));
+}
+
+#[test]
+fn only_what_deletes_a_key_or_shortens_its_life_is_harmful() {
+    let release =
+        "EVAL \"if redis.call('get', KEYS[1]) == ARGV[1] then redis.call('del', KEYS[1]) end\" 1 k";
+    for (lines, state, is_harmful) in [
+        ("DEL k", held(None), true),
+        ("GET k; GETDEL k", held(None), true),
+        (&format!("{release} 1"), held(None), true),
+        (&format!("{release} 2"), held(None), false),
+        ("PEXPIRE k 999", held(Some(1000)), true),
+        ("PEXPIRE k 1000", held(Some(1000)), false),
+        ("SET k 2 PX 999", held(None), true),
+        ("SET k 2", held(Some(1000)), false),
+        ("INCR k", held(Some(1000)), false),
+        ("SETNX k 2; PEXPIRE k 5", State::default(), false),
+        ("SETNX k 2; PEXPIRE k 5", held(Some(1000)), true),
+    ] {
+        let mut request = group(lines);
+        request.decide_with(
+            |it| if it == Effect::Harmless { Verdict::Run } else { Verdict::Withdraw },
+        );
+        let (replies, write) = evaluate(vec![request], &state);
+        assert_eq!(replies == [show(&WITHDRAWN)], is_harmful, "{lines}");
+        assert!(!is_harmful || write.is_none(), "{lines}");
+    }
+}
+
+#[test]
+fn a_batch_ends_before_a_deletion_that_must_wait() {
+    let mut release = group("DEL k");
+    release.decide_with(|it| if it == Effect::Deletes { Verdict::Wait } else { Verdict::Run });
+    let (replies, write) =
+        evaluate(vec![group("INCR k"), release.clone(), group("INCR k")], &held(None));
+    assert_eq!(
+        (replies, write),
+        (vec![":2".into()], Some(Write::Set("2".into(), Lifetime::Permanent)))
+    );
+    assert_eq!(evaluate(vec![release], &held(None)), (Vec::new(), None));
+}

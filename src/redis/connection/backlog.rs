@@ -1,0 +1,47 @@
+//! Notices that a connection's commands wait long for their turn.
+//!
+//! A node cannot see when a command arrived. So it notes how much input is waiting at some moment,
+//! and how long it takes to get through that much.
+
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+const MAX_WAIT: Duration = Duration::from_secs(1);
+
+#[derive(Default)]
+pub struct Backlog {
+    /// Since when the input up to this offset has been waiting.
+    mark: Option<(Instant, u64)>,
+}
+
+impl Backlog {
+    /// Whether a command after the offset `parsed` has waited too long. `waiting` counts the bytes
+    /// that have arrived behind that offset.
+    pub fn is_long(&mut self, parsed: u64, now: Instant, waiting: impl FnOnce() -> u64) -> bool {
+        match self.mark {
+            Some((since, end)) if parsed < end => now - since > MAX_WAIT,
+            _ => {
+                self.mark = Some((now, parsed + waiting()));
+                false
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_busy_connection_is_not_a_slow_one() {
+        let start = Instant::now();
+        // A command of ten bytes takes 10 ms.
+        let is_slow = |waiting_bytes: u64| {
+            let mut backlog = Backlog::default();
+            let at = |step: u64| start + Duration::from_millis(10 * step);
+            (0..1000).any(|step| backlog.is_long(10 * step, at(step), || waiting_bytes))
+        };
+        assert!(!is_slow(900) && is_slow(1100));
+    }
+}
