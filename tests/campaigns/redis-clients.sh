@@ -9,7 +9,7 @@ set -euo pipefail
 source "$(dirname "${BASH_SOURCE[0]}")/lib/run.sh"
 
 help_if_asked "$@"
-install_packages redis-server:redis-server node:nodejs npm:npm php:php-cli ruby:ruby
+install_packages redis-server:redis-server node:nodejs npm:npm php:php-cli ruby:ruby strace:strace
 [[ -d /usr/share/php/Predis ]] || install_packages php-predis:php-predis
 php -m | grep -qx redis || install_packages php-redis:php-redis
 ruby -rredis -e '' 2>/dev/null || install_packages ruby-redis:ruby-redis

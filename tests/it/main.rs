@@ -45,6 +45,7 @@ mod raftkvd;
 mod raw_conditions;
 mod recover;
 mod redis;
+mod redis_pipelines;
 mod releases;
 mod remote;
 mod replica_api;

@@ -74,7 +74,7 @@ fn ask(connection: &mut Connection, line: &str) -> String {
     }
 }
 
-fn operate(cluster: &Cluster, arguments: &str) -> String {
+pub fn operate(cluster: &Cluster, arguments: &str) -> String {
     let mut command = Command::new(program("gryadkactl"));
     let output = command.args(arguments.split(' ')).current_dir(&cluster.dir).output().unwrap();
     assert!(output.status.success(), "{arguments}: {output:?}");

@@ -32,6 +32,10 @@ TTL = 2
 # How long after its TTL a key may still exist.
 LATENESS = 1
 TIMEOUT = 5
+SLOW_DISK = (
+    "strace -D -f -qq --seccomp-bpf -o /dev/null -e trace=fsync,fdatasync "
+    "-e inject=fsync,fdatasync:delay_enter=4000"
+)
 raises = TestCase().assertRaises
 
 
@@ -121,6 +125,22 @@ def django_key_expires_while_counted(caches: list[RedisCache]) -> None:
     together(lambda cache: assert_expires(lambda: is_gone(cache), asked, granted), caches)
 
 
+class SlowStore(Store):
+    """Nodes whose syncs take 4 ms longer."""
+
+    def _command(self, node: int) -> list[str]:
+        return [*SLOW_DISK.split(), *super()._command(node)]
+
+
+def share_one_connection(node: str, directory: Path) -> None:
+    with SlowStore("caspaxos", directory, serves_redis=True) as store:
+        port = store.redis_ports[0]
+        wait_for("the server", lambda: is_serving(port))
+        script = Path(__file__).with_name("redis_shared.js")
+        subprocess.run([node, script, str(port)], check=True, timeout=300)
+    say("ok: a rate limiter and a lock on one ioredis client, on a slow disk")
+
+
 def is_serving(port: int) -> bool:
     try:
         return Redis(HOST, port).set("probe", 1)
@@ -184,6 +204,8 @@ def main() -> None:
                 contend(options.node, setup, ports)
                 arguments = [setup, str(first), *map(str, ports)]
                 subprocess.run([*node, *arguments], check=True, timeout=300)
+        if "direct" in options.setups:
+            share_one_connection(options.node, directory)
         if "sentinel" in options.setups:
             with Store("caspaxos", directory, serves_redis=True) as store:
                 leave_failed_node(options.node, store)

@@ -19,9 +19,10 @@ ACCEPTOR_PORTS = [6381, 6382, 6383]
 class Nodes(Store):
     """CASPaxos nodes that serve Redis clients. Without acceptor ports, acceptors are embedded."""
 
-    def __init__(self, parent: Path, acceptor_ports: list[int]) -> None:
+    def __init__(self, parent: Path, acceptor_ports: list[int], order: str) -> None:
         super().__init__("caspaxos", parent)
         self.acceptor_ports = acceptor_ports
+        self.order = order
         self.listeners = [f"{HOST}:{port + 50}" for port in self.ports]
 
     def _cluster_file(self) -> dict[str, Any]:
@@ -30,7 +31,7 @@ class Nodes(Store):
             node["listen"]["redis"] = listener
         for name, port in zip(list(file["acceptors"]), self.acceptor_ports):
             file["acceptors"][name] = {"storage": {"host": HOST, "port": port}}
-        return file
+        return file | {"redis_order": self.order}
 
 
 def responds(port: int) -> bool:
@@ -77,9 +78,14 @@ def main() -> None:
             durable = "--appendonly yes --appendfsync always"
             servers.enter_context(redis_server(directory, port, durable))
         failed = set()
-        for store, ports in {"embedded": [], "Redis": ACCEPTOR_PORTS}.items():
+        setups = {
+            "embedded": ([], "connection"),
+            "key order, embedded": ([], "key"),
+            "Redis": (ACCEPTOR_PORTS, "connection"),
+        }
+        for store, (ports, order) in setups.items():
             # Seeds share the empty key, so they run one at a time.
-            with Nodes(directory, ports) as nodes:
+            with Nodes(directory, ports, order) as nodes:
                 different = [seed for seed in seeds if not agrees(store, nodes, seed)]
             figure(
                 f"{store} acceptors: seeds with a difference, of {len(seeds)}", len(different), 0

@@ -226,6 +226,8 @@ class Store:
         for node, port in enumerate(self.redis_ports):
             nodes[f"n{node + 1}"]["listen"]["redis"] = f"{HOST}:{port}"
         common = {"cluster": self.kind, "nodes": nodes}
+        if self.redis_ports:
+            common |= {"redis_order": "key"}
         if self.mutual_tls:
             common |= {"tls": {"directory": "certs"}, "users": "users.json"}
         if self.kind != "caspaxos":

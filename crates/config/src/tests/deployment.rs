@@ -129,7 +129,7 @@ fn fields_are_explained() {
         &[
             (
                 &[("/nod", Some(json!(1)))],
-                "nod: unknown field `nod`, expected one of `cluster`, `node`, `data_dir`, `listen`, `host`, `tls`, `users`, `insecure`, `peers`, `clients`, `chaos`, `chaos_nodes`, `slow_ms`, `serves`, `actors`, `memory_budget_mib`, `threads`, `self_repair` (line 1, column…",
+                "nod: unknown field `nod`, expected one of `cluster`, `node`, `data_dir`, `listen`, `host`, `tls`, `users`, `insecure`, `peers`, `clients`, `chaos`, `chaos_nodes`, `slow_ms`, `serves`, `actors`, `memory_budget_mib`, `threads`, `self_repair`, `redis_order` (line 1, column…",
             ),
             (
                 &[("/listen/clint", Some(json!(1)))],

@@ -119,6 +119,9 @@ fn command(arguments: &MultiValue, context: &mut Context, meter: &Meter) -> Resu
         Some(key) if Some(key) != context.key.as_ref() => Err(Rejection::SecondKey),
         _ => Ok(command),
     });
+    let has_written = context.has_written;
+    let is_relied_on =
+        |name: &Bytes| syntax::is(name, "select") || (has_written && is_in_redis(name));
     match parsed {
         Ok(command) if context.rights.permits(command.access()) => {
             context.has_written |= command.access().write;
@@ -126,10 +129,8 @@ fn command(arguments: &MultiValue, context: &mut Context, meter: &Meter) -> Resu
         }
         Ok(_) => Ok(Access::denied()),
         Err(second @ Rejection::SecondKey) => Err(meter.stop(Abort::Refused(second.into_reply()))),
-        // A script that caught this after a write would go on to commit half of its work.
-        Err(Rejection::Unsupported(error))
-            if context.has_written && words.first().is_some_and(|it| is_in_redis(it)) =>
-        {
+        // A script that caught this would commit half of its work, or use the wrong database.
+        Err(Rejection::Unsupported(error)) if words.first().is_some_and(is_relied_on) => {
             Err(meter.stop(Abort::Refused(error)))
         }
         Err(rejection) => {
