@@ -204,6 +204,9 @@ impl Client {
                 None => pending().await,
             }
         };
+        if is_idle && !is_incomplete {
+            self.pipeline.forget_writes();
+        }
         if is_authenticated && is_idle {
             // Pools keep thousands of idle connections, for which only the watchers' cap has room.
             let _ = self.slot.join_watchers();
@@ -248,8 +251,8 @@ impl Client {
         let needs_scripts = |name: &Bytes| {
             ["evalsha", "script"].iter().any(|it| name.eq_ignore_ascii_case(it.as_bytes()))
         };
-        if self.pipeline.loads_script && words.first().is_some_and(needs_scripts) {
-            Box::pin(self.finish()).await?;
+        if self.pipeline.loads_script() && words.first().is_some_and(needs_scripts) {
+            Box::pin(self.await_scripts()).await?;
         }
         let task = self.session.task(words, self.is_authenticated());
         let next = self.perform(task).await?;

@@ -178,6 +178,9 @@ fn a_client_that_has_closed_loses_only_what_could_do_harm() {
     let cases = [
         (&redis, "INCR jobs".into(), ":1"),
         (&redis, "SETNX new me\r\nPEXPIRE new 3600000".into(), ":1"),
+        (&redis, "INCR a\r\nINCR b\r\nEXPIRE a 6000\r\nEXPIRE b 6000".into(), ":1"),
+        (&redis, "DEL lock\r\nSET lock you NX".into(), "-TRYAGAIN"),
+        (&redis, "EXPIRE jobs 1".into(), "-TRYAGAIN"),
         (&redis, "PEXPIRE lock 7200000".into(), ":1"),
         (&redis, "PEXPIRE lock 1".into(), "-TRYAGAIN"),
         (&redis, format!("{RELEASE} lock me"), "-TRYAGAIN"),
@@ -186,9 +189,15 @@ fn a_client_that_has_closed_loses_only_what_could_do_harm() {
         (&http, v2("PUT", "value=kept"), "HTTP/1.1 200"),
     ];
     let mut clients = Vec::from_iter(cases.iter().map(|case| Client::connect(case.0).unwrap()));
-    // The node has accepted them all once it responds on a later connection.
-    Client::to(&cluster, 0).ask(&["PING"]);
-    get(&format!("{}/livez", cluster.url(0)));
+    for (client, (address, ..)) in clients.iter_mut().zip(&cases) {
+        let is_http = *address == &http;
+        client.send(&[if is_http {
+            "GET /livez HTTP/1.1\r\nHost: localhost\r\n"
+        } else {
+            "ECHO ok"
+        }]);
+        while client.read().unwrap() != "ok" {}
+    }
     std::thread::sleep(Duration::from_millis(400));
     for (client, (_, request, expected)) in clients.iter_mut().zip(&cases) {
         // The request and the end of the stream leave in one packet.
@@ -197,6 +206,10 @@ fn a_client_that_has_closed_loses_only_what_could_do_harm() {
         client.0.get_ref().shutdown(Shutdown::Write).unwrap();
         let reply = client.read().unwrap();
         assert!(reply.starts_with(expected), "{request}: {reply}");
+        while client.read().is_some() {}
     }
-    assert_eq!(Client::to(&cluster, 0).ask(&["GET lock", "PERSIST new"]), ["kept", ":1"]);
+    assert_eq!(
+        Client::to(&cluster, 0).ask(&["GET lock", "PERSIST new", "PERSIST a", "PERSIST b"]),
+        ["kept", ":1", ":1", ":1"]
+    );
 }

@@ -51,11 +51,15 @@ pub enum Write {
 #[doc(hidden)]
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Effect {
-    /// Neither of the others.
+    /// None of the others.
     Harmless,
-    /// The key may expire sooner than it would have.
+    /// A key without a TTL gets one.
+    AddsTtl,
+    /// A key with a TTL may expire sooner than it would have.
     Shortens,
     Deletes,
+    /// The key is deleted and then set again, as by a release and a new acquisition.
+    Recreates,
 }
 
 /// A key with the changes that are not committed yet.
@@ -67,13 +71,20 @@ pub(crate) struct Draft {
     kept_ms: Option<u64>,
     /// `None` once the draft is changed.
     version: Option<Version>,
+    deletions: u64,
 }
 
 impl Draft {
     pub fn new(state: &State) -> Draft {
         let kept_ms = state.ttl_ms.filter(|_| state.value.is_some());
         let lifetime = if kept_ms.is_some() { Lifetime::Keep } else { Lifetime::Permanent };
-        Draft { value: state.value.clone(), lifetime, kept_ms, version: Some(state.version()) }
+        Draft {
+            value: state.value.clone(),
+            lifetime,
+            kept_ms,
+            version: Some(state.version()),
+            deletions: 0,
+        }
     }
 
     pub fn value(&self) -> Option<&Bytes> {
@@ -108,16 +119,19 @@ impl Draft {
     /// Returns the deleted value.
     pub fn delete(&mut self) -> Option<Bytes> {
         let value = self.value.take()?;
+        self.deletions += 1;
         self.set_lifetime(Lifetime::Permanent);
         Some(value)
     }
 
     /// What a change from this draft to `next` does to the key.
     pub fn effect_of(&self, next: &Draft) -> Effect {
-        let life = |draft: &Draft| draft.ttl_ms().unwrap_or(u64::MAX);
-        match (&self.value, &next.value) {
-            (Some(_), None) => Effect::Deletes,
-            (Some(_), Some(_)) if life(next) < life(self) => Effect::Shortens,
+        match (self.ttl_ms(), next.ttl_ms()) {
+            _ if self.value.is_none() => Effect::Harmless,
+            _ if next.value.is_none() => Effect::Deletes,
+            _ if next.deletions > self.deletions => Effect::Recreates,
+            (None, Some(_)) => Effect::AddsTtl,
+            (Some(before), Some(after)) if after < before => Effect::Shortens,
             _ => Effect::Harmless,
         }
     }

@@ -136,8 +136,11 @@ impl Request {
     #[doc(hidden)]
     pub fn join(&mut self, next: Request) -> Option<Request> {
         let scripts = || self.members().filter(|member| member.runs_lua()).count();
-        let fits = self.followers.len() + 1 < MAX_TRANSACTION_COMMANDS
-            && self.size_bytes() + next.size_bytes <= MAX_REQUEST_BYTES
+        // A limit must not part a write from the command that gives it a TTL.
+        let is_expiry = matches!(next.steps[..], [Step::Command(Command::Expire { .. })]);
+        let slack = usize::from(is_expiry);
+        let fits = self.followers.len() + 1 < MAX_TRANSACTION_COMMANDS + slack
+            && self.size_bytes() + (1 - slack) * next.size_bytes <= MAX_REQUEST_BYTES
             && (!next.runs_lua() || scripts() < MAX_GROUP_SCRIPTS);
         if self.key.is_none() || self.key != next.key || !fits {
             return Some(next);

@@ -52,9 +52,11 @@ impl WriteOrder {
 }
 
 impl Turn {
-    /// Whether the write may delete its key now. Later deletions no longer wait for it.
-    pub fn may_delete(&self) -> bool {
-        if !self.is_deletion.swap(true, Relaxed) {
+    /// Whether the write may delete its key now. If that `is_final` and the write does not set the
+    /// key again, later deletions no longer wait for it.
+    pub fn may_delete(&self, is_final: bool) -> bool {
+        self.is_deletion.store(true, Relaxed);
+        if is_final {
             self.end();
         }
         self.is_first()
@@ -94,9 +96,9 @@ mod tests {
         let [data, script, renewal] = ["data", "other lock", "lock"].map(|key| append(key, false));
         let (_deletion, release, _later) =
             (append("a", true), append("lock", true), append("b", false));
-        assert!(!release.may_delete() && !script.may_delete());
+        assert!(!release.may_delete(true) && !script.may_delete(true));
         data.end();
-        assert!(release.may_delete() && script.may_delete());
+        assert!(release.may_delete(true) && script.may_delete(true));
         drop(renewal);
     }
 }

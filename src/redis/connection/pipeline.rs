@@ -6,7 +6,7 @@
 //!
 //! The bounds count weights: 1 for a command, and more for what it may hold in memory.
 
-use std::collections::VecDeque;
+use std::collections::{HashSet, VecDeque};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 
@@ -43,6 +43,7 @@ pub struct Group {
     /// `HELLO` may change the protocol in the middle.
     pub parts: Vec<(Part, Protocol)>,
     weight: usize,
+    loads_script: bool,
 }
 
 /// A group that has started.
@@ -54,6 +55,7 @@ pub struct Started {
     /// A request that cannot write, in case its reply is dropped.
     pub read: Option<Request>,
     weight: usize,
+    loads_script: bool,
 }
 
 pub enum Progress {
@@ -68,16 +70,18 @@ pub struct Pipeline {
     weight: usize,
     node_weight: Arc<AtomicUsize>,
     read_weight: usize,
-    /// Whether a command may still have to put its script in the cache.
-    pub loads_script: bool,
+    /// How many of the groups that have started put a script in the cache.
+    loading: usize,
+    /// The keys that have been written since the connection was last idle.
+    written: HashSet<Key, foldhash::fast::RandomState>,
     pub writes: Arc<WriteOrder>,
 }
 
 impl Pipeline {
     pub fn new(node_weight: Arc<AtomicUsize>) -> Pipeline {
-        let (open, started, writes) = Default::default();
-        let (weight, read_weight, loads_script) = (0, READ_WEIGHT, false);
-        Pipeline { open, started, weight, node_weight, read_weight, loads_script, writes }
+        let (open, started, written, writes) = Default::default();
+        let (weight, read_weight, loading) = (0, READ_WEIGHT, 0);
+        Pipeline { open, started, weight, node_weight, read_weight, loading, written, writes }
     }
 
     pub fn has_open_group(&self) -> bool {
@@ -86,6 +90,33 @@ impl Pipeline {
 
     pub fn has_started(&self) -> bool {
         !self.started.is_empty()
+    }
+
+    pub fn open_group_loads_script(&self) -> bool {
+        self.open.loads_script
+    }
+
+    pub fn loads_script(&self) -> bool {
+        self.open.loads_script || self.loading > 0
+    }
+
+    /// Whether a request writes a key that an earlier one of the same pipeline has written.
+    pub fn note_write(&mut self, request: &Request, is_pipelined: bool) -> bool {
+        let Some(key) = request.key().filter(|_| !request.is_read_only()) else { return false };
+        let is_known = self.written.contains(key);
+        if self.written.len() >= MAX_WEIGHT {
+            self.written.clear();
+        }
+        if is_pipelined && !is_known {
+            self.written.insert(key.clone());
+        }
+        is_known
+    }
+
+    pub fn forget_writes(&mut self) {
+        if self.written.capacity() > 0 {
+            self.written = HashSet::default();
+        }
     }
 
     pub fn open_bytes(&self) -> usize {
@@ -106,7 +137,7 @@ impl Pipeline {
             }
             None => self.open.request = Some(request),
         }
-        self.loads_script |= loads_script;
+        self.open.loads_script |= loads_script;
         self.open.parts.push((Part::Command { name, may_write, may_return_value }, protocol));
         self.open.weight += weight;
         None
@@ -131,10 +162,11 @@ impl Pipeline {
     }
 
     pub fn push(&mut self, group: Group, key: Option<Key>, began: Instant, progress: Progress) {
-        let Group { request: read, parts, weight } = group;
+        let Group { request: read, parts, weight, loads_script } = group;
+        self.loading += usize::from(loads_script);
         self.weight += weight;
         self.node_weight.fetch_add(weight, Relaxed);
-        self.started.push_back(Started { parts, began, progress, key, read, weight });
+        self.started.push_back(Started { parts, began, progress, key, read, weight, loads_script });
     }
 
     /// Resolves when the first group has ended, and never if there is none. It can be canceled.
@@ -161,6 +193,7 @@ impl Pipeline {
             });
         }
         self.weight -= first.weight;
+        self.loading -= usize::from(first.loads_script);
         self.node_weight.fetch_sub(first.weight, Relaxed);
         self.started.pop_front()
     }

@@ -62,7 +62,17 @@ impl Client {
         while self.pipeline.has_started() {
             self.await_replies().await?;
         }
-        self.pipeline.loads_script = false;
+        Ok(())
+    }
+
+    /// Waits until the scripts of all earlier commands are in the cache.
+    pub(super) async fn await_scripts(&mut self) -> io::Result<()> {
+        if self.pipeline.open_group_loads_script() {
+            self.start_group().await?;
+        }
+        while self.pipeline.loads_script() {
+            self.await_replies().await?;
+        }
         Ok(())
     }
 
@@ -82,7 +92,9 @@ impl Client {
         self.socket.shrink_input(request.size_bytes() + self.parser.held_bytes());
         let key = request.key().filter(|_| self.server.api.order == RedisOrder::Key).cloned();
         group.request = (key.is_some() && request.is_read_only()).then(|| request.clone());
-        let progress = self.start(request, key.is_some(), began).await;
+        let is_pipelined = self.has_parsed_ahead || self.pipeline.has_started();
+        let follows_write = self.pipeline.note_write(&request, is_pipelined);
+        let progress = self.start(request, (key.is_some(), follows_write), began).await;
         if key.is_none() && matches!(progress, Progress::Ended(Delivery::Result(Ok(_), _))) {
             self.watch_backlog();
         }
@@ -90,7 +102,12 @@ impl Client {
         self.write_replies().await
     }
 
-    async fn start(&self, mut request: Request, is_concurrent: bool, began: Instant) -> Progress {
+    async fn start(
+        &self,
+        mut request: Request,
+        (is_concurrent, follows_write): (bool, bool),
+        began: Instant,
+    ) -> Progress {
         if self.outages.is_failing() {
             return ended(Err(Refusal::Failed(
                 "this node cannot serve commands; use another one".into(),
@@ -111,8 +128,15 @@ impl Client {
                 Effect::Harmless if Instant::now() > deadline || since.precedes_pause() => {
                     Verdict::Withdraw
                 }
-                Effect::Shortens | Effect::Deletes if has_gone.load(Relaxed) => Verdict::Withdraw,
-                Effect::Deletes if turn.as_ref().is_some_and(|turn| !turn.may_delete()) => {
+                Effect::Harmless => Verdict::Run,
+                // Withdrawing this would leave the connection's own counter or lock without a TTL.
+                Effect::AddsTtl if follows_write => Verdict::Run,
+                _ if has_gone.load(Relaxed) => Verdict::Withdraw,
+                Effect::Deletes | Effect::Recreates
+                    if turn
+                        .as_ref()
+                        .is_some_and(|turn| !turn.may_delete(effect == Effect::Deletes)) =>
+                {
                     Verdict::Wait
                 }
                 _ => Verdict::Run,

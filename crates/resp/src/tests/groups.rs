@@ -31,6 +31,8 @@ fn a_group_is_one_write_and_each_member_has_its_own_reply() {
     assert!(group("INCR k").join(request("INCR other")).is_some());
     let mut endless = group("GET k");
     assert!((0..2000).any(|_| endless.join(request("GET k")).is_some()));
+    assert!(endless.join(request("EXPIRE k 5")).is_none());
+    assert!(endless.join(request("EXPIRE k 5")).is_some());
 }
 
 #[test]
@@ -45,6 +47,7 @@ fn only_what_deletes_a_key_or_shortens_its_life_is_harmful() {
         ("PEXPIRE k 999", held(Some(1000)), true),
         ("PEXPIRE k 1000", held(Some(1000)), false),
         ("SET k 2 PX 999", held(None), true),
+        ("DEL k; SET k 2 NX PX 5000", held(Some(1000)), true),
         ("SET k 2", held(Some(1000)), false),
         ("INCR k", held(Some(1000)), false),
         ("SETNX k 2; PEXPIRE k 5", State::default(), false),
