@@ -204,7 +204,7 @@ impl Client {
                 None => pending().await,
             }
         };
-        if is_idle && !is_incomplete {
+        if is_idle && !is_incomplete && self.pipeline.has_writes() && !self.socket.has_input() {
             self.pipeline.forget_writes();
         }
         if is_authenticated && is_idle {

@@ -138,14 +138,14 @@ impl Request {
         let scripts = || self.members().filter(|member| member.runs_lua()).count();
         // A limit must not part a write from the command that gives it a TTL.
         let is_expiry = matches!(next.steps[..], [Step::Command(Command::Expire { .. })]);
-        let slack = usize::from(is_expiry);
+        let (slack, bytes) = (usize::from(is_expiry), size_of::<Request>() + next.size_bytes);
         let fits = self.followers.len() + 1 < MAX_TRANSACTION_COMMANDS + slack
-            && self.size_bytes() + (1 - slack) * next.size_bytes <= MAX_REQUEST_BYTES
+            && self.size_bytes() + (1 - slack) * bytes <= MAX_REQUEST_BYTES
             && (!next.runs_lua() || scripts() < MAX_GROUP_SCRIPTS);
         if self.key.is_none() || self.key != next.key || !fits {
             return Some(next);
         }
-        self.follower_bytes += size_of::<Request>() + next.size_bytes;
+        self.follower_bytes += bytes;
         self.followers.push(next);
         None
     }

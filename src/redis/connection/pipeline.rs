@@ -25,6 +25,7 @@ const MIN_WEIGHT: usize = 16;
 const MAX_NODE_WEIGHT: usize = Service::MAX_COMMANDS;
 /// A command that may return a value weighs this much, or as much as the last such reply.
 const READ_WEIGHT: usize = 4;
+const MAX_REMEMBERED_KEYS: usize = 1024;
 
 /// One reply that a group owes.
 pub enum Part {
@@ -72,8 +73,8 @@ pub struct Pipeline {
     read_weight: usize,
     /// How many of the groups that have started put a script in the cache.
     loading: usize,
-    /// The keys that have been written since the connection was last idle.
-    written: HashSet<Key, foldhash::fast::RandomState>,
+    /// The latest keys that have been written since the connection was idle. The second set is older.
+    written: [HashSet<Key, foldhash::fast::RandomState>; 2],
     pub writes: Arc<WriteOrder>,
 }
 
@@ -100,23 +101,24 @@ impl Pipeline {
         self.open.loads_script || self.loading > 0
     }
 
-    /// Whether a request writes a key that an earlier one of the same pipeline has written.
-    pub fn note_write(&mut self, request: &Request, is_pipelined: bool) -> bool {
-        let Some(key) = request.key().filter(|_| !request.is_read_only()) else { return false };
-        let is_known = self.written.contains(key);
-        if self.written.len() >= MAX_WEIGHT {
-            self.written.clear();
+    /// Whether an earlier request of the same pipeline has written, or tried to write, this key.
+    pub fn has_written(&self, key: &Key) -> bool {
+        self.written.iter().any(|keys| keys.contains(key))
+    }
+
+    pub fn note_write(&mut self, key: Key) {
+        if self.written[0].len() >= MAX_REMEMBERED_KEYS {
+            self.written[1] = std::mem::take(&mut self.written[0]);
         }
-        if is_pipelined && !is_known {
-            self.written.insert(key.clone());
-        }
-        is_known
+        self.written[0].insert(key);
+    }
+
+    pub fn has_writes(&self) -> bool {
+        !self.written[0].is_empty()
     }
 
     pub fn forget_writes(&mut self) {
-        if self.written.capacity() > 0 {
-            self.written = HashSet::default();
-        }
+        self.written = Default::default();
     }
 
     pub fn open_bytes(&self) -> usize {

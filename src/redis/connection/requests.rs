@@ -92,9 +92,13 @@ impl Client {
         self.socket.shrink_input(request.size_bytes() + self.parser.held_bytes());
         let key = request.key().filter(|_| self.server.api.order == RedisOrder::Key).cloned();
         group.request = (key.is_some() && request.is_read_only()).then(|| request.clone());
-        let is_pipelined = self.has_parsed_ahead || self.pipeline.has_started();
-        let follows_write = self.pipeline.note_write(&request, is_pipelined);
-        let progress = self.start(request, (key.is_some(), follows_write), began).await;
+        let written = request.key().filter(|_| !request.is_read_only()).cloned();
+        let progress = self.start(request, key.is_some(), began).await;
+        // A lone command on a connection whose client is still there needs no record.
+        let is_pipelined = self.has_parsed_ahead || key.is_some() || self.socket.has_closed();
+        if let Some(written) = written.filter(|_| is_pipelined) {
+            self.pipeline.note_write(written);
+        }
         if key.is_none() && matches!(progress, Progress::Ended(Delivery::Result(Ok(_), _))) {
             self.watch_backlog();
         }
@@ -102,12 +106,7 @@ impl Client {
         self.write_replies().await
     }
 
-    async fn start(
-        &self,
-        mut request: Request,
-        (is_concurrent, follows_write): (bool, bool),
-        began: Instant,
-    ) -> Progress {
+    async fn start(&self, mut request: Request, is_concurrent: bool, began: Instant) -> Progress {
         if self.outages.is_failing() {
             return ended(Err(Refusal::Failed(
                 "this node cannot serve commands; use another one".into(),
@@ -121,6 +120,7 @@ impl Client {
                 return ended(Ok(WITHDRAWN));
             };
             turn = is_concurrent.then(|| self.pipeline.writes.append(key, request.is_deletion()));
+            let follows_write = self.pipeline.has_written(key);
             let deadline = began + Service::timeout_for(request.size_bytes());
             let (has_gone, turn) = (self.has_gone.clone(), turn.clone());
             self.has_gone();
