@@ -218,13 +218,13 @@ impl Endpoint {
     async fn admit(&self, metadata: &Metadata<'_>) -> Result<Call, Error> {
         let Metadata { format, credentials, certificate, identities, requires_leader, .. } =
             *metadata;
+        if self.awaits_joining.get() && matches!(format, Format::Protobuf) {
+            Box::pin(self.require_joined()).await?;
+        }
         if requires_leader && !self.node.v3.replica().hears_leader() {
             // etcd's clients give a watch up when they hear of no leader.
             let is_stopping = self.interrupts.is_stopping();
             return Err(if is_stopping { Error::Stopped } else { Error::NoLeader });
-        }
-        if self.awaits_joining.get() && matches!(format, Format::Protobuf) {
-            Box::pin(self.require_joined()).await?;
         }
         let users = self.node.users.as_ref().filter(|_| self.method.access != Access::Anyone);
         let identity =

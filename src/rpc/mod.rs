@@ -13,8 +13,8 @@
 //! A call without a reply ends in one of two ways ([`RpcError`]), on which its
 //! sender may depend:
 //!
-//! - `NotSent`: it certainly never left. It waited too long for a batch, or no
-//!   connection was made. It may be sent again.
+//! - `NotSent`: it certainly was not served. It waited too long for a batch, no connection was
+//!   made, or it reached another node than it was meant for. It may be sent again.
 //! - `MaybeDelivered`: it may have been served, or may be yet.
 //!
 //! A third one is silence: where the [connection matrix](crate::chaos) drops a call or

@@ -320,10 +320,7 @@ async fn calls_for_another_replica_are_refused() {
     let url = format!("http://{address}");
     let refused = peers().call(3, &url, Lane::Control, message(Call::Hello), LONG).await;
     let needle = "node p1 wants replica 3, but node p2 runs 2";
-    assert!(
-        matches!(&refused, Err(RpcError::MaybeDelivered(why)) if why.contains(needle)),
-        "{refused:?}"
-    );
+    assert!(matches!(&refused, Err(RpcError::NotSent(why)) if why.contains(needle)), "{refused:?}");
 }
 
 /// Reads the head and the body of a request; false when there is none.

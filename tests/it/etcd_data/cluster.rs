@@ -46,14 +46,13 @@ fn a_majority_converts_with_a_lagging_member_and_clients_ride_through() {
     let watch = site.watch("a");
     wait_until("the history", || watch.log().contains("late"));
 
-    // Alone, a member takes no gRPC calls: it would have to end the watch.
+    // Alone, a member gives its status, and turns other calls away without ending the watch.
     first.kill();
     second.kill();
     let first = start(1, "");
     wait_until("it has no quorum", || first.log().contains("waiting for a majority"));
-    assert!(
-        site.try_ctl(1, "endpoint status --command-timeout=1s --dial-timeout=1s", b"").is_err()
-    );
+    wait_until("it gives its status", || site.try_ctl(1, "endpoint status", b"").is_ok());
+    assert!(site.try_ctl(1, "get a --command-timeout=2s --dial-timeout=2s", b"").is_err());
     let _others = [2, 3].map(|number| start(number, ""));
     site.wait_for(3);
     assert_eq!(site.contents(3, 1), before);
