@@ -78,6 +78,8 @@ fn complete(mut description: Map<String, Value>, versions: (&str, &str)) -> Valu
     let (node, protocol) = (text("node"), text("protocol"));
     let build = json!({ node: { env!("CARGO_PKG_VERSION"): { protocol: 1 } } });
     description.insert("build".into(), build);
+    let problems = description.get("addressProblems").and_then(Value::as_array).map(Vec::len);
+    description.insert("addressProblemCount".into(), problems.into());
     if let Some(id) = description.get("id").and_then(Value::as_u64) {
         let (server, cluster) = versions;
         let labels = json!({ "id": { format!("{id:x}"): 1 }, "server": { server: 1 }, "cluster": { cluster.strip_suffix(".0").unwrap_or(cluster): 1 } });
@@ -191,6 +193,7 @@ const FIGURES: &[Figure] = &[
     figure(Kind::Counter, "gryadka_processor_seconds_total", "processorSeconds", &[], "CPU time used by the process, with microsecond precision."),
     figure(Kind::Gauge, "gryadka_fault_tolerance", "redundancy/faultTolerance", &[], "Further member failures that the cluster tolerates, as seen from this node; negative without a quorum."),
     figure(Kind::Gauge, "gryadka_member_serving", "redundancy/members/*/serving", &["member"], "1 if an acceptor or voter is reachable, has its data and is not known to be full."),
+    figure(Kind::Gauge, "gryadka_address_problems", "addressProblemCount", &[], "Names that do not resolve, and addresses at which the wrong server responds."),
     figure(Kind::Gauge, "gryadka_address_problem", "addressProblems/*/*", &["number", "problem"], "1 for each name that does not resolve, and each address at which the wrong server responds."),
     figure(Kind::Time, "gryadka_peer_clock_difference_seconds", "clockLeadMs/*", &["peer"], "How far a peer's clock is ahead of this node's; negative if it is behind."),
     figure(Kind::Gauge, "gryadka_restoring", "restoring", &[], "1 if clients are rejected because a restore is unfinished."),

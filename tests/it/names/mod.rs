@@ -180,6 +180,11 @@ fn status_and_the_log_say_what_is_wrong_with_a_name() {
         pods.kill(2);
         dns.zone().records.remove(&host(2));
         expect(&pods, "the name pod2 does not resolve", "cannot resolve pod2");
+        wait_until("the metrics have it", || {
+            let metrics = get(&format!("{}/metrics", pods.url(1)));
+            let has = |line| metrics.text().contains(line);
+            has("\ngryadka_address_problems 1\n") && has("problem=\"the name pod2 does not resolve")
+        });
         dns.zone().records.insert(host(2), vec![address(1)]);
         // The address that worked last now belongs to the stranger.
         pods.kill(STRANGER);
