@@ -211,8 +211,10 @@ fn a_server_with_the_data_of_another_is_refused_and_the_others_serve() {
     let mut redis = Redis::in_place_of_another();
     let mut other = Redis::start("a");
     fill(&other.world.cluster, "foreign");
-    let registers = other.registers(2);
     other.keep_all("other");
+    // While its nodes ran, the last write may still have been on its way to this server.
+    other.servers[2].restart();
+    let registers = other.registers(2);
     copy(&other.world.path("other"), &redis.world.path("other"));
     drop(other);
     // What the second one held, for the third.
