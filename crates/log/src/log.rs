@@ -98,6 +98,7 @@ impl Log {
             state: Mutex::new(state),
             readable: RwLock::new(Readable { index, files, unwritten: VecDeque::new() }),
             failure: OnceLock::new(),
+            has_readers: false.into(),
             written: Condvar::new(),
             is_full: AtomicBool::new(false),
             cleaning_bytes: AtomicU64::new(0),
@@ -327,6 +328,7 @@ impl Log {
 
     /// The value of a key.
     pub fn get(&self, space: u32, key: &[u8]) -> Result<Option<Vec<u8>>, Error> {
+        self.shared.note_read();
         self.shared.get(None, space, key)
     }
 

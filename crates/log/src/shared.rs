@@ -6,7 +6,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
-use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{
     Arc, Condvar, Mutex, MutexGuard, OnceLock, RwLock, RwLockReadGuard, RwLockWriteGuard,
 };
@@ -68,6 +68,8 @@ pub struct Shared {
     pub is_upgraded: AtomicBool,
     /// How many writers wait for the upkeep lock.
     pub blocked_writers: AtomicUsize,
+    /// Whether anybody has read since the worker last looked.
+    pub has_readers: AtomicBool,
     /// Locked before the state.
     pub offers: Mutex<Offers>,
     /// Called by the worker once the log has failed.
@@ -324,6 +326,13 @@ impl Shared {
             }
         });
         state.unindexed.insert(state.segment, unindexed);
+    }
+
+    /// Records a read. Most calls only load the flag, so readers do not contend for it.
+    pub fn note_read(&self) {
+        if !self.has_readers.load(Ordering::Relaxed) {
+            self.has_readers.store(true, Ordering::Relaxed);
+        }
     }
 
     /// Frees what views that have ended kept. The next commit would, but may be far off.

@@ -98,7 +98,7 @@ pub enum Done {
     /// One step of some.
     Step,
     /// One that the next may follow at once: the log takes more space than it should or than
-    /// there is, or nobody writes.
+    /// there is.
     UrgentStep,
 }
 
@@ -162,8 +162,6 @@ impl Upkeep {
         self.shared.lock().throttle.set(is_behind);
         match done? {
             _ if is_behind => Ok(Done::UrgentStep),
-            // No writer needs the pauses.
-            Done::Step if self.shared.lock().is_idle() => Ok(Done::UrgentStep),
             Done::Nothing | Done::Blocked if room != Ok(Done::Nothing) => room,
             done => Ok(done),
         }

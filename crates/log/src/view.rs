@@ -19,6 +19,7 @@ pub struct View {
 
 impl View {
     pub(crate) fn begin(shared: &Arc<Shared>) -> View {
+        shared.note_read();
         View { id: shared.readable().index.begin_view(), shared: shared.clone() }
     }
 

@@ -6,7 +6,7 @@ use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
 use crate::error::Error;
-use crate::shared::Shared;
+use crate::shared::{Shared, State};
 use crate::upkeep::{Done, Upkeep, lock};
 
 /// How long the end of the log may be unknown to its manifest.
@@ -46,8 +46,11 @@ impl Worker {
                 match done {
                     Ok(Done::UrgentStep) => {}
                     Ok(Done::Blocked) => thread::park_timeout(POLL_VIEWS_EVERY),
-                    // The disk and the processor are for clients too.
-                    Ok(Done::Step) => thread::park_timeout(began.elapsed() * 2),
+                    Ok(Done::Step) => {
+                        let has_readers = shared.has_readers.swap(false, Ordering::Relaxed);
+                        let factor = pause_factor(&shared.lock(), has_readers);
+                        thread::park_timeout(MARK_EVERY.min(began.elapsed() * factor));
+                    }
                     // Writers find out by themselves when they need space; it is tried again.
                     Ok(Done::Nothing) | Err(Error::Full { .. }) => thread::park_timeout(MARK_EVERY),
                     Err(error) => {
@@ -69,6 +72,17 @@ impl Worker {
     /// Has it look at once whether anything is due.
     pub fn wake(&self) {
         self.thread.iter().for_each(|thread| thread.thread().unpark());
+    }
+}
+
+/// The pause after a step, as a multiple of its time. Clients need the disk and the processor too.
+fn pause_factor(state: &State, has_readers: bool) -> u32 {
+    let has_writers = state.idle_marks == 0;
+    match has_readers {
+        // Nothing adds garbage, and nobody has asked for space.
+        true if !has_writers && state.cleans_upto.is_none() => 19,
+        false if state.is_idle() => 0,
+        _ => 2,
     }
 }
 
