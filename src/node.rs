@@ -267,9 +267,9 @@ impl Node {
             actix::spawn(reload_when_replaced(deployment.node.clone(), front));
         } else if disk.opened().is_some() || countdowns.is_some() {
             // Peers call an acceptor or a replica, which open the disk, or ask for countdowns.
-            let disk = disk.opened();
+            let parts = (disk.opened(), replica.as_ref().map(|(replica, _)| replica.clone()));
             listeners.extend(listen_for_peers(
-                deployment, &security, &pool, peer_state, disk, countdowns,
+                deployment, &security, &pool, peer_state, parts, countdowns,
             )?);
         }
         if let Some(mut state) = clients {

@@ -316,15 +316,28 @@ pub fn start_replica_storage(store: Store, jobs: Receiver<Job>) -> io::Result<Jo
 }
 
 fn run(mut store: Store, mut jobs: Receiver<Job>) {
-    while let Some(first) = jobs.blocking_recv() {
-        let mut group = vec![first];
-        while group.len() < MAX_GROUP_JOBS
-            && let Ok(job) = jobs.try_recv()
-        {
-            group.push(job);
+    let syncer = store.syncer();
+    let sync = || syncer.sync().unwrap_or_else(|error| end_with_broken_disk("replica", &error));
+    std::thread::scope(|scope| {
+        // One request is enough, because a sync covers all that was staged before it.
+        let (request_sync, requests) = std::sync::mpsc::sync_channel(1);
+        let thread = std::thread::Builder::new().name("sync-replica".into());
+        let has_thread = thread.spawn_scoped(scope, move || requests.iter().for_each(|()| sync()));
+        while let Some(first) = jobs.blocking_recv() {
+            let mut group = vec![first];
+            while group.len() < MAX_GROUP_JOBS
+                && let Ok(job) = jobs.try_recv()
+            {
+                group.push(job);
+            }
+            match store.stage_jobs(group) {
+                Ok(false) => {}
+                Ok(true) if has_thread.is_ok() && store.should_overlap_sync() => {
+                    _ = request_sync.try_send(())
+                }
+                Ok(true) => sync(),
+                Err(error) => end_with_broken_disk("replica", &error),
+            }
         }
-        if let Err(error) = store.run(group) {
-            end_with_broken_disk("replica", &error);
-        }
-    }
+    });
 }

@@ -1,5 +1,6 @@
 //! The peer API: batches of calls from other nodes.
 
+pub(crate) mod connections;
 pub(crate) mod countdowns;
 mod once;
 
@@ -92,13 +93,16 @@ pub async fn batch(
         return HttpResponse::BadRequest().body(format!("{why}\n"));
     }
     let reading = clocks::Reading::of(request.headers(), None);
-    // A follower seldom calls its leader, so it reads the leader's clock here.
-    if let (Some(reading), BatchCalls::Replica { from, to, .. }) = (reading, &batch.calls)
+    if let BatchCalls::Replica { from, to, .. } = &batch.calls
         && from != to
         && batch.cluster == state.cluster
         && state.replica.as_ref().is_some_and(|(own, _)| own == to)
     {
-        clocks::note(clocks::replica_name(*from), reading);
+        connections::note_caller(&request, *from);
+        // A follower seldom calls its leader, so it reads the leader's clock here.
+        if let Some(reading) = reading {
+            clocks::note(clocks::replica_name(*from), reading);
+        }
     }
     let mut response =
         once::respond(&request, process(request.clone(), state, version, batch, held)).await;

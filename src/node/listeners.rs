@@ -53,7 +53,7 @@ pub fn listen_for_peers(
     security: &Security,
     pool: &Pool,
     state: PeerState,
-    disk: Option<Disk>,
+    (disk, replica): (Option<Disk>, Option<crate::raft::Replica>),
     countdowns: Option<Countdowns>,
 ) -> Result<Option<Listener>, StartError> {
     let Some(address) = deployment.listen.peer else { return Ok(None) };
@@ -62,6 +62,9 @@ pub fn listen_for_peers(
         config.app_data(state.clone()).configure(http::peer_routes);
         if let Some(disk) = &disk {
             config.app_data(disk.clone());
+        }
+        if let Some(replica) = &replica {
+            config.app_data(replica.clone());
         }
         if let Some(countdowns) = &countdowns {
             http::countdowns::add(config, countdowns.clone());

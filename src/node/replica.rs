@@ -62,6 +62,7 @@ pub async fn start_replica(
     let mut extra = Options::default();
     extra.ignores_address = etcd.is_etcd;
     extra.can_be_called = deployment.listen.peer.is_some();
+    extra.priority = options.priority;
     extra.awaits_restore = options.await_restore;
     extra.empty_cluster = front.and_then(|front| front.empty_cluster);
     extra.self_repair = match (&repair, etcd.is_etcd) {

@@ -30,7 +30,7 @@ use crate::raft::{self, ReplicaId};
 use crate::store::encode_behind;
 
 /// The version of the format.
-pub const WIRE_VERSION: u8 = 13;
+pub const WIRE_VERSION: u8 = 14;
 
 /// The version of the release before, which is read too.
 pub const FORMER_WIRE_VERSION: u8 = WIRE_VERSION - 1;
@@ -141,6 +141,17 @@ impl BatchCalls {
             }
         };
         level.unwrap_or_default().number().saturating_add(OLDEST_WIRE_VERSION - 1)
+    }
+
+    /// Whether it has writes whose outcome their sender can find in its Raft log.
+    pub(super) fn has_write_ids(&self) -> bool {
+        let has_id = |message: &raft::Message| {
+            matches!(
+                message.call,
+                raft::Call::Execute { command: raft::MachineCommand::Tracked(..), .. }
+            )
+        };
+        matches!(self, BatchCalls::Replica { calls, .. } if calls.iter().any(has_id))
     }
 
     /// How many there are.

@@ -20,7 +20,7 @@ use super::batch::{
 };
 use super::clocks::{self, Reading};
 use super::pool::Pool;
-use super::resending::{MAX_RESENT_BYTES, Resend, Resender};
+use super::resending::{DOWN_AFTER, MAX_RESENT_BYTES, Resend, Resender};
 use super::session::{SESSION_HEADER, Ticket};
 use super::traffic::TRAFFIC;
 use super::window::MAX_BATCHES;
@@ -177,11 +177,14 @@ impl PeerClient {
         let copies = self.copies.as_deref().filter(|_| is_resent);
         if let Some(copies) = copies {
             if !copies.needs_ticket {
-                return self.send_with_copies(copies, None, &body, timeout).await;
+                return self.send_with_copies(copies, None, false, &body, timeout).await;
             }
             let ticket = copies.tickets.borrow_mut().pop();
             if let Some(ticket) = ticket {
-                let result = self.send_with_copies(copies, Some(ticket), &body, timeout).await;
+                // Without IDs, a quick error keeps later writes from waiting for a dead leader.
+                let has_ids = batch.calls.has_write_ids();
+                let result =
+                    self.send_with_copies(copies, Some(ticket), has_ids, &body, timeout).await;
                 if !matches!(result, Err(Failure::NotFound(_))) {
                     let next = Ticket { number: ticket.number + 1, ..ticket };
                     copies.tickets.borrow_mut().push(next);
@@ -194,7 +197,11 @@ impl PeerClient {
         if copies.is_some() {
             request = request.insert_header((SESSION_HEADER, "new"));
         }
-        self.send(request, body, timeout, None).await
+        let began = Instant::now();
+        let replies = self.send(request, body, timeout, None).await?;
+        // The first batch with a ticket may already need copies.
+        copies.iter().for_each(|it| it.resender.note_response(Some(began.elapsed())));
+        Ok(replies)
     }
 
     fn batch_url(&self, ticket: Option<Ticket>) -> String {
@@ -205,11 +212,13 @@ impl PeerClient {
         }
     }
 
-    /// Sends a batch, and copies of it while its response is overdue.
+    /// Sends a batch, and copies of it while its response is overdue. If it `outlasts_breaks`,
+    /// copies also follow a broken connection.
     async fn send_with_copies(
         &self,
         Copies { resender, pool, .. }: &Copies,
         ticket: Option<Ticket>,
+        outlasts_breaks: bool,
         body: &Bytes,
         timeout: Duration,
     ) -> Result<BatchReplies, Failure> {
@@ -224,6 +233,15 @@ impl PeerClient {
                 (result, Some(began.elapsed()))
             }
             replies = resender.resend(&sent, copy) => (Ok(replies), None),
+        };
+        // After a broken connection, a copy fetches the response or delivers the batch.
+        let (result, took) = match result {
+            Err(Failure::MaybeServed(why)) if outlasts_breaks => {
+                let patience = DOWN_AFTER.min(timeout.saturating_sub(began.elapsed()));
+                let replies = tokio::time::timeout(patience, resender.resend(&sent, copy)).await;
+                (replies.map_err(|_| Failure::MaybeServed(why)), None)
+            }
+            result => (result, took),
         };
         match result {
             Ok(replies) => {

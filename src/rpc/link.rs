@@ -38,6 +38,11 @@ pub trait Destination: 'static {
     /// Whether each call is that of a client, so that more are worth waiting for.
     fn gathers(&self) -> bool;
 
+    /// Whether its batches wait for a sync that later batches could share.
+    fn awaits_syncs(&self) -> bool {
+        false
+    }
+
     /// No less than what the call takes in a batch, in bytes.
     fn size_bytes(call: &Self::Call) -> usize;
 
@@ -141,7 +146,11 @@ impl<D: Destination> Link<D> {
             queue: VecDeque::new(),
             due: None,
             delayed: 0,
-            window: Window::default(),
+            window: if destination.awaits_syncs() {
+                Window::awaiting_syncs()
+            } else {
+                Window::default()
+            },
             awaits_window: false,
             sends_soon: false,
             round_trip: Duration::ZERO,

@@ -61,6 +61,10 @@ impl Destination for ReplicaDestination {
         self.lane == Lane::Forward
     }
 
+    fn awaits_syncs(&self) -> bool {
+        self.lane == Lane::Forward
+    }
+
     fn size_bytes(message: &Message) -> usize {
         message.call.size_bytes()
     }

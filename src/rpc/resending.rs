@@ -16,7 +16,7 @@ const MIN_PATIENCE: Duration = Duration::from_millis(30);
 /// The shortest wait for a copy's connection.
 const MIN_CONNECT: Duration = Duration::from_millis(8);
 /// A node that has not responded for this long gets no copies.
-const DOWN_AFTER: Duration = Duration::from_secs(1);
+pub const DOWN_AFTER: Duration = Duration::from_secs(1);
 
 /// Whether the batches of a link may be sent more than once.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

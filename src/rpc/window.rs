@@ -3,6 +3,9 @@
 //! Two suffice nearby, where waiting for one of them makes the next batch larger. On a distant
 //! link that wait would add up to a round trip, so more are sent, evenly spaced.
 //!
+//! Forwarded writes wait for the leader's disk. If that is slow, a third batch would miss the next
+//! sync while two wait for the current one, so such a link has a wider window too.
+//!
 //! A batch that timed out may have been too large for a slow node. The next one would then be just
 //! as large and fail too, so each timeout halves the size, and responses let it grow again.
 
@@ -13,6 +16,9 @@ use crate::raft::DISTANT;
 
 /// The window of a nearby link.
 const NEAR_BATCHES: usize = 2;
+/// The window of a nearby link whose batches wait for slow syncs, and how long those take at least.
+const SYNCED_BATCHES: usize = 8;
+const SLOW_SYNC: Duration = Duration::from_millis(3);
 /// The window of a distant link.
 pub const MAX_BATCHES: usize = 16;
 /// How many batches a distant link sends per round trip.
@@ -26,11 +32,19 @@ pub struct Window {
     in_flight: usize,
     last_sent: Option<Instant>,
     fastest: Option<Duration>,
+    /// The shortest round trip, which rises slowly while later ones are longer. It is only kept for
+    /// batches that wait for syncs.
+    recent: Option<Duration>,
     /// By how many calls a batch is smaller than the largest.
     withheld: usize,
 }
 
 impl Window {
+    /// The window of a link whose batches wait for the other node's disk.
+    pub fn awaiting_syncs() -> Window {
+        Window { recent: Some(Duration::ZERO), ..Window::default() }
+    }
+
     /// How many batches have not ended.
     pub fn in_flight(&self) -> usize {
         self.in_flight
@@ -38,7 +52,8 @@ impl Window {
 
     /// How long the next batch must wait; `None` means until another one ends.
     pub fn wait(&self, now: Instant) -> Option<Duration> {
-        if self.in_flight < NEAR_BATCHES {
+        let is_disk_slow = self.recent >= Some(SLOW_SYNC) && self.fastest < Some(DISTANT);
+        if self.in_flight < if is_disk_slow { SYNCED_BATCHES } else { NEAR_BATCHES } {
             return Some(Duration::ZERO);
         }
         let fastest = self.fastest.filter(|it| *it >= DISTANT && self.in_flight < MAX_BATCHES)?;
@@ -76,6 +91,9 @@ impl Window {
     pub fn end(&mut self, round_trip: Option<Duration>) {
         self.in_flight -= 1;
         self.fastest = self.fastest.into_iter().chain(round_trip).min();
+        if let Some((recent, took)) = self.recent.as_mut().zip(round_trip) {
+            *recent = took.min(*recent + SLOW_SYNC / 64).min(2 * SLOW_SYNC);
+        }
     }
 }
 
@@ -113,6 +131,21 @@ mod tests {
         assert!(matches!(send(&|calls| calls * timeout / 40), (80.., ..50)));
         assert_eq!(send(&|_| timeout), (0, MIN_BATCH_CALLS));
         assert_eq!(send(&|_| timeout * 3 / 4), (100, MAX_BATCH_CALLS), "a distant node");
+    }
+
+    #[test]
+    fn only_lastingly_slow_syncs_widen_the_window_of_forwarded_writes() {
+        let width = |mut window: Window, round_trips: &[u64]| {
+            let now = Instant::now();
+            for milliseconds in round_trips {
+                window.begin(now);
+                window.end(Some(Duration::from_millis(*milliseconds)));
+            }
+            std::iter::from_fn(|| window.wait(now).map(|_| window.begin(now))).count()
+        };
+        assert_eq!(width(Window::awaiting_syncs(), &[5; 100]), SYNCED_BATCHES);
+        assert_eq!(width(Window::awaiting_syncs(), &[5, 5, 1].repeat(100)), NEAR_BATCHES);
+        assert_eq!(width(Window::default(), &[5; 100]), NEAR_BATCHES);
     }
 
     #[test]

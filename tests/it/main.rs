@@ -23,6 +23,7 @@ mod etcd_parity;
 mod etcd_v2;
 mod exactly_once;
 mod example;
+mod failover;
 mod faults;
 mod grpc;
 mod hostile_clients;

@@ -22,6 +22,9 @@ pub struct NodeOptions {
     /// Whether v2 writes through this replica leave their parent directories implicit, so that
     /// these vanish with their last key. It takes effect from feature level 3.
     pub implicit_directories: bool,
+    /// The replica's priority as a leader; `None` means 1. The fit voter with the highest one leads,
+    /// and one with 0 only if no other can.
+    pub priority: Option<u32>,
     /// The memory for data in transit; `None` derives it from the machine's memory.
     pub memory_budget: Option<MemoryBudget>,
     /// How many threads serve clients; `None` follows the available cores.
@@ -43,6 +46,7 @@ impl NodeOptions {
         NodeOptions {
             auto_compaction: given.unwrap_or(self.auto_compaction),
             implicit_directories: is_implicit.unwrap_or(self.implicit_directories),
+            priority: u32::deserialize(&settings["priority"]).ok().or(self.priority),
             ..self
         }
     }
@@ -82,6 +86,9 @@ impl NodeOptions {
         }
         if self.implicit_directories {
             file["actors"]["raft"]["settings"]["implicit_directories"] = true.into();
+        }
+        if let Some(priority) = self.priority {
+            file["actors"]["raft"]["settings"]["priority"] = priority.into();
         }
         if let Some(budget) = self.memory_budget {
             file["memory_budget_mib"] = serde_json::to_value(budget)?;

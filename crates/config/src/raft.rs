@@ -140,6 +140,9 @@ pub(super) struct RaftSettingsFields {
     /// Likewise.
     #[serde(rename = "implicit_directories")]
     _implicit_directories: Option<bool>,
+    /// Likewise.
+    #[serde(rename = "priority")]
+    _priority: Option<u32>,
 }
 
 impl RaftSettingsFields {

@@ -4,7 +4,7 @@
 //! section. "The dissertation" is Ongaro's.
 //!
 //! openraft implements the algorithm: elections with pre-vote, log replication, commitment, joint
-//! membership and leadership transfer, with [five exceptions](#where-we-depart-from-openraft).
+//! membership and leadership transfer, with [six exceptions](#where-we-depart-from-openraft).
 //! This crate adds log storage, the state machine, snapshots, request handling, bootstrap and
 //! self-repair.
 //!
@@ -26,7 +26,7 @@
 //! | `machine` | the state machine: applies entries by the rules of [`tree`] and [`mvcc`], and serves reads |
 //! | `transport` | replication to followers: batching, pipelining, snapshot streaming, reachability |
 //! | `membership` | bootstrap, membership changes, detection of stale or forked stores, self-repair |
-//! | `serving` | client requests, forwarding, read indices, validation of peer messages, TTL and lease expiry |
+//! | `serving` | client requests, forwarding, read indices, failover, leader placement, validation of peer messages, TTL and lease expiry |
 //! | `support` | the deterministic runtime, the TTL clock and feature levels |
 //! | `planted` | deliberate bugs that the simulator must find |
 //!
@@ -43,8 +43,9 @@
 //!    may lose applied state, because the Raft log can replay it. The applied index is written
 //!    together with the data, so no entry is applied twice.
 //! 2. A client gets its response after its entry is committed and applied. If the leader is lost
-//!    after appending the entry, the outcome is unknown. A request that was rejected before it
-//!    was appended has failed.
+//!    meanwhile, a follower finds the outcome of a forwarded write in its own log
+//!    (`machine/fates.rs`); otherwise it is unknown. A request that can never be committed is
+//!    sent again, or has failed.
 //! 3. A linearizable read waits for a read index whose term a quorum confirmed after the read
 //!    began (§8; §6.4 of the dissertation). Reads never rely on a leader lease, which would
 //!    trust clocks. (Followers do reject votes while they hear from a leader, §4.2.3 of the
@@ -83,6 +84,9 @@
 //!    openraft counts a reply for all messages that it has handed over so far. That is safe because
 //!    the newest of them is sent, so the reply is newer than all of them.
 //!    Bug: `SendsOlderMessage`, which a unit test finds.
+//! 6. **A follower ends the lease of a leader that is gone** (`serving/failover.rs`). It passes
+//!    openraft a synthetic leadership transfer to another member. openraft then never renews that
+//!    lease, so the follower rejects pre-votes itself if the leader returns. Bug: `TrustsOneWitness`.
 //!
 //! # Not implemented
 //!
@@ -102,7 +106,7 @@ mod transport;
 mod types;
 
 #[doc(hidden)]
-pub use machine::command::UnsignedWrite;
+pub use machine::command::{ClientWrite, LeadershipCall, UnsignedWrite};
 pub use machine::command::{
     Command as MachineCommand, Observer, Output as MachineOutput, RestoreBatch,
 };
@@ -147,7 +151,7 @@ pub use storage::log_store::LogStore;
 pub use storage::snapshot::{Blocking, Snapshots};
 pub use storage::store::Store;
 #[doc(hidden)]
-pub use storage::store::{Remains, Seeding};
+pub use storage::store::{Remains, Seeding, Syncer};
 pub use support::clock::Clock;
 #[doc(hidden)]
 pub use support::levels::OVERSIZE_LEVEL;
@@ -155,6 +159,8 @@ pub use support::levels::{AUTH_LEVEL, LEARNER_LEVEL};
 pub use support::runtime::Runtime;
 #[doc(hidden)]
 pub use support::{lock::lock, throttle::Throttle};
+#[doc(hidden)]
+pub use transport::connections::Connection;
 #[doc(hidden)]
 pub use transport::network::SLOWEST_TIME_PER_BYTE;
 pub use transport::peers::{End, OwnPeers, Peers, RpcError};

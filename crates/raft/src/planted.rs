@@ -69,8 +69,8 @@ pub enum ReplyBug {
     CommitsLaterLog,
 }
 
-/// A way to break the rules of repair, or those by which openraft's messages are answered or
-/// hidden. [`Bug`] cannot be extended, so these are planted in all replicas of a thread.
+/// A way to break the rules of repair and failover, or those by which openraft's messages are
+/// answered or hidden. [`Bug`] cannot be extended, so these are planted in all replicas of a thread.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[non_exhaustive]
 pub enum ShortcutBug {
@@ -98,6 +98,14 @@ pub enum ShortcutBug {
     TrustsDirectory,
     /// A leader admits a member without verifying the store that it will copy.
     CopiesUnverifiedStore,
+    /// A follower forwards a write again before its log shows that the first attempt is lost.
+    ResendsEarly,
+    /// A follower takes the receipts of other followers for its own.
+    ClaimsOthersWrites,
+    /// A follower takes a write for lost although a snapshot may cover it.
+    OverlooksSnapshots,
+    /// A follower grants a pre-vote without checking that its leader is gone.
+    TrustsOneWitness,
 }
 
 thread_local! {

@@ -17,6 +17,8 @@ use super::membership::condition::Repair;
 use super::membership::generations::ReplicaGenerations;
 use super::membership::observations::{Callers, Digests, Leaving, Vetting};
 use super::membership::turns::{Scrubs, Turn};
+use super::serving::lingering::Lingering;
+use super::serving::preferences::Preferences;
 use super::serving::writes::WaitingWrite;
 use super::settings::{Options, Settings};
 use super::storage::compaction::Retention;
@@ -27,6 +29,7 @@ use super::storage::snapshot::Blocking;
 use super::support::lock::lock;
 use super::support::throttle::Throttle;
 use super::support::watch;
+use super::transport::connections::Connections;
 use super::transport::peers::{End, OwnPeers};
 use super::transport::reachability::{Contact, QuorumCheck};
 use super::transport::thrifty::Thrifty;
@@ -85,6 +88,15 @@ pub struct Inner {
     pub(super) writes: mpsc::UnboundedSender<WaitingWrite>,
     /// Renewals have entries of their own, so that they do not wait behind other writes.
     pub(super) renewals: mpsc::UnboundedSender<WaitingWrite>,
+    pub(super) lingering: Mutex<Lingering>,
+    /// Shared by the entries in flight. A transfer of leadership takes it to wait for them.
+    pub(super) appending: tokio::sync::RwLock<()>,
+    pub(super) preferences: Mutex<Preferences>,
+    pub(super) connections: Arc<Connections>,
+    /// The leader whose lease it has ended. openraft does not renew that lease again.
+    pub(super) released_lease: Mutex<Option<Vote>>,
+    /// When it last granted a pre-vote.
+    pub(super) pre_voted_at: Mutex<Option<Instant>>,
     /// What further refreshes may write to a full disk.
     pub(super) refresh_bytes: tokio::sync::Semaphore,
     /// Held while members change: one change at a time.

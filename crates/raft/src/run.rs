@@ -6,6 +6,8 @@ use std::time::Duration;
 
 use futures::future::LocalBoxFuture;
 use openraft::Raft;
+use rand::rngs::SmallRng;
+use rand::{Rng, SeedableRng};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep};
 
@@ -14,7 +16,6 @@ use super::machine::state_machine::StateMachine;
 use super::message::{Call, Lane};
 use super::replica::{Inner, Replica};
 use super::serving::reserve::REFRESH_BYTES;
-use super::serving::writes::InFlight;
 use super::settings::{Options, Settings, config};
 use super::storage::compaction::Retention;
 use super::storage::incoming::Incoming;
@@ -110,6 +111,9 @@ impl Replica {
             let stored = lock(&log).belonging.as_ref().map(|belonging| belonging.cluster);
             let repair = first_condition(state.disk(), options, stored, first_last);
             let repair = repair.map_err(|error| StartError::Raft(error.to_string()))?;
+            // The tag is drawn at each start, and the ID sets members apart whatever their seeds.
+            let drawn = settings.seed ^ lock(&log).generations.own.tag;
+            state.fates().set_sender(SmallRng::seed_from_u64(drawn).random::<u64>() ^ settings.id);
             let peers = OwnPeers::new(peers, cluster);
             let quorum = Arc::new(QuorumCheck::new(settings.id, settings.election.1));
             let retention =
@@ -164,6 +168,12 @@ impl Replica {
                 reads,
                 writes,
                 renewals,
+                lingering: Default::default(),
+                appending: Default::default(),
+                preferences: Default::default(),
+                connections: Default::default(),
+                released_lease: Default::default(),
+                pre_voted_at: Default::default(),
                 refresh_bytes: tokio::sync::Semaphore::new(REFRESH_BYTES as usize),
                 changing: tokio::sync::Mutex::default(),
                 led_at: Mutex::new(Instant::now()),
@@ -184,9 +194,11 @@ impl Replica {
             tokio::task::spawn_local(replica.clone().keep_time());
             tokio::task::spawn_local(replica.clone().copy_term());
             tokio::task::spawn_local(replica.clone().check_quorum());
+            tokio::task::spawn_local(replica.clone().replace_dead_leaders());
+            tokio::task::spawn_local(replica.clone().keep_best_leader());
             tokio::task::spawn_local(replica.clone().ask_for_reads(reading));
-            tokio::task::spawn_local(replica.clone().append_waiting(writing, InFlight::COMMANDS));
-            tokio::task::spawn_local(replica.clone().append_waiting(renewing, InFlight::RENEWALS));
+            tokio::task::spawn_local(replica.clone().append_writes(writing));
+            tokio::task::spawn_local(replica.clone().append_renewals(renewing));
             tokio::task::spawn_local(replica.clone().expire());
             tokio::task::spawn_local(replica.clone().reclaim());
             tokio::task::spawn_local(replica.clone().compare_digests());

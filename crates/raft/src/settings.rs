@@ -58,6 +58,9 @@ pub struct Options {
     pub awaits_restore: bool,
     /// The cluster that its process has bootstrapped without data before the replica started.
     pub empty_cluster: Option<ClusterId>,
+    /// The fit voter with the highest priority leads, and one with 0 only if no other can. The
+    /// default is 1.
+    pub priority: Option<u32>,
     /// Has openraft assert that no follower's log shrinks, for simulations in which none can.
     #[doc(hidden)]
     pub asserts_log_growth: bool,

@@ -111,6 +111,9 @@ impl Request {
             | Command::Restore(..)
             | Command::Members(_)
             | Command::Repair(_)
+            | Command::Tracked(..)
+            | Command::Receipts(_)
+            | Command::Leadership(_)
             | Command::Authenticated(_) => None,
         });
         Request::Submit(submissions.collect())

@@ -105,6 +105,7 @@ pub const SETTINGS: &[Setting] = &[
     honoured("snapshot-count", Count, "100000", "Raft log entries between snapshots"),
     honoured("snapshot-catchup-entries", Count, "5000", "Entries kept for slow followers"),
     honoured("force-new-cluster", Bool, "false", "Make this the only member of a new cluster"),
+    honoured("leader-priority", Count, "1", "The healthy member with the highest priority leads; one with 0 only if no other can; etcd lacks this flag"),
     // Addresses
     honoured("listen-client-urls", Text, "http://localhost:2379", "Where to serve clients"),
     honoured("listen-client-http-urls", Text, "", "Serve HTTP/1 here, and only gRPC at --listen-client-urls"),

@@ -42,8 +42,12 @@ pub fn read(
             let setting = Setting::find("self-repair").expect("it is in the table");
             file.set(setting, "--self-repair", "true")?;
         }
-        let is_replaced =
-            |flag: &&String| !["config-file", "threads", "self-repair"].contains(&flag.as_str());
+        if given.has("leader-priority") {
+            let setting = Setting::find("leader-priority").expect("it is in the table");
+            file.set(setting, "--leader-priority", given.text("leader-priority"))?;
+        }
+        let kept = ["config-file", "threads", "self-repair", "leader-priority"];
+        let is_replaced = |flag: &&String| !kept.contains(&flag.as_str());
         let flags = spelled.iter().filter(is_replaced).map(|it| format!("--{it}"));
         let known = |it: &&Variable| it.flag != "config-file" && Setting::find(&it.flag).is_some();
         let variables = variables.iter().filter(known).map(|it| it.name.clone());

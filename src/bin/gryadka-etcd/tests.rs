@@ -103,6 +103,20 @@ fn threads_come_from_the_flag_then_the_variable_then_the_file() {
 }
 
 #[test]
+fn the_priority_flag_also_overrides_a_file() {
+    for (line, expected) in [
+        ("", 1),
+        ("ETCD_LEADER_PRIORITY=0", 0),
+        ("--config-file f", 4),
+        ("--config-file f --leader-priority 2", 2),
+    ] {
+        let plan = Plan::new(&given(line, "leader-priority: 4").unwrap()).unwrap();
+        assert_eq!(plan.node.priority, Some(expected), "{line}");
+    }
+    assert!(error("--leader-priority 4294967296", "").contains("at most 4294967295"));
+}
+
+#[test]
 fn flags_variables_and_files_say_the_same() {
     let file = "name: a/b\nenable-v2: yes\nquota-backend-bytes: 8.589934592e+09\nproxy: off\n\
                 experimental-watch-progress-notify-interval: 5000000000\ncors:\n\

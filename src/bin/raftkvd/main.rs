@@ -106,6 +106,10 @@ struct Arguments {
     /// last key. Give it to every member
     #[structopt(long)]
     implicit_directories: bool,
+    /// The healthy member with the highest priority leads; one with 0 only if no other can
+    /// (default: 1)
+    #[structopt(long, value_name = "N")]
+    leader_priority: Option<u32>,
     /// Memory for requests, responses and events in transit, at least 64 (default: a quarter of
     /// the cgroup limit or physical memory, at most 1024)
     #[structopt(long, value_name = "MIB")]
@@ -149,6 +153,7 @@ impl Arguments {
         let mut options = NodeOptions::default();
         options.auto_compaction = setting.map_err(|why| format!("auto-compaction: {why}"))?;
         options.implicit_directories = self.implicit_directories;
+        options.priority = self.leader_priority;
         options.memory_budget = self.memory_budget_mib;
         options.threads = process::threads(self.threads, None);
         options.await_restore = self.await_restore;

@@ -194,7 +194,7 @@ fn site(
             let (state, disk, replica) = peer_parts.clone();
             let (cluster, charter) = (clients.state.cluster_id.clone(), front.charter.clone());
             let routes = Routes::Peers(Box::new(move |config| {
-                config.app_data(state.clone()).app_data(disk.clone());
+                config.app_data(state.clone()).app_data(disk.clone()).app_data(replica.clone());
                 member_list::add(config, replica.clone(), cluster.clone(), charter.clone());
                 http::peer_routes(config);
             }));

@@ -225,6 +225,7 @@ pub fn build(site: Arc<Site>, entrance: &Entrance) -> LocalBoxFuture<'static, Se
                 extensions.insert(WithTls);
             }
             extensions.insert(stream.activity());
+            extensions.insert(crate::http::CallingReplica::default());
             connections.note(extensions, stream.activity());
         })
         .client_request_timeout(HEAD_TIMEOUT)

@@ -14,6 +14,7 @@ use tokio::time::{Instant, sleep};
 use super::healing::heal;
 use super::machine::LONGEST_ELECTION;
 use super::network::Cut;
+use super::replies::{replica, until};
 use super::runner::run_script;
 use super::world::World;
 
@@ -45,21 +46,29 @@ async fn increment(world: &World, id: ReplicaId, keys: &[Key]) -> Vec<Result<Rec
 
 async fn check(world: &Rc<World>) {
     let (end, outcomes) = (Instant::now() + 7 * LONGEST_ELECTION, RefCell::new(Vec::new()));
+    let send_batch = async |id: ReplicaId| {
+        let key = |_| Key::try_from(format!("batch-{}", world.tick()).as_str()).expect("valid");
+        let keys = Vec::from_iter((0..BATCH).map(key));
+        let results = increment(world, id, &keys).await;
+        assert_eq!(results.len(), BATCH);
+        outcomes.borrow_mut().extend(keys.into_iter().zip(results));
+    };
     let client = async |id: ReplicaId| {
         while Instant::now() < end {
-            let key = |_| Key::try_from(format!("batch-{}", world.tick()).as_str()).expect("valid");
-            let keys = Vec::from_iter((0..BATCH).map(key));
-            let results = increment(world, id, &keys).await;
-            assert_eq!(results.len(), BATCH);
-            outcomes.borrow_mut().extend(keys.into_iter().zip(results));
+            send_batch(id).await;
             sleep(Duration::from_millis(50)).await;
         }
     };
     let isolate_leader = async {
         sleep(LONGEST_ELECTION).await;
         let leader = (1..=MEMBERS).find(|id| world.leads(*id)).expect("there is a leader");
+        let metrics = || replica(world, leader).metrics();
+        let is_idle = || metrics().last_log_index == metrics().last_applied.map(|id| id.index);
+        until("no entry is in flight", is_idle).await;
         let cuts = (1..=MEMBERS).flat_map(|id| [Cut::all(id, leader), Cut::all(leader, id)]);
         world.network.cuts.borrow_mut().extend(cuts);
+        // Only the leader's own clients cannot learn what became of their writes.
+        send_batch(leader).await;
     };
     join(join_all((1..=MEMBERS).map(client)), isolate_leader).await;
     heal(world).await.expect("it heals");

@@ -18,7 +18,7 @@ use super::parameters::Span;
 use super::world::World;
 
 /// The ids of new members end here.
-const LAST_ID: ReplicaId = 9;
+pub const LAST_ID: ReplicaId = 9;
 /// How many members there are at most.
 const MAX_MEMBERS: usize = 5;
 /// Shorter than most messages take.
@@ -86,9 +86,20 @@ async fn crash_for(world: Rc<World>, id: ReplicaId, outage: Duration) {
         // Without writes, it crashes all the same.
         sleep(Duration::from_millis(200)).await;
     }
-    crash(&world, id);
+    let is_killed = world.random().random_bool(0.5);
+    if is_killed {
+        kill(&world, id)
+    } else {
+        crash(&world, id)
+    }
     sleep(outage).await;
     start(&world, id);
+}
+
+/// Crashes a replica so that the others see its connections close.
+pub fn kill(world: &World, id: ReplicaId) {
+    crash(world, id);
+    world.network.disconnect(world, |from, _| from == id);
 }
 
 /// Crashes replicas in a moment, for a moment.
@@ -131,6 +142,10 @@ async fn cut_off(world: Rc<World>, id: ReplicaId, outage: Duration) {
     world.note(|| format!("cut {cut:?}"));
     world.count(|counts| counts.network_cuts += 1);
     world.network.cuts.borrow_mut().extend(cut.iter().copied());
+    // As when a proxy fails. A working leader may then look dead.
+    if world.random().random_bool(0.3) {
+        world.network.disconnect(&world, |from, to| cut.contains(&of(from, to)));
+    }
     sleep(outage).await;
     world.note(|| format!("mend {cut:?}"));
     world.network.cuts.borrow_mut().retain(|pair| !cut.contains(pair));

@@ -12,11 +12,11 @@ use identity::start::{self, Flags, Start};
 use identity::{ClusterId, Nonce, OwnCluster};
 use raft::{
     Blocking, Clock, Doubt, End, Job, Jobs, Options, Profile, Remedy, ReplicaGenerations,
-    ReplicaId, SelfRepair, Settings, Snapshots, State, Store,
+    ReplicaId, SelfRepair, Settings, SharedLog, Snapshots, State, Store, Syncer,
 };
 use rand::Rng;
-use store::{Disk, SimulatedDirectory};
-use tokio::sync::mpsc;
+use store::{Disk, SimulatedDirectory, StoreError};
+use tokio::sync::{Notify, mpsc};
 use tokio::task::{AbortHandle, LocalSet};
 use tokio::time::{Instant, sleep};
 
@@ -154,6 +154,7 @@ pub fn start(world: &Rc<World>, id: ReplicaId) {
     let mut options = Options::default();
     let repairs = world.repairs.get() && !machine.accepts_torn_tail;
     options.self_repair = if repairs { SelfRepair::On } else { SelfRepair::Off };
+    options.priority = world.priorities.borrow().get(&id).copied();
     options.asserts_log_growth = !world.repairs.get();
     // Nobody can call at the first start, where listening would only use up the period of faults.
     options.can_be_called = machine.lives > 1;
@@ -291,7 +292,9 @@ async fn write(
     (disk, watcher): (Disk, Watcher),
     mut queue: mpsc::Receiver<Job>,
 ) {
-    let mut groups = 0;
+    let (mut groups, sync_due) = (0, Rc::new(Notify::new()));
+    let parts = (store.syncer(), store.log().clone());
+    tokio::task::spawn_local(sync_slowly(world.clone(), caller, parts, sync_due.clone()));
     while let Some(job) = queue.recv().await {
         let latency = world.parameters.storage.draw(&mut world.random());
         sleep(latency).await;
@@ -307,24 +310,16 @@ async fn write(
         observe_jobs(&world, caller.id, &group);
         let installs = group.iter().any(|job| matches!(job, Job::Install(..)));
         groups += 1_u32;
-        let written = store.run(group).and_then(|()| match groups.is_multiple_of(32) {
+        let written = match world.sync_times.borrow().contains_key(&caller.id) {
+            true => store.stage_jobs(group).map(|_| sync_due.notify_one()),
+            false => store.run(group),
+        };
+        let written = written.and_then(|()| match groups.is_multiple_of(32) {
             true => disk.tidy(),
             false => Ok(()),
         });
-        let generations = store.log().lock().expect("no panic").generations.clone();
-        // What a life wrote after its power was cut belongs to no disk.
-        if !world.lives(caller) {
+        if !goes_on(&world, caller, store.log(), written) {
             return;
-        }
-        if let Err(error) = written {
-            match world.machines.borrow()[&caller.id].files.has_failed() {
-                true => world.count(|counts| counts.crashes_within_a_group += 1),
-                false => world.fail(format!("replica {} cannot write: {error}", caller.id)),
-            }
-            return crash(&world, caller.id);
-        }
-        if let Some(machine) = world.machines.borrow_mut().get_mut(&caller.id) {
-            machine.generations = generations;
         }
         observe_state(&world, caller.id, store.state());
         if installs {
@@ -332,6 +327,50 @@ async fn write(
         }
         world.observe(caller.id);
     }
+}
+
+/// Syncs what is staged, as a node's second storage thread does on a slow disk.
+async fn sync_slowly(
+    world: Rc<World>,
+    caller: Caller,
+    (syncer, log): (Arc<Syncer>, SharedLog),
+    due: Rc<Notify>,
+) {
+    loop {
+        due.notified().await;
+        let span = world.sync_times.borrow().get(&caller.id).copied();
+        let took = span.map_or(Duration::ZERO, |span| span.draw(&mut world.random()));
+        sleep(took).await;
+        world.count(|counts| counts.background_syncs += 1);
+        if !goes_on(&world, caller, &log, syncer.sync()) {
+            return;
+        }
+    }
+}
+
+/// Takes note of a write. Returns whether the replica has survived it.
+fn goes_on(
+    world: &World,
+    caller: Caller,
+    log: &SharedLog,
+    written: Result<(), StoreError>,
+) -> bool {
+    // What a life wrote after its power was cut belongs to no disk.
+    if !world.lives(caller) {
+        return false;
+    }
+    if let Err(error) = written {
+        match world.machines.borrow()[&caller.id].files.has_failed() {
+            true => world.count(|counts| counts.crashes_within_a_group += 1),
+            false => world.fail(format!("replica {} cannot write: {error}", caller.id)),
+        }
+        crash(world, caller.id);
+        return false;
+    }
+    if let Some(machine) = world.machines.borrow_mut().get_mut(&caller.id) {
+        machine.generations = log.lock().expect("no panic").generations.clone();
+    }
+    true
 }
 
 fn observe_jobs(world: &World, id: ReplicaId, jobs: &[Job]) {

@@ -20,6 +20,7 @@
 mod batches;
 mod clients;
 mod coordination;
+mod failover;
 mod faults;
 mod filling;
 mod healing;
@@ -43,7 +44,7 @@ mod v3;
 mod watcher;
 mod world;
 
-use raft::Bug;
+use raft::{Bug, ShortcutBug};
 
 use runner::run;
 use seeds::number_from_environment;
@@ -70,6 +71,8 @@ fn every_seed_is_linearizable_and_comes_together_again() {
         ("learners added", seen.learners_added),
         ("copies of messages", seen.messages_copied),
         ("forwarded batches", seen.forwarded_batches),
+        ("closed connections", seen.closed_connections),
+        ("syncs beside applications", seen.background_syncs),
         ("forwarded writes of users", seen.forwarded_logins),
         ("implicit writes", seen.implicit_writes),
         ("v3 commands that users or alarms rejected", seen.v3_rejections),
@@ -141,6 +144,30 @@ fn finds_an_applied_index_that_is_stored_apart() {
 #[test]
 fn finds_requests_that_are_applied_once_more_when_they_come_again() {
     is_found(Bug::ForgetsRequests, &["not linearizable"]);
+}
+
+fn is_shortcut_found(bug: ShortcutBug) {
+    seeds::assert_shows(bug, 200, &["not linearizable"], |seed| {
+        ShortcutBug::plant(Some(bug));
+        let run = run_quietly(seed, None);
+        ShortcutBug::plant(None);
+        run
+    });
+}
+
+#[test]
+fn finds_forwarded_writes_that_are_sent_again_too_early() {
+    is_shortcut_found(ShortcutBug::ResendsEarly);
+}
+
+#[test]
+fn finds_forwarded_writes_that_get_the_response_of_another() {
+    is_shortcut_found(ShortcutBug::ClaimsOthersWrites);
+}
+
+#[test]
+fn finds_forwarded_writes_that_a_snapshot_hides() {
+    is_shortcut_found(ShortcutBug::OverlooksSnapshots);
 }
 
 #[test]

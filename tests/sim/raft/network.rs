@@ -1,12 +1,12 @@
 //! The network between the replicas: it batches, loses, copies, delays, reorders and cuts.
 
 use std::cell::{Cell, RefCell};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
-use raft::{Call, Lane, Message, Peers, ReplicaId, Reply, RpcError};
+use raft::{Call, Connection, Lane, Message, Peers, ReplicaId, Reply, RpcError};
 use rand::Rng;
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::spawn_local;
@@ -99,6 +99,8 @@ pub struct Network {
     pub cuts: RefCell<BTreeSet<Cut>>,
     /// If set, every piece of a snapshot arrives again after this long.
     pub snapshot_echo: Cell<Option<Duration>>,
+    /// The connections that their receivers take for open, by caller and receiver.
+    pub connections: RefCell<BTreeMap<(ReplicaId, ReplicaId), Connection>>,
 }
 
 impl Network {
@@ -107,7 +109,15 @@ impl Network {
             parameters: RefCell::new(parameters),
             cuts: RefCell::default(),
             snapshot_echo: Cell::default(),
+            connections: RefCell::default(),
         }
+    }
+
+    /// Closes the connections between matching callers and receivers. The next call reopens one.
+    pub fn disconnect(&self, world: &World, matches: impl Fn(ReplicaId, ReplicaId) -> bool) {
+        let mut connections = self.connections.borrow_mut();
+        let closed = connections.extract_if(.., |(from, to), _| matches(*from, *to)).count();
+        world.count(|counts| counts.closed_connections += closed as u64);
     }
 
     /// Draws what becomes of a message.
@@ -200,6 +210,12 @@ async fn deliver(
             return;
         }
         Fate::Lost => return tell_of_loss(&world, to, waiters).await,
+    }
+    if let Some(replica) = world.machines.borrow().get(&to).and_then(|it| it.replica())
+        && world.lives(from)
+    {
+        let connection = replica.note_connection(from.id);
+        world.network.connections.borrow_mut().insert((from.id, to), connection);
     }
     let Some(serving) = world.serve(to, from.id, calls) else {
         return fail(waiters, &RpcError::NotSent(format!("replica {to} is down")));

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use raft::Bug;
+use raft::{Bug, ShortcutBug};
 use rand::Rng;
 use rand::rngs::SmallRng;
 use seeds::pick;
@@ -62,15 +62,27 @@ enum Scenario {
     Behind,
     /// Replicas come back with other disks, while some of the others are cut off.
     Restored,
+    /// Clients wait through several leaders, while replies get lost and snapshots are frequent.
+    Forwarding,
 }
 
 impl Scenario {
-    const ALL: [Scenario; 5] =
-        [Scenario::Any, Scenario::Blinking, Scenario::Parted, Scenario::Behind, Scenario::Restored];
+    const ALL: [Scenario; 6] = [
+        Scenario::Any,
+        Scenario::Blinking,
+        Scenario::Parted,
+        Scenario::Behind,
+        Scenario::Restored,
+        Scenario::Forwarding,
+    ];
 
     /// A seed with a bug is about where it hurts.
     fn draw(random: &mut SmallRng, bug: Option<Bug>) -> Scenario {
+        use ShortcutBug::{ClaimsOthersWrites, OverlooksSnapshots, ResendsEarly};
+        let concerns_forwarding =
+            [ResendsEarly, ClaimsOthersWrites, OverlooksSnapshots].map(ShortcutBug::is_planted);
         match bug {
+            None if concerns_forwarding.contains(&true) => Scenario::Forwarding,
             None => *pick(random, &Self::ALL),
             Some(Bug::VoteNotDurable | Bug::RestartEndsTtls) => Scenario::Blinking,
             Some(Bug::SnapshotOverNewerState | Bug::SnapshotBypassesWatchers) => Scenario::Behind,
@@ -175,6 +187,10 @@ pub struct Parameters {
     pub has_operator: bool,
     /// Whether restores and merges run, if clients do neither.
     pub restores: bool,
+    /// Whether members have random priorities.
+    pub has_priorities: bool,
+    /// Whether some members have slow syncs.
+    pub has_slow_disks: bool,
 }
 
 impl Parameters {
@@ -224,6 +240,8 @@ impl Parameters {
             uses_v3: bug.map_or(seed % 5 == 4, |bug| bug.v3().is_some()),
             has_operator: bug.is_none() && seed % 10 == 4,
             restores: bug.map_or(seed % 5 == 2, concerns_restores),
+            has_priorities: bug.is_none() && seed % 3 == 1,
+            has_slow_disks: bug.is_none() && seed % 4 == 3,
         };
         if drawn.uses_v3 || bug.is_some_and(|bug| concerns_ttls(bug) || concerns_restores(bug)) {
             (drawn.clients, drawn.duration) = (0, Duration::ZERO);
@@ -259,6 +277,13 @@ impl Parameters {
                 drawn.snapshot_entries = random.random_range(5..=15);
                 drawn.keep_entries = 0;
             }
+            Scenario::Forwarding => {
+                drawn.founders = drawn.founders.max(3);
+                (drawn.clients, drawn.named, drawn.crashes) = (2 * drawn.clients, 0.0, 0.2);
+                (drawn.fault, drawn.outage) = (Span(100, 600), Span(200, 600));
+                (drawn.think, drawn.timeout) = (Span(5, 60), Span(500, 2_000));
+                (drawn.snapshot_entries, drawn.keep_entries) = (random.random_range(3..=8), 0);
+            }
             Scenario::Restored => {
                 drawn.founders = 3;
                 drawn.crashes = 0.3;
@@ -267,6 +292,14 @@ impl Parameters {
                 drawn.think = Span(1, 20);
                 drawn.other_disk = Some(Span(400, 1_200));
             }
+        }
+        if ShortcutBug::OverlooksSnapshots.is_planted() {
+            // A follower must miss a reply and some entries, and then see another leader.
+            (drawn.founders, drawn.clients, drawn.crashes) = (3, 12, 0.0);
+            (drawn.network.loss, drawn.network.slow, drawn.network.told) = (0.05, 0.0, 0.0);
+            (drawn.change, drawn.duration) = (Span(100, 300), Duration::from_secs(4));
+            (drawn.uses_v3, drawn.coordinates, drawn.restores) = (false, false, false);
+            drawn.weights[0] += 6;
         }
         if bug == Some(Bug::SnapshotOverNewerState) {
             // A late snapshot must find its replica running, and further ahead.

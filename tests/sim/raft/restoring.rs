@@ -104,8 +104,8 @@ async fn make(
 async fn write(world: Rc<World>, tool: Tool) {
     while !world.is_over() {
         pause(&world, PAUSE).await;
-        let ticket = tool.borrow().ticket(&mut world.random());
-        let (key, api) = (ticket.key.clone(), world.random().random_range(0..5));
+        let id = tool.borrow().id(&mut world.random());
+        let (key, api) = (id.key.clone(), world.random().random_range(0..5));
         let value = bytes::Bytes::from(world.tick().to_string());
         let written = ask(&world, async move |replica| match api {
             0 => {
@@ -125,8 +125,8 @@ async fn write(world: Rc<World>, tool: Tool) {
         });
         let Some(before) = written.await else { continue };
         world.check(|_| match api {
-            0 => tool.borrow().check_admitted(&ticket),
-            _ => tool.borrow_mut().check_write(&ticket, before.as_ref()),
+            0 => tool.borrow().check_admitted(&id),
+            _ => tool.borrow_mut().check_write(&id, before.as_ref()),
         });
     }
 }

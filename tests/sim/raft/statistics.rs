@@ -35,6 +35,10 @@ seeds::statistics! {
     stores_set_aside,
     torn_tails,
     network_cuts,
+    /// Connections that their receiver saw closing.
+    closed_connections,
+    /// Syncs during which the storage went on with other jobs.
+    background_syncs,
     /// Seeds whose network was cut for good at last.
     lasting_cuts,
     /// How long it took then until a majority served.

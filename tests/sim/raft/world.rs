@@ -9,7 +9,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 
 use kv::Key;
 use linearizability::{CheckError, History, check};
-use raft::{Bug, Call, MachineCommand, Message, ReplicaId, Reply, Vote};
+use raft::{Bug, Call, ClientWrite, MachineCommand, Message, ReplicaId, Reply, Vote};
 use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
 use tokio::sync::{Notify, mpsc, oneshot};
@@ -18,7 +18,7 @@ use tokio::time::{Duration, Instant};
 
 use super::clients::ask;
 use super::coordination::{change_directories, contend, settle};
-use super::faults::{blink, change_members, disturb};
+use super::faults::{LAST_ID, blink, change_members, disturb};
 use super::filling::fill_disks;
 use super::healing::{READER, heal};
 use super::invariants::Invariants;
@@ -27,7 +27,7 @@ use super::leases::Leases;
 use super::machine::{Machine, crash, start, url};
 use super::network::{Caller, Envelope, Network, carry};
 use super::other_disks::give_other_disks;
-use super::parameters::Parameters;
+use super::parameters::{Parameters, Span};
 use super::restoring;
 use super::statistics::Statistics;
 use super::v3::{self, Model};
@@ -57,6 +57,10 @@ pub struct World {
     pub machines: RefCell<BTreeMap<ReplicaId, Machine>>,
     /// Members that were added as learners, and whose promotion nobody has requested.
     pub learners: RefCell<BTreeSet<ReplicaId>>,
+    /// The priorities of members from their next start on.
+    pub priorities: RefCell<BTreeMap<ReplicaId, u32>>,
+    /// The members whose syncs are slow, and so run beside their other jobs.
+    pub sync_times: RefCell<BTreeMap<ReplicaId, Span>>,
     pub keys: Vec<Key>,
     pub history: RefCell<History>,
     pub leases: Arc<Mutex<Leases>>,
@@ -108,6 +112,8 @@ pub async fn run(
         blinking,
         machines: RefCell::default(),
         learners: RefCell::default(),
+        priorities: RefCell::default(),
+        sync_times: RefCell::default(),
         keys: keys.collect::<Result<_, _>>().expect("these are good keys"),
         history: RefCell::default(),
         leases: Arc::default(),
@@ -156,6 +162,14 @@ impl World {
 
     /// A period of faults, and then one to recover. Snapshots go into the directory.
     pub async fn live(self: &Rc<Self>, directory: &Path) {
+        for id in 1..=LAST_ID {
+            if self.parameters.has_priorities {
+                self.priorities.borrow_mut().insert(id, self.random().random_range(0..4));
+            }
+            if self.parameters.has_slow_disks && self.random().random_bool(0.5) {
+                self.sync_times.borrow_mut().insert(id, Span(1, self.random().random_range(5..80)));
+            }
+        }
         self.bootstrap(directory, self.parameters.founders.max(3 * u64::from(self.repairs.get())));
         let mut works: Vec<JoinHandle<()>> = (0..self.parameters.clients)
             .map(|client| spawn_local(ask(self.clone(), client)))
@@ -382,8 +396,9 @@ impl World {
                 Call::Execute { command: MachineCommand::CountDown(_), .. } => {
                     self.count(|counts| counts.forwarded_expiries += 1);
                 }
-                Call::Execute { command: MachineCommand::Authenticated(_), .. } => {
-                    self.count(|counts| counts.forwarded_logins += 1);
+                Call::Execute { command: MachineCommand::Tracked(_, write), .. } => {
+                    let has_login = matches!(**write, ClientWrite::Authenticated(_));
+                    self.count(|counts| counts.forwarded_logins += u64::from(has_login));
                 }
                 _ => {}
             }

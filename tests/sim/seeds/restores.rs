@@ -41,7 +41,7 @@ enum Stage {
 
 /// What was known when a client sent a request.
 #[derive(Clone, Debug)]
-pub struct Ticket {
+pub struct WriteId {
     /// The key to read or write.
     pub key: Key,
     index: usize,
@@ -86,7 +86,7 @@ impl Restores {
             }
             Stage::Loading(run) => {
                 let value = format!("{BATCH_PREFIX}{}", u64::from(run)).into();
-                Some(Request::Batch { run, key: self.ticket(random).key, value })
+                Some(Request::Batch { run, key: self.id(random).key, value })
             }
         }
     }
@@ -125,14 +125,14 @@ impl Restores {
     }
 
     /// Chooses the key of a client's request.
-    pub fn ticket(&self, random: &mut SmallRng) -> Ticket {
+    pub fn id(&self, random: &mut SmallRng) -> WriteId {
         let index = random.random_range(0..KEYS.len());
         let key = Key::try_from(KEYS[index]).expect("a constant");
-        Ticket { key, index, confirmed: self.confirmed, overwritten: self.overwritten[index] }
+        WriteId { key, index, confirmed: self.confirmed, overwritten: self.overwritten[index] }
     }
 
     /// Checks that a client's write was not acknowledged while clients were held off.
-    pub fn check_admitted(&self, Ticket { confirmed, .. }: &Ticket) -> Result<(), String> {
+    pub fn check_admitted(&self, WriteId { confirmed, .. }: &WriteId) -> Result<(), String> {
         match confirmed.unfinished().is_some() && self.released < *confirmed {
             true => Err(format!("a write was acknowledged during a restore: {confirmed:?}")),
             false => Ok(()),
@@ -140,16 +140,16 @@ impl Restores {
     }
 
     /// Checks a client's acknowledged write, which has replaced the value `before`.
-    pub fn check_write(&mut self, ticket: &Ticket, before: Option<&Bytes>) -> Result<(), String> {
-        self.check_admitted(ticket)?;
-        let overwritten = &mut self.overwritten[ticket.index];
-        *overwritten = ticket.confirmed.max(*overwritten);
+    pub fn check_write(&mut self, id: &WriteId, before: Option<&Bytes>) -> Result<(), String> {
+        self.check_admitted(id)?;
+        let overwritten = &mut self.overwritten[id.index];
+        *overwritten = id.confirmed.max(*overwritten);
         let run_of = |value: &Bytes| {
             str::from_utf8(value).ok()?.strip_prefix(BATCH_PREFIX)?.parse::<u64>().ok()
         };
         match before.and_then(run_of).map(RestoreMark::from) {
-            Some(run) if run < ticket.overwritten => {
-                Err(format!("an ended restore overwrote a write to {}: {run:?}", ticket.key))
+            Some(run) if run < id.overwritten => {
+                Err(format!("an ended restore overwrote a write to {}: {run:?}", id.key))
             }
             Some(_) | None => Ok(()),
         }

@@ -8,7 +8,7 @@ use openraft::entry::RaftEntry;
 use super::command::{Command, Output, RestoreBatch};
 use super::resident::Resident;
 use super::rows::RESTORE_MARK;
-use super::state::{State, Summary};
+use super::state::{State, Summary, position};
 use super::transaction::{Effects, Transaction};
 use super::v3_rows::{Current, add_rows, broken};
 use crate::membership::doubt::{RepairCall, RepairReply};
@@ -16,13 +16,30 @@ use crate::planted::{Bug, skips_restore_check};
 use crate::support::levels::LEVEL_3;
 use crate::types::{Entry, Published, Request, Response};
 use disk::StoreError;
-use kv::v2::{Error, Failure, Operation, Write};
+use kv::v2::{Error, Failure, Indexed, Operation, Write};
 use kv::{Key, Submission};
 
 /// When applied entries have changed so much, in bytes, it is written. One entry more may
 /// change 256 keys that remember 128 KiB each and copy 8 times 3 MiB of values, and all of it must
 /// fit into a segment of the log. An oversized command changes less, and has its own entry.
 const MAX_APPLIED_BYTES: usize = 4 << 20;
+
+/// The commands of an entry whose outputs somebody waits for.
+#[derive(Clone, Copy)]
+enum Awaited<'a> {
+    All,
+    /// Sorted by position.
+    Claims(&'a [(usize, u64)]),
+}
+
+impl Awaited<'_> {
+    fn includes(self, position: usize) -> bool {
+        match self {
+            Awaited::All => true,
+            Awaited::Claims(claims) => claims.binary_search_by_key(&position, |it| it.0).is_ok(),
+        }
+    }
+}
 
 /// Entries being applied, before what they change is written.
 pub struct Application<'a> {
@@ -72,6 +89,26 @@ impl<'a> Application<'a> {
 
     /// Applies the next entry. Commands have outcomes only where the entry `is_awaited`.
     pub fn apply(&mut self, entry: Entry, is_awaited: bool) -> Result<Response, StoreError> {
+        self.apply_with(entry, if is_awaited { Awaited::All } else { Awaited::Claims(&[]) })
+    }
+
+    /// Applies the next entry, and returns the outputs of the [claimed](super::fates::Fates::claims)
+    /// commands with their ID numbers.
+    pub fn apply_claimed(
+        &mut self,
+        entry: Entry,
+        claims: &[(usize, u64)],
+    ) -> Result<Vec<(u64, Indexed<Output>)>, StoreError> {
+        let position = Some(position(&entry.log_id));
+        let Response::Executed(outputs) = self.apply_with(entry, Awaited::Claims(claims))? else {
+            return Ok(Vec::new());
+        };
+        let outputs = outputs.into_iter().map(|(it, index)| Indexed::new(it, index, position));
+        Ok(claims.iter().map(|(_, number)| *number).zip(outputs).collect())
+    }
+
+    fn apply_with(&mut self, entry: Entry, awaited: Awaited<'_>) -> Result<Response, StoreError> {
+        let is_awaited = matches!(awaited, Awaited::All);
         let (log_id, Summary { applied, members, level, .. }) = (entry.log_id(), &mut self.summary);
         assert!(applied.last < Some(log_id), "rule 1: {log_id} is applied twice");
         applied.last = Some(log_id);
@@ -105,7 +142,7 @@ impl<'a> Application<'a> {
                 if !self.summary.restore.admits(None) =>
             {
                 let commands = commands.into_iter().map(|(key, it)| Command::Submit(key, it));
-                self.execute_all(&commands.collect::<Vec<_>>(), is_awaited)
+                self.execute_all(&commands.collect::<Vec<_>>(), awaited)
             }
             EntryPayload::Normal(Request::Submit(commands)) => {
                 commands.iter().for_each(|(key, it)| self.prefetch_submission(key, it, is_awaited));
@@ -117,7 +154,7 @@ impl<'a> Application<'a> {
                 Ok(Response::Applied(outcomes))
             }
             EntryPayload::Normal(Request::Execute(commands)) => {
-                self.execute_all(&commands, is_awaited)
+                self.execute_all(&commands, awaited)
             }
         }
     }
@@ -125,11 +162,12 @@ impl<'a> Application<'a> {
     fn execute_all(
         &mut self,
         commands: &[Command],
-        is_awaited: bool,
+        awaited: Awaited<'_>,
     ) -> Result<Response, StoreError> {
-        commands.iter().for_each(|command| self.prefetch(command, is_awaited));
-        let mut outputs = Vec::with_capacity(if is_awaited { commands.len() } else { 0 });
-        for command in commands {
+        let each = || commands.iter().enumerate().map(|(at, it)| (it, awaited.includes(at)));
+        each().for_each(|(command, is_awaited)| self.prefetch(command, is_awaited));
+        let mut outputs = Vec::with_capacity(each().filter(|(_, is_awaited)| *is_awaited).count());
+        for (command, is_awaited) in each() {
             let output = match self.admits(command) {
                 true => self.execute(command, is_awaited)?,
                 false => Output::NotAdmitted(self.summary.restore),
@@ -168,10 +206,12 @@ impl<'a> Application<'a> {
                 self.load(writes).map(Output::Loaded)
             }
             Command::Repair(call) => Ok(Output::Repair(RepairReply::Applied(self.repair(call)))),
+            Command::Receipts(_) => Ok(Output::Nothing),
             // No leader appends them.
-            Command::Members(_) | Command::Authenticated(_) => {
-                Ok(Output::V3(Err(mvcc::Error::NotLeader)))
-            }
+            Command::Members(_)
+            | Command::Authenticated(_)
+            | Command::Tracked(..)
+            | Command::Leadership(_) => Ok(Output::V3(Err(mvcc::Error::NotLeader))),
         }
     }
 
@@ -215,6 +255,7 @@ impl<'a> Application<'a> {
             Command::CountDown(due) if due.remaining_ms == 0 => self.rows.prefetch(&due.key),
             Command::CountDown(_) | Command::V3(_) | Command::Load(_) | Command::Restore(..) => {}
             Command::Members(_) | Command::Authenticated(_) | Command::Repair(_) => {}
+            Command::Tracked(..) | Command::Receipts(_) | Command::Leadership(_) => {}
         }
     }
 

@@ -18,10 +18,13 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::receipts::{Receipts, WriteId};
 use super::rows::TREE_LEVEL;
 use crate::membership::admission::MemberRequest;
 use crate::membership::doubt::{RepairCall, RepairReply};
-use crate::support::levels::{AUTH_LEVEL, LEARNER_LEVEL, LEVEL_3, OVERSIZE_LEVEL, REPAIR_LEVEL};
+use crate::support::levels::{
+    AUTH_LEVEL, LEARNER_LEVEL, LEVEL_3, LEVEL_5, OVERSIZE_LEVEL, REPAIR_LEVEL,
+};
 use identity::{FeatureLevel, RestoreMark};
 use kv::v2::{Error, Event, Failure, Write};
 use kv::{Key, Outcome, Submission};
@@ -56,6 +59,37 @@ pub enum Command {
     /// A step of a member's repair, or a comparison of states. It has an entry of its own.
     #[doc(hidden)]
     Repair(RepairCall),
+    /// A client's write on its way to the leader, which appends the write itself and a receipt.
+    #[doc(hidden)]
+    Tracked(WriteId, Box<ClientWrite>),
+    /// The last command of an entry that has writes with IDs. It changes nothing.
+    #[doc(hidden)]
+    Receipts(Receipts),
+    /// A message about who should lead. It never enters the Raft log.
+    #[doc(hidden)]
+    Leadership(LeadershipCall),
+}
+
+/// A write that may have an ID. It cannot hold a [`Command`], whose decoding would recurse.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum ClientWrite {
+    /// As [`Command::Submit`], [`Command::Write`] or [`Command::ImplicitWrite`].
+    Unsigned(UnsignedWrite),
+    /// As [`Command::Authenticated`].
+    Authenticated(UnsignedWrite),
+    /// As [`Command::V3`].
+    V3(mvcc::Proposal),
+}
+
+/// What one voter tells another about leadership.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum LeadershipCall {
+    /// For the leader: the sender has this priority.
+    Priority(u32),
+    /// For its successor: an operator has chosen it to lead this term.
+    Pin(u64),
 }
 
 /// A client's write that names no user. It cannot hold a [`Command`], whose decoding would recurse.
@@ -68,6 +102,12 @@ pub enum UnsignedWrite {
     Write(Write),
     /// As [`Command::ImplicitWrite`].
     ImplicitWrite(Write),
+}
+
+impl UnsignedWrite {
+    fn is_renewal(&self) -> bool {
+        matches!(self, Self::Write(write) | Self::ImplicitWrite(write) if write.is_renewal())
+    }
 }
 
 impl From<UnsignedWrite> for Command {
@@ -97,7 +137,7 @@ impl Command {
         match self {
             Command::Restore(run, _) => mark.admits(Some(*run)),
             _ if mark.admits(None) => true,
-            Command::Repair(_) => true,
+            Command::Repair(_) | Command::Receipts(_) => true,
             Command::Submit(_, submission) => submission.is_read(),
             // A recovery skips revisions even if a restore is unfinished.
             Command::V3(proposal) => matches!(proposal.command(), Ok(mvcc::Command::Skip(_))),
@@ -134,6 +174,37 @@ impl Command {
         }))
     }
 
+    /// Whether it is a client's write that must take effect only once. A keep-alive may be repeated.
+    pub(crate) fn needs_id(&self) -> bool {
+        self.is_unsigned_write()
+            || matches!(self, Command::Authenticated(_) | Command::V3(_)) && !self.is_keep_alive()
+    }
+
+    /// Adds an ID to a command that [needs one](Command::needs_id).
+    pub(crate) fn with_id(self, id: WriteId) -> Command {
+        use ClientWrite::Unsigned;
+        let write = match self {
+            Command::Submit(key, submission) => Unsigned(UnsignedWrite::Submit(key, submission)),
+            Command::Write(write) => Unsigned(UnsignedWrite::Write(write)),
+            Command::ImplicitWrite(write) => Unsigned(UnsignedWrite::ImplicitWrite(write)),
+            Command::Authenticated(write) => ClientWrite::Authenticated(*write),
+            Command::V3(proposal) => ClientWrite::V3(proposal),
+            other => unreachable!("{other:?} needs no ID"),
+        };
+        Command::Tracked(id, Box::new(write))
+    }
+
+    /// Undoes [`Command::with_id`].
+    pub(crate) fn split_id(self) -> (Command, Option<WriteId>) {
+        let Command::Tracked(id, write) = self else { return (self, None) };
+        let command = match *write {
+            ClientWrite::Unsigned(write) => write.into(),
+            ClientWrite::Authenticated(write) => Command::Authenticated(Box::new(write)),
+            ClientWrite::V3(proposal) => Command::V3(proposal),
+        };
+        (command, Some(id))
+    }
+
     /// Whether it is a v3 command beyond etcd's default limits.
     pub(crate) fn is_oversized(&self) -> bool {
         matches!(self, Command::V3(it) | Command::Restore(_, RestoreBatch::V3(it)) if it.is_oversized())
@@ -149,6 +220,7 @@ impl Command {
             Command::Authenticated(_) => AUTH_LEVEL,
             Command::Members(_) => LEARNER_LEVEL,
             Command::Repair(_) => REPAIR_LEVEL,
+            Command::Tracked(..) | Command::Receipts(_) | Command::Leadership(_) => LEVEL_5,
             Command::ImplicitWrite(_) => LEVEL_3,
             Command::Write(_) | Command::CountDown(_) | Command::V3(_) | Command::Load(_) => {
                 TREE_LEVEL
@@ -162,6 +234,7 @@ impl Command {
             Command::Load(writes) | Command::Restore(_, RestoreBatch::Nodes(writes)) => {
                 writes.len() as u64
             }
+            Command::Receipts(_) => 0,
             _ => 2,
         }
     }
@@ -174,9 +247,10 @@ impl Command {
                 write.name.len() + write.size_bytes()
             }
             Command::CountDown(countdown) => countdown.key.as_str().len(),
-            // Neither enters the Raft log.
+            // None of these enters the Raft log.
             Command::Members(_) | Command::Authenticated(_) => 0,
-            Command::Repair(_) => 0,
+            Command::Tracked(..) | Command::Leadership(_) => 0,
+            Command::Repair(_) | Command::Receipts(_) => 0,
             Command::V3(proposal) | Command::Restore(_, RestoreBatch::V3(proposal)) => {
                 proposal.size_bytes()
             }
@@ -203,9 +277,10 @@ impl Command {
     pub fn is_renewal(&self) -> bool {
         match self {
             Command::Write(write) | Command::ImplicitWrite(write) => write.is_renewal(),
-            Command::Authenticated(write) => match &**write {
-                UnsignedWrite::Write(it) | UnsignedWrite::ImplicitWrite(it) => it.is_renewal(),
-                UnsignedWrite::Submit(..) => false,
+            Command::Authenticated(write) => write.is_renewal(),
+            Command::Tracked(_, write) => match &**write {
+                ClientWrite::Unsigned(it) | ClientWrite::Authenticated(it) => it.is_renewal(),
+                ClientWrite::V3(proposal) => proposal.is_renewal(),
             },
             _ => self.is_keep_alive(),
         }
@@ -231,6 +306,9 @@ pub enum Output {
     /// Of [`Command::Repair`].
     #[doc(hidden)]
     Repair(RepairReply),
+    /// Of [`Command::Receipts`].
+    #[doc(hidden)]
+    Nothing,
 }
 
 /// Receives the changes that a replica applies. It runs on the storage thread and must not wait.

@@ -3,8 +3,10 @@
 pub mod application;
 pub mod applied;
 pub mod command;
+pub mod fates;
 pub mod hashing;
 pub mod reading;
+pub mod receipts;
 pub mod request_tables;
 pub mod resident;
 pub mod rows;

@@ -5,12 +5,13 @@
 
 use std::path::Path;
 use std::sync::atomic::{AtomicU8, Ordering};
-use std::sync::{Arc, Mutex, RwLock, RwLockReadGuard, RwLockWriteGuard};
+use std::sync::{Arc, Mutex, MutexGuard, RwLock, RwLockReadGuard, RwLockWriteGuard};
 use std::time::Duration;
 
 use openraft::async_runtime::watch::{WatchReceiver, WatchSender};
 
 pub use super::applied::{Applied, Members, position};
+use super::fates::Fates;
 use super::hashing::{Capture, StateHash};
 use super::rows::{AFTER_RECORDS, decode_row};
 use super::v3_rows::Viewed;
@@ -76,6 +77,9 @@ pub struct State {
     clock: Clock,
     /// The index that was applied last, for those who wait for it.
     progress: watch::Sender<Option<u64>>,
+    /// The term of that entry, which seldom changes.
+    applied_term: watch::Sender<u64>,
+    fates: Arc<Mutex<Fates>>,
     /// The state at the latest entry where members compare theirs, until it is taken.
     captured: Arc<Mutex<Option<Capture>>>,
     capture_index: watch::Sender<Option<u64>>,
@@ -89,7 +93,18 @@ impl State {
         let visible = Visible { summary, expiry: Expiry::default(), isolated: None };
         let (visible, clock) = (Arc::new(visible.into()), Clock::default());
         let (captured, capture_index) = (Arc::default(), watch::Sender::new(None));
-        State { disk, visible, level, clock, progress, captured, capture_index }
+        let (applied_term, fates) = (watch::Sender::new(0), Arc::default());
+        State {
+            disk,
+            visible,
+            level,
+            clock,
+            progress,
+            applied_term,
+            fates,
+            captured,
+            capture_index,
+        }
     }
 
     pub(crate) fn with_clock(self, clock: Clock) -> Self {
@@ -179,6 +194,28 @@ impl State {
     /// Wakes the tasks that wait for entries up to this one.
     pub(crate) fn wake(&self, applied: Option<u64>) {
         self.progress.send_if_different(applied);
+    }
+
+    /// The forwarded writes that wait for their entries.
+    pub(crate) fn fates(&self) -> MutexGuard<'_, Fates> {
+        lock(&self.fates)
+    }
+
+    /// Wakes the tasks that wait for the end of an earlier term. The fates must be up to date.
+    pub(crate) fn wake_in_term(&self, term: u64) {
+        self.applied_term.send_if_different(term);
+    }
+
+    /// Waits until an entry of a later term is applied.
+    pub(crate) async fn term_ended(&self, term: u64) {
+        // The sender lives as long as this state.
+        let _ = self.applied_term.subscribe().wait_until(|applied| *applied > term).await;
+    }
+
+    /// Waits until a condition holds, which is checked whenever entries have been applied.
+    pub(crate) async fn applied_until(&self, holds: impl Fn() -> bool) {
+        let mut progress = self.progress.subscribe();
+        while !holds() && progress.changed().await.is_ok() {}
     }
 
     /// The feature level that it has applied.

@@ -28,25 +28,24 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use openraft::error::{InitializeError, RaftError};
-use tokio::time::{Instant, sleep};
+use tokio::time::{sleep, timeout};
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::cause::{Cause, replacement};
 use super::condition::Event;
 use super::doubt::SelfRepair;
-use crate::message::{Call, Identity, Lane, NotLeader, Reply};
+use crate::message::{Call, Identity, Lane, Reply};
 use crate::planted::{Bug, ShortcutBug, is_planted};
 use crate::replica::Replica;
 use crate::storage::job::Job;
 use crate::storage::log::Belonging;
 use crate::support::lock::lock;
 use crate::transport::peers::End;
-use crate::types::{Member, Publication, Published, Request, Response, position_of};
+use crate::types::{Member, Published, position_of};
 use disk::encode_at;
 use identity::signs::{Observation, Obstacle};
 use identity::start::{self, Flags, Peers, Responses, Start, Store};
-use identity::{ClusterId, FeatureLevel, Founding, Nonce, Raise, ReplicaId, RestoreMark};
-use kv::Refusal;
+use identity::{ClusterId, FeatureLevel, Founding, Nonce, ReplicaId, RestoreMark};
 
 /// How long another replica may take to tell its cluster, unless the election timeout is longer.
 const TIMEOUT: Duration = Duration::from_millis(300);
@@ -144,6 +143,11 @@ impl Replica {
         };
         let members: BTreeMap<ReplicaId, Member> =
             self.settings.members.iter().map(member).collect();
+        // Initializing begins an election.
+        if self.priority() == 0 && members.len() > 1 {
+            let has_leader = self.until_elected(|leader| leader.is_some());
+            let _ = timeout(3 * self.settings.election.1, has_leader).await;
+        }
         match self.raft.initialize(members).await {
             // Another founder was quicker, and its log has come already.
             Ok(()) | Err(RaftError::APIError(InitializeError::NotAllowed(_))) => true,
@@ -172,7 +176,7 @@ impl Replica {
         (!self.settings.joins).then(|| xxh3_64(&encode_at(level, &self.settings.members)))
     }
 
-    fn forgets_nonces(&self) -> bool {
+    pub(super) fn forgets_nonces(&self) -> bool {
         is_planted(self.settings.bug, Bug::EmptiedMemberIsLetIn)
     }
 
@@ -382,7 +386,7 @@ impl Replica {
     }
 
     /// The level at which these founders bootstrapped a cluster, if they did.
-    fn founding_level(
+    pub(super) fn founding_level(
         &self,
         cluster: ClusterId,
         founders: &BTreeMap<ReplicaId, Nonce>,
@@ -451,58 +455,5 @@ impl Replica {
             }
         }
         Err(NoCluster::NotYet(format!("cannot join cluster {cluster} while it has no leader")))
-    }
-
-    /// What this replica has noted in the log about itself.
-    pub(crate) fn publication(&self) -> Publication {
-        let (id, profile) = (self.settings.id, self.settings.profile.clone());
-        Publication { id, nonce: self.nonce(), profile }
-    }
-
-    /// The level that the cluster was bootstrapped at, if this replica has not applied it yet.
-    pub fn level_due(&self) -> Option<FeatureLevel> {
-        let Belonging { cluster, founders } = lock(&self.log).belonging.clone()?;
-        self.founding_level(cluster, &founders).filter(|level| *level > self.state.feature_level())
-    }
-
-    /// Appends the note of a member.
-    pub(crate) async fn publish(
-        &self,
-        publication: Publication,
-        deadline: Instant,
-    ) -> Result<Result<Published, Refusal>, NotLeader> {
-        if let Some(refusal) = self.state.members().refusal_of(&publication) {
-            return Ok(Ok(refusal));
-        }
-        if let Some(level) = self.level_due()
-            && let Err(error) = self.append_raise(Raise::FeatureLevel(level), deadline).await?
-        {
-            return Ok(Err(Refusal::Failed(error.to_string())));
-        }
-        let proposed = self.raft.client_write(Request::Publish(publication));
-        let written = self.commit(proposed, deadline).await?;
-        Ok(written.map(|written| match written.data {
-            Response::Published(published) => published,
-            Response::Applied(_) | Response::Executed(_) | Response::Nothing => {
-                unreachable!("it is a publication")
-            }
-        }))
-    }
-
-    /// Whether the members that are applied here tell of this replica what it tells of
-    /// itself.
-    pub fn is_published(&self) -> bool {
-        let (id, members) = (self.settings.id, self.state.members());
-        members.url(id).is_some()
-            && members.nonces.get(&id) == Some(&self.nonce())
-            && members.profiles.get(&id) == Some(&self.settings.profile)
-    }
-
-    /// Another replica with the id of this one was noted before: this one ends.
-    pub(crate) fn end_as_forgotten(&self) {
-        if !self.forgets_nonces() && !ShortcutBug::CountsOldVote.is_planted() {
-            let witness = self.leader().unwrap_or(self.settings.id);
-            self.handle(Event::Diverged(Cause::DataLost { witness }));
-        }
     }
 }

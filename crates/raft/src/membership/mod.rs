@@ -10,6 +10,7 @@ pub mod generations;
 pub mod history;
 pub mod members;
 pub mod observations;
+pub mod publishing;
 pub mod readmitting;
 pub mod repair;
 pub mod sparing;

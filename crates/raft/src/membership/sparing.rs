@@ -80,7 +80,11 @@ impl Replica {
             roster.all_voters().intersection(&eligible).find(can_lead).filter(|_| is_due)
         {
             lock(&self.leaving).handed_over_at = Some(now);
-            self.transfer_leadership(*to, now + self.election_timeout()).await;
+            log::info!(
+                "replica {}: handing leadership to replica {to}, whose store is intact",
+                self.settings.id
+            );
+            self.transfer_to(*to, now + self.election_timeout()).await;
         }
     }
 }

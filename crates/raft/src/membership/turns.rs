@@ -83,6 +83,11 @@ impl Scrubs {
         self.has_found_damage || self.is_running || self.is_due()
     }
 
+    /// Whether a scrub has found damage.
+    pub fn has_found_damage(&self) -> bool {
+        self.has_found_damage
+    }
+
     fn verify_for(&mut self, member: ReplicaId, now: Duration) -> Result<(), Denial> {
         let (ended, ended_at) = self.ended;
         match self.wanted.get(&member) {

@@ -1,23 +1,21 @@
 //! The way of every command to an entry, from the member that received it.
 //!
 //! Commands that arrive together share one future, one timer and one channel; a lone command is a
-//! batch of one. Each keeps its own outcome, and is sent again only if it was not appended.
+//! batch of one. Each keeps its own outcome, and is sent again only if it cannot take effect any
+//! more.
 
 use std::time::Duration;
 
 use futures::future::{LocalBoxFuture, join_all};
 use tokio::time::{Instant, timeout_at};
 
+use super::forwarding::{Attempt, Executed, NotAppended};
 use super::leader::PAUSE;
-use super::serve::{NO_LEADER, unexpected};
 use super::writes;
 use crate::machine::command::{Command, Output};
-use crate::message::{Call, Reply};
 use crate::replica::Replica;
-use crate::transport::peers::RpcError;
 use identity::ReplicaId;
-use kv::v2::Indexed;
-use kv::{Answer, LogPosition, Refusal};
+use kv::Refusal;
 
 /// A batch goes into one entry whole, so it is small compared to an entry's limits.
 const MAX_COMMANDS: usize = 64;
@@ -25,28 +23,9 @@ const MAX_BYTES: usize = 64 << 10;
 const _: () = assert!(MAX_COMMANDS < writes::MAX_COMMANDS && MAX_BYTES < writes::ENTRY_BYTES);
 /// A command gives up at most this fraction of its timeout to share the deadline of a batch.
 const SLACK_DIVISOR: u32 = 64;
-/// How long a follower waits to apply a write that it forwarded. The write is done either way.
-const APPLY_TIMEOUT: Duration = Duration::from_secs(1);
 /// Keep-alives wait by the thousand. Frequent retries would starve the election that they wait for.
 const KEEP_ALIVE_PAUSE: Duration = Duration::from_millis(250);
 const WITHDRAWN: &str = "the client had gone, or this member was paused, before a leader was found";
-
-type Executed = Result<Indexed<Output>, Refusal>;
-type Attempt = Result<Executed, NotAppended>;
-
-/// A command is certainly not in any log, and may be sent again.
-#[derive(Clone)]
-struct NotAppended {
-    /// The leader, according to the replica that was asked.
-    hint: Option<ReplicaId>,
-    why: String,
-}
-
-impl NotAppended {
-    fn no_leader(hint: Option<ReplicaId>) -> Self {
-        NotAppended { hint, why: NO_LEADER.into() }
-    }
-}
 
 /// Commands for [`Replica::execute_all`], and what the caller keeps for each.
 #[non_exhaustive]
@@ -170,52 +149,17 @@ impl Replica {
             return Box::pin(self.forward_all(leader, marked, deadline)).await;
         }
         let written = match !is_authenticated && self.state.is_auth_enabled() {
-            false => self.write_all(commands, deadline).await,
+            false => self.write_all(commands, Vec::new(), deadline).await,
             // Authentication was enabled while they waited.
             true => {
                 let write = async |command| match self.accept_forwarded(command) {
-                    Ok(command) => self.write(command, deadline).await,
+                    Ok(command) => self.write(command, None, deadline).await,
                     Err(refusal) => Ok(Err(refusal)),
                 };
                 join_all(commands.into_iter().map(write)).await
             }
         };
         written.into_iter().map(|it| it.map_err(|it| NotAppended::no_leader(it.0))).collect()
-    }
-
-    /// Sends commands to the leader, then waits until local reads show their effects.
-    async fn forward_all(
-        &self,
-        leader: ReplicaId,
-        commands: Vec<Command>,
-        deadline: Instant,
-    ) -> Vec<Attempt> {
-        let count = commands.len();
-        let Some(url) = self.url_of(leader) else {
-            let why = format!("member {leader} is the leader, but its address is not known yet");
-            return vec![Err(NotAppended { hint: None, why }); count];
-        };
-        // Only linearizable reads show a keep-alive.
-        let is_visible = !commands.iter().all(Command::is_keep_alive);
-        let timeout = deadline.saturating_duration_since(Instant::now());
-        let calls = commands.into_iter().map(|it| to_call(it, timeout.as_millis() as u32));
-        let replies = self.peers.forward_all((leader, &url), calls.collect(), timeout);
-        let replies = self.while_it_leads(leader, async { Ok(replies.await) }).await;
-        let replies = replies.unwrap_or_else(|error| vec![Err(error); count]);
-        let attempts: Vec<Attempt> = replies.into_iter().map(to_attempt).collect();
-        let positions = attempts.iter().flatten().flatten().filter_map(|output| output.position);
-        if let Some(last) = positions.max_by_key(|position| position.index).filter(|_| is_visible) {
-            self.await_own_write(last, deadline).await;
-        }
-        attempts
-    }
-
-    /// Waits until local reads show a forwarded write, unless a full disk keeps its entry out.
-    async fn await_own_write(&self, position: LogPosition, deadline: Instant) {
-        if !self.state.is_disk_full() {
-            let deadline = deadline.min(Instant::now() + APPLY_TIMEOUT);
-            let _ = timeout_at(deadline, self.apply_committed(position)).await;
-        }
     }
 
     /// Waits until this replica has the revisions of v3 commands, which are done either way.
@@ -235,6 +179,7 @@ impl Replica {
     pub(super) fn accept_forwarded(&self, command: Command) -> Result<Command, Refusal> {
         match command {
             Command::Authenticated(write) => Ok(Command::from(*write)),
+            Command::Receipts(_) => Err(Refusal::Failed("only a leader writes receipts".into())),
             // Its sender lags, and has admitted the client without a login.
             _ if command.is_unsigned_write() && self.state.is_auth_enabled() => {
                 let why = "authentication has been enabled; send the request again, with a login";
@@ -242,28 +187,6 @@ impl Replica {
             }
             _ => Ok(command),
         }
-    }
-}
-
-fn to_call(command: Command, timeout_ms: u32) -> Call {
-    match command {
-        Command::Submit(key, submission) => Call::Submit { key, submission, timeout_ms },
-        command => Call::Execute { command, timeout_ms },
-    }
-}
-
-fn to_attempt(reply: Result<Reply, RpcError>) -> Attempt {
-    match reply {
-        Ok(Reply::NotLeader { leader }) => Err(NotAppended::no_leader(leader)),
-        Ok(Reply::Refused(why)) | Err(RpcError::NotSent(why)) => {
-            Err(NotAppended { hint: None, why })
-        }
-        Err(RpcError::MaybeDelivered(why)) => Ok(Err(Refusal::Unknown(why))),
-        Ok(Reply::Executed(result)) => Ok(result.map(|output| *output)),
-        Ok(Reply::Submitted(result)) => Ok(result.map(|Answer { outcome, index, position }| {
-            Indexed::new(Output::Submitted(outcome), index, position)
-        })),
-        Ok(other) => Ok(Err(unexpected(&other))),
     }
 }
 

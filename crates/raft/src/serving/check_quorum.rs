@@ -155,7 +155,7 @@ impl Replica {
                 .last_quorum_acked
                 .map_or(leading, |acked| acked.into_inner().elapsed().min(leading))
         });
-        let writing_since = lock(&self.log).writing_since.filter(|_| leads.is_some());
+        let writing_since = lock(&self.log).waiting_since().filter(|_| leads.is_some());
         let writing = writing_since.map_or(Duration::ZERO, |since| now.duration_since(since));
         let (is_lost, hangs) = (silence > longest, writing > UNREACHED_ELECTIONS * longest);
         let answers = || self.quorum.reachability.reaches_quorum(now - longest, membership);

@@ -6,9 +6,8 @@
 //! (§6.4 of the dissertation), once for all reads that wait, and are then
 //! served from this replica's own state as soon as it has applied that index.
 //!
-//! Outcomes: what openraft refused before it appended is a definite failure,
-//! and tried again until the client's deadline; what was appended and
-//! lost its leader, or was forwarded and lost its answer, is unknown.
+//! A write that openraft rejected before it appended it is tried again until the client's deadline.
+//! [`forwarding`](super::forwarding) finds the outcome of one whose reply was lost.
 
 use std::sync::Once;
 use std::sync::atomic::Ordering;
@@ -239,6 +238,7 @@ pub fn to_event(output: Indexed<Output>) -> Result<Indexed<Event>, Failure> {
         | Output::V3(_)
         | Output::Loaded(_)
         | Output::Repair(_)
+        | Output::Nothing
         | Output::NotAdmitted(_) => Err(unexpected(&value).into()),
     }
 }

@@ -9,6 +9,7 @@ use super::batches::CommandBatch;
 use super::serve::to_answer;
 use super::writes::Written;
 use crate::machine::command::Command;
+use crate::machine::receipts::WriteId;
 use crate::message::{Call, Message, Reply};
 use crate::replica::Replica;
 use identity::ReplicaId;
@@ -43,7 +44,10 @@ impl Replica {
                         (Command::Submit(key, submission), timeout_ms, true)
                     }
                     Call::Execute { command, timeout_ms }
-                        if !matches!(command, Command::Members(_) | Command::Repair(_)) =>
+                        if !matches!(
+                            command,
+                            Command::Members(_) | Command::Repair(_) | Command::Leadership(_)
+                        ) =>
                     {
                         (command, timeout_ms, false)
                     }
@@ -55,21 +59,24 @@ impl Replica {
                 };
                 admitted = Some(cluster);
                 let timeout = Duration::from_millis(timeout_ms.into());
+                let (command, id) = command.split_id();
                 match self.accept_forwarded(command) {
-                    Ok(it) => CommandBatch::add(&mut batches, it, timeout, (at, is_submit)),
+                    Ok(it) => CommandBatch::add(&mut batches, it, timeout, (at, is_submit, id)),
                     Err(refusal) => replies[at] = Some(to_reply(Ok(Err(refusal)), is_submit)),
                 }
             }
             if !batches.is_empty() {
                 self.note_forwarder(from);
             }
-            let write = async |batch: CommandBatch<(usize, bool)>| {
-                let written = self.write_all(batch.commands, Instant::now() + batch.timeout).await;
+            let write = async |batch: CommandBatch<(usize, bool, Option<WriteId>)>| {
+                let ids = batch.tags.iter().map(|(.., id)| *id).collect();
+                let deadline = Instant::now() + batch.timeout;
+                let written = self.write_all(batch.commands, ids, deadline).await;
                 batch.tags.into_iter().zip(written)
             };
             let (written, others) =
                 join(join_all(batches.into_iter().map(write)), join_all(others)).await;
-            for ((at, is_submit), written) in written.into_iter().flatten() {
+            for ((at, is_submit, _), written) in written.into_iter().flatten() {
                 replies[at] = Some(to_reply(written, is_submit));
             }
             others.into_iter().for_each(|(at, reply)| replies[at] = Some(reply));

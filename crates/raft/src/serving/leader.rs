@@ -4,20 +4,23 @@ use std::collections::BTreeSet;
 use std::iter::repeat;
 use std::time::Duration;
 
-use futures::future::{LocalBoxFuture, join_all};
+use futures::future::join_all;
 use openraft::async_runtime::watch::WatchReceiver;
-use openraft::error::{ClientWriteError, ForwardToLeader, LinearizableReadError, RaftError};
+use openraft::error::{ClientWriteError, Fatal, ForwardToLeader, LinearizableReadError, RaftError};
+use openraft::impls::ProgressResponder;
 use openraft::raft::{ClientWriteResponse, ReadPolicy};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, timeout_at};
 
-use super::writes::{InFlight, WaitingWrite, Written, append_groups};
+use super::writes::{InFlight, WaitingWrite, Written, admitted, append_groups};
 use crate::machine::command::{Command, Output};
+use crate::machine::receipts::{Receipts, WriteId};
 use crate::machine::state::position;
 use crate::message::NotLeader;
 use crate::planted::{Bug, ReplyBug, has_reply_bug, is_planted};
 use crate::replica::Replica;
-use crate::support::levels::LEVEL_3;
+use crate::support::levels::{LEVEL_3, LEVEL_5};
+use crate::support::lock::lock;
 use crate::transport::reachability::{DISTANT, is_quorum};
 use crate::types::{Request, Response, Types};
 use identity::ReplicaId;
@@ -30,6 +33,8 @@ pub const PAUSE: Duration = Duration::from_millis(20);
 /// How many entries go to a distant quorum per round trip, if commands keep coming.
 const ENTRIES_PER_ROUND_TRIP: u32 = 10;
 
+/// Who waits for results, and for how many.
+type Writer = (oneshot::Sender<Vec<Written>>, usize);
 type Proposed = Result<ClientWriteResponse<Types>, RaftError<Types, ClientWriteError<Types>>>;
 
 impl Replica {
@@ -64,7 +69,12 @@ impl Replica {
     }
 
     /// Appends a command and applies it.
-    pub(crate) async fn write(&self, command: Command, deadline: Instant) -> Written {
+    pub(crate) async fn write(
+        &self,
+        command: Command,
+        id: Option<WriteId>,
+        deadline: Instant,
+    ) -> Written {
         let unknown = |why: &str| Ok(Err(Refusal::Unknown(why.into())));
         let level = command.feature_level();
         if let Err(too_low) = self.state.feature_level().require(level) {
@@ -95,38 +105,44 @@ impl Replica {
         if let Some(why) = hold() {
             return Ok(Err(Refusal::Failed(why)));
         }
-        match self.enqueue(queue, vec![command], deadline).await.remove(0) {
+        match self.enqueue(queue, vec![command], vec![id], deadline).await.remove(0) {
             Ok(Ok(output)) => hold().map_or(Ok(Ok(output)), |why| unknown(&why)),
             written => written,
         }
     }
 
     /// As [`Replica::write`] for each command. If none needs a check of its own, they share one
-    /// timer and one channel.
+    /// timer and one channel. There are as many `ids` as commands, or none.
     pub(crate) async fn write_all(
         &self,
         commands: Vec<Command>,
+        ids: Vec<Option<WriteId>>,
         deadline: Instant,
     ) -> Vec<Written> {
         let level = self.state.feature_level();
         let is_plain =
             |command: &Command| command.feature_level() <= level && !command.is_renewal();
         if level >= LEVEL_3 && commands.iter().all(is_plain) && self.who_is_full().is_none() {
-            return self.enqueue(&self.writes, commands, deadline).await;
+            return self.enqueue(&self.writes, commands, ids, deadline).await;
         }
-        join_all(commands.into_iter().map(|command| self.write(command, deadline))).await
+        let each = commands.into_iter().zip(ids.into_iter().chain(repeat(None)));
+        join_all(each.map(|(command, id)| self.write(command, id, deadline))).await
     }
 
     async fn enqueue(
         &self,
         queue: &mpsc::UnboundedSender<WaitingWrite>,
         commands: Vec<Command>,
+        ids: Vec<Option<WriteId>>,
         deadline: Instant,
     ) -> Vec<Written> {
         self.thrifty.note_queued(true);
         let (count, (written, results)) = (commands.len(), oneshot::channel());
+        if queue.same_channel(&self.writes) {
+            lock(&self.lingering).note_arrivals(Instant::now(), count);
+        }
         // Nobody takes it when the replica has stopped.
-        let _ = queue.send(WaitingWrite { commands, deadline, written });
+        let _ = queue.send(WaitingWrite { commands, ids, deadline, written });
         let why = match timeout_at(deadline, results).await {
             Ok(Ok(results)) => return results,
             Ok(Err(_)) => "the replica has stopped; it may have taken effect",
@@ -162,22 +178,29 @@ impl Replica {
         (!is_quorum(&others, membership)).then_some(full)
     }
 
-    /// Whether the voter that would lead next has the whole log of this leader.
-    pub(crate) fn is_successor_caught_up(&self) -> bool {
-        let metrics = self.metrics();
-        let replicated = |id| metrics.replication.as_ref()?.get(&id).copied().flatten();
-        let matched = self.successor().and_then(replicated).map(|id| id.index);
-        matched.is_some() && matched == metrics.last_log_index
+    /// Appends the commands that wait, entry after entry.
+    pub(crate) async fn append_writes(self, queue: mpsc::UnboundedReceiver<WaitingWrite>) {
+        let append = |group| {
+            let (replica, began) = (self.clone(), Instant::now());
+            async move {
+                let answered = replica.append(group).await;
+                let (now, has_slow_disk) = (Instant::now(), lock(&replica.log).has_slow_disk());
+                let answered = if has_slow_disk { answered } else { 0 };
+                lock(&replica.lingering).note_answers(now, answered, now - began);
+            }
+        };
+        let lingers_until = || lock(&self.lingering).until();
+        let patience = || self.entry_patience();
+        append_groups(queue, InFlight::COMMANDS, patience, lingers_until, append).await;
     }
 
-    /// Appends the commands that wait, entry after entry.
-    pub(crate) async fn append_waiting(
-        self,
-        queue: mpsc::UnboundedReceiver<WaitingWrite>,
-        in_flight: InFlight,
-    ) {
-        let append = |group| self.clone().append(group);
-        append_groups(queue, in_flight, || self.entry_patience(), append).await;
+    /// The same for renewals, which do not wait for one another.
+    pub(crate) async fn append_renewals(self, queue: mpsc::UnboundedReceiver<WaitingWrite>) {
+        let append = |group| {
+            let replica = self.clone();
+            async move { _ = replica.append(group).await }
+        };
+        append_groups(queue, InFlight::RENEWALS, || self.entry_patience(), || None, append).await;
     }
 
     /// How long commands collect behind a partly filled entry that is not yet applied. Behind one
@@ -192,35 +215,47 @@ impl Replica {
         }
     }
 
-    async fn append(self, group: Vec<WaitingWrite>) {
+    /// Appends one entry and responds to its writers. Returns how many commands it has applied.
+    async fn append(&self, mut group: Vec<WaitingWrite>) -> usize {
         self.thrifty.note_queued(false);
-        let Some(deadline) = group.iter().map(|waiting| waiting.deadline).max() else { return };
-        let mut commands = Vec::with_capacity(group.iter().map(|it| it.commands.len()).sum());
+        let _appending = self.appending.read().await;
+        // Until this replica has applied the feature level, it may not store receipts.
+        let term = (self.state.feature_level() >= LEVEL_5).then(|| self.term());
+        for expired in group.extract_if(.., |waiting| !waiting.fits_term(term)) {
+            let writer = (expired.written, expired.commands.len());
+            respond(vec![writer], repeat(Err(NotLeader(self.elected()))));
+        }
+        let Some(deadline) = group.iter().map(|waiting| waiting.deadline).max() else { return 0 };
+        let count = group.iter().map(|it| it.commands.len()).sum();
+        let (mut commands, mut receipts) = (Vec::with_capacity(count + 1), Receipts::default());
         let split = |waiting: WaitingWrite| {
+            for (id, position) in waiting.ids.into_iter().zip(commands.len()..) {
+                id.into_iter().for_each(|id| receipts.push(position, id));
+            }
             let count = waiting.commands.len();
             commands.extend(waiting.commands);
             (waiting.written, count)
         };
         let writers = Vec::from_iter(group.into_iter().map(split));
-        let proposed = self.raft.client_write(Request::of(commands));
-        let ClientWriteResponse { data, log_id, .. } = match self.commit(proposed, deadline).await {
-            Ok(Ok(response)) => response,
-            Ok(Err(refusal)) => return respond(writers, repeat(Ok(Err(refusal)))),
-            Err(not_leader) => return respond(writers, repeat(Err(not_leader))),
-        };
-        let done = |(output, index)| match output {
-            Output::NotAdmitted(mark) => Ok(Err(Refusal::Failed(mark.rejection().into()))),
-            output => Ok(Ok(Indexed::new(output, index, Some(position(&log_id))))),
-        };
-        match data {
-            Response::Executed(outputs) => respond(writers, outputs.into_iter().map(done)),
-            Response::Applied(outcomes) => {
-                let outputs =
-                    outcomes.into_iter().map(|(it, index)| (Output::Submitted(it), index));
-                respond(writers, outputs.map(done));
+        let term = term.filter(|_| !receipts.is_empty());
+        commands.extend(term.map(|_| Command::Receipts(receipts)));
+        match self.commit(self.propose(Request::of(commands), term), deadline).await {
+            Ok(Ok(response)) => {
+                respond_with_outputs(writers, response);
+                return count;
             }
-            Response::Published(_) | Response::Nothing => unreachable!("commands have outcomes"),
+            Ok(Err(refusal)) => respond(writers, repeat(Ok(Err(refusal)))),
+            Err(not_leader) => respond(writers, repeat(Err(not_leader))),
         }
+        0
+    }
+
+    /// Proposes an entry. With a `term`, it is appended in that term or not at all.
+    async fn propose(&self, request: Request, term: Option<u64>) -> Proposed {
+        let Some(term) = term else { return self.raft.client_write(request).await };
+        let (responder, result) = ProgressResponder::complete_only();
+        self.raft.write(request).with_leader(term).responder(responder).await?;
+        result.await.map_err(|_| Fatal::Stopped)?.map_err(RaftError::APIError)
     }
 
     /// Makes sure that this replica still leads; gives the index that a read
@@ -311,40 +346,23 @@ impl Replica {
         // Either way it was long enough.
         let _ = timeout_at(deadline.min(Instant::now() + pause), changed).await;
     }
+}
 
-    /// Hands leadership to another member, if this replica leads and there is
-    /// one that is up to date; waits until that has happened.
-    pub fn hand_over(&self, deadline: Instant) -> LocalBoxFuture<'_, ()> {
-        Box::pin(async move {
-            let (me, Some(to)) = (self.settings.id, self.successor()) else { return };
-            log::info!("replica {me}: handing leadership to replica {to}");
-            if self.raft.trigger().transfer_leader(to).await.is_err() {
-                return;
-            }
-            let changed = self.until_elected(|leader| leader.is_some_and(|leader| leader != me));
-            if timeout_at(deadline, changed).await.is_err() {
-                log::warn!("replica {to} did not take leadership over in time");
-            }
-        })
-    }
-
-    /// The voter that has the most of the log, of those that a quorum can call if
-    /// there are such, if this replica leads.
-    fn successor(&self) -> Option<ReplicaId> {
-        let metrics = self.metrics();
-        let replication = metrics.replication.as_ref()?;
-        let eligible = self.quorum.reachability.eligible(Instant::now());
-        let voters = metrics.membership_config.membership().voter_ids();
-        let others = voters.filter(|id| *id != self.settings.id);
-        others.max_by_key(|id| (eligible.contains(id), replication.get(id).copied().flatten()))
+fn respond_with_outputs(writers: Vec<Writer>, response: ClientWriteResponse<Types>) {
+    let position = Some(position(&response.log_id));
+    let done = |(output, index)| Ok(admitted(Indexed::new(output, index, position)));
+    match response.data {
+        Response::Executed(outputs) => respond(writers, outputs.into_iter().map(done)),
+        Response::Applied(outcomes) => {
+            let outputs = outcomes.into_iter().map(|(it, index)| (Output::Submitted(it), index));
+            respond(writers, outputs.map(done));
+        }
+        Response::Published(_) | Response::Nothing => unreachable!("commands have outcomes"),
     }
 }
 
 /// Gives each writer the results of as many commands as it has.
-fn respond(
-    writers: Vec<(oneshot::Sender<Vec<Written>>, usize)>,
-    mut results: impl Iterator<Item = Written>,
-) {
+fn respond(writers: Vec<Writer>, mut results: impl Iterator<Item = Written>) {
     for (writer, count) in writers {
         let written = Vec::from_iter(results.by_ref().take(count));
         assert_eq!(written.len(), count, "every command has an outcome");

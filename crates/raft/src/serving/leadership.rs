@@ -3,9 +3,8 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use futures::future::LocalBoxFuture;
 use identity::ReplicaId;
-use tokio::time::{Instant, timeout_at};
+use tokio::time::Instant;
 
 use crate::replica::Replica;
 use crate::support::lock::lock;
@@ -33,23 +32,5 @@ impl Replica {
         let mut full = self.quorum.reachability.full(Instant::now());
         full.extend(self.state.is_disk_full().then_some(self.settings.id));
         full
-    }
-
-    /// Asks the voter `to` to take over from this leader. Returns whether it leads by the deadline.
-    pub fn transfer_leadership(
-        &self,
-        to: ReplicaId,
-        deadline: Instant,
-    ) -> LocalBoxFuture<'_, bool> {
-        Box::pin(async move {
-            let me = self.settings.id;
-            if to != me {
-                log::info!("replica {me}: handing leadership to replica {to} on request");
-                if self.raft.trigger().transfer_leader(to).await.is_err() {
-                    return false;
-                }
-            }
-            timeout_at(deadline, self.until_elected(|leader| leader == Some(to))).await.is_ok()
-        })
     }
 }

@@ -44,7 +44,7 @@ impl Effect {
                 _ => Effect::MayGrow,
             },
             Command::CountDown(due) if due.kind == Kind::Directory => Effect::DeletesMany,
-            Command::CountDown(_) => Effect::Deletes,
+            Command::CountDown(_) | Command::Receipts(_) => Effect::Deletes,
             // A range is deleted with one row, and reclaiming waits for space.
             Command::V3(proposal) if !proposal.may_grow() => Effect::Deletes,
             _ => Effect::MayGrow,

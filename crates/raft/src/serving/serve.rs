@@ -53,7 +53,9 @@ impl Replica {
                 Reply::Appended(response)
             }
             Call::Vote(rpc) => Reply::Voted(self.raft.vote(rpc).await.map_err(refused)?),
-            Call::PreVote(rpc) => Reply::PreVoted(self.raft.pre_vote(rpc).await.map_err(refused)?),
+            Call::PreVote(rpc) => {
+                Reply::PreVoted(self.answer_pre_vote(rpc).await.map_err(refused)?)
+            }
             Call::TransferLeader(rpc) => {
                 let response = self.raft.handle_transfer_leader(rpc).await;
                 Reply::Transferred(response.map_err(refused)?)
@@ -69,6 +71,10 @@ impl Replica {
             }
             Call::Execute { command: Command::Repair(call), timeout_ms } => {
                 Box::pin(self.serve_repair(from, call, deadline(timeout_ms))).await?
+            }
+            Call::Execute { command: Command::Leadership(call), .. } => {
+                self.note_leadership_call(from, call);
+                Reply::Noted
             }
             Call::Submit { .. } | Call::Execute { .. } => unreachable!("commands go in batches"),
             Call::Change { change, timeout_ms } => {
@@ -183,10 +189,7 @@ impl Replica {
         tokio::select! {
             biased;
             reply = reply => reply,
-            () = deposed => {
-                let why = format!("replica {leader} lost leadership before it responded");
-                Err(RpcError::MaybeDelivered(why))
-            }
+            () = deposed => Err(RpcError::deposed(leader)),
         }
     }
 
@@ -233,6 +236,7 @@ pub fn to_answer(output: Indexed<Output>) -> Result<Answer, Refusal> {
         | Output::V3(_)
         | Output::Loaded(_)
         | Output::Repair(_)
+        | Output::Nothing
         | Output::NotAdmitted(_) => Err(unexpected(&value)),
     }
 }

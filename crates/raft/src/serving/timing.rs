@@ -17,6 +17,9 @@ use crate::replica::Replica;
 use crate::types::Types;
 use identity::ReplicaId;
 
+/// A member with priority 0 leaves this many campaigns to the others.
+const SKIPPED_CAMPAIGNS: u32 = 2;
+
 /// What the time of the next campaign depends on.
 struct Standing {
     role: ServerState,
@@ -71,6 +74,8 @@ impl Replica {
         let (me, election) = (self.settings.id, self.settings.election);
         let mut dice = SmallRng::seed_from_u64(self.settings.seed);
         let (mut random, mut retry_at) = (dice.random(), Instant::now());
+        // How many campaigns it has skipped since it last heard from a leader or voted.
+        let mut skipped = 0;
         while let Ok(standing) = self.raft.with_raft_state(Standing::of).await {
             if standing.role == ServerState::Leader {
                 self.send_heartbeats().await;
@@ -84,13 +89,19 @@ impl Replica {
                 true => Duration::ZERO,
                 false => standing.patience(me, election, round_trip, random),
             };
-            let due = retry_at.max(standing.since.unwrap_or(self.started) + patience);
+            let first_due = standing.since.unwrap_or(self.started) + patience;
+            let due = retry_at.max(first_due);
+            if Instant::now() < first_due {
+                skipped = 0;
+            }
             if Instant::now() < due {
                 self.follow_until(due).await;
                 continue;
             }
-            // A lone candidate only waits for its disk.
-            if self.quorum.may_campaign()
+            if self.priority() == 0 && !is_alone && skipped < SKIPPED_CAMPAIGNS {
+                skipped += u32::from(self.takes_part());
+            } else if self.quorum.may_campaign()
+                // A lone candidate only waits for its disk.
                 && !(is_alone && standing.role == ServerState::Candidate)
                 && self.prepare_campaign(standing.voters.contains(&me)).await
             {

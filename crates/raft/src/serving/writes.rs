@@ -10,10 +10,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::sync::{Semaphore, mpsc, oneshot};
-use tokio::time::{Instant, timeout};
+use tokio::time::{Instant, timeout, timeout_at};
 
 use super::gathering::Gatherer;
 use crate::machine::command::{Command, Output};
+use crate::machine::receipts::WriteId;
 use crate::message::NotLeader;
 use crate::storage::log::CHUNK_BYTES;
 use kv::v2::Indexed;
@@ -26,10 +27,27 @@ pub type Written = Result<Result<Indexed<Output>, Refusal>, NotLeader>;
 pub struct WaitingWrite {
     /// The commands.
     pub commands: Vec<Command>,
+    /// The ID of each command, or nothing if they were not forwarded.
+    pub ids: Vec<Option<WriteId>>,
     /// When their clients leave.
     pub deadline: Instant,
     /// Who is told what became of each.
     pub written: oneshot::Sender<Vec<Written>>,
+}
+
+impl WaitingWrite {
+    /// Whether all its IDs are for this term.
+    pub fn fits_term(&self, term: Option<u64>) -> bool {
+        self.ids.iter().flatten().all(|id| Some(id.term) == term)
+    }
+}
+
+/// The result of an applied command, which a restore may have rejected.
+pub fn admitted(output: Indexed<Output>) -> Result<Indexed<Output>, Refusal> {
+    match output.value {
+        Output::NotAdmitted(mark) => Err(Refusal::Failed(mark.rejection().into())),
+        _ => Ok(output),
+    }
 }
 
 /// An entry takes no more commands once it has this many.
@@ -63,11 +81,13 @@ impl InFlight {
 }
 
 /// Gives the commands that wait to `append`, entry after entry, until no more will come. They
-/// wait behind a partly filled entry for at most `patience`.
+/// wait behind a partly filled entry for at most `patience`. An entry that has room waits for more
+/// commands as long as `lingers_until` returns a time.
 pub async fn append_groups<Appended: Future<Output = ()> + 'static>(
     mut queue: mpsc::UnboundedReceiver<WaitingWrite>,
     in_flight: InFlight,
     patience: impl Fn() -> Duration,
+    lingers_until: impl Fn() -> Option<Instant>,
     append: impl Fn(Vec<WaitingWrite>) -> Appended,
 ) {
     let entries = Arc::new(Semaphore::new(in_flight.entries));
@@ -77,7 +97,8 @@ pub async fn append_groups<Appended: Future<Output = ()> + 'static>(
     let (mut gatherer, mut held) = (Gatherer::default(), None);
     while let Ok(entry) = entries.clone().acquire_owned().await
         && let Ok(short) = short_entries.clone().acquire_owned().await
-        && let Some((group, is_full)) = next_group(&mut queue, &mut held, &mut gatherer).await
+        && let Some((group, is_full)) =
+            next_group(&mut queue, &mut held, &mut gatherer, &lingers_until).await
     {
         let short = (!is_full).then_some(short);
         let (appended, patience) = (append(group), patience());
@@ -100,6 +121,7 @@ async fn next_group(
     queue: &mut mpsc::UnboundedReceiver<WaitingWrite>,
     held: &mut Option<WaitingWrite>,
     gatherer: &mut Gatherer,
+    lingers_until: impl Fn() -> Option<Instant>,
 ) -> Option<(Vec<WaitingWrite>, bool)> {
     let mut next = Some(match held.take() {
         Some(held) => held,
@@ -129,6 +151,12 @@ async fn next_group(
             || bytes >= ENTRY_BYTES
             || rewrites >= MAX_REWRITES;
         next = if is_full { None } else { queue.try_recv().ok() };
+        if next.is_none()
+            && !is_full
+            && let Some(until) = lingers_until().filter(|until| *until > Instant::now())
+        {
+            next = timeout_at(until, queue.recv()).await.ok().flatten();
+        }
     }
     gatherer.note(count);
     Some((group, is_full))
@@ -153,7 +181,12 @@ mod tests {
     ) -> oneshot::Receiver<Vec<Written>> {
         let (written, result) = oneshot::channel();
         queue
-            .send(WaitingWrite { commands: vec![command], deadline: Instant::now(), written })
+            .send(WaitingWrite {
+                commands: vec![command],
+                ids: Vec::new(),
+                deadline: Instant::now(),
+                written,
+            })
             .unwrap();
         result
     }
@@ -168,6 +201,7 @@ mod tests {
             queue,
             InFlight::COMMANDS,
             || STUCK_AFTER,
+            || None,
             |_| std::future::pending(),
         ));
         let began = Instant::now();
@@ -185,7 +219,11 @@ mod tests {
         let send = |_| send_command(&sender, Command::Write(refresh.clone()));
         let _results: Vec<_> = (0..100).map(send).collect();
         assert_eq!(
-            next_group(&mut queue, &mut None, &mut Gatherer::default()).await.unwrap().0.len(),
+            next_group(&mut queue, &mut None, &mut Gatherer::default(), || None)
+                .await
+                .unwrap()
+                .0
+                .len(),
             MAX_REWRITES
         );
     }
@@ -201,7 +239,11 @@ mod tests {
             let _results =
                 Vec::from_iter((0..5000).map(|_| send_command(&sender, command.clone())));
             assert_eq!(
-                next_group(&mut queue, &mut None, &mut Gatherer::default()).await.unwrap().0.len(),
+                next_group(&mut queue, &mut None, &mut Gatherer::default(), || None)
+                    .await
+                    .unwrap()
+                    .0
+                    .len(),
                 count
             );
         }
@@ -217,7 +259,8 @@ mod tests {
         let _results = [send(&sender), send(&sender), long(), long(), send(&sender)];
         let (mut held, mut gatherer) = (None, Gatherer::default());
         for count in [2, 1, 1, 1] {
-            let (group, _) = next_group(&mut queue, &mut held, &mut gatherer).await.unwrap();
+            let (group, _) =
+                next_group(&mut queue, &mut held, &mut gatherer, || None).await.unwrap();
             assert_eq!(group.len(), count);
         }
     }
@@ -235,7 +278,7 @@ mod tests {
         };
         let (mut held, mut gatherer) = (None, Gatherer::default());
         let (_results, next) =
-            tokio::join!(clients, next_group(&mut queue, &mut held, &mut gatherer));
+            tokio::join!(clients, next_group(&mut queue, &mut held, &mut gatherer, || None));
         assert_eq!(next.map(|(group, is_full)| (group.len(), is_full)), Some((3, false)));
     }
 }

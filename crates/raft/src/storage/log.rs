@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
@@ -9,6 +10,7 @@ use tokio::time::Instant;
 use super::log_sizes::LogSizes;
 use super::log_tail::LogTail;
 use crate::membership::generations::ReplicaGenerations;
+use crate::support::recent::Recent;
 use crate::types::{LogId, Vote};
 use identity::{ClusterId, Nonce, ReplicaId};
 
@@ -47,6 +49,26 @@ pub struct LogIndex {
     pub sizes: LogSizes,
     /// Since when the disk owes an answer to the write that is under way.
     pub writing_since: Option<Instant>,
+    /// The same for a write that is being staged, which may have to wait for space.
+    pub(crate) staging_since: Option<Instant>,
+    /// How long the latest entries took to become durable, and when the last ones did.
+    pub(crate) sync_times: Recent,
+    pub(crate) synced_at: Option<Instant>,
+}
+
+/// From this time on, a sync is the largest part of a write's latency.
+const SLOW_SYNC: Duration = Duration::from_millis(1);
+
+impl LogIndex {
+    /// Since when the oldest write that is under way has been waiting for the disk.
+    pub(crate) fn waiting_since(&self) -> Option<Instant> {
+        self.writing_since.into_iter().chain(self.staging_since).min()
+    }
+
+    /// Whether it pays to spend CPU time on sharing and overlapping syncs.
+    pub(crate) fn has_slow_disk(&self) -> bool {
+        self.sync_times.median() >= Some(SLOW_SYNC)
+    }
 }
 
 /// The log as far as it is in memory.

@@ -1,12 +1,10 @@
 //! What a replica writes, and in which order it becomes durable.
 //!
-//! All writes of a replica pass here, in order, on one thread. They come in
-//! groups: what has queued while the last group was written. A group is
-//! written so (design: group commit):
+//! All writes of a replica pass here, in order, on one thread. They come in groups: what has queued
+//! while the last group was written.
 //!
-//! 1. Entries, votes and truncations of the log go to the disk in one write,
-//!    which is waited for. Only then does openraft hear of them: "before
-//!    responding to RPCs" (§5, figure 2).
+//! 1. Entries, votes and truncations of the log are staged, and the [`Syncer`] makes them durable.
+//!    Only then does openraft hear of them: "before responding to RPCs" (§5, figure 2).
 //! 2. Entries that are committed are applied: the records they change and the
 //!    applied index go to the disk in one write, without waiting for it, since
 //!    after a crash the log brings them back. Then the clients are answered.
@@ -19,23 +17,26 @@
 mod applying;
 mod doubting;
 mod installing;
+mod records;
 mod recovery;
 mod remains;
 mod seeding;
+mod syncer;
 mod v3;
 
 use std::ops::Range;
 use std::sync::{Arc, Mutex};
 
 use openraft::entry::RaftEntry;
-use serde::Serialize;
-use serde::de::DeserializeOwned;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
 pub use self::doubting::{first_condition, write_doubt, write_superseded};
+use self::records::{decode_entry, fact, index_of, key_of, put_fact, read_fact};
 pub use self::remains::Remains;
 pub use self::seeding::Seeding;
+use self::syncer::Staged;
+pub use self::syncer::Syncer;
 use super::job::Job;
 use super::log::{CHUNK_BYTES, LogIndex, SharedLog};
 use super::log_sizes::LogSizes;
@@ -51,42 +52,16 @@ use crate::planted::{Bug, is_planted};
 use crate::support::clock::Clock;
 use crate::support::lock::lock;
 use crate::types::{Entry, LogId, Vote, level_of};
-use disk::{Disk, DiskView, Durability, Space, StoreError, Writes, decode, encode};
+use disk::{Disk, DiskView, Durability, Space, StoreError, Writes};
 use identity::{ClusterId, Nonce};
 use kv::{Cache, Record};
-
-/// The names of the facts in [`Space::Meta`].
-mod fact {
-    pub const VOTE: &str = "vote";
-    pub const PURGED: &str = "purged";
-    pub const APPLIED: &str = "applied";
-    pub const MEMBERS: &str = "members";
-    /// The number of the state in force (`Space::State`).
-    pub const STATE_NUMBER: &str = "generation";
-    /// Absent at feature level 1.
-    pub const LEVEL: &str = "feature level";
-    pub const NONCE: &str = "nonce";
-    pub const CLUSTER: &str = "cluster";
-    /// The generation of the store as a whole.
-    pub const STORE_GENERATION: &str = "store generation";
-    pub const KNOWN: &str = "known generations";
-    /// Present while cleared ranges are being removed.
-    pub const SWEEP: &str = "sweep";
-    /// Present in a store that release 0.3.0 converted from etcd.
-    pub const ORIGIN: &str = "origin";
-    /// Present until a member that may have lost data has caught up.
-    pub const DOUBT: &str = "doubt";
-    /// The position of the entry that admitted this store in place of another.
-    pub const ADMISSION: &str = "admission";
-    /// The cluster that this store has bootstrapped by mistake, and the one that it belongs to.
-    pub const SUPERSEDED: &str = "superseded";
-}
 
 /// The writer of a replica's disk.
 pub struct Store {
     disk: Disk,
     state: State,
     log: SharedLog,
+    syncer: Arc<Syncer>,
     bug: Option<Bug>,
     resident: Resident,
     observer: Option<Box<dyn Observer>>,
@@ -146,6 +121,9 @@ impl Store {
             tail: LogTail::default(),
             sizes: read_sizes(&view, purged.map_or(0, |id| id.index + 1)),
             writing_since: None,
+            staging_since: None,
+            sync_times: Default::default(),
+            synced_at: None,
         };
         let applied: Applied = read_fact(&view, fact::APPLIED)?.unwrap_or_default();
         let members: Members = read_fact(&view, fact::MEMBERS)?.unwrap_or_default();
@@ -166,7 +144,8 @@ impl Store {
         });
         state.advance(summary, |expiry, now| expiry.timers.replace(leases, now));
         let log = Arc::new(Mutex::new(log));
-        Ok(Store { disk, state, log, bug, resident, observer: None, v3, v3_observer: None })
+        let syncer = Arc::new(Syncer::new(disk.clone(), log.clone()));
+        Ok(Store { disk, state, log, syncer, bug, resident, observer: None, v3, v3_observer: None })
     }
 
     /// Reports all later changes to `observer`, in place of any previous one.
@@ -192,19 +171,38 @@ impl Store {
     /// Does the jobs, in order where it matters. An error ends the replica:
     /// nobody knows what is on the disk.
     pub fn run(&mut self, jobs: Vec<Job>) -> Result<(), StoreError> {
+        self.stage_jobs(jobs)?;
+        self.syncer.sync()
+    }
+
+    /// The syncer, which may be used on another thread.
+    #[doc(hidden)]
+    pub fn syncer(&self) -> Arc<Syncer> {
+        self.syncer.clone()
+    }
+
+    /// Whether the staged writes are better synced on another thread.
+    #[doc(hidden)]
+    pub fn should_overlap_sync(&self) -> bool {
+        self.syncer.should_overlap(self.state.summary().applied.index())
+    }
+
+    /// As [`Store::run`], but leaves the last sync to the caller. Returns whether one is needed.
+    #[doc(hidden)]
+    pub fn stage_jobs(&mut self, jobs: Vec<Job>) -> Result<bool, StoreError> {
         let mut group = Group::default();
         for job in jobs {
             match job {
                 Job::Append(entries, done) => {
                     for entry in &entries {
                         self.put_entry(&mut group.writes, entry)?;
-                        group.last_appended = Some(entry.index());
+                        group.staged.first_appended.get_or_insert(entry.index());
+                        group.staged.last_appended = Some(entry.index());
                         if group.writes.size_bytes() > CHUNK_BYTES {
-                            self.disk
-                                .commit(std::mem::take(&mut group.writes), Durability::Later)?;
+                            self.stage_writes(std::mem::take(&mut group.writes))?;
                         }
                     }
-                    group.takes_part = true;
+                    group.staged.takes_part = true;
                     group.then(move || done.io_completed(Ok(())));
                 }
                 Job::Belong(belonging, done) => {
@@ -230,7 +228,7 @@ impl Store {
                 }
                 Job::Purge(upto, done) => {
                     put_fact(&mut group.writes, fact::PURGED, &upto);
-                    group.purged = Some(upto.index);
+                    group.staged.purged = Some(upto.index);
                     group.then(move || tell(done, ()));
                 }
                 Job::Read(range, max_bytes, answer) => {
@@ -239,7 +237,7 @@ impl Store {
                 }
                 Job::Apply(entries, done) => {
                     // What is applied must be in the log after a crash too.
-                    self.disk.commit(std::mem::take(&mut group.writes), Durability::Later)?;
+                    self.stage_writes(std::mem::take(&mut group.writes))?;
                     self.apply(entries)?;
                     tell(done, ());
                 }
@@ -252,7 +250,7 @@ impl Store {
                 }
             }
         }
-        self.finish(&mut group)
+        self.stage_group(group)
     }
 
     /// Adds an entry to the writes, with the format stamp that it needs.
@@ -270,14 +268,14 @@ impl Store {
     ) -> Result<(), StoreError> {
         assert!(lock(&self.log).vote <= Some(vote), "rule 1: {vote} is older");
         put_fact(&mut group.writes, fact::VOTE, &vote);
-        group.takes_part = true;
+        group.staged.takes_part = true;
         let log = self.log.clone();
         let answer = move || {
             lock(&log).vote = Some(vote);
             tell(done, ());
         };
         if is_planted(self.bug, Bug::VoteNotDurable) {
-            self.disk.commit(std::mem::take(&mut group.writes), Durability::Later)?;
+            self.stage_writes(std::mem::take(&mut group.writes))?;
             answer();
         } else {
             group.then(answer);
@@ -285,38 +283,30 @@ impl Store {
         Ok(())
     }
 
-    /// Makes what the group has written durable, then answers.
-    fn finish(&mut self, group: &mut Group) -> Result<(), StoreError> {
-        let group = std::mem::take(group);
-        if group.answers.is_empty() && group.writes.is_empty() {
-            return Ok(());
-        }
-        self.commit_marked(group.writes, group.takes_part)?;
-        if let Some(purged) = group.purged {
-            // Not before that is durable, since the log must not have a hole.
-            self.disk.remove_before(Space::Log, &key_of(purged + 1))?;
-        }
-        if let Some(last) = group.last_appended {
-            lock(&self.log).tail.trim(last);
-        }
-        group.answers.into_iter().for_each(|answer| answer());
-        Ok(())
+    /// Makes all that was written durable, then answers.
+    fn finish(&self, group: &mut Group) -> Result<(), StoreError> {
+        self.stage_group(std::mem::take(group))?;
+        self.syncer.sync()
     }
 
-    /// Makes all that was written durable, and with it the next generation of the
-    /// store if one is due, which may be announced then.
-    fn commit_marked(&self, mut writes: Writes, takes_part: bool) -> Result<(), StoreError> {
-        let mark = takes_part.then(|| lock(&self.log).generations.next_mark()).flatten();
-        if let Some(mark) = &mark {
-            put_fact(&mut writes, fact::STORE_GENERATION, mark);
+    /// Passes a group to the syncer. Returns whether it has anything to sync.
+    fn stage_group(&self, Group { writes, staged }: Group) -> Result<bool, StoreError> {
+        if staged.answers.is_empty() && writes.is_empty() {
+            return Ok(false);
         }
-        lock(&self.log).writing_since = Some(Instant::now());
-        self.disk.commit(writes, Durability::Now)?;
-        let mut log = lock(&self.log);
-        log.writing_since = None;
-        if let Some(mark) = mark {
-            log.generations.own = mark.own;
+        self.stage_writes(writes)?;
+        self.syncer.stage(staged);
+        Ok(true)
+    }
+
+    /// Gives writes to the disk without a sync. That may still wait for space, and so may hang.
+    fn stage_writes(&self, writes: Writes) -> Result<(), StoreError> {
+        if writes.is_empty() {
+            return Ok(());
         }
+        lock(&self.log).staging_since = Some(Instant::now());
+        self.disk.commit(writes, Durability::Later)?;
+        lock(&self.log).staging_since = None;
         Ok(())
     }
 
@@ -324,11 +314,11 @@ impl Store {
         let first = after.map_or(0, |id| id.index + 1);
         // Entries of this group may have to go too.
         let on_disk = self.disk.view().last(Space::Log)?.map(|(key, _)| index_of(&key));
-        let last = on_disk.max(group.last_appended);
+        let last = on_disk.max(group.staged.last_appended);
         for index in first..last.map_or(0, |last| last + 1) {
             group.writes.remove(Space::Log, key_of(index));
         }
-        group.last_appended = group.last_appended.filter(|last| *last < first);
+        group.staged.last_appended = group.staged.last_appended.filter(|last| *last < first);
         Ok(())
     }
 
@@ -343,16 +333,12 @@ impl Store {
 #[derive(Default)]
 struct Group {
     writes: Writes,
-    /// Whether there are votes or entries among them, of which others may hear.
-    takes_part: bool,
-    last_appended: Option<u64>,
-    purged: Option<u64>,
-    answers: Vec<Box<dyn FnOnce()>>,
+    staged: Staged,
 }
 
 impl Group {
-    fn then(&mut self, answer: impl FnOnce() + 'static) {
-        self.answers.push(Box::new(answer));
+    fn then(&mut self, answer: impl FnOnce() + Send + 'static) {
+        self.staged.answers.push(Box::new(answer));
     }
 }
 
@@ -370,36 +356,11 @@ fn tell<T>(who: oneshot::Sender<T>, what: T) {
     let _ = who.send(what);
 }
 
-fn key_of(index: u64) -> [u8; 8] {
-    index.to_be_bytes()
-}
-
-fn index_of(key: &[u8]) -> u64 {
-    key.try_into().map_or(0, u64::from_be_bytes)
-}
-
 /// How large the entries are from one on.
 fn read_sizes(view: &DiskView, first: u64) -> LogSizes {
     let mut sizes = LogSizes::default();
     view.sizes(Space::Log, &key_of(first), |key, bytes| sizes.push(index_of(key), bytes as u64));
     sizes
-}
-
-fn decode_entry(bytes: &[u8]) -> Result<Entry, StoreError> {
-    decode(bytes).map_err(|why| damaged("an entry of the log", why))
-}
-
-fn put_fact(writes: &mut Writes, name: &'static str, fact: &impl Serialize) {
-    writes.put(Space::Meta, name, encode(fact));
-}
-
-fn read_fact<T: DeserializeOwned>(view: &DiskView, name: &str) -> Result<Option<T>, StoreError> {
-    let fact = view.get(Space::Meta, name.as_bytes())?.map(|bytes| decode(&bytes)).transpose();
-    fact.map_err(|why| damaged(&format!("the {name}"), why))
-}
-
-fn damaged(what: &str, why: String) -> StoreError {
-    StoreError::Broken { path: "the store of the replica".into(), why: format!("{what}: {why}") }
 }
 
 #[cfg(test)]

@@ -25,3 +25,9 @@ pub const OVERSIZE_LEVEL: FeatureLevel = LEVEL_4;
 
 /// From this level on, members repair themselves and compare their states.
 pub const REPAIR_LEVEL: FeatureLevel = LEVEL_4;
+
+/// From this level on:
+///
+/// - A forwarded write has an ID, and its entry has a receipt.
+/// - Members tell the leader their priorities, and a leader learns that an operator chose it.
+pub const LEVEL_5: FeatureLevel = FeatureLevel::new(5);

@@ -1,5 +1,6 @@
 //! How messages reach the other replicas.
 
+pub mod connections;
 pub mod network;
 pub mod peers;
 pub mod pipeline;

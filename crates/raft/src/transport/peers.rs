@@ -22,6 +22,13 @@ pub enum RpcError {
     MaybeDelivered(String),
 }
 
+impl RpcError {
+    /// The caller has stopped waiting because another leader was elected.
+    pub(crate) fn deposed(leader: ReplicaId) -> RpcError {
+        RpcError::MaybeDelivered(format!("replica {leader} lost leadership before it responded"))
+    }
+}
+
 /// The way to the other replicas.
 pub trait Peers: Send + Sync + 'static {
     /// Sends a message to the replica `to`, whose peer listener is at `url`, and

@@ -117,6 +117,14 @@ impl Reachability {
         })
     }
 
+    /// Whether a member owes no answer for much longer than it usually takes.
+    pub fn is_responsive(&self, now: Instant, id: ReplicaId) -> bool {
+        const MARGIN: Duration = Duration::from_millis(200);
+        lock(&self.others).get(&id).is_some_and(|other| {
+            other.silent_since.is_none_or(|since| now - since < 2 * other.round_trip + MARGIN)
+        })
+    }
+
     /// Whether this replica can call another one, as long as nothing is known to
     /// the contrary.
     pub fn reaches(&self, now: Instant, id: ReplicaId) -> bool {

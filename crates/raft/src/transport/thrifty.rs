@@ -25,6 +25,7 @@ use tokio::time::{Instant, timeout_at};
 use crate::machine::state::Members;
 use crate::planted::ShortcutBug;
 use crate::support::lock::lock;
+use crate::support::recent::Recent;
 use crate::types::Types;
 use identity::ReplicaId;
 
@@ -54,6 +55,8 @@ struct Follower {
     last_heartbeat: Option<Instant>,
     /// The index of the last entry that it acknowledged.
     acknowledged: Option<u64>,
+    /// A term, and how long it has taken in that term to acknowledge entries.
+    append_times: (u64, Recent),
     /// Until when its clients wait for entries, and for the commit index.
     needs_entries: Option<Instant>,
     needs_commits: Option<Instant>,
@@ -81,6 +84,8 @@ pub struct Append {
     /// Of the last of them, or of the one before them.
     last_index: Option<u64>,
     committed: Option<u64>,
+    /// The leader's term, if the message has entries.
+    entries_term: Option<u64>,
     began: Instant,
 }
 
@@ -90,7 +95,8 @@ impl Append {
         let last = rpc.entries.last().map(|entry| entry.log_id.index);
         let last_index = last.or(rpc.prev_log_id.as_ref().map(|id| id.index));
         let committed = rpc.leader_commit.as_ref().map(|id| id.index);
-        Append { to, last_index, committed, began: Instant::now() }
+        let entries_term = last.map(|_| rpc.vote.leader_id.term);
+        Append { to, last_index, committed, entries_term, began: Instant::now() }
     }
 }
 
@@ -195,6 +201,12 @@ impl Thrifty {
         let follower = followers.entry(append.to).or_default();
         let took = answer.map(|_| now.duration_since(append.began));
         follower.entries = Pace { owes_since: None, took };
+        if let (Some(AppendEntriesResponse::Success), Some(term)) = (answer, append.entries_term) {
+            if follower.append_times.0 != term {
+                follower.append_times = (term, Recent::default());
+            }
+            follower.append_times.1.push(now.duration_since(append.began));
+        }
         follower.acknowledged = match answer {
             Some(AppendEntriesResponse::Success) => append.last_index,
             Some(AppendEntriesResponse::PartialSuccess(last)) => last.as_ref().map(|id| id.index),
@@ -202,6 +214,15 @@ impl Thrifty {
                 None
             }
         };
+    }
+
+    /// How long a follower typically takes to acknowledge the entries of this term's leader, or has
+    /// owed an acknowledgement, whichever is longer.
+    pub fn append_time(&self, now: Instant, id: ReplicaId, term: u64) -> Option<Duration> {
+        let followers = lock(&self.followers);
+        let follower = followers.get(&id).filter(|it| it.append_times.0 == term)?;
+        let owed = follower.entries.owes_since.map(|since| now.duration_since(since));
+        Some(follower.append_times.1.median()?.max(owed.unwrap_or_default()))
     }
 
     /// A heartbeat goes to a follower.
@@ -267,7 +288,13 @@ mod tests {
 
     /// Entries up to 9, of which 8 are committed.
     fn append(to: ReplicaId) -> Append {
-        Append { to, last_index: Some(9), committed: Some(8), began: Instant::now() }
+        Append {
+            to,
+            last_index: Some(9),
+            committed: Some(8),
+            entries_term: Some(1),
+            began: Instant::now(),
+        }
     }
 
     /// A follower acknowledges entries after some time.

@@ -59,9 +59,13 @@ fn run(input: &[u8]) -> bool {
 fn check_v3_commands(calls: &BatchCalls) {
     let BatchCalls::Replica { calls, .. } = calls else { return };
     for message in calls {
-        if let raft::Call::Execute { command: MachineCommand::V3(proposal), .. } = &message.call
-            && let Ok(command) = proposal.command()
-        {
+        let raft::Call::Execute { command, .. } = &message.call else { continue };
+        let proposal = match command {
+            MachineCommand::V3(proposal) => proposal,
+            MachineCommand::Tracked(_, write) if let raft::ClientWrite::V3(it) = &**write => it,
+            _ => continue,
+        };
+        if let Ok(command) = proposal.command() {
             assert_eq!(Proposal::new(&command).unwrap().command().unwrap(), command);
         }
     }

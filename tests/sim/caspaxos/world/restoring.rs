@@ -7,7 +7,7 @@ use caspaxos::{CommandId, Event, Failure};
 use identity::{Raise, RestoreMark, RestoreStep};
 use kv::{Command, Key, Outcome};
 use rand::Rng;
-use seeds::restores::{Request, Restores, Ticket};
+use seeds::restores::{Request, Restores, WriteId};
 
 use super::{Happening, World};
 
@@ -17,7 +17,7 @@ const LONGEST_HANG: u64 = 250_000;
 
 /// Why a command was submitted.
 enum Purpose {
-    Write(Ticket),
+    Write(WriteId),
     Batch(RestoreMark),
     /// A read that confirms the mark which the proposer had before it.
     Confirm {
@@ -108,9 +108,9 @@ impl World {
         self.plan(pause, Happening::WriterWakes);
         let proposer = self.random.random_range(0..self.proposers.len());
         if self.proposers[proposer].configuration().restore_mark().admits(None) {
-            let ticket = self.restoring.tool.ticket(&mut self.random);
-            let (key, command) = (ticket.key.clone(), Command::Set(self.now.to_string().into()));
-            self.send_command(proposer, 0, key, command, Purpose::Write(ticket));
+            let id = self.restoring.tool.id(&mut self.random);
+            let (key, command) = (id.key.clone(), Command::Set(self.now.to_string().into()));
+            self.send_command(proposer, 0, key, command, Purpose::Write(id));
         }
         Ok(())
     }
@@ -150,8 +150,8 @@ impl World {
         let purpose = self.restoring.purposes.remove(&id).expect("it is awaited");
         let is_awaited = self.restoring.awaited.take_if(|awaited| *awaited == id).is_some();
         match (purpose, result) {
-            (Purpose::Write(ticket), Ok(outcome)) => {
-                self.restoring.tool.check_write(&ticket, outcome.before.value.as_ref())?;
+            (Purpose::Write(id), Ok(outcome)) => {
+                self.restoring.tool.check_write(&id, outcome.before.value.as_ref())?;
             }
             (Purpose::Batch(_), result) if is_awaited => {
                 self.restoring.tool.on_batch(result.is_ok());

@@ -69,7 +69,7 @@ impl Replica {
     /// A replica whose disk hangs must not count towards the leader's quorum.
     async fn still_follows(&self, vote: Vote) -> bool {
         let limit = UNREACHED_ELECTIONS * self.settings.election.1;
-        let hangs = lock(&self.log).writing_since.is_some_and(|since| since.elapsed() > limit);
+        let hangs = lock(&self.log).waiting_since().is_some_and(|since| since.elapsed() > limit);
         !hangs && self.raft.with_raft_state(move |it| *it.vote_ref() == vote).await.unwrap_or(false)
     }
 }

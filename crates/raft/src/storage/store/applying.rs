@@ -29,12 +29,17 @@ impl Store {
         let v3 = mvcc::Batch::new(&mut self.v3, rows, needs_prev_kv);
         let mut batch =
             Application::new(&self.state, &mut self.resident, needs_previous, v3, self.bug);
-        let mut answers = Vec::with_capacity(entries.len());
+        let (mut answers, mut claimed) = (Vec::with_capacity(entries.len()), Vec::new());
         while !batch.is_full()
             && let Some((entry, responder)) = entries.next()
         {
-            let response = batch.apply(entry, responder.is_some())?;
-            answers.extend(responder.map(|responder| (responder, response)));
+            match responder {
+                Some(responder) => answers.push((responder, batch.apply(entry, true)?)),
+                None => {
+                    let claims = self.state.fates().claims(&entry);
+                    claimed.extend(batch.apply_claimed(entry, &claims)?);
+                }
+            }
         }
         let Application { are_members_changed, has_skipped, is_compared, .. } = batch;
         let (mut summary, effects, v3_changes) = batch.finish();
@@ -61,6 +66,7 @@ impl Store {
             finish_sweep(&self.disk, summary.state_number, &mut self.resident.records)?;
         }
         let (applied, index) = (summary.applied.index(), summary.applied.changes);
+        let term = summary.applied.position().map_or(0, |position| position.term);
         let expired = events.iter().filter(|event| event.action == Action::Expire).count();
         self.state.advance(summary, |expiry, now| {
             expiry.expired += expired as u64;
@@ -79,6 +85,8 @@ impl Store {
         if let Some((observer, changes)) = self.v3_observer.as_mut().zip(v3_changes) {
             observer.changed(changes);
         }
+        self.state.fates().note_applied(term, claimed);
+        self.state.wake_in_term(term);
         self.state.wake(applied);
         answers.into_iter().for_each(|(responder, response)| responder.send(response));
         Ok(())

@@ -10,7 +10,7 @@ use crate::machine::v3_rows::{Current, broken};
 use crate::planted::{Bug, is_planted};
 use crate::storage::log::CHUNK_BYTES;
 use crate::storage::snapshot::SnapshotHeader;
-use crate::types::SnapshotMeta;
+use crate::types::{SnapshotMeta, position_of};
 use disk::{SnapshotError, SnapshotFile, SnapshotSink, StoreError, Writes};
 
 impl Store {
@@ -49,7 +49,7 @@ impl Store {
         }
         put_fact(&mut writes, fact::STATE_NUMBER, &state_number);
         staged.keep();
-        self.commit_marked(writes, true)?;
+        self.syncer.commit(writes)?;
         let (members, v3) = (Arc::new(header.members), self.v3.moment());
         let restore = restore_mark(&self.disk, state_number)?;
         let summary = Summary { applied, members, state_number, level, v3, restore };
@@ -61,6 +61,9 @@ impl Store {
             observer.skipped_to(header.changes);
         }
         self.reset_v3_observer();
+        let term = meta.last_log_id.map_or(0, |id| position_of(id).0);
+        self.state.fates().note_snapshot(term);
+        self.state.wake_in_term(term);
         self.state.wake(meta.last_log_id.map(|id| id.index));
         // Nobody reads the old records any more: readers hold the lock.
         self.disk.drop_state(before.state_number)?;

@@ -62,6 +62,7 @@ impl Store {
                             Command::V3(it) | Command::Restore(_, RestoreBatch::V3(it)) => {
                                 failure = failure.take().or_else(|| batch.apply(&it).err());
                             }
+                            Command::Receipts(_) | Command::Repair(_) => {}
                             _ => has_other_keys = true,
                         }
                     }

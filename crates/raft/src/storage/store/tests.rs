@@ -4,7 +4,7 @@ use openraft::{EntryPayload, Membership};
 
 use super::*;
 use crate::types::{Member, Request};
-use disk::SimulatedDirectory;
+use disk::{SimulatedDirectory, encode};
 use identity::{FeatureLevel, Raise};
 use kv::{Command, Key};
 
@@ -97,5 +97,26 @@ fn large_values_are_written_once_from_feature_level_2_on() {
             let record = crate::machine::rows::record(&disk, 0, &key(number)).unwrap();
             assert!(record.value.unwrap() == vec![number; VALUE_BYTES]);
         }
+    }
+}
+
+#[test]
+fn unapplied_receipts_and_comparisons_are_no_keys() {
+    use crate::MachineCommand::{Receipts, Repair, Submit};
+    let set = Submit(Key::try_from("k").unwrap(), Command::Set("v".into()).into());
+    for (command, is_key) in [
+        (Receipts(Default::default()), false),
+        (Repair(crate::RepairCall::Compare), false),
+        (set, true),
+    ] {
+        let disk = Disk::simulated(&SimulatedDirectory::default(), 64 << 10);
+        let (store, mut writes) =
+            (Store::open(disk.clone(), Nonce(1), None).unwrap(), Writes::default());
+        let payload = EntryPayload::Normal(Request::Execute(vec![command]));
+        store
+            .put_entry(&mut writes, &Entry { log_id: LogId::new_term_index(1, 0), payload })
+            .unwrap();
+        disk.commit(writes, Durability::Now).unwrap();
+        assert_eq!(store.into_remains().unwrap().has_other_keys, is_key);
     }
 }

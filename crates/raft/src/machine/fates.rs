@@ -1,0 +1,155 @@
+//! What the applied entries prove about the writes that this replica has forwarded. No I/O.
+//!
+//! A write is appended only in the term of its [`WriteId`], and terms never decrease along the
+//! committed log. So once an entry of a later term is applied, the write has either been applied
+//! or never will be. In the second case it may be sent again. A snapshot hides the entries that it
+//! covers, so after one the absence of a receipt proves nothing.
+
+use std::collections::BTreeMap;
+
+use openraft::EntryPayload;
+
+use super::command::{Command, Output};
+use super::receipts::WriteId;
+use crate::planted::ShortcutBug;
+use crate::types::{Entry, Request};
+use kv::v2::Indexed;
+
+/// What is known about one forwarded write.
+#[derive(Debug, PartialEq)]
+pub enum Fate {
+    /// It has taken effect, with this output.
+    Applied(Box<Indexed<Output>>),
+    /// It is not committed, and never will be.
+    Lost,
+    /// It may have taken effect.
+    Unknown,
+}
+
+/// The forwarded writes whose clients still wait.
+#[derive(Default)]
+pub struct Fates {
+    sender: u64,
+    next_number: u64,
+    applied_term: u64,
+    /// By the number of their first ID.
+    batches: BTreeMap<u64, Batch>,
+}
+
+struct Batch {
+    term: u64,
+    may_be_in_snapshot: bool,
+    outputs: Vec<Option<Indexed<Output>>>,
+}
+
+impl Fates {
+    /// Sets the name that IDs carry. No other process may ever use it.
+    pub fn set_sender(&mut self, sender: u64) {
+        self.sender = sender;
+    }
+
+    /// Issues `count` consecutive IDs, and returns the first. [`Fates::close`] must follow.
+    pub fn open(&mut self, term: u64, count: usize) -> WriteId {
+        let number = self.next_number;
+        self.next_number += count.max(1) as u64;
+        let batch = Batch { term, may_be_in_snapshot: false, outputs: vec![None; count] };
+        self.batches.insert(number, batch);
+        WriteId { sender: self.sender, number, term }
+    }
+
+    /// Forgets the batch that begins with this ID.
+    pub fn close(&mut self, first: WriteId) {
+        self.batches.remove(&first.number);
+    }
+
+    /// The positions and ID numbers of this replica's writes in an entry, by position.
+    pub fn claims(&self, entry: &Entry) -> Vec<(usize, u64)> {
+        let EntryPayload::Normal(Request::Execute(commands)) = &entry.payload else {
+            return Vec::new();
+        };
+        let Some(Command::Receipts(receipts)) = commands.last() else { return Vec::new() };
+        let is_own = |sender| sender == self.sender || ShortcutBug::ClaimsOthersWrites.is_planted();
+        receipts.of(is_own, commands.len()).collect()
+    }
+
+    /// Records that entries up to one of `term` are applied, with the outputs of their claims.
+    pub fn note_applied(&mut self, term: u64, outputs: Vec<(u64, Indexed<Output>)>) {
+        self.applied_term = term;
+        for (number, output) in outputs {
+            if let Some((first, batch)) = self.batches.range_mut(..=number).next_back()
+                && let Some(slot) = batch.outputs.get_mut((number - first) as usize)
+            {
+                *slot = Some(output);
+            }
+        }
+    }
+
+    /// Records that a snapshot has skipped the entries up to one of `term`.
+    pub fn note_snapshot(&mut self, term: u64) {
+        self.applied_term = term;
+        if !ShortcutBug::OverlooksSnapshots.is_planted() {
+            self.batches.values_mut().for_each(|it| it.may_be_in_snapshot |= it.term <= term);
+        }
+    }
+
+    /// Whether later entries can tell nothing more about the write at `offset` in a batch.
+    pub fn is_settled(&self, first: WriteId, offset: usize) -> bool {
+        let batch = &self.batches[&first.number];
+        batch.outputs[offset].is_some() || self.applied_term > batch.term
+    }
+
+    /// The fate of the write at `offset` in a batch. It can be taken once.
+    pub fn take(&mut self, first: WriteId, offset: usize) -> Fate {
+        let batch = self.batches.get_mut(&first.number).expect("the batch is open");
+        match batch.outputs[offset].take() {
+            Some(output) => Fate::Applied(output.into()),
+            None if self.applied_term > batch.term && !batch.may_be_in_snapshot => Fate::Lost,
+            None if ShortcutBug::ResendsEarly.is_planted() => Fate::Lost,
+            None => Fate::Unknown,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn output() -> Indexed<Output> {
+        Indexed::new(Output::CountedDown, 1, None)
+    }
+
+    #[test]
+    fn a_write_is_lost_only_once_a_later_term_is_applied_without_it() {
+        let mut fates = Fates::default();
+        let first = fates.open(3, 2);
+        fates.note_applied(3, vec![(first.number + 1, output())]);
+        assert!(!fates.is_settled(first, 0) && fates.is_settled(first, 1));
+        assert_eq!(fates.take(first, 0), Fate::Unknown);
+        fates.note_applied(4, Vec::new());
+        assert!(fates.is_settled(first, 0));
+        assert_eq!(
+            [0, 1].map(|at| fates.take(first, at)),
+            [Fate::Lost, Fate::Applied(output().into())]
+        );
+    }
+
+    #[test]
+    fn a_snapshot_hides_only_the_writes_that_it_may_cover() {
+        let mut fates = Fates::default();
+        let (covered, later) = (fates.open(3, 2), fates.open(4, 1));
+        fates.note_snapshot(3);
+        fates.note_applied(5, vec![(covered.number + 1, output())]);
+        assert_eq!(fates.take(covered, 0), Fate::Unknown);
+        assert_eq!(fates.take(covered, 1), Fate::Applied(output().into()));
+        assert_eq!(fates.take(later, 0), Fate::Lost);
+    }
+
+    #[test]
+    fn the_output_of_a_closed_batch_reaches_no_other() {
+        let mut fates = Fates::default();
+        let (open, closed) = (fates.open(3, 1), fates.open(3, 1));
+        fates.close(closed);
+        fates.note_applied(4, vec![(closed.number, output())]);
+        assert_eq!(fates.take(open, 0), Fate::Lost);
+    }
+}

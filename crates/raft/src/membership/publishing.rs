@@ -1,0 +1,69 @@
+//! The entry in which a member records its nonce, its name and its client URLs.
+
+use tokio::time::Instant;
+
+use super::cause::Cause;
+use super::condition::Event;
+use crate::message::NotLeader;
+use crate::planted::ShortcutBug;
+use crate::replica::Replica;
+use crate::storage::log::Belonging;
+use crate::support::lock::lock;
+use crate::types::{Publication, Published, Request, Response};
+use identity::{FeatureLevel, Raise};
+use kv::Refusal;
+
+impl Replica {
+    /// What this replica has noted in the log about itself.
+    pub(crate) fn publication(&self) -> Publication {
+        let (id, profile) = (self.settings.id, self.settings.profile.clone());
+        Publication { id, nonce: self.nonce(), profile }
+    }
+
+    /// The level that the cluster was bootstrapped at, if this replica has not applied it yet.
+    pub fn level_due(&self) -> Option<FeatureLevel> {
+        let Belonging { cluster, founders } = lock(&self.log).belonging.clone()?;
+        self.founding_level(cluster, &founders).filter(|level| *level > self.state.feature_level())
+    }
+
+    /// Appends the note of a member.
+    pub(crate) async fn publish(
+        &self,
+        publication: Publication,
+        deadline: Instant,
+    ) -> Result<Result<Published, Refusal>, NotLeader> {
+        if let Some(refusal) = self.state.members().refusal_of(&publication) {
+            return Ok(Ok(refusal));
+        }
+        if let Some(level) = self.level_due()
+            && let Err(error) = self.append_raise(Raise::FeatureLevel(level), deadline).await?
+        {
+            return Ok(Err(Refusal::Failed(error.to_string())));
+        }
+        let proposed = self.raft.client_write(Request::Publish(publication));
+        let written = self.commit(proposed, deadline).await?;
+        Ok(written.map(|written| match written.data {
+            Response::Published(published) => published,
+            Response::Applied(_) | Response::Executed(_) | Response::Nothing => {
+                unreachable!("it is a publication")
+            }
+        }))
+    }
+
+    /// Whether the members that are applied here tell of this replica what it tells of
+    /// itself.
+    pub fn is_published(&self) -> bool {
+        let (id, members) = (self.settings.id, self.state.members());
+        members.url(id).is_some()
+            && members.nonces.get(&id) == Some(&self.nonce())
+            && members.profiles.get(&id) == Some(&self.settings.profile)
+    }
+
+    /// Another replica with the id of this one was noted before: this one ends.
+    pub(crate) fn end_as_forgotten(&self) {
+        if !self.forgets_nonces() && !ShortcutBug::CountsOldVote.is_planted() {
+            let witness = self.leader().unwrap_or(self.settings.id);
+            self.handle(Event::Diverged(Cause::DataLost { witness }));
+        }
+    }
+}

@@ -1,0 +1,199 @@
+//! One attempt to have the leader append commands, and what became of each.
+//!
+//! The leader's reply usually tells. If none comes, this replica's own log does, by the rules of
+//! [`fates`](crate::machine::fates).
+
+use std::time::Duration;
+
+use openraft::async_runtime::watch::WatchReceiver;
+use tokio::time::{Instant, sleep, timeout_at};
+
+use super::serve::{NO_LEADER, unexpected};
+use super::writes::admitted;
+use crate::machine::command::{Command, Output};
+use crate::machine::fates::Fate;
+use crate::machine::receipts::WriteId;
+use crate::machine::state::State;
+use crate::message::{Call, Reply};
+use crate::planted::ShortcutBug;
+use crate::replica::Replica;
+use crate::support::levels::LEVEL_5;
+use crate::support::lock::lock;
+use crate::transport::peers::RpcError;
+use identity::ReplicaId;
+use kv::v2::Indexed;
+use kv::{Answer, LogPosition, Refusal};
+
+/// How long a follower waits to apply a write that it forwarded. The write is done either way.
+const APPLY_TIMEOUT: Duration = Duration::from_secs(1);
+/// How long it waits at least for a write that a working leader may have received.
+const MIN_PATIENCE: Duration = Duration::from_secs(1);
+const LOST: &str = "the leader failed before it had committed the write";
+
+/// The outcome of a command.
+pub type Executed = Result<Indexed<Output>, Refusal>;
+/// The outcome of one attempt.
+pub type Attempt = Result<Executed, NotAppended>;
+
+/// A command will certainly never be committed, and may be sent again.
+#[derive(Clone)]
+pub struct NotAppended {
+    /// The leader, according to the replica that was asked.
+    pub hint: Option<ReplicaId>,
+    /// What its client is told if there is no time for another attempt.
+    pub why: String,
+}
+
+impl NotAppended {
+    /// The replica that was asked does not lead.
+    pub fn no_leader(hint: Option<ReplicaId>) -> Self {
+        NotAppended { hint, why: NO_LEADER.into() }
+    }
+}
+
+/// The IDs of one attempt, which are forgotten when this is dropped.
+struct WriteIds<'a> {
+    state: &'a State,
+    first: WriteId,
+}
+
+impl Drop for WriteIds<'_> {
+    fn drop(&mut self) {
+        self.state.fates().close(self.first);
+    }
+}
+
+impl Replica {
+    /// Sends commands to the leader, then waits until local reads show their effects.
+    pub(super) async fn forward_all(
+        &self,
+        leader: ReplicaId,
+        commands: Vec<Command>,
+        deadline: Instant,
+    ) -> Vec<Attempt> {
+        let count = commands.len();
+        let Some(url) = self.url_of(leader) else {
+            let why = format!("member {leader} is the leader, but its address is not known yet");
+            return vec![Err(NotAppended { hint: None, why }); count];
+        };
+        // Only linearizable reads show a keep-alive.
+        let is_visible = !commands.iter().all(Command::is_keep_alive);
+        let timeout = deadline.saturating_duration_since(Instant::now());
+        let ids = self.issue_ids(leader, &commands);
+        let calls = commands.into_iter().zip(0..).map(|(command, offset)| {
+            let command = match &ids {
+                Some(WriteIds { first, .. }) => {
+                    command.with_id(WriteId { number: first.number + offset, ..*first })
+                }
+                None => command,
+            };
+            to_call(command, timeout.as_millis() as u32)
+        });
+        let replies = self.peers.forward_all((leader, &url), calls.collect(), timeout);
+        let replies = match &ids {
+            None => self.while_it_leads(leader, async { Ok(replies.await) }).await,
+            Some(WriteIds { first, .. }) => tokio::select! {
+                biased;
+                replies = replies => Ok(replies),
+                () = self.state.term_ended(first.term) => Err(RpcError::deposed(leader)),
+            },
+        };
+        let replies = replies.unwrap_or_else(|error| vec![Err(error); count]);
+        let mut attempts: Vec<Attempt> = replies.into_iter().map(to_attempt).collect();
+        if let Some(WriteIds { first, .. }) =
+            ids.as_ref().filter(|_| attempts.iter().any(is_unknown))
+        {
+            Box::pin(self.look_up(*first, &mut attempts, deadline)).await;
+        }
+        let positions = attempts.iter().flatten().flatten().filter_map(|output| output.position);
+        if let Some(last) = positions.max_by_key(|position| position.index).filter(|_| is_visible) {
+            self.await_own_write(last, deadline).await;
+        }
+        attempts
+    }
+
+    /// An ID names the leader's term, so there is none for a leader that is only a hint.
+    fn issue_ids(&self, leader: ReplicaId, commands: &[Command]) -> Option<WriteIds<'_>> {
+        if self.state.feature_level() < LEVEL_5 || !commands.iter().all(Command::needs_id) {
+            return None;
+        }
+        let vote = self.raft.server_metrics().borrow_watched().vote;
+        (vote.committed && vote.leader_id.voted_for == leader).then(|| {
+            let first = self.state.fates().open(vote.leader_id.term, commands.len());
+            WriteIds { state: &self.state, first }
+        })
+    }
+
+    /// Replaces unknown outcomes with what the log shows by the deadline.
+    async fn look_up(&self, first: WriteId, attempts: &mut [Attempt], deadline: Instant) {
+        let open = Vec::from_iter((0..attempts.len()).filter(|at| is_unknown(&attempts[*at])));
+        let are_settled = || {
+            let fates = self.state.fates();
+            open.iter().all(|offset| fates.is_settled(first, *offset))
+        };
+        if !ShortcutBug::ResendsEarly.is_planted() {
+            tokio::select! {
+                biased;
+                _ = timeout_at(deadline, self.state.applied_until(are_settled)) => {}
+                () = self.term_goes_on(first.term) => {}
+            }
+        }
+        for offset in open {
+            let fate = self.state.fates().take(first, offset);
+            match fate {
+                Fate::Applied(output) => attempts[offset] = Ok(admitted(*output)),
+                // The hint spares the next attempt its pause.
+                Fate::Lost => {
+                    attempts[offset] = Err(NotAppended { hint: self.leader(), why: LOST.into() });
+                }
+                Fate::Unknown => {}
+            }
+        }
+    }
+
+    /// Resolves once the leader of a term has outlived a failed call for some time. A write that has
+    /// not appeared by then was probably lost on its way, which the log cannot show in that term.
+    async fn term_goes_on(&self, term: u64) {
+        let patience = self.settings.election.1.max(MIN_PATIENCE);
+        loop {
+            sleep(patience).await;
+            if self.term() == term && lock(&self.led_at).elapsed() < patience / 2 {
+                return;
+            }
+        }
+    }
+
+    /// Waits until local reads show a forwarded write, unless a full disk keeps its entry out.
+    async fn await_own_write(&self, position: LogPosition, deadline: Instant) {
+        if !self.state.is_disk_full() {
+            let deadline = deadline.min(Instant::now() + APPLY_TIMEOUT);
+            let _ = timeout_at(deadline, self.apply_committed(position)).await;
+        }
+    }
+}
+
+fn is_unknown(attempt: &Attempt) -> bool {
+    matches!(attempt, Ok(Err(Refusal::Unknown(_))))
+}
+
+fn to_call(command: Command, timeout_ms: u32) -> Call {
+    match command {
+        Command::Submit(key, submission) => Call::Submit { key, submission, timeout_ms },
+        command => Call::Execute { command, timeout_ms },
+    }
+}
+
+fn to_attempt(reply: Result<Reply, RpcError>) -> Attempt {
+    match reply {
+        Ok(Reply::NotLeader { leader }) => Err(NotAppended::no_leader(leader)),
+        Ok(Reply::Refused(why)) | Err(RpcError::NotSent(why)) => {
+            Err(NotAppended { hint: None, why })
+        }
+        Err(RpcError::MaybeDelivered(why)) => Ok(Err(Refusal::Unknown(why))),
+        Ok(Reply::Executed(result)) => Ok(result.map(|output| *output)),
+        Ok(Reply::Submitted(result)) => Ok(result.map(|Answer { outcome, index, position }| {
+            Indexed::new(Output::Submitted(outcome), index, position)
+        })),
+        Ok(other) => Ok(Err(unexpected(&other))),
+    }
+}

@@ -1,0 +1,248 @@
+//! Decides when a working leader should hand over, and to whom. No I/O.
+//!
+//! There are two reasons: its disk is much slower than those of a majority, or a fit voter has a
+//! higher priority. Three rules keep leadership from moving back and forth:
+//!
+//! - A reason must hold for some time, which doubles each time that a disk has been slow again.
+//! - A voter counts as unfit well before it is slow enough to hand over as a leader.
+//! - Disks are compared with one another, never with a fixed limit.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+use identity::ReplicaId;
+
+/// The priority of a member that was given none.
+pub const DEFAULT_PRIORITY: u32 = 1;
+
+/// How long a reason must hold at first.
+const PATIENCE: Duration = Duration::from_secs(2);
+const MAX_DOUBLINGS: u32 = 6;
+/// Earlier handovers are forgotten once there has been none for this long.
+const MEMORY: Duration = Duration::from_secs(600);
+/// A leader hands over at this factor and difference. A voter is unfit at half of each.
+const SLOW_FACTOR: u32 = 4;
+const SLOW_MARGIN: Duration = Duration::from_millis(10);
+
+/// What the leader knows about a voter, which may be itself.
+#[derive(Clone, Copy, Debug)]
+pub struct Voter {
+    pub id: ReplicaId,
+    pub priority: u32,
+    /// How long it takes to make an entry durable, the network included.
+    pub append_time: Option<Duration>,
+    /// The network's part of that.
+    pub distance: Duration,
+    /// Whether it can call and be called by a quorum, and has disk space.
+    pub is_eligible: bool,
+    pub is_caught_up: bool,
+    /// The index of the last entry that it is known to have.
+    pub matched: Option<u64>,
+}
+
+/// The voters as their leader sees them.
+pub struct Voters<'a> {
+    pub leader: Voter,
+    /// When the leader's `append_time` was last observed.
+    pub observed_at: Option<Instant>,
+    pub followers: Vec<Voter>,
+    pub is_quorum: &'a dyn Fn(&BTreeSet<ReplicaId>) -> bool,
+}
+
+/// Why a leader hands over.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Reason {
+    SlowDisk,
+    Priority,
+}
+
+/// What a leader should do.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Advice {
+    Stay,
+    /// Append an entry, because only that shows whether a preferred voter has become fit.
+    Measure,
+    HandOver(ReplicaId, Reason),
+}
+
+impl Voter {
+    /// Whether its disk is slower than that of `other` by a `fraction` of the limits.
+    fn is_slower_than(&self, other: &Voter, fraction: u32) -> bool {
+        let Some((own, others)) = self.append_time.zip(other.append_time) else { return false };
+        let own = own.saturating_sub(self.distance);
+        // A disk that is faster than the network delays nobody.
+        own > others.saturating_sub(other.distance) * SLOW_FACTOR / fraction
+            && own > others + SLOW_MARGIN / fraction
+    }
+}
+
+impl Voters<'_> {
+    fn is_slow(&self, voter: &Voter, fraction: u32) -> bool {
+        let all = self.followers.iter().chain([&self.leader]);
+        let faster = all.filter(|it| it.is_caught_up && voter.is_slower_than(it, fraction));
+        (self.is_quorum)(&faster.map(|it| it.id).collect())
+    }
+
+    fn is_fit(&self, voter: &Voter) -> bool {
+        voter.is_eligible
+            && voter.is_caught_up
+            && voter.append_time.is_some()
+            && !self.is_slow(voter, 2)
+    }
+
+    /// The follower that should lead next. It may be unfit, if all are.
+    pub fn successor(&self) -> Option<&Voter> {
+        let rank = |it: &&Voter| {
+            let priority = if it.is_caught_up { it.priority } else { 0 };
+            (it.is_eligible, priority > 0, self.is_fit(it), priority, it.matched)
+        };
+        self.followers.iter().max_by_key(rank)
+    }
+}
+
+/// What a member remembers between its decisions.
+#[derive(Default)]
+pub struct Placement {
+    slow_since: Option<Instant>,
+    /// A fit voter with a higher priority, and since when it is the best one.
+    preferred: Option<(ReplicaId, Instant)>,
+    /// How often it has handed over because of its disk, and when it last did.
+    slow_handovers: Option<(u32, Instant)>,
+}
+
+impl Placement {
+    /// Forgets the current reasons, because this member does not lead or may not hand over.
+    pub fn reset(&mut self) {
+        (self.slow_since, self.preferred) = (None, None);
+    }
+
+    /// Looks at the voters. The caller does so several times a second.
+    pub fn advise(&mut self, now: Instant, voters: &Voters<'_>) -> Advice {
+        let leader = &voters.leader;
+        let successor = voters.successor().filter(|it| it.priority > 0 && voters.is_fit(it));
+        let is_slow = voters.is_slow(leader, 1);
+        self.slow_since = is_slow.then(|| self.slow_since.unwrap_or(now));
+        let preferred = successor.filter(|it| it.priority > leader.priority).map(|it| it.id);
+        let known = self.preferred.filter(|(id, _)| Some(*id) == preferred);
+        self.preferred = known.or(preferred.map(|id| (id, now)));
+
+        let earlier = self.slow_handovers.filter(|(_, at)| now - *at < MEMORY).map_or(0, |it| it.0);
+        let patience = PATIENCE * (1 << earlier.min(MAX_DOUBLINGS));
+        // One slow sync before an idle period does not show a lasting problem.
+        let stays_slow =
+            self.slow_since.is_some_and(|it| voters.observed_at >= Some(it + patience));
+        let is_doubtful = |it: &Voter| {
+            it.priority > leader.priority && it.is_eligible && it.is_caught_up && !voters.is_fit(it)
+        };
+        match (successor, self.preferred) {
+            (Some(successor), _) if stays_slow => {
+                self.slow_handovers = Some((earlier + 1, now));
+                Advice::HandOver(successor.id, Reason::SlowDisk)
+            }
+            (_, Some((id, since))) if now - since >= PATIENCE => {
+                Advice::HandOver(id, Reason::Priority)
+            }
+            _ if voters.followers.iter().any(is_doubtful) => Advice::Measure,
+            _ => Advice::Stay,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const STEP: Duration = Duration::from_millis(500);
+
+    /// Voters 1, 2, ... with these priorities and append times in milliseconds. Voter 1 leads.
+    fn voters(given: &[(u32, u64)]) -> Voters<'static> {
+        let mut all = Vec::from_iter(given.iter().zip(1..).map(|(&(priority, ms), id)| Voter {
+            id,
+            priority,
+            append_time: Some(Duration::from_millis(ms)),
+            distance: Duration::ZERO,
+            is_eligible: true,
+            is_caught_up: true,
+            matched: Some(10 - id),
+        }));
+        Voters {
+            leader: all.remove(0),
+            observed_at: None,
+            followers: all,
+            is_quorum: &|it| it.len() > 1,
+        }
+    }
+
+    /// The first handover within a minute of writes, or else the last advice, and how long it took.
+    fn advice(placement: &mut Placement, mut voters: Voters<'_>) -> (Advice, u64) {
+        let (began, mut last) = (Instant::now(), Advice::Stay);
+        placement.reset();
+        for step in 0..120 {
+            voters.observed_at = Some(began + step * STEP);
+            last = placement.advise(began + step * STEP, &voters);
+            if matches!(last, Advice::HandOver(..)) {
+                return (last, (step * STEP).as_secs());
+            }
+        }
+        (last, 60)
+    }
+
+    #[test]
+    fn the_best_voter_leads() {
+        use Advice::{HandOver, Measure, Stay};
+        for (given, expected) in [
+            ([(1, 1), (1, 1), (1, 1)], Stay),
+            ([(1, 100), (1, 1), (1, 1)], HandOver(2, Reason::SlowDisk)),
+            ([(1, 100), (0, 1), (1, 1)], HandOver(3, Reason::SlowDisk)),
+            ([(9, 100), (1, 1), (2, 1)], HandOver(3, Reason::SlowDisk)),
+            ([(1, 100), (0, 1), (0, 1)], Stay),
+            ([(1, 200), (1, 100), (1, 100)], Stay),
+            ([(1, 100), (1, 1), (1, 100)], Stay),
+            ([(1, 8), (1, 0), (1, 0)], Stay),
+            ([(1, 1), (2, 1), (3, 1)], HandOver(3, Reason::Priority)),
+            ([(0, 1), (0, 1), (1, 1)], HandOver(3, Reason::Priority)),
+            ([(0, 1), (0, 1), (0, 1)], Stay),
+            ([(1, 100), (1, 100), (2, 120)], HandOver(3, Reason::Priority)),
+            ([(1, 1), (1, 1), (2, 8)], Measure),
+        ] {
+            assert_eq!(advice(&mut Placement::default(), voters(&given)).0, expected, "{given:?}");
+        }
+    }
+
+    #[test]
+    fn a_preferred_voter_that_lags_or_is_cut_off_does_not_take_over() {
+        for (is_eligible, is_caught_up) in [(false, true), (true, false)] {
+            let mut voters = voters(&[(1, 1), (1, 1), (2, 1)]);
+            voters.followers[1] = Voter { is_eligible, is_caught_up, ..voters.followers[1] };
+            assert_eq!(voters.successor().map(|it| it.id), Some(2));
+            assert_eq!(advice(&mut Placement::default(), voters).0, Advice::Stay);
+        }
+    }
+
+    #[test]
+    fn distance_is_not_taken_for_a_slow_disk() {
+        let mut voters = voters(&[(1, 1), (1, 1), (2, 81)]);
+        voters.followers[1].distance = Duration::from_millis(80);
+        assert_eq!(
+            advice(&mut Placement::default(), voters).0,
+            Advice::HandOver(3, Reason::Priority)
+        );
+    }
+
+    #[test]
+    fn a_disk_that_is_slow_again_and_again_gets_more_time() {
+        let mut placement = Placement::default();
+        let seconds =
+            [(); 3].map(|()| advice(&mut placement, voters(&[(1, 100), (1, 1), (1, 1)])).1);
+        assert_eq!(seconds, [2, 4, 8]);
+    }
+
+    #[test]
+    fn slow_syncs_before_an_idle_period_move_nothing() {
+        let (mut placement, now) = (Placement::default(), Instant::now());
+        let voters = Voters { observed_at: Some(now), ..voters(&[(1, 100), (1, 1), (1, 1)]) };
+        assert!((0..20).all(|step| placement.advise(now + step * STEP, &voters) == Advice::Stay));
+    }
+}
