@@ -222,7 +222,10 @@ fn shown_once_all_applied(cluster: &Cluster, leader: usize) -> Vec<serde_json::V
     wait_until("all have applied the same", || {
         states = shown(cluster);
         let last = &states[leader][4]["lastIndex"];
-        states.iter().all(|state| state[4]["appliedIndex"] == *last)
+        // A restarted replica learns the commit index only from the next heartbeat.
+        states
+            .iter()
+            .all(|state| state[4]["appliedIndex"] == *last && state[4]["commitIndex"] == *last)
     });
     states
 }
