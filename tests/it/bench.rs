@@ -39,6 +39,21 @@ fn a_selected_workload_is_measured_over_grpc() {
     assert!(row.contains("v3 keys") && row.contains("x | <= 1x |"), "{table}");
 }
 
+#[test]
+fn random_arrivals_wait_for_delayed_syncs() {
+    require("strace");
+    let directory = crate::support::directory();
+    let arguments = ["rows", "put-random-arrivals", "--sync-ms=20", "--rounds=1", "--duration=1s"];
+    let (table, samples) = measured(&arguments, directory.path());
+    assert!(table.contains("| median over etcd's |"), "{table}");
+    let samples = samples.as_array().expect("samples");
+    assert_eq!(samples.len(), 2, "{samples:#?}");
+    // On any machine, a write takes at least one sync.
+    for sample in samples {
+        assert!(sample["median_ms"].as_f64().is_some_and(|ms| ms >= 20.0), "{sample}");
+    }
+}
+
 /// The ports of its clusters are always the same.
 static PORTS: Mutex<()> = Mutex::new(());
 
@@ -132,6 +147,7 @@ fn bad_arguments_are_refused() {
         (["--subjects", "mysql"], "unknown variant `mysql`"),
         (["--subjects", "raft-before"], "--before DIR measures"),
         (["--duration", "soon"], "soon"),
+        (["rows", "--sync-ms=x"], "invalid digit"),
         (["--rounds", "x"], "invalid digit"),
     ] {
         let output = Command::new(program("gryadka-bench")).args(arguments).output().unwrap();

@@ -27,6 +27,8 @@ const EXAMPLES: &str = "EXAMPLES:
         runs a short version: about two minutes
     bin/bench rows grpc --threads 4 --duration 2s
         compares the v3 API, also with four connection threads: about four minutes
+    bin/bench rows put,put-random-arrivals --sync-ms 4
+        compares writes on a slow disk: about a minute
     bin/bench rows v2,redis --subjects caspaxos --duration 2s
         compares the Redis API with Redis and with our v2 API: about two minutes
     bin/bench growth --svg growth.svg
@@ -154,12 +156,12 @@ enum Instead {
 #[derive(StructOpt)]
 struct Rows {
     /// Comma-separated workloads. The group grpc: put, put-all-members, put-1000-in-flight,
-    /// put-one-client, put-one-client-follower, range, range-all-members, range-one-client,
-    /// kube-update, kube-list-page. The group v2: v2-put, v2-get. The group redis: redis-set,
-    /// redis-get, redis-incr, redis-incr-own-keys, redis-incr-hot. The group pipeline, over one
-    /// Redis connection on a slow disk: pipeline-incr, pipeline-renewal, pipeline-one-incr,
-    /// pipeline-one-incr-expire. Others: watch, memory,
-    /// compaction, large-store, idle, large-values, increments
+    /// put-one-client, put-one-client-follower, put-random-arrivals, range, range-all-members,
+    /// range-one-client, kube-update, kube-list-page. The group v2: v2-put, v2-get. The group
+    /// redis: redis-set, redis-get, redis-incr, redis-incr-own-keys, redis-incr-hot. The group
+    /// pipeline, over one Redis connection on a slow disk: pipeline-incr, pipeline-renewal,
+    /// pipeline-one-incr, pipeline-one-incr-expire. Others: watch, memory, compaction,
+    /// large-store, idle, large-values, increments
     #[structopt(name = "WORKLOADS", default_value = "all")]
     workloads: Vec<Selection>,
     /// Also run the groups grpc, v2 and redis with these comma-separated numbers of connection
@@ -172,6 +174,10 @@ struct Rows {
     /// Duration of each run; idle takes six times as long
     #[structopt(long, default_value = "5s", parse(try_from_str = parse_duration), value_name = "TIME")]
     duration: Duration,
+    /// Milliseconds that strace adds to every sync of every server; with 0, the group pipeline
+    /// still adds 4
+    #[structopt(long, default_value = "0", value_name = "N")]
+    sync_ms: u16,
     /// Connections that the 64 gRPC clients of watch, memory and compaction share
     #[structopt(long, default_value = "64", value_name = "N")]
     connections: NonZeroUsize,
@@ -208,7 +214,8 @@ impl Rows {
         let place = files.place(self.compared)?;
         let options = Options { rounds, duration, subjects, many_keys: self.keys, place };
         let data_bytes = u64::from(self.megabytes) * 1_000_000;
-        let scale = Scale::new(self.connections.get(), self.watchers.get(), data_bytes);
+        let scale = Scale::new(self.connections.get(), self.watchers.get(), data_bytes)
+            .with_sync_delay(Duration::from_millis(self.sync_ms.into()));
         let mut results = RowResults::default();
         let outcome = async {
             for selection in &self.workloads {

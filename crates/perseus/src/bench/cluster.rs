@@ -115,14 +115,33 @@ pub(super) struct Settings {
     pub(super) serves_redis: bool,
     /// Every sync takes 4 ms longer, and Redis connections keep only the order of each key.
     pub(super) has_slow_disk: bool,
+    /// Added to every sync, also on etcd. Unless it is zero, it replaces the slow disk's 4 ms.
+    pub(super) sync_delay: Duration,
 }
+
+const SLOW_DISK_DELAY: Duration = Duration::from_millis(4);
 
 impl Settings {
     /// The words that run a program on this disk.
-    fn launcher(self) -> Vec<&'static str> {
-        let strace = "strace -D -f -qq --seccomp-bpf -o /dev/null -e trace=fsync,fdatasync \
-                      -e inject=fsync,fdatasync:delay_enter=4000";
-        if self.has_slow_disk { strace.split(' ').collect() } else { vec!["env"] }
+    fn launcher(self) -> Vec<String> {
+        let delay_us = match self.sync_delay {
+            Duration::ZERO if self.has_slow_disk => SLOW_DISK_DELAY.as_micros(),
+            Duration::ZERO => return vec!["env".into()],
+            delay => delay.as_micros(),
+        };
+        let strace = format!(
+            "strace -D -f -qq --seccomp-bpf -o /dev/null -e trace=fsync,fdatasync \
+             -e inject=fsync,fdatasync:delay_enter={delay_us}"
+        );
+        strace.split(' ').map(String::from).collect()
+    }
+
+    /// Runs another project's server on this disk, until this process ends.
+    fn foreign(self, program: &str) -> Command {
+        let launcher = self.launcher();
+        let mut command = ends_with_stdin(&launcher[0]);
+        command.args(&launcher[1..]).arg(program);
+        command
     }
 }
 
@@ -182,7 +201,7 @@ impl RunningCluster {
         let cluster = match subject {
             Subject::EtcdV2 | Subject::EtcdV3 => {
                 let addresses = vec![address; size.nodes.into()];
-                etcd(&addresses, BASE_PORT, directory, |_| ends_with_stdin("etcd"))?
+                etcd(&addresses, BASE_PORT, directory, |_| settings.foreign("etcd"))?
             }
             ours => {
                 let programs = match (ours == ours.now(), &place.before) {
@@ -204,9 +223,7 @@ impl RunningCluster {
         place: &Place,
     ) -> Result<RunningCluster, BenchError> {
         let directory = empty_directory(place, 1)?;
-        let launcher = settings.launcher();
-        let mut redis = ends_with_stdin(launcher[0]);
-        redis.args(&launcher[1..]).arg("redis-server");
+        let mut redis = settings.foreign("redis-server");
         redis.current_dir(&directory).args(["--port", &REDIS_CLIENT_PORT.to_string()]);
         redis.args(["--bind", "127.0.0.1", "--save", ""]);
         redis.args(["--appendonly", "yes", "--appendfsync", "always"]);
@@ -357,7 +374,7 @@ fn own(
     }
     let mut cluster = Cluster::new(&file, directory, |_| {
         let launcher = settings.launcher();
-        let mut command = Command::new(launcher[0]);
+        let mut command = Command::new(&launcher[0]);
         command.args(&launcher[1..]).arg(programs.join("gryadka")).current_dir(directory);
         command.envs(settings.has_slow_disk.then_some(("GRYADKA_REDIS_ORDER", "key")));
         command.envs(settings.threads.map(|threads| ("GRYADKA_THREADS", threads.to_string())));

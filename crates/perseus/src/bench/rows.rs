@@ -9,6 +9,7 @@ use client::v3::Status;
 use serde::Deserialize;
 use serde::ser::{Serialize, SerializeSeq, Serializer};
 
+use super::cluster::Settings;
 use super::grpc::{self, Clients};
 use super::speed::{self, ROWS, Row, Sample};
 use super::table::{Metric, VALUE_BYTES, increments, load};
@@ -124,18 +125,29 @@ impl Workload {
     }
 }
 
-/// The size of the gRPC workloads.
+/// The size of the gRPC workloads, and the speed of the disk.
 #[derive(Clone, Copy, Debug)]
 pub struct Scale {
     connections: usize,
     watchers: usize,
     data_bytes: u64,
+    sync_delay: Duration,
 }
 
 impl Scale {
     /// The 64 clients share `connections` (at least 1). `data_bytes` is written before compaction.
     pub fn new(connections: usize, watchers: usize, data_bytes: u64) -> Scale {
-        Scale { connections, watchers, data_bytes }
+        Scale { connections, watchers, data_bytes, sync_delay: Duration::ZERO }
+    }
+
+    /// Adds `sync_delay` to every sync of every server. This needs strace.
+    #[doc(hidden)]
+    pub fn with_sync_delay(self, sync_delay: Duration) -> Scale {
+        Scale { sync_delay, ..self }
+    }
+
+    fn settings(self) -> Settings {
+        Settings { sync_delay: self.sync_delay, ..Settings::default() }
     }
 }
 
@@ -156,7 +168,8 @@ impl RowResults {
         scale: Scale,
         threads: &[NonZeroUsize],
     ) -> Result<(), BenchError> {
-        speed::measure(&selection.rows, options, threads, &mut self.samples).await?;
+        speed::measure(&selection.rows, options, scale.settings(), threads, &mut self.samples)
+            .await?;
         for workload in &selection.workloads {
             self.table.get_or_insert_default().add(*workload, options, scale).await?;
         }
@@ -193,7 +206,8 @@ impl Table {
     ) -> Result<(), BenchError> {
         if let Some(row) = workload.row() {
             let mut samples = Vec::new();
-            let measured = speed::measure(&[row], options, &[], &mut samples).await;
+            let measured =
+                speed::measure(&[row], options, scale.settings(), &[], &mut samples).await;
             speed::note(&samples, self);
             return measured;
         }
@@ -202,8 +216,9 @@ impl Table {
         let is_timed =
             !matches!(workload, Workload::Memory | Workload::Compaction | Workload::LargeStore);
         for subject in subjects.repeat(if is_timed { options.rounds } else { 1 }) {
+            let (size, settings) = (ClusterSize::default(), scale.settings());
             let cluster =
-                RunningCluster::start(subject, ClusterSize::default(), &options.place, 1).await?;
+                RunningCluster::start_with(subject, size, settings, &options.place, 1).await?;
             let results = Run { subject, cluster, options, scale }.measure(workload).await?;
             log::info!("{subject}: {results:.2?}");
             results.into_iter().for_each(|(metric, result)| self.note(metric, subject, result));

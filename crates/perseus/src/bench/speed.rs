@@ -4,6 +4,7 @@
 //! cores to spare, the rate is at most the inverse of the busiest thread's time per operation.
 //! In each round, every server is started once and runs all rows that apply to it.
 
+mod arrivals;
 mod cells;
 mod goals;
 mod http2;
@@ -36,6 +37,7 @@ use sample::{Meter, Outcome, Server};
 pub(super) async fn measure(
     rows: &[&'static Row],
     options: &Options,
+    settings: Settings,
     threads: &[NonZeroUsize],
     samples: &mut Vec<Sample>,
 ) -> Result<(), BenchError> {
@@ -47,7 +49,7 @@ pub(super) async fn measure(
             if rows.is_empty() {
                 continue;
             }
-            let cluster = start(server, &rows, options).await?;
+            let cluster = start(server, &rows, options, settings).await?;
             prepare(&cluster, &rows).await?;
             for row in rows {
                 let sample = measure_row(row, server, &cluster, options).await?;
@@ -77,10 +79,11 @@ async fn start(
     server: Server,
     rows: &[&Row],
     options: &Options,
+    settings: Settings,
 ) -> Result<RunningCluster, BenchError> {
     let has_slow_disk = rows.iter().any(|row| row.has_slow_disk());
     let serves_redis = rows.iter().any(|row| row.reference() == Server::Redis);
-    let settings = Settings { threads: None, serves_redis, has_slow_disk };
+    let settings = Settings { serves_redis, has_slow_disk, ..settings };
     let Server::Cluster(subject, threads) = server else {
         return RunningCluster::start_redis(settings, &options.place).await;
     };
@@ -119,7 +122,14 @@ async fn measure_row(
         Requests::Grpc(method) => {
             let (calls, until) = (method.calls(), Until::Elapsed(options.duration));
             let meter = Meter::start(cluster);
-            (http2::drive(&urls, row.connections, row.depth, &calls, until).await?, meter.stop())
+            let outcome = match row.arrivals_per_second {
+                Some(rate) => {
+                    let arrivals = arrivals::start(rate, options.duration, row.connections);
+                    http2::drive_open(&urls, arrivals, row.depth, &calls, options.duration).await?
+                }
+                None => http2::drive(&urls, row.connections, row.depth, &calls, until).await?,
+            };
+            (outcome, meter.stop())
         }
         Requests::V2(work) => {
             let meter = Meter::start(cluster);
@@ -128,6 +138,7 @@ async fn measure_row(
                 succeeded: wrk.requests,
                 failed: wrk.errors,
                 elapsed: Duration::from_micros(wrk.duration_us),
+                median: Some(Duration::from_micros(wrk.p50_us)),
                 p99: Some(Duration::from_micros(wrk.p99_us)),
             };
             (outcome, meter.stop())

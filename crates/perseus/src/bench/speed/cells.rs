@@ -77,6 +77,7 @@ mod tests {
             server: Server::of(subject),
             per_second,
             failed: 0,
+            median_ms: None,
             p99_ms: Some(3.0),
             cpu_us: 40.0,
             busiest_thread: "main".into(),

@@ -13,7 +13,8 @@ type Series = (&'static str, Server);
 pub const RATE: Field = |sample| sample.per_second;
 pub const CPU: Field = |sample| sample.cpu_us;
 pub const THREAD: Field = |sample| sample.busiest_thread_us;
-const P99: Field = |sample| sample.p99_ms.unwrap_or(f64::INFINITY);
+pub const MEDIAN: Field = |sample| sample.median_ms.unwrap_or(f64::INFINITY);
+pub const P99: Field = |sample| sample.p99_ms.unwrap_or(f64::INFINITY);
 const MAIN_THREAD: Field = |sample| sample.main_thread_us;
 
 /// The number of connection threads that the goals for scaling apply to.
@@ -112,6 +113,7 @@ mod tests {
             server,
             per_second,
             failed: 0,
+            median_ms: None,
             p99_ms: None,
             cpu_us,
             busiest_thread: "client-1".into(),

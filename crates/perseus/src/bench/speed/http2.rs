@@ -12,10 +12,12 @@ use std::time::{Duration, Instant};
 
 use bytes::{Buf, BytesMut};
 use futures::future::try_join_all;
+use rand::seq::IndexedRandom;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
 use super::super::BenchError;
+use super::arrivals::Arrivals;
 use super::sample::Outcome;
 
 // Frame types and flags, from RFC 9113, section 6.
@@ -87,6 +89,11 @@ struct Schedule<'a> {
 }
 
 impl<'a> Schedule<'a> {
+    fn new(calls: &'a [Call], until: Until) -> Self {
+        let (began, retries, latencies) = (Instant::now(), Vec::new(), Vec::new());
+        Schedule { calls, until, began, started: 0, retries, latencies, failed: 0 }
+    }
+
     fn next(&mut self, now: Instant) -> Option<&'a Call> {
         let goes_on = match self.until {
             Until::Elapsed(duration) => now < self.began + duration,
@@ -118,19 +125,72 @@ pub async fn drive(
     calls: &[Call],
     until: Until,
 ) -> Result<Outcome, BenchError> {
-    let (began, retries, latencies) = (Instant::now(), Vec::new(), Vec::new());
-    let schedule =
-        RefCell::new(Schedule { calls, until, began, started: 0, retries, latencies, failed: 0 });
+    let schedule = RefCell::new(Schedule::new(calls, until));
     let all =
         try_join_all(urls.iter().cycle().take(connections).map(|it| run(it, depth, &schedule)));
+    outcome(all, &schedule).await
+}
+
+/// Starts a call at each arrival, and measures its latency from the scheduled time. That includes
+/// any wait for one of the connection's `depth` streams.
+pub async fn drive_open(
+    urls: &[String],
+    connections: Vec<Arrivals>,
+    depth: usize,
+    calls: &[Call],
+    duration: Duration,
+) -> Result<Outcome, BenchError> {
+    let schedule = RefCell::new(Schedule::new(calls, Until::Elapsed(duration)));
+    let all = urls.iter().cycle().zip(connections);
+    let all = all.map(|(url, arrivals)| run_open(url, arrivals, depth, &schedule));
+    outcome(try_join_all(all), &schedule).await
+}
+
+/// Waits for all connections to finish.
+async fn outcome(
+    all: impl Future<Output = io::Result<Vec<()>>>,
+    schedule: &RefCell<Schedule<'_>>,
+) -> Result<Outcome, BenchError> {
+    let until = schedule.borrow().until;
     let planned = if let Until::Elapsed(duration) = until { duration } else { Duration::ZERO };
     let ended = tokio::time::timeout(planned + STALL_TIMEOUT, all).await;
     ended.unwrap_or_else(|late| Err(late.into())).map_err(BenchError::of_file("gRPC"))?;
-    let (elapsed, Schedule { mut latencies, failed, .. }) =
-        (began.elapsed(), schedule.into_inner());
+    let Schedule { began, latencies, failed, .. } = &mut *schedule.borrow_mut();
+    let elapsed = began.elapsed();
     latencies.sort_unstable();
-    let p99 = latencies.get(latencies.len() * 99 / 100).copied();
-    Ok(Outcome { succeeded: latencies.len() as u64, failed, elapsed, p99 })
+    let [median, p99] = [50, 99].map(|it| latencies.get(latencies.len() * it / 100).copied());
+    Ok(Outcome { succeeded: latencies.len() as u64, failed: *failed, elapsed, median, p99 })
+}
+
+async fn run_open(
+    url: &str,
+    mut arrivals: Arrivals,
+    depth: usize,
+    schedule: &RefCell<Schedule<'_>>,
+) -> io::Result<()> {
+    let mut socket = TcpStream::connect(url.trim_start_matches("http://")).await?;
+    socket.set_nodelay(true)?;
+    let (mut connection, mut input) = (Connection::new(), BytesMut::with_capacity(2 * READ_BYTES));
+    let (calls, mut has_ended) = (schedule.borrow().calls, false);
+    while !has_ended || !connection.streams.is_empty() {
+        socket.write_all(&connection.output).await?;
+        connection.output.clear();
+        input.reserve(READ_BYTES);
+        let call = calls.choose(&mut rand::rng()).expect("a row has calls");
+        let has_room =
+            connection.streams.len() < depth && call.body.len() <= connection.send_window;
+        tokio::select! {
+            arrival = arrivals.recv(), if has_room && !has_ended => match arrival {
+                Some(due) => connection.start(call, due),
+                None => has_ended = true,
+            },
+            read = socket.read_buf(&mut input) => match read? {
+                0 => return Err(io::Error::other(format!("{url} closed a connection"))),
+                _ => connection.receive(&mut input, &mut schedule.borrow_mut()),
+            },
+        }
+    }
+    Ok(())
 }
 
 async fn run(url: &str, depth: usize, schedule: &RefCell<Schedule<'_>>) -> io::Result<()> {
@@ -201,12 +261,17 @@ impl<'a> Connection<'a> {
                 self.blocked = Some(call);
                 return;
             }
-            self.send_window -= call.body.len();
-            self.send(HEADERS, END_HEADERS, self.next_stream, &call.headers);
-            self.send(DATA, END_STREAM, self.next_stream, &call.body);
-            self.streams.insert(self.next_stream, Stream { call, sent: now, received_bytes: 0 });
-            self.next_stream += 2;
+            self.start(call, now);
         }
+    }
+
+    /// The call must fit the send window. Its latency counts from `sent`.
+    fn start(&mut self, call: &'a Call, sent: Instant) {
+        self.send_window -= call.body.len();
+        self.send(HEADERS, END_HEADERS, self.next_stream, &call.headers);
+        self.send(DATA, END_STREAM, self.next_stream, &call.body);
+        self.streams.insert(self.next_stream, Stream { call, sent, received_bytes: 0 });
+        self.next_stream += 2;
     }
 
     /// Consumes all complete frames.
@@ -247,15 +312,7 @@ mod tests {
     #[test]
     fn only_a_complete_response_of_the_expected_size_is_a_success() {
         let calls = [Call::new("Range", &(), 100..200)];
-        let mut schedule = Schedule {
-            calls: &calls,
-            until: Until::Elapsed(Duration::from_secs(1 << 20)),
-            began: Instant::now(),
-            started: 0,
-            retries: Vec::new(),
-            latencies: Vec::new(),
-            failed: 0,
-        };
+        let mut schedule = Schedule::new(&calls, Until::Elapsed(Duration::from_secs(1 << 20)));
         let (mut client, mut server) = (Connection::new(), Connection::new());
         client.start_calls(5, &mut schedule);
         server.output.clear();

@@ -95,8 +95,8 @@ pub async fn drive(
             latencies.extend(sent_at.map(|at: Instant| at.elapsed()));
         }
         latencies.sort();
-        let p99 = latencies.get(latencies.len() * 99 / 100).copied();
-        Ok(Outcome { succeeded, failed, elapsed: began.elapsed(), p99 })
+        let [median, p99] = [50, 99].map(|it| latencies.get(latencies.len() * it / 100).copied());
+        Ok(Outcome { succeeded, failed, elapsed: began.elapsed(), median, p99 })
     };
     tokio::try_join!(send, receive).map(|((), outcome)| outcome)
 }

@@ -110,7 +110,10 @@ async fn increments(
     patterns.dedup();
     let sums = patterns.iter().zip(addresses).map(|(pattern, address)| sum(*address, pattern));
     let succeeded = try_join_all(sums).await?.iter().sum();
-    Ok((Outcome { succeeded, failed: outputs.len() as u64, elapsed, p99: None }, usage))
+    Ok((
+        Outcome { succeeded, failed: outputs.len() as u64, elapsed, median: None, p99: None },
+        usage,
+    ))
 }
 
 async fn sum(address: SocketAddr, pattern: &str) -> io::Result<u64> {
@@ -142,11 +145,17 @@ fn outcome(output: &Output, requests: u64) -> Outcome {
     let figures = rate_and_p99(&String::from_utf8_lossy(&output.stdout));
     let Some((per_second, p99_ms)) = figures.filter(|_| output.status.success()) else {
         log_failure(output);
-        return Outcome { succeeded: 0, failed: 1, elapsed: Duration::from_secs(1), p99: None };
+        return Outcome {
+            succeeded: 0,
+            failed: 1,
+            elapsed: Duration::from_secs(1),
+            median: None,
+            p99: None,
+        };
     };
     let elapsed = Duration::from_secs_f64(requests as f64 / per_second);
     let p99 = Some(Duration::from_secs_f64(p99_ms / 1e3));
-    Outcome { succeeded: requests, failed: 0, elapsed, p99 }
+    Outcome { succeeded: requests, failed: 0, elapsed, median: None, p99 }
 }
 
 fn rate_and_p99(csv: &str) -> Option<(f64, f64)> {

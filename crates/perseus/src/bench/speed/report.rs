@@ -1,6 +1,6 @@
 //! The samples and their goals as Markdown tables.
 
-use super::goals::{CPU, Field, RATE, THREAD, goals, ratio, select};
+use super::goals::{CPU, Field, MEDIAN, P99, RATE, THREAD, goals, ratio, select};
 use super::rows::{ROWS, Row};
 use super::sample::{Sample, Server};
 use crate::numbers::{median, short};
@@ -10,10 +10,13 @@ const HEAD: &str = "| row | server | per second | ratio | p99, ms | CPU, µs | b
     |---|---|---|---|---|---|---|---|---|---|---|\n";
 const GOALS_HEAD: &str = "| row | server | measure | result | goal | reached |\n\
     |---|---|---|---|---|---|\n";
+const ARRIVALS_HEAD: &str = "| row | server | median, ms | median over etcd's | p99, ms \
+    | p99 over etcd's |\n|---|---|---|---|---|---|\n";
 
 /// Medians over the rounds.
 pub fn markdown(samples: &[Sample]) -> String {
     let (mut figures, mut verdicts) = (String::from(HEAD), String::from(GOALS_HEAD));
+    let mut latencies = String::new();
     for row in ROWS {
         let mut servers = Vec::new();
         for sample in samples.iter().filter(|sample| sample.row == row.name) {
@@ -23,6 +26,9 @@ pub fn markdown(samples: &[Sample]) -> String {
         }
         for server in servers {
             figures += &line(samples, row, server);
+            if row.arrivals_per_second.is_some() {
+                latencies += &latency_line(samples, row, server);
+            }
             for (measure, result, goal) in goals(samples, row, server) {
                 let reached = if goal.is_met(result) { "yes" } else { "no" };
                 let (row, goal) = (row.name, goal.text(true));
@@ -32,7 +38,22 @@ pub fn markdown(samples: &[Sample]) -> String {
             }
         }
     }
-    format!("{figures}\n{verdicts}")
+    match latencies.is_empty() {
+        true => format!("{figures}\n{verdicts}"),
+        false => format!("{figures}\n{verdicts}\n{ARRIVALS_HEAD}{latencies}"),
+    }
+}
+
+/// In an open loop the rate is given, so only latency distinguishes the servers.
+fn latency_line(samples: &[Sample], row: &Row, server: Server) -> String {
+    let (own, reference) = ((row.name, server), (row.name, row.reference()));
+    let cells = [MEDIAN, P99].map(|field| {
+        let ms = median(&Vec::from_iter(select(samples, own).into_iter().map(field)));
+        let times = ratio(samples, own, field, reference, field).filter(|_| own != reference);
+        let times = times.map_or("-".into(), |times| format!("{times:.2}x"));
+        format!("{} | {times}", ms.filter(|ms| ms.is_finite()).map_or("-".into(), short))
+    });
+    format!("| {} | {server} | {} |\n", row.name, cells.join(" | "))
 }
 
 fn line(samples: &[Sample], row: &Row, server: Server) -> String {

@@ -15,6 +15,8 @@ pub struct Row {
     pub connections: usize,
     /// Requests in flight on each connection.
     pub depth: usize,
+    /// Makes a gRPC row an open loop with random arrivals; `depth` is then only a limit.
+    pub arrivals_per_second: Option<f64>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -41,11 +43,18 @@ const fn grpc(
     connections: usize,
     depth: usize,
 ) -> Row {
-    Row { name, requests: Requests::Grpc(call), nodes, connections, depth }
+    Row {
+        name,
+        requests: Requests::Grpc(call),
+        nodes,
+        connections,
+        depth,
+        arrivals_per_second: None,
+    }
 }
 
 const fn unpipelined(name: &'static str, requests: Requests, nodes: Nodes) -> Row {
-    Row { name, requests, nodes, connections: CONNECTIONS, depth: 1 }
+    Row { name, requests, nodes, connections: CONNECTIONS, depth: 1, arrivals_per_second: None }
 }
 
 const fn increments(name: &'static str, counters: Counters) -> Row {
@@ -53,7 +62,14 @@ const fn increments(name: &'static str, counters: Counters) -> Row {
 }
 
 const fn pipeline(name: &'static str, load: Load, depth: usize) -> Row {
-    Row { name, requests: Requests::Pipeline(load), nodes: Nodes::Leader, connections: 1, depth }
+    Row {
+        name,
+        requests: Requests::Pipeline(load),
+        nodes: Nodes::Leader,
+        connections: 1,
+        depth,
+        arrivals_per_second: None,
+    }
 }
 
 pub const ROWS: &[Row] = &[
@@ -62,6 +78,10 @@ pub const ROWS: &[Row] = &[
     grpc("put-1000-in-flight", Grpc::Put, Nodes::Leader, 50, 20),
     grpc("put-one-client", Grpc::Put, Nodes::Leader, 1, 1),
     grpc("put-one-client-follower", Grpc::Put, Nodes::Followers, 1, 1),
+    Row {
+        arrivals_per_second: Some(2000.0),
+        ..grpc("put-random-arrivals", Grpc::Put, Nodes::All, 9, 100)
+    },
     grpc("range", Grpc::Range, Nodes::Leader, 8, 8),
     grpc("range-all-members", Grpc::Range, Nodes::All, 9, 7),
     grpc("range-one-client", Grpc::Range, Nodes::Leader, 1, 1),

@@ -45,6 +45,7 @@ pub struct Outcome {
     pub succeeded: u64,
     pub failed: u64,
     pub elapsed: Duration,
+    pub median: Option<Duration>,
     pub p99: Option<Duration>,
 }
 
@@ -56,6 +57,7 @@ pub struct Sample {
     pub server: Server,
     pub per_second: f64,
     pub failed: u64,
+    pub median_ms: Option<f64>,
     pub p99_ms: Option<f64>,
     /// Of all threads of all nodes.
     pub cpu_us: f64,
@@ -80,6 +82,7 @@ impl Sample {
             server,
             per_second: succeeded / outcome.elapsed.as_secs_f64(),
             failed: outcome.failed,
+            median_ms: outcome.median.map(|median| median.as_secs_f64() * 1e3),
             p99_ms: outcome.p99.map(|p99| p99.as_secs_f64() * 1e3),
             cpu_us: per_operation(usage.total),
             busiest_thread: name.unwrap_or_default().into(),
