@@ -29,7 +29,7 @@ const EXAMPLES: &str = "EXAMPLES:
         tests another system, described in a file (docs/laboratory.md)
 
 TARGETS: caspaxos, caspaxos-redis, raft, etcd2, etcd3, etcd2-fast,
-         zookeeper, FILE.json
+         gryadka-etcd, zookeeper, FILE.json
 FAULTS:  none, kill, terminate, pause, kill-all, isolate, isolate-in,
          isolate-out, bridge, flap, slow-disk, full-disk, loss,
          rolling-restart
@@ -145,8 +145,8 @@ pub fn run(arguments: Arguments) -> ExitCode {
     if let Some(Err(error)) = performed {
         return failed(&error.to_string());
     }
-    let written = results.write(&directory).map_err(|error| error.to_string());
-    if let Err(error) = written.and_then(|()| show(&results.markdown())) {
+    let report = results.write(&directory).and_then(|()| results.report(&directory));
+    if let Err(error) = report.map_err(|error| error.to_string()).and_then(|text| show(&text)) {
         return failed(&error);
     }
     eprintln!("{}", directory.join("report.html").display());
@@ -172,7 +172,7 @@ fn show(text: &str) -> Result<(), String> {
 pub fn report(directory: &Path) -> ExitCode {
     let written = Results::read(directory).and_then(|results| {
         results.write(directory)?;
-        Ok(results.markdown())
+        results.report(directory)
     });
     shown(written)
 }

@@ -27,8 +27,8 @@ const EXAMPLES: &str = "EXAMPLES:
 #[derive(StructOpt)]
 #[structopt(after_help = EXAMPLES)]
 pub struct Arguments {
-    /// caspaxos, caspaxos-redis, raft, etcd2, etcd3, etcd2-fast, zookeeper or
-    /// FILE.json
+    /// caspaxos, caspaxos-redis, raft, etcd2, etcd3, etcd2-fast, gryadka-etcd,
+    /// zookeeper or FILE.json
     target: Target,
     /// Command to run instead of a shell
     command: Vec<String>,

@@ -66,6 +66,24 @@ fn a_store_that_is_right_is_not_called_wrong() {
 }
 
 #[test]
+fn gryadka_etcd_loses_its_leader_and_failed_requests_are_counted() {
+    crate::support::require_hosts();
+    let directory = crate::support::directory();
+    let mut perseus = Command::new(program("perseus"));
+    perseus.args(["experiment", "--target", "gryadka-etcd", "--fault", "kill", "--runs", "1"]);
+    perseus.args(["--before", "1500ms", "--lasts", "1s", "--after", "1s", "--out"]);
+    let output = perseus.arg(directory.path()).output().unwrap();
+    assert!(output.status.success(), "{output:?}");
+    let run = &Results::read(directory.path()).unwrap().runs[0];
+    assert!(run.hit_the_leader, "{run:?}");
+    let report = String::from_utf8(output.stdout).unwrap();
+    let row = report.split_once("Failed requests").and_then(|(_, table)| table.lines().last());
+    let failed = row.and_then(|row| row.split('|').nth(2)?.trim().parse::<usize>().ok());
+    // The killed node's clients fail too, and are left out.
+    assert!(failed.is_some_and(|failed| failed < run.failures.values().sum::<usize>()), "{report}");
+}
+
+#[test]
 fn a_store_that_is_wrong_is_called_so_first_of_all() {
     for (way, fault) in [("stale", "none"), ("early", "none"), ("forgets", "kill-all")] {
         // On a busy machine a client may read nothing that was forgotten. Others see what

@@ -33,6 +33,8 @@ const SHARED_KEYS: usize = 3;
 /// A request that was not answered, or not as it should be.
 #[derive(Clone, Debug)]
 pub struct Failure {
+    /// The node that it was sent to.
+    pub node: usize,
     /// Whether it may have taken effect.
     pub is_unknown: bool,
     /// Why.
@@ -232,7 +234,7 @@ impl Worker {
                 let is_unknown = error.is_unknown();
                 record.history.end(id, if is_unknown { End::Unknown } else { End::Failed });
                 let why = error.kind.to_string();
-                record.failures.push(Failure { is_unknown, why });
+                record.failures.push(Failure { node: self.node, is_unknown, why });
                 None
             }
         }

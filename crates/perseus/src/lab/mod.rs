@@ -9,6 +9,7 @@
 mod clients;
 mod distance;
 mod experiment;
+mod failures;
 mod fault;
 mod figures;
 mod hosts;

@@ -1,6 +1,6 @@
 //! Products that a file describes, so that they can be tried without any code.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use serde::Deserialize;
@@ -45,6 +45,12 @@ fn default_api() -> Api {
     Api::EtcdV2
 }
 
+/// `$PROGRAMS` in the `version`, `start` and `store` scripts: the directory of this program.
+fn programs() -> Result<PathBuf, ClusterError> {
+    let own = std::env::current_exe().map_err(ClusterError::of_file("this program's path"))?;
+    Ok(own.with_file_name(""))
+}
+
 impl Product {
     /// Those that come with the laboratory: Debian's ZooKeeper, with the settings of its
     /// documentation, and an etcd with the heartbeats and election times of our Raft.
@@ -54,6 +60,12 @@ impl Product {
             include_str!("../../assets/etcd2-fast.json"),
         ];
         files.map(|file| serde_json::from_str(file).expect("a test reads it"))
+    }
+
+    /// Our replacement for etcd, with the flags of the target `etcd3`.
+    pub(super) fn gryadka_etcd() -> Product {
+        serde_json::from_str(include_str!("../../assets/gryadka-etcd.json"))
+            .expect("a test reads it")
     }
 
     /// Reads such a file.
@@ -75,7 +87,8 @@ impl Product {
             target: self.name.clone(),
             why: if self.needs.is_empty() { why } else { format!("{why}; {}", self.needs) },
         };
-        let asked = Command::new("sh").args(["-c", &self.version]).output();
+        let asked =
+            Command::new("sh").args(["-c", &self.version]).env("PROGRAMS", programs()?).output();
         let asked = asked.map_err(|error| missing(error.to_string()))?;
         let said = String::from_utf8_lossy(&asked.stdout).trim().to_owned();
         match asked.status.success() && !said.is_empty() {
@@ -100,6 +113,7 @@ impl Product {
                 let mut command = host.command("sh");
                 command.args(["-ec", &script.join("\n")]).current_dir(&own);
                 command.env("ADDRESS", &host.address).env("NUMBER", number.to_string());
+                command.env("PROGRAMS", programs()?);
                 Process::new(command, &directory.join(log))
             };
             let store =
@@ -120,6 +134,7 @@ mod tests {
     #[test]
     fn the_shipped_files_are_right_and_others_are_told_what_is_wrong() {
         assert_eq!(Product::shipped().map(|it| it.name), ["zookeeper", "etcd2-fast"]);
+        assert_eq!(Product::gryadka_etcd().api, Api::EtcdV3);
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("consul.json");
         let shown = |text: &str| {

@@ -7,6 +7,7 @@ use std::path::Path;
 use serde::{Deserialize, Serialize};
 
 use super::LabError;
+use super::failures::Failures;
 use super::fault::Fault;
 use super::plan::Plan;
 use super::run::{NodeFigures, Run};
@@ -95,7 +96,7 @@ impl Results {
         let json = serde_json::to_string(self).expect("numbers and texts");
         let mut files = vec![
             (FILE.to_owned(), json),
-            ("report.md".to_owned(), self.markdown()),
+            ("report.md".to_owned(), self.report(directory)?),
             ("report.html".to_owned(), self.html()),
         ];
         files.extend(self.pictures());
@@ -138,6 +139,18 @@ impl Results {
         lines.extend(self.usage());
         lines.extend(self.errors.iter().map(|error| format!("\nError: {error}")));
         lines.join("\n") + "\n"
+    }
+
+    /// [`Results::markdown`], followed by the failed requests that were counted in `directory`.
+    #[doc(hidden)]
+    pub fn report(&self, directory: &Path) -> Result<String, LabError> {
+        let failures = Failures::read(directory)?;
+        let table = self.table(&|target, fault| {
+            let sum = failures.sum(target, fault, self.runs_of(target, fault).count());
+            sum.map_or("-".to_owned(), |sum| sum.to_string())
+        });
+        let title = "Failed requests at the nodes that were not hit, summed over the runs:";
+        Ok(format!("{}\n{title}\n\n{}\n", self.markdown(), table.join("\n")))
     }
 
     /// The same figures of two experiments, of what both have tried.

@@ -43,6 +43,7 @@ impl Target {
         let products = Product::shipped().map(|it| Target::Product(Arc::new(it)));
         let mut all = vec![Caspaxos, CaspaxosRedis, Raft, Etcd2, Etcd3];
         all.extend(products);
+        all.push(Target::Product(Arc::new(Product::gryadka_etcd())));
         all
     }
 
