@@ -10,9 +10,10 @@ from pathlib import Path
 from harness import figure, say, workspace
 from kube_checks import CHECKS
 from kube_control_plane import ControlPlane
+from kube_leader_kills import count_errors
 from stores import Store
 
-SCENARIOS = ["plain", "leader-kill", "mutual-tls"]
+SCENARIOS = ["plain", "leader-kill", "mutual-tls", "ten-leader-kills"]
 FAILURES = (
     AssertionError,
     LookupError,
@@ -40,6 +41,8 @@ def count_passed(kube: ControlPlane) -> int:
 
 def run(kind: str, scenario: str, directory: Path, binaries: Path) -> int:
     """Returns the number of failed checks."""
+    if scenario == "ten-leader-kills":
+        return count_errors(kind, directory, binaries)
     with (
         Store(kind, directory, mutual_tls=scenario == "mutual-tls") as store,
         ExitStack() as faults,

@@ -50,8 +50,9 @@ class ControlPlane:
             process.kill()
             process.wait()
 
-    def start_apiserver(self, compaction_interval: str) -> None:
-        flags = f"""--etcd-servers={",".join(self.store.urls)}
+    def start_apiserver(self, compaction_interval: str, urls: list[str] | None = None) -> None:
+        """It connects to `urls`, by default to every member."""
+        flags = f"""--etcd-servers={",".join(urls or self.store.urls)}
             --etcd-compaction-interval={compaction_interval} --event-ttl={EVENT_TTL}s
             --watch-cache-sizes=secrets#0 --secure-port={self.port}
             --bind-address={HOST} --advertise-address={HOST} --external-hostname={HOST}
