@@ -52,7 +52,7 @@ run_isolated() {
 
 # build_previous_release: sets GRYADKA_BEFORE to its binaries, unless that is set already.
 build_previous_release() {
-  local former=ac5bc9ee source
+  local former=c28f14d8 source
   if [[ -z ${GRYADKA_BEFORE:-} ]]; then
     source=$root/target/before
     git -C "$root" cat-file -e "$former^{commit}" 2>/dev/null ||
