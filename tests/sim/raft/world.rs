@@ -324,6 +324,12 @@ impl World {
         life.is_some_and(|life| life.number == caller.life)
     }
 
+    /// Whether this life has ended, or its disk has lost power. Between a failed write and its exit,
+    /// a replica reports that failure to readers.
+    pub fn is_crashing(&self, caller: Caller) -> bool {
+        !self.lives(caller) || self.machines.borrow()[&caller.id].files.has_failed()
+    }
+
     /// Looks at a replica: who leads?
     pub fn observe(&self, id: ReplicaId) {
         let machines = self.machines.borrow();

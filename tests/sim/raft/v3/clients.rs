@@ -142,8 +142,7 @@ async fn read(world: &World) {
         Ok([0, past].map(|revision| reader.range(&RangeRequest { revision, ..all_keys() })))
     });
     let Some(Ok([current, earlier])) = read.await else { return };
-    // Between a failed write and its exit, a replica reports that failure to readers.
-    if !world.lives(Caller { id, life }) && (current.is_err() || earlier.is_err()) {
+    if world.is_crashing(Caller { id, life }) && (current.is_err() || earlier.is_err()) {
         return;
     }
     world.check(|_| {

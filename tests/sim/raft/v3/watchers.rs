@@ -37,7 +37,12 @@ pub async fn follow(world: Rc<World>, healed: Rc<OnceCell<Vec<ReplicaId>>>) {
         };
         match &mut connection {
             Some(open) if world.lives(open.replica) && stays(open.replica.id) => {
-                world.check(|_| open.step(&world, &mut watchers));
+                world.check(|_| match open.step(&world, &mut watchers) {
+                    Err(why) if why.contains("fsync failed") && world.is_crashing(open.replica) => {
+                        Ok(())
+                    }
+                    stepped => stepped,
+                });
             }
             _ => connection = Connection::open(&world, &watchers),
         }
