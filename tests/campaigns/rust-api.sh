@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# cargo-semver-checks compares the Rust API with that of releases f643916, 0b5c327 and ac5bc9ee
+# cargo-semver-checks compares the Rust API with that of every release since f643916
 #
 #   bin/campaign rust-api
 #
@@ -29,7 +29,7 @@ PATH=$PATH:$work/bin
 command -v cargo-semver-checks >/dev/null ||
   cargo install --locked --root "$work" cargo-semver-checks@0.51.0
 
-for release in f643916 0b5c327 ac5bc9ee; do
+for release in f643916 0b5c327 ac5bc9ee c28f14d8; do
   git cat-file -e "$release^{commit}" 2>/dev/null ||
     refuse "this clone lacks commit $release: git fetch --unshallow"
   mkdir -p "$work/src-$release"
