@@ -24,6 +24,8 @@ const CERTIFICATE_VARIABLE: &str = "GRYADKA_CERT";
 const KEY_VARIABLE: &str = "GRYADKA_KEY";
 /// What a user is known by.
 pub const TOKEN_VARIABLE: &str = "GRYADKA_TOKEN";
+/// With the value 1, tokens are also sent over plain HTTP to other hosts.
+const PLAINTEXT_VARIABLE: &str = "GRYADKA_PLAINTEXT_TOKEN";
 /// The longest wait for a name, whatever the connect timeout is.
 const MAX_LOOKUP_WAIT: Duration = Duration::from_secs(60);
 
@@ -99,10 +101,12 @@ impl Credentials {
         self.read(|prepared| prepared.tls.clone())
     }
 
-    /// The `Authorization` header for a URL. The token is sent only over TLS or loopback.
+    /// The `Authorization` header for a URL. The token is sent only over TLS or loopback, unless
+    /// the environment allows plain text.
     pub(super) fn authorization(&self, url: &str) -> Option<String> {
+        let is_allowed = || env::var_os(PLAINTEXT_VARIABLE).is_some_and(|value| value == "1");
         self.read(|prepared| {
-            let token = prepared.token.as_ref().filter(|_| stays_secret(url))?;
+            let token = prepared.token.as_ref().filter(|_| stays_secret(url) || is_allowed())?;
             Some(format!("Bearer {token}"))
         })
     }

@@ -64,7 +64,8 @@ EXIT CODES:
 ENVIRONMENT:
     GRYADKA_CACERT             trusted CA certificate, such as certs/ca.pem
     GRYADKA_TOKEN              authentication token
-    GRYADKA_CERT, GRYADKA_KEY  client certificate and key, instead of a token"
+    GRYADKA_CERT, GRYADKA_KEY  client certificate and key, instead of a token
+    GRYADKA_PLAINTEXT_TOKEN=1  send the token to other hosts even without TLS"
 )]
 enum Command {
     /// Generate each node's deployment file from a cluster file

@@ -8,7 +8,9 @@ use std::os::unix::net::{SocketAddr, UnixDatagram, UnixListener};
 use serde_json::{Value, json};
 
 use super::{Site, wait_until_ready};
-use crate::support::{TIMEOUT, get, program, put, require, start, wait_for_end, wait_until};
+use crate::support::{
+    TIMEOUT, get, program, put, request, require, start, wait_for_end, wait_until,
+};
 
 #[test]
 fn a_launcher_gets_any_port_a_unix_socket_and_both_signs_of_readiness() {
@@ -159,4 +161,44 @@ fn gateway_calls_beyond_the_limit_on_streams_wait() {
     assert!(site.shell(range).unwrap_err().contains("timed out"));
     drop(watch);
     site.call(1, "kv/range", &json!({ "key": "aw==" }));
+}
+
+#[test]
+fn a_member_that_awaits_a_restore_serves_nobody_before_it() {
+    let site = Site::new();
+    let _member = site.start(1, "--await-restore");
+    let status = format!("{}/v2/admin/restore", site.url(1));
+    wait_until("it awaits the restore", || {
+        request("GET", &status, None).is_ok_and(|it| it.status == 200 && it.json()["mark"] != 0)
+    });
+    let key = json!({ "key": "aw==" });
+    assert!(site.try_call(1, "kv/put", &key)["header"].is_null());
+    assert!(site.try_call(1, "kv/range", &key)["header"].is_null());
+
+    let source = site.start(2, "");
+    wait_until_ready(&source);
+    site.call(2, "kv/put", &json!({ "key": "aw==", "value": "dg==" }));
+    for words in ["backup --endpoints HOST:12379", "restore --endpoints HOST:11379"] {
+        site.shell(&format!("{} {words} saved", program("gryadkactl").display())).unwrap();
+    }
+    assert_eq!(site.call(1, "kv/range", &key)["kvs"][0]["value"], "dg==");
+}
+
+#[test]
+fn a_password_goes_to_another_host_without_tls_only_on_request() {
+    let site = Site::new();
+    let member = site.start(1, "--bcrypt-cost=4");
+    wait_until_ready(&member);
+    site.call(1, "auth/user/add", &json!({ "name": "root", "password": "secret" }));
+    site.call(1, "auth/user/grant", &json!({ "user": "root", "role": "root" }));
+    site.call(1, "auth/enable", &json!({}));
+    // The resolver takes this number for the address, but it does not look like loopback.
+    let host = u32::from(site.host.parse::<std::net::Ipv4Addr>().unwrap());
+    let ctl = program("gryadkactl");
+    let backup = format!(
+        "GRYADKA_TOKEN=root:secret {} backup --endpoints {host}:11379 saved",
+        ctl.display()
+    );
+    assert!(site.shell(&backup).unwrap_err().contains("401"));
+    site.shell(&format!("GRYADKA_PLAINTEXT_TOKEN=1 {backup}")).unwrap();
 }
