@@ -1,15 +1,16 @@
 //! The goals: what each figure is divided by, and what the ratio is to be.
 
-use super::Subject;
-use super::table::{Metric, Table};
+use self::Beside::{Nothing, Number, Other, Own, Same};
+use self::Goal::{AtLeast, AtMost};
+use super::Subject::{self, Caspaxos, CaspaxosOnRedis, EtcdV2, EtcdV3, Limits, Raft};
+use super::table::Metric::{self, *};
+use super::table::Table;
 use crate::numbers::short;
 
 impl Table {
     /// The rows of the goals, as a Markdown table.
     pub fn markdown(&self) -> String {
-        let ours = [Subject::Caspaxos, Subject::Raft, Subject::CaspaxosOnRedis];
-        let has_before =
-            ours.iter().any(|subject| self.before(Metric::Increments, *subject) != "-");
+        let has_before = OURS.iter().any(|subject| self.before(Increments, *subject) != "-");
         let [head, line] = if has_before { [" before, ratio |", "---|"] } else { ["", ""] };
         let mut lines = vec![
             format!(
@@ -18,39 +19,32 @@ impl Table {
             ),
             format!("|---|---|---|---|---|---|---|{line}"),
         ];
-        for row in ROWS {
-            for subject in ours {
-                let Some(goal) = (row.goals)(subject) else { continue };
-                let Some(median) = self.median(row.metric, subject) else { continue };
-                let own = (row.metric, subject);
-                let (beside, ratio) = match row.beside {
-                    Beside::Subject(metric, other) => {
-                        (self.show(metric, other), self.ratio(own, (metric, other)))
+        for &(work, metric, beside, subjects, goal) in ROWS {
+            for &subject in subjects {
+                let Some(median) = self.median(metric, subject) else { continue };
+                let own = (metric, subject);
+                let (other, ratio) = match beside {
+                    Same(other) => (self.show(metric, other), self.ratio(own, (metric, other))),
+                    Other(of, other) => (self.show(of, other), self.ratio(own, (of, other))),
+                    Own(of) => {
+                        let other = self.median(of, subject).map_or("-".into(), short);
+                        (other, self.ratio(own, (of, subject)))
                     }
-                    Beside::Own(metric) => {
-                        let beside = self.median(metric, subject).map_or("-".into(), short);
-                        (beside, self.ratio(own, (metric, subject)))
-                    }
-                    Beside::Number(number) => (short(number), Some(median / number)),
-                    Beside::Nothing => (String::new(), None),
+                    Number(number) => (short(number), Some(median / number)),
+                    Nothing => (String::new(), None),
                 };
-                let (what, reached) = match (row.beside, ratio) {
-                    (Beside::Nothing, _) => (String::new(), Some(goal.is_met(median))),
-                    (_, Some(ratio)) => (format!("{ratio:.2}x"), Some(goal.is_met(ratio))),
-                    (_, None) => (String::new(), None),
+                let verdict = match beside {
+                    Nothing => goal.cells("", Some(median)),
+                    _ => goal.cells("x", ratio),
                 };
-                let reached = reached.filter(|_| !matches!(goal, Goal::None));
-                let reached = reached.map_or("-", |is| if is { "yes" } else { "no" });
+                let figure = self.show(metric, subject);
+                let ratio = ratio.map_or(String::new(), |ratio| format!("{ratio:.2}x"));
                 let before = match has_before {
-                    true => format!(" {} |", self.before(row.metric, subject)),
+                    true => format!(" {} |", self.before(metric, subject)),
                     false => String::new(),
                 };
                 lines.push(format!(
-                    "| {} | {} | {} | {beside} | {what} | {} | {reached} |{before}",
-                    row.work,
-                    subject,
-                    self.show(row.metric, subject),
-                    goal.text(matches!(row.beside, Beside::Nothing)),
+                    "| {work} | {subject} | {figure} | {other} | {ratio} | {verdict} |{before}"
                 ));
             }
         }
@@ -73,36 +67,15 @@ impl Table {
 
 /// Increments a second of the original program on Redis with fsync always, as
 /// it was measured on a machine of this kind.
-const ORIGINAL_INCREMENTS: f64 = 1_300.0;
-
-/// A row of the table.
-struct Row {
-    work: &'static str,
-    metric: Metric,
-    beside: Beside,
-    goals: fn(Subject) -> Option<Goal>,
-}
-
-impl Row {
-    const fn alone(metric: Metric, work: &'static str, goals: fn(Subject) -> Option<Goal>) -> Row {
-        Row { work, metric, beside: Beside::Nothing, goals }
-    }
-
-    const fn beside(
-        other: Subject,
-        metric: Metric,
-        work: &'static str,
-        goals: fn(Subject) -> Option<Goal>,
-    ) -> Row {
-        Row { work, metric, beside: Beside::Subject(metric, other), goals }
-    }
-}
+const ORIGINAL: Beside = Number(1_300.0);
 
 /// What a figure is divided by.
 #[derive(Clone, Copy)]
 enum Beside {
-    /// A figure of another subject.
-    Subject(Metric, Subject),
+    /// The same figure of another subject.
+    Same(Subject),
+    /// Another figure of another subject.
+    Other(Metric, Subject),
     /// Another figure of the same subject.
     Own(Metric),
     /// A number that was read elsewhere.
@@ -120,207 +93,62 @@ pub(super) enum Goal {
 }
 
 impl Goal {
-    pub(super) fn is_met(self, figure: f64) -> bool {
-        match self {
-            Goal::AtLeast(least) => figure >= least,
-            Goal::AtMost(most) => figure <= most,
-            Goal::None => true,
-        }
-    }
-
-    pub(super) fn text(self, is_absolute: bool) -> String {
-        let unit = if is_absolute { "" } else { "x" };
-        match self {
-            Goal::AtLeast(least) => format!(">= {least}{unit}"),
-            Goal::AtMost(most) => format!("<= {most}{unit}"),
-            Goal::None => "-".into(),
-        }
+    /// The Markdown cells "goal" and "reached" for a result, if there is one.
+    pub(super) fn cells(self, unit: &str, result: Option<f64>) -> String {
+        let (goal, is_met) = match self {
+            AtLeast(least) => (format!(">= {least}{unit}"), result.map(|result| result >= least)),
+            AtMost(most) => (format!("<= {most}{unit}"), result.map(|result| result <= most)),
+            Goal::None => ("-".into(), None),
+        };
+        format!("{goal} | {}", is_met.map_or("-", |is_met| if is_met { "yes" } else { "no" }))
     }
 }
 
-fn both(subject: Subject, goal: Goal) -> Option<Goal> {
-    matches!(subject, Subject::Caspaxos | Subject::Raft).then_some(goal)
-}
+/// The label, the figure, what it is divided by, the subjects, and their goal.
+type Row = (&'static str, Metric, Beside, &'static [Subject], Goal);
 
+const BOTH: &[Subject] = &[Caspaxos, Raft];
+const OURS: &[Subject] = &[Caspaxos, Raft, CaspaxosOnRedis];
+
+#[rustfmt::skip]
 const ROWS: &[Row] = &[
-    Row {
-        work: "PUT/s, 64 connections, one node; beside etcd v2",
-        metric: Metric::Put,
-        beside: Beside::Subject(Metric::Put, Subject::EtcdV2),
-        goals: |subject| {
-            both(subject, Goal::AtLeast(if subject == Subject::Raft { 3.0 } else { 3.5 }))
-        },
-    },
-    Row {
-        work: "its p99, ms; beside etcd v2",
-        metric: Metric::PutP99,
-        beside: Beside::Subject(Metric::PutP99, Subject::EtcdV2),
-        goals: |subject| both(subject, Goal::AtMost(0.5)),
-    },
-    Row {
-        work: "v2 PUT/s, the same requests; beside etcd v2",
-        metric: Metric::V2Put,
-        beside: Beside::Subject(Metric::Put, Subject::EtcdV2),
-        goals: |subject| both(subject, Goal::AtLeast(3.5)),
-    },
-    Row {
-        work: "linearizable GET/s; beside etcd v3 range",
-        metric: Metric::Get,
-        beside: Beside::Subject(Metric::Get, Subject::EtcdV3),
-        goals: |subject| both(subject, Goal::AtLeast(5.0)),
-    },
-    Row {
-        work: "stale GET/s; beside the bare HTTP library",
-        metric: Metric::StaleGet,
-        beside: Beside::Subject(Metric::StaleGet, Subject::Limits),
-        goals: |subject| (subject == Subject::Raft).then_some(Goal::AtLeast(0.8)),
-    },
-    Row {
-        work: "PUT/s over all three nodes; beside one node",
-        metric: Metric::SpreadPut,
-        beside: Beside::Own(Metric::Put),
-        goals: |subject| {
-            both(subject, Goal::AtLeast(if subject == Subject::Raft { 0.8 } else { 0.9 }))
-        },
-    },
-    Row {
-        work: "PUT p50 over one connection, ms; beside etcd v2",
-        metric: Metric::OnePutP50,
-        beside: Beside::Subject(Metric::OnePutP50, Subject::EtcdV2),
-        goals: |subject| both(subject, Goal::AtMost(1.0)),
-    },
-    Row {
-        work: "increments/s, 30 connections, three nodes; beside etcd v2",
-        metric: Metric::Increments,
-        beside: Beside::Subject(Metric::Increments, Subject::EtcdV2),
-        goals: |subject| both(subject, Goal::AtLeast(3.0)),
-    },
-    Row {
-        work: "the same; beside the original on Redis (1,300/s, read elsewhere)",
-        metric: Metric::Increments,
-        beside: Beside::Number(ORIGINAL_INCREMENTS),
-        goals: |subject| match subject {
-            Subject::Caspaxos => Some(Goal::AtLeast(15.0)),
-            Subject::CaspaxosOnRedis => Some(Goal::AtLeast(5.0)),
-            _ => None,
-        },
-    },
-    Row {
-        work: "PUT/s of 9 keys over all three nodes; beside 1,000 keys",
-        metric: Metric::HotPut,
-        beside: Beside::Own(Metric::SpreadPut),
-        goals: |subject| both(subject, Goal::AtLeast(0.5)),
-    },
-    Row {
-        work: "failed requests of that",
-        metric: Metric::HotErrors,
-        beside: Beside::Nothing,
-        goals: |subject| both(subject, Goal::AtMost(0.0)),
-    },
-    Row {
-        work: "MiB of a node with 1,000,000 keys",
-        metric: Metric::Memory,
-        beside: Beside::Nothing,
-        goals: |subject| both(subject, Goal::AtMost(250.0)),
-    },
-    Row {
-        work: "seconds to serve them after a kill",
-        metric: Metric::Start,
-        beside: Beside::Nothing,
-        goals: |subject| both(subject, Goal::AtMost(1.0)),
-    },
-    Row::beside(Subject::EtcdV3, Metric::GrpcPut, "gRPC put/s, 64 clients; beside etcd v3", |_| {
-        Some(Goal::AtLeast(2.0))
-    }),
-    Row::beside(Subject::EtcdV3, Metric::GrpcPutP99, "gRPC put p99, ms; beside etcd v3", |_| {
-        Some(Goal::AtMost(0.5))
-    }),
-    Row::beside(
-        Subject::EtcdV3,
-        Metric::GrpcPutCpu,
-        "server CPU per put, µs; beside etcd v3",
-        |_| Some(Goal::AtMost(0.333)),
-    ),
-    Row::beside(
-        Subject::EtcdV3,
-        Metric::GrpcRange,
-        "gRPC linearizable range/s; beside etcd v3",
-        |_| Some(Goal::AtLeast(1.5)),
-    ),
-    Row::beside(
-        Subject::EtcdV3,
-        Metric::GrpcRangeP99,
-        "gRPC range p99, ms; beside etcd v3",
-        |_| Some(Goal::AtMost(0.5)),
-    ),
-    Row::beside(
-        Subject::EtcdV3,
-        Metric::GrpcRangeCpu,
-        "server CPU per range, µs; beside etcd v3",
-        |_| Some(Goal::AtMost(0.333)),
-    ),
-    Row::alone(Metric::GrpcErrors, "failed puts or ranges", |_| Some(Goal::AtMost(0.0))),
-    Row::beside(Subject::EtcdV3, Metric::Events, "v3 watch events/s; beside etcd v3", |_| {
-        Some(Goal::AtLeast(2.0))
-    }),
-    Row::beside(
-        Subject::EtcdV3,
-        Metric::EventCpu,
-        "server CPU per event, µs; beside etcd v3",
-        |_| Some(Goal::None),
-    ),
-    Row::beside(
-        Subject::EtcdV3,
-        Metric::V3Memory,
-        "MiB of a node with many v3 keys; beside etcd v3",
-        |_| Some(Goal::AtMost(1.0)),
-    ),
-    Row::alone(Metric::CompactionElections, "elections while filling and compacting", |_| {
-        Some(Goal::AtMost(0.0))
-    }),
-    Row::alone(Metric::CompactionErrors, "failed puts during compaction", |_| {
-        Some(Goal::AtMost(0.0))
-    }),
-    Row::alone(Metric::CompactionP99, "put p99 during compaction, ms", |_| Some(Goal::None)),
-    Row::alone(Metric::CompactionSeconds, "seconds until the space is free", |_| Some(Goal::None)),
-    Row::alone(Metric::CompactionDisk, "share of disk use left with a quarter of the data", |_| {
-        Some(Goal::AtMost(0.6))
-    }),
-    Row::beside(
-        Subject::EtcdV3,
-        Metric::ReturnSeconds,
-        "seconds until a follower has caught up with 400 MB; beside etcd v3",
-        |_| Some(Goal::AtMost(0.5)),
-    ),
-    Row::beside(
-        Subject::EtcdV3,
-        Metric::ReturnStall,
-        "longest put meanwhile, ms; beside etcd v3",
-        |_| Some(Goal::AtMost(0.15)),
-    ),
-    Row::beside(
-        Subject::EtcdV3,
-        Metric::DefragmentedDisk,
-        "disk use after Defragment, times the live data; beside etcd v3",
-        |_| Some(Goal::AtMost(0.55)),
-    ),
-    Row::beside(
-        Subject::EtcdV3,
-        Metric::IdleCpu,
-        "three idle nodes, % of a core; beside etcd v3",
-        |_| Some(Goal::AtMost(0.5)),
-    ),
-    Row::beside(
-        Subject::EtcdV2,
-        Metric::LargePut,
-        "PUT/s of 64 KiB values; beside etcd v2",
-        |_| Some(Goal::AtLeast(2.0)),
-    ),
-    Row::alone(
-        Metric::WriteAmplification,
-        "bytes written to a disk per byte of those values",
-        |_| Some(Goal::AtMost(1.2)),
-    ),
+    ("PUT/s, 64 connections, one node; beside etcd v2", Put, Same(EtcdV2), &[Caspaxos], AtLeast(3.5)),
+    ("PUT/s, 64 connections, one node; beside etcd v2", Put, Same(EtcdV2), &[Raft], AtLeast(3.0)),
+    ("its p99, ms; beside etcd v2", PutP99, Same(EtcdV2), BOTH, AtMost(0.5)),
+    ("v2 PUT/s, the same requests; beside etcd v2", V2Put, Other(Put, EtcdV2), BOTH, AtLeast(3.5)),
+    ("linearizable GET/s; beside etcd v3 range", Get, Same(EtcdV3), BOTH, AtLeast(5.0)),
+    ("stale GET/s; beside the bare HTTP library", StaleGet, Same(Limits), &[Raft], AtLeast(0.8)),
+    ("PUT/s over all three nodes; beside one node", SpreadPut, Own(Put), &[Caspaxos], AtLeast(0.9)),
+    ("PUT/s over all three nodes; beside one node", SpreadPut, Own(Put), &[Raft], AtLeast(0.8)),
+    ("PUT p50 over one connection, ms; beside etcd v2", OnePutP50, Same(EtcdV2), BOTH, AtMost(1.0)),
+    ("increments/s, 30 connections, three nodes; beside etcd v2", Increments, Same(EtcdV2), BOTH, AtLeast(3.0)),
+    ("the same; beside the original on Redis (1,300/s, read elsewhere)", Increments, ORIGINAL, &[Caspaxos], AtLeast(15.0)),
+    ("the same; beside the original on Redis (1,300/s, read elsewhere)", Increments, ORIGINAL, &[CaspaxosOnRedis], AtLeast(5.0)),
+    ("PUT/s of 9 keys over all three nodes; beside 1,000 keys", HotPut, Own(SpreadPut), BOTH, AtLeast(0.5)),
+    ("failed requests of that", HotErrors, Nothing, BOTH, AtMost(0.0)),
+    ("MiB of a node with 1,000,000 keys", Memory, Nothing, BOTH, AtMost(250.0)),
+    ("seconds to serve them after a kill", Start, Nothing, BOTH, AtMost(1.0)),
+    ("gRPC put/s, 64 clients; beside etcd v3", GrpcPut, Same(EtcdV3), OURS, AtLeast(2.0)),
+    ("gRPC put p99, ms; beside etcd v3", GrpcPutP99, Same(EtcdV3), OURS, AtMost(0.5)),
+    ("server CPU per put, µs; beside etcd v3", GrpcPutCpu, Same(EtcdV3), OURS, AtMost(0.333)),
+    ("gRPC linearizable range/s; beside etcd v3", GrpcRange, Same(EtcdV3), OURS, AtLeast(1.5)),
+    ("gRPC range p99, ms; beside etcd v3", GrpcRangeP99, Same(EtcdV3), OURS, AtMost(0.5)),
+    ("server CPU per range, µs; beside etcd v3", GrpcRangeCpu, Same(EtcdV3), OURS, AtMost(0.333)),
+    ("failed puts or ranges", GrpcErrors, Nothing, OURS, AtMost(0.0)),
+    ("v3 watch events/s; beside etcd v3", Events, Same(EtcdV3), OURS, AtLeast(2.0)),
+    ("server CPU per event, µs; beside etcd v3", EventCpu, Same(EtcdV3), OURS, Goal::None),
+    ("MiB of a node with many v3 keys; beside etcd v3", V3Memory, Same(EtcdV3), OURS, AtMost(1.0)),
+    ("elections while filling and compacting", CompactionElections, Nothing, OURS, AtMost(0.0)),
+    ("failed puts during compaction", CompactionErrors, Nothing, OURS, AtMost(0.0)),
+    ("put p99 during compaction, ms", CompactionP99, Nothing, OURS, Goal::None),
+    ("seconds until the space is free", CompactionSeconds, Nothing, OURS, Goal::None),
+    ("share of disk use left with a quarter of the data", CompactionDisk, Nothing, OURS, AtMost(0.6)),
+    ("seconds until a follower has caught up with 400 MB; beside etcd v3", ReturnSeconds, Same(EtcdV3), OURS, AtMost(0.5)),
+    ("longest put meanwhile, ms; beside etcd v3", ReturnStall, Same(EtcdV3), OURS, AtMost(0.15)),
+    ("disk use after Defragment, times the live data; beside etcd v3", DefragmentedDisk, Same(EtcdV3), OURS, AtMost(0.55)),
+    ("three idle nodes, % of a core; beside etcd v3", IdleCpu, Same(EtcdV3), OURS, AtMost(0.5)),
+    ("PUT/s of 64 KiB values; beside etcd v2", LargePut, Same(EtcdV2), OURS, AtLeast(2.0)),
+    ("bytes written to a disk per byte of those values", WriteAmplification, Nothing, OURS, AtMost(1.2)),
 ];
 
 #[cfg(test)]

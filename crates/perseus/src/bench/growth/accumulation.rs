@@ -59,9 +59,8 @@ pub(super) fn table(costs: &[Cost]) -> String {
             ("restart", few.restart_seconds, many.restart_seconds),
         ] {
             let (count, ratio) = (accumulation.count(), many / few.max(MIN_SECONDS));
-            let reached = if GOAL.is_met(ratio) { "yes" } else { "no" };
             rows += &format!("| {accumulation}, {phase} | {subject} | {count} | {few:.2} | ");
-            rows += &format!("{many:.2} | {ratio:.1}x | {} | {reached} |\n", GOAL.text(false));
+            rows += &format!("{many:.2} | {ratio:.1}x | {} |\n", GOAL.cells("x", Some(ratio)));
         }
     }
     if rows.is_empty() {

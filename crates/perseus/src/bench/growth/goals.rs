@@ -30,11 +30,9 @@ impl Growth {
                     let Some(ratio) = ratio(ours, self.point(dimension, other_at, other)) else {
                         continue;
                     };
-                    let goal = Goal::AtLeast(least);
-                    let reached = if goal.is_met(ratio) { "yes" } else { "no" };
+                    let verdict = Goal::AtLeast(least).cells("x", Some(ratio));
                     rows += &format!(
-                        "| {at} {dimension} | {subject} | {beside} | {ratio:.2}x | {} | {reached} |\n",
-                        goal.text(false)
+                        "| {at} {dimension} | {subject} | {beside} | {ratio:.2}x | {verdict} |\n"
                     );
                 }
             }

@@ -126,7 +126,7 @@ mod tests {
         let row = ROWS.iter().find(|row| row.name == "range").unwrap();
         let goals = goals(samples, row, server).into_iter();
         goals
-            .map(|(what, result, goal)| format!("{what} {result} {}", goal.is_met(result)))
+            .map(|(what, result, goal)| format!("{what} {result} {}", goal.cells("", Some(result))))
             .collect()
     }
 
@@ -143,13 +143,16 @@ mod tests {
         assert_eq!(
             verdicts(&samples, threaded),
             [
-                "serial 0.1 true",
-                "serial of the main thread 0.05 false",
-                "CPU over the default's 1.5 false"
+                "serial 0.1 <= 0.12 | yes",
+                "serial of the main thread 0.05 <= 0.04 | no",
+                "CPU over the default's 1.5 <= 1.25 | no"
             ]
         );
         samples[1].failed = 2;
-        assert_eq!(verdicts(&samples, default), ["rate over etcd's 3 true", "failures 2 false"]);
+        assert_eq!(
+            verdicts(&samples, default),
+            ["rate over etcd's 3 >= 2.2 | yes", "failures 2 <= 0 | no"]
+        );
         assert!(verdicts(&samples, etcd).is_empty());
         samples.retain(|sample| sample.server == threaded);
         assert!(verdicts(&samples, threaded).is_empty());

@@ -30,11 +30,9 @@ pub fn markdown(samples: &[Sample]) -> String {
                 latencies += &latency_line(samples, row, server);
             }
             for (measure, result, goal) in goals(samples, row, server) {
-                let reached = if goal.is_met(result) { "yes" } else { "no" };
-                let (row, goal) = (row.name, goal.text(true));
-                verdicts += &format!(
-                    "| {row} | {server} | {measure} | {result:.3} | {goal} | {reached} |\n"
-                );
+                let (row, verdict) = (row.name, goal.cells("", Some(result)));
+                verdicts +=
+                    &format!("| {row} | {server} | {measure} | {result:.3} | {verdict} |\n");
             }
         }
     }
