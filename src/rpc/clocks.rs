@@ -84,6 +84,10 @@ pub fn replica_name(id: ReplicaId) -> String {
     format!("{REPLICA}{id}")
 }
 
+fn replica_id(name: &str) -> Option<ReplicaId> {
+    name.strip_prefix(REPLICA)?.parse().ok()
+}
+
 /// Records a reading of a member's clock, and warns if it differs from this one.
 pub fn note(member: String, reading: Reading) {
     let (mut clocks, now) = (lock(&CLOCKS), Instant::now());
@@ -110,17 +114,21 @@ pub fn note(member: String, reading: Reading) {
 /// What the known clocks of replicas show now. The first is this one's.
 pub fn of_replicas(own_id: ReplicaId) -> Vec<(ReplicaId, i64)> {
     let (clocks, now) = (lock(&CLOCKS), Instant::now());
-    let others = clocks.iter().filter_map(|(member, clock)| {
-        Some((member.strip_prefix(REPLICA)?.parse().ok()?, clock.unix_ms(now)))
-    });
+    let others =
+        clocks.iter().filter_map(|(member, clock)| Some((replica_id(member)?, clock.unix_ms(now))));
     [(own_id, own())].into_iter().chain(others).collect()
 }
 
-/// By how many milliseconds each recently read clock is ahead of this one.
-pub fn leads() -> BTreeMap<String, i64> {
+/// By how many milliseconds each recently read clock is ahead of this one. With `is_etcd`,
+/// members have the hexadecimal IDs that `etcdctl` and the log show.
+pub fn leads(is_etcd: bool) -> BTreeMap<String, i64> {
+    let name = |member: &str| match replica_id(member) {
+        Some(id) if is_etcd => format!("member {id:x}"),
+        _ => member.to_owned(),
+    };
     let (clocks, now, own) = (lock(&CLOCKS), Instant::now(), own());
     let recent = clocks.iter().filter(|(_, clock)| clock.age(now) < REPORTED_FOR);
-    recent.map(|(member, clock)| (member.clone(), clock.unix_ms(now) - own)).collect()
+    recent.map(|(member, clock)| (name(member), clock.unix_ms(now) - own)).collect()
 }
 
 #[cfg(test)]

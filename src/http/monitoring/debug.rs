@@ -111,7 +111,7 @@ pub(crate) async fn variables(state: &ClientState) -> Map<String, Value> {
     all.insert("restoring".into(), state.is_restoring().into());
     all.insert("underWay".into(), state.service.describe());
     all.insert("addressProblems".into(), resolver::problems().into());
-    all.insert("clockLeadMs".into(), json!(crate::rpc::clocks::leads()));
+    all.insert("clockLeadMs".into(), json!(crate::rpc::clocks::leads(state.etcd().is_etcd)));
     all.insert("memory".into(), crate::actors::memory::describe());
     if let Some(disk) = &state.disk {
         let Usage { segments, written_bytes, live_bytes } = disk.usage();

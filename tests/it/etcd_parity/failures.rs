@@ -68,6 +68,7 @@ fn tokens_work_on_all_members_whatever_their_clocks_say() {
     let differences = metrics.iter().flat_map(|text| text.lines());
     let differences =
         differences.filter(|line| line.starts_with("gryadka_peer_clock_difference_seconds{"));
+    assert!(differences.clone().all(|line| line.contains("peer=\"member ")), "{metrics:?}");
     let seconds = Vec::from_iter(
         differences.map(|line| line.rsplit(' ').next().unwrap().parse::<f64>().unwrap()),
     );
