@@ -1,6 +1,6 @@
 # The programs in a container (docs/containers.md):
 #
-#   docker build -f configs/Dockerfile -t gryadka .
+#   docker build -f configs/Dockerfile -t gryadka:0.5.0 .
 ARG BASE=debian:bookworm-slim
 
 FROM rust:1.95-bookworm AS build
@@ -10,6 +10,9 @@ RUN cargo build --locked --release --bins --features zookeeper && cd target/rele
   strip gryadka gryadka-etcd gryadkactl perseus raftkvd
 
 FROM $BASE
+# The Helm chart's scripts use them.
+RUN apt-get update -qq && apt-get install -y -qq --no-install-recommends curl jq >/dev/null && \
+  rm -r /var/lib/apt/lists/*
 COPY --from=build /source/target/release/gryadka /source/target/release/gryadkactl \
   /source/target/release/gryadka-etcd /source/target/release/perseus \
   /source/target/release/raftkvd /usr/bin/

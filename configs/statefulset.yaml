@@ -1,15 +1,36 @@
-# Three members that serve etcd v3 at gryadka-client:2379, without authentication
-# (docs/containers.md):
+# Three members that serve etcd v3 at gryadka-client:2379, without authentication. The membership
+# is fixed, and a pod is updated when you delete it (docs/containers.md).
 #
 #   kubectl apply -f configs/statefulset.yaml
+#
+# It is rendered from configs/chart by `UPDATE=1 tests/chart/check.sh`.
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: gryadka
+  labels:
+    app.kubernetes.io/name: "gryadka"
+    app.kubernetes.io/instance: "gryadka"
+spec:
+  maxUnavailable: 1
+  selector:
+    matchLabels:
+      app.kubernetes.io/name: gryadka
+---
 apiVersion: v1
 kind: Service
-metadata: {name: gryadka}
+metadata:
+  name: gryadka
+  labels:
+    app.kubernetes.io/name: "gryadka"
+    app.kubernetes.io/instance: "gryadka"
+    app.kubernetes.io/component: headless
 spec:
   clusterIP: None
   # Members must find one another before any of them is ready.
   publishNotReadyAddresses: true
-  selector: {app.kubernetes.io/name: gryadka}
+  selector:
+    app.kubernetes.io/name: gryadka
   ports:
     - {name: client, port: 2379}
     - {name: peer, port: 2380}
@@ -17,42 +38,50 @@ spec:
 ---
 apiVersion: v1
 kind: Service
-metadata: {name: gryadka-client}
+metadata:
+  name: gryadka-client
+  labels:
+    app.kubernetes.io/name: "gryadka"
+    app.kubernetes.io/instance: "gryadka"
 spec:
-  selector: {app.kubernetes.io/name: gryadka}
+  type: ClusterIP
+  selector:
+    app.kubernetes.io/name: gryadka
   ports:
     - {name: client, port: 2379}
 ---
-apiVersion: policy/v1
-kind: PodDisruptionBudget
-metadata: {name: gryadka}
-spec:
-  maxUnavailable: 1
-  selector:
-    matchLabels: {app.kubernetes.io/name: gryadka}
----
 apiVersion: apps/v1
 kind: StatefulSet
-metadata: {name: gryadka}
+metadata:
+  name: gryadka
+  labels:
+    app.kubernetes.io/name: "gryadka"
+    app.kubernetes.io/instance: "gryadka"
 spec:
   serviceName: gryadka
-  # Changing this does not change the members.
   replicas: 3
   # No member is ready without the others.
   podManagementPolicy: Parallel
+  # Kubernetes' own rollout would delete a ready pod while another one is down.
+  updateStrategy: {type: OnDelete, rollingUpdate: null}
   selector:
-    matchLabels: {app.kubernetes.io/name: gryadka}
+    matchLabels:
+      app.kubernetes.io/name: gryadka
   template:
     metadata:
-      labels: {app.kubernetes.io/name: gryadka}
+      labels:
+        app.kubernetes.io/name: gryadka
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false
       securityContext:
-        runAsNonRoot: true
         fsGroup: 999
         fsGroupChangePolicy: OnRootMismatch
-        seccompProfile: {type: RuntimeDefault}
+        runAsGroup: 999
+        runAsNonRoot: true
+        runAsUser: 999
+        seccompProfile:
+          type: RuntimeDefault
       affinity:
         podAntiAffinity:
           preferredDuringSchedulingIgnoredDuringExecution:
@@ -60,10 +89,18 @@ spec:
               podAffinityTerm:
                 topologyKey: kubernetes.io/hostname
                 labelSelector:
-                  matchLabels: {app.kubernetes.io/name: gryadka}
+                  matchLabels:
+                    app.kubernetes.io/name: gryadka
+      topologySpreadConstraints:
+        - topologyKey: topology.kubernetes.io/zone
+          maxSkew: 1
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector:
+            matchLabels:
+              app.kubernetes.io/name: gryadka
       containers:
         - name: gryadka
-          image: gryadka:latest
+          image: gryadka:0.5.0
           imagePullPolicy: IfNotPresent
           env:
             - name: POD
@@ -84,7 +121,6 @@ spec:
             - --initial-cluster=gryadka-0=http://gryadka-0.$(DOMAIN):2380,gryadka-1=http://gryadka-1.$(DOMAIN):2380,gryadka-2=http://gryadka-2.$(DOMAIN):2380
             - --auto-compaction-retention=1h
             - --self-repair
-            # The default would count all cores of the host.
             - --threads=1
           ports:
             - {name: client, containerPort: 2379}
@@ -93,8 +129,8 @@ spec:
           # Loading a large store takes minutes.
           startupProbe:
             httpGet: {path: /livez, port: metrics}
-            periodSeconds: 5
-            failureThreshold: 360
+            periodSeconds: 2
+            failureThreshold: 900
           # It passes without a quorum and during a repair, when a restart would not help.
           livenessProbe:
             httpGet: {path: /livez, port: metrics}
@@ -104,14 +140,25 @@ spec:
             httpGet: {path: /readyz, port: metrics}
             periodSeconds: 2
             timeoutSeconds: 5
+          # The Service must stop sending new connections before the server refuses them.
+          lifecycle:
+            preStop:
+              exec: {command: [sleep, "3"]}
           resources:
-            requests: {cpu: "1", memory: 1Gi}
+            requests:
+              cpu: "1"
+              memory: 1Gi
           securityContext:
             allowPrivilegeEscalation: false
+            capabilities:
+              drop:
+              - ALL
             readOnlyRootFilesystem: true
-            capabilities: {drop: [ALL]}
           volumeMounts:
             - {name: data, mountPath: /var/lib/gryadka}
+            - {name: tmp, mountPath: /tmp}
+      volumes:
+        - {name: tmp, emptyDir: {}}
   volumeClaimTemplates:
     - metadata: {name: data}
       spec:

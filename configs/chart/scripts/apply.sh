@@ -1,0 +1,135 @@
+#!/usr/bin/env bash
+# The hook after an installation, an upgrade or a rollback. It makes the members match the
+# StatefulSet, one at a time. It keeps no state, so a later run continues wherever this one stops.
+# shellcheck source=configs/chart/scripts/common.sh
+source "$(dirname "$0")/common.sh"
+# shellcheck source=configs/chart/scripts/kubernetes.sh
+source "$chart/kubernetes.sh"
+# shellcheck source=configs/chart/scripts/users.sh
+source "$chart/users.sh"
+
+wait_seconds=$2 min_ready_seconds=$3 finished_release=$4
+mapfile -t replicas < <(seq 0 $(($1 - 1)))
+revision=$(within "$wait_seconds" statefulset \
+  'select(.status.observedGeneration == .metadata.generation) | .status.updateRevision')
+outdated=".metadata.labels[\"controller-revision-hash\"] != \"$revision\""
+running='.status.containerStatuses[0].state.running != null'
+# Its server has passed the startup probe.
+started='.status.containerStatuses[0].started == true'
+
+give_up() {
+  local n
+  for n in "${replicas[@]}"; do describe_pod "$n"; done
+  fail "$*"
+}
+
+# replace_pod N delete|evict: returns once the pod's successor exists. Only an eviction respects
+# the disruption budget, which keeps it from coinciding with the drain of a node.
+replace_pod() {
+  local uid options
+  uid=$(within "$wait_seconds" pod "$1" .metadata.uid)
+  options="{\"preconditions\": {\"uid\": \"$uid\"}}"
+  if [[ $2 == delete ]]; then
+    kube DELETE "$pods/$NAME-$1" "$options" >/dev/null || true
+  else
+    within "$wait_seconds" evict_pod "$1" "$uid" "$options" || give_up "$NAME-$1 may not be evicted"
+  fi
+  within "$wait_seconds" pod_is "$1" ".metadata.uid != \"$uid\"" || give_up "$NAME-$1 was not replaced"
+}
+
+evict_pod() {
+  pod_is "$1" ".metadata.uid != \"$2\"" || kube POST "$pods/$NAME-$1/eviction" \
+    "{\"apiVersion\": \"policy/v1\", \"kind\": \"Eviction\", \"metadata\": {\"name\": \"$NAME-$1\"},
+      \"deleteOptions\": $3}" >/dev/null
+}
+
+# Such a pod is typically left from a bad image. The quorum does not count on it.
+replace_pods_that_are_down() {
+  local n
+  for n in "${replicas[@]}"; do
+    within "$wait_seconds" set_serving "$n" true || give_up "$NAME-$n does not exist"
+    pod_is "$n" "$outdated and (($running) | not)" || continue
+    say "replacing $NAME-$n, which is outdated and does not run"
+    replace_pod "$n" delete
+  done
+}
+
+add_members() {
+  local n missing=()
+  within "$wait_seconds" finish_change "${#replicas[@]}" || give_up "an earlier change of the members cannot be finished"
+  for n in "${replicas[@]}"; do
+    among "$n" "${members[@]}" && ! among "$n" "${joining[@]}" || missing+=("$n")
+  done
+  # A server that is no member may run on leftovers, which only a new start clears.
+  for n in "${missing[@]}"; do
+    among "$n" "${members[@]}" || ! pod_is "$n" "$outdated or $started or .status.containerStatuses[0].restartCount > 0" ||
+      replace_pod "$n" delete
+  done
+  for n in "${missing[@]}"; do
+    say "adding $NAME-$n to the members"
+    within "$wait_seconds" pod_is "$n" "$running" || give_up "$NAME-$n does not start, so it was not added"
+    within "$wait_seconds" add_member "$n" || give_up "$NAME-$n was not added; run the upgrade again"
+    are_healthy "$wait_seconds" "$n" || give_up "$NAME-$n has not caught up yet; run the upgrade again"
+  done
+}
+
+# The members are fewer than the pods only if this hook was skipped or has failed.
+remove_stray_members() {
+  local n
+  for n in "${members[@]}"; do
+    ((n >= ${#replicas[@]})) || continue
+    say "removing $NAME-$n from the members, because it has no pod"
+    within "$wait_seconds" remove_member "$n" || give_up "$NAME-$n was not removed"
+  done
+}
+
+stays_healthy() {
+  local restarts='.status.containerStatuses[0].restartCount' before
+  are_healthy "$wait_seconds" "$1" && before=$(pod "$1" "$restarts") && sleep "$min_ready_seconds" &&
+    are_healthy "$wait_seconds" "$1" && pod_is "$1" "$restarts == $before"
+}
+
+update_pods() {
+  local n others queue=()
+  for n in "${replicas[@]}"; do
+    within "$wait_seconds" pod_is "$n" true || give_up "$NAME-$n does not exist"
+    [[ $(within "$wait_seconds" pod "$n" "$outdated") == true ]] || continue
+    queue=("$n" "${queue[@]}")
+  done
+  # An unhealthy pod goes first: no other may go before it, and the update may be its cure.
+  for n in "${queue[@]}"; do
+    # shellcheck disable=SC2207 # They are numbers.
+    are_healthy 0 "$n" 2>/dev/null || queue=("$n" $(without "$n" "${queue[@]}"))
+  done
+  for n in "${queue[@]}"; do
+    mapfile -t others < <(without "$n" "${replicas[@]}")
+    are_healthy "$wait_seconds" "${others[@]}" ||
+      give_up "$NAME-$n is not replaced while another member is unhealthy"
+    say "replacing $NAME-$n"
+    replace_pod "$n" evict
+    stays_healthy "$n" ||
+      give_up "$NAME-$n does not stay healthy after its update, so no other pod was replaced; see \`helm rollback\`"
+  done
+}
+
+raise_feature_level() {
+  local all releases
+  all=$(endpoints "${replicas[@]}")
+  releases=$(ctl status --endpoints "$all" -w json | jq -r 'map(.release) | unique | join(" and ")')
+  if [[ $releases == "$finished_release" ]]; then
+    ctl upgrade finish --endpoints "$all"
+  else
+    say "the feature level stays: finishUpgrade is $finished_release, and the members run $releases"
+  fi
+}
+
+replace_pods_that_are_down
+within "$wait_seconds" read_members || give_up "the cluster has no quorum"
+[[ $PROTOCOL == caspaxos || ! -d $passwords ]] ||
+  within "$wait_seconds" apply_users || fail "the users were not updated"
+remove_stray_members
+add_members
+update_pods
+are_healthy "$wait_seconds" "${replicas[@]}" || give_up "not all members are healthy"
+[[ -z $finished_release ]] || raise_feature_level
+say "all ${#replicas[@]} members are healthy"

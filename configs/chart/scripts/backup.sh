@@ -1,0 +1,41 @@
+#!/usr/bin/env bash
+# The steps of a backup and a restore that call the cluster. transfer.sh moves the file.
+#
+#   backup.sh save             saves and verifies /tmp/backup
+#   backup.sh check SECONDS    creates /tmp/wanted if the cluster waits for a restore
+#   backup.sh restore          restores /tmp/backup, if it is wanted
+# shellcheck source=configs/chart/scripts/common.sh
+source "$(dirname "$0")/common.sh"
+
+mapfile -t replicas < <(seq 0 $((REPLICAS - 1)))
+all=$(endpoints "${replicas[@]}")
+
+# A cluster that waits for a restore is not ready, so the Service does not lead to it.
+read_restore_status() {
+  local n
+  for n in "${replicas[@]}"; do
+    service=$(endpoints "$n")
+    status=$(request "$(authorization)" "$service/v2/admin/restore") && return
+    say "$NAME-$n: $status"
+  done
+  return 1
+}
+
+case $1 in
+  save)
+    ctl backup --endpoints "$all" /tmp/backup
+    ;;
+  check)
+    # The pods may need the next hook's help, which must therefore still run.
+    within "$2" read_restore_status || { say "the cluster does not respond, so nothing is restored" && exit; }
+    if [[ $(jq '.awaited or .unfinished != null' <<<"$status") == true ]]; then
+      touch /tmp/wanted
+    elif [[ $(jq .mark <<<"$status") == 0 ]]; then
+      fail "the cluster already has data, so the backup was not restored; unset restore.from, or" \
+        "uninstall the release, delete its volume claims and install it again"
+    fi
+    ;;
+  restore)
+    [[ ! -e /tmp/wanted ]] || ctl restore --endpoints "$all" /tmp/backup
+    ;;
+esac

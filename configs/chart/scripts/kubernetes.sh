@@ -1,0 +1,36 @@
+# shellcheck shell=bash
+# The hooks' calls to the Kubernetes API.
+
+pods=api/v1/namespaces/$NAMESPACE/pods
+
+# kube METHOD PATH [BODY]: prints the response, as an error if it is one.
+kube() {
+  local account=/var/run/secrets/kubernetes.io/serviceaccount type=json server=$KUBERNETES_SERVICE_HOST response
+  [[ $1 != PATCH ]] || type=merge-patch+json
+  [[ $server != *:* ]] || server="[$server]"
+  response=$(curl --silent --show-error --fail-with-body --noproxy '*' --max-time 20 \
+    --cacert "$account/ca.crt" --header @<(echo "Authorization: Bearer $(<"$account/token")") \
+    --header "Content-Type: application/$type" --request "$1" ${3:+--data "$3"} \
+    "https://$server:$KUBERNETES_SERVICE_PORT/$2") ||
+    { jq -r '"\(.reason): \(.message)"' <<<"$response" >&2 && return 1; }
+  echo "$response"
+}
+
+# pod N FILTER: prints a field of a pod.
+pod() { kube GET "$pods/$NAME-$1" | jq -r "$2"; }
+
+# pod_is N CONDITION: whether a pod exists, is not being deleted, and meets a condition.
+pod_is() { [[ $(pod "$1" ".metadata.deletionTimestamp == null and ($2)") == true ]]; }
+
+# describe_pod N: why a pod may not be healthy.
+describe_pod() {
+  pod "$1" '"\(.metadata.name) is \(.status.phase)" + ([.status.containerStatuses[0].state.waiting,
+    .status.conditions[]? | select(.reason) | "; \(.reason) \(.message // "")"] | add // "")' >&2 || true
+}
+
+# set_serving N true|false: adds a pod to the clients' Service, or takes it out.
+set_serving() {
+  kube PATCH "$pods/$NAME-$1" "{\"metadata\": {\"labels\": {\"gryadka-serving\": \"$2\"}}}" >/dev/null
+}
+
+statefulset() { kube GET "apis/apps/v1/namespaces/$NAMESPACE/statefulsets/$NAME" | jq -er "$1"; }

@@ -1,0 +1,38 @@
+{{- if .Values.backup.enabled -}}
+apiVersion: batch/v1
+kind: CronJob
+metadata: {{- include "gryadka.metadata" (list . "-backup") | nindent 2 }}
+spec:
+  schedule: {{ quote .Values.backup.schedule }}
+  concurrencyPolicy: Forbid
+  jobTemplate:
+    spec:
+      backoffLimit: 3
+      # A job that hangs must not block the later ones for ever.
+      activeDeadlineSeconds: {{ mul .Values.backup.maxAgeHours 3600 }}
+      template:
+        {{- include "gryadka.jobPod" . | nindent 8 }}
+          {{- include "gryadka.rclonePod" . | replace "\n" "\n        " }}
+          initContainers:
+            {{- include "gryadka.script" (list . "save" "backup.sh" "save") | nindent 12 }}
+          containers:
+            {{- include "gryadka.rclone" (list . "upload" .Values.backup.keep) | nindent 12 }}
+{{- end }}
+{{- if .Values.restore.from }}
+---
+apiVersion: batch/v1
+kind: Job
+metadata:
+  {{- include "gryadka.metadata" (list . "-restore") | nindent 2 }}
+  {{- include "gryadka.hook" (list . "post-install,post-upgrade" 0) | nindent 2 }}
+spec:
+  {{- include "gryadka.once" . | nindent 2 }}
+  template:
+    {{- include "gryadka.jobPod" . | nindent 4 }}
+      {{- include "gryadka.rclonePod" . | replace "\n" "\n    " }}
+      initContainers:
+        {{- include "gryadka.script" (list . "check" "backup.sh" "check" .Values.hooks.waitSeconds) | nindent 8 }}
+        {{- include "gryadka.rclone" (list . "download" .Values.restore.from) | nindent 8 }}
+      containers:
+        {{- include "gryadka.script" (list . "restore" "backup.sh" "restore") | nindent 8 }}
+{{- end }}

@@ -1,0 +1,22 @@
+{{- /* The rules between values, which the schema would explain poorly. */}}
+{{- with .Values }}
+{{- $places := list .backup.existingClaim .backup.s3.path | compact | len }}
+{{- $isRaft := eq .protocol "raft" }}
+{{- if and (or .backup.enabled .restore.from) (ne $places 1) }}
+{{- fail "backups and restores need exactly one of backup.existingClaim and backup.s3.path" }}
+{{- end }}
+{{- if and .auth.users (not .auth.existingSecret) }}
+{{- fail "auth.users needs auth.existingSecret, which holds the passwords" }}
+{{- end }}
+{{- $names := list }}
+{{- range .auth.users }}{{ $names = append $names .name }}{{ end }}
+{{- if ne (len $names) (len (uniq $names)) }}
+{{- fail "auth.users lists a name twice" }}
+{{- end }}
+{{- if and .tls.clientCertAuth (not (and $isRaft .tls.existingSecret)) }}
+{{- fail "tls.clientCertAuth needs tls.existingSecret and protocol=raft" }}
+{{- end }}
+{{- if and (not .hooks.enabled) (or (not $isRaft) .auth.existingSecret .backup.enabled .restore.from .finishUpgrade) }}
+{{- fail "protocol=caspaxos, auth, backup, restore and finishUpgrade need hooks.enabled" }}
+{{- end }}
+{{- end }}

@@ -1,0 +1,148 @@
+# docs/containers.md in gryadka's source has the procedures that use these values.
+
+# `raft` runs gryadka-etcd, which serves etcd v3 on port 2379. `caspaxos` serves Redis locks on
+# port 6379 and etcd v2 on port 2379. It cannot be changed after the installation.
+protocol: raft
+
+# The number of members, from 1 to 7. Change it with `helm upgrade`, not with `kubectl scale`.
+replicas: 3
+
+image:
+  repository: gryadka
+  # The default is the chart's appVersion.
+  tag: ""
+  pullPolicy: IfNotPresent
+imagePullSecrets: []
+
+# Set this to the running release, such as "0.5.0", to raise the feature level to that release's.
+# The cluster cannot go back to an older image afterwards.
+finishUpgrade: ""
+
+nameOverride: ""
+fullnameOverride: ""
+# Replaces the labels that select the members. It cannot be changed after the installation.
+selectorLabels: {}
+
+persistence:
+  size: 10Gi
+  # The default is the cluster's default class.
+  storageClass: ""
+
+resources:
+  requests: {cpu: "1", memory: 1Gi}
+# The threads that serve clients. The server's own default would count all cores of the host.
+threads: 1
+
+raft:
+  # How much v3 history to keep. "0" keeps all of it.
+  autoCompactionRetention: 1h
+caspaxos:
+  # `key` commits different keys of one Redis connection concurrently; `connection` does not.
+  redisOrder: key
+# More flags and variables for the server.
+extraArgs: []
+extraEnv: []
+
+# Whether members `prefer` or `require` different hosts and zones, or have `none` of that.
+spread:
+  hosts: prefer
+  zones: prefer
+# If set, these two replace the rules of `spread.hosts` and `spread.zones`.
+affinity: {}
+topologySpreadConstraints: []
+nodeSelector: {}
+tolerations: []
+priorityClassName: ""
+podAnnotations: {}
+podLabels: {}
+
+podSecurityContext:
+  runAsNonRoot: true
+  runAsUser: 999
+  runAsGroup: 999
+  fsGroup: 999
+  fsGroupChangePolicy: OnRootMismatch
+  seccompProfile: {type: RuntimeDefault}
+securityContext:
+  allowPrivilegeEscalation: false
+  readOnlyRootFilesystem: true
+  capabilities: {drop: [ALL]}
+
+# The Service for clients, NAME-client.
+service:
+  type: ClusterIP
+  annotations: {}
+
+tls:
+  # A Secret with tls.crt, tls.key and ca.crt, as cert-manager writes it. It turns on TLS for
+  # clients and peers, which is possible only at the installation.
+  existingSecret: ""
+  # With `raft`, clients need a certificate of the same CA.
+  clientCertAuth: false
+
+auth:
+  # A Secret with one key for each user, which holds the password. The key `root` is required.
+  existingSecret: ""
+  # The users other than root, such as {name: shop, role: write, prefix: shop}.
+  # The role is `read` or `write`. Without a prefix, it applies to all keys.
+  users: []
+
+networkPolicy:
+  # Only the release's own pods may reach the peer and admin ports.
+  enabled: true
+  # Who may reach the client and metrics ports, as in a rule's `from`. Empty means everyone.
+  clients: []
+  monitoring: []
+
+# A ServiceMonitor and a PrometheusRule with the alerts. They need the Prometheus Operator.
+serviceMonitor:
+  enabled: false
+  interval: 30s
+  # The labels by which Prometheus selects both objects.
+  labels: {}
+  # With `caspaxos` and `auth`, Prometheus logs in as this user.
+  user: root
+
+backup:
+  enabled: false
+  schedule: "17 * * * *"
+  # How many backups to keep.
+  keep: 48
+  # The alert fires if the last good backup is older than this. It needs kube-state-metrics.
+  maxAgeHours: 3
+  # Backups go to this PersistentVolumeClaim, or to S3.
+  existingClaim: ""
+  s3:
+    # BUCKET or BUCKET/DIRECTORY.
+    path: ""
+    # The default is Amazon's.
+    endpoint: ""
+    region: ""
+    # A Secret whose keys become rclone's variables, such as AWS_ACCESS_KEY_ID and
+    # AWS_SECRET_ACCESS_KEY.
+    existingSecret: ""
+  # For the pods that call rclone, such as a service account with access to the bucket.
+  serviceAccountName: ""
+  rclone:
+    repository: docker.io/rclone/rclone
+    tag: 1.73.3
+    pullPolicy: IfNotPresent
+
+restore:
+  # The file name of a backup at the place above, or `latest` for the newest one of this release
+  # name and namespace. A new installation serves no client until it has restored that backup.
+  from: ""
+
+# The jobs that change the membership, replace pods and create users.
+hooks:
+  # Without them, the membership is fixed and you delete each pod yourself to update it.
+  enabled: true
+  # The tag of the image for all jobs. The default is `image.tag`; it must be 0.5.0 or later.
+  tag: ""
+  # How long to wait for one member to become healthy. Raise it for a large store, together with
+  # Helm's --timeout.
+  waitSeconds: 240
+  # How long an updated member must stay healthy before the next pod is replaced.
+  minReadySeconds: 10
+  resources:
+    requests: {cpu: 100m, memory: 128Mi}

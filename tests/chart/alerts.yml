@@ -1,0 +1,35 @@
+# promtool's tests of the alerts that only the chart has. check.sh renders rules.yml.
+rule_files: [rules.yml]
+evaluation_interval: 10m
+tests:
+  - name: backups succeed for two hours and then stop
+    interval: 1m
+    input_series:
+      - series: kube_cronjob_created{namespace="shop",cronjob="main-gryadka-backup"}
+        values: 0+0x400
+      - series: kube_cronjob_status_last_successful_time{namespace="shop",cronjob="main-gryadka-backup"}
+        values: 0+60x120 7200+0x280
+    alert_rule_test:
+      - {eval_time: 290m, alertname: GryadkaBackupTooOld, exp_alerts: []}
+      - {eval_time: 290m, alertname: GryadkaBackupNotMonitored, exp_alerts: []}
+      - eval_time: 320m
+        alertname: GryadkaBackupTooOld
+        exp_alerts: &old
+          - exp_annotations: {summary: "gryadka/shop/main-gryadka: no backup has succeeded for 3 hours"}
+  - name: no backup ever succeeds
+    interval: 1m
+    input_series:
+      - series: kube_cronjob_created{namespace="shop",cronjob="main-gryadka-backup"}
+        values: 0+0x400
+    alert_rule_test:
+      - {eval_time: 170m, alertname: GryadkaBackupTooOld, exp_alerts: []}
+      - {eval_time: 200m, alertname: GryadkaBackupTooOld, exp_alerts: *old}
+  - name: the metrics are missing
+    interval: 1m
+    alert_rule_test:
+      - eval_time: 80m
+        alertname: GryadkaBackupNotMonitored
+        exp_alerts:
+          - exp_labels: {namespace: shop, cronjob: main-gryadka-backup}
+            exp_annotations:
+              summary: "gryadka/shop/main-gryadka: the backup's CronJob is gone, or kube-state-metrics does not run"

@@ -1,0 +1,81 @@
+#!/usr/bin/env bash
+# Lints and renders each variant of the Helm chart, and tests its alert. bin/lint runs it.
+#
+#   tests/chart/check.sh
+#   UPDATE=1 tests/chart/check.sh    also renders configs/statefulset.yaml again
+set -euo pipefail
+cd "$(dirname "${BASH_SOURCE[0]}")/../.."
+chart=configs/chart
+work=$(mktemp -d)
+trap 'rm -r "$work"' EXIT
+# Helm is never to call a cluster from here.
+export KUBECONFIG=$work/none HELM_CACHE_HOME=$work HELM_CONFIG_HOME=$work HELM_DATA_HOME=$work
+
+fail() { echo "$chart: $*" >&2 && exit 1; }
+
+# renders VALUES PATTERN...: each pattern must match a line of the manifests.
+renders() {
+  local pattern
+  helm lint --quiet --strict "$chart" --set "$1"
+  helm template main "$chart" --namespace shop --set "$1" >"$work/rendered"
+  for pattern in "${@:2}"; do grep -qe "$pattern" "$work/rendered" || fail "$1 does not render $pattern"; done
+}
+
+# rejects VALUES REASON
+rejects() {
+  ! helm template "$chart" --set "$1" &>"$work/error" || fail "$1 is accepted"
+  grep -qF "$2" "$work/error" || fail "$1 is rejected for another reason: $(<"$work/error")"
+}
+
+tls=tls.existingSecret=certificate
+users='auth.existingSecret=passwords,auth.users[0].name=ann,auth.users[0].role=read'
+s3=backup.enabled=true,backup.s3.path=bucket,backup.s3.existingSecret=keys
+for protocol in raft caspaxos; do
+  p=protocol=$protocol
+  renders "$p" 'replicas: 3' "PROTOCOL=$protocol" 'kind: NetworkPolicy' 'helm.sh/hook: test'
+  renders "$p,replicas=1,spread.hosts=none,spread.zones=none" 'replicas: 1'
+  renders "$p,replicas=7,spread.hosts=require,spread.zones=require" requiredDuring DoNotSchedule
+  renders "$p,$tls,$users" SCHEME=https 'secretName: "certificate"' 'ann read ""'
+  renders "$p,backup.enabled=true,backup.existingClaim=disk,restore.from=latest" 'claimName: "disk"' '"download","latest"'
+  renders "$p,$tls,$users,$s3,serviceMonitor.enabled=true,serviceMonitor.labels.release=x" \
+    ':s3:bucket' 'kind: ServiceMonitor' 'up{job="gryadka/shop/main-gryadka"}'
+done
+sed -n '/^kind: PrometheusRule/,/^---/p' "$work/rendered" | sed -n '/^  groups:/,$p' | grep '^  ' >"$work/rules.yml"
+cp tests/chart/alerts.yml "$work"
+promtool test rules "$work/alerts.yml" >"$work/error" 2>&1 || fail "$(<"$work/error")"
+renders "$tls,tls.clientCertAuth=true" '- --client-cert-auth'
+renders "nodeSelector.disk=ssd,tolerations[0].key=db,imagePullSecrets[0].name=hub,extraArgs={--log-level=warn}" \
+  'disk: ssd' 'key: db' 'name: hub' '"--log-level=warn"'
+
+rejects replicas=8 replicas
+rejects replica=3 replica
+rejects protocol=paxos protocol
+rejects backup.enabled=true 'exactly one of'
+rejects "$s3,backup.existingClaim=disk" 'exactly one of'
+rejects 'auth.users[0].name=ann,auth.users[0].role=read' 'needs auth.existingSecret'
+rejects "$users,auth.users[1].name=ann,auth.users[1].role=write" twice
+rejects tls.clientCertAuth=true 'needs tls.existingSecret'
+rejects protocol=caspaxos,hooks.enabled=false 'need hooks.enabled'
+
+# A pod template that depended on these would replace every pod when they change.
+template() { helm template "$chart" --show-only templates/statefulset.yaml --set "$1" | sed -n '/^  template:/,$p'; }
+[[ $(template replicas=3) == "$(template "replicas=5,$s3,restore.from=latest,finishUpgrade=1.0.0")" ]] ||
+  fail "the pod template depends on replicas, backup, restore or finishUpgrade"
+
+version=$(sed -n 's/^version = "\(.*\)"$/\1/p' Cargo.toml)
+[[ $(grep -cxE "(version|appVersion): $version" "$chart/Chart.yaml") == 2 ]] || fail "its versions are not $version"
+for file in configs/{compose.yaml,kubeadm-patches/etcd.yaml}; do
+  grep -q "image: gryadka:$version\$" "$file" || fail "$file does not use its image, gryadka:$version"
+done
+
+{
+  echo "# Three members that serve etcd v3 at gryadka-client:2379, without authentication. The membership"
+  echo "# is fixed, and a pod is updated when you delete it (docs/containers.md)."
+  echo "#"
+  echo "#   kubectl apply -f configs/statefulset.yaml"
+  echo "#"
+  echo "# It is rendered from configs/chart by \`UPDATE=1 tests/chart/check.sh\`."
+  helm template gryadka "$chart" --values "$chart/plain-values.yaml" | grep -v -e '^# Source:' -e '^$' | sed 1d
+} >"$work/plain"
+[[ -z ${UPDATE:-} ]] || cp "$work/plain" configs/statefulset.yaml
+diff -u configs/statefulset.yaml "$work/plain" || fail "run UPDATE=1 tests/chart/check.sh"
