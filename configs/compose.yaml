@@ -1,13 +1,14 @@
 # Two clusters of three nodes, without authentication (docs/containers.md):
 #
-#   docker build -f configs/Dockerfile -t gryadka .
+#   docker build -f configs/Dockerfile -t gryadka:0.5.0 .
 #   docker compose -f configs/compose.yaml up
 #
 # p1 to p3 serve Redis locks on localhost:6379 to 6381, v2 on 8001 to 8003, and a dashboard on 8201.
 # e1 to e3 serve etcd v3 on localhost:2379, 22379 and 32379.
 x-node: &node
-  image: gryadka
-  restart: on-failure
+  image: gryadka:0.5.0
+  # Unlike on-failure, this also starts the nodes after the engine or the machine has restarted.
+  restart: unless-stopped
   stop_grace_period: 15s
 
 x-cluster: &cluster ./compose-cluster.json:/etc/gryadka/cluster.json:ro
