@@ -256,6 +256,9 @@ impl Node {
             Some(_) => Pool::start(&deployment.node, options.threads, threads)?,
             None => Pool::local(),
         };
+        if let Some(state) = clients.as_mut().filter(|_| options.await_restore) {
+            state.await_restore();
+        }
         let replacement = front.as_ref().map(|front| front.replacement.clone());
         let mut listeners = Vec::new();
         if let Some(front) = front {
@@ -273,9 +276,6 @@ impl Node {
             )?);
         }
         if let Some(mut state) = clients {
-            if options.await_restore {
-                state.await_restore();
-            }
             state.service.set_redis_address(options.redis);
             state.service.start_monitor();
             let clients = Clients::new(deployment, &security, &pool, state);
