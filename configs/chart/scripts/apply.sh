@@ -14,34 +14,10 @@ revision=$(within "$wait_seconds" statefulset \
   'select(.status.observedGeneration == .metadata.generation) | .status.updateRevision')
 outdated=".metadata.labels[\"controller-revision-hash\"] != \"$revision\""
 running='.status.containerStatuses[0].state.running != null'
-# Its server has passed the startup probe.
-started='.status.containerStatuses[0].started == true'
-
-give_up() {
-  local n
-  for n in "${replicas[@]}"; do describe_pod "$n"; done
-  fail "$*"
-}
-
-# replace_pod N delete|evict: returns once the pod's successor exists. Only an eviction respects
-# the disruption budget, which keeps it from coinciding with the drain of a node.
-replace_pod() {
-  local uid options
-  uid=$(within "$wait_seconds" pod "$1" .metadata.uid)
-  options="{\"preconditions\": {\"uid\": \"$uid\"}}"
-  if [[ $2 == delete ]]; then
-    kube DELETE "$pods/$NAME-$1" "$options" >/dev/null || true
-  else
-    within "$wait_seconds" evict_pod "$1" "$uid" "$options" || give_up "$NAME-$1 may not be evicted"
-  fi
-  within "$wait_seconds" pod_is "$1" ".metadata.uid != \"$uid\"" || give_up "$NAME-$1 was not replaced"
-}
-
-evict_pod() {
-  pod_is "$1" ".metadata.uid != \"$2\"" || kube POST "$pods/$NAME-$1/eviction" \
-    "{\"apiVersion\": \"policy/v1\", \"kind\": \"Eviction\", \"metadata\": {\"name\": \"$NAME-$1\"},
-      \"deleteOptions\": $3}" >/dev/null
-}
+restarts='.status.containerStatuses[0].restartCount'
+# A Raft pod that waits to be added has no server yet, whereas a new acceptor must run first.
+runs_alone=false
+[[ $PROTOCOL != raft ]] || runs_alone='.status.containerStatuses[0].started == true'
 
 # Such a pod is typically left from a bad image. The quorum does not count on it.
 replace_pods_that_are_down() {
@@ -60,20 +36,23 @@ add_members() {
   for n in "${replicas[@]}"; do
     among "$n" "${members[@]}" && ! among "$n" "${joining[@]}" || missing+=("$n")
   done
-  # A server that is no member may run on leftovers, which only a new start clears.
   for n in "${missing[@]}"; do
-    among "$n" "${members[@]}" || ! pod_is "$n" "$outdated or $started or .status.containerStatuses[0].restartCount > 0" ||
-      replace_pod "$n" delete
+    # A server that is no member may run on leftovers, which only a new start clears.
+    among "$n" "${members[@]}" || ! pod_is "$n" "$outdated or $restarts > 0 or $runs_alone" || replace_pod "$n" delete
   done
   for n in "${missing[@]}"; do
     say "adding $NAME-$n to the members"
     within "$wait_seconds" pod_is "$n" "$running" || give_up "$NAME-$n does not start, so it was not added"
-    within "$wait_seconds" add_member "$n" || give_up "$NAME-$n was not added; run the upgrade again"
+    if ! add_member "$n"; then
+      # An acceptor with leftovers is rejected.
+      [[ $PROTOCOL == raft ]] || replace_pod "$n" delete
+      within "$wait_seconds" add_member "$n" || give_up "$NAME-$n was not added; run the upgrade again"
+    fi
     are_healthy "$wait_seconds" "$n" || give_up "$NAME-$n has not caught up yet; run the upgrade again"
   done
 }
 
-# The members are fewer than the pods only if this hook was skipped or has failed.
+# A member has no pod if the StatefulSet was scaled down without prepare.sh.
 remove_stray_members() {
   local n
   for n in "${members[@]}"; do
@@ -84,7 +63,7 @@ remove_stray_members() {
 }
 
 stays_healthy() {
-  local restarts='.status.containerStatuses[0].restartCount' before
+  local before
   are_healthy "$wait_seconds" "$1" && before=$(pod "$1" "$restarts") && sleep "$min_ready_seconds" &&
     are_healthy "$wait_seconds" "$1" && pod_is "$1" "$restarts == $before"
 }
@@ -99,7 +78,7 @@ update_pods() {
   # An unhealthy pod goes first: no other may go before it, and the update may be its cure.
   for n in "${queue[@]}"; do
     # shellcheck disable=SC2207 # They are numbers.
-    are_healthy 0 "$n" 2>/dev/null || queue=("$n" $(without "$n" "${queue[@]}"))
+    are_healthy 1 "$n" 2>/dev/null || queue=("$n" $(without "$n" "${queue[@]}"))
   done
   for n in "${queue[@]}"; do
     mapfile -t others < <(without "$n" "${replicas[@]}")

@@ -26,16 +26,18 @@ case $1 in
     ctl backup --endpoints "$all" /tmp/backup
     ;;
   check)
-    # The pods may need the next hook's help, which must therefore still run.
-    within "$2" read_restore_status || { say "the cluster does not respond, so nothing is restored" && exit; }
-    if [[ $(jq '.awaited or .unfinished != null' <<<"$status") == true ]]; then
-      touch /tmp/wanted
-    elif [[ $(jq .mark <<<"$status") == 0 ]]; then
+    # If the cluster does not respond, its pods may need the next hook, which must then still run.
+    if within "$2" read_restore_status; then echo "$status" >/tmp/status; fi
+    [[ $(jq '.awaited or .unfinished != null' /tmp/status) != true ]] || touch /tmp/wanted
+    ;;
+  restore)
+    if [[ -e /tmp/wanted ]]; then
+      cat /tmp/download.log
+      [[ -e /tmp/backup ]] || fail "the backup was not downloaded; check restore.from and the values in backup"
+      ctl restore --endpoints "$all" /tmp/backup
+    elif [[ $(jq .mark /tmp/status) == 0 ]]; then
       fail "the cluster already has data, so the backup was not restored; unset restore.from, or" \
         "uninstall the release, delete its volume claims and install it again"
     fi
-    ;;
-  restore)
-    [[ ! -e /tmp/wanted ]] || ctl restore --endpoints "$all" /tmp/backup
     ;;
 esac

@@ -21,8 +21,9 @@ fi
 
 say() { echo "$*" >&2; }
 
+# It writes to standard output, which `within` does not hold back.
 fail() {
-  say "error: $*"
+  echo "error: $*"
   exit 1
 }
 

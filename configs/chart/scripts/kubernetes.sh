@@ -1,4 +1,4 @@
-# shellcheck shell=bash
+# shellcheck shell=bash disable=SC2154 # Each hook sets wait_seconds.
 # The hooks' calls to the Kubernetes API.
 
 pods=api/v1/namespaces/$NAMESPACE/pods
@@ -34,3 +34,29 @@ set_serving() {
 }
 
 statefulset() { kube GET "apis/apps/v1/namespaces/$NAMESPACE/statefulsets/$NAME" | jq -er "$1"; }
+
+give_up() {
+  local n
+  for n in $(seq 0 $((REPLICAS - 1))); do describe_pod "$n"; done
+  fail "$*"
+}
+
+# replace_pod N delete|evict: returns once the pod's successor exists. Only an eviction respects
+# the disruption budget, which keeps it from coinciding with the drain of a node.
+replace_pod() {
+  local uid options
+  uid=$(within "$wait_seconds" pod "$1" .metadata.uid)
+  options="{\"preconditions\": {\"uid\": \"$uid\"}}"
+  if [[ $2 == delete ]]; then
+    kube DELETE "$pods/$NAME-$1" "$options" >/dev/null || true
+  else
+    within "$wait_seconds" evict_pod "$1" "$uid" "$options" || give_up "$NAME-$1 may not be evicted"
+  fi
+  within "$wait_seconds" pod_is "$1" ".metadata.uid != \"$uid\"" || give_up "$NAME-$1 was not replaced"
+}
+
+evict_pod() {
+  pod_is "$1" ".metadata.uid != \"$2\"" || kube POST "$pods/$NAME-$1/eviction" \
+    "{\"apiVersion\": \"policy/v1\", \"kind\": \"Eviction\", \"metadata\": {\"name\": \"$NAME-$1\"},
+      \"deleteOptions\": $3}" >/dev/null
+}

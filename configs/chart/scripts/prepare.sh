@@ -15,6 +15,32 @@ job_is_gone() {
   [[ $(kube DELETE "$job" '{"propagationPolicy": "Foreground"}' 2>&1) == *NotFound:* ]]
 }
 
+# A Raft member fails the requests that it has when it is removed. So its clients are first made to
+# move: a server that stops closes their connections between two requests.
+move_clients() {
+  replace_pod "$1" delete
+  set_serving "$1" false
+}
+
+# A member that is down goes first, so that the others keep a quorum at every step.
+remove_next() {
+  local n next=${leaving[0]} are_up=true count=$((${#staying[@]} + ${#leaving[@]}))
+  for n in "${leaving[@]}"; do
+    are_healthy 1 "$n" 2>/dev/null || { next=$n are_up=false && break; }
+  done
+  are_healthy 1 "${staying[@]}" || return
+  if [[ $PROTOCOL == raft ]] && "$are_up" && ((count >= 3)); then
+    # One of two members cannot stop, so the last one's clients move while there are three.
+    if ((count == 3 && ${#leaving[@]} == 2)); then
+      move_clients "${leaving[1]}" && are_healthy "$wait_seconds" "${leaving[1]}" || return
+    fi
+    move_clients "$next" || return
+  fi
+  remove_member "$next" || return
+  echo "removed $NAME-$next from the members"
+  mapfile -t leaving < <(without "$next" "${leaving[@]}")
+}
+
 [[ $identity == "${IDENTITY:?}" ]] ||
   fail "this cluster runs $IDENTITY. For $identity, restore a backup into a new installation"
 ! "${HAS_USERS:?}" || [[ -d $passwords ]] || [[ $PROTOCOL == caspaxos ]] ||
@@ -38,18 +64,11 @@ done
 ((${#leaving[@]} == 0)) || are_healthy "$patience" "${staying[@]}" ||
   fail "with $replicas replicas the cluster could lose its quorum, because a member that would remain is not healthy"
 
-# Those that are down go first, so that the others keep a quorum at every step.
-down=() up=()
-for n in "${leaving[@]}"; do
-  if are_healthy 0 "$n" 2>/dev/null; then up+=("$n"); else down+=("$n"); fi
-  set_serving "$n" false 2>/dev/null || true
-done
 # The Service takes a moment to stop sending connections to them.
-((${#up[@]} == 0)) || sleep 3
+for n in "${leaving[@]}"; do set_serving "$n" false 2>/dev/null || true; done
+sleep 3
 [[ $PROTOCOL == caspaxos ]] || ! "$HAS_USERS" || within "$patience" authorization >/dev/null || root_key=root-previous
 within "$wait_seconds" finish_change "$replicas" || fail "an earlier change of the members cannot be finished"
-for n in "${down[@]}" "${up[@]}"; do
-  say "removing $NAME-$n from the members"
-  are_healthy "$wait_seconds" "${staying[@]}" || fail "a member that would remain is no longer healthy"
-  within "$wait_seconds" remove_member "$n" || fail "$NAME-$n was not removed; run the upgrade again"
+while ((${#leaving[@]})); do
+  within "$wait_seconds" remove_next || fail "no further member can be removed; run the upgrade again"
 done

@@ -27,7 +27,7 @@ is_counted_on() {
 clear_leftovers() {
   [[ -d $data ]] || return 0
   local owner target=$volume/removed
-  owner=$(jq -r '.cluster // empty' "$record" 2>/dev/null) || true
+  owner=$(cat "$record" "$data/configuration.json" 2>/dev/null | jq -rs 'map(.cluster // .clusterId // empty)[0]') || true
   if [[ $owner == "$cluster_id" || -z $(find "$data" -name manifest) ]]; then
     say "deleting the data of a former member of this cluster"
   else

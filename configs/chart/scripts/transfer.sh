@@ -7,8 +7,19 @@ set -eu
 
 # list SUFFIX: prints the names of $OWNER's files, oldest first.
 list() {
-  rclone lsf --files-only --max-depth 1 --include "$OWNER.????????T??????Z.$1" "$PLACE" >/tmp/list
-  sort /tmp/list
+  rclone lsf --files-only --max-depth 1 --include "$OWNER.????????T??????Z.$1" "$PLACE" >/tmp/list &&
+    sort /tmp/list
+}
+
+download() {
+  name=$1
+  if [ "$name" = latest ]; then
+    backups=$(list backup) || return
+    name=$(echo "$backups" | tail -n 1)
+    [ -n "$name" ] || { echo "$PLACE has no backup of $OWNER" && return 1; }
+  fi
+  echo "downloading $name from $PLACE"
+  rclone copyto "$PLACE/$name" /tmp/backup && [ -f /tmp/backup ]
 }
 
 if [ "$1" = upload ]; then
@@ -26,13 +37,6 @@ if [ "$1" = upload ]; then
     rclone deletefile "$PLACE/$old"
   done
 elif [ -e /tmp/wanted ]; then
-  name=$2
-  if [ "$name" = latest ]; then
-    backups=$(list backup)
-    name=$(echo "$backups" | tail -n 1)
-    [ -n "$name" ] || { echo "error: $PLACE has no backup of $OWNER" >&2 && exit 1; }
-  fi
-  echo "restoring $name"
-  rclone copyto "$PLACE/$name" /tmp/backup
-  [ -f /tmp/backup ] || { echo "error: $PLACE has no file $name" >&2 && exit 1; }
+  # Helm shows no output of an init container, so backup.sh reports a failure.
+  download "$2" >/tmp/download.log 2>&1 || rm -rf /tmp/backup
 fi

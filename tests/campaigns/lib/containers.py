@@ -1,49 +1,67 @@
 """Runs containers of an unpacked image with bubblewrap, each in its own network on one bridge."""
 
+import itertools
 import json
 import os
 import signal
 import subprocess
+from contextlib import suppress
 from dataclasses import dataclass, field
 from pathlib import Path
 
-SUBNET = "10.99.0"
+SUBNET = "10.99"
+# The address at which containers reach the campaign's own servers.
+GATEWAY = f"{SUBNET}.0.1"
 
 
 def run(line, *more, **options):
     return subprocess.run([*line.split(), *more], check=True, text=True, **options)
 
 
+@dataclass
+class Image:
+    files: Path
+    config: dict
+
+    @classmethod
+    def load(cls, inspection):
+        """Reads what images.sh has written."""
+        found = json.loads(Path(inspection).read_text())
+        return cls(Path(found["MountPoint"]), found["Docker"]["config"])
+
+
 class Engine:
     """Must be created in private network and mount namespaces."""
 
-    def __init__(self, files, inspection, directory):
-        self.files, self.directory = files, directory
-        self.image = json.loads(inspection.read_text())["Docker"]["config"]
-        self.hosts, self.count = directory / "hosts", 1
+    def __init__(self, directory):
+        self.directory = directory
+        self.hosts, self.numbers = directory / "hosts", itertools.count(2)
         self.hosts.write_text("127.0.0.1 localhost\n")
         run("mount -t tmpfs tmpfs /run")
         run("mount --bind", self.hosts, "/etc/hosts")
-        run("ip link add containers up type bridge")
-        run(f"ip address add {SUBNET}.1/24 dev containers")
+        # Without an address of its own, a bridge takes that of a port, which may go away.
+        run("ip link add containers address 02:00:00:00:00:01 up type bridge")
+        run(f"ip address add {GATEWAY}/16 dev containers")
 
     def connect(self, name):
-        """Gives a name a network namespace, and returns its address."""
-        self.count += 1
-        address, outer = f"{SUBNET}.{self.count}", f"veth{self.count}"
+        """Gives a name a network namespace, and returns its address, which is never reused."""
+        number = next(self.numbers)
+        address = f"{SUBNET}.{number // 250}.{number % 250 + 2}"
         run(f"ip netns add {name}")
-        run(f"ip link add {outer} up master containers type veth peer eth0 netns {name}")
-        run(f"ip -n {name} address add {address}/24 dev eth0")
-        for device in ("lo", "eth0"):
-            run(f"ip -n {name} link set {device} up")
+        run(f"ip link add veth{number} up master containers type veth peer eth0 netns {name}")
+        run(f"ip -n {name} -batch -", input=f"address add {address}/16 dev eth0\nlink set lo up\nlink set eth0 up")
         with self.hosts.open("a") as hosts:
             hosts.write(f"{address} {name}\n")
         return address
+
+    def disconnect(self, name):
+        run(f"ip netns delete {name}")
 
 
 @dataclass
 class Container:
     engine: Engine
+    image: Image
     name: str
     command: list[str]
     environment: dict[str, str]
@@ -53,40 +71,54 @@ class Container:
     has_tmp: bool = True
     process: subprocess.Popen | None = field(default=None, init=False)
 
+    def as_user(self, command):
+        environment = dict(pair.split("=", 1) for pair in self.image.config["Env"]) | self.environment
+        user, group = (self.user or self.image.config["User"]).split(":")
+        drop = f"""setpriv --reuid {user} --regid {group} --clear-groups --no-new-privs
+            --inh-caps -all --bounding-set -all env -i"""
+        return [*drop.split(), *(f"{name}={value}" for name, value in environment.items()), *command]
+
     def line(self, command):
-        image, files = self.engine.image, self.engine.files
-        line = f"""ip netns exec {self.name} bwrap --ro-bind {files} / --dev /dev --proc /proc
-            --unshare-pid --as-pid-1 --clearenv --chdir {image["WorkingDir"]}"""
+        # The overlay takes the mount points, which other containers of the image must not see.
+        line = f"""nsenter --net=/run/netns/{self.name} bwrap --overlay-src {self.image.files} --tmp-overlay /
+            --dev /dev --proc /proc --unshare-pid --as-pid-1 --chdir {self.image.config["WorkingDir"] or "/"}"""
         if self.has_tmp:
             line += " --perms 1777 --tmpfs /tmp"
         for path, source in {"/etc/hosts": self.engine.hosts, **self.mounts}.items():
-            point = files / path.lstrip("/")
-            point.parent.mkdir(parents=True, exist_ok=True)
-            point.mkdir(exist_ok=True) if source.is_dir() else point.touch()
-            line += f" --bind {source} {path}"
-        environment = dict(pair.split("=", 1) for pair in image["Env"]) | self.environment
-        variables = [word for pair in environment.items() for word in ("--setenv", *pair)]
-        user, group = (self.user or image["User"]).split(":")
-        drop = f"""setpriv --reuid {user} --regid {group} --clear-groups --no-new-privs
-            --inh-caps -all --bounding-set -all"""
-        return [*line.split(), *variables, *drop.split(), *command]
+            # In the image, /var/run is an absolute link to /run.
+            point = Path(path.replace("/var/run/", "/run/"))
+            line += f" --perms 755 --dir {point.parent} --bind {source} {point}"
+        line += " --remount-ro /"
+        return [*line.split(), *self.as_user(command)]
 
-    def start(self):
-        with (self.engine.directory / f"{self.name}.log").open("a") as log:
+    def start(self, log=None):
+        with (log or self.engine.directory / f"{self.name}.log").open("a") as output:
             self.process = subprocess.Popen(
-                self.line(self.command), stdin=subprocess.DEVNULL, stdout=log, stderr=log
+                self.line(self.command), stdin=subprocess.DEVNULL, stdout=output, stderr=output
             )
 
-    def stop(self, how=signal.SIGTERM):
+    def first_process(self):
+        """Our ID of its process 1, or None."""
+        found = subprocess.run(["pgrep", "-P", str(self.process.pid)], capture_output=True, check=False)
+        return int(found.stdout) if found.stdout else None
+
+    def stop(self, how=signal.SIGTERM, seconds=15):
         """Signals its process 1, as an engine does, and returns the exit code."""
-        child = run(f"pgrep -P {self.process.pid}", capture_output=True).stdout
-        os.kill(int(child), how)
-        return self.process.wait(15)
+        while self.process.poll() is None and not (first := self.first_process()):
+            pass
+        if self.process.poll() is None:
+            with suppress(ProcessLookupError):
+                os.kill(first, how)
+        return self.process.wait(seconds)
 
     def execute(self, *command):
-        return subprocess.run(self.line(command), capture_output=True, text=True, check=False)
+        """Runs a command inside the container, or in a new one if it does not run."""
+        first = self.process and self.first_process()
+        enter = f"nsenter --target {first} --mount --net --pid --root --wd".split()
+        line = [*enter, *self.as_user(command)] if first else self.line(command)
+        return subprocess.run(line, capture_output=True, text=True, check=False)
 
     def is_healthy(self):
-        kind, script = self.engine.image["Healthcheck"]["Test"]
+        kind, script = self.image.config["Healthcheck"]["Test"]
         assert kind == "CMD-SHELL"
         return self.execute("sh", "-c", script).returncode == 0

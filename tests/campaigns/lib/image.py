@@ -1,7 +1,6 @@
 """Runs the commands and settings of the shipped manifests in containers of the image."""
 
 import json
-import os
 import re
 import shutil
 import signal
@@ -12,9 +11,10 @@ from pathlib import Path
 from types import SimpleNamespace
 
 import yaml
-from containers import Container, Engine, run
+from containers import Container, Engine, Image, run
 from harness import say, wait_for, workspace
 from kube_control_plane import ControlPlane
+from pods import command_and_environment, new_volume
 from stores import etcd_program
 
 DATA = "/var/lib/gryadka"
@@ -32,21 +32,21 @@ def is_served(url):
     return subprocess.run(["curl", "-sfo/dev/null", "-m5", "--noproxy", "*", url], check=False).returncode == 0
 
 
-def compose(engine, configs):
+def compose(engine, image, configs):
     file = yaml.safe_load(output(f"docker-compose -f {configs}/compose.yaml config"))
     containers = {}
 
-    def new_volume(path):
+    def fill_volume(path):
         """An engine fills it from the image, with the owner."""
-        run(f"cp -a {engine.files}{DATA} {path}")
+        run(f"cp -a {image.files}{DATA} {path}")
 
     for name, service in file["services"].items():
         engine.connect(name)
         volumes = [volume.split(":") for volume in service["volumes"]]
         mounts = {inside: engine.directory / source for source, inside, _ in volumes}
-        new_volume(mounts[DATA])
+        fill_volume(mounts[DATA])
         command = [word.replace("$$", "$") for word in service["entrypoint"] + service["command"]]
-        containers[name] = Container(engine, name, command, service.get("environment", {}), mounts)
+        containers[name] = Container(engine, image, name, command, service.get("environment", {}), mounts)
     assert not containers["p1"].is_healthy()
     for container in containers.values():
         container.start()
@@ -60,7 +60,7 @@ def compose(engine, configs):
         container = containers[name]
         container.stop(signal.SIGKILL)
         shutil.rmtree(container.mounts[DATA])
-        new_volume(container.mounts[DATA])
+        fill_volume(container.mounts[DATA])
         container.start()
         wait_for(f"{name} to be healthy on a new volume", container.is_healthy)
     assert output("redis-cli -h p1 GET lock") == "me"
@@ -70,19 +70,12 @@ def compose(engine, configs):
 
 class Pod(Container):
     @classmethod
-    def of(cls, engine, host, spec, metadata, volumes):
+    def of(cls, engine, image, host, spec, metadata, volumes):
         (container,) = spec["containers"]
-        environment = {}
-
-        def expand(text):
-            return re.sub(r"\$\((\w+)\)", lambda found: environment[found[1]], text)
-
-        for it in container["env"]:
-            field = it.get("valueFrom", {}).get("fieldRef", {}).get("fieldPath")
-            environment[it["name"]] = metadata[field.split(".")[1]] if field else expand(it["value"])
+        command, environment = command_and_environment(container, metadata)
         mounts = {it["mountPath"]: volumes[it["name"]] for it in container["volumeMounts"]}
         security = container["securityContext"]
-        pod = cls(engine, host, list(map(expand, container["command"])), environment, mounts)
+        pod = cls(engine, image, host, command, environment, mounts)
         if "runAsUser" in security:
             pod.user = f"{security['runAsUser']}:{security['runAsGroup']}"
         pod.has_tmp = not security.get("readOnlyRootFilesystem")
@@ -108,22 +101,17 @@ def control_plane(directory, kube_bin, urls, mutual_tls):
     return closing(ControlPlane(store, kube_bin, None))
 
 
-def statefulset(engine, configs, kube_bin):
+def statefulset(engine, image, configs, kube_bin):
     """The API server that validates the manifest keeps its data in the manifest's pods."""
     path = configs / "statefulset.yaml"
     (spec,) = [it["spec"] for it in yaml.safe_load_all(path.read_text()) if it["kind"] == "StatefulSet"]
     template, pods = spec["template"]["spec"], []
-
-    def new_volume(volume):
-        (volume / "lost+found").mkdir(0o700, parents=True)
-        os.chown(volume, 0, template["securityContext"]["fsGroup"])
-        volume.chmod(0o2775)
-
+    group = template["securityContext"]["fsGroup"]
     for name in (f"gryadka-{n}" for n in range(spec["replicas"])):
         host, volume = f"{name}.{spec['serviceName']}.t.svc", engine.directory / name
         engine.connect(host)
-        new_volume(volume)
-        pods.append(Pod.of(engine, host, template, {"name": name, "namespace": "t"}, {"data": volume}))
+        volumes = {"data": new_volume(volume, group), "tmp": new_volume(engine.directory / f"{name}-tmp", group)}
+        pods.append(Pod.of(engine, image, host, template, {"name": name, "namespace": "t"}, volumes))
     # Alone it must be alive, or it would be restarted while it waits for the others.
     pods[0].start()
     pods[0].wait_for("startup", "liveness")
@@ -137,18 +125,22 @@ def statefulset(engine, configs, kube_bin):
         kube.start_apiserver("5m")
         labels = {f"pod-security.kubernetes.io/{mode}": "restricted" for mode in ("enforce", "warn")}
         kube.api("POST", "/api/v1/namespaces", {"metadata": {"name": "t", "labels": labels}})
-        say(kube.kubectl("apply", "--validate=strict", "--warnings-as-errors", "-f", path).strip())
+        # Most of a StatefulSet's fields cannot be changed.
+        for manifest in (configs / "previous-statefulset.yaml", path):
+            say(kube.kubectl("apply", "--validate=strict", "--warnings-as-errors", "-f", manifest).strip())
         for pod in pods:
             assert pod.stop() == 0
             shutil.rmtree(pod.mounts[DATA])
-            new_volume(pod.mounts[DATA])
+            new_volume(pod.mounts[DATA], group)
             pod.start()
             pod.wait_for("startup", "readiness")
+    saved = pods[0].execute("sh", "-c", "gryadkactl backup --endpoints 127.0.0.1:2379 - | gryadkactl backup --verify -")
+    assert saved.returncode == 0, saved
     assert etcdctl(pods[0].name, "get --keys-only /registry/statefulsets/t/gryadka")
     assert [pod.stop() for pod in pods] == [0] * 3
 
 
-def static_pod(engine, configs, kube_bin):
+def static_pod(engine, image, configs, kube_bin):
     host = engine.directory / "host"
     shutil.copytree(configs / "kubeadm-patches", host / "patches")
     address, version = engine.connect("cp1"), "kubeadm.k8s.io/v1beta4"
@@ -165,8 +157,8 @@ def static_pod(engine, configs, kube_bin):
         output(f"{kube_bin}/kubeadm --rootfs {host} init phase {phase} --config /config.yaml")
     manifest = yaml.safe_load((host / "etc/kubernetes/manifests/etcd.yaml").read_text())
     volumes = {it["name"]: host / it["hostPath"]["path"][1:] for it in manifest["spec"]["volumes"]}
-    pod = Pod.of(engine, "cp1", manifest["spec"], {}, volumes)
-    assert pod.spec["image"] == "gryadka:latest"
+    pod = Pod.of(engine, image, "cp1", manifest["spec"], {}, volumes)
+    assert pod.spec["image"].startswith("gryadka:")
     pod.start()
     pod.wait_for("startup", "liveness", "readiness")
     (host / "certs").mkdir()
@@ -191,15 +183,15 @@ def mirror(manifest):
 
 
 def main():
-    files, inspection, configs, kube_bin = map(Path, sys.argv[1:])
+    images, configs, kube_bin = map(Path, sys.argv[1:])
     with workspace() as directory:
-        engine = Engine(files, inspection, directory)
-        assert re.fullmatch(r"[1-9]\d*:\d+", engine.image["User"]), json.dumps(engine.image)
-        compose(engine, configs)
+        engine, image = Engine(directory), Image.load(images / "current.json")
+        assert re.fullmatch(r"[1-9]\d*:\d+", image.config["User"]), json.dumps(image.config)
+        compose(engine, image, configs)
         say("PASS compose.yaml")
-        statefulset(engine, configs, kube_bin)
+        statefulset(engine, image, configs, kube_bin)
         say("PASS statefulset.yaml")
-        static_pod(engine, configs, kube_bin)
+        static_pod(engine, image, configs, kube_bin)
         say("PASS kubeadm's static pod")
 
 

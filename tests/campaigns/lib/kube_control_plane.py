@@ -20,11 +20,13 @@ EVENT_TTL = 6
 class ControlPlane:
     """`fault` is injected while the concurrent writers run."""
 
-    def __init__(self, store: Store, binaries: Path, fault: Callable[[], None] | None) -> None:
-        self.store, self.binaries, self.fault = store, binaries, fault
+    def __init__(
+        self, store: Store, binaries: Path, fault: Callable[[], None] | None, host: str = HOST
+    ) -> None:
+        self.store, self.binaries, self.fault, self.host = store, binaries, fault, host
         self.directory = store.directory / "kube"
         self.port = store.base_port + 20
-        self.url = f"https://{HOST}:{self.port}"
+        self.url = f"https://{self.host}:{self.port}"
         self.token = secrets.token_hex(16)
         self.running: dict[str, subprocess.Popen[bytes]] = {}
         self._write_credentials()
@@ -55,7 +57,7 @@ class ControlPlane:
         flags = f"""--etcd-servers={",".join(urls or self.store.urls)}
             --etcd-compaction-interval={compaction_interval} --event-ttl={EVENT_TTL}s
             --watch-cache-sizes=secrets#0 --secure-port={self.port}
-            --bind-address={HOST} --advertise-address={HOST} --external-hostname={HOST}
+            --bind-address={self.host} --advertise-address={self.host} --external-hostname={self.host}
             --endpoint-reconciler-type=none --service-cluster-ip-range=127.77.0.0/24
             --cert-dir=. --tls-cert-file=cert --tls-private-key-file=key --token-auth-file=tokens
             --authorization-mode=RBAC --service-account-issuer={self.url}
@@ -113,7 +115,7 @@ class ControlPlane:
         )
 
     def _send(self, method: str, path: str, body: object = None) -> http.client.HTTPResponse:
-        connection = http.client.HTTPSConnection(HOST, self.port, context=self.tls, timeout=70)
+        connection = http.client.HTTPSConnection(self.host, self.port, context=self.tls, timeout=70)
         kind = "application/merge-patch+json" if method == "PATCH" else "application/json"
         headers = {"Authorization": f"Bearer {self.token}", "Content-Type": kind}
         connection.request(method, path, body and json.dumps(body).encode(), headers)
@@ -122,7 +124,7 @@ class ControlPlane:
     def _write_credentials(self) -> None:
         self.directory.mkdir()
         openssl = f"""openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:prime256v1 -nodes
-            -days 2 -subj /CN=kube -addext subjectAltName=IP:{HOST} -keyout key -out cert"""
+            -days 2 -subj /CN=kube -addext subjectAltName=IP:{self.host} -keyout key -out cert"""
         subprocess.run(openssl.split(), cwd=self.directory, check=True, capture_output=True)
         (self.directory / "tokens").write_text(f"{self.token},admin,admin,system:masters\n")
         cluster = {"server": self.url, "certificate-authority": "cert"}

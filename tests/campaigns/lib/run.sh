@@ -8,6 +8,7 @@ source "$lib/../../../bin/lib.sh"
 source "$root/bin/packages.sh"
 # The system's interpreter, which the postgres user can run too.
 python=/usr/bin/python3
+previous_release=c28f14d8
 
 # install_python REQUIREMENT...: installs into CAMPAIGN_VENV, or into a temporary virtual
 # environment. It is outside the checkout because the postgres user must be able to read it.
@@ -23,20 +24,22 @@ install_python() {
   "$python" -m pip install --quiet --disable-pip-version-check "$@"
 }
 
-# install_kubernetes: sets kube_bin to the directory of its programs, under KUBE_PREFIX.
-install_kubernetes() {
-  local prefix verb
-  install_packages openssl:openssl
+# install_from_conda PROGRAM:PACKAGE...: installs the missing ones under KUBE_PREFIX, and sets
+# kube_bin to the directory of its programs.
+install_from_conda() {
+  local prefix pair verb=create missing=()
   prefix=$(absolute "${KUBE_PREFIX:-$HOME/.cache/kube}")
-  if [[ ! -x $prefix/bin/kube-apiserver || ! -x $prefix/bin/kubectl ]]; then
-    command -v micromamba >/dev/null || refuse "install micromamba, or set KUBE_PREFIX"
-    verb=create
-    [[ ! -d $prefix/conda-meta ]] || verb=install
-    micromamba "$verb" -q -y -p "$prefix" --override-channels -c conda-forge \
-      kubernetes-server=1.34.3 kubernetes-client=1.34.3 >&2
-  fi
-  # shellcheck disable=SC2034 # The campaigns read it.
   kube_bin=$prefix/bin
+  for pair; do [[ -x $kube_bin/${pair%%:*} ]] || missing+=("${pair#*:}"); done
+  ((${#missing[@]})) || return 0
+  command -v micromamba >/dev/null || refuse "install micromamba, or set KUBE_PREFIX"
+  [[ ! -d $prefix/conda-meta ]] || verb=install
+  micromamba "$verb" -q -y -p "$prefix" --override-channels -c conda-forge "${missing[@]}" >&2
+}
+
+install_kubernetes() {
+  install_packages openssl:openssl
+  install_from_conda kube-apiserver:kubernetes-server=1.34.3 kubectl:kubernetes-client=1.34.3
 }
 
 # run_isolated SCRIPT [ARGS]: runs as root in new namespaces, so that ports and firewall rules
@@ -52,7 +55,7 @@ run_isolated() {
 
 # build_previous_release: sets GRYADKA_BEFORE to its binaries, unless that is set already.
 build_previous_release() {
-  local former=c28f14d8 source
+  local former=$previous_release source
   if [[ -z ${GRYADKA_BEFORE:-} ]]; then
     source=$root/target/before
     git -C "$root" cat-file -e "$former^{commit}" 2>/dev/null ||
@@ -60,7 +63,7 @@ build_previous_release() {
     [[ -e $source/.git ]] || git clone --quiet --no-checkout "$root" "$source"
     git -C "$source" fetch --quiet
     git -C "$source" checkout --quiet "$former"
-    cargo build --release --bin gryadka --bin gryadkactl --manifest-path "$source/Cargo.toml" \
+    cargo build --release --bins --manifest-path "$source/Cargo.toml" \
       --target-dir "$source/target"
     GRYADKA_BEFORE=$source/target/release
   fi

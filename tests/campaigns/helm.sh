@@ -1,0 +1,43 @@
+#!/usr/bin/env bash
+# real Helm installs, scales, upgrades, backs up and restores the chart under a checking client
+#
+#   bin/campaign helm [VARIANT...]
+#
+# A variant is raft or caspaxos, followed by any of +tls and +users. The variants run side by side,
+# against a real API server and controller manager; lib/kubelet.py stands in for the rest of
+# Kubernetes. It needs root. GRYADKA_BEFORE names a directory with the previous release's programs.
+#
+# Examples:
+#
+#   bin/campaign helm raft+users
+set -euo pipefail
+# shellcheck source=tests/campaigns/lib/run.sh
+source "$(dirname "${BASH_SOURCE[0]}")/lib/run.sh"
+# shellcheck source=tests/campaigns/lib/images.sh
+source "$lib/images.sh"
+
+help_if_asked "${1:-}"
+(($#)) || set -- raft caspaxos+tls+users raft+tls+users
+for variant; do
+  [[ $variant =~ ^(raft|caspaxos)(\+tls)?(\+users)?$ ]] || refuse "there is no variant \"$variant\""
+done
+((EUID == 0)) || refuse "run it as root"
+"$python" -c 'import redis, yaml' 2>/dev/null || install_packages python3-redis:python3-redis python3-yaml:python3-yaml
+install_kubernetes
+install_from_conda helm:kubernetes-helm=4.2.0 rclone:rclone=1.73.3 weed:seaweedfs=4.18
+build_previous_release
+
+prepare_images
+build_image current "$(dirname "$(binary gryadka)")" "$root/configs/Dockerfile"
+git -C "$root" show "$previous_release:configs/Dockerfile" >"$images/Dockerfile"
+build_image previous "$GRYADKA_BEFORE" "$images/Dockerfile"
+# Its tools work, so only the servers show that it is bad.
+printf '%s\n' 'FROM current' 'USER 0' \
+  'RUN cp /usr/bin/false /usr/bin/gryadka && cp /usr/bin/false /usr/bin/gryadka-etcd' \
+  'USER 999:999' >"$images/Dockerfile"
+build_from bad "$images/Dockerfile"
+cp "$kube_bin/rclone" "$images/context"
+printf '%s\n' 'FROM base' 'COPY rclone /usr/bin/' >"$images/Dockerfile"
+build_from rclone "$images/Dockerfile"
+rm "$images/context/rclone"
+run_isolated helm.py "$images" "$root/configs/chart" "$kube_bin" "$@"

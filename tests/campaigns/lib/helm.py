@@ -1,0 +1,304 @@
+"""Takes releases of the chart through the life of a cluster, and checks what their clients see."""
+
+import json
+import os
+import socket
+import ssl
+import subprocess
+import sys
+import time
+import traceback
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing, contextmanager, suppress
+from pathlib import Path
+from types import SimpleNamespace
+
+import yaml
+from containers import GATEWAY, Engine, Image
+from harness import figure, say, wait_for, workspace
+from helm_client import ERRORS, PREFIX, Client
+from helm_release import NAME, Release
+from kube_control_plane import ControlPlane
+from kubelet import Kubelet
+
+S3 = f"http://{GATEWAY}:8333"
+S3_KEYS = {"AWS_ACCESS_KEY_ID": "campaign", "AWS_SECRET_ACCESS_KEY": "campaign-secret"}
+CONTROLLERS = """statefulset,job,cronjob,disruption,garbagecollector,endpointslice,serviceaccount,\
+persistentvolumeclaim-protection-controller"""
+
+
+class Life:
+    def __init__(self, release, version):
+        self.release, self.version, self.client = release, version, None
+
+    @contextmanager
+    def step(self, what, allowed_failures=0, is_outage=False):
+        """Reports the requests that have failed, unless the step takes the quorum away."""
+        began, failures = time.monotonic(), self.client.failures if self.client else []
+        failures.clear()
+        yield
+        if self.client and not self.client.is_stopped.is_set():
+            count = len(self.client.acknowledged)
+            wait_for("further writes", lambda: len(self.client.acknowledged) > count + 12)
+        say(f"PASS {self.release.namespace}: {what} ({time.monotonic() - began:.0f} s)")
+        if not is_outage:
+            figure(f"{self.release.namespace}: failed requests: {what}", len(failures), allowed_failures)
+            for failure in failures[:4]:
+                say(f"  {failure}")
+
+    def run(self):
+        release = self.release
+        if release.values == {"protocol": "raft"}:
+            with self.step("install without values", is_outage=True):
+                release.helm("install", NAME, release.chart)
+                release.test(3)
+                release.delete_everything()
+        release.values["hooks"] = {"tag": self.version, "minReadySeconds": 2}
+        with self.step("install the previous release", is_outage=True):
+            release.apply("install", image={"tag": "previous"})
+            self.client = Client(release.connect)
+        self.upgrade()
+        self.scale()
+        self.roll_out_bad_images()
+        self.lose_pods()
+        self.change_credentials()
+        self.back_up_and_restore()
+        self.recover()
+
+    def upgrade(self):
+        release = self.release
+
+        def level():
+            return release.execute(0, "ctl.sh", "upgrade", "status").stdout.splitlines()[-1]
+
+        # A member of the previous release fails some requests while it stops.
+        with self.step("upgrade", allowed_failures=None):
+            before = level()
+            release.apply(image={"tag": self.version}, finishUpgrade="0.0.1")
+            assert release.images() == [self.version] * 3 and level() == before
+            release.apply(finishUpgrade=self.version)
+            assert level() != before
+
+    def scale(self):
+        release = self.release
+        with self.step("scale from 3 to 5, interrupted"):
+            first, helm = release.pod(0), release.start_helm(*release.arguments("upgrade", replicas=5))
+            wait_for("the first addition", lambda: "adding" in self.hook_log())
+            release.kubectl(f"delete job {NAME}-apply")
+            helm.terminate()
+            helm.communicate()
+            release.apply(replicas=5)
+            release.test(5)
+            assert release.pod(0) is first
+        with self.step("reject what would lose the quorum"), self.pod_is_down(0):
+            release.is_rejected("could lose its quorum", replicas=1)
+            release.is_rejected("restore a backup into a new installation", protocol="caspaxos" if release.protocol == "raft" else "raft", tls={})
+        with self.step("scale from 5 to 1, with a member down"), self.pod_is_down(1, returns=False):
+            release.apply(replicas=1)
+            release.test(1)
+        with self.step("scale from 1 to 3, on leftover volumes"):
+            release.apply(replicas=3)
+            release.test(3)
+            assert "former member" in release.pod(1).log(NAME).read_text()
+
+    def hook_log(self):
+        log = self.release.pod("apply").log("apply")
+        return log.read_text() if log.exists() else ""
+
+    @contextmanager
+    def pod_is_down(self, ordinal, returns=True):
+        release, count = self.release, self.release.values.get("replicas", 3)
+        release.kubelet.held[release.namespace] = [f"{NAME}-{ordinal}"]
+        release.kubectl(f"delete pod {NAME}-{ordinal}")
+        yield
+        del release.kubelet.held[release.namespace]
+        if returns:
+            release.wait_until_ready(count)
+
+    def roll_out_bad_images(self):
+        release = self.release
+        impatient = release.values["hooks"] | {"waitSeconds": 20}
+        for tag in ("bad", "missing"):
+            with self.step(f"roll out a {tag} image and go back"):
+                good = str(json.loads(release.helm("status", NAME, "-ojson"))["version"])
+                untouched = [release.pod(0), release.pod(1)]
+                release.is_rejected("no other pod was replaced", image={"tag": tag}, hooks=impatient)
+                assert release.images() == [self.version, self.version, tag]
+                release.helm("rollback", NAME, good)
+                assert release.images() == [self.version] * 3 and [release.pod(0), release.pod(1)] == untouched
+        with self.step("replace no pod while another is down"), self.pod_is_down(0):
+            untouched = [release.pod(1), release.pod(2)]
+            release.is_rejected("while another member is unhealthy", podLabels={"new": "yes"}, hooks=impatient)
+            assert [release.pod(1), release.pod(2)] == untouched
+        release.apply()
+
+    def lose_pods(self):
+        release = self.release
+
+        def evict(ordinal):
+            eviction = {"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": f"{NAME}-{ordinal}"}}
+            return release.kube.call("POST", f"{release.space}/pods/{NAME}-{ordinal}/eviction", eviction)[0] == 201
+
+        with self.step("drain nodes"):
+            for ordinal in range(3):
+                wait_for("an eviction", lambda ordinal=ordinal: evict(ordinal))
+                assert not evict((ordinal + 1) % 3), "two members may be evicted at once"
+            self.wait_for_new_pods([release.pod(2)])
+        with self.step("lose a volume"):
+            self.lose_volumes(0)
+            release.wait_until_ready(3)
+            release.test(3)
+        with self.step("restart all pods at once", is_outage=True):
+            pods = [release.pod(n) for n in range(3)]
+            release.kubectl("delete pods --selector app.kubernetes.io/component=member")
+            self.wait_for_new_pods(pods)
+        self.client.check(dict(self.client.acknowledged))
+
+    def wait_for_new_pods(self, pods):
+        for pod in pods:
+            pod.join()
+        self.release.wait_until_ready(3)
+
+    def lose_volumes(self, *ordinals):
+        self.release.kubectl(f"delete --wait=false pvc {' '.join(f'data-{NAME}-{n}' for n in ordinals)}")
+        self.release.kubectl(f"delete pods {' '.join(f'{NAME}-{n}' for n in ordinals)}")
+
+    def change_credentials(self):
+        release = self.release
+        containers = [release.pod(n).container for n in range(3)]
+
+        def is_accepted(address, login):
+            with suppress(*ERRORS):
+                return release.connect(address, login).get(f"{PREFIX}lock") == "holder"
+
+        def certificate(address):
+            with release.tls.wrap(socket.create_connection((address, 2379))) as connection:
+                return connection.getpeercert(binary_form=True)
+
+        addresses = release.kubelet.addresses(release.service)
+        if release.tls:
+            with self.step("renew the certificate"):
+                release.issue_certificate()
+                renewed = ssl.PEM_cert_to_DER_cert((release.directory / "tls.crt").read_text())
+                wait_for("the new certificate", lambda: all(certificate(it) == renewed for it in addresses))
+        if release.login:
+            with self.step("change root's password and remove a user"):
+                guest = ("guest", release.passwords.pop("guest"))
+                assert is_accepted(None, guest) and not is_accepted(None, ("guest", "wrong"))
+                for login, key in ((guest, f"{PREFIX}guest"), (release.login, "other")):
+                    with suppress(*ERRORS):
+                        release.connect(login=login).put(key, "forbidden")
+                        raise AssertionError(f"{login[0]} may write {key}")
+                release.passwords |= {"root-previous": release.passwords["root"], "root": "another"}
+                release.put_secret("users", release.passwords)
+                release.apply(auth=release.values["auth"] | {"users": release.values["auth"]["users"][:1]})
+                for it in addresses:
+                    wait_for("the users", lambda it=it: is_accepted(it, ("root", "another")) and not is_accepted(it, guest))
+        assert [release.pod(n).container for n in range(3)] == containers
+
+    def back_up_and_restore(self):
+        release, client = self.release, self.client
+        # The schedule leaves it to the campaign when backups run.
+        backup = {"enabled": True, "schedule": "0 0 29 2 *", "keep": 2}
+        if release.protocol == "raft" and release.tls:
+            claim = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}
+            release.kube.api("POST", f"{release.space}/persistentvolumeclaims", {"metadata": {"name": "backups"}, "spec": claim})
+            backup["existingClaim"] = "backups"
+        else:
+            release.put_secret("s3", S3_KEYS)
+            backup["s3"] = {"path": "backups/gryadka", "endpoint": S3, "existingSecret": "s3"}
+        with self.step(f"back up to {'S3' if 's3' in backup else 'a volume'}"):
+            release.apply(backup=backup)
+            for number in range(3):
+                saved = dict(client.acknowledged)
+                release.kubectl(f"create job {NAME}-backup-{number} --from=cronjob/{NAME}-backup")
+                release.kubectl(f"wait job/{NAME}-backup-{number} --for=condition=Complete --timeout=80s")
+            assert len(kept := self.backups()) == 2, kept
+        with self.step("delete everything and restore", is_outage=True):
+            release.delete_everything()
+            # The client goes on. It would lose its lock to a cluster that served too early.
+            release.helm(*release.arguments("install", restore={"from": "nothing"}), fails_with="was not downloaded")
+            assert not release.kubelet.addresses(release.service)
+            with suppress(*ERRORS):
+                release.connect(release.pod(0).address).get(f"{PREFIX}lock")
+                raise AssertionError("a member serves before the restore")
+            client.acknowledged.clear()
+            release.apply(restore={"from": "latest"})
+            client.acknowledged |= saved
+            client.check(saved)
+            release.test(3)
+        figure(f"{release.namespace}: keys checked after the restore", len(saved))
+
+    def backups(self):
+        release = self.release
+        if "existingClaim" in release.values["backup"]:
+            return list(release.pod("backup").volumes["backups"].glob(f"{release.namespace}.*"))
+        return [it for it in rclone(release.kube, "lsf", ":s3:backups/gryadka").split() if it.startswith(f"{release.namespace}.")]
+
+    def recover(self):
+        release, client = self.release, self.client
+        with self.step("recover from a lost quorum", is_outage=True):
+            assert "has a quorum" in release.execute(2, "recover.sh", "--yes-i-lose").stdout
+            # The survivor must have every write that is checked. On CASPaxos only a rescan ensures that.
+            client.stop()
+            time.sleep(2)
+            self.lose_volumes(0, 1)
+            release.wait_until_ready(0)
+            recovered = release.execute(2, "recover.sh", "--yes-i-lose")
+            assert "restarts as a new cluster" in recovered.stderr, recovered
+            release.apply()
+            release.test(3)
+            client.check(client.acknowledged)
+
+
+def rclone(kube, *words):
+    variables = {"RCLONE_S3_ENDPOINT": S3, "RCLONE_S3_PROVIDER": "Other", "RCLONE_S3_ENV_AUTH": "true", **S3_KEYS}
+    line = [kube.binaries / "rclone", "--quiet", "--config=/dev/null", *words]
+    return subprocess.run(line, env=variables, capture_output=True, text=True, check=True).stdout
+
+
+@contextmanager
+def kubernetes(directory, kube_bin):
+    """The control plane keeps its own data in gryadka-etcd."""
+    with (directory / "store.log").open("w") as log:
+        subprocess.Popen([Path(os.environ["GRYADKA_BIN"]) / "gryadka-etcd"], cwd=directory, stderr=log)
+    store = SimpleNamespace(directory=directory, base_port=20000, urls=["http://127.0.0.1:2379"], mutual_tls=False)
+    with closing(ControlPlane(store, kube_bin, None, GATEWAY)) as kube:
+        kube.start_apiserver("5m")
+        flags = f"--kubeconfig=config --leader-elect=false --secure-port=0 --controllers={CONTROLLERS}"
+        kube.start("kube-controller-manager", flags)
+        keys = {"accessKey": S3_KEYS["AWS_ACCESS_KEY_ID"], "secretKey": S3_KEYS["AWS_SECRET_ACCESS_KEY"]}
+        identity = {"name": "campaign", "credentials": [keys], "actions": ["Admin", "Read", "Write", "List"]}
+        (kube.directory / "s3.json").write_text(json.dumps({"identities": [identity]}))
+        kube.start("weed", f"server -ip={GATEWAY} -dir=. -master.telemetry=false -master.volumeSizeLimitMB=64 -s3 -s3.config=s3.json")
+        kube.wait("S3", lambda: socket.create_connection((GATEWAY, 8333)))
+        rclone(kube, "mkdir", ":s3:backups")
+        yield kube
+
+
+def main():
+    built, chart, kube_bin = map(Path, sys.argv[1:4])
+    version = yaml.safe_load((chart / "Chart.yaml").read_text())["appVersion"]
+    rclone_image = "{repository}:{tag}".format(**yaml.safe_load((chart / "values.yaml").read_text())["backup"]["rclone"])
+    names = {f"gryadka:{version}": "current", "gryadka:previous": "previous", "gryadka:bad": "bad", rclone_image: "rclone"}
+    images = {name: Image.load(built / f"{file}.json") for name, file in names.items()}
+    with workspace() as directory:
+        engine = Engine(directory)
+        with kubernetes(directory, kube_bin) as kube, ThreadPoolExecutor() as pool:
+            kubelet = Kubelet(kube, engine, images)
+
+            def passes(variant):
+                try:
+                    Life(Release(variant, kubelet, chart), version).run()
+                    return True
+                except Exception:  # noqa: BLE001 # The other variants go on.
+                    say(f"FAIL {variant}: {traceback.format_exc()}")
+                    return False
+
+            assert all(list(pool.map(passes, sys.argv[4:])))
+            members = [name for name in kubelet.killed if name.removeprefix(f"{NAME}-").isdigit()]
+            assert not members, f"these pods ignored SIGTERM: {members}"
+
+
+if __name__ == "__main__":
+    main()
