@@ -1,0 +1,82 @@
+# Builds and publishes a release. The steps are in bin/release, which also runs outside GitHub.
+name: release
+
+on:
+  push:
+    tags: ["v*"]
+
+permissions:
+  contents: read
+
+# A run that is cancelled while it publishes would leave half a release.
+concurrency:
+  group: ${{ github.workflow }}-${{ github.ref }}
+  cancel-in-progress: false
+
+jobs:
+  build:
+    strategy:
+      matrix:
+        include:
+          - {architecture: amd64, runner: ubuntu-24.04}
+          - {architecture: arm64, runner: ubuntu-24.04-arm}
+    runs-on: ${{ matrix.runner }}
+    timeout-minutes: 60
+    container:
+      # The programs must link against the C library of the image's base, which is Debian 12.
+      # The version is `rust-version` of Cargo.toml.
+      image: rust:1.95.0-bookworm
+      # buildah needs the right to mount and to create namespaces.
+      options: --privileged --init
+    env:
+      RUSTUP_TOOLCHAIN: 1.95.0
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      # Another user owns the checkout, so git would not tell build.rs the commit.
+      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - run: bin/release check "$GITHUB_REF_NAME"
+      - run: bin/release programs
+      - run: bin/release package
+      - run: bin/release image
+      - uses: actions/upload-artifact@v4
+        with:
+          name: dist-${{ matrix.architecture }}
+          path: target/dist
+          if-no-files-found: error
+          overwrite: true
+          compression-level: 0
+
+  publish:
+    needs: build
+    runs-on: ubuntu-24.04
+    timeout-minutes: 20
+    permissions:
+      contents: write
+      packages: write
+    container:
+      # It has the same buildah as the build jobs, and git for the checkout.
+      image: rust:1.95.0-bookworm
+      options: --privileged --init
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - uses: actions/download-artifact@v4
+        with:
+          pattern: dist-*
+          merge-multiple: true
+          path: target/dist
+      - uses: azure/setup-helm@v4
+        with:
+          version: v4.2.0
+      - run: bin/release chart
+      - run: bin/release checksums
+      # Nothing is public before this step, and the image comes before the chart that names it.
+      - run: bin/release push
+        env:
+          RELEASE_LOGIN: ${{ github.actor }}:${{ github.token }}
+      - run: bin/release publish "$GITHUB_REF_NAME"
+        env:
+          GH_TOKEN: ${{ github.token }}
