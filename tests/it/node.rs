@@ -18,7 +18,7 @@ on_both_protocols! {
     idle_connections_make_room_and_leave_descriptors_for_the_node
     sigterm_and_ctrl_c_stop_cleanly_and_data_stays
     what_is_under_way_is_answered_before_the_node_stops
-    a_stopping_node_responds_on_a_connection_that_is_in_use
+    a_stopping_node_serves_a_connection_that_is_in_use
     clients_that_disconnect_return_their_permits
     a_node_with_only_a_load_counts_and_ends_with_it;
     once:
@@ -253,7 +253,7 @@ fn what_is_under_way_is_answered_before_the_node_stops(protocol: Protocol) {
     assert_eq!(wait_for_end(cluster.node(0)).code(), Some(0));
 }
 
-fn a_stopping_node_responds_on_a_connection_that_is_in_use(protocol: Protocol) {
+fn a_stopping_node_serves_a_connection_that_is_in_use(protocol: Protocol) {
     crate::support::deadlines::lengthen();
     let mut cluster = Cluster::start(protocol, 1);
     let mut stream = TcpStream::connect(cluster.host(0)).unwrap();
@@ -263,7 +263,7 @@ fn a_stopping_node_responds_on_a_connection_that_is_in_use(protocol: Protocol) {
     stream.write_all(b"v").unwrap();
     let mut response = String::new();
     stream.read_to_string(&mut response).unwrap();
-    assert!(response.starts_with("HTTP/1.1 503"), "{response}");
+    assert!(response.starts_with("HTTP/1.1 204"), "{response}");
     assert!(response.contains("connection: close"), "{response}");
     assert_eq!(wait_for_end(cluster.node(0)).code(), Some(0));
 }

@@ -175,8 +175,7 @@ impl Checks {
             {
                 recorder.record(response, began);
             }
-            let is_stopping =
-                self.apis.as_ref().is_some_and(|apis| apis.state.service.check_open().is_err());
+            let is_stopping = self.apis.as_ref().is_some_and(|apis| apis.grpc.is_stopping());
             let is_last = response.as_mut().ok().is_none_or(|response| {
                 persistence.apply(response.response_mut(), is_stopping || activity.leaves_body())
             });
