@@ -118,8 +118,7 @@ backup:
     # The default is Amazon's.
     endpoint: ""
     region: ""
-    # A Secret whose keys become rclone's variables, such as AWS_ACCESS_KEY_ID and
-    # AWS_SECRET_ACCESS_KEY.
+    # A Secret with AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.
     existingSecret: ""
   # For the pods that call rclone, such as a service account with access to the bucket.
   serviceAccountName: ""
@@ -132,6 +131,9 @@ restore:
   # The file name of a backup at the place above, or `latest` for the newest one of this release
   # name and namespace. A new installation serves no client until it has restored that backup.
   from: ""
+  # How far revisions and fencing tokens continue above the backup's. Add another 1000000000 for
+  # each restore or recovery that has happened since the backup was taken.
+  bumpIndex: 1000000000
 
 # The jobs that change the membership, replace pods and create users.
 hooks:

@@ -54,6 +54,8 @@ rejects backup.enabled=true 'exactly one of'
 rejects "$s3,backup.existingClaim=disk" 'exactly one of'
 rejects 'auth.users[0].name=ann,auth.users[0].role=read' 'needs auth.existingSecret'
 rejects "$users,auth.users[1].name=ann,auth.users[1].role=write" twice
+rejects "protocol=caspaxos,$users,auth.users[0].prefix=/shop" 'without a slash'
+rejects fullnameOverride=1st 'must begin with a letter'
 rejects tls.clientCertAuth=true 'needs tls.existingSecret'
 rejects protocol=caspaxos,hooks.enabled=false 'need hooks.enabled'
 

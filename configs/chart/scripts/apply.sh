@@ -8,7 +8,7 @@ source "$chart/kubernetes.sh"
 # shellcheck source=configs/chart/scripts/users.sh
 source "$chart/users.sh"
 
-wait_seconds=$2 min_ready_seconds=$3 finished_release=$4
+min_ready_seconds=$3 finished_release=$4
 mapfile -t replicas < <(seq 0 $(($1 - 1)))
 revision=$(within "$wait_seconds" statefulset \
   'select(.status.observedGeneration == .metadata.generation) | .status.updateRevision')
@@ -28,6 +28,36 @@ replace_pods_that_are_down() {
     say "replacing $NAME-$n, which is outdated and does not run"
     replace_pod "$n" delete
   done
+}
+
+# If every pod runs and none serves, their settings may be at fault, and no client can lose anything.
+replace_pods_if_none_serves() {
+  local n
+  for n in "${replicas[@]}"; do pod_is "$n" "$running and (.status.containerStatuses[0].ready | not)" || return 0; done
+  for n in "${replicas[@]}"; do
+    pod_is "$n" "$outdated" || continue
+    say "replacing $NAME-$n, which is outdated, because no pod is ready"
+    replace_pod "$n" delete
+  done
+}
+
+wait_for_quorum() {
+  local end=$((SECONDS + wait_seconds))
+  until replace_pods_that_are_down && within "$patience" read_members; do
+    if ((SECONDS >= end)); then
+      ! "${RESTORES:?}" || say "if the cluster still waits for its restore, run the upgrade again"
+      give_up "the cluster has no quorum"
+    fi
+    replace_pods_if_none_serves
+  done
+}
+
+# A running CASPaxos node keeps its users if the new ones are invalid, but would not start again.
+check_users() {
+  local name
+  while read -r name _; do password "$name" >/dev/null || fail "a user has no password"; done <"$chart/users"
+  [[ $PROTOCOL == raft ]] || { write_users && gryadkactl user root /tmp/users.json --keep-token; } ||
+    fail "auth.users is invalid; correct it before a pod restarts"
 }
 
 add_members() {
@@ -102,8 +132,8 @@ raise_feature_level() {
   fi
 }
 
-replace_pods_that_are_down
-within "$wait_seconds" read_members || give_up "the cluster has no quorum"
+[[ ! -d $passwords ]] || check_users
+wait_for_quorum
 [[ $PROTOCOL == caspaxos || ! -d $passwords ]] ||
   within "$wait_seconds" apply_users || fail "the users were not updated"
 remove_stray_members

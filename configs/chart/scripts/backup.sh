@@ -3,7 +3,7 @@
 #
 #   backup.sh save             saves and verifies /tmp/backup
 #   backup.sh check SECONDS    creates /tmp/wanted if the cluster waits for a restore
-#   backup.sh restore          restores /tmp/backup, if it is wanted
+#   backup.sh restore BUMP     restores /tmp/backup, if it is wanted
 # shellcheck source=configs/chart/scripts/common.sh
 source "$(dirname "$0")/common.sh"
 
@@ -24,6 +24,8 @@ read_restore_status() {
 case $1 in
   save)
     ctl backup --endpoints "$all" /tmp/backup
+    within 30 read_members
+    echo "$cluster_id" >/tmp/cluster-id
     ;;
   check)
     # If the cluster does not respond, its pods may need the next hook, which must then still run.
@@ -34,10 +36,12 @@ case $1 in
     if [[ -e /tmp/wanted ]]; then
       cat /tmp/download.log
       [[ -e /tmp/backup ]] || fail "the backup was not downloaded; check restore.from and the values in backup"
-      ctl restore --endpoints "$all" /tmp/backup
+      ctl restore --endpoints "$all" --bump-index "$2" /tmp/backup
     elif [[ $(jq .mark /tmp/status) == 0 ]]; then
       fail "the cluster already has data, so the backup was not restored; unset restore.from, or" \
         "uninstall the release, delete its volume claims and install it again"
+    else
+      say "the cluster does not wait for a restore, so restore.from has no effect"
     fi
     ;;
 esac

@@ -18,13 +18,14 @@ read_members() {
 
 # cluster_file "NODES" "PROPOSERS" "INITIAL ACCEPTORS": prints a cluster file, given lists of ordinals.
 cluster_file() {
-  local n nodes=() acceptors=() proposers=() initial=() IFS=$' \n' listen
+  local n nodes=() acceptors=() proposers=() initial=() IFS=$' \n' listen any=0.0.0.0
+  [[ ! -e /proc/net/if_inet6 ]] || any='[::]'
   for n in $3; do initial+=("\"a$n\""); done
   local majority=$((${#initial[@]} / 2 + 1))
   for n in $(tr ' ' '\n' <<<"$1 $2 $3" | sort -u); do
-    listen='"peer": "0.0.0.0:2380"'
+    listen="\"peer\": \"$any:2380\""
     if among "$n" "${2//$'\n'/ }"; then
-      listen+=', "client": "0.0.0.0:2379", "admin": "0.0.0.0:8200", "redis": "0.0.0.0:6379"'
+      listen+=", \"client\": \"$any:2379\", \"admin\": \"$any:8200\", \"redis\": \"$any:6379\""
       proposers+=("\"p$n\": {\"node\": \"p$n.$NAME\", \"acceptors\": [$(IFS=, && echo "${initial[*]}")],
         \"quorum\": {\"read\": $majority, \"write\": $majority}}")
     fi
@@ -37,6 +38,17 @@ cluster_file() {
   [[ $SCHEME == http ]] || echo '"tls": {"directory": "/tmp/tls"},'
   [[ ! -d $passwords ]] || echo '"users": "/tmp/users.json",'
   echo "\"nodes\": {${nodes[*]}}, \"acceptors\": {${acceptors[*]}}, \"proposers\": {${proposers[*]}}}"
+}
+
+# Writes /tmp/users.json. A user without a password is left out, so that the server still starts.
+write_users() {
+  local name role prefix secret users=()
+  while read -r name role prefix; do
+    secret=$(password "$name") || continue
+    [[ $prefix == '""' ]] && prefix= || prefix=", \"keys\": $prefix"
+    users+=("\"$name\": {\"role\": \"$role\", \"token\": \"$(printf %s "$secret" | sha256sum | cut -c-64)\"$prefix}")
+  done < <(echo 'root admin ""' && cat "$chart/users")
+  (IFS=, && echo "{${users[*]}}") >/tmp/users.new && mv /tmp/users.new /tmp/users.json
 }
 
 # acceptors COMMAND [N]: runs `gryadkactl acceptors` through the members other than N.

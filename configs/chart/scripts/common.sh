@@ -9,6 +9,9 @@ passwords=/etc/gryadka/passwords
 # shellcheck source=/dev/null
 source "$chart/settings.sh"
 : "${NAME:?}" "${NAMESPACE:?}" "${PROTOCOL:?}" "${SCHEME:?}" "${REPLICAS:?}"
+# Whatever the values say now, a Raft pod that has not been replaced yet may require one.
+sends_certificate=false
+[[ $PROTOCOL-$SCHEME != raft-https ]] || sends_certificate=true
 # It leads only to pods that are ready.
 service=$SCHEME://$NAME-client.$NAMESPACE.svc:2379
 # In a member's pod: the server's directory, and the file in which the server notes its cluster.
@@ -60,7 +63,7 @@ password() {
 root_key=root
 ctl() (
   [[ $SCHEME == http ]] || export GRYADKA_CACERT=$tls/ca.crt
-  ! "${NEEDS_CLIENT_CERTIFICATE:?}" || export GRYADKA_CERT=$tls/tls.crt GRYADKA_KEY=$tls/tls.key
+  ! "$sends_certificate" || export GRYADKA_CERT=$tls/tls.crt GRYADKA_KEY=$tls/tls.key
   if [[ -d $passwords ]]; then
     GRYADKA_TOKEN=root:$(password "$root_key") || exit
     [[ $PROTOCOL == raft ]] || GRYADKA_TOKEN=${GRYADKA_TOKEN#root:}
@@ -73,7 +76,7 @@ ctl() (
 request() {
   local options=(--silent --show-error --fail-with-body --noproxy '*' --connect-timeout 3 --max-time 20)
   [[ $SCHEME == http ]] || options+=(--cacert "$tls/ca.crt")
-  ! "$NEEDS_CLIENT_CERTIFICATE" || options+=(--cert "$tls/tls.crt" --key "$tls/tls.key")
+  ! "$sends_certificate" || options+=(--cert "$tls/tls.crt" --key "$tls/tls.key")
   curl "${options[@]}" --header @<([[ -z $1 ]] || echo "Authorization: $1") "${@:2}"
 }
 

@@ -1,6 +1,9 @@
-# shellcheck shell=bash disable=SC2154 # Each hook sets wait_seconds.
-# The hooks' calls to the Kubernetes API.
+# shellcheck shell=bash disable=SC2034 # The hooks read its variables.
+# The hooks' calls to the Kubernetes API. A hook's second argument is how long it waits for a step.
 
+wait_seconds=$2
+# Enough for a pod that is just restarting.
+patience=$((wait_seconds < 30 ? wait_seconds : 30))
 pods=api/v1/namespaces/$NAMESPACE/pods
 
 # kube METHOD PATH [BODY]: prints the response, as an error if it is one.

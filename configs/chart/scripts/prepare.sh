@@ -6,9 +6,7 @@ source "$(dirname "$0")/common.sh"
 # shellcheck source=configs/chart/scripts/kubernetes.sh
 source "$chart/kubernetes.sh"
 
-replicas=$1 wait_seconds=$2 identity=$3 image=$4
-# Enough for a pod that is just restarting.
-patience=$((wait_seconds < 30 ? wait_seconds : 30))
+replicas=$1 identity=$3 image=$4 storage=$5
 job=apis/batch/v1/namespaces/$NAMESPACE/jobs/$NAME-apply
 
 job_is_gone() {
@@ -43,8 +41,8 @@ remove_next() {
 
 [[ $identity == "${IDENTITY:?}" ]] ||
   fail "this cluster runs $IDENTITY. For $identity, restore a backup into a new installation"
-! "${HAS_USERS:?}" || [[ -d $passwords ]] || [[ $PROTOCOL == caspaxos ]] ||
-  fail "the cluster has users, so auth.existingSecret must stay set"
+! "${HAS_USERS:?}" || [[ -d $passwords ]] || fail "the cluster has users, so auth.existingSecret must stay set"
+[[ ! -d $passwords ]] || password root >/dev/null || fail "root has no password"
 # A hook goes on after Helm has stopped waiting for it.
 within "$wait_seconds" job_is_gone || fail "the job $NAME-apply of an earlier upgrade does not end"
 
@@ -54,6 +52,8 @@ if [[ $PROTOCOL == caspaxos ]] && ((replicas > current)) && pod_is 0 ".spec.cont
 fi
 ((replicas < current)) || exit 0
 
+# Kubernetes would reject the upgrade only after the members are removed.
+[[ $storage == "${STORAGE:?}" ]] || fail "persistence cannot be changed"
 within "$patience" read_members ||
   fail "the cluster has no quorum, so no member can be removed; keep replicas at $current until it has one"
 staying=() leaving=()

@@ -48,12 +48,13 @@ initial_cluster() {
 start_raft() {
   if [[ -e $volume/recover ]]; then
     "${server[@]}" --initial-cluster="$(initial_cluster "$me")" --force-new-cluster &
+    local recovering=$!
     until request '' http://127.0.0.1:2381/readyz &>/dev/null; do
-      kill -0 $! || { rm "$volume/recover" && fail "the recovery has failed"; }
+      kill -0 "$recovering" || { rm "$volume/recover" && fail "the recovery has failed"; }
       sleep 1
     done
     rm "$volume/recover" && sync "$volume"
-    kill $! && wait
+    kill "$recovering" && wait "$recovering"
   fi
   if "$has_cluster"; then
     among "$me" "${members[@]}" || say "waiting until \`helm upgrade\` adds this pod to the members"
@@ -68,16 +69,6 @@ start_raft() {
     server+=(--initial-cluster="$(initial_cluster "${replicas[@]}")")
   fi
   exec "${server[@]}"
-}
-
-write_users() {
-  local name role prefix secret users=()
-  while read -r name role prefix; do
-    secret=$(password "$name") || return
-    [[ $prefix == '""' ]] && prefix= || prefix=", \"keys\": $prefix"
-    users+=("\"$name\": {\"role\": \"$role\", \"token\": \"$(printf %s "$secret" | sha256sum | cut -c-64)\"$prefix}")
-  done < <(echo 'root admin ""' && cat "$chart/users")
-  (IFS=, && echo "{${users[*]}}") >/tmp/users.new && mv /tmp/users.new /tmp/users.json
 }
 
 credentials() { cat "$tls"/* "$passwords"/* "$chart/users" 2>/dev/null | sha256sum || true; }

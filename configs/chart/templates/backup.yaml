@@ -34,5 +34,5 @@ spec:
         {{- include "gryadka.script" (list . "check" "backup.sh" "check" .Values.hooks.waitSeconds) | nindent 8 }}
         {{- include "gryadka.rclone" (list . "download" .Values.restore.from) | nindent 8 }}
       containers:
-        {{- include "gryadka.script" (list . "restore" "backup.sh" "restore") | nindent 8 }}
+        {{- include "gryadka.script" (list . "restore" "backup.sh" "restore" (int64 .Values.restore.bumpIndex)) | nindent 8 }}
 {{- end }}

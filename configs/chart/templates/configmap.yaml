@@ -12,7 +12,7 @@ data:
     IDENTITY='{{ include "gryadka.identity" . }}'
     REPLICAS={{ .Values.replicas }}
     HAS_USERS={{ not (empty .Values.auth.existingSecret) }}
-    NEEDS_CLIENT_CERTIFICATE={{ .Values.tls.clientCertAuth }}
+    STORAGE='{{ .Values.persistence.size }}/{{ .Values.persistence.storageClass }}'
     RESTORES={{ not (empty .Values.restore.from) }}
   # The name, role and prefix of each user, with the prefix as a JSON string.
   users: |

@@ -1,6 +1,12 @@
 {{- if .Values.hooks.enabled -}}
 {{- $name := include "gryadka.fullname" . }}
-{{- $hooks := .Values.hooks -}}
+{{- $hooks := .Values.hooks }}
+{{- $storage := printf "%s/%s" .Values.persistence.size .Values.persistence.storageClass }}
+{{- /*
+An upgrade of a parent chart may be this chart's installation, before which no hook can start.
+Every namespace has kube-root-ca.crt, so finding it shows that `lookup` reaches a cluster.
+*/}}
+{{- $isNew := and .Release.IsUpgrade (lookup "v1" "ConfigMap" .Release.Namespace "kube-root-ca.crt") (not (lookup "v1" "ConfigMap" .Release.Namespace $name)) -}}
 apiVersion: v1
 kind: ServiceAccount
 metadata: {{- include "gryadka.metadata" (list . "-hooks") | nindent 2 }}
@@ -26,14 +32,16 @@ apiVersion: batch/v1
 kind: Job
 metadata:
   {{- include "gryadka.metadata" (list . "-prepare") | nindent 2 }}
-  {{- include "gryadka.hook" (list . "pre-upgrade,pre-rollback" 0) | nindent 2 }}
+  {{- include "gryadka.hook" (list . (empty $isNew | ternary "pre-upgrade,pre-rollback" "pre-rollback") 0) | nindent 2 }}
 spec:
+  # It must not remove members long after Helm has given up, such as when its image appears.
+  activeDeadlineSeconds: {{ mul $hooks.waitSeconds 6 | max 300 }}
   {{- include "gryadka.once" . | nindent 2 }}
   template:
     {{- include "gryadka.jobPod" . | nindent 4 }}
       serviceAccountName: {{ $name }}-hooks
       containers:
-        {{- include "gryadka.script" (list . "prepare" "prepare.sh" .Values.replicas $hooks.waitSeconds (include "gryadka.identity" .) (include "gryadka.image" .)) | nindent 8 }}
+        {{- include "gryadka.script" (list . "prepare" "prepare.sh" .Values.replicas $hooks.waitSeconds (include "gryadka.identity" .) (include "gryadka.image" .) $storage) | nindent 8 }}
 ---
 apiVersion: batch/v1
 kind: Job

@@ -1,4 +1,7 @@
 {{- /* The rules between values, which the schema would explain poorly. */}}
+{{- if not (regexMatch "^[a-z]" (include "gryadka.fullname" .)) }}
+{{- fail "a Service's name must begin with a letter; choose another release name, or set fullnameOverride" }}
+{{- end }}
 {{- with .Values }}
 {{- $places := list .backup.existingClaim .backup.s3.path | compact | len }}
 {{- $isRaft := eq .protocol "raft" }}
@@ -9,7 +12,12 @@
 {{- fail "auth.users needs auth.existingSecret, which holds the passwords" }}
 {{- end }}
 {{- $names := list }}
-{{- range .auth.users }}{{ $names = append $names .name }}{{ end }}
+{{- range .auth.users }}
+{{- $names = append $names (lower .name) }}
+{{- if and (not $isRaft) (regexMatch "^/|/$|//" (.prefix | default "")) }}
+{{- fail "with protocol=caspaxos, a prefix in auth.users is a key or directory, without a slash at either end" }}
+{{- end }}
+{{- end }}
 {{- if ne (len $names) (len (uniq $names)) }}
 {{- fail "auth.users lists a name twice" }}
 {{- end }}

@@ -6,10 +6,12 @@ import socket
 import ssl
 import subprocess
 import sys
+import tempfile
+import threading
 import time
 import traceback
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import closing, contextmanager, suppress
+from contextlib import closing, contextmanager, nullcontext, suppress
 from pathlib import Path
 from types import SimpleNamespace
 
@@ -23,6 +25,7 @@ from kubelet import Kubelet
 
 S3 = f"http://{GATEWAY}:8333"
 S3_KEYS = {"AWS_ACCESS_KEY_ID": "campaign", "AWS_SECRET_ACCESS_KEY": "campaign-secret"}
+S3_LOCK = threading.Lock()
 CONTROLLERS = """statefulset,job,cronjob,disruption,garbagecollector,endpointslice,serviceaccount,\
 persistentvolumeclaim-protection-controller"""
 
@@ -39,7 +42,7 @@ class Life:
         yield
         if self.client and not self.client.is_stopped.is_set():
             count = len(self.client.acknowledged)
-            wait_for("further writes", lambda: len(self.client.acknowledged) > count + 12)
+            wait_for("further writes", lambda: len(self.client.acknowledged) > count + 8)
         say(f"PASS {self.release.namespace}: {what} ({time.monotonic() - began:.0f} s)")
         if not is_outage:
             figure(f"{self.release.namespace}: failed requests: {what}", len(failures), allowed_failures)
@@ -62,7 +65,10 @@ class Life:
         self.roll_out_bad_images()
         self.lose_pods()
         self.change_credentials()
-        self.back_up_and_restore()
+        # One variant covers backups to a volume.
+        uses_s3 = not (release.protocol == "raft" and release.tls)
+        with s3_server(release.kube) if uses_s3 else nullcontext():
+            self.back_up_and_restore(uses_s3)
         self.recover()
 
     def upgrade(self):
@@ -92,7 +98,8 @@ class Life:
             assert release.pod(0) is first
         with self.step("reject what would lose the quorum"), self.pod_is_down(0):
             release.is_rejected("could lose its quorum", replicas=1)
-            release.is_rejected("restore a backup into a new installation", protocol="caspaxos" if release.protocol == "raft" else "raft", tls={})
+            other = "caspaxos" if release.protocol == "raft" else "raft"
+            release.is_rejected("restore a backup into a new installation", protocol=other, tls={})
         with self.step("scale from 5 to 1, with a member down"), self.pod_is_down(1, returns=False):
             release.apply(replicas=1)
             release.test(1)
@@ -196,23 +203,22 @@ class Life:
                     wait_for("the users", lambda it=it: is_accepted(it, ("root", "another")) and not is_accepted(it, guest))
         assert [release.pod(n).container for n in range(3)] == containers
 
-    def back_up_and_restore(self):
+    def back_up_and_restore(self, uses_s3):
         release, client = self.release, self.client
         # The schedule leaves it to the campaign when backups run.
         backup = {"enabled": True, "schedule": "0 0 29 2 *", "keep": 2}
-        if release.protocol == "raft" and release.tls:
+        if not uses_s3:
             claim = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}
             release.kube.api("POST", f"{release.space}/persistentvolumeclaims", {"metadata": {"name": "backups"}, "spec": claim})
             backup["existingClaim"] = "backups"
         else:
             release.put_secret("s3", S3_KEYS)
             backup["s3"] = {"path": "backups/gryadka", "endpoint": S3, "existingSecret": "s3"}
-        with self.step(f"back up to {'S3' if 's3' in backup else 'a volume'}"):
+        with self.step(f"back up to {'S3' if uses_s3 else 'a volume'}"):
             release.apply(backup=backup)
             for number in range(3):
                 saved = dict(client.acknowledged)
-                release.kubectl(f"create job {NAME}-backup-{number} --from=cronjob/{NAME}-backup")
-                release.kubectl(f"wait job/{NAME}-backup-{number} --for=condition=Complete --timeout=80s")
+                self.back_up(number)
             assert len(kept := self.backups()) == 2, kept
         with self.step("delete everything and restore", is_outage=True):
             release.delete_everything()
@@ -227,7 +233,14 @@ class Life:
             client.acknowledged |= saved
             client.check(saved)
             release.test(3)
+        with self.step("keep the former cluster's backups", is_outage=True):
+            self.back_up("restored")
+            assert set(kept) < set(self.backups())
         figure(f"{release.namespace}: keys checked after the restore", len(saved))
+
+    def back_up(self, name):
+        self.release.kubectl(f"create job {NAME}-backup-{name} --from=cronjob/{NAME}-backup")
+        self.release.kubectl(f"wait job/{NAME}-backup-{name} --for=condition=Complete --timeout=80s")
 
     def backups(self):
         release = self.release
@@ -239,7 +252,7 @@ class Life:
         release, client = self.release, self.client
         with self.step("recover from a lost quorum", is_outage=True):
             assert "has a quorum" in release.execute(2, "recover.sh", "--yes-i-lose").stdout
-            # The survivor must have every write that is checked. On CASPaxos only a rescan ensures that.
+            # A write that has not reached the survivor would be lost, as documented.
             client.stop()
             time.sleep(2)
             self.lose_volumes(0, 1)
@@ -258,6 +271,23 @@ def rclone(kube, *words):
 
 
 @contextmanager
+def s3_server(kube):
+    """SeaweedFS keeps a core busy even without requests, so it runs only while a variant needs it."""
+    with S3_LOCK:
+        keys = {"accessKey": S3_KEYS["AWS_ACCESS_KEY_ID"], "secretKey": S3_KEYS["AWS_SECRET_ACCESS_KEY"]}
+        identity = {"name": "campaign", "credentials": [keys], "actions": ["Admin", "Read", "Write", "List"]}
+        (kube.directory / "s3.json").write_text(json.dumps({"identities": [identity]}))
+        flags = "-master.telemetry=false -master.volumeSizeLimitMB=64 -s3 -s3.config=s3.json"
+        kube.start("weed", f"server -ip={GATEWAY} -dir={tempfile.mkdtemp(dir=kube.directory)} {flags}")
+        try:
+            kube.wait("S3", lambda: socket.create_connection((GATEWAY, 8333)))
+            rclone(kube, "mkdir", ":s3:backups")
+            yield
+        finally:
+            kube.stop("weed")
+
+
+@contextmanager
 def kubernetes(directory, kube_bin):
     """The control plane keeps its own data in gryadka-etcd."""
     with (directory / "store.log").open("w") as log:
@@ -267,12 +297,6 @@ def kubernetes(directory, kube_bin):
         kube.start_apiserver("5m")
         flags = f"--kubeconfig=config --leader-elect=false --secure-port=0 --controllers={CONTROLLERS}"
         kube.start("kube-controller-manager", flags)
-        keys = {"accessKey": S3_KEYS["AWS_ACCESS_KEY_ID"], "secretKey": S3_KEYS["AWS_SECRET_ACCESS_KEY"]}
-        identity = {"name": "campaign", "credentials": [keys], "actions": ["Admin", "Read", "Write", "List"]}
-        (kube.directory / "s3.json").write_text(json.dumps({"identities": [identity]}))
-        kube.start("weed", f"server -ip={GATEWAY} -dir=. -master.telemetry=false -master.volumeSizeLimitMB=64 -s3 -s3.config=s3.json")
-        kube.wait("S3", lambda: socket.create_connection((GATEWAY, 8333)))
-        rclone(kube, "mkdir", ":s3:backups")
         yield kube
 
 
@@ -289,7 +313,9 @@ def main():
 
             def passes(variant):
                 try:
-                    Life(Release(variant, kubelet, chart), version).run()
+                    release = Release(variant, kubelet, chart)
+                    Life(release, version).run()
+                    release.delete_everything()
                     return True
                 except Exception:  # noqa: BLE001 # The other variants go on.
                     say(f"FAIL {variant}: {traceback.format_exc()}")

@@ -125,7 +125,7 @@ class Client:
 
     def run(self, number):
         store, count = self.connect(), 0
-        while not self.is_stopped.wait(0.15):
+        while not self.is_stopped.wait(0.25):
             count += 1
             key, value = f"{PREFIX}{number}:{count}", str(time.time())
             try:
