@@ -333,15 +333,15 @@ impl Node {
         log::info!("{}: {why}; finishing the requests in flight", self.name);
         notify_systemd("STOPPING=1");
         self.listeners.iter().for_each(Listener::drain);
-        let timeout = Service::timeout() + DRAIN_MARGIN;
-        let deadline = tokio::time::Instant::now() + timeout + Service::timeout();
         let close = || futures::future::join_all(self.listeners.iter().map(Listener::close));
         // HTTP/1 can send a client elsewhere only in a response, so that last request is served.
         let _ = tokio::time::timeout(Service::timeout(), close()).await;
         self.services.iter().for_each(Service::close);
+        let timeout = Service::timeout() + DRAIN_MARGIN;
         let drained = self.services.iter().map(|service| service.drained(timeout));
         futures::future::join_all(drained).await;
-        let _ = tokio::time::timeout_at(deadline, close()).await;
+        // Watches and the last requests still have a response to send.
+        let _ = tokio::time::timeout(DRAIN_MARGIN, close()).await;
         drop((self.listeners, self.pool));
         for arbiter in &self.arbiters {
             arbiter.stop();
