@@ -30,14 +30,16 @@ replace_pods_that_are_down() {
   done
 }
 
-# If every pod runs and none serves, their settings may be at fault, and no client can lose anything.
+# If every server has started and none serves, their settings may be at fault, and no client can
+# lose anything. An update that keeps a server from starting still stops at the first pod.
 replace_pods_if_none_serves() {
-  local n
-  for n in "${replicas[@]}"; do pod_is "$n" "$running and (.status.containerStatuses[0].ready | not)" || return 0; done
+  local n started='.status.containerStatuses[0].started == true'
+  for n in "${replicas[@]}"; do pod_is "$n" "$started and (.status.containerStatuses[0].ready | not)" || return 0; done
   for n in "${replicas[@]}"; do
     pod_is "$n" "$outdated" || continue
     say "replacing $NAME-$n, which is outdated, because no pod is ready"
     replace_pod "$n" delete
+    within "$wait_seconds" pod_is "$n" "$started" || give_up "$NAME-$n does not start, so no other pod was replaced"
   done
 }
 

@@ -37,6 +37,8 @@ case $1 in
       cat /tmp/download.log
       [[ -e /tmp/backup ]] || fail "the backup was not downloaded; check restore.from and the values in backup"
       ctl restore --endpoints "$all" --bump-index "$2" /tmp/backup
+    elif [[ ! -e /tmp/status ]]; then
+      say "the cluster has not responded, so nothing was restored"
     elif [[ $(jq .mark /tmp/status) == 0 ]]; then
       fail "the cluster already has data, so the backup was not restored; unset restore.from, or" \
         "uninstall the release, delete its volume claims and install it again"

@@ -40,9 +40,11 @@ cluster_file() {
   echo "\"nodes\": {${nodes[*]}}, \"acceptors\": {${acceptors[*]}}, \"proposers\": {${proposers[*]}}}"
 }
 
-# Writes /tmp/users.json. A user without a password is left out, so that the server still starts.
+# Writes /tmp/users.json. Any other user than root is left out if it has no password, so that the
+# server still starts.
 write_users() {
   local name role prefix secret users=()
+  password root >/dev/null || return
   while read -r name role prefix; do
     secret=$(password "$name") || continue
     [[ $prefix == '""' ]] && prefix= || prefix=", \"keys\": $prefix"

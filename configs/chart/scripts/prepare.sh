@@ -39,9 +39,16 @@ remove_next() {
   mapfile -t leaving < <(without "$next" "${leaving[@]}")
 }
 
+requires_login() {
+  [[ $(request '' --output /dev/null --write-out '%{http_code}' "$service/v2/members" 2>/dev/null) == 401 ]]
+}
+
 [[ $identity == "${IDENTITY:?}" ]] ||
   fail "this cluster runs $IDENTITY. For $identity, restore a backup into a new installation"
-! "${HAS_USERS:?}" || [[ -d $passwords ]] || fail "the cluster has users, so auth.existingSecret must stay set"
+# Kubernetes would reject that too, but only after members have been removed.
+[[ $storage == "${STORAGE:?}" ]] || ! statefulset .kind &>/dev/null ||
+  fail "persistence cannot be changed; to enlarge the volumes, patch their claims"
+[[ -d $passwords ]] || ! requires_login || fail "the cluster has users, so auth.existingSecret must stay set"
 [[ ! -d $passwords ]] || password root >/dev/null || fail "root has no password"
 # A hook goes on after Helm has stopped waiting for it.
 within "$wait_seconds" job_is_gone || fail "the job $NAME-apply of an earlier upgrade does not end"
@@ -52,8 +59,6 @@ if [[ $PROTOCOL == caspaxos ]] && ((replicas > current)) && pod_is 0 ".spec.cont
 fi
 ((replicas < current)) || exit 0
 
-# Kubernetes would reject the upgrade only after the members are removed.
-[[ $storage == "${STORAGE:?}" ]] || fail "persistence cannot be changed"
 within "$patience" read_members ||
   fail "the cluster has no quorum, so no member can be removed; keep replicas at $current until it has one"
 staying=() leaving=()
@@ -67,7 +72,7 @@ done
 # The Service takes a moment to stop sending connections to them.
 for n in "${leaving[@]}"; do set_serving "$n" false 2>/dev/null || true; done
 sleep 3
-[[ $PROTOCOL == caspaxos ]] || ! "$HAS_USERS" || within "$patience" authorization >/dev/null || root_key=root-previous
+[[ $PROTOCOL == caspaxos ]] || within "$patience" authorization >/dev/null || root_key=root-previous
 within "$wait_seconds" finish_change "$replicas" || fail "an earlier change of the members cannot be finished"
 while ((${#leaving[@]})); do
   within "$wait_seconds" remove_next || fail "no further member can be removed; run the upgrade again"

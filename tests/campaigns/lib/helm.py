@@ -98,6 +98,7 @@ class Life:
             assert release.pod(0) is first
         with self.step("reject what would lose the quorum"), self.pod_is_down(0):
             release.is_rejected("could lose its quorum", replicas=1)
+            release.is_rejected("persistence cannot be changed", persistence={"size": "1Gi"})
             other = "caspaxos" if release.protocol == "raft" else "raft"
             release.is_rejected("restore a backup into a new installation", protocol=other, tls={})
         with self.step("scale from 5 to 1, with a member down"), self.pod_is_down(1, returns=False):
@@ -190,6 +191,7 @@ class Life:
                 wait_for("the new certificate", lambda: all(certificate(it) == renewed for it in addresses))
         if release.login:
             with self.step("change root's password and remove a user"):
+                release.is_rejected("the cluster has users", auth={})
                 guest = ("guest", release.passwords.pop("guest"))
                 assert is_accepted(None, guest) and not is_accepted(None, ("guest", "wrong"))
                 for login, key in ((guest, f"{PREFIX}guest"), (release.login, "other")):
