@@ -20,7 +20,6 @@ use awc::http::Method;
 use bytes::Bytes;
 use tokio::time::Instant;
 
-use self::exchange::{Response, body_error};
 pub use self::lease::{Lease, LockLost};
 pub use self::lock::{Leader, Lock};
 pub use self::pages::Pages;

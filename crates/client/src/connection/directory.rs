@@ -5,11 +5,12 @@ use std::time::Duration;
 use awc::http::Method;
 use serde_json::Value;
 
+use super::exchange::Response;
 use super::outage::Outage;
 use super::pages::Pages;
 use super::position::Position;
 use super::request::{Parameters, Request, encoded, path};
-use super::{Connection, Response, ttl};
+use super::{Connection, ttl};
 use crate::operator::MAX_BYTES;
 use crate::{ClientError, Entry, ErrorKind, Written};
 

@@ -11,8 +11,9 @@ use serde::Deserialize;
 use serde_json::Value;
 use tokio::time::timeout;
 
+use super::Connection;
+use super::exchange::body_error;
 use super::position::Position;
-use super::{Connection, body_error};
 use crate::answer::HttpAnswer;
 use crate::{ErrorKind, MAX_ANSWER_BYTES};
 

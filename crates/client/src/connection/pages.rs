@@ -3,9 +3,10 @@
 use awc::http::Method;
 use serde_json::Value;
 
+use super::Connection;
+use super::exchange::Response;
 use super::outage::Outage;
 use super::request::{Request, encoded, path};
-use super::{Connection, Response};
 use crate::operator::MAX_BYTES;
 use crate::{ClientError, Entry, ErrorKind};
 
