@@ -49,7 +49,9 @@ impl ClientState {
 
     /// Whether the cluster is new and has never been written.
     async fn is_unused(&self) -> Result<bool, ApiError> {
-        Ok(self.upgrader().index().await? == 0
+        // gryadka-etcd founds its clusters at index 1, as etcd does.
+        let first_index = u64::from(self.etcd().is_etcd);
+        Ok(self.upgrader().index().await? <= first_index
             && self.upgrader().known_level() > FeatureLevel::BASE
             && self.service.v3().is_none_or(|v3| v3.status().revision <= 1)
             && is_empty(self).await?
