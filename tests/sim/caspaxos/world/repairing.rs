@@ -2,7 +2,7 @@
 //! self-repair does about that.
 
 use caspaxos::repair::{Next, Repairer, Statuses};
-use caspaxos::{Configuration, Reply, Request, StoreVersion};
+use caspaxos::{Configuration, Epoch, Reply, Request, StoreVersion};
 use rand::Rng;
 use rand::seq::IteratorRandom;
 
@@ -16,6 +16,8 @@ pub struct Repairing {
     is_founded: bool,
     /// Acceptors that have not been seen whole since their damage.
     damaged: Vec<usize>,
+    /// The epoch from which the latest step of a repair was planned.
+    planned_from: Option<Epoch>,
     /// So many were damaged at once that no repair is possible.
     pub has_lost_majority: bool,
     /// Each acceptor whose store was destroyed, with the version that the store had.
@@ -65,7 +67,9 @@ impl World {
             return Ok(());
         };
         let members = Vec::from_iter(now.acceptors().map(|id| self.index_of(id)));
-        let victims = match (self.is_whole(), &self.repairing.damaged[..]) {
+        // A step that removes an acceptor may be decided before any fence shows it.
+        let may_change = self.repairing.planned_from == Some(now.epoch);
+        let victims = match (self.is_whole() && !may_change, &self.repairing.damaged[..]) {
             // A pause lets copies grow old.
             (true, _) if self.random.random_bool(0.5) => Vec::new(),
             (true, _) => {
@@ -144,7 +148,10 @@ impl World {
                 return Err("a store is discarded while no majority is intact".into());
             }
             Next::Wipe(patient) => self.wipe(&patient.id)?,
-            Next::Step(step) => return Ok(Some(Plan { needs_rescan: step.is_rescanned, step })),
+            Next::Step(step) => {
+                self.repairing.planned_from = self.repairing.planned_from.max(Some(step.from));
+                return Ok(Some(Plan { needs_rescan: step.is_rescanned, step }));
+            }
             Next::Nothing | Next::Wait(_) => {}
         }
         Ok(None)
