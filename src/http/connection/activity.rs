@@ -2,6 +2,7 @@
 //! [`Portions`](super::portions::Portions) reads accordingly.
 
 use std::cell::{Cell, LazyCell, RefCell};
+use std::panic::UnwindSafe;
 use std::pin::Pin;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -47,8 +48,8 @@ pub struct Activity {
     registered: RefCell<Option<Waker>>,
 }
 
-/// Evaluated only if the client has gone.
-type Harm = LazyCell<bool, Box<dyn FnOnce() -> bool>>;
+/// Evaluated only if the client has gone. The bounds keep the auto traits of the public `Activity`.
+type Harm = LazyCell<bool, Box<dyn FnOnce() -> bool + Send + UnwindSafe>>;
 
 pub(crate) const ABANDONED: &str = "the client closed its connection before the write was done";
 
@@ -56,7 +57,7 @@ pub(crate) const ABANDONED: &str = "the client closed its connection before the 
 /// could free the lock of the next holder. Fails if that is the case already.
 pub(crate) fn withdraw_if_abandoned(
     request: &HttpRequest,
-    is_harmful: impl FnOnce() -> bool + 'static,
+    is_harmful: impl FnOnce() -> bool + Send + UnwindSafe + 'static,
 ) -> Result<(), Refusal> {
     let Some(activity) = request.conn_data::<Rc<Activity>>() else { return Ok(()) };
     activity.is_harmful.replace(Some(LazyCell::new(Box::new(is_harmful))));

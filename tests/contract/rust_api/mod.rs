@@ -72,6 +72,9 @@ const _: () = {
     is_unwind_safe::<gryadka::actors::ProposerView>();
     is_unwind_safe::<gryadka::client::Security>();
     is_unwind_safe::<gryadka::tls::Tls>();
+
+    const fn is_send_and_unwind_safe<T: Send + std::panic::UnwindSafe>() {}
+    is_send_and_unwind_safe::<gryadka::http::Activity>();
 };
 
 mod functions_ac5bc9ee;
