@@ -297,8 +297,13 @@ fn every_script_helps_and_refuses_what_it_does_not_know() {
     let root = repository.path();
     let programs = program("gryadka").parent().unwrap().to_str().unwrap().to_owned();
     let run = |name: &str, args: &[&str]| script_with(root, &programs, name, args);
+    let index = fs::read_to_string(root.join("bin/README.md")).unwrap();
     for path in files(&root.join("bin")) {
         let name = path.file_name().unwrap().to_str().unwrap();
+        if name == "README.md" {
+            continue;
+        }
+        assert!(index.contains(&format!("`{name}`")), "bin/README.md does not list {name}");
         // These are read by the others.
         if ["lib.sh", "packages.sh", "unpack.sh"].contains(&name) {
             continue;
