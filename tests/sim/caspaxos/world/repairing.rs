@@ -67,13 +67,16 @@ impl World {
             return Ok(());
         };
         let members = Vec::from_iter(now.acceptors().map(|id| self.index_of(id)));
-        // A step that removes an acceptor may be decided before any fence shows it.
-        let may_change = self.repairing.planned_from == Some(now.epoch);
-        let victims = match (self.is_whole() && !may_change, &self.repairing.damaged[..]) {
+        // A step that removes an acceptor may be decided before any fence shows it. That acceptor
+        // then counts as one failure, so five members can have one more, and three cannot.
+        let may_shrink = self.repairing.planned_from == Some(now.epoch);
+        let can_fail = self.is_whole() && (!may_shrink || members.len() == 5);
+        let victims = match (can_fail, &self.repairing.damaged[..]) {
             // A pause lets copies grow old.
             (true, _) if self.random.random_bool(0.5) => Vec::new(),
             (true, _) => {
                 let has_two = self.parameters.changes.is_none()
+                    && !may_shrink
                     && self.random.random_bool(if members.len() == 5 { 0.5 } else { 0.1 });
                 self.repairing.has_lost_majority = has_two && members.len() == 3;
                 members.iter().copied().choose_multiple(&mut self.random, 1 + usize::from(has_two))
