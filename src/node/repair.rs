@@ -12,7 +12,6 @@ use std::{env, io};
 
 use super::error::DISK_STATUS;
 use super::repair_record::{Record, Stage, store_id};
-use super::systemd;
 use crate::actors::damage;
 use crate::identity::{ClusterId, OwnCluster, ReplicaId};
 use crate::raft::{Remedy, Replica};
@@ -23,6 +22,8 @@ const POLL: Duration = Duration::from_millis(250);
 const RETRY_PAUSES: (Duration, Duration) = (Duration::from_secs(3), Duration::from_secs(300));
 /// `EX_UNAVAILABLE` of sysexits. The systemd unit restarts a node after other disk errors.
 const CONDEMNED_STATUS: i32 = 69;
+/// Set to 1, it selects that status. Units and scripts of earlier releases expect `DISK_STATUS`.
+const STAY_DOWN: &str = "GRYADKA_STAY_DOWN";
 
 /// The self-repair of a node's store.
 #[derive(Clone)]
@@ -56,11 +57,8 @@ impl Repair {
                 "the store cannot be repaired: it has been damaged again and again within an hour; \
                  replace the disk, or delete repair.json to try again"
             );
-            std::process::exit(if systemd::is_supervised() {
-                CONDEMNED_STATUS
-            } else {
-                DISK_STATUS
-            });
+            let stays_down = env::var_os(STAY_DOWN).is_some_and(|it| it == "1");
+            std::process::exit(if stays_down { CONDEMNED_STATUS } else { DISK_STATUS });
         }
         let checked = match record.stage {
             Stage::Intact | Stage::Replacing => return Ok(()),

@@ -4,11 +4,6 @@ use std::os::linux::net::SocketAddrExt;
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::net::{SocketAddr, UnixDatagram};
 
-/// Whether systemd has started the process, and listens to it.
-pub fn is_supervised() -> bool {
-    std::env::var_os("NOTIFY_SOCKET").is_some_and(|name| !name.is_empty())
-}
-
 /// Sends a line such as `READY=1`, if systemd listens.
 pub fn notify_systemd(state: &str) {
     let Some(name) = std::env::var_os("NOTIFY_SOCKET").filter(|it| !it.is_empty()) else { return };
