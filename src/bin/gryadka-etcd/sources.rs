@@ -38,15 +38,14 @@ pub fn read(
         let file = read_file(&path).and_then(|text| yaml::read(&text));
         let mut file = file.map_err(|why| format!("{}: {why}", path.display()))?;
         set_threads(given.text("threads").to_owned(), threads.as_deref(), &mut file)?;
-        if given.is_on("self-repair") {
-            let setting = Setting::find("self-repair").expect("it is in the table");
-            file.set(setting, "--self-repair", "true")?;
+        let switches = ["self-repair", "await-restore"].into_iter().filter(|it| given.is_on(it));
+        let priority = given.has("leader-priority").then(|| given.text("leader-priority"));
+        let overrides = switches.map(|name| (name, "true"));
+        for (name, value) in overrides.chain(priority.map(|it| ("leader-priority", it))) {
+            let setting = Setting::find(name).expect("it is in the table");
+            file.set(setting, &format!("--{name}"), value)?;
         }
-        if given.has("leader-priority") {
-            let setting = Setting::find("leader-priority").expect("it is in the table");
-            file.set(setting, "--leader-priority", given.text("leader-priority"))?;
-        }
-        let kept = ["config-file", "threads", "self-repair", "leader-priority"];
+        let kept = ["config-file", "threads", "self-repair", "await-restore", "leader-priority"];
         let is_replaced = |flag: &&String| !kept.contains(&flag.as_str());
         let flags = spelled.iter().filter(is_replaced).map(|it| format!("--{it}"));
         let known = |it: &&Variable| it.flag != "config-file" && Setting::find(&it.flag).is_some();

@@ -117,6 +117,15 @@ fn the_priority_flag_also_overrides_a_file() {
 }
 
 #[test]
+fn a_file_does_not_replace_the_flag_that_awaits_a_restore() {
+    for (line, expected) in [("--config-file f", false), ("--config-file f --await-restore", true)]
+    {
+        let plan = Plan::new(&given(line, "name: default").unwrap()).unwrap();
+        assert_eq!(plan.node.await_restore, expected, "{line}");
+    }
+}
+
+#[test]
 fn flags_variables_and_files_say_the_same() {
     let file = "name: a/b\nenable-v2: yes\nquota-backend-bytes: 8.589934592e+09\nproxy: off\n\
                 experimental-watch-progress-notify-interval: 5000000000\ncors:\n\

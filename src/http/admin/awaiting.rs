@@ -9,6 +9,7 @@ use std::time::Duration;
 use futures::future::join_all;
 
 use super::restore::is_empty;
+use crate::actors::V3;
 use crate::caspaxos::ListKind;
 use crate::http::{ApiError, ClientState};
 use crate::identity::{FeatureLevel, Raise, RestoreMark};
@@ -51,9 +52,13 @@ impl ClientState {
     async fn is_unused(&self) -> Result<bool, ApiError> {
         // gryadka-etcd founds its clusters at index 1, as etcd does.
         let first_index = u64::from(self.etcd().is_etcd);
+        let is_new = |v3: V3| {
+            let status = v3.status();
+            status.revision <= 1 && status.leases == 0 && v3.auth().is_empty()
+        };
         Ok(self.upgrader().index().await? <= first_index
             && self.upgrader().known_level() > FeatureLevel::BASE
-            && self.service.v3().is_none_or(|v3| v3.status().revision <= 1)
+            && self.service.v3().is_none_or(is_new)
             && is_empty(self).await?
             && !self.has_tombstones().await)
     }

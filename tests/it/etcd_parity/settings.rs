@@ -202,3 +202,42 @@ fn a_password_goes_to_another_host_without_tls_only_on_request() {
     assert!(site.shell(&backup).unwrap_err().contains("401"));
     site.shell(&format!("GRYADKA_PLAINTEXT_TOKEN=1 {backup}")).unwrap();
 }
+
+#[test]
+fn a_stray_await_restore_does_not_hold_a_cluster_that_has_only_users_or_leases() {
+    for (path, body) in
+        [("auth/role/add", json!({ "name": "reader" })), ("lease/grant", json!({ "TTL": 3600 }))]
+    {
+        let site = Site::new();
+        let member = site.start(1, "");
+        site.call(1, path, &body);
+        drop(member);
+        let member = site.start(1, "--await-restore");
+        wait_until("it finds the cluster in use", || member.log().contains("already in use"));
+        drop(member);
+        let _member = site.start(1, "");
+        site.call(1, "kv/put", &json!({ "key": "aw==" }));
+    }
+}
+
+#[test]
+fn a_member_whose_repairs_keep_failing_exits_with_69_only_under_the_shipped_unit() {
+    let site = Site::new();
+    let member = site.start(1, "--self-repair");
+    let path = site.dir.path().join("m1/member/gryadka/repair.json");
+    wait_until("it has joined", || path.exists());
+    drop(member);
+    let mut record: Value = serde_json::from_slice(&std::fs::read(&path).unwrap()).unwrap();
+    record["attempts"] = json!(vec![std::time::UNIX_EPOCH.elapsed().unwrap().as_secs(); 6]);
+    std::fs::write(&path, record.to_string()).unwrap();
+
+    let unit = include_str!("../../../configs/gryadka@.service");
+    assert!(unit.contains("\nRestartPreventExitStatus=69 "));
+    let variables = unit.lines().filter_map(|it| it.strip_prefix("Environment=")?.split_once('='));
+    for (variables, expected) in [(Vec::new(), 74), (Vec::from_iter(variables), 69)] {
+        let mut command = site.command(&program("gryadka-etcd"), 1, "--self-repair");
+        command.env("NOTIFY_SOCKET", format!("@gryadka-{}", site.host)).envs(variables);
+        let mut member = site.launch(1, command);
+        assert_eq!(wait_for_end(&mut member).code(), Some(expected), "{}", member.log());
+    }
+}
