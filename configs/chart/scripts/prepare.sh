@@ -39,8 +39,22 @@ remove_next() {
   mapfile -t leaving < <(without "$next" "${leaving[@]}")
 }
 
-requires_login() {
-  [[ $(request '' --output /dev/null --write-out '%{http_code}' "$service/v2/members" 2>/dev/null) == 401 ]]
+# Prints the status of a request without a login, once a ready pod has responded.
+anonymous_status() {
+  local status
+  status=$(request '' --output /dev/null --write-out '%{http_code}' "$service/v2/members") || true
+  [[ $status == @(200|401) ]] && echo "$status"
+}
+
+# Without the Secret, CASPaxos would serve the existing data to everybody.
+check_that_no_login_is_required() {
+  local status seconds=0
+  ! "${HAS_USERS:?}" || seconds=$patience
+  status=$(within "$seconds" anonymous_status 2>/dev/null) || true
+  [[ $status != 401 ]] || fail "the cluster has users, so auth.existingSecret must stay set"
+  # Users that never took effect may be rolled back.
+  [[ $status == 200 ]] || ! "$HAS_USERS" ||
+    fail "the cluster may have users and no pod is ready to tell, so auth.existingSecret must stay set"
 }
 
 [[ $identity == "${IDENTITY:?}" ]] ||
@@ -48,7 +62,7 @@ requires_login() {
 # Kubernetes would reject that too, but only after members have been removed.
 [[ $storage == "${STORAGE:?}" ]] || ! statefulset .kind &>/dev/null ||
   fail "persistence cannot be changed; to enlarge the volumes, patch their claims"
-[[ -d $passwords ]] || ! requires_login || fail "the cluster has users, so auth.existingSecret must stay set"
+[[ -d $passwords ]] || check_that_no_login_is_required
 [[ ! -d $passwords ]] || password root >/dev/null || fail "root has no password"
 # A hook goes on after Helm has stopped waiting for it.
 within "$wait_seconds" job_is_gone || fail "the job $NAME-apply of an earlier upgrade does not end"

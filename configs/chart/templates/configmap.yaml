@@ -11,6 +11,7 @@ data:
     SCHEME={{ include "gryadka.scheme" . }}
     IDENTITY='{{ include "gryadka.identity" . }}'
     REPLICAS={{ .Values.replicas }}
+    HAS_USERS={{ not (empty .Values.auth.existingSecret) }}
     STORAGE='{{ .Values.persistence.size }}/{{ .Values.persistence.storageClass }}'
     RESTORES={{ not (empty .Values.restore.from) }}
   # The name, role and prefix of each user, with the prefix as a JSON string.

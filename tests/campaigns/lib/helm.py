@@ -114,10 +114,10 @@ class Life:
         return log.read_text() if log.exists() else ""
 
     @contextmanager
-    def pod_is_down(self, ordinal, returns=True):
+    def pod_is_down(self, *ordinals, returns=True):
         release, count = self.release, self.release.values.get("replicas", 3)
-        release.kubelet.held[release.namespace] = [f"{NAME}-{ordinal}"]
-        release.kubectl(f"delete pod {NAME}-{ordinal}")
+        release.kubelet.held[release.namespace] = pods = [f"{NAME}-{n}" for n in ordinals]
+        release.kubectl(f"delete pods {' '.join(pods)}")
         yield
         del release.kubelet.held[release.namespace]
         if returns:
@@ -156,6 +156,10 @@ class Life:
             self.lose_volumes(0)
             release.wait_until_ready(3)
             release.test(3)
+        if release.login:
+            with self.step("keep the users while no pod is ready", is_outage=True), self.pod_is_down(0, 1):
+                wait_for("the loss of the quorum", lambda: not release.kubelet.addresses(release.service))
+                release.is_rejected("no pod is ready to tell", auth={})
         with self.step("restart all pods at once", is_outage=True):
             pods = [release.pod(n) for n in range(3)]
             release.kubectl("delete pods --selector app.kubernetes.io/component=member")
