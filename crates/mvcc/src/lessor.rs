@@ -150,6 +150,14 @@ impl Lessor {
         };
         self.queue.range(..=(cutoff, i64::MAX)).take(MAX_PER_ROUND).map(count_down).collect()
     }
+
+    /// How long to wait after an empty round: until a lease is due, but at most `longest`.
+    #[doc(hidden)]
+    pub fn pause(&self, longest: Duration, now: Duration) -> Duration {
+        let next = self.queue.first().filter(|_| self.leads_since.is_some());
+        let until_due = next.map_or(longest, |(due, _)| due.saturating_sub(self.clock.read(now)));
+        until_due.max(Self::ROUND_INTERVAL).min(longest)
+    }
 }
 
 #[cfg(test)]
@@ -241,6 +249,21 @@ mod tests {
         lessor.set(1, Some(lease(1, 1, 40)), 70 * SECOND);
         assert_eq!(round(&mut lessor, 99 * SECOND), []);
         assert_eq!(round(&mut lessor, 100 * SECOND), [(1, 1, 0)]);
+    }
+
+    #[test]
+    fn a_leader_wakes_when_a_lease_is_due_and_never_spins() {
+        let mut lessor = Lessor::new(10 * SECOND, None);
+        assert_eq!(round(&mut lessor, Duration::ZERO), []);
+        assert_eq!(lessor.pause(SECOND, Duration::ZERO), SECOND);
+        lessor.set(1, Some(lease(1, 1, 5)), SECOND / 2);
+        assert_eq!(lessor.pause(SECOND, 4 * SECOND), SECOND);
+        assert_eq!(lessor.pause(SECOND, 5 * SECOND), SECOND / 2);
+        // The grace period spares the overdue lease.
+        assert_eq!(round(&mut lessor, 6 * SECOND), []);
+        assert_eq!(lessor.pause(SECOND, 6 * SECOND), Lessor::ROUND_INTERVAL);
+        lessor.round(false, 6 * SECOND);
+        assert_eq!(lessor.pause(SECOND, 6 * SECOND), SECOND);
     }
 
     #[test]

@@ -11,7 +11,7 @@ use crate::replica::Replica;
 use crate::support::clock::Clock;
 use crate::support::lock::lock;
 
-/// The pause after a round with nothing to do. New leases do not wake the task.
+/// The longest pause after a round with nothing to do. New leases do not wake the task.
 const IDLE_INTERVAL: Duration = Duration::from_millis(250);
 const ROUND_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -97,7 +97,10 @@ impl LeaseTimers {
             let may_expire = !is_restoring && !replica.state.pin_v3().alarms().is_corrupt();
             let leads = may_expire && !has_failed && replica.leader() == Some(replica.settings.id);
             let due = self.with(|lessor, now| lessor.round(leads, now));
-            let pause = if due.is_empty() { IDLE_INTERVAL } else { Lessor::ROUND_INTERVAL };
+            let pause = match due.is_empty() {
+                true => self.with(|lessor, now| lessor.pause(IDLE_INTERVAL, now)),
+                false => Lessor::ROUND_INTERVAL,
+            };
             let deadline = Instant::now() + ROUND_TIMEOUT;
             let propose = async |due| replica.execute_v3(&Command::CountDown(due), deadline).await;
             has_failed = join_all(due.into_iter().map(propose)).await.iter().any(Result::is_err);
