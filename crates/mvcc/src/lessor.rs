@@ -210,7 +210,9 @@ mod tests {
         assert_eq!(expiry(&mut lessor, 1..=10), None);
         lessor.confirm_quorum(80 * SECOND, 90 * SECOND);
         assert_eq!(round(&mut lessor, 90 * SECOND), []);
-        assert_eq!(expiry(&mut lessor, 100..200), Some(120));
+        assert_eq!(expiry(&mut lessor, 100..=110), None);
+        assert_eq!(lessor.pause(60 * SECOND, 110 * SECOND), 10 * SECOND);
+        assert_eq!(expiry(&mut lessor, 111..200), Some(120));
     }
 
     #[test]
