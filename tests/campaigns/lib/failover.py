@@ -139,6 +139,13 @@ class Database:
         started = self.primary.query("select pg_postmaster_start_time()")
         return self.leader_key.created(), started
 
+    def sees_renewal(self) -> bool:
+        """False if the leader key is missing, or expires before its next renewal."""
+        with suppress(AssertionError):
+            self.leader_key.wait_for_renewal()
+            return True
+        return False
+
     def survives(self, fault: str, node: int) -> bool:
         before, failed = self.tenure(), 0
         in_use = " (used by the primary)" if self.primary.uses(node) else ""
@@ -147,6 +154,8 @@ class Database:
             while time.monotonic() < end:
                 failed += not self.primary.query(WRITE)
                 time.sleep(0.5)
+        # A primary that is stuck on the failed node can still lose its key after the fault.
+        wait_for(f"a renewed leader key on {self.store.kind}", self.sees_renewal, 0.5)
         self.settle()
         kept = self.tenure() == before
         outcome = f"primary {'kept' if kept else 'LOST'}, {failed} failed writes"
