@@ -24,6 +24,17 @@ binary() {
   printf '%s\n' "$path"
 }
 
+# export_commit: sets the commit that --version names in the programs that are built next. It is
+# empty unless the source is exactly a commit of this repository.
+export_commit() {
+  local changes
+  export GRYADKA_COMMIT=
+  if [[ -e $root/.git ]] && changes=$(git -C "$root" status --porcelain 2>/dev/null) &&
+    [[ -z $changes ]]; then
+    GRYADKA_COMMIT=$(git -C "$root" rev-parse --short=9 HEAD)
+  fi
+}
+
 # absolute PATH: the same path, whatever directory the script changes to.
 absolute() {
   case $1 in

@@ -6,6 +6,8 @@ ARG BASE=debian:bookworm-slim
 FROM rust:1.95-bookworm AS build
 WORKDIR /source
 COPY . .
+# The commit that --version names.
+ARG GRYADKA_COMMIT
 RUN cargo build --locked --release --bins --features zookeeper && cd target/release && \
   strip gryadka gryadka-etcd gryadkactl perseus raftkvd
 

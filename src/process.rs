@@ -132,10 +132,13 @@ fn matches<'a>(
 
 /// What `--version` tells: nodes work together when they have one wire version, and
 /// read the stores of their own format.
+///
+/// The commit is known only to builds that set `GRYADKA_COMMIT`, as `bin/package` does. Asking git
+/// in every build would recompile this crate after each commit.
 #[doc(hidden)]
 pub fn version() -> String {
     let release = env!("CARGO_PKG_VERSION");
-    let commit = option_env!("GRYADKA_COMMIT").unwrap_or("unknown");
+    let commit = option_env!("GRYADKA_COMMIT").filter(|it| !it.is_empty()).unwrap_or("unknown");
     format!("{release} (commit {commit}, wire version {WIRE_VERSION}, store format {STORE_FORMAT})")
 }
 

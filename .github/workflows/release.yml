@@ -34,7 +34,7 @@ jobs:
       - uses: actions/checkout@v4
         with:
           persist-credentials: false
-      # Another user owns the checkout, so git would not tell build.rs the commit.
+      # Another user owns the checkout, so git would not tell bin/release the commit.
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - run: bin/release check "$GITHUB_REF_NAME"
       - run: bin/release programs

@@ -1,6 +1,8 @@
-//! `bin/check` must reuse what `cargo run --release` has built.
+//! `bin/check` must reuse what `cargo run --release` has built, and a commit must rebuild nothing.
 
 use std::collections::BTreeSet;
+use std::fs;
+use std::path::Path;
 use std::process::Command;
 
 /// The packages of a build, each with its features.
@@ -17,4 +19,31 @@ fn the_tests_enable_no_further_feature_in_a_package_of_the_programs() {
     let (programs, tests) = (packages("--edges=no-dev"), packages("--workspace --exclude=sim"));
     let changed = Vec::from_iter(programs.difference(&tests));
     assert!(changed.is_empty(), "enable the tests' features of these in Cargo.toml: {changed:#?}");
+}
+
+#[test]
+fn the_programs_depend_on_neither_git_nor_the_manual() {
+    let root = Path::new(env!("CARGO_MANIFEST_DIR"));
+    let metadata = ["metadata", "--frozen", "--no-deps", "--format-version=1"];
+    let output = Command::new(env!("CARGO")).args(metadata).output().unwrap();
+    let metadata: serde_json::Value = serde_json::from_slice(&output.stdout).unwrap();
+    let packages = metadata["packages"].as_array().unwrap();
+    let targets = packages.iter().flat_map(|package| package["targets"].as_array().unwrap());
+    // A build script can watch any file, and by default watches its whole package.
+    let scripts = Vec::from_iter(targets.filter(|target| target["kind"][0] == "custom-build"));
+    assert!(scripts.is_empty(), "{scripts:#?}");
+
+    let mut pending = vec![root.join("src"), root.join("crates")];
+    while let Some(path) = pending.pop() {
+        if path.is_dir() {
+            pending.extend(fs::read_dir(path).unwrap().map(|entry| entry.unwrap().path()));
+        } else if path.extension().is_some_and(|extension| extension == "rs") {
+            let source = fs::read_to_string(&path).unwrap();
+            for included in source.split("include_").skip(1).filter_map(|it| it.split('"').nth(1)) {
+                let file = path.parent().unwrap().join(included).canonicalize().unwrap_or_default();
+                let is_manual = file.starts_with(root.join("docs")) || file.parent() == Some(root);
+                assert!(!is_manual, "{} includes {included}", path.display());
+            }
+        }
+    }
 }
