@@ -77,6 +77,7 @@ const _: () = {
     is_send_and_unwind_safe::<gryadka::http::Activity>();
 };
 
+mod aliased_types;
 mod functions_ac5bc9ee;
 mod functions_f643916;
 mod only_0b5c327;
