@@ -12,10 +12,8 @@ use crate::support::{
 };
 use gryadka::caspaxos::{Age, Call as AcceptorCall, Epoch, MembershipRequest, Request};
 use gryadka::kv::{Command, Key};
-use gryadka::raft::{Call, Entry, LogId, Message, Vote};
+use gryadka::raft::{AppendRequest, Call, Entry, LogId, Message, Payload, Vote};
 use gryadka::rpc::{BATCH_CONTENT_TYPE, BATCH_PATH, Batch, BatchCalls, encode};
-use openraft::EntryPayload;
-use openraft::raft::AppendEntriesRequest;
 use serde_json::{Value, json};
 
 on_both_protocols! {
@@ -398,10 +396,10 @@ fn requests_have_a_size_that_fits_them(protocol: Protocol) {
     }
     // Three bytes of a batch can be an entry of the log, which takes some hundred.
     let append = |count| {
-        let blank = Entry { log_id: LogId::new_term_index(1, 1), payload: EntryPayload::Blank };
+        let blank = Entry { log_id: LogId::new_term_index(1, 1), payload: Payload::Blank };
         let vote = Vote::new_committed(1, 2);
         let (prev_log_id, leader_commit, entries) = (None, None, vec![blank; count]);
-        let append = AppendEntriesRequest { vote, prev_log_id, leader_commit, entries };
+        let append = AppendRequest { vote, prev_log_id, leader_commit, entries };
         let calls = vec![Message { cluster: None, call: Call::Append(append) }];
         let calls = BatchCalls::Replica { from: 2, to: 1, calls };
         let (cluster, sender) = ("other".into(), "p2".into());

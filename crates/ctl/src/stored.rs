@@ -5,7 +5,6 @@ use std::path::Path;
 use super::output::say;
 use caspaxos::acceptor::Register;
 use kv::Record;
-use raft::Entry;
 use store::{OpenError, Space, StoppedStore, decode};
 
 /// How much of a value is shown unless its key is asked for.
@@ -62,7 +61,7 @@ fn describe(space: Space, value: &[u8], is_whole: bool) -> String {
             let shown = record(&value.record) + &ttl.unwrap_or_default();
             format!("{promise} promised, {shown} accepted under {accepted}")
         }),
-        Space::Log => decode(value).map(|entry: Entry| entry.to_string()),
+        Space::Log => raft::decode_entry(value).map(|entry| entry.to_string()),
         Space::State(_) => decode(value).map(|found: Record| record(&found)),
         Space::Owner | Space::Acceptor | Space::Dead | Space::Meta => Err(String::new()),
     };

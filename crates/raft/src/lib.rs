@@ -22,6 +22,8 @@
 //! | module | responsibility |
 //! |---|---|
 //! | [`types`](Types), [`message`] | log entries, responses, and the messages between replicas |
+//! | `format` | the bytes of openraft's types, on disk and between replicas |
+//! | `consensus` | the only handle on the running openraft instance |
 //! | `storage` | the Raft log, its compaction, snapshots, and the order in which writes become durable |
 //! | `machine` | the state machine: applies entries by the rules of [`tree`] and [`mvcc`], and serves reads |
 //! | `transport` | replication to followers: batching, pipelining, snapshot streaming, reachability |
@@ -73,25 +75,26 @@
 //!    quorum (`serving/leader.rs`). The leader is still in its term when it replies, and the
 //!    follower checks afterwards that it is in that term too. So no later leader existed when the
 //!    read began. openraft's lease only supplies the index. Bug: `AnyFollowerIsQuorum`.
-//! 3. **A follower acknowledges heartbeats while its disk is busy** (`serving/serve/heartbeats.rs`).
-//!    It does so only for a vote and log position that it has acknowledged before, which are
-//!    therefore durable, and it checks the vote again. The reply promises nothing new.
-//!    Bug: `AcknowledgesEarly`.
-//! 4. **Some replies are withheld from openraft** (`transport/pipeline.rs`): a conflict for a message
-//!    that may have overtaken another, and a reply that openraft would also count for a later
-//!    message. openraft sees them as lost, which Raft tolerates. Bug: `ReportsEarlyConflicts`.
-//! 5. **A waiting message without entries is replaced by the next message** (`transport/thrifty.rs`).
-//!    openraft counts a reply for all messages that it has handed over so far. That is safe because
-//!    the newest of them is sent, so the reply is newer than all of them.
-//!    Bug: `SendsOlderMessage`, which a unit test finds.
-//! 6. **A follower ends the lease of a leader that is gone** (`serving/failover.rs`). It passes
+//! 3. **The conflict of a pipelined message is withheld** (`transport/pipeline.rs`) if the message
+//!    may have overtaken another. openraft sees it as lost, which Raft tolerates.
+//!    Bug: `ReportsEarlyConflicts`.
+//! 4. **A waiting message without entries is replaced by the next message** (`transport/thrifty.rs`).
+//!    openraft lets a transport merge messages. The newer one has the same vote, and a commit index
+//!    that is no lower. Bug: `SendsOlderMessage`, which a unit test finds.
+//! 5. **A follower ends the lease of a leader that is gone** (`serving/failover.rs`). It passes
 //!    openraft a synthetic leadership transfer to another member. openraft then never renews that
 //!    lease, so the follower rejects pre-votes itself if the leader returns. Bug: `TrustsOneWitness`.
+//! 6. **A snapshot that the log covers is treated as a commit notice** (`serving/receiving.rs`). The
+//!    follower passes openraft a synthetic heartbeat that names the snapshot's last entry. If that
+//!    entry matches, so do all before it (§5.3), and the follower keeps its state and its log.
+//!    Bug: `SkipsSnapshot`.
 //!
 //! # Not implemented
 //!
 //! Lease-based reads and witness members.
 
+mod consensus;
+mod format;
 mod machine;
 mod membership;
 pub mod message;
@@ -170,6 +173,13 @@ pub use transport::reachability::DISTANT;
 pub use types::{
     Entry, LogId, Member, Profile, Publication, Published, Request, Response, SnapshotMeta,
     StoredMembership, Types, Vote,
+};
+
+#[doc(hidden)]
+pub use {
+    format::decode_entry,
+    message::{AppendResponse, VoteRequest},
+    types::{AppendRequest, Membership, Payload, TransferRequest, VoteResponse},
 };
 
 pub use identity::ReplicaId;

@@ -1,25 +1,28 @@
 //! What replicas say to each other.
 
+mod raft_rpcs;
+
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, TransferLeaderRequest, TransferLeaderResponse,
-    VoteRequest, VoteResponse,
-};
 use postcard::ser_flavors::Flavor;
 use serde::{Deserialize, Serialize};
 
 use super::membership::generations::KnownGenerations;
 use super::types::{
-    Entry, Publication, Published, SnapshotMeta, StoredMembership, Types, Vote, level_of,
+    AppendRequest, Entry, Publication, Published, SnapshotMeta, StoredMembership, TransferError,
+    TransferRequest, Vote, VoteResponse, level_of,
 };
+use crate::format::{self, Formatted};
 use crate::machine::command::{Command, Output};
 use crate::machine::rows::TREE_LEVEL;
 use identity::generation::Generation;
 use identity::{ClusterId, FeatureLevel, Nonce, Raise, ReplicaId};
 use kv::v2::Indexed;
 use kv::{Answer, Key, LogPosition, Refusal, Submission};
+
+#[doc(hidden)]
+pub use raft_rpcs::{AppendResponse, VoteRequest};
 
 /// What one replica sends to another.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -35,13 +38,13 @@ pub struct Message {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum Call {
     /// Append these entries (§5.3); without any it is a heartbeat.
-    Append(AppendEntriesRequest<Types>),
+    Append(#[serde(with = "format")] AppendRequest),
     /// Vote for me (§5.2).
-    Vote(VoteRequest<Types>),
+    Vote(VoteRequest),
     /// Would you vote for me? (§9.6 of the dissertation)
-    PreVote(VoteRequest<Types>),
+    PreVote(VoteRequest),
     /// Take over from me (§3.10 of the dissertation).
-    TransferLeader(TransferLeaderRequest<Types>),
+    TransferLeader(#[serde(with = "format")] TransferRequest),
     /// A piece of a snapshot (§7).
     Snapshot(SnapshotChunk),
     /// Up to where must a read that starts now have been applied? (§6.4 of the
@@ -100,6 +103,7 @@ pub struct Announcement {
     /// That of its store, which is durable.
     pub generation: Generation,
     /// The newest members that it knows; the other answers with those that it knows.
+    #[serde(with = "format")]
     pub members: StoredMembership,
 }
 
@@ -123,8 +127,10 @@ pub struct Identity {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SnapshotChunk {
     /// The leader that sends it.
+    #[serde(with = "format")]
     pub vote: Vote,
     /// What the snapshot holds.
+    #[serde(with = "format")]
     pub meta: SnapshotMeta,
     /// Where in the file the piece belongs, in bytes.
     pub offset: u64,
@@ -200,13 +206,13 @@ pub struct Probed {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum Reply {
     /// To [`Call::Append`].
-    Appended(AppendEntriesResponse<Types>),
+    Appended(AppendResponse),
     /// To [`Call::Vote`].
-    Voted(VoteResponse<Types>),
+    Voted(#[serde(with = "format")] VoteResponse),
     /// To [`Call::PreVote`].
-    PreVoted(VoteResponse<Types>),
+    PreVoted(#[serde(with = "format")] VoteResponse),
     /// To [`Call::TransferLeader`].
-    Transferred(TransferLeaderResponse<Types>),
+    Transferred(#[serde(with = "format")] Result<(), TransferError>),
     /// To [`Call::Snapshot`].
     Snapshot(SnapshotReply),
     /// To [`Call::ReadIndex`]: the index that must have been applied.
@@ -247,6 +253,7 @@ pub enum Reply {
         /// sender is the one that was announced, unless it knew a later one.
         known: KnownGenerations,
         /// The newest members that it knows.
+        #[serde(with = "format")]
         members: StoredMembership,
     },
     /// To [`Call::Execute`].
@@ -264,11 +271,13 @@ pub enum SnapshotReply {
     /// It was the last one and the snapshot is installed.
     Installed {
         /// The vote of the receiver.
+        #[serde(with = "format")]
         vote: Vote,
     },
     /// A newer leader is known.
     HigherVote {
         /// Its vote.
+        #[serde(with = "format")]
         vote: Vote,
     },
 }
@@ -330,7 +339,7 @@ fn size_bytes(message: &impl Serialize) -> usize {
 
 /// No less than what an entry takes in a message, in bytes.
 pub fn entry_bytes(entry: &Entry) -> usize {
-    size_bytes(entry)
+    size_bytes(&Formatted(entry))
 }
 
 impl Call {

@@ -74,8 +74,8 @@ pub enum ReplyBug {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[non_exhaustive]
 pub enum ShortcutBug {
-    /// Entries are acknowledged while the disk is busy, as if they were heartbeats.
-    AcknowledgesEarly,
+    /// A follower reports a snapshot as installed without checking that its log covers it.
+    SkipsSnapshot,
     /// openraft hears of the conflict of a message that overtook its predecessor.
     ReportsEarlyConflicts,
     /// A message without entries is sent, although later ones were taken while it waited.

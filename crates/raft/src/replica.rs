@@ -1,18 +1,15 @@
 //! What the parts of a replica share.
 
 use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use openraft::Raft;
-use openraft::async_runtime::watch::WatchReceiver;
-use openraft::metrics::RaftMetrics;
 use tokio::sync::{Notify, mpsc, oneshot};
 use tokio::time::{Instant, sleep};
 
+use super::consensus::Consensus;
 use super::machine::state::State;
-use super::machine::state_machine::StateMachine;
 use super::membership::condition::Repair;
 use super::membership::generations::ReplicaGenerations;
 use super::membership::observations::{Callers, Digests, Leaving, Vetting};
@@ -33,7 +30,7 @@ use super::transport::connections::Connections;
 use super::transport::peers::{End, OwnPeers};
 use super::transport::reachability::{Contact, QuorumCheck};
 use super::transport::thrifty::Thrifty;
-use super::types::{StoredMembership, Types, Vote};
+use super::types::{Metrics, StoredMembership, Vote};
 use identity::ReplicaId;
 use kv::{LogPosition, Refusal};
 
@@ -71,13 +68,11 @@ pub struct Inner {
     pub(super) scrub_due: Notify,
     pub(super) digests: Mutex<Digests>,
     pub(super) started: Instant,
-    pub(super) raft: Raft<Types, StateMachine>,
+    pub(super) consensus: Consensus,
     pub(super) state: State,
     pub(super) log: SharedLog,
     /// The index of the entry that was appended last, durable or not.
     pub(super) appended: watch::Sender<Option<u64>>,
-    /// A copy of the current term, which any thread can read without a lock.
-    pub(super) term: AtomicU64,
     pub(super) jobs: Jobs,
     pub(super) incoming: Incoming,
     pub(super) retention: Arc<Retention>,
@@ -125,23 +120,24 @@ impl Replica {
     /// Who leads, as far as this replica knows; not itself when no quorum hears it,
     /// and nobody until it takes part.
     pub fn leader(&self) -> Option<ReplicaId> {
-        let elected = self.raft.server_metrics().borrow_watched().current_leader;
-        let elected = elected.filter(|_| self.takes_part());
+        let elected = self.consensus.elected().filter(|_| self.takes_part());
         elected.filter(|leader| *leader != self.settings.id || !self.quorum.is_lost())
     }
 
     /// What openraft tells of itself.
-    pub fn metrics(&self) -> RaftMetrics<Types> {
-        self.raft.metrics().borrow_watched().clone()
+    pub fn metrics(&self) -> Metrics {
+        self.consensus.metrics()
+    }
+
+    /// The current term. Unlike [`Replica::metrics`], it is cheap enough for every response.
+    pub fn term(&self) -> u64 {
+        self.consensus.term()
     }
 
     /// Whether its Raft log names other members. After a restart, the applied state may not yet.
     #[doc(hidden)]
     pub async fn has_other_members(&self) -> bool {
-        let count = self.raft.with_raft_state(|state| {
-            state.membership_state.effective().membership().nodes().count()
-        });
-        count.await.is_ok_and(|count| count > 1)
+        self.consensus.effective_membership().await.is_ok_and(|it| it.nodes().count() > 1)
     }
 
     /// How each of the other voters answers.
@@ -199,17 +195,5 @@ impl Replica {
             log::warn!("replica {}: {why}", self.settings.id);
         }
         *lock(&self.why_it_waits) = why;
-    }
-
-    /// The URL of a member's peer listener, if this replica has heard of the member: a
-    /// leader may call before its entries come.
-    pub(super) fn url_of(&self, id: ReplicaId) -> Option<String> {
-        if let Some(url) = self.state.members().url(id) {
-            return Some(url.to_owned());
-        }
-        // A member that this replica has not applied yet is in its log.
-        let metrics = self.metrics();
-        let member = metrics.membership_config.membership().get_node(&id);
-        member.map(|member| member.peer_url.clone())
     }
 }

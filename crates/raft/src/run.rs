@@ -5,18 +5,18 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use futures::future::LocalBoxFuture;
-use openraft::Raft;
 use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep};
 
+use super::consensus::{Consensus, config};
 use super::machine::state::State;
 use super::machine::state_machine::StateMachine;
 use super::message::{Call, Lane};
 use super::replica::{Inner, Replica};
 use super::serving::reserve::REFRESH_BYTES;
-use super::settings::{Options, Settings, config};
+use super::settings::{Options, Settings};
 use super::storage::compaction::Retention;
 use super::storage::incoming::Incoming;
 use super::storage::job::Jobs;
@@ -135,9 +135,10 @@ impl Replica {
             };
             let machine = StateMachine::new(state.clone(), jobs.clone(), snapshots.clone());
             let term = lock(&log).vote.map_or(0, |vote| vote.leader_id.term);
-            let raft = Raft::new(settings.id, Arc::new(config), network, log_store, machine);
-            let raft = Runtime::scope(settings.seed, raft).await;
-            let raft = raft.map_err(|error| StartError::Raft(error.to_string()))?;
+            let consensus =
+                Consensus::start(settings.id, config, network, log_store, machine, term);
+            let consensus = Runtime::scope(settings.seed, consensus).await;
+            let consensus = consensus.map_err(|error| StartError::Raft(error.to_string()))?;
             let ((reads, reading), (writes, writing)) =
                 (mpsc::unbounded_channel(), mpsc::unbounded_channel());
             let (renewals, renewing) = mpsc::unbounded_channel();
@@ -154,12 +155,11 @@ impl Replica {
                 scrub_due: Default::default(),
                 digests: Default::default(),
                 started: Instant::now(),
-                raft,
+                consensus,
                 incoming: Incoming::new(state.disk().clone(), snapshots.blocking),
                 state,
                 log,
                 appended,
-                term: term.into(),
                 jobs,
                 retention,
                 peers,
@@ -192,7 +192,6 @@ impl Replica {
             }
             tokio::task::spawn_local(replica.clone().tend());
             tokio::task::spawn_local(replica.clone().keep_time());
-            tokio::task::spawn_local(replica.clone().copy_term());
             tokio::task::spawn_local(replica.clone().check_quorum());
             tokio::task::spawn_local(replica.clone().replace_dead_leaders());
             tokio::task::spawn_local(replica.clone().keep_best_leader());

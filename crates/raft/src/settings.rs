@@ -3,8 +3,6 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use openraft::{Config, SnapshotPolicy};
-
 use super::membership::doubt::{Doubt, SelfRepair};
 use super::planted::Bug;
 use super::types::Profile;
@@ -64,42 +62,4 @@ pub struct Options {
     /// Has openraft assert that no follower's log shrinks, for simulations in which none can.
     #[doc(hidden)]
     pub asserts_log_growth: bool,
-}
-
-/// The same, for openraft.
-pub fn config(settings: &Settings, options: Options) -> Result<Config, String> {
-    let (election_min, election_max) = settings.election;
-    let config = Config {
-        cluster_name: String::new(),
-        heartbeat_interval: settings.heartbeat.as_millis() as u64,
-        election_timeout_min: election_min.as_millis() as u64,
-        election_timeout_max: election_max.as_millis() as u64,
-        enable_pre_vote: Some(true),
-        // A leader that restarts must be elected: its state may be older than
-        // what it answered before.
-        enable_leader_restore: Some(false),
-        // Entries go out while this replica's disk still writes them.
-        broadcast_submitted_on_append: Some(true),
-        snapshot_policy: SnapshotPolicy::LogsSinceLast(settings.snapshot_entries),
-        // What goes is decided in `compaction`, in bytes too.
-        max_in_snapshot_log_to_keep: u64::MAX,
-        // Whose next entry is still in the log gets entries.
-        replication_lag_threshold: u64::MAX,
-        // What one message holds is bounded in bytes by the log.
-        max_payload_entries: 4096,
-        install_snapshot_timeout: Duration::from_secs(3600).as_millis() as u64,
-        // The log of a repaired member is shorter than what its former life acknowledged.
-        // A leader cannot tell which members have self-repair.
-        allow_log_reversion: Some(!options.asserts_log_growth),
-        ..Config::default()
-    };
-    let config = config.validate().map_err(|error| error.to_string())?;
-    // `serving::timing` replaces openraft's timer. The two durations then only limit how long
-    // openraft waits for a heartbeat or a vote, and get the largest values that it accepts.
-    Ok(Config {
-        enable_tick: false,
-        heartbeat_interval: config.election_timeout_max - 2,
-        election_timeout_min: config.election_timeout_max - 1,
-        ..config
-    })
 }

@@ -1,7 +1,11 @@
-//! What openraft is told about our log.
+//! The types of the Raft log, and the names by which this crate knows those of openraft.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
+use std::time::Duration;
 
+use openraft::async_runtime::Instant as _;
+use openraft::type_config::alias;
 use serde::{Deserialize, Serialize};
 
 use super::support::runtime::Runtime;
@@ -26,15 +30,62 @@ openraft::declare_raft_types!(
 );
 
 /// Where a log ends, or a position in it.
-pub type LogId = openraft::type_config::alias::LogIdOf<Types>;
+pub type LogId = alias::LogIdOf<Types>;
 /// Whom a replica has voted for.
-pub type Vote = openraft::type_config::alias::VoteOf<Types>;
+pub type Vote = alias::VoteOf<Types>;
 /// An entry of the log.
-pub type Entry = openraft::type_config::alias::EntryOf<Types>;
+pub type Entry = alias::EntryOf<Types>;
 /// The members, and the entry that made them so.
-pub type StoredMembership = openraft::type_config::alias::StoredMembershipOf<Types>;
+pub type StoredMembership = alias::StoredMembershipOf<Types>;
 /// What a snapshot holds.
-pub type SnapshotMeta = openraft::type_config::alias::SnapshotMetaOf<Types>;
+pub type SnapshotMeta = alias::SnapshotMetaOf<Types>;
+/// A term, and the member that leads it or campaigns in it.
+pub type LeaderId = alias::LeaderIdOf<Types>;
+/// What an entry holds.
+pub type Payload = alias::EntryPayloadOf<Types>;
+/// The members, and who of them votes.
+pub type Membership = alias::MembershipOf<Types>;
+/// A change of the [`Membership`].
+pub type MembershipChange = alias::MembershipEditOf<Types>;
+/// The state of a replica as openraft has last reported it.
+pub type Metrics = openraft::RaftMetrics<Types>;
+/// Entries for a follower (§5.3). Without any, it is a heartbeat.
+pub type AppendRequest = openraft::raft::AppendEntriesRequest<Types>;
+/// The outcome of an [`AppendRequest`] in the form that earlier releases have exposed.
+pub type StreamAppendResult = Result<Option<LogId>, StreamAppendError>;
+/// Why a follower has rejected an [`AppendRequest`].
+pub type StreamAppendError = openraft::raft::StreamAppendError<Types>;
+/// The response to a vote or a pre-vote.
+pub type VoteResponse = openraft::raft::VoteResponse<Types>;
+/// A leader's announcement of its successor (§3.10 of the dissertation).
+pub type TransferRequest = openraft::raft::TransferLeaderRequest<Types>;
+/// Why the successor does not take over.
+pub type TransferError = openraft::raft::TransferLeaderError<Types>;
+/// Reports that appended entries are durable.
+pub type Flushed = openraft::storage::IOFlushed<Types>;
+/// Passes the result of an applied entry to its proposer.
+pub type Responder = openraft::storage::ApplyResponder<Types>;
+/// Why a message to another replica has no response.
+pub type SendError = openraft::error::RPCError<Types>;
+
+/// A failure after which openraft waits before it tries again.
+pub fn unreachable(why: &str) -> SendError {
+    openraft::error::Unreachable::from_string(why).into()
+}
+
+/// The membership with these voters. `None` if a set is empty, or a voter is not a member.
+pub fn membership_of(
+    voters: Vec<BTreeSet<ReplicaId>>,
+    members: BTreeMap<ReplicaId, Member>,
+) -> Option<Membership> {
+    let has_voters = voters.iter().all(|set| !set.is_empty());
+    Membership::new(voters, members).ok().filter(|_| has_voters)
+}
+
+/// How long ago a moment in the [`Metrics`] was.
+pub fn elapsed_since(moment: alias::SerdeInstantOf<Types>) -> Duration {
+    moment.into_inner().elapsed()
+}
 
 /// The term and the index.
 pub fn position_of(id: LogId) -> Position {
@@ -123,8 +174,8 @@ impl Request {
 /// The feature level that a release needs to store and apply an entry.
 pub fn level_of(entry: &Entry) -> FeatureLevel {
     let request = match &entry.payload {
-        openraft::EntryPayload::Normal(request) => request,
-        openraft::EntryPayload::Membership(members)
+        Payload::Normal(request) => request,
+        Payload::Membership(members)
             if members.nodes().any(|(_, it)| it.admission() != Admission::Automatic) =>
         {
             return LEARNER_LEVEL;
@@ -207,9 +258,8 @@ pub enum Published {
 
 #[cfg(test)]
 mod tests {
-    use openraft::EntryPayload;
-
     use super::*;
+    use crate::format::{Formatted, decode_entry};
     use disk::{decode, encode};
     use kv::{Command, RequestId};
 
@@ -223,12 +273,12 @@ mod tests {
             (key.clone(), Command::Set("v".into()).into()),
             (key, Submission::new(Command::Delete, request_id)),
         ];
-        let payload = EntryPayload::Normal(Request::Submit(commands));
+        let payload = Payload::Normal(Request::Submit(commands));
         let entry = Entry { log_id: LogId::new_term_index(3, 300), payload };
-        let bytes = encode(&entry);
+        let bytes = encode(&Formatted(&entry));
         let hex: String = bytes.iter().map(|byte| format!("{byte:02x}")).collect();
         assert_eq!(hex, "0303ac02010002016b01017600016b050103633a31");
-        assert_eq!(decode(&bytes), Ok(entry));
+        assert_eq!(decode_entry(&bytes), Ok(entry));
     }
 
     #[test]
@@ -242,9 +292,9 @@ mod tests {
             assert_eq!(bytes.iter().map(|byte| format!("{byte:02x}")).collect::<String>(), hex);
             let member: Member = decode(&bytes).unwrap();
             assert_eq!((member.admission(), member.founder_nonce()), (admission, None));
-            let nodes = std::collections::BTreeMap::from([(1, Member::default()), (2, member)]);
-            let members = openraft::Membership::new(vec![[1].into()], nodes).unwrap();
-            let payload = EntryPayload::Membership(members);
+            let nodes = BTreeMap::from([(1, Member::default()), (2, member)]);
+            let members = Membership::new(vec![[1].into()], nodes).unwrap();
+            let payload = Payload::Membership(members);
             assert_eq!(level_of(&Entry { log_id: LogId::new_term_index(1, 1), payload }), level);
         }
     }

@@ -1,6 +1,3 @@
-use openraft::EntryPayload;
-use openraft::raft::{AppendEntriesRequest, VoteRequest};
-
 use super::*;
 use crate::caspaxos::{
     Age, Ballot, Call, Epoch, Incarnation, Lineage, ListEntry, ListPage, ProposerId,
@@ -10,7 +7,7 @@ use crate::identity::ClusterId;
 use crate::kv::{
     Command, Compare, Key, MAX_VALUE_BYTES, Record, RequestId, RequestTable, Submission, apply_once,
 };
-use crate::raft::{Entry, LogId};
+use crate::raft::{AppendRequest, Entry, LogId, Payload, VoteRequest};
 
 fn ballot(counter: u64) -> Ballot {
     let proposer: ProposerId = "p1".parse().unwrap();
@@ -62,11 +59,11 @@ fn raft_calls() -> Vec<raft::Call> {
     let commands = vec![(key.clone(), command.clone().into()), (key.clone(), named)];
     let request = raft::Request::Submit(commands);
     let entries = vec![
-        Entry { log_id: log_id(8), payload: EntryPayload::Blank },
-        Entry { log_id: log_id(9), payload: EntryPayload::Normal(request) },
+        Entry { log_id: log_id(8), payload: Payload::Blank },
+        Entry { log_id: log_id(9), payload: Payload::Normal(request) },
     ];
     let vote = raft::Vote::new_committed(3, 1);
-    let append = AppendEntriesRequest {
+    let append = AppendRequest {
         vote,
         prev_log_id: Some(log_id(7)),
         entries,
@@ -198,10 +195,10 @@ fn the_numbers_in_a_batch_are_bounded() {
     let request = raft::Request::Submit(vec![(Key::try_from("k").unwrap(), command.into())]);
     let entry = Entry {
         log_id: LogId::new_term_index(u64::MAX, u64::MAX),
-        payload: EntryPayload::Normal(request),
+        payload: Payload::Normal(request),
     };
     let append = |entry: &Entry, count| {
-        raft::Call::Append(AppendEntriesRequest {
+        raft::Call::Append(AppendRequest {
             vote: raft::Vote::new_committed(3, 1),
             prev_log_id: None,
             entries: vec![entry.clone(); count],
@@ -229,7 +226,7 @@ fn the_numbers_in_a_batch_are_bounded() {
     let full = BatchCalls::Acceptor { to: "a1".into(), calls: vec![call; count] };
     assert!(decode_batch(&encode(&batch(full))).is_ok());
 
-    let blank = Entry { log_id: log_id(1), payload: EntryPayload::Blank };
+    let blank = Entry { log_id: log_id(1), payload: Payload::Blank };
     let many = encode(&to_replica(vec![append(&blank, 1_000_000)]));
     assert!(many.len() < MAX_REQUEST_BYTES);
     assert!(matches!(decode_batch(&many), Err(WireError::Malformed(_))));
@@ -269,12 +266,12 @@ fn widest_submit() -> raft::Call {
 fn widest_append() -> raft::Call {
     let (key, command) = widest_command();
     let submission = Submission::new(command, Some(widest_id()));
-    let payload = EntryPayload::Normal(raft::Request::Submit(vec![(key, submission)]));
+    let payload = Payload::Normal(raft::Request::Submit(vec![(key, submission)]));
     let vote = raft::Vote::new_committed(u64::MAX, u64::MAX);
     let last = LogId::new_term_index(u64::MAX, u64::MAX);
     let entries = vec![Entry { log_id: last, payload }];
     let append =
-        AppendEntriesRequest { vote, prev_log_id: Some(last), entries, leader_commit: Some(last) };
+        AppendRequest { vote, prev_log_id: Some(last), entries, leader_commit: Some(last) };
     raft::Call::Append(append)
 }
 

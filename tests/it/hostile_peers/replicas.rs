@@ -4,15 +4,13 @@ use gryadka::generation::Generation;
 use gryadka::identity::{ClusterId, Nonce};
 use gryadka::kv::Command;
 use gryadka::raft::{
-    Announcement, Call, Entry, LogId, MemberChange, Message, Profile, Publication, Reply,
-    SnapshotChunk, SnapshotMeta, Store, StoredMembership, Vote,
+    Announcement, AppendRequest, Call, Entry, LogId, MemberChange, Membership, Message, Payload,
+    Profile, Publication, Reply, SnapshotChunk, SnapshotMeta, Store, StoredMembership,
+    TransferRequest, Vote, VoteRequest,
 };
 use gryadka::rpc::{BatchCalls, BatchReplies};
 use gryadka::store::Disk;
-use openraft::{EntryPayload, Membership};
 use serde_json::json;
-
-use openraft::raft::{AppendEntriesRequest, TransferLeaderRequest, VoteRequest};
 
 use super::{OTHER, assert_serves, cluster_id, key, post, stop};
 use crate::support::{Cluster, get, request, wait_until, write};
@@ -40,7 +38,7 @@ struct Known {
 }
 
 fn entry(term: u64, index: u64) -> Entry {
-    Entry { log_id: LogId::new_term_index(term, index), payload: EntryPayload::Blank }
+    Entry { log_id: LogId::new_term_index(term, index), payload: Payload::Blank }
 }
 
 /// One call of each kind of `from`, in the name of a leader of `term`, whose log
@@ -54,17 +52,13 @@ fn calls(from: u64, to: u64, term: u64, index: u64) -> Vec<Call> {
     let profile = Profile { name: "x".into(), client_url: "http://x:1".into() };
     let publication = Publication { id: from, nonce: Nonce(77), profile };
     let entries = Vec::new();
-    let first = Call::Append(AppendEntriesRequest {
-        vote: lead,
-        prev_log_id: at,
-        entries,
-        leader_commit: at,
-    });
+    let first =
+        Call::Append(AppendRequest { vote: lead, prev_log_id: at, entries, leader_commit: at });
     let mut all = vec![first.clone()];
     loop {
         // A new kind is put in here.
         let next = match all.last().unwrap_or(&first) {
-            Call::Append(rpc) if rpc.entries.is_empty() => Call::Append(AppendEntriesRequest {
+            Call::Append(rpc) if rpc.entries.is_empty() => Call::Append(AppendRequest {
                 vote: lead,
                 prev_log_id: index.checked_sub(1).map(|at| LogId::new_term_index(term, at)),
                 entries: vec![entry(term, index)],
@@ -73,7 +67,7 @@ fn calls(from: u64, to: u64, term: u64, index: u64) -> Vec<Call> {
             Call::Append(_) => Call::Vote(vote(false)),
             Call::Vote(rpc) if !rpc.leadership_transfer => Call::Vote(vote(true)),
             Call::Vote(_) => Call::PreVote(vote(false)),
-            Call::PreVote(_) => Call::TransferLeader(TransferLeaderRequest::new(lead, to, at)),
+            Call::PreVote(_) => Call::TransferLeader(TransferRequest::new(lead, to, at)),
             Call::TransferLeader(_) => {
                 let meta = SnapshotMeta { last_log_id: at, ..SnapshotMeta::default() };
                 let (offset, data, total_bytes) = (0, vec![7; 99].into(), 1 << 20);
@@ -179,7 +173,7 @@ fn absurd_calls(from: u64, to: u64, known: &Known) -> Vec<Call> {
             .collect();
     let lead = Vote::new_committed(term + 1, from);
     let append = |prev: Option<LogId>, entries, leader_commit| {
-        Call::Append(AppendEntriesRequest { vote: lead, prev_log_id: prev, entries, leader_commit })
+        Call::Append(AppendRequest { vote: lead, prev_log_id: prev, entries, leader_commit })
     };
     let before = Some(LogId::new_term_index(term, last - 1));
     absurd.extend([

@@ -6,8 +6,9 @@ use std::rc::Rc;
 
 use identity::{ClusterId, Nonce};
 use kv::Command;
-use openraft::{EntryPayload, Membership};
-use raft::{Belonging, Bug, Entry, Job, LogId, Member, ReplicaId, Request, Store, Vote};
+use raft::{
+    Belonging, Bug, Entry, Job, LogId, Member, Membership, Payload, ReplicaId, Request, Store, Vote,
+};
 use rand::Rng;
 use rand::seq::IteratorRandom;
 use store::{Disk, Durability, SimulatedDirectory, Space, Writes, encode};
@@ -139,8 +140,8 @@ fn earlier_files(world: &World) -> SimulatedDirectory {
     let mut writes = Writes::default();
     for index in 0..200 {
         let (term, payload) = match index {
-            0 => (0, EntryPayload::Membership(first.clone())),
-            _ => (EARLIER_TERM, EntryPayload::Normal(set(index))),
+            0 => (0, Payload::Membership(first.clone())),
+            _ => (EARLIER_TERM, Payload::Normal(set(index))),
         };
         let entry = Entry { log_id: LogId::new_term_index(term, index), payload };
         writes.put(Space::Log, index.to_be_bytes(), encode(&entry));

@@ -7,8 +7,7 @@ use std::time::Duration;
 
 use futures::future::{join, join_all};
 use kv::{Command, Key};
-use openraft::raft::TransferLeaderRequest;
-use raft::{Bug, Call, Job, Message, ReplicaId, Reply, ReplyBug, ShortcutBug};
+use raft::{Bug, Call, Job, Message, ReplicaId, Reply, ReplyBug, ShortcutBug, TransferRequest};
 use tokio::time::{Instant, sleep};
 
 use super::clients::submit;
@@ -17,6 +16,7 @@ use super::machine::{LONGEST_ELECTION, Replica, crash, start};
 use super::network::Cut;
 use super::parameters::Span;
 use super::runner::run_script;
+use super::statistics::Statistics;
 use super::world::World;
 
 const SEEDS: u64 = 3;
@@ -58,21 +58,34 @@ pub fn check_with<const MEMBERS: usize>(
     sign: &str,
     script: impl AsyncFn(&Rc<World>, [ReplicaId; MEMBERS]) + Sync,
 ) {
-    let run = |seed, is_planted| {
-        let bug = bug.plant(is_planted);
-        let run = run_script(seed, bug, false, async |world, directory| {
-            world.repairs.set(repairs);
-            let members = world.start_without_faults(directory, MEMBERS as u64).await;
-            let mut members = members.expect("it starts");
-            sleep(LONG).await;
-            members.sort_by_key(|id| !world.leads(*id));
-            script(world, members.try_into().expect("all are members")).await;
-            heal(world).await;
-        });
-        (run.statistics, run.result)
-    };
+    let run = |seed, is_planted| run(seed, repairs, bug.plant(is_planted), &script);
     assert_eq!(seeds::run_many(0..SEEDS, |seed| run(seed, false)).1, None);
     seeds::assert_shows(bug, SEEDS, &[sign], |seed| run(seed, true));
+}
+
+/// Runs a script for a rule that openraft itself keeps, so that no bug can be planted.
+fn check_clean<const MEMBERS: usize>(
+    script: impl AsyncFn(&Rc<World>, [ReplicaId; MEMBERS]) + Sync,
+) {
+    assert_eq!(seeds::run_many(0..SEEDS, |seed| run(seed, false, None, &script)).1, None);
+}
+
+fn run<const MEMBERS: usize>(
+    seed: u64,
+    repairs: bool,
+    bug: Option<Bug>,
+    script: &impl AsyncFn(&Rc<World>, [ReplicaId; MEMBERS]),
+) -> seeds::Run<Statistics> {
+    let run = run_script(seed, bug, false, async |world, directory| {
+        world.repairs.set(repairs);
+        let members = world.start_without_faults(directory, MEMBERS as u64).await;
+        let mut members = members.expect("it starts");
+        sleep(LONG).await;
+        members.sort_by_key(|id| !world.leads(*id));
+        script(world, members.try_into().expect("all are members")).await;
+        heal(world).await;
+    });
+    (run.statistics, run.result)
 }
 
 pub fn replica(world: &World, id: ReplicaId) -> Replica {
@@ -118,7 +131,7 @@ fn a_minority_serves_no_reads_while_its_leader_still_has_a_lease() {
             serving.await.expect("it replies").remove(0)
         };
         let Reply::Identity(identity) = call(None, Call::Identify).await else { panic!() };
-        let transfer = TransferLeaderRequest::new(replica(world, old).metrics().vote, new, None);
+        let transfer = TransferRequest::new(replica(world, old).metrics().vote, new, None);
         call(identity.cluster, Call::TransferLeader(transfer)).await;
         until("the majority has a leader", || world.leads(new)).await;
         assert!(ask(world, new, Command::Add(1), SHORT).await);
@@ -195,7 +208,31 @@ fn a_follower_with_a_busy_disk_acknowledges_no_entries() {
         start(world, busy);
         assert!(ask(world, other, Command::Get, 3 * LONG).await);
     };
-    check(ShortcutBug::AcknowledgesEarly, "applies", script);
+    check_clean(script);
+}
+
+#[test]
+fn a_follower_counts_towards_the_quorum_while_its_disk_is_busy_but_not_once_it_hangs() {
+    check_clean(async |world: &Rc<World>, [leader, busy, other]: [ReplicaId; 3]| {
+        hang_at(world, busy, Some(|job| matches!(job, Job::Append(..))));
+        separate(world, &[other], &[leader, busy]);
+        assert!(!ask(world, leader, Command::Add(1), LONGEST_ELECTION * 2).await);
+        assert!(ask(world, leader, Command::Get, SHORT).await);
+        until("the leader steps down", || replica(world, leader).leader() != Some(leader)).await;
+        hang_at(world, busy, None);
+    });
+}
+
+#[test]
+fn a_snapshot_counts_as_installed_only_if_the_log_has_its_last_entry() {
+    let script = async |world: &Rc<World>, [leader, behind, other]: [ReplicaId; 3]| {
+        separate(world, &[behind], &[leader, other]);
+        let last = replica(world, behind).metrics().last_log_index;
+        while replica(world, leader).metrics().purged.map(|id| id.index) <= last {
+            assert!(ask(world, leader, Command::Add(1), LONG).await);
+        }
+    };
+    check(ShortcutBug::SkipsSnapshot, "is broken", script);
 }
 
 /// A follower waits for a message that was overtaken, but not for as long as these take.

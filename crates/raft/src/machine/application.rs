@@ -2,9 +2,6 @@
 
 use std::sync::Arc;
 
-use openraft::EntryPayload;
-use openraft::entry::RaftEntry;
-
 use super::command::{Command, Output, RestoreBatch};
 use super::resident::Resident;
 use super::rows::RESTORE_MARK;
@@ -14,7 +11,7 @@ use super::v3_rows::{Current, add_rows, broken};
 use crate::membership::doubt::{RepairCall, RepairReply};
 use crate::planted::{Bug, skips_restore_check};
 use crate::support::levels::LEVEL_3;
-use crate::types::{Entry, Published, Request, Response};
+use crate::types::{Entry, Payload, Published, Request, Response};
 use disk::StoreError;
 use kv::v2::{Error, Failure, Indexed, Operation, Write};
 use kv::{Key, Submission};
@@ -109,22 +106,22 @@ impl<'a> Application<'a> {
 
     fn apply_with(&mut self, entry: Entry, awaited: Awaited<'_>) -> Result<Response, StoreError> {
         let is_awaited = matches!(awaited, Awaited::All);
-        let (log_id, Summary { applied, members, level, .. }) = (entry.log_id(), &mut self.summary);
+        let (log_id, Summary { applied, members, level, .. }) = (entry.log_id, &mut self.summary);
         assert!(applied.last < Some(log_id), "rule 1: {log_id} is applied twice");
         applied.last = Some(log_id);
         match entry.payload {
-            EntryPayload::Blank => Ok(Response::Nothing),
-            EntryPayload::Membership(membership) => {
+            Payload::Blank => Ok(Response::Nothing),
+            Payload::Membership(membership) => {
                 Arc::make_mut(members).change(log_id, membership);
                 self.are_members_changed = true;
                 Ok(Response::Nothing)
             }
-            EntryPayload::Normal(Request::Publish(publication)) => {
+            Payload::Normal(Request::Publish(publication)) => {
                 let published = Arc::make_mut(members).publish(&publication);
                 self.are_members_changed |= published == Published::Noted;
                 Ok(Response::Published(published))
             }
-            EntryPayload::Normal(Request::Raise(raise)) => {
+            Payload::Normal(Request::Raise(raise)) => {
                 *level = raise.level().max(*level);
                 self.has_skipped = raise.index_floor() > self.rows.index;
                 self.rows.index = self.rows.index.max(raise.index_floor());
@@ -138,13 +135,11 @@ impl<'a> Application<'a> {
                 Ok(Response::Nothing)
             }
             // Only an output can tell of a rejection.
-            EntryPayload::Normal(Request::Submit(commands))
-                if !self.summary.restore.admits(None) =>
-            {
+            Payload::Normal(Request::Submit(commands)) if !self.summary.restore.admits(None) => {
                 let commands = commands.into_iter().map(|(key, it)| Command::Submit(key, it));
                 self.execute_all(&commands.collect::<Vec<_>>(), awaited)
             }
-            EntryPayload::Normal(Request::Submit(commands)) => {
+            Payload::Normal(Request::Submit(commands)) => {
                 commands.iter().for_each(|(key, it)| self.prefetch_submission(key, it, is_awaited));
                 let mut outcomes = Vec::with_capacity(if is_awaited { commands.len() } else { 0 });
                 for (key, submission) in &commands {
@@ -153,9 +148,7 @@ impl<'a> Application<'a> {
                 }
                 Ok(Response::Applied(outcomes))
             }
-            EntryPayload::Normal(Request::Execute(commands)) => {
-                self.execute_all(&commands, awaited)
-            }
+            Payload::Normal(Request::Execute(commands)) => self.execute_all(&commands, awaited),
         }
     }
 
@@ -320,7 +313,7 @@ mod tests {
             let mut machine = mvcc::Machine::default();
             let v3 = mvcc::Batch::new(&mut machine, Current(&self.disk, 0), false);
             let mut application = Application::new(&state, &mut self.resident, false, v3, None);
-            let entry = Entry { log_id, payload: EntryPayload::Normal(request) };
+            let entry = Entry { log_id, payload: Payload::Normal(request) };
             let response = application.apply(entry, self.leads).unwrap();
             let (summary, effects, _) = application.finish();
             self.disk.commit(effects.writes, Durability::Now).unwrap();

@@ -2,11 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use openraft::Membership;
 use serde::{Deserialize, Serialize};
 
+use crate::format;
 use crate::membership::admission::Admission;
-use crate::types::{LogId, Member, Profile, Publication, Published, StoredMembership};
+use crate::types::{LogId, Membership, Profile, Publication, Published, StoredMembership};
 use identity::{Nonce, ReplicaId};
 use kv::LogPosition;
 
@@ -14,6 +14,7 @@ use kv::LogPosition;
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Applied {
     /// The last entry that was applied.
+    #[serde(with = "format")]
     pub last: Option<LogId>,
     /// The modified index of the newest change, or the index floor if that is higher.
     pub changes: u64,
@@ -40,6 +41,7 @@ pub fn position(id: &LogId) -> LogPosition {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Members {
     /// The members, and who of them votes.
+    #[serde(with = "format")]
     pub membership: StoredMembership,
     /// What members have told about themselves.
     pub profiles: BTreeMap<ReplicaId, Profile>,
@@ -51,7 +53,7 @@ pub struct Members {
 
 impl Members {
     /// Takes note of an entry that changes the members.
-    pub fn change(&mut self, log_id: LogId, membership: Membership<ReplicaId, Member>) {
+    pub fn change(&mut self, log_id: LogId, membership: Membership) {
         let now = StoredMembership::new(Some(log_id), membership);
         let before = std::mem::replace(&mut self.membership, now);
         for (id, member) in self.membership.nodes() {

@@ -7,12 +7,10 @@
 
 use std::collections::BTreeMap;
 
-use openraft::EntryPayload;
-
 use super::command::{Command, Output};
 use super::receipts::WriteId;
 use crate::planted::ShortcutBug;
-use crate::types::{Entry, Request};
+use crate::types::{Entry, Payload, Request};
 use kv::v2::Indexed;
 
 /// What is known about one forwarded write.
@@ -64,7 +62,7 @@ impl Fates {
 
     /// The positions and ID numbers of this replica's writes in an entry, by position.
     pub fn claims(&self, entry: &Entry) -> Vec<(usize, u64)> {
-        let EntryPayload::Normal(Request::Execute(commands)) = &entry.payload else {
+        let Payload::Normal(Request::Execute(commands)) = &entry.payload else {
             return Vec::new();
         };
         let Some(Command::Receipts(receipts)) = commands.last() else { return Vec::new() };

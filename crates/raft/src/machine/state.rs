@@ -8,8 +8,6 @@ use std::sync::atomic::{AtomicU8, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, RwLock, RwLockReadGuard, RwLockWriteGuard};
 use std::time::Duration;
 
-use openraft::async_runtime::watch::{WatchReceiver, WatchSender};
-
 pub use super::applied::{Applied, Members, position};
 use super::fates::Fates;
 use super::hashing::{Capture, StateHash};
@@ -209,13 +207,13 @@ impl State {
     /// Waits until an entry of a later term is applied.
     pub(crate) async fn term_ended(&self, term: u64) {
         // The sender lives as long as this state.
-        let _ = self.applied_term.subscribe().wait_until(|applied| *applied > term).await;
+        self.applied_term.subscribe().wait_until(|applied| *applied > term).await;
     }
 
     /// Waits until a condition holds, which is checked whenever entries have been applied.
     pub(crate) async fn applied_until(&self, holds: impl Fn() -> bool) {
         let mut progress = self.progress.subscribe();
-        while !holds() && progress.changed().await.is_ok() {}
+        while !holds() && progress.changed().await {}
     }
 
     /// The feature level that it has applied.
@@ -264,7 +262,7 @@ impl State {
     pub async fn applied(&self, index: u64) {
         let mut progress = self.progress.subscribe();
         // The sender lives as long as this state.
-        let _ = progress.wait_until_ge(&Some(index)).await;
+        progress.wait_until(|applied| *applied >= Some(index)).await;
     }
 
     /// The record of a key, its TTL, and what was applied when it was read.

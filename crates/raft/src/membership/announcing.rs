@@ -28,7 +28,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use futures::future::join_all;
-use openraft::Membership;
 use tokio::time::{Instant, sleep};
 
 use super::cause::Cause;
@@ -43,7 +42,7 @@ use crate::storage::job::Job;
 use crate::support::lock::lock;
 use crate::transport::peers::End;
 use crate::transport::reachability::is_quorum;
-use crate::types::{Member, StoredMembership};
+use crate::types::{Member, StoredMembership, membership_of};
 use identity::ReplicaId;
 use identity::generation::Generation;
 
@@ -261,11 +260,7 @@ impl Replica {
     /// replica was started with, where there are none yet. `None` when the replica
     /// has stopped.
     pub(crate) async fn newest_members(&self) -> Option<StoredMembership> {
-        let effective = self.raft.with_raft_state(|state| {
-            let effective = state.membership_state.effective();
-            StoredMembership::new(*effective.log_id(), effective.membership().clone())
-        });
-        let in_log = match effective.await {
+        let in_log = match self.consensus.effective_membership().await {
             Ok(members) => members,
             Err(error) => {
                 self.peers.end(End::Broken(error.to_string()));
@@ -285,7 +280,7 @@ impl Replica {
         let given: BTreeMap<ReplicaId, Member> =
             given.map(|(id, url)| (*id, member(url))).collect();
         let voters = given.keys().copied().collect();
-        let founders = Membership::new(vec![voters], given).expect("all voters are members");
+        let founders = membership_of(vec![voters], given).expect("all voters are members");
         Some(StoredMembership::new(None, founders))
     }
 
@@ -294,7 +289,7 @@ impl Replica {
         let Roster { voters, urls, .. } =
             Some(lock(&self.repair).roster.clone()).filter(|it| it.since.is_some())?;
         let nodes = urls.into_iter().map(|(id, peer_url)| (id, Member { peer_url, nonce: None }));
-        Some(StoredMembership::new(None, Membership::new(voters, BTreeMap::from_iter(nodes)).ok()?))
+        Some(StoredMembership::new(None, membership_of(voters, nodes.collect())?))
     }
 
     fn generation(&self) -> Generation {

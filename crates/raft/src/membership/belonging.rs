@@ -27,7 +27,6 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use futures::future::join_all;
-use openraft::error::{InitializeError, RaftError};
 use tokio::time::{sleep, timeout};
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -145,17 +144,11 @@ impl Replica {
             self.settings.members.iter().map(member).collect();
         // Initializing begins an election.
         if self.priority() == 0 && members.len() > 1 {
-            let has_leader = self.until_elected(|leader| leader.is_some());
+            let has_leader = self.consensus.until_elected(|leader| leader.is_some());
             let _ = timeout(3 * self.settings.election.1, has_leader).await;
         }
-        match self.raft.initialize(members).await {
-            // Another founder was quicker, and its log has come already.
-            Ok(()) | Err(RaftError::APIError(InitializeError::NotAllowed(_))) => true,
-            Err(error) => {
-                self.peers.end(End::Broken(error.to_string()));
-                false
-            }
-        }
+        let bootstrapped = self.consensus.bootstrap(members).await;
+        bootstrapped.map_err(|error| self.peers.end(End::Broken(error.to_string()))).is_ok()
     }
 
     /// What this replica tells of its cluster.

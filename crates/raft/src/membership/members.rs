@@ -9,9 +9,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use openraft::async_runtime::Instant as _;
-use openraft::metrics::RaftMetrics;
-use openraft::{ChangeMembers, Membership};
 use tokio::time::{Instant, sleep, timeout_at};
 
 use super::admission::{Admission, MAX_LEARNERS, MemberRequest};
@@ -21,7 +18,7 @@ use crate::message::{Call, ChangeError, Changed, Lane, MemberChange, NotLeader};
 use crate::replica::Replica;
 use crate::support::levels::LEARNER_LEVEL;
 use crate::transport::peers::RpcError;
-use crate::types::{Member, Types};
+use crate::types::{Member, Membership, MembershipChange, Metrics, elapsed_since};
 use identity::ReplicaId;
 use kv::Refusal;
 
@@ -145,7 +142,7 @@ impl Replica {
                 return conflict(&format!("the cluster has {MAX_LEARNERS} learners already"));
             }
             None => {
-                let change = ChangeMembers::AddNodes(BTreeMap::from([(id, new.clone())]));
+                let change = MembershipChange::AddNodes(BTreeMap::from([(id, new.clone())]));
                 if let Err(error) = self.commit_change(change, deadline).await? {
                     return Ok(Err(error));
                 }
@@ -170,7 +167,7 @@ impl Replica {
         if self.count_alive(&[id].into(), deadline).await == 0 {
             return conflict(&format!("member {id} is not running or has not caught up"));
         }
-        self.commit_change(ChangeMembers::AddVoterIds([id].into()), deadline).await
+        self.commit_change(MembershipChange::AddVoterIds([id].into()), deadline).await
     }
 
     /// Waits a little for a learner to catch up, if it answers at all.
@@ -194,7 +191,7 @@ impl Replica {
     }
 
     async fn promote(&self, id: ReplicaId, deadline: Instant) -> bool {
-        let change = ChangeMembers::AddVoterIds(BTreeSet::from([id]));
+        let change = MembershipChange::AddVoterIds(BTreeSet::from([id]));
         let is_done = matches!(self.commit_change(change, deadline).await, Ok(Ok(Changed::Done)));
         if is_done {
             log::info!("member {id} has caught up and votes now");
@@ -213,7 +210,7 @@ impl Replica {
         }
         let mut rest: BTreeSet<ReplicaId> = membership.voter_ids().collect();
         if !rest.remove(&id) {
-            let change = ChangeMembers::RemoveNodes(BTreeSet::from([id]));
+            let change = MembershipChange::RemoveNodes(BTreeSet::from([id]));
             return self.commit_change(change, deadline).await;
         }
         if rest.is_empty() {
@@ -245,11 +242,11 @@ impl Replica {
             BTreeMap::from_iter(pending.map(|(other, member)| (*other, as_learner(member))));
         if !learners.is_empty()
             && let Err(error) =
-                self.commit_change(ChangeMembers::SetNodes(learners), deadline).await?
+                self.commit_change(MembershipChange::SetNodes(learners), deadline).await?
         {
             return Ok(Err(error));
         }
-        self.commit_change(ChangeMembers::RemoveVoters(BTreeSet::from([id])), deadline).await
+        self.commit_change(MembershipChange::RemoveVoters(BTreeSet::from([id])), deadline).await
     }
 
     /// Changes an address. A member that starts only at the address in its own log must be
@@ -299,7 +296,7 @@ impl Replica {
         }
         let moved = Member { peer_url: peer_url.into(), nonce: member.nonce };
         let changed =
-            self.commit_change(ChangeMembers::SetNodes([(id, moved)].into()), deadline).await?;
+            self.commit_change(MembershipChange::SetNodes([(id, moved)].into()), deadline).await?;
         if changed.is_ok() && must_learn_it && !self.receives_applied(id, deadline).await {
             let why = format!(
                 "the address was changed, but member {id} may not have learned it; if it does not \
@@ -340,7 +337,7 @@ impl Replica {
         let full = self.quorum.reachability.full(Instant::now());
         let heard = metrics.heartbeat.clone().unwrap_or_default();
         let answers = heard.into_iter().filter(|(id, last)| {
-            let last = last.as_ref().map(|last| last.into_inner().elapsed());
+            let last = last.map(elapsed_since);
             let may_lack = if full.contains(id) { 0 } else { CAUGHT_UP_ENTRIES };
             last.is_some_and(|silence| silence < self.settings.election.1)
                 && has_log(&metrics, *id, may_lack)
@@ -350,16 +347,11 @@ impl Replica {
 
     /// Takes the second step of a change whose leader died after the first.
     async fn finish_change(&self, deadline: Instant) -> ChangeResult {
-        self.commit_change(ChangeMembers::AddVoterIds(BTreeSet::new()), deadline).await
+        self.commit_change(MembershipChange::AddVoterIds(BTreeSet::new()), deadline).await
     }
 
-    async fn commit_change(
-        &self,
-        change: ChangeMembers<ReplicaId, Member>,
-        deadline: Instant,
-    ) -> ChangeResult {
-        let proposed = self.raft.change_membership(change, false);
-        Ok(match self.commit(proposed, deadline).await? {
+    async fn commit_change(&self, change: MembershipChange, deadline: Instant) -> ChangeResult {
+        Ok(match self.consensus.change_members(change, deadline).await? {
             Ok(_) => Ok(Changed::Done),
             Err(Refusal::Failed(why)) => Err(ChangeError::Conflict(why)),
             Err(refusal) => Err(refusal.into()),
@@ -368,7 +360,7 @@ impl Replica {
 
     /// What a leader does for the members besides replicating: it finishes a change
     /// that is half done, and has a learner vote that has caught up.
-    pub(crate) async fn tend_members(&self, metrics: &RaftMetrics<Types>) {
+    pub(crate) async fn tend_members(&self, metrics: &Metrics) {
         let Ok(_turn) = self.changing.try_lock() else { return };
         let soon = Instant::now() + Duration::from_secs(1);
         if is_joint(metrics.membership_config.membership()) {
@@ -386,21 +378,21 @@ fn conflict(why: &str) -> ChangeResult {
 }
 
 /// Whether a change is between its two steps.
-fn is_joint(membership: &Membership<ReplicaId, Member>) -> bool {
+fn is_joint(membership: &Membership) -> bool {
     membership.get_joint_config().len() > 1
 }
 
 /// The learners that have nearly all of the log, and do not wait for an operator.
-fn caught_up(metrics: &RaftMetrics<Types>) -> Vec<ReplicaId> {
+fn caught_up(metrics: &Metrics) -> Vec<ReplicaId> {
     let membership = metrics.membership_config.membership();
     let is_kept =
         |id| membership.get_node(&id).is_some_and(|it| it.admission() == Admission::Learner);
-    let learners = membership.learner_ids().filter(|id| !is_kept(*id));
+    let learners = membership.non_write_voter_ids().filter(|id| !is_kept(*id));
     learners.filter(|id| has_log(metrics, *id, CAUGHT_UP_ENTRIES)).collect()
 }
 
 /// Whether another member has the log of this leader, but for so many entries.
-fn has_log(metrics: &RaftMetrics<Types>, id: ReplicaId, may_lack: u64) -> bool {
+fn has_log(metrics: &Metrics, id: ReplicaId, may_lack: u64) -> bool {
     let replication = metrics.replication.as_ref();
     let matched = replication.and_then(|all| all.get(&id).copied().flatten());
     let last = metrics.last_log_index.unwrap_or(0);

@@ -40,9 +40,8 @@ impl Replica {
         {
             return Ok(Err(Refusal::Failed(error.to_string())));
         }
-        let proposed = self.raft.client_write(Request::Publish(publication));
-        let written = self.commit(proposed, deadline).await?;
-        Ok(written.map(|written| match written.data {
+        let written = self.consensus.propose(Request::Publish(publication), deadline).await?;
+        Ok(written.map(|written| match written.response {
             Response::Published(published) => published,
             Response::Applied(_) | Response::Executed(_) | Response::Nothing => {
                 unreachable!("it is a publication")

@@ -2,21 +2,19 @@
 
 use std::collections::BTreeSet;
 
-use openraft::{EntryPayload, RaftState};
 use tokio::time::{Instant, timeout_at};
 
 use super::cause::Cause;
 use super::condition::Event;
-use super::doubt::{Position, RepairCall, RepairReply, Report, Roster};
+use super::doubt::{RepairCall, RepairReply, Report, Roster};
 use super::turns::Denial;
 use crate::machine::command::{Command, Output};
-use crate::machine::state::position;
 use crate::message::{Call, Lane, NotLeader, Reply};
 use crate::planted::ShortcutBug;
 use crate::replica::Replica;
 use crate::support::levels::REPAIR_LEVEL;
 use crate::support::lock::lock;
-use crate::types::{Entry, Request, Response, Types, position_of};
+use crate::types::{Entry, Payload, Request, Response, position_of};
 use identity::{Nonce, ReplicaId};
 use kv::v2::Indexed;
 use kv::{LogPosition, Refusal};
@@ -51,7 +49,7 @@ impl Replica {
         };
         // In this order, so that the log has what is applied.
         let applied = self.state.summary().applied;
-        let term_ends = self.raft.with_raft_state(term_ends).await.unwrap_or_default();
+        let term_ends = self.consensus.term_ends().await.unwrap_or_default();
         let (term, is_suspect) = (self.metrics().current_term, lock(&self.scrubs).is_suspect());
         let (digest, last_applied) = (lock(&self.digests).own, self.state.summary().applied.last);
         let (log, repair) = (lock(&self.log), lock(&self.repair));
@@ -144,13 +142,13 @@ impl Replica {
                 )));
             }
         }
-        let proposed = self.raft.client_write(Request::Execute(vec![Command::Repair(call)]));
-        Ok(self.commit(proposed, deadline).await?.map(|written| {
+        let request = Request::Execute(vec![Command::Repair(call)]);
+        Ok(self.consensus.propose(request, deadline).await?.map(|written| {
             let is_done =
                 |(output, _): &(Output, u64)| *output == Output::Repair(RepairReply::Applied(true));
             let is_done =
-                matches!(&written.data, Response::Executed(all) if all.iter().all(is_done));
-            (RepairReply::Applied(is_done), Some(position(&written.log_id)))
+                matches!(&written.response, Response::Executed(all) if all.iter().all(is_done));
+            (RepairReply::Applied(is_done), Some(written.position))
         }))
     }
 
@@ -201,34 +199,10 @@ impl Replica {
     }
 
     fn is_replaced_by(&self, entry: &Entry) -> bool {
-        let EntryPayload::Normal(Request::Execute(commands)) = &entry.payload else { return false };
+        let Payload::Normal(Request::Execute(commands)) = &entry.payload else { return false };
         let replaces_it = matches!(commands[..], [Command::Repair(RepairCall::Admit { id, replaces, nonce })]
             if id == self.settings.id && replaces != Some(nonce) && replaces == Some(lock(&self.log).nonce));
         // A copy that was made during a repair is admitted again under the nonce that it had.
         replaces_it && Some(position_of(entry.log_id)) > lock(&self.repair).admission
     }
-}
-
-/// See [`Report::term_ends`].
-fn term_ends(state: &RaftState<Types>) -> Vec<Position> {
-    const MAX_TERMS: usize = 64;
-    let (ids, mut ends) = (&state.log_ids, Vec::new());
-    let mut next = ids.last().copied().map(position_of);
-    while let Some((term, index)) = next.filter(|_| ends.len() < MAX_TERMS) {
-        ends.push((term, index));
-        let (mut low, mut high) = (ids.purged().map_or(0, |it| it.index), index);
-        next = None;
-        while low < high {
-            let middle = low.midpoint(high);
-            match ids.get(middle).map(position_of).filter(|it| it.0 < term) {
-                Some(earlier) => (next, low) = (Some(earlier), middle + 1),
-                None => high = middle,
-            }
-        }
-    }
-    if next.is_none() {
-        ends.push(ids.purged().copied().or(ids.get(0)).map(position_of).unwrap_or_default());
-    }
-    ends.reverse();
-    ends
 }

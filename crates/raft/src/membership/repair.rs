@@ -48,7 +48,6 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use futures::future::join_all;
-use openraft::raft::VoteRequest;
 use tokio::time::{Instant, sleep};
 
 use super::cause::{Cause, replacement};
@@ -58,7 +57,7 @@ use super::doubt::{
     resumption,
 };
 use crate::machine::command::{Command, Output};
-use crate::message::{Call, Lane, Reply};
+use crate::message::{Call, Lane, Reply, VoteRequest};
 use crate::planted::ShortcutBug;
 use crate::replica::Replica;
 use crate::storage::job::Job;
@@ -267,12 +266,8 @@ impl Replica {
         let own_term = lock(&self.log).vote.map_or(0, |vote| vote.leader_id.term);
         if own_term < term {
             let request = VoteRequest::new(Vote::new(term, NOBODY), lock(&self.log).last);
-            return Ok(self
-                .raft
-                .vote(request)
-                .await
-                .map_err(|error| error.to_string())?
-                .vote_granted);
+            let response = self.consensus.request_vote(request).await;
+            return Ok(response.map_err(|error| error.to_string())?.vote_granted);
         }
         Ok(true)
     }
@@ -283,7 +278,7 @@ impl Replica {
         generation: Option<Generation>,
         admission: Option<Position>,
     ) -> Result<(), String> {
-        // The storage thread first finishes what openraft has given it.
+        // The storage thread first finishes the jobs that it already has.
         self.jobs.run(|done| Job::Note(Vec::new(), done)).await.map_err(|it| it.to_string())?;
         let disk = self.state.disk().clone();
         let is_from_copies =

@@ -2,10 +2,6 @@
 //! changed: one message that is taken for the word of a leader of the last term
 //! there is would end all elections.
 
-use openraft::EntryPayload;
-use openraft::async_runtime::Instant as _;
-use openraft::entry::RaftEntry;
-
 use super::raising::MAX_INDEX_FLOOR;
 use crate::machine::command::Command;
 use crate::membership::doubt::{Doubt, RepairCall};
@@ -14,7 +10,7 @@ use crate::planted::{Bug, ShortcutBug, is_planted};
 use crate::replica::Replica;
 use crate::support::lock::lock;
 use crate::transport::network::other_cluster;
-use crate::types::{Entry, LogId, Publication, Request, Vote, position_of};
+use crate::types::{Entry, LogId, Payload, Publication, Request, Vote, elapsed_since, position_of};
 use identity::{ClusterId, ReplicaId};
 
 /// The furthest that a term may be above the one that is known: with an election
@@ -161,7 +157,7 @@ impl Replica {
             return false;
         };
         let silence = match leader == self.settings.id {
-            true => metrics.last_quorum_acked.map(|acked| acked.into_inner().elapsed()),
+            true => metrics.last_quorum_acked.map(elapsed_since),
             false => Some(lock(&self.led_at).elapsed()),
         };
         silence.is_some_and(|silence| silence < self.settings.election.0)
@@ -199,12 +195,12 @@ fn ensure(holds: bool, why: impl FnOnce() -> String) -> Result<(), String> {
 
 /// An entry stands where it belongs, and is of no later term than its leader.
 fn check_entry(entry: &Entry, index: u64, leader_term: u64) -> Result<(), String> {
-    let (found, term) = (entry.index(), **entry.log_id().committed_leader_id());
+    let (found, term) = (entry.log_id.index, **entry.log_id.committed_leader_id());
     ensure(found == index, || format!("received entry {found} where entry {index} was expected"))?;
     ensure(term <= leader_term, || {
         format!("entry {index} has term {term}, which is later than the sender's")
     })?;
-    if let EntryPayload::Normal(Request::Raise(raise)) = &entry.payload {
+    if let Payload::Normal(Request::Raise(raise)) = &entry.payload {
         raise.check(MAX_INDEX_FLOOR)?;
     }
     Ok(())

@@ -16,14 +16,11 @@
 //!
 //! openraft keeps such a leader and only refuses what it would append; its own
 //! setting for the first check (`quorum_loss_probe_interval`) lets heartbeats
-//! through again and again and never withholds entries.
+//! through again and again.
 
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use openraft::async_runtime::Instant as _;
-use openraft::async_runtime::watch::WatchReceiver;
-use openraft::metrics::RaftMetrics;
 use tokio::time::Instant;
 
 use crate::message::{Call, Lane, Probed, Reply};
@@ -31,7 +28,7 @@ use crate::planted::{Bug, is_planted};
 use crate::replica::Replica;
 use crate::support::lock::lock;
 use crate::transport::reachability::{UNREACHED_ELECTIONS, is_quorum};
-use crate::types::Types;
+use crate::types::{Metrics, elapsed_since};
 use identity::ReplicaId;
 
 /// For so many election times a replica that cannot be called does not stand for election.
@@ -63,7 +60,7 @@ impl Replica {
             leader: None,
         };
         loop {
-            let leads = self.elected() == Some(self.settings.id);
+            let leads = self.consensus.elected() == Some(self.settings.id);
             self.tick(self.settings.heartbeat * if leads { 1 } else { 2 }).await;
             let metrics = self.metrics();
             if metrics.running_state.is_err() {
@@ -92,7 +89,7 @@ impl Replica {
     }
 
     /// A healthy cluster whose log has not grown beyond `probed_index` is probed less often.
-    fn probe_interval(&self, metrics: &RaftMetrics<Types>, probed_index: Option<u64>) -> Duration {
+    fn probe_interval(&self, metrics: &Metrics, probed_index: Option<u64>) -> Duration {
         let (me, (shortest, longest)) = (self.settings.id, self.settings.election);
         let mut voters = metrics.membership_config.membership().voter_ids();
         let is_idle = metrics.last_log_index == probed_index
@@ -104,7 +101,7 @@ impl Replica {
     /// Probes all other voters.
     fn probe(&self, now: Instant, voters: &[ReplicaId]) {
         for id in voters.iter().copied().filter(|id| *id != self.settings.id) {
-            let Some(url) = self.url_of(id) else { continue };
+            let Some(url) = self.consensus.url_of(id) else { continue };
             // A probe may have to connect first.
             let timeout = 2 * self.settings.election.1;
             let reply = self.peers.call(id, &url, Lane::Control, Call::Probe, timeout);
@@ -121,21 +118,18 @@ impl Replica {
     /// Tells another voter what it can do with this one.
     pub(crate) fn answer_probe(&self, from: ReplicaId) -> Reply {
         let (now, reachability) = (Instant::now(), &self.quorum.reachability);
-        let metrics = self.raft.server_metrics();
-        let metrics = metrics.borrow_watched();
-        let membership = metrics.membership_config.membership();
         let is_full = self.state.is_disk_full();
         Reply::Probed(Probed {
             reaches_prober: reachability.reaches(now, from),
             is_eligible: !is_full
                 && self.doubt().is_none()
-                && reachability.is_eligible(now, membership),
+                && self.consensus.with_membership(|it| reachability.is_eligible(now, it)),
             is_full,
         })
     }
 
     /// Check quorum: does a quorum hear this leader, and does its disk take what it appends?
-    fn check_heard(&self, now: Instant, metrics: &RaftMetrics<Types>, looks: &mut Looks) {
+    fn check_heard(&self, now: Instant, metrics: &Metrics, looks: &mut Looks) {
         if is_planted(self.settings.bug, Bug::HeartbeatsWithoutQuorum) {
             return;
         }
@@ -151,9 +145,7 @@ impl Replica {
         let leads = looks.leads.filter(|_| !is_alone);
         let silence = leads.map_or(Duration::ZERO, |(_, since)| {
             let leading = now.duration_since(since);
-            metrics
-                .last_quorum_acked
-                .map_or(leading, |acked| acked.into_inner().elapsed().min(leading))
+            metrics.last_quorum_acked.map_or(leading, |acked| elapsed_since(acked).min(leading))
         });
         let writing_since = lock(&self.log).waiting_since().filter(|_| leads.is_some());
         let writing = writing_since.map_or(Duration::ZERO, |since| now.duration_since(since));
@@ -180,7 +172,7 @@ impl Replica {
     }
 
     /// Callability: can a quorum call this replica, and does its disk have space?
-    async fn check_callable(&self, now: Instant, metrics: &RaftMetrics<Types>, looks: &mut Looks) {
+    async fn check_callable(&self, now: Instant, metrics: &Metrics, looks: &mut Looks) {
         if is_planted(self.settings.bug, Bug::LeadsUnreachable) {
             return;
         }
@@ -204,7 +196,7 @@ impl Replica {
                     "replica {me}: transferring leadership because no majority can connect to it \
                      (failing: {cut_off:?}); check that {:?} is its peer address and that no \
                      firewall blocks it",
-                    self.url_of(me).unwrap_or_default()
+                    self.consensus.url_of(me).unwrap_or_default()
                 ),
                 false => log::warn!(
                     "replica {me}: transferring leadership because no space is left on its disk"

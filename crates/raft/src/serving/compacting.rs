@@ -4,21 +4,20 @@
 use std::time::Duration;
 
 use futures::future::LocalBoxFuture;
-use openraft::metrics::RaftMetrics;
 use tokio::time::{Instant, sleep};
 
 use crate::replica::Replica;
 use crate::storage::compaction::Standing;
 use crate::support::lock::lock;
-use crate::types::Types;
+use crate::types::Metrics;
 
 /// How long a request has the log trimmed: some turns of [`Replica::compact`].
 const TRIM_TIME: Duration = Duration::from_millis(400);
 const POLL: Duration = Duration::from_millis(20);
 
 impl Replica {
-    /// Has openraft make a snapshot when one is due, and purge what is behind it.
-    pub(crate) async fn compact(&self, metrics: &RaftMetrics<Types>) {
+    /// Makes a snapshot when one is due, and purges what is behind it.
+    pub(crate) async fn compact(&self, metrics: &Metrics) {
         let contacts = self.contacts();
         let others = metrics.membership_config.nodes().filter(|(id, _)| **id != self.settings.id);
         self.retention.note_members(others.filter_map(|(id, _)| {
@@ -33,14 +32,12 @@ impl Replica {
                 };
             Some((*id, standing))
         }));
-        // An error says that the replica has stopped, which is noticed elsewhere.
         if self.retention.is_snapshot_due(self.state.summary().applied.index()) {
-            // One that is being made is not begun again.
-            let _ = self.raft.trigger().snapshot().await;
+            self.consensus.start_snapshot().await;
         }
         self.incoming.remove_abandoned().await;
         if let Some(upto) = self.retention.purge_upto() {
-            let _ = self.raft.trigger().purge_log(upto).await;
+            self.consensus.start_purge(upto).await;
         }
     }
 

@@ -12,17 +12,15 @@
 use std::future::pending;
 use std::time::Duration;
 
-use openraft::async_runtime::watch::{WatchReceiver, WatchSender};
-use openraft::error::RaftError;
-use openraft::raft::{TransferLeaderRequest, VoteRequest, VoteResponse};
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::message::{Call, Lane};
+use crate::consensus::Stopped;
+use crate::message::{Call, Lane, VoteRequest};
 use crate::planted::ShortcutBug;
 use crate::replica::Replica;
 use crate::support::lock::lock;
 use crate::transport::connections::Connection;
-use crate::types::{Types, Vote};
+use crate::types::{TransferRequest, Vote, VoteResponse};
 use identity::ReplicaId;
 
 /// The time between the two calls that must fail. Listeners that reopen together do so within it.
@@ -85,17 +83,14 @@ impl Replica {
                 && self.leased_vote() == Some(vote)
             {
                 log::debug!("replica {me}: campaigning because leader {leader} has disconnected");
-                let _ = self.raft.trigger().elect(true).await;
+                self.consensus.campaign(true).await;
             }
             pause = round.max(2 * pause);
         }
     }
 
     /// Responds to a pre-vote, after checking on a leader that has disconnected.
-    pub(super) async fn answer_pre_vote(
-        &self,
-        rpc: VoteRequest<Types>,
-    ) -> Result<VoteResponse<Types>, RaftError<Types>> {
+    pub(super) async fn answer_pre_vote(&self, rpc: VoteRequest) -> Result<VoteResponse, Stopped> {
         if let Some(vote) = self.leased_vote() {
             if ShortcutBug::TrustsOneWitness.is_planted() {
                 self.release(vote).await;
@@ -104,7 +99,7 @@ impl Replica {
                 return Ok(VoteResponse::new(vote, lock(&self.log).last, false));
             }
         }
-        let response = self.raft.pre_vote(rpc).await?;
+        let response = self.consensus.request_pre_vote(rpc).await?;
         if response.vote_granted {
             *lock(&self.pre_voted_at) = Some(Instant::now());
         }
@@ -113,7 +108,7 @@ impl Replica {
 
     /// The vote of another member that leads, and that this one has heard within the lease time.
     fn leased_vote(&self) -> Option<Vote> {
-        let vote = self.raft.server_metrics().borrow_watched().vote;
+        let vote = self.consensus.vote();
         let is_leased = lock(&self.led_at).elapsed() < self.settings.election.1;
         let follows = vote.committed && vote.leader_id.voted_for != self.settings.id;
         (follows && is_leased && self.takes_part()).then_some(vote)
@@ -122,7 +117,7 @@ impl Replica {
     /// Ends the lease of a leader that is gone. Returns whether it is.
     async fn release_if_gone(&self, vote: Vote) -> bool {
         let leader = vote.leader_id.voted_for;
-        let Some(url) = self.url_of(leader) else { return false };
+        let Some(url) = self.consensus.url_of(leader) else { return false };
         let fails = async || {
             // A call that times out shows nothing, so this one is abandoned before it can.
             let patience = self.settings.election.0 / 2;
@@ -149,7 +144,6 @@ impl Replica {
             );
         }
         // A transfer to another member ends the lease, and has no other effect here.
-        let _ =
-            self.raft.handle_transfer_leader(TransferLeaderRequest::new(vote, leader, None)).await;
+        let _ = self.consensus.handle_transfer(TransferRequest::new(vote, leader, None)).await;
     }
 }

@@ -5,7 +5,6 @@ use std::future::pending;
 use std::time::Duration;
 
 use futures::future::{LocalBoxFuture, join_all};
-use openraft::raft::AppendEntriesRequest;
 use tokio::time::{Instant, sleep_until};
 
 use crate::message::{Call, Lane};
@@ -13,7 +12,7 @@ use crate::planted::{ReplyBug, has_reply_bug};
 use crate::replica::Replica;
 use crate::support::lock::lock;
 use crate::transport::thrifty::WATCHES_LATELY;
-use crate::types::{LogId, Member};
+use crate::types::{AppendRequest, LogId, Member};
 use kv::LogPosition;
 
 impl Replica {
@@ -24,7 +23,7 @@ impl Replica {
         Box::pin(async move {
             let leader = self.leader().filter(|id| *id != self.settings.id);
             let (interval, began) = (WATCHES_LATELY / 8, Instant::now());
-            if let Some((id, url)) = leader.and_then(|id| Some((id, self.url_of(id)?))) {
+            if let Some((id, url)) = leader.and_then(|id| Some((id, self.consensus.url_of(id)?))) {
                 // If it is lost, entries are a few milliseconds late until the next one.
                 let _ = self.peers.call(id, &url, Lane::Read, Call::Hello, interval).await;
             }
@@ -72,9 +71,9 @@ impl Replica {
                 && (!self.has_left_term(term) || has_bug(ReplyBug::CommitsLaterLog))
             {
                 let (leader_commit, entries) = (Some(LogId::new_term_index(term, index)), vec![]);
-                let rpc = AppendEntriesRequest { vote, prev_log_id: None, entries, leader_commit };
+                let rpc = AppendRequest { vote, prev_log_id: None, entries, leader_commit };
                 // If it fails, the next message of a leader has the same effect.
-                let _ = self.raft.append_entries(rpc).await;
+                let _ = self.consensus.append_entries(rpc).await;
             }
             pending().await
         };

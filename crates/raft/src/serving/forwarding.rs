@@ -5,7 +5,6 @@
 
 use std::time::Duration;
 
-use openraft::async_runtime::watch::WatchReceiver;
 use tokio::time::{Instant, sleep, timeout_at};
 
 use super::serve::{NO_LEADER, unexpected};
@@ -72,7 +71,7 @@ impl Replica {
         deadline: Instant,
     ) -> Vec<Attempt> {
         let count = commands.len();
-        let Some(url) = self.url_of(leader) else {
+        let Some(url) = self.consensus.url_of(leader) else {
             let why = format!("member {leader} is the leader, but its address is not known yet");
             return vec![Err(NotAppended { hint: None, why }); count];
         };
@@ -117,7 +116,7 @@ impl Replica {
         if self.state.feature_level() < LEVEL_5 || !commands.iter().all(Command::needs_id) {
             return None;
         }
-        let vote = self.raft.server_metrics().borrow_watched().vote;
+        let vote = self.consensus.vote();
         (vote.committed && vote.leader_id.voted_for == leader).then(|| {
             let first = self.state.fates().open(vote.leader_id.term, commands.len());
             WriteIds { state: &self.state, first }

@@ -5,24 +5,20 @@ use std::iter::repeat;
 use std::time::Duration;
 
 use futures::future::join_all;
-use openraft::async_runtime::watch::WatchReceiver;
-use openraft::error::{ClientWriteError, Fatal, ForwardToLeader, LinearizableReadError, RaftError};
-use openraft::impls::ProgressResponder;
-use openraft::raft::{ClientWriteResponse, ReadPolicy};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, timeout_at};
 
 use super::writes::{InFlight, WaitingWrite, Written, admitted, append_groups};
+use crate::consensus::Committed;
 use crate::machine::command::{Command, Output};
 use crate::machine::receipts::{Receipts, WriteId};
-use crate::machine::state::position;
 use crate::message::NotLeader;
 use crate::planted::{Bug, ReplyBug, has_reply_bug, is_planted};
 use crate::replica::Replica;
 use crate::support::levels::{LEVEL_3, LEVEL_5};
 use crate::support::lock::lock;
 use crate::transport::reachability::{DISTANT, is_quorum};
-use crate::types::{Request, Response, Types};
+use crate::types::{Request, Response};
 use identity::ReplicaId;
 use kv::v2::Indexed;
 use kv::{LogPosition, Refusal};
@@ -35,39 +31,8 @@ const ENTRIES_PER_ROUND_TRIP: u32 = 10;
 
 /// Who waits for results, and for how many.
 type Writer = (oneshot::Sender<Vec<Written>>, usize);
-type Proposed = Result<ClientWriteResponse<Types>, RaftError<Types, ClientWriteError<Types>>>;
 
 impl Replica {
-    /// Waits until what this leader proposed is committed and applied.
-    pub(crate) async fn commit(
-        &self,
-        proposed: impl Future<Output = Proposed>,
-        deadline: Instant,
-    ) -> Result<Result<ClientWriteResponse<Types>, Refusal>, NotLeader> {
-        let unknown = |why: &str| Ok(Err(Refusal::Unknown(why.into())));
-        let Ok(result) = timeout_at(deadline, proposed).await else {
-            return unknown(
-                "no quorum of replicas confirmed the write in time; it may still take effect",
-            );
-        };
-        match result {
-            Ok(written) => Ok(Ok(written)),
-            Err(RaftError::APIError(error)) => match error {
-                ClientWriteError::ForwardToLeader(forward) => Err(NotLeader(forward.leader_id)),
-                ClientWriteError::LogEntryDiscarded(_) => {
-                    unknown("the leader changed during the write; it may have taken effect")
-                }
-                ClientWriteError::ChangeMembershipError(_)
-                | ClientWriteError::PreconditionFailed(_) => {
-                    Ok(Err(Refusal::Failed(error.to_string())))
-                }
-            },
-            Err(RaftError::Fatal(error)) => {
-                unknown(&format!("the replica has stopped: {error}; it may have taken effect"))
-            }
-        }
-    }
-
     /// Appends a command and applies it.
     pub(crate) async fn write(
         &self,
@@ -171,11 +136,10 @@ impl Replica {
         if full.is_empty() {
             return None;
         }
-        let metrics = self.raft.server_metrics();
-        let metrics = metrics.borrow_watched();
-        let membership = metrics.membership_config.membership();
-        let others = membership.voter_ids().filter(|id| !full.contains(id)).collect();
-        (!is_quorum(&others, membership)).then_some(full)
+        let has_quorum = self.consensus.with_membership(|membership| {
+            is_quorum(&membership.voter_ids().filter(|id| !full.contains(id)).collect(), membership)
+        });
+        (!has_quorum).then_some(full)
     }
 
     /// Appends the commands that wait, entry after entry.
@@ -223,7 +187,7 @@ impl Replica {
         let term = (self.state.feature_level() >= LEVEL_5).then(|| self.term());
         for expired in group.extract_if(.., |waiting| !waiting.fits_term(term)) {
             let writer = (expired.written, expired.commands.len());
-            respond(vec![writer], repeat(Err(NotLeader(self.elected()))));
+            respond(vec![writer], repeat(Err(NotLeader(self.consensus.elected()))));
         }
         let Some(deadline) = group.iter().map(|waiting| waiting.deadline).max() else { return 0 };
         let count = group.iter().map(|it| it.commands.len()).sum();
@@ -239,7 +203,12 @@ impl Replica {
         let writers = Vec::from_iter(group.into_iter().map(split));
         let term = term.filter(|_| !receipts.is_empty());
         commands.extend(term.map(|_| Command::Receipts(receipts)));
-        match self.commit(self.propose(Request::of(commands), term), deadline).await {
+        let request = Request::of(commands);
+        let proposed = match term {
+            Some(term) => self.consensus.propose_in(term, request, deadline).await,
+            None => self.consensus.propose(request, deadline).await,
+        };
+        match proposed {
             Ok(Ok(response)) => {
                 respond_with_outputs(writers, response);
                 return count;
@@ -248,14 +217,6 @@ impl Replica {
             Err(not_leader) => respond(writers, repeat(Err(not_leader))),
         }
         0
-    }
-
-    /// Proposes an entry. With a `term`, it is appended in that term or not at all.
-    async fn propose(&self, request: Request, term: Option<u64>) -> Proposed {
-        let Some(term) = term else { return self.raft.client_write(request).await };
-        let (responder, result) = ProgressResponder::complete_only();
-        self.raft.write(request).with_leader(term).responder(responder).await?;
-        result.await.map_err(|_| Fatal::Stopped)?.map_err(RaftError::APIError)
     }
 
     /// Makes sure that this replica still leads; gives the index that a read
@@ -267,27 +228,18 @@ impl Replica {
         {
             return Ok(position);
         }
-        match self.raft.get_read_linearizer(ReadPolicy::ReadIndex).await {
-            Ok(linearizer) => Ok(position(linearizer.read_log_id().log_id())),
-            Err(RaftError::APIError(LinearizableReadError::ForwardToLeader(ForwardToLeader {
-                leader_id,
-                ..
-            }))) => Err(NotLeader(leader_id)),
-            Err(RaftError::APIError(LinearizableReadError::QuorumNotEnough(_)))
-            | Err(RaftError::Fatal(_)) => Err(NotLeader(None)),
-        }
+        self.consensus.read_index().await
     }
 
     /// The read index for a member's reads. If the two are a quorum, no heartbeat is needed: this
     /// replica still leads in its term now, and the member checks that it has not voted in a later
     /// one. So no later leader existed when the reads began (§6.4 of the dissertation).
     pub(crate) async fn read_index_for(&self, from: ReplicaId) -> Result<LogPosition, NotLeader> {
-        // openraft gives the index without a heartbeat only under a lease. Nothing relies on that.
         if self.is_quorum_with(from)
-            && let Ok(linearizer) = self.raft.get_read_linearizer(ReadPolicy::LeaseRead).await
+            && let Some(position) = self.consensus.unconfirmed_read_index().await
             && self.is_quorum_with(from)
         {
-            return Ok(position(linearizer.read_log_id().log_id()));
+            return Ok(position);
         }
         self.confirm_leadership().await
     }
@@ -297,26 +249,8 @@ impl Replica {
         if other == me || self.state.feature_level() < LEVEL_3 || self.quorum.is_silent() {
             return false;
         }
-        let metrics = self.raft.server_metrics();
-        let metrics = metrics.borrow_watched();
-        is_quorum(&[me, other].into(), metrics.membership_config.membership())
+        self.consensus.with_membership(|membership| is_quorum(&[me, other].into(), membership))
             || has_reply_bug(self.settings.bug, ReplyBug::AnyFollowerIsQuorum)
-    }
-
-    /// Who was elected, as far as this replica knows, whether a quorum hears it or not.
-    pub(crate) fn elected(&self) -> Option<ReplicaId> {
-        self.raft.server_metrics().borrow_watched().current_leader
-    }
-
-    /// Waits until somebody was elected who fits. A replica that has stopped learns of
-    /// nobody.
-    pub(crate) async fn until_elected(&self, fits: impl Fn(Option<ReplicaId>) -> bool) {
-        let mut metrics = self.raft.server_metrics();
-        while !fits(metrics.borrow_and_update().current_leader) {
-            if metrics.changed().await.is_err() {
-                return std::future::pending().await;
-            }
-        }
     }
 
     /// Waits a little, or until another leader is known, but not beyond the deadline.
@@ -341,17 +275,16 @@ impl Replica {
     }
 
     async fn pause_for(&self, pause: Duration, deadline: Instant) {
-        let before = self.elected();
-        let changed = self.until_elected(|leader| leader != before);
+        let before = self.consensus.elected();
+        let changed = self.consensus.until_elected(|leader| leader != before);
         // Either way it was long enough.
         let _ = timeout_at(deadline.min(Instant::now() + pause), changed).await;
     }
 }
 
-fn respond_with_outputs(writers: Vec<Writer>, response: ClientWriteResponse<Types>) {
-    let position = Some(position(&response.log_id));
-    let done = |(output, index)| Ok(admitted(Indexed::new(output, index, position)));
-    match response.data {
+fn respond_with_outputs(writers: Vec<Writer>, Committed { position, response }: Committed) {
+    let done = |(output, index)| Ok(admitted(Indexed::new(output, index, Some(position))));
+    match response {
         Response::Executed(outputs) => respond(writers, outputs.into_iter().map(done)),
         Response::Applied(outcomes) => {
             let outputs = outcomes.into_iter().map(|(it, index)| (Output::Submitted(it), index));

@@ -1,5 +1,6 @@
 //! How a running replica handles requests from clients and other replicas.
 
+pub mod appending;
 pub mod batches;
 pub mod callers;
 pub mod check_quorum;

@@ -27,7 +27,7 @@ impl Replica {
         {
             return Ok(Ok(Changed::Done));
         }
-        let written = self.commit(self.raft.client_write(Request::Raise(raise)), deadline).await?;
+        let written = self.consensus.propose(Request::Raise(raise), deadline).await?;
         Ok(written.map(|_| Changed::Done).map_err(ChangeError::from))
     }
 }

@@ -1,14 +1,12 @@
 //! Taking the leader's snapshot, on a member that lacks more than the log still has.
 
-use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse};
-
 use crate::machine::state_machine::SnapshotRows;
-use crate::message::{SnapshotChunk, SnapshotReply};
-use crate::planted::{Bug, is_planted};
+use crate::message::{AppendResponse, SnapshotChunk, SnapshotReply};
+use crate::planted::{Bug, ShortcutBug, is_planted};
 use crate::replica::Replica;
 use crate::storage::job::Job;
 use crate::support::lock::lock;
-use crate::types::{SnapshotMeta, Vote};
+use crate::types::{AppendRequest, SnapshotMeta, Vote};
 use disk::Received;
 
 impl Replica {
@@ -56,32 +54,32 @@ impl Replica {
         if let Some(reply) = self.commit_upto(vote, &meta).await? {
             return Ok(reply);
         }
-        let snapshot = openraft::storage::Snapshot { meta, snapshot: SnapshotRows::File(snapshot) };
-        let installed = self.raft.install_full_snapshot(vote, snapshot).await;
-        installed
-            .map(|response| SnapshotReply::Installed { vote: response.vote })
-            .map_err(|error| error.to_string())
+        let installed = self.consensus.install_snapshot(vote, meta, SnapshotRows::File(snapshot));
+        let vote = installed.await.map_err(|error| error.to_string())?;
+        Ok(SnapshotReply::Installed { vote })
     }
 
-    /// Where the log goes so far already, a snapshot only tells that it is committed; openraft must
-    /// not be given one behind its log. `None` if the snapshot is needed.
+    /// If the log already has the snapshot's last entry, the snapshot only tells that the entry is
+    /// committed, like a heartbeat. `None` if the snapshot is needed.
     async fn commit_upto(
         &self,
         vote: Vote,
         meta: &SnapshotMeta,
     ) -> Result<Option<SnapshotReply>, String> {
-        let commit = AppendEntriesRequest {
+        let commit = AppendRequest {
             vote,
-            prev_log_id: meta.last_log_id,
+            prev_log_id: meta.last_log_id.filter(|_| !ShortcutBug::SkipsSnapshot.is_planted()),
             entries: Vec::new(),
             leader_commit: meta.last_log_id,
         };
-        Ok(match self.raft.append_entries(commit).await.map_err(|error| error.to_string())? {
-            AppendEntriesResponse::Success | AppendEntriesResponse::PartialSuccess(_) => {
-                Some(SnapshotReply::Installed { vote })
-            }
-            AppendEntriesResponse::HigherVote(vote) => Some(SnapshotReply::HigherVote { vote }),
-            AppendEntriesResponse::Conflict => None,
-        })
+        Ok(
+            match self.consensus.append_entries(commit).await.map_err(|error| error.to_string())? {
+                AppendResponse::Success | AppendResponse::PartialSuccess(_) => {
+                    Some(SnapshotReply::Installed { vote })
+                }
+                AppendResponse::HigherVote(vote) => Some(SnapshotReply::HigherVote { vote }),
+                AppendResponse::Conflict => None,
+            },
+        )
     }
 }

@@ -1,13 +1,12 @@
 //! Which commands may use the reserve of a full disk: those that free space, and renewals.
 
-use openraft::EntryPayload;
 use tokio::sync::SemaphorePermit;
 use tokio::time::{Instant, timeout_at};
 
 use crate::machine::command::Command;
 use crate::planted::{Bug, is_planted};
 use crate::replica::Replica;
-use crate::types::{Entry, Request};
+use crate::types::{Entry, Payload, Request};
 use kv::v2::{Operation, Write};
 use kv::{Key, MAX_VALUE_BYTES, RequestTable, Submission};
 use tree::Kind;
@@ -61,10 +60,10 @@ impl Effect {
 
     fn is_in(self, entry: &Entry) -> bool {
         match &entry.payload {
-            EntryPayload::Normal(Request::Submit(commands)) => {
+            Payload::Normal(Request::Submit(commands)) => {
                 commands.iter().any(|(_, submission)| Effect::of_submission(submission) == self)
             }
-            EntryPayload::Normal(Request::Execute(commands)) => {
+            Payload::Normal(Request::Execute(commands)) => {
                 commands.iter().any(|command| Effect::of(command) == self)
             }
             _ => false,

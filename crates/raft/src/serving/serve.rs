@@ -1,12 +1,8 @@
 //! What other replicas ask of this one, and what this one asks of the leader, which
 //! may be itself.
 
-mod heartbeats;
-
 use std::time::Duration;
 
-use openraft::EntryPayload;
-use openraft::raft::AppendEntriesResponse;
 use tokio::time::{Instant, sleep};
 
 use super::leader::PAUSE;
@@ -17,7 +13,7 @@ use crate::support::levels::LEVEL_3;
 use crate::support::lock::lock;
 use crate::transport::peers::RpcError;
 use crate::transport::reachability::Contact;
-use crate::types::{Entry, Publication, Published, Request};
+use crate::types::{Entry, Payload, Publication, Published, Request};
 use identity::ReplicaId;
 use kv::v2::Indexed;
 use kv::{Answer, Refusal};
@@ -45,19 +41,15 @@ impl Replica {
             return Err(refused(why));
         }
         Ok(match call {
-            Call::Append(rpc) => {
-                let response = self.append_entries(rpc).await.map_err(refused)?;
-                if !matches!(response, AppendEntriesResponse::HigherVote(_)) {
-                    *lock(&self.led_at) = Instant::now();
-                }
-                Reply::Appended(response)
+            Call::Append(rpc) => Reply::Appended(self.append_entries(rpc).await.map_err(refused)?),
+            Call::Vote(rpc) => {
+                Reply::Voted(self.consensus.request_vote(rpc).await.map_err(refused)?)
             }
-            Call::Vote(rpc) => Reply::Voted(self.raft.vote(rpc).await.map_err(refused)?),
             Call::PreVote(rpc) => {
                 Reply::PreVoted(self.answer_pre_vote(rpc).await.map_err(refused)?)
             }
             Call::TransferLeader(rpc) => {
-                let response = self.raft.handle_transfer_leader(rpc).await;
+                let response = self.consensus.handle_transfer(rpc).await;
                 Reply::Transferred(response.map_err(refused)?)
             }
             Call::Snapshot(chunk) => Reply::Snapshot(self.take(chunk).await.map_err(refused)?),
@@ -146,7 +138,7 @@ impl Replica {
             let call = call(timeout.as_millis() as u32);
             let reply = match leader.filter(|leader| *leader != me) {
                 None => Ok(Box::pin(self.answer(me, call)).await.unwrap_or_else(|reply| reply)),
-                Some(leader) => match self.url_of(leader) {
+                Some(leader) => match self.consensus.url_of(leader) {
                     Some(url) => {
                         let reply = self.peers.call(leader, &url, lane, call, timeout);
                         self.while_it_leads(leader, reply).await
@@ -177,9 +169,11 @@ impl Replica {
         leader: ReplicaId,
         reply: impl Future<Output = Result<T, RpcError>>,
     ) -> Result<T, RpcError> {
-        let before = self.elected();
+        let before = self.consensus.elected();
         let deposed = async {
-            self.until_elected(|now| now.is_some() && now != before && now != Some(leader)).await;
+            self.consensus
+                .until_elected(|now| now.is_some() && now != before && now != Some(leader))
+                .await;
             // One that has stopped answering probes will not answer this either.
             let is_silent = |it: &Contact| it.silence > self.settings.heartbeat + it.round_trip;
             if !self.contacts().get(&leader).is_some_and(is_silent) {
@@ -214,7 +208,7 @@ impl Replica {
 
 /// Whether an entry may take much space.
 fn holds_commands(entry: &Entry) -> bool {
-    matches!(entry.payload, EntryPayload::Normal(Request::Submit(_) | Request::Execute(_)))
+    matches!(entry.payload, Payload::Normal(Request::Submit(_) | Request::Execute(_)))
 }
 
 fn refused(why: impl ToString) -> Reply {

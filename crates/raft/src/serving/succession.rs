@@ -5,7 +5,6 @@
 use std::time::Duration;
 
 use futures::future::LocalBoxFuture;
-use openraft::metrics::RaftMetrics;
 use tokio::task::spawn_local;
 use tokio::time::{Instant, timeout, timeout_at};
 
@@ -18,7 +17,7 @@ use crate::replica::Replica;
 use crate::support::levels::LEVEL_5;
 use crate::support::lock::lock;
 use crate::transport::reachability::is_quorum;
-use crate::types::Types;
+use crate::types::Metrics;
 use identity::ReplicaId;
 
 /// How often a leader appends an empty entry while a preferred voter's disk is slow or unknown.
@@ -40,10 +39,11 @@ impl Replica {
                 return;
             };
             log::info!("replica {me}: handing leadership to replica {}", to.id);
-            if self.raft.trigger().transfer_leader(to.id).await.is_err() {
+            if self.consensus.start_transfer(to.id).await.is_err() {
                 return;
             }
-            let changed = self.until_elected(|leader| leader.is_some_and(|leader| leader != me));
+            let changed =
+                self.consensus.until_elected(|leader| leader.is_some_and(|leader| leader != me));
             if timeout_at(deadline, changed).await.is_err() {
                 log::warn!("replica {} did not take leadership over in time", to.id);
             }
@@ -76,11 +76,13 @@ impl Replica {
         if to != self.settings.id {
             let patience = STEP_TIMEOUT.min(deadline.saturating_duration_since(Instant::now()) / 2);
             let _drained = timeout(patience, self.appending.write()).await;
-            if self.raft.trigger().transfer_leader(to).await.is_err() {
+            if self.consensus.start_transfer(to).await.is_err() {
                 return false;
             }
         }
-        timeout_at(deadline, self.until_elected(|leader| leader == Some(to))).await.is_ok()
+        timeout_at(deadline, self.consensus.until_elected(|leader| leader == Some(to)))
+            .await
+            .is_ok()
     }
 
     /// Whether the voter that would lead next has the whole log of this leader.
@@ -155,7 +157,7 @@ impl Replica {
 
     /// The successor must respond now, because a transfer to one that has just failed stops writes.
     async fn can_take_over(&self, to: ReplicaId) -> bool {
-        let Some(url) = self.url_of(to) else { return false };
+        let Some(url) = self.consensus.url_of(to) else { return false };
         let reply = self.peers.call(to, &url, Lane::Control, Call::Probe, STEP_TIMEOUT).await;
         matches!(reply, Ok(Reply::Probed(said)) if said.is_eligible)
     }
@@ -205,14 +207,16 @@ impl Replica {
     }
 
     async fn tell(&self, to: ReplicaId, call: LeadershipCall) {
-        if let Some(url) = self.url_of(to).filter(|_| self.state.feature_level() >= LEVEL_5) {
+        if let Some(url) =
+            self.consensus.url_of(to).filter(|_| self.state.feature_level() >= LEVEL_5)
+        {
             let call = Call::Execute { command: Command::Leadership(call), timeout_ms: 0 };
             // A priority is repeated, and a transfer works without its pin.
             let _ = self.peers.call(to, &url, Lane::Control, call, STEP_TIMEOUT).await;
         }
     }
 
-    fn successor(&self, metrics: &RaftMetrics<Types>) -> Option<Voter> {
+    fn successor(&self, metrics: &Metrics) -> Option<Voter> {
         self.with_voters(metrics, |voters| voters.successor().copied())?
     }
 
@@ -224,11 +228,7 @@ impl Replica {
     }
 
     /// `None` unless this replica leads.
-    fn with_voters<T>(
-        &self,
-        metrics: &RaftMetrics<Types>,
-        look: impl FnOnce(&Voters<'_>) -> T,
-    ) -> Option<T> {
+    fn with_voters<T>(&self, metrics: &Metrics, look: impl FnOnce(&Voters<'_>) -> T) -> Option<T> {
         let (me, now, reachability) = (self.settings.id, Instant::now(), &self.quorum.reachability);
         let (replication, membership) =
             (metrics.replication.as_ref()?, metrics.membership_config.membership());

@@ -1,45 +1,23 @@
 //! When a replica sends heartbeats and when it campaigns.
 //!
-//! openraft's own timer is off. It adds the election timeout to the leader's lease, which doubles
-//! failover time; it abandons a heartbeat after one interval, which excludes distant members; and
-//! it wakes an idle node a hundred times a second. No safety rule depends on timing.
+//! openraft's own timers are off. It adds the election timeout to the leader's lease, which doubles
+//! failover time, and it gives a heartbeat only one interval to return, which excludes distant
+//! members. No safety rule depends on timing.
 
 use std::time::Duration;
 
-use openraft::async_runtime::Instant as _;
-use openraft::async_runtime::watch::WatchReceiver;
-use openraft::{RaftState, ServerState};
 use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
 use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 
+use crate::consensus::ElectionState;
 use crate::replica::Replica;
-use crate::types::Types;
 use identity::ReplicaId;
 
 /// A member with priority 0 leaves this many campaigns to the others.
 const SKIPPED_CAMPAIGNS: u32 = 2;
 
-/// What the time of the next campaign depends on.
-struct Standing {
-    role: ServerState,
-    /// When it last heard from a leader or voted.
-    since: Option<Instant>,
-    leader: Option<ReplicaId>,
-    voters: Vec<ReplicaId>,
-}
-
-impl Standing {
-    fn of(state: &RaftState<Types>) -> Standing {
-        let vote = state.vote_ref();
-        Standing {
-            role: state.server_state,
-            since: state.vote_last_modified().map(|at| Instant::now() - at.elapsed()),
-            leader: vote.committed.then_some(vote.leader_id.voted_for),
-            voters: state.membership_state.effective().voter_ids().collect(),
-        }
-    }
-
+impl ElectionState {
     /// How long after `since` the replica campaigns, for a `random` number in `0..1`.
     ///
     /// Followers grant no vote until the leader's lease, `max`, has expired. They then campaign in
@@ -76,8 +54,8 @@ impl Replica {
         let (mut random, mut retry_at) = (dice.random(), Instant::now());
         // How many campaigns it has skipped since it last heard from a leader or voted.
         let mut skipped = 0;
-        while let Ok(standing) = self.raft.with_raft_state(Standing::of).await {
-            if standing.role == ServerState::Leader {
+        while let Ok(standing) = self.consensus.election_state().await {
+            if standing.is_leading {
                 self.send_heartbeats().await;
                 continue;
             }
@@ -102,11 +80,10 @@ impl Replica {
                 skipped += u32::from(self.takes_part());
             } else if self.quorum.may_campaign()
                 // A lone candidate only waits for its disk.
-                && !(is_alone && standing.role == ServerState::Candidate)
+                && !(is_alone && standing.is_candidate)
                 && self.prepare_campaign(standing.voters.contains(&me)).await
             {
-                // openraft ignores this on a learner, and fails once it has stopped.
-                let _ = self.raft.trigger().elect(!is_alone).await;
+                self.consensus.campaign(!is_alone).await;
             }
             random = dice.random();
             retry_at = Instant::now() + round_trip + dice.random_range(election.0..election.1);
@@ -114,11 +91,9 @@ impl Replica {
     }
 
     async fn send_heartbeats(&self) {
-        let metrics = self.raft.server_metrics();
         loop {
             self.tick(self.settings.heartbeat).await;
-            let leads = metrics.borrow_watched().state == ServerState::Leader;
-            if !leads || self.raft.trigger().heartbeat().await.is_err() {
+            if !self.consensus.is_leading() || self.consensus.send_heartbeats().await.is_err() {
                 return;
             }
         }
@@ -126,8 +101,7 @@ impl Replica {
 
     /// Waits until `due`, unless this replica becomes leader first.
     async fn follow_until(&self, due: Instant) {
-        let mut metrics = self.raft.server_metrics();
-        let leads = metrics.wait_until(|metrics| metrics.state == ServerState::Leader);
+        let leads = self.consensus.until_leading();
         // A process that was stalled first reads the heartbeats that arrived meanwhile.
         if timeout_at(due, leads).await.is_err() && due.elapsed() > self.settings.heartbeat / 2 {
             sleep(self.settings.heartbeat).await;
@@ -144,8 +118,13 @@ mod tests {
     #[test]
     fn followers_campaign_in_separate_slots_soon_after_the_lease() {
         for count in [3, 5, 7] {
-            let (role, voters) = (ServerState::Follower, (1..=count).collect());
-            let standing = Standing { role, since: None, leader: Some(2), voters };
+            let standing = ElectionState {
+                is_leading: false,
+                is_candidate: false,
+                since: None,
+                leader: Some(2),
+                voters: (1..=count).collect(),
+            };
             let mut previous = ELECTION.1;
             for id in (1..=count).filter(|id| *id != 2) {
                 let at = |random| standing.patience(id, ELECTION, Duration::ZERO, random);

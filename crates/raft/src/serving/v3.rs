@@ -1,11 +1,8 @@
 //! What the v3 keyspace needs from a replica: commands, quorum contact and physical compaction.
 
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use futures::future::LocalBoxFuture;
-use openraft::async_runtime::Instant as _;
-use openraft::async_runtime::watch::WatchReceiver;
 use tokio::time::{Instant, sleep};
 
 use super::serve::unexpected;
@@ -14,6 +11,7 @@ use crate::replica::Replica;
 use crate::storage::job::Job;
 use crate::support::lock::lock;
 use crate::transport::reachability::is_quorum;
+use crate::types::elapsed_since;
 use kv::Refusal;
 use kv::v2::Indexed;
 use mvcc::Proposal;
@@ -46,23 +44,6 @@ impl Replica {
         Box::pin(async move { to_v3_output(self.execute(Command::V3(proposal), deadline).await?) })
     }
 
-    /// The current term. Unlike [`Replica::metrics`], it is cheap enough for every response.
-    pub fn term(&self) -> u64 {
-        self.term.load(Ordering::Relaxed)
-    }
-
-    /// Keeps [`Replica::term`] current. openraft locks its own copy in each of its turns.
-    pub(crate) async fn copy_term(self) {
-        let mut metrics = self.raft.server_metrics();
-        loop {
-            let term = metrics.borrow_and_update().vote.leader_id().term;
-            self.term.fetch_max(term, Ordering::Relaxed);
-            if metrics.changed().await.is_err() {
-                return;
-            }
-        }
-    }
-
     /// How long ago this replica last had a quorum: one acknowledged it as the leader, or it heard
     /// a leader, which falls silent without one. `None` while it knows of no leader.
     pub fn since_quorum(&self) -> Option<Duration> {
@@ -70,12 +51,12 @@ impl Replica {
         if self.leader()? != me {
             return Some(lock(&self.led_at).elapsed());
         }
-        let metrics = self.raft.metrics();
-        let metrics = metrics.borrow_watched();
-        match is_quorum(&[me].into(), metrics.membership_config.membership()) {
-            true => Some(Duration::ZERO),
-            false => metrics.last_quorum_acked.map(|acked| acked.into_inner().elapsed()),
-        }
+        self.consensus.with_metrics(|metrics| {
+            match is_quorum(&[me].into(), metrics.membership_config.membership()) {
+                true => Some(Duration::ZERO),
+                false => metrics.last_quorum_acked.map(elapsed_since),
+            }
+        })
     }
 
     /// Removes compacted versions step by step, using at most half of the storage thread's time.

@@ -6,7 +6,6 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use openraft::async_runtime::watch::{WatchReceiver, WatchSender};
 use tokio::sync::Mutex;
 use tokio::time::{Instant, timeout};
 
@@ -44,7 +43,7 @@ impl Incoming {
 
     /// The bytes that have arrived of the current snapshot, and its length. Zeros without one.
     pub fn progress(&self) -> (u64, u64) {
-        *self.progress.borrow_watched()
+        self.progress.get()
     }
 
     /// Takes a piece if it is the next one. After an error the snapshot must be sent again.

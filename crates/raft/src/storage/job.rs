@@ -3,23 +3,22 @@
 use std::io;
 use std::ops::Range;
 
-use openraft::storage::{ApplyResponder, IOFlushed};
 use tokio::sync::{mpsc, oneshot};
 
 use super::log::Belonging;
 use crate::membership::generations::KnownGenerations;
-use crate::types::{Entry, LogId, SnapshotMeta, Types, Vote};
+use crate::types::{Entry, Flushed, LogId, Responder, SnapshotMeta, Vote};
 use disk::SnapshotFile;
 use identity::ReplicaId;
 use identity::generation::Generation;
 
 /// A committed entry, and the way back to its client if it is on this replica.
-pub type Committed = (Entry, Option<ApplyResponder<Types>>);
+pub type Committed = (Entry, Option<Responder>);
 
 /// What is to be done, in order.
 pub enum Job {
     /// Write entries at the end of the log. They are in the tail already.
-    Append(Vec<Entry>, IOFlushed<Types>),
+    Append(Vec<Entry>, Flushed),
     /// Remember the cluster that this replica belongs to.
     Belong(Belonging, oneshot::Sender<()>),
     /// Note generations of other members, except those of older copies; answers what

@@ -6,7 +6,6 @@ use std::io;
 use std::ops::{Bound, Range, RangeBounds};
 
 use futures::{Stream, stream};
-use openraft::async_runtime::watch::WatchSender;
 use openraft::entry::RaftEntry;
 use openraft::storage::{IOFlushed, LogState, RaftLogStorage};
 use openraft::{OptionalSend, RaftLogReader};

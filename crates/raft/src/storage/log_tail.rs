@@ -4,8 +4,6 @@
 
 use std::collections::VecDeque;
 
-use openraft::entry::RaftEntry;
-
 use crate::message::entry_bytes;
 use crate::types::Entry;
 
@@ -22,7 +20,7 @@ impl LogTail {
 
     /// The index of its first entry.
     pub fn first(&self) -> Option<u64> {
-        self.entries.front().map(Entry::index)
+        self.entries.front().map(|entry| entry.log_id.index)
     }
 
     /// The last entry of the log, unless it is older than all that is here.
@@ -32,15 +30,15 @@ impl LogTail {
 
     /// Adds the entry that follows the last one.
     pub fn push(&mut self, entry: Entry) {
-        let follows = self.last().is_none_or(|last| last.index() + 1 == entry.index());
-        assert!(follows, "the Raft log has a gap before entry {}", entry.index());
+        let follows = self.last().is_none_or(|last| last.log_id.index + 1 == entry.log_id.index);
+        assert!(follows, "the Raft log has a gap before entry {}", entry.log_id.index);
         self.bytes += entry_bytes(&entry);
         self.entries.push_back(entry);
     }
 
     /// Drops the entries from an index on.
     pub fn truncate(&mut self, from: u64) {
-        while self.last().is_some_and(|last| last.index() >= from) {
+        while self.last().is_some_and(|last| last.log_id.index >= from) {
             self.bytes -= self.entries.pop_back().as_ref().map_or(0, entry_bytes);
         }
     }
@@ -94,10 +92,10 @@ mod tests {
     fn entry(index: u64, value_bytes: usize) -> Entry {
         let key = Key::try_from("k").unwrap();
         let command = Command::Set(vec![0; value_bytes].into());
-        Entry::new(
-            LogId::new(openraft::vote::leader_id_std::CommittedLeaderId::new(1), index),
-            openraft::EntryPayload::Normal(Request::Submit(vec![(key, command.into())])),
-        )
+        Entry {
+            log_id: LogId::new_term_index(1, index),
+            payload: crate::types::Payload::Normal(Request::Submit(vec![(key, command.into())])),
+        }
     }
 
     fn tail(indices: std::ops::Range<u64>, value_bytes: usize) -> LogTail {
@@ -107,7 +105,7 @@ mod tests {
     }
 
     fn indices(entries: Option<Vec<Entry>>) -> Option<Vec<u64>> {
-        entries.map(|entries| entries.iter().map(Entry::index).collect())
+        entries.map(|entries| entries.iter().map(|entry| entry.log_id.index).collect())
     }
 
     #[test]
@@ -130,7 +128,7 @@ mod tests {
         tail.trim(40);
         assert_eq!(tail.first(), Some(26));
         tail.truncate(30);
-        assert_eq!(tail.last().map(Entry::index), Some(29));
+        assert_eq!(tail.last().map(|entry| entry.log_id.index), Some(29));
         tail.purge(29);
         assert_eq!((tail.first(), tail.bytes), (None, 0));
     }

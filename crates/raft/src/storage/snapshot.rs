@@ -16,6 +16,7 @@ use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
 use super::log::CHUNK_BYTES;
+use crate::format;
 use crate::machine::state::{Members, Summary, rows};
 use crate::message::SnapshotChunk;
 use crate::support::lock::lock;
@@ -32,11 +33,12 @@ use identity::{ClusterId, FeatureLevel, OwnCluster};
 pub struct SnapshotHeader {
     /// The cluster.
     pub cluster: ClusterId,
-    /// The entry and the members, as openraft wants them.
+    /// The last entry that it covers, and the membership then.
+    #[serde(with = "format")]
     pub meta: SnapshotMeta,
     /// How many changes of records there were.
     pub changes: u64,
-    /// The members, as we want them.
+    /// The members, with their profiles and nonces.
     pub members: Members,
 }
 

@@ -27,7 +27,6 @@ mod v3;
 use std::ops::Range;
 use std::sync::{Arc, Mutex};
 
-use openraft::entry::RaftEntry;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
@@ -41,6 +40,7 @@ use super::job::Job;
 use super::log::{CHUNK_BYTES, LogIndex, SharedLog};
 use super::log_sizes::LogSizes;
 use super::log_tail::LogTail;
+use crate::format::Formatted;
 use crate::machine::command::Observer;
 use crate::machine::resident::Resident;
 use crate::machine::rows::restore_mark;
@@ -104,7 +104,7 @@ impl Store {
         if !disk.states().contains(&state_number) {
             disk.create_state(state_number)?;
         }
-        let purged: Option<LogId> = read_fact(&view, fact::PURGED)?;
+        let purged: Option<LogId> = read_fact(&view, fact::PURGED)?.map(|Formatted(id)| id);
         let last = view.last(Space::Log)?.map(|(_, entry)| decode_entry(&entry)).transpose()?;
         let log = LogIndex {
             nonce,
@@ -115,8 +115,8 @@ impl Store {
                 known: read_fact(&view, fact::KNOWN)?.unwrap_or_default(),
                 is_mark_due: false,
             },
-            vote: read_fact(&view, fact::VOTE)?,
-            last: last.map(|entry| entry.log_id()).max(purged),
+            vote: read_fact(&view, fact::VOTE)?.map(|Formatted(vote)| vote),
+            last: last.map(|entry| entry.log_id).max(purged),
             purged,
             tail: LogTail::default(),
             sizes: read_sizes(&view, purged.map_or(0, |id| id.index + 1)),
@@ -196,8 +196,8 @@ impl Store {
                 Job::Append(entries, done) => {
                     for entry in &entries {
                         self.put_entry(&mut group.writes, entry)?;
-                        group.staged.first_appended.get_or_insert(entry.index());
-                        group.staged.last_appended = Some(entry.index());
+                        group.staged.first_appended.get_or_insert(entry.log_id.index);
+                        group.staged.last_appended = Some(entry.log_id.index);
                         if group.writes.size_bytes() > CHUNK_BYTES {
                             self.stage_writes(std::mem::take(&mut group.writes))?;
                         }
@@ -227,7 +227,7 @@ impl Store {
                     group.then(move || tell(done, ()));
                 }
                 Job::Purge(upto, done) => {
-                    put_fact(&mut group.writes, fact::PURGED, &upto);
+                    put_fact(&mut group.writes, fact::PURGED, &Formatted(&upto));
                     group.staged.purged = Some(upto.index);
                     group.then(move || tell(done, ()));
                 }
@@ -256,7 +256,7 @@ impl Store {
     /// Adds an entry to the writes, with the format stamp that it needs.
     fn put_entry(&self, writes: &mut Writes, entry: &Entry) -> Result<(), StoreError> {
         let level = level_of(entry);
-        writes.put_shared(Space::Log, key_of(entry.index()), level, entry);
+        writes.put_shared(Space::Log, key_of(entry.log_id.index), level, &Formatted(entry));
         self.disk.stamp(level, writes)
     }
 
@@ -267,7 +267,7 @@ impl Store {
         group: &mut Group,
     ) -> Result<(), StoreError> {
         assert!(lock(&self.log).vote <= Some(vote), "rule 1: {vote} is older");
-        put_fact(&mut group.writes, fact::VOTE, &vote);
+        put_fact(&mut group.writes, fact::VOTE, &Formatted(&vote));
         group.staged.takes_part = true;
         let log = self.log.clone();
         let answer = move || {

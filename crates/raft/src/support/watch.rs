@@ -40,6 +40,44 @@ impl<T> Sender<T> {
     pub fn new(value: T) -> Self {
         Sender { value: tokio_watch::Sender::new(value), waiters: Waiters::default() }
     }
+
+    /// The current value.
+    pub fn get(&self) -> T
+    where
+        T: Copy,
+    {
+        *self.value.borrow()
+    }
+
+    /// Replaces the value, and wakes the waiters if it differs.
+    pub fn send_if_different(&self, value: T)
+    where
+        T: PartialEq,
+    {
+        self.modify(|current| {
+            let is_different = *current != value;
+            *current = value;
+            is_different
+        });
+    }
+
+    /// Wakes the waiters although the value is the same.
+    pub fn notify(&self) {
+        self.modify(|_| true);
+    }
+
+    /// A receiver that has seen the current value.
+    pub fn subscribe(&self) -> Receiver<T> {
+        Receiver { value: self.value.subscribe(), changed: self.waiters.0.clone() }
+    }
+
+    fn modify(&self, modify: impl FnOnce(&mut T) -> bool) -> bool {
+        let is_modified = self.value.send_if_modified(modify);
+        if is_modified {
+            self.waiters.0.notify_waiters();
+        }
+        is_modified
+    }
 }
 
 /// Waits for changes.
@@ -54,6 +92,33 @@ impl<T> Clone for Receiver<T> {
     }
 }
 
+impl<T> Receiver<T> {
+    /// Waits for a value that it has not seen. Returns false if all senders are gone instead.
+    pub async fn changed(&mut self) -> bool {
+        loop {
+            // Made before the value is looked at, so that no change is missed.
+            let changed = self.changed.notified();
+            if self.value.borrow_and_update().has_changed() {
+                return true;
+            }
+            if self.value.has_changed().is_err() {
+                return false;
+            }
+            changed.await;
+        }
+    }
+
+    /// Waits for a value that `fits`. Returns false if all senders are gone instead.
+    pub async fn wait_until(&mut self, fits: impl Fn(&T) -> bool) -> bool {
+        while !fits(&self.value.borrow_and_update()) {
+            if !self.changed().await {
+                return false;
+            }
+        }
+        true
+    }
+}
+
 impl watch::Watch for Watch {
     type Sender<T: OptionalSend + OptionalSync> = Sender<T>;
     type Receiver<T: OptionalSend + OptionalSync> = Receiver<T>;
@@ -61,7 +126,7 @@ impl watch::Watch for Watch {
 
     fn channel<T: OptionalSend + OptionalSync>(init: T) -> (Sender<T>, Receiver<T>) {
         let sender = Sender::new(init);
-        let receiver = watch::WatchSender::subscribe(&sender);
+        let receiver = sender.subscribe();
         (sender, receiver)
     }
 }
@@ -74,11 +139,7 @@ impl<T: OptionalSend + OptionalSync> watch::WatchSender<Watch, T> for Sender<T> 
     }
 
     fn send_if_modified<F: FnOnce(&mut T) -> bool>(&self, modify: F) -> bool {
-        let is_modified = self.value.send_if_modified(modify);
-        if is_modified {
-            self.waiters.0.notify_waiters();
-        }
-        is_modified
+        self.modify(modify)
     }
 
     fn borrow_watched(&self) -> tokio_watch::Ref<'_, T> {
@@ -86,21 +147,13 @@ impl<T: OptionalSend + OptionalSync> watch::WatchSender<Watch, T> for Sender<T> 
     }
 
     fn subscribe(&self) -> Receiver<T> {
-        Receiver { value: self.value.subscribe(), changed: self.waiters.0.clone() }
+        Sender::subscribe(self)
     }
 }
 
 impl<T: OptionalSend + OptionalSync> watch::WatchReceiver<Watch, T> for Receiver<T> {
     async fn changed(&mut self) -> Result<(), RecvError> {
-        loop {
-            // Made before the value is looked at, so that no change is missed.
-            let changed = self.changed.notified();
-            if self.value.borrow_and_update().has_changed() {
-                return Ok(());
-            }
-            self.value.has_changed().map_err(|_| RecvError(()))?;
-            changed.await;
-        }
+        Receiver::changed(self).await.then_some(()).ok_or(RecvError(()))
     }
 
     fn borrow_watched(&self) -> tokio_watch::Ref<'_, T> {

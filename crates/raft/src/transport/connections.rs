@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use openraft::async_runtime::watch::WatchSender;
 use tokio::time::Instant;
 
 use crate::support::lock::lock;
@@ -80,7 +79,7 @@ impl Drop for Connection {
             // The cause is on this side, so it says nothing about any caller.
             open.clear();
         }
-        self.connections.disconnects.send_if_modified(|()| true);
+        self.connections.disconnects.notify();
     }
 }
 

@@ -3,15 +3,12 @@
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use futures::Stream;
-use openraft::async_runtime::watch::WatchSender;
+use futures::{Stream, TryStreamExt};
 use openraft::base::{BoxFuture, BoxStream};
-use openraft::error::{NetworkError, RPCError, ReplicationClosed, StreamingError};
+use openraft::error::{NetworkError, ReplicationClosed, StreamingError};
 use openraft::network::{Backoff, RPCOption, RaftNetworkV2, stream_append_sequential};
-use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendResult,
-    TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
-};
+use openraft::raft::{AppendResult, SnapshotResponse};
+use openraft::storage::Snapshot;
 use openraft::type_config::alias::SnapshotOf;
 use openraft::{OptionalSend, RaftNetworkFactory};
 use tokio::time::{Instant, sleep, sleep_until};
@@ -19,18 +16,21 @@ use tokio::time::{Instant, sleep, sleep_until};
 use super::peers::{OwnPeers, RpcError};
 use super::pipeline::{Follower, Pipeline};
 use super::reachability::{DISTANT, QuorumCheck};
-use super::sending::{Sender, send_snapshot, unreachable};
+use super::sending::{Sender, send_snapshot};
 use super::thrifty::{Append, MAX_DELAY, MAX_WAITING_BYTES, Thrifty};
 use crate::machine::state::State;
 use crate::machine::state_machine::SnapshotRows;
-use crate::message::{Call, Lane, Reply};
+use crate::message::{AppendResponse, Call, Lane, Reply, VoteRequest};
 use crate::storage::compaction::Retention;
 use crate::storage::log::CHUNK_BYTES;
 use crate::storage::snapshot::Snapshots;
 use crate::support::lock::lock;
 use crate::support::throttle::Throttle;
 use crate::support::watch;
-use crate::types::{LogId, Member, Types, Vote};
+use crate::types::{
+    AppendRequest, Member, SendError, TransferError, TransferRequest, Types, Vote, VoteResponse,
+    unreachable,
+};
 use identity::{ClusterId, ReplicaId};
 
 /// Makes the ways to the other replicas.
@@ -104,12 +104,7 @@ impl RaftNetworkFactory<Types> for Network {
 }
 
 impl Way {
-    async fn call(
-        &self,
-        lane: Lane,
-        call: Call,
-        timeout: Duration,
-    ) -> Result<Reply, RPCError<Types>> {
+    async fn call(&self, lane: Lane, call: Call, timeout: Duration) -> Result<Reply, SendError> {
         let Network { peers, quorum, .. } = &self.network;
         if quorum.is_silent() && matches!(call, Call::Append(_) | Call::Snapshot(_)) {
             return Err(unreachable(
@@ -135,10 +130,7 @@ impl Way {
     }
 
     /// Sends entries. Those that come while these wait go with the next message.
-    async fn append_to_log(
-        &self,
-        rpc: AppendEntriesRequest<Types>,
-    ) -> Result<AppendEntriesResponse<Types>, RPCError<Types>> {
+    async fn append_to_log(&self, rpc: AppendRequest) -> Result<AppendResponse, SendError> {
         let Network { retention, thrifty, .. } = &self.network;
         let matched = rpc.prev_log_id.as_ref().map(|id| id.index);
         if !rpc.entries.is_empty() && retention.is_snapshot_better(matched) {
@@ -169,9 +161,9 @@ impl Way {
     /// Sends a heartbeat. The next one waits for it, so a lost one is abandoned early.
     async fn heartbeat(
         &self,
-        rpc: AppendEntriesRequest<Types>,
+        rpc: AppendRequest,
         limit: Duration,
-    ) -> Result<AppendEntriesResponse<Types>, RPCError<Types>> {
+    ) -> Result<AppendResponse, SendError> {
         let Network { quorum, heartbeat, thrifty, .. } = &self.network;
         if let Some(due) = thrifty.heartbeat_due(Instant::now(), self.to) {
             sleep_until(due).await;
@@ -179,25 +171,25 @@ impl Way {
         let timeout = *heartbeat + 2 * quorum.reachability.round_trip(self.to);
         thrifty.note_heartbeat_sent(Instant::now(), self.to);
         let response = self.append(Call::Append(rpc), timeout.min(limit)).await;
-        let is_success = matches!(response, Ok(AppendEntriesResponse::Success));
+        let is_success = matches!(response, Ok(AppendResponse::Success));
         thrifty.note_heartbeat_end(Instant::now(), self.to, is_success);
         response
     }
 
-    async fn append(
-        &self,
-        call: Call,
-        timeout: Duration,
-    ) -> Result<AppendEntriesResponse<Types>, RPCError<Types>> {
+    async fn append(&self, call: Call, timeout: Duration) -> Result<AppendResponse, SendError> {
+        let can_conflict = matches!(&call, Call::Append(rpc) if rpc.prev_log_id.is_some());
         match self.call(self.lane, call, timeout).await? {
-            Reply::Appended(response) => Ok(response),
+            Reply::Appended(response @ AppendResponse::Conflict) if can_conflict => Ok(response),
+            Reply::Appended(
+                response @ (AppendResponse::Success | AppendResponse::HigherVote(_)),
+            ) => Ok(response),
             // It will not take it at once either.
             Reply::Refused(why) => Err(unreachable(&why)),
             other => Err(self.unexpected(other)),
         }
     }
 
-    fn unexpected(&self, reply: Reply) -> RPCError<Types> {
+    fn unexpected(&self, reply: Reply) -> SendError {
         let why = match reply {
             Reply::Refused(why) => why,
             other => format!("unexpected response from replica {}: {other:?}", self.to),
@@ -211,14 +203,7 @@ impl Follower for Way {
         self.network.quorum.reachability.distance(self.to) >= DISTANT
     }
 
-    fn is_purged_after(&self, last: Option<LogId>) -> bool {
-        last.map(|id| id.index) < self.network.retention.purged()
-    }
-
-    fn send(
-        &self,
-        rpc: AppendEntriesRequest<Types>,
-    ) -> BoxFuture<'_, Result<AppendEntriesResponse<Types>, RPCError<Types>>> {
+    fn send(&self, rpc: AppendRequest) -> BoxFuture<'_, Result<AppendResponse, SendError>> {
         Box::pin(self.append_to_log(rpc))
     }
 }
@@ -236,49 +221,57 @@ pub fn other_cluster(to: ReplicaId, held: Option<ClusterId>, own: Option<Cluster
     )
 }
 
+/// The voter derives who has begun a transfer from the candidate's term.
+fn to_wire(request: openraft::raft::VoteRequest<Types>) -> VoteRequest {
+    let openraft::raft::VoteRequest { vote, last_log_id, leadership_transfer_from } = request;
+    VoteRequest { vote, last_log_id, leadership_transfer: leadership_transfer_from.is_some() }
+}
+
 /// What a replica answers to a stream of messages with entries.
-type Answers<'s> = BoxStream<'s, Result<StreamAppendResult<Types>, RPCError<Types>>>;
+type Answers<'s> = BoxStream<'s, Result<AppendResult<Types>, SendError>>;
 
 impl RaftNetworkV2<Types> for Way {
     type SnapshotData = SnapshotRows;
 
     async fn append_entries(
         &mut self,
-        rpc: AppendEntriesRequest<Types>,
+        rpc: AppendRequest,
         option: RPCOption,
-    ) -> Result<AppendEntriesResponse<Types>, RPCError<Types>> {
-        match self.lane {
-            Lane::Log => self.append_to_log(rpc).await,
+    ) -> Result<AppendResult<Types>, SendError> {
+        let (prev, last) = (rpc.prev_log_id, rpc.last_log_id());
+        let response = match self.lane {
+            Lane::Log => self.append_to_log(rpc).await?,
             Lane::Control | Lane::Read | Lane::Forward | Lane::Members | Lane::Snapshot => {
-                self.heartbeat(rpc, option.hard_ttl()).await
+                self.heartbeat(rpc, option.hard_ttl()).await?
             }
-        }
+        };
+        Ok(response.into_stream_result(prev, last).map_err(Into::into))
     }
 
     fn stream_append<'s, S>(
         &'s mut self,
         input: S,
         option: RPCOption,
-    ) -> BoxFuture<'s, Result<Answers<'s>, RPCError<Types>>>
+    ) -> BoxFuture<'s, Result<Answers<'s>, SendError>>
     where
-        S: Stream<Item = AppendEntriesRequest<Types>> + OptionalSend + Unpin + 'static,
+        S: Stream<Item = AppendRequest> + OptionalSend + Unpin + 'static,
     {
         if self.lane != Lane::Log {
             return stream_append_sequential(self, input, option);
         }
         let way: &'s Way = self;
         let (thrifty, appended) = (way.network.thrifty.clone(), way.network.appended.subscribe());
-        let answers: Answers<'s> =
-            Box::pin(Pipeline::new(way.to, way, thrifty, input, appended).answers());
+        let answers = Pipeline::new(way.to, way, thrifty, input, appended).answers();
+        let answers: Answers<'s> = Box::pin(answers.map_ok(|result| result.map_err(Into::into)));
         Box::pin(std::future::ready(Ok(answers)))
     }
 
     async fn vote(
         &mut self,
-        rpc: VoteRequest<Types>,
+        rpc: openraft::raft::VoteRequest<Types>,
         option: RPCOption,
-    ) -> Result<VoteResponse<Types>, RPCError<Types>> {
-        match self.call(Lane::Control, Call::Vote(rpc), option.hard_ttl()).await? {
+    ) -> Result<VoteResponse, SendError> {
+        match self.call(Lane::Control, Call::Vote(to_wire(rpc)), option.hard_ttl()).await? {
             Reply::Voted(response) => Ok(response),
             other => Err(self.unexpected(other)),
         }
@@ -286,10 +279,10 @@ impl RaftNetworkV2<Types> for Way {
 
     async fn pre_vote(
         &mut self,
-        rpc: VoteRequest<Types>,
+        rpc: openraft::raft::VoteRequest<Types>,
         option: RPCOption,
-    ) -> Result<VoteResponse<Types>, RPCError<Types>> {
-        match self.call(Lane::Control, Call::PreVote(rpc), option.hard_ttl()).await? {
+    ) -> Result<VoteResponse, SendError> {
+        match self.call(Lane::Control, Call::PreVote(to_wire(rpc)), option.hard_ttl()).await? {
             Reply::PreVoted(response) => Ok(response),
             other => Err(self.unexpected(other)),
         }
@@ -297,9 +290,9 @@ impl RaftNetworkV2<Types> for Way {
 
     async fn transfer_leader(
         &mut self,
-        rpc: TransferLeaderRequest<Types>,
+        rpc: TransferRequest,
         option: RPCOption,
-    ) -> Result<TransferLeaderResponse<Types>, RPCError<Types>> {
+    ) -> Result<Result<(), TransferError>, SendError> {
         match self.call(Lane::Control, Call::TransferLeader(rpc), option.hard_ttl()).await? {
             Reply::Transferred(response) => Ok(response),
             other => Err(self.unexpected(other)),
@@ -309,7 +302,7 @@ impl RaftNetworkV2<Types> for Way {
     async fn full_snapshot(
         &mut self,
         vote: Vote,
-        snapshot: SnapshotOf<Types, SnapshotRows>,
+        Snapshot { meta, snapshot }: SnapshotOf<Types, SnapshotRows>,
         cancel: impl Future<Output = ReplicationClosed> + OptionalSend + 'static,
         _: RPCOption,
     ) -> Result<SnapshotResponse<Types>, StreamingError<Types>> {
@@ -321,7 +314,7 @@ impl RaftNetworkV2<Types> for Way {
         tokio::select! {
             biased;
             closed = cancel => Err(closed.into()),
-            sent = send_snapshot(sender, vote, snapshot) => Ok(SnapshotResponse::new(sent?)),
+            sent = send_snapshot(sender, vote, meta, snapshot) => Ok(SnapshotResponse::new(sent?)),
         }
     }
 

@@ -11,12 +11,11 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
-use openraft::Membership;
 use tokio::time::Instant;
 
 use crate::message::Probed;
 use crate::support::lock::lock;
-use crate::types::Member;
+use crate::types::Membership;
 use identity::ReplicaId;
 
 /// A member or a link is distant if its shortest round trip takes this long.
@@ -134,11 +133,7 @@ impl Reachability {
 
     /// Whether a quorum, this replica among it, has answered probes that were sent
     /// no earlier than `since`.
-    pub fn reaches_quorum(
-        &self,
-        since: Instant,
-        membership: &Membership<ReplicaId, Member>,
-    ) -> bool {
+    pub fn reaches_quorum(&self, since: Instant, membership: &Membership) -> bool {
         let others = lock(&self.others);
         let has_answered = |other: &Other| other.answered.is_some_and(|(sent, _)| sent >= since);
         let reached = others.iter().filter(|(_, other)| has_answered(other)).map(|(id, _)| *id);
@@ -146,7 +141,7 @@ impl Reachability {
     }
 
     /// Whether this replica and a quorum can call one another, as that said lately.
-    pub fn is_eligible(&self, now: Instant, membership: &Membership<ReplicaId, Member>) -> bool {
+    pub fn is_eligible(&self, now: Instant, membership: &Membership) -> bool {
         let callers = self.said_lately(now, |said| said.reaches_prober);
         is_quorum(&callers.into_iter().chain([self.own]).collect(), membership)
     }
@@ -163,11 +158,7 @@ impl Reachability {
 
     /// Who said lately that it is not eligible. Nobody is while a quorum is unreachable, so then
     /// it says nothing about the member.
-    pub fn unfit(
-        &self,
-        now: Instant,
-        members: &Membership<ReplicaId, Member>,
-    ) -> BTreeSet<ReplicaId> {
+    pub fn unfit(&self, now: Instant, members: &Membership) -> BTreeSet<ReplicaId> {
         let has_quorum = self.is_eligible(now, members);
         self.said_lately(now, |said| has_quorum && !said.is_eligible)
     }
@@ -189,7 +180,7 @@ impl Reachability {
 }
 
 /// Whether these are a majority of each set of voters (§6: joint consensus).
-pub fn is_quorum(these: &BTreeSet<ReplicaId>, membership: &Membership<ReplicaId, Member>) -> bool {
+pub fn is_quorum(these: &BTreeSet<ReplicaId>, membership: &Membership) -> bool {
     let is_majority =
         |voters: &BTreeSet<ReplicaId>| these.intersection(voters).count() > voters.len() / 2;
     membership.get_joint_config().iter().all(is_majority)
@@ -253,10 +244,11 @@ impl QuorumCheck {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::types::Member;
 
     const TIMEOUT: Duration = Duration::from_secs(1);
 
-    fn membership(configs: &[&[ReplicaId]]) -> Membership<ReplicaId, Member> {
+    fn membership(configs: &[&[ReplicaId]]) -> Membership {
         let configs: Vec<BTreeSet<ReplicaId>> =
             configs.iter().map(|voters| voters.iter().copied().collect()).collect();
         let ids = configs.iter().flatten().copied();

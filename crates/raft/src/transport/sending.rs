@@ -11,11 +11,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::StreamExt;
+use futures::future::BoxFuture;
 use futures::stream::FuturesOrdered;
-use openraft::base::BoxFuture;
-use openraft::error::{RPCError, Unreachable};
-use openraft::storage::Snapshot;
-use openraft::type_config::alias::SnapshotOf;
 use tokio::time::{Instant, sleep};
 
 use crate::machine::state::State;
@@ -27,7 +24,7 @@ use crate::storage::snapshot::Snapshots;
 use crate::support::levels::LEVEL_4;
 use crate::support::lock::lock;
 use crate::support::throttle::Throttle;
-use crate::types::{SnapshotMeta, Types, Vote};
+use crate::types::{SendError, SnapshotMeta, Vote, unreachable};
 use disk::{SnapshotSource, Space};
 use identity::ReplicaId;
 
@@ -45,7 +42,7 @@ const INSTALL_TIMEOUT: Duration = Duration::from_secs(300);
 const PATIENCE: Duration = Duration::from_secs(30);
 const RETRY_AFTER: Duration = Duration::from_millis(50);
 
-type Failure = RPCError<Types>;
+type Failure = SendError;
 type Caller<'a> = dyn Fn(Call, Duration) -> BoxFuture<'a, Result<Reply, Failure>> + Sync + 'a;
 
 /// What a transfer needs of the leader.
@@ -77,16 +74,12 @@ enum Interruption {
     Failed(String),
 }
 
-/// Unlike after other errors, openraft waits before it tries again.
-pub fn unreachable(why: &str) -> Failure {
-    Unreachable::from_string(why).into()
-}
-
 /// Sends the current state, which has all that `snapshot` covers. Returns the receiver's vote.
 pub async fn send_snapshot(
     sender: Sender<'_>,
     vote: Vote,
-    Snapshot { meta, snapshot }: SnapshotOf<Types, SnapshotRows>,
+    meta: SnapshotMeta,
+    snapshot: SnapshotRows,
 ) -> Result<Vote, Failure> {
     // openraft goes on with the entry after this one, whatever else was applied since.
     let upto = meta.last_log_id.map_or(0, |id| id.index);

@@ -19,14 +19,14 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use futures::stream::{FusedStream, StreamExt};
-use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse};
 use tokio::time::{Instant, timeout_at};
 
 use crate::machine::state::Members;
+use crate::message::AppendResponse;
 use crate::planted::ShortcutBug;
 use crate::support::lock::lock;
 use crate::support::recent::Recent;
-use crate::types::Types;
+use crate::types::AppendRequest;
 use identity::ReplicaId;
 
 /// How long entries wait for later ones at most.
@@ -91,7 +91,7 @@ pub struct Append {
 
 impl Append {
     /// What is to be remembered of a message.
-    pub fn new(to: ReplicaId, rpc: &AppendEntriesRequest<Types>) -> Append {
+    pub fn new(to: ReplicaId, rpc: &AppendRequest) -> Append {
         let last = rpc.entries.last().map(|entry| entry.log_id.index);
         let last_index = last.or(rpc.prev_log_id.as_ref().map(|id| id.index));
         let committed = rpc.leader_commit.as_ref().map(|id| id.index);
@@ -159,13 +159,13 @@ impl Thrifty {
     /// the entries behind it would wait for its answer. So it waits for them instead, and
     /// they go in its place: each message tells what is committed.
     ///
-    /// It must never take a message beyond the one that it gives: openraft would count the
-    /// answer as one to that later message too, and trust its leadership for too long.
+    /// It must return the newest message that it has taken. Only that one has everything that the
+    /// others had, and openraft continues after its entries.
     pub async fn next_message(
         &self,
         to: ReplicaId,
-        messages: &mut (impl FusedStream<Item = AppendEntriesRequest<Types>> + Unpin),
-    ) -> Option<AppendEntriesRequest<Types>> {
+        messages: &mut (impl FusedStream<Item = AppendRequest> + Unpin),
+    ) -> Option<AppendRequest> {
         let mut message = messages.next().await?;
         let now = Instant::now();
         while message.entries.is_empty()
@@ -191,28 +191,21 @@ impl Thrifty {
     }
 
     /// It has answered, or it has not.
-    pub fn note_end(
-        &self,
-        now: Instant,
-        append: &Append,
-        answer: Option<&AppendEntriesResponse<Types>>,
-    ) {
+    pub fn note_end(&self, now: Instant, append: &Append, answer: Option<&AppendResponse>) {
         let mut followers = lock(&self.followers);
         let follower = followers.entry(append.to).or_default();
         let took = answer.map(|_| now.duration_since(append.began));
         follower.entries = Pace { owes_since: None, took };
-        if let (Some(AppendEntriesResponse::Success), Some(term)) = (answer, append.entries_term) {
+        if let (Some(AppendResponse::Success), Some(term)) = (answer, append.entries_term) {
             if follower.append_times.0 != term {
                 follower.append_times = (term, Recent::default());
             }
             follower.append_times.1.push(now.duration_since(append.began));
         }
         follower.acknowledged = match answer {
-            Some(AppendEntriesResponse::Success) => append.last_index,
-            Some(AppendEntriesResponse::PartialSuccess(last)) => last.as_ref().map(|id| id.index),
-            Some(AppendEntriesResponse::Conflict | AppendEntriesResponse::HigherVote(_)) | None => {
-                None
-            }
+            Some(AppendResponse::Success) => append.last_index,
+            Some(AppendResponse::PartialSuccess(last)) => last.as_ref().map(|id| id.index),
+            Some(AppendResponse::Conflict | AppendResponse::HigherVote(_)) | None => None,
         };
     }
 
@@ -268,10 +261,8 @@ impl Thrifty {
 mod tests {
     use std::collections::BTreeSet;
 
-    use openraft::{EntryPayload, Membership, StoredMembership};
-
     use super::*;
-    use crate::types::{Entry, LogId, Member, Vote};
+    use crate::types::{Entry, LogId, Member, Membership, Payload, StoredMembership, Vote};
 
     const MOMENT: Duration = Duration::from_millis(1);
 
@@ -301,7 +292,7 @@ mod tests {
     fn acknowledge(thrifty: &Thrifty, from: ReplicaId, took: Duration) {
         let (now, mut entries) = (Instant::now(), append(from));
         thrifty.note_sent(now, &mut entries);
-        thrifty.note_end(now + took, &entries, Some(&AppendEntriesResponse::Success));
+        thrifty.note_end(now + took, &entries, Some(&AppendResponse::Success));
     }
 
     #[tokio::test(start_paused = true)]
@@ -310,11 +301,11 @@ mod tests {
         let (sender, mut messages) = futures::channel::mpsc::unbounded();
         // Sends messages of so many entries; how many the next one has, and how long it took.
         let mut next = async |counts: &[usize]| {
-            let entry = Entry { log_id: LogId::new_term_index(1, 0), payload: EntryPayload::Blank };
+            let entry = Entry { log_id: LogId::new_term_index(1, 0), payload: Payload::Blank };
             for count in counts {
                 let (vote, entries) = (Vote::new(1, 1), vec![entry.clone(); *count]);
                 let message =
-                    AppendEntriesRequest { vote, prev_log_id: None, entries, leader_commit: None };
+                    AppendRequest { vote, prev_log_id: None, entries, leader_commit: None };
                 sender.unbounded_send(message).unwrap();
             }
             let began = Instant::now();
@@ -351,10 +342,10 @@ mod tests {
     fn a_follower_that_lacks_what_is_committed_is_not_relied_on() {
         let now = Instant::now();
         let thrifty = thrifty(1, &[1, 2, 3]);
-        thrifty.note_end(now, &append(2), Some(&AppendEntriesResponse::Conflict));
+        thrifty.note_end(now, &append(2), Some(&AppendResponse::Conflict));
         assert!(!thrifty.may_wait(now, &append(3)), "2 has another log");
         let behind = Append { last_index: Some(7), ..append(2) };
-        thrifty.note_end(now, &behind, Some(&AppendEntriesResponse::Success));
+        thrifty.note_end(now, &behind, Some(&AppendResponse::Success));
         assert!(!thrifty.may_wait(now, &append(3)), "2 is catching up");
         acknowledge(&thrifty, 2, MOMENT);
         assert!(thrifty.may_wait(now, &append(3)));
@@ -411,7 +402,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn the_message_that_is_sent_is_the_last_one_taken() {
         let sends_the_last = async || {
-            let message = |index| AppendEntriesRequest::<Types> {
+            let message = |index| AppendRequest {
                 vote: crate::types::Vote::new(1, 1),
                 prev_log_id: None,
                 entries: Vec::new(),

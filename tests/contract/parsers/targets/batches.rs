@@ -5,14 +5,14 @@ use etcd_proto::{PutRequest, RequestOp, TxnRequest, request_op};
 use gryadka::caspaxos::{self, Age, Ballot, Epoch, RegisterRequest, RegisterValue};
 use gryadka::identity::ClusterId;
 use gryadka::kv::{Command, Key, RequestId, Submission, apply_once};
-use gryadka::raft::{self, Entry, LogId, MachineCommand, Vote};
+use gryadka::raft::{
+    self, AppendRequest, Entry, LogId, MachineCommand, Payload, Vote, VoteRequest,
+};
 use gryadka::rpc::{
     Batch, BatchCalls, BatchReplies, MAX_BATCH_CALLS, WIRE_VERSION, decode, decode_batch, encode,
     encode_replies,
 };
 use mvcc::Proposal;
-use openraft::EntryPayload;
-use openraft::raft::{AppendEntriesRequest, VoteRequest};
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::Target;
@@ -105,18 +105,12 @@ fn to_acceptor(key: &Key, submission: &Submission) -> BatchCalls {
 
 fn to_replica(key: Key, submission: Submission) -> BatchCalls {
     let (vote, last) = (Vote::new_committed(3, 1), Some(LogId::new_term_index(3, 7)));
-    let payload =
-        EntryPayload::Normal(raft::Request::Submit(vec![(key.clone(), submission.clone())]));
+    let payload = Payload::Normal(raft::Request::Submit(vec![(key.clone(), submission.clone())]));
     let entries = vec![Entry { log_id: LogId::new_term_index(3, 8), payload }];
     let calls = [
         raft::Call::Vote(VoteRequest::new(vote, last)),
         raft::Call::Submit { key, submission, timeout_ms: 2500 },
-        raft::Call::Append(AppendEntriesRequest {
-            vote,
-            prev_log_id: last,
-            entries,
-            leader_commit: last,
-        }),
+        raft::Call::Append(AppendRequest { vote, prev_log_id: last, entries, leader_commit: last }),
     ];
     let calls = calls.map(|call| raft::Message { cluster: ClusterId::new(7), call });
     BatchCalls::Replica { from: 1, to: 2, calls: calls.into() }

@@ -12,8 +12,7 @@ use etcd_proto::event::EventType;
 use etcd_proto::request_op::Request;
 use etcd_proto::{Compare, Event, KeyValue, PutRequest, TxnRequest};
 use mvcc::{Command, CountDown};
-use openraft::EntryPayload;
-use raft::{Entry, MachineCommand, State};
+use raft::{Entry, MachineCommand, Payload, State};
 use tokio::time::Instant;
 
 use super::access::Access;
@@ -76,7 +75,7 @@ impl Model {
         if self.applied.contains_key(&entry.log_id.index) {
             return Ok(());
         }
-        if let EntryPayload::Normal(raft::Request::Execute(commands)) = &entry.payload {
+        if let Payload::Normal(raft::Request::Execute(commands)) = &entry.payload {
             for command in commands.iter() {
                 if let MachineCommand::V3(proposal) = command {
                     let command = proposal.command().expect("clients send valid commands");

@@ -3,6 +3,7 @@
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+use crate::format;
 use crate::types::Entry;
 use disk::{DiskView, Space, StoreError, Writes, decode, encode};
 
@@ -42,7 +43,7 @@ pub fn index_of(key: &[u8]) -> u64 {
 }
 
 pub fn decode_entry(bytes: &[u8]) -> Result<Entry, StoreError> {
-    decode(bytes).map_err(|why| damaged("an entry of the log", why))
+    format::decode_entry(bytes).map_err(|why| damaged("an entry of the log", why))
 }
 
 pub fn put_fact(writes: &mut Writes, name: &'static str, fact: &impl Serialize) {

@@ -2,14 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use openraft::entry::RaftEntry;
-use openraft::{EntryPayload, Membership};
-
 use super::{Store, fact, put_fact};
+use crate::format::Formatted;
 use crate::machine::command::Command;
 use crate::storage::log::{Belonging, CHUNK_BYTES};
 use crate::support::lock::lock;
-use crate::types::{Entry, LogId, Request};
+use crate::types::{Entry, LogId, Membership, Payload, Request};
 use disk::{Durability, StoreError, Writes};
 use identity::{ClusterId, FeatureLevel, Raise, ReplicaId};
 use kv::DEFAULT_INDEX_BUMP;
@@ -53,7 +51,7 @@ impl Store {
         let last = written.max(self.state.summary().applied.last);
         let mut members = self.state.members().membership.membership().clone();
         self.for_each_unapplied(|entry| {
-            if let EntryPayload::Membership(membership) = entry.payload {
+            if let Payload::Membership(membership) = entry.payload {
                 members = membership;
             }
         })?;
@@ -65,14 +63,14 @@ impl Store {
         let term = vote.map_or(0, |vote| vote.leader_id().term).max(last_term);
         let index = last.map_or(0, |last| last.index + 1);
         let raises = [Raise::FeatureLevel(FeatureLevel::NEWEST), Raise::IndexFloor(index_floor)];
-        let raises = raises.map(|raise| EntryPayload::Normal(Request::Raise(raise)));
+        let raises = raises.map(|raise| Payload::Normal(Request::Raise(raise)));
         // v3 revisions are a separate counter. They skip as far as the indices do, if at all.
         let bump = index_floor.saturating_sub(self.highest_index()?);
         let skip = mvcc::Proposal::new(&mvcc::Command::Skip(bump as i64)).ok();
-        let skip = skip.map(|skip| EntryPayload::Normal(Request::Execute(vec![Command::V3(skip)])));
+        let skip = skip.map(|skip| Payload::Normal(Request::Execute(vec![Command::V3(skip)])));
         let mut writes = Writes::default();
         for (index, payload) in
-            (index..).zip([EntryPayload::Membership(alone)].into_iter().chain(raises).chain(skip))
+            (index..).zip([Payload::Membership(alone)].into_iter().chain(raises).chain(skip))
         {
             self.put_entry(
                 &mut writes,
@@ -82,7 +80,7 @@ impl Store {
         put_fact(&mut writes, fact::CLUSTER, &Belonging { cluster, founders: BTreeMap::new() });
         writes.remove(disk::Space::Meta, fact::DOUBT);
         if let Some(last) = last.filter(|_| last > written) {
-            put_fact(&mut writes, fact::PURGED, &last);
+            put_fact(&mut writes, fact::PURGED, &Formatted(&last));
         }
         self.disk.commit(writes, Durability::Now)?;
         Ok(Some(members.nodes().map(|(id, _)| *id).filter(|other| *other != id).collect()))
@@ -92,16 +90,12 @@ impl Store {
     pub fn highest_index(&self) -> Result<u64, StoreError> {
         let mut highest = self.state.summary().applied.changes;
         self.for_each_unapplied(|entry| match entry.payload {
-            EntryPayload::Normal(Request::Submit(commands)) => highest += commands.len() as u64,
-            EntryPayload::Normal(Request::Execute(commands)) => {
+            Payload::Normal(Request::Submit(commands)) => highest += commands.len() as u64,
+            Payload::Normal(Request::Execute(commands)) => {
                 highest += commands.iter().map(Command::max_changes).sum::<u64>()
             }
-            EntryPayload::Normal(Request::Raise(raise)) => {
-                highest = highest.max(raise.index_floor())
-            }
-            EntryPayload::Normal(Request::Publish(_))
-            | EntryPayload::Membership(_)
-            | EntryPayload::Blank => {}
+            Payload::Normal(Request::Raise(raise)) => highest = highest.max(raise.index_floor()),
+            Payload::Normal(Request::Publish(_)) | Payload::Membership(_) | Payload::Blank => {}
         })?;
         Ok(highest)
     }
@@ -110,7 +104,9 @@ impl Store {
         let mut next = self.state.summary().applied.index().map_or(0, |index| index + 1);
         loop {
             let entries = self.read_log(next..u64::MAX, CHUNK_BYTES)?;
-            let Some(read_upto) = entries.last().map(RaftEntry::index) else { return Ok(()) };
+            let Some(read_upto) = entries.last().map(|entry| entry.log_id.index) else {
+                return Ok(());
+            };
             next = read_upto + 1;
             entries.into_iter().for_each(&mut take);
         }

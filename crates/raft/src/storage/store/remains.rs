@@ -6,13 +6,12 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use openraft::EntryPayload;
 
 use super::Store;
 use crate::machine::command::{Command, RestoreBatch};
 use crate::machine::state::Members;
 use crate::machine::v3_rows::{Current, Viewed, broken};
-use crate::types::{LogId, Request};
+use crate::types::{LogId, Payload, Request};
 use disk::StoreError;
 use mvcc::{Error, Rows};
 
@@ -53,10 +52,10 @@ impl Store {
         self.for_each_unapplied(|entry| {
             last = Some(entry.log_id);
             match entry.payload {
-                EntryPayload::Membership(membership) => members.change(entry.log_id, membership),
-                EntryPayload::Normal(Request::Publish(it)) => drop(members.publish(&it)),
-                EntryPayload::Normal(Request::Submit(_)) => has_other_keys = true,
-                EntryPayload::Normal(Request::Execute(commands)) => {
+                Payload::Membership(membership) => members.change(entry.log_id, membership),
+                Payload::Normal(Request::Publish(it)) => drop(members.publish(&it)),
+                Payload::Normal(Request::Submit(_)) => has_other_keys = true,
+                Payload::Normal(Request::Execute(commands)) => {
                     for command in commands {
                         match command {
                             Command::V3(it) | Command::Restore(_, RestoreBatch::V3(it)) => {
@@ -67,7 +66,7 @@ impl Store {
                         }
                     }
                 }
-                EntryPayload::Normal(Request::Raise(_)) | EntryPayload::Blank => {}
+                Payload::Normal(Request::Raise(_)) | Payload::Blank => {}
             }
         })?;
         failure.map_or(Ok(()), |error| Err(broken(error)))?;

@@ -5,13 +5,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use openraft::Membership;
-
 use super::{fact, put_fact, read_fact};
+use crate::format::Formatted;
 use crate::machine::state::{Applied, Members};
 use crate::machine::v3_rows::{Current, add_rows};
 use crate::storage::log::{Belonging, CHUNK_BYTES};
-use crate::types::{LogId, Member};
+use crate::types::{LogId, Member, membership_of};
 use disk::{Disk, Durability, Space, StoreError, Writes};
 use identity::{ClusterId, FeatureLevel, Nonce, ReplicaId};
 
@@ -72,11 +71,11 @@ impl Seeding {
     ) -> Result<(), StoreError> {
         let (entry, mut applied) =
             (LogId::new_term_index(0, 1), Members { retired, ..Members::default() });
-        applied.change(entry, Membership::new(vec![voters], members).expect("voters are members"));
+        applied.change(entry, membership_of(vec![voters], members).expect("voters are members"));
         put_fact(&mut self.writes, fact::MEMBERS, &applied);
         // As in etcd, the v2 index is never 0: clients cannot watch for the changes after that.
         put_fact(&mut self.writes, fact::APPLIED, &Applied { last: Some(entry), changes: 1 });
-        put_fact(&mut self.writes, fact::PURGED, &entry);
+        put_fact(&mut self.writes, fact::PURGED, &Formatted(&entry));
         self.sync()
     }
 

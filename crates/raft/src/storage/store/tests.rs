@@ -1,9 +1,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
-use openraft::{EntryPayload, Membership};
-
 use super::*;
-use crate::types::{Member, Request};
+use crate::types::{Member, Membership, Payload, Request};
 use disk::{SimulatedDirectory, encode};
 use identity::{FeatureLevel, Raise};
 use kv::{Command, Key};
@@ -16,7 +14,7 @@ fn what_entries_change_is_written_in_parts() {
     let entries = (1..=16).map(|index| {
         let key = Key::try_from(format!("k{index}").as_str()).unwrap();
         let set = Command::Set(vec![7; 1 << 20].into());
-        let payload = EntryPayload::Normal(Request::Submit(vec![(key, set.into())]));
+        let payload = Payload::Normal(Request::Submit(vec![(key, set.into())]));
         (Entry { log_id: LogId::new_term_index(1, index), payload }, None)
     });
     store.apply(entries.collect()).unwrap();
@@ -32,8 +30,8 @@ fn a_new_cluster_goes_on_after_a_snapshot_that_is_newer_than_the_log() {
     let mut members = Members::default();
     members.change(at(0), alone.unwrap());
     let mut writes = Writes::default();
-    let entry = Entry { log_id: at(3), payload: EntryPayload::Blank };
-    writes.put(Space::Log, key_of(3), encode(&entry));
+    let entry = Entry { log_id: at(3), payload: Payload::Blank };
+    writes.put(Space::Log, key_of(3), encode(&Formatted(&entry)));
     put_fact(&mut writes, fact::MEMBERS, &members);
     put_fact(&mut writes, fact::APPLIED, &Applied { last: Some(at(9)), changes: 5 });
     disk.commit(writes, Durability::Now).unwrap();
@@ -54,8 +52,7 @@ fn a_power_cut_leaves_the_stamp_and_the_first_new_entry_together() {
     for (calls, keeps_all) in (0..4).flat_map(|calls| [(calls, false), (calls, true)]) {
         let files = SimulatedDirectory::default();
         let store = Store::open(Disk::simulated(&files, 64 << 10), Nonce(1), None).unwrap();
-        let payload =
-            EntryPayload::Normal(Request::Raise(Raise::FeatureLevel(FeatureLevel::NEWEST)));
+        let payload = Payload::Normal(Request::Raise(Raise::FeatureLevel(FeatureLevel::NEWEST)));
         let mut writes = Writes::default();
         store
             .put_entry(&mut writes, &Entry { log_id: LogId::new_term_index(1, 0), payload })
@@ -83,7 +80,7 @@ fn large_values_are_written_once_from_feature_level_2_on() {
         disk.tidy().unwrap();
 
         let sets = (0..4).map(|it| (key(it), Command::Set(vec![it; VALUE_BYTES].into()).into()));
-        let payload = EntryPayload::Normal(Request::Submit(sets.collect()));
+        let payload = Payload::Normal(Request::Submit(sets.collect()));
         let entry = Entry { log_id: LogId::new_term_index(1, 0), payload };
         store.put_entry(&mut writes, &entry).unwrap();
         disk.commit(writes, Durability::Now).unwrap();
@@ -112,7 +109,7 @@ fn unapplied_receipts_and_comparisons_are_no_keys() {
         let disk = Disk::simulated(&SimulatedDirectory::default(), 64 << 10);
         let (store, mut writes) =
             (Store::open(disk.clone(), Nonce(1), None).unwrap(), Writes::default());
-        let payload = EntryPayload::Normal(Request::Execute(vec![command]));
+        let payload = Payload::Normal(Request::Execute(vec![command]));
         store
             .put_entry(&mut writes, &Entry { log_id: LogId::new_term_index(1, 0), payload })
             .unwrap();

@@ -3,7 +3,6 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use openraft::EntryPayload;
 use rand::rngs::SmallRng;
 use rand::seq::IndexedRandom;
 use rand::{Rng, SeedableRng};
@@ -12,7 +11,7 @@ use tokio::time::advance;
 use super::*;
 use crate::machine::command::Command;
 use crate::machine::transaction::Transaction;
-use crate::types::Request;
+use crate::types::{Payload, Request};
 use disk::SimulatedDirectory;
 use kv::v2::Operation::{Create, CreateInOrder, Delete, Set, Update};
 use kv::v2::{ErrorCode, Event, Failure, Operation, Write};
@@ -53,7 +52,7 @@ fn raw_put(name: &str) -> Command {
 fn try_apply(store: &mut Store, commands: &[Command], per_entry: usize) -> Result<(), StoreError> {
     let first = store.state.summary().applied.index().map_or(0, |index| index + 1);
     let entries = commands.chunks(per_entry).zip(first..).map(|(commands, index)| {
-        let payload = EntryPayload::Normal(Request::of(commands.into()));
+        let payload = Payload::Normal(Request::of(commands.into()));
         (Entry { log_id: LogId::new_term_index(1, index), payload }, None)
     });
     store.apply(entries.collect())?;
@@ -256,7 +255,7 @@ fn readers_see_a_large_delete_at_one_index() {
 fn the_highest_index_covers_unapplied_writes() {
     let mut store = open(&SimulatedDirectory::default());
     apply(&mut store, &[raw_put("a"), raw_put("a/b")]);
-    let payload = EntryPayload::Normal(Request::of(vec![write(Delete, "a", "recursive")]));
+    let payload = Payload::Normal(Request::of(vec![write(Delete, "a", "recursive")]));
     let (entry, mut writes) =
         (Entry { log_id: LogId::new_term_index(1, 1), payload }, Writes::default());
     store.put_entry(&mut writes, &entry).unwrap();

@@ -1,11 +1,10 @@
 //! The v3 keyspace on a store with a simulated disk.
 
 use etcd_proto::{DeleteRangeRequest, PutRequest, RangeRequest};
-use openraft::EntryPayload;
 
 use super::*;
 use crate::storage::snapshot::{Blocking, Snapshots};
-use crate::types::Request;
+use crate::types::{Payload, Request};
 use disk::SimulatedDirectory;
 use identity::OwnCluster;
 use mvcc::{Command, KeyRange, Proposal};
@@ -23,7 +22,7 @@ fn apply(store: &mut Store, commands: &[Command]) {
     for commands in commands.chunks(100) {
         let commands =
             commands.iter().map(|it| crate::MachineCommand::V3(Proposal::new(it).unwrap()));
-        let payload = EntryPayload::Normal(Request::of(commands.collect()));
+        let payload = Payload::Normal(Request::of(commands.collect()));
         let index = store.state.summary().applied.index().map_or(0, |index| index + 1);
         store
             .apply(vec![(Entry { log_id: LogId::new_term_index(1, index), payload }, None)])

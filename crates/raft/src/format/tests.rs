@@ -1,0 +1,219 @@
+//! `golden.txt` has the bytes of each sample as release 0.5.0 writes them. Never regenerate it: if
+//! a test here fails, earlier releases can no longer read what this one stores or sends.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+
+use super::{Format, Formatted};
+use crate::message::Probed;
+use crate::storage::snapshot::SnapshotHeader;
+use crate::types::TransferError;
+use crate::*;
+use identity::generation::Generation;
+use identity::{ClusterId, Nonce, Raise};
+use kv::v2::Indexed;
+use kv::{Command, Key, LogPosition, Refusal};
+
+/// The name of each sample and its bytes, one line for each.
+#[derive(Default)]
+struct Lines(String);
+
+impl Lines {
+    fn add_bare<T: Format>(&mut self, name: &str, sample: T) {
+        #[derive(Serialize, Deserialize)]
+        struct Field<T: Format>(#[serde(with = "super")] T);
+        self.add(name, Field(sample));
+    }
+
+    fn add<T: Serialize + DeserializeOwned>(&mut self, name: &str, sample: T) {
+        let bytes = postcard::to_stdvec(&sample).unwrap();
+        let (decoded, rest) = postcard::take_from_bytes::<T>(&bytes).expect(name);
+        assert_eq!((postcard::to_stdvec(&decoded).unwrap(), rest), (bytes.clone(), &[][..]));
+        let hex = String::from_iter(bytes.iter().map(|byte| format!("{byte:02x}")));
+        self.0 += &format!("{name} {hex}\n");
+    }
+}
+
+fn log_id(index: u64) -> LogId {
+    LogId::new_term_index(3, index)
+}
+
+fn leader() -> Vote {
+    Vote::new_committed(4, 1)
+}
+
+fn candidate() -> Vote {
+    Vote::new(5, 2)
+}
+
+fn key() -> Key {
+    Key::try_from("k").unwrap()
+}
+
+/// A joint configuration with a learner.
+fn membership() -> Membership {
+    let member =
+        |id| (id, Member { peer_url: format!("u{id}"), nonce: (id == 1).then_some(Nonce(9)) });
+    let voters = vec![BTreeSet::from([1, 2]), BTreeSet::from([2, 3])];
+    Membership::new(voters, BTreeMap::from([1, 2, 3, 4].map(member))).unwrap()
+}
+
+fn stored_membership() -> StoredMembership {
+    StoredMembership::new(Some(log_id(6)), membership())
+}
+
+fn snapshot_meta() -> SnapshotMeta {
+    SnapshotMeta { last_log_id: Some(log_id(300)), last_membership: stored_membership() }
+}
+
+fn publication() -> Publication {
+    let profile = Profile { name: "n".into(), client_url: "c".into() };
+    Publication { id: 2, nonce: Nonce(8), profile }
+}
+
+fn add_stored(lines: &mut Lines) {
+    let submit = MachineCommand::Submit(key(), Command::Delete.into());
+    let payloads = [
+        ("blank", Payload::Blank),
+        ("membership", Payload::Membership(membership())),
+        ("submit", Payload::Normal(Request::Submit(vec![(key(), Command::Delete.into())]))),
+        ("publish", Payload::Normal(Request::Publish(publication()))),
+        ("raise", Payload::Normal(Request::Raise(Raise::IndexFloor(7)))),
+        ("execute", Payload::Normal(Request::Execute(vec![submit]))),
+    ];
+    for (name, payload) in payloads {
+        lines.add_bare(&format!("entry/{name}"), Entry { log_id: log_id(300), payload });
+    }
+    let mut members = Members::default();
+    lines.add("fact/no-members", members.clone());
+    members.change(log_id(6), membership());
+    members.publish(&publication());
+    lines.add("fact/members", members.clone());
+    lines.add_bare("fact/vote", candidate());
+    lines.add_bare("fact/committed-vote", leader());
+    lines.add_bare("fact/purged", log_id(300));
+    lines.add("fact/applied", Applied { last: Some(log_id(300)), changes: 7 });
+    let cluster = ClusterId::new(7).unwrap();
+    lines.add(
+        "snapshot/header",
+        SnapshotHeader { cluster, meta: snapshot_meta(), changes: 7, members },
+    );
+}
+
+fn add_calls(lines: &mut Lines) {
+    let append = |prev_log_id, entries| {
+        let leader_commit = Some(log_id(6));
+        Call::Append(AppendRequest { vote: leader(), prev_log_id, entries, leader_commit })
+    };
+    let entries = [8, 9].map(|index| Entry { log_id: log_id(index), payload: Payload::Blank });
+    let vote = |leadership_transfer| VoteRequest {
+        vote: candidate(),
+        last_log_id: Some(log_id(9)),
+        leadership_transfer,
+    };
+    let data = "rows".into();
+    let chunk =
+        SnapshotChunk { vote: leader(), meta: snapshot_meta(), offset: 5, data, total_bytes: 9 };
+    let generation = Generation { count: 5, tag: 6 };
+    let timeout_ms = 2500;
+    let change = |change| Call::Change { change, timeout_ms };
+    let execute = |command| Call::Execute { command, timeout_ms };
+    let calls = [
+        ("heartbeat", append(None, Vec::new())),
+        ("append", append(Some(log_id(7)), entries.into())),
+        ("vote", Call::Vote(vote(false))),
+        ("vote-in-transfer", Call::Vote(vote(true))),
+        ("pre-vote", Call::PreVote(VoteRequest::new(candidate(), None))),
+        ("transfer", Call::TransferLeader(TransferRequest::new(leader(), 2, Some(log_id(9))))),
+        ("snapshot", Call::Snapshot(chunk)),
+        ("read-index", Call::ReadIndex),
+        ("submit", Call::Submit { key: key(), submission: Command::Delete.into(), timeout_ms }),
+        ("add", change(MemberChange::Add { id: 4, peer_url: "u".into() })),
+        ("remove", change(MemberChange::Remove { id: 4 })),
+        ("update", change(MemberChange::Update { id: 4, peer_url: "u".into() })),
+        ("publish", Call::Publish(publication())),
+        ("identify", Call::Identify),
+        ("join", Call::Join(publication())),
+        ("hello", Call::Hello),
+        ("probe", Call::Probe),
+        ("announce", Call::Announce(Announcement { generation, members: stored_membership() })),
+        ("raise", Call::Raise { raise: Raise::IndexFloor(7), timeout_ms }),
+        ("promote", execute(MachineCommand::Members(MemberRequest::Promote { id: 4 }))),
+        ("repair", execute(MachineCommand::Repair(RepairCall::Confirm(2)))),
+        ("priority", execute(MachineCommand::Leadership(LeadershipCall::Priority(9)))),
+        ("pin", execute(MachineCommand::Leadership(LeadershipCall::Pin(5)))),
+    ];
+    for (name, call) in calls {
+        lines.add(&format!("call/{name}"), Message { cluster: ClusterId::new(7), call });
+    }
+}
+
+fn add_replies(lines: &mut Lines) {
+    let vote_changed = TransferError::VoteChanged { expected: leader(), actual: candidate() };
+    let not_flushed = TransferError::LogNotFlushed { expected: Some(log_id(9)), actual: None };
+    let position = LogPosition { index: 9, term: 3 };
+    let identity = Identity {
+        cluster: ClusterId::new(7),
+        nonce: Nonce(8),
+        started_with: Some(5),
+        founders: [(1, Nonce(9))].into(),
+        nonces: [(2, Nonce(8))].into(),
+    };
+    let probed = Probed { reaches_prober: true, is_eligible: false, is_full: true };
+    let known = [(2, Generation { count: 5, tag: 6 })].into();
+    let output = Indexed::new(MachineOutput::CountedDown, 7, Some(position));
+    let replies = [
+        ("appended", Reply::Appended(AppendResponse::Success)),
+        ("partly-appended", Reply::Appended(AppendResponse::PartialSuccess(Some(log_id(8))))),
+        ("conflict", Reply::Appended(AppendResponse::Conflict)),
+        ("higher-vote", Reply::Appended(AppendResponse::HigherVote(candidate()))),
+        ("voted", Reply::Voted(VoteResponse::new(candidate(), Some(log_id(9)), true))),
+        ("pre-voted", Reply::PreVoted(VoteResponse::new(leader(), None, false))),
+        ("transferred", Reply::Transferred(Ok(()))),
+        ("vote-changed", Reply::Transferred(Err(vote_changed))),
+        ("not-flushed", Reply::Transferred(Err(not_flushed))),
+        ("chunk-taken", Reply::Snapshot(SnapshotReply::Taken { next_offset: 9 })),
+        ("installed", Reply::Snapshot(SnapshotReply::Installed { vote: leader() })),
+        ("not-installed", Reply::Snapshot(SnapshotReply::HigherVote { vote: candidate() })),
+        ("read-index", Reply::ReadIndex(position)),
+        ("submitted", Reply::Submitted(Err(Refusal::Unknown("why".into())))),
+        ("changed", Reply::Changed(Ok(Changed::Done))),
+        ("not-changed", Reply::Changed(Err(ChangeError::NotFound("why".into())))),
+        ("noted", Reply::Noted),
+        ("published", Reply::Published(Published::OtherNonce)),
+        ("identity", Reply::Identity(identity)),
+        ("joined", Reply::Joined(Published::NotMember)),
+        ("other-cluster", Reply::OtherCluster { held: ClusterId::new(7) }),
+        ("not-leader", Reply::NotLeader { leader: Some(2) }),
+        ("removed", Reply::Removed),
+        ("refused", Reply::Refused("why".into())),
+        ("probed", Reply::Probed(probed)),
+        ("announced", Reply::Announced { known, members: stored_membership() }),
+        ("executed", Reply::Executed(Ok(Box::new(output)))),
+    ];
+    for (name, reply) in replies {
+        lines.add(&format!("reply/{name}"), reply);
+    }
+}
+
+#[test]
+fn every_record_and_message_has_the_bytes_of_earlier_releases() {
+    let mut lines = Lines::default();
+    add_stored(&mut lines);
+    add_calls(&mut lines);
+    add_replies(&mut lines);
+    let golden = include_str!("golden.txt");
+    for (found, expected) in lines.0.lines().zip(golden.lines()) {
+        assert_eq!(found, expected);
+    }
+    assert_eq!(lines.0.lines().count(), golden.lines().count());
+}
+
+#[test]
+fn a_membership_whose_voter_is_not_a_member_does_not_decode() {
+    let voters = vec![BTreeSet::from([1_u64])];
+    let bytes = postcard::to_stdvec(&(voters, BTreeMap::<u64, Member>::new())).unwrap();
+    assert!(postcard::from_bytes::<Formatted<Membership>>(&bytes).is_err());
+}
