@@ -21,8 +21,8 @@ use tokio::time::{Instant, timeout_at};
 
 use crate::machine::state::{State, position};
 use crate::machine::state_machine::{SnapshotRows, StateMachine};
-use crate::membership::doubt::Position;
 use crate::message::{AppendResponse, NotLeader, VoteRequest};
+use crate::repair::reports::Position;
 use crate::storage::log_store::LogStore;
 use crate::support::watch;
 use crate::transport::network::Network;

@@ -27,8 +27,11 @@
 //! | `storage` | the Raft log, its compaction, snapshots, and the order in which writes become durable |
 //! | `machine` | the state machine: applies entries by the rules of [`tree`] and [`mvcc`], and serves reads |
 //! | `transport` | replication to followers: batching, pipelining, snapshot streaming, reachability |
-//! | `membership` | bootstrap, membership changes, detection of stale or forked stores, self-repair |
-//! | `serving` | client requests, forwarding, read indices, failover, leader placement, validation of peer messages, TTL and lease expiry |
+//! | `membership` | bootstrap, membership changes, detection of stale stores |
+//! | `repair` | detection of forked stores, and how a member that has lost data returns |
+//! | `failover` | replacing a dead leader without waiting for the election timeout |
+//! | `placement` | priorities, slow disks and transfers of leadership |
+//! | `serving` | client requests, forwarding, read indices, validation of peer messages, TTL and lease expiry |
 //! | `support` | the deterministic runtime, the TTL clock and feature levels |
 //! | `planted` | deliberate bugs that the simulator must find |
 //!
@@ -46,7 +49,7 @@
 //!    together with the data, so no entry is applied twice.
 //! 2. A client gets its response after its entry is committed and applied. If the leader is lost
 //!    meanwhile, a follower finds the outcome of a forwarded write in its own log
-//!    (`machine/fates.rs`); otherwise it is unknown. A request that can never be committed is
+//!    (`machine/forwarded_writes.rs`); otherwise it is unknown. A request that can never be committed is
 //!    sent again, or has failed.
 //! 3. A linearizable read waits for a read index whose term a quorum confirmed after the read
 //!    began (§8; §6.4 of the dissertation). Reads never rely on a leader lease, which would
@@ -54,7 +57,7 @@
 //!    dissertation, and a leader that has lost its quorum rejects writes.)
 //! 4. A snapshot is installed atomically, and never replaces a newer state.
 //! 5. The ID of a member that was removed or has lost its data is never reused, unless the other
-//!    members readmit that member (`membership/repair.rs`).
+//!    members readmit that member (`repair/mod.rs`).
 //! 6. A replica participates only after a quorum, itself included, has recorded the generation of
 //!    its store, and only if no responding member knows a later generation. This excludes a stale
 //!    copy of the store, which has forgotten votes and entries. `membership/announcing.rs` lists
@@ -81,7 +84,7 @@
 //! 4. **A waiting message without entries is replaced by the next message** (`transport/thrifty.rs`).
 //!    openraft lets a transport merge messages. The newer one has the same vote, and a commit index
 //!    that is no lower. Bug: `SendsOlderMessage`, which a unit test finds.
-//! 5. **A follower ends the lease of a leader that is gone** (`serving/failover.rs`). It passes
+//! 5. **A follower ends the lease of a leader that is gone** (`failover.rs`). It passes
 //!    openraft a synthetic leadership transfer to another member. openraft then never renews that
 //!    lease, so the follower rejects pre-votes itself if the leader returns. Bug: `TrustsOneWitness`.
 //! 6. **A snapshot that the log covers is treated as a commit notice** (`serving/receiving.rs`). The
@@ -94,11 +97,14 @@
 //! Lease-based reads and witness members.
 
 mod consensus;
+mod failover;
 mod format;
 mod machine;
 mod membership;
 pub mod message;
+mod placement;
 mod planted;
+mod repair;
 mod replica;
 mod run;
 mod serving;
@@ -119,12 +125,6 @@ pub use machine::state::{Applied, Members, State};
 pub use machine::state_machine::{SnapshotBuilder, StateMachine};
 pub use membership::admission::{Admission, MAX_LEARNERS, MemberRequest};
 pub use membership::generations::{KnownGenerations, ReplicaGenerations};
-#[doc(hidden)]
-pub use membership::{
-    cause::Cause,
-    condition::Remedy,
-    doubt::{Comparison, Doubt, RepairCall, RepairReply, Report, Roster, SelfRepair},
-};
 pub use message::{
     Announcement, Call, ChangeError, Changed, Identity, Lane, MemberChange, Message, Reply,
     SnapshotChunk, SnapshotReply,
@@ -134,6 +134,12 @@ pub use planted::Bug;
 pub use planted::ReplyBug;
 #[doc(hidden)]
 pub use planted::ShortcutBug;
+#[doc(hidden)]
+pub use repair::{
+    cause::Cause,
+    condition::Remedy,
+    reports::{Comparison, Doubt, RepairCall, RepairReply, Report, Roster, SelfRepair},
+};
 pub use replica::Replica;
 pub use run::StartError;
 pub use serving::gathering::gather;

@@ -1,22 +1,22 @@
 //! What the parts of a replica share.
 
 use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use tokio::sync::{Notify, mpsc, oneshot};
 use tokio::time::{Instant, sleep};
 
 use super::consensus::Consensus;
+use super::failover::Failover;
 use super::machine::state::State;
-use super::membership::condition::Repair;
+use super::membership::discovery::Discovery;
 use super::membership::generations::ReplicaGenerations;
-use super::membership::observations::{Callers, Digests, Leaving, Vetting};
-use super::membership::turns::{Scrubs, Turn};
-use super::serving::lingering::Lingering;
-use super::serving::preferences::Preferences;
-use super::serving::writes::WaitingWrite;
+use super::membership::participation::Participation;
+use super::placement::transfers::Placement;
+use super::repair::state::Repair;
+use super::serving::leader_contact::LeaderContact;
+use super::serving::queues::Queues;
 use super::settings::{Options, Settings};
 use super::storage::compaction::Retention;
 use super::storage::incoming::Incoming;
@@ -26,13 +26,13 @@ use super::storage::snapshot::Blocking;
 use super::support::lock::lock;
 use super::support::throttle::Throttle;
 use super::support::watch;
-use super::transport::connections::Connections;
+use super::transport::connections::Connection;
 use super::transport::peers::{End, OwnPeers};
 use super::transport::reachability::{Contact, QuorumCheck};
 use super::transport::thrifty::Thrifty;
-use super::types::{Metrics, StoredMembership, Vote};
+use super::types::Metrics;
 use identity::ReplicaId;
-use kv::{LogPosition, Refusal};
+use kv::Refusal;
 
 /// A replica. Clones are handles to the same one.
 pub struct Replica(pub(super) Arc<Inner>);
@@ -51,23 +51,15 @@ impl std::ops::Deref for Replica {
     }
 }
 
-/// Where a read waits for the index that must have been applied.
-pub type WaitingRead = oneshot::Sender<Result<LogPosition, Refusal>>;
-
 /// What the handles of a replica share.
+///
+/// Mutable state belongs to an owner with private fields, such as [`Repair`]. A new feature extends
+/// an owner, and adds no lock here.
 pub struct Inner {
     pub(super) settings: Settings,
     pub(super) options: Options,
-    pub(super) blocking: Blocking,
-    pub(super) repair: Mutex<Repair>,
-    pub(super) callers: Mutex<Callers>,
-    pub(super) vetting: Mutex<Vetting>,
-    pub(super) leaving: Mutex<Leaving>,
-    pub(super) turn: Mutex<Turn>,
-    pub(super) scrubs: Mutex<Scrubs>,
-    pub(super) scrub_due: Notify,
-    pub(super) digests: Mutex<Digests>,
     pub(super) started: Instant,
+    pub(super) blocking: Blocking,
     pub(super) consensus: Consensus,
     pub(super) state: State,
     pub(super) log: SharedLog,
@@ -79,36 +71,26 @@ pub struct Inner {
     pub(super) peers: OwnPeers,
     pub(super) quorum: Arc<QuorumCheck>,
     pub(super) thrifty: Arc<Thrifty>,
-    pub(super) reads: mpsc::UnboundedSender<WaitingRead>,
-    pub(super) writes: mpsc::UnboundedSender<WaitingWrite>,
-    /// Renewals have entries of their own, so that they do not wait behind other writes.
-    pub(super) renewals: mpsc::UnboundedSender<WaitingWrite>,
-    pub(super) lingering: Mutex<Lingering>,
-    /// Shared by the entries in flight. A transfer of leadership takes it to wait for them.
-    pub(super) appending: tokio::sync::RwLock<()>,
-    pub(super) preferences: Mutex<Preferences>,
-    pub(super) connections: Arc<Connections>,
-    /// The leader whose lease it has ended. openraft does not renew that lease again.
-    pub(super) released_lease: Mutex<Option<Vote>>,
-    /// When it last granted a pre-vote.
-    pub(super) pre_voted_at: Mutex<Option<Instant>>,
+    pub(super) queues: Queues,
+    pub(super) leader_contact: Arc<LeaderContact>,
+    pub(super) participation: Arc<Participation>,
+    pub(super) discovery: Discovery,
+    pub(super) repair: Repair,
+    pub(super) failover: Failover,
+    pub(super) placement: Placement,
     /// What further refreshes may write to a full disk.
     pub(super) refresh_bytes: tokio::sync::Semaphore,
     /// Held while members change: one change at a time.
     pub(super) changing: tokio::sync::Mutex<()>,
-    /// When a leader showed last that it lives, as far as this replica knows.
-    pub(super) led_at: Mutex<Instant>,
-    /// A leader's vote, and the index up to which its log is durable here and was acknowledged.
-    pub(super) acknowledged: Mutex<Option<(Vote, Option<u64>)>>,
-    /// The newest members that others have told, until it takes part.
-    pub(super) heard: Mutex<StoredMembership>,
-    pub(super) has_caught_up: AtomicBool,
-    /// Why it takes no part yet.
-    pub(super) why_it_waits: Mutex<String>,
-    pub(super) told_why_it_waits: Throttle,
-    pub(super) told_of_stranger: Throttle,
-    pub(super) told_of_snapshot: Throttle,
-    pub(super) told_of_full: Throttle,
+    pub(super) warnings: Warnings,
+}
+
+/// Limits the rate of each recurring warning.
+#[derive(Default)]
+pub struct Warnings {
+    pub other_cluster: Throttle,
+    pub snapshot: Throttle,
+    pub full_disk: Throttle,
 }
 
 impl Replica {
@@ -138,6 +120,12 @@ impl Replica {
     #[doc(hidden)]
     pub async fn has_other_members(&self) -> bool {
         self.consensus.effective_membership().await.is_ok_and(|it| it.nodes().count() > 1)
+    }
+
+    /// Counts a connection from another replica for as long as the result is kept.
+    #[doc(hidden)]
+    pub fn note_connection(&self, from: ReplicaId) -> Connection {
+        self.failover.note_connection(from)
     }
 
     /// How each of the other voters answers.
@@ -182,18 +170,10 @@ impl Replica {
     pub(super) async fn wait_until_confirmed(&self, deadline: Instant) -> Result<(), Refusal> {
         while !self.takes_part() {
             if Instant::now() >= deadline {
-                return Err(Refusal::Failed(lock(&self.why_it_waits).clone()));
+                return Err(Refusal::Failed(self.participation.reason()));
             }
             sleep(Duration::from_millis(20)).await;
         }
         Ok(())
-    }
-
-    /// The replica takes no part yet: clients hear why, and people at times.
-    pub(super) fn tell_why_it_waits(&self, why: String) {
-        if self.told_why_it_waits.is_due(&why) {
-            log::warn!("replica {}: {why}", self.settings.id);
-        }
-        *lock(&self.why_it_waits) = why;
     }
 }

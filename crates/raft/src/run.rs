@@ -1,23 +1,28 @@
 //! A replica from its start to its end.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::LocalBoxFuture;
 use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
-use tokio::sync::mpsc;
+use tokio::task::spawn_local;
 use tokio::time::{Instant, sleep};
 
 use super::consensus::{Consensus, config};
+use super::failover::Failover;
 use super::machine::state::State;
 use super::machine::state_machine::StateMachine;
+use super::membership::participation::Participation;
 use super::message::{Call, Lane};
+use super::placement::transfers::Placement;
+use super::repair::state::Repair;
 use super::replica::{Inner, Replica};
+use super::serving::leader_contact::LeaderContact;
+use super::serving::queues::{Queues, Receivers};
 use super::serving::reserve::REFRESH_BYTES;
 use super::settings::{Options, Settings};
-use super::storage::compaction::Retention;
 use super::storage::incoming::Incoming;
 use super::storage::job::Jobs;
 use super::storage::log::SharedLog;
@@ -26,11 +31,8 @@ use super::storage::snapshot::Snapshots;
 use super::storage::store::first_condition;
 use super::support::lock::lock;
 use super::support::runtime::Runtime;
-use super::support::throttle::Throttle;
 use super::transport::network::Network;
 use super::transport::peers::{End, OwnPeers, Peers};
-use super::transport::reachability::QuorumCheck;
-use super::transport::thrifty::Thrifty;
 use super::types::Published;
 use identity::{OwnCluster, ReplicaId};
 
@@ -109,100 +111,88 @@ impl Replica {
             let config = config(&settings, options).map_err(StartError::Settings)?;
             let first_last = lock(&log).last.map(super::types::position_of);
             let stored = lock(&log).belonging.as_ref().map(|belonging| belonging.cluster);
-            let repair = first_condition(state.disk(), options, stored, first_last);
-            let repair = repair.map_err(|error| StartError::Raft(error.to_string()))?;
+            let initial = first_condition(state.disk(), options, stored, first_last);
+            let initial = initial.map_err(|error| StartError::Raft(error.to_string()))?;
             // The tag is drawn at each start, and the ID sets members apart whatever their seeds.
             let drawn = settings.seed ^ lock(&log).generations.own.tag;
-            state.fates().set_sender(SmallRng::seed_from_u64(drawn).random::<u64>() ^ settings.id);
+            state
+                .forwarded_writes()
+                .set_sender(SmallRng::seed_from_u64(drawn).random::<u64>() ^ settings.id);
             let peers = OwnPeers::new(peers, cluster);
-            let quorum = Arc::new(QuorumCheck::new(settings.id, settings.election.1));
-            let retention =
-                Retention::new((state.clone(), log.clone()), snapshots.clone(), &settings);
-            let members = state.clone();
-            let thrifty = Thrifty::new(settings.id, move || members.members());
             let log_store = LogStore::new(log.clone(), jobs.clone());
-            let appended = log_store.appended.clone();
-            let network = Network {
-                peers: peers.clone(),
-                state: state.clone(),
-                snapshots: snapshots.clone(),
-                retention: retention.clone(),
-                quorum: quorum.clone(),
-                heartbeat: settings.heartbeat,
-                thrifty: thrifty.clone(),
-                appended: appended.clone(),
-                told_of_snapshot: Arc::default(),
-            };
+            let network = Network::new(&settings, peers.clone(), &state, &log_store, &snapshots);
             let machine = StateMachine::new(state.clone(), jobs.clone(), snapshots.clone());
+            let (id, priority) = (settings.id, options.priority());
             let term = lock(&log).vote.map_or(0, |vote| vote.leader_id.term);
-            let consensus =
-                Consensus::start(settings.id, config, network, log_store, machine, term);
+            let consensus = Consensus::start(id, config, network.clone(), log_store, machine, term);
             let consensus = Runtime::scope(settings.seed, consensus).await;
             let consensus = consensus.map_err(|error| StartError::Raft(error.to_string()))?;
-            let ((reads, reading), (writes, writing)) =
-                (mpsc::unbounded_channel(), mpsc::unbounded_channel());
-            let (renewals, renewing) = mpsc::unbounded_channel();
+            let (queues, receivers) = Queues::new();
+            let leader_contact = Arc::new(LeaderContact::starting_now());
+            let participation = Arc::new(Participation::new(id));
             let replica = Replica(Arc::new(Inner {
+                repair: Repair::new(
+                    id,
+                    options.self_repair,
+                    initial,
+                    &network,
+                    participation.clone(),
+                ),
+                failover: Failover::new(
+                    &settings,
+                    priority,
+                    &consensus,
+                    &network,
+                    &log,
+                    &leader_contact,
+                ),
+                placement: Placement::new(&settings, priority, &consensus, &network, &log),
+                incoming: Incoming::new(state.disk().clone(), snapshots.blocking),
                 settings,
                 options,
-                blocking: snapshots.blocking,
-                repair: repair.into(),
-                callers: Default::default(),
-                vetting: Default::default(),
-                leaving: Default::default(),
-                turn: Default::default(),
-                scrubs: Default::default(),
-                scrub_due: Default::default(),
-                digests: Default::default(),
                 started: Instant::now(),
+                blocking: snapshots.blocking,
                 consensus,
-                incoming: Incoming::new(state.disk().clone(), snapshots.blocking),
                 state,
                 log,
-                appended,
+                appended: network.appended,
                 jobs,
-                retention,
+                retention: network.retention,
                 peers,
-                quorum,
-                thrifty,
-                reads,
-                writes,
-                renewals,
-                lingering: Default::default(),
-                appending: Default::default(),
-                preferences: Default::default(),
-                connections: Default::default(),
-                released_lease: Default::default(),
-                pre_voted_at: Default::default(),
+                quorum: network.quorum,
+                thrifty: network.thrifty,
+                queues,
+                leader_contact,
+                participation,
+                discovery: Default::default(),
                 refresh_bytes: tokio::sync::Semaphore::new(REFRESH_BYTES as usize),
-                changing: tokio::sync::Mutex::default(),
-                led_at: Mutex::new(Instant::now()),
-                acknowledged: Mutex::default(),
-                heard: Mutex::default(),
-                has_caught_up: false.into(),
-                why_it_waits: Mutex::new("no cluster yet: contacting the other members".into()),
-                told_why_it_waits: Throttle::default(),
-                told_of_stranger: Throttle::default(),
-                told_of_snapshot: Throttle::default(),
-                told_of_full: Throttle::default(),
+                changing: Default::default(),
+                warnings: Default::default(),
             }));
-            replica.enforce_condition();
             if !options.ignores_address {
                 replica.check_address().await?;
             }
-            tokio::task::spawn_local(replica.clone().tend());
-            tokio::task::spawn_local(replica.clone().keep_time());
-            tokio::task::spawn_local(replica.clone().check_quorum());
-            tokio::task::spawn_local(replica.clone().replace_dead_leaders());
-            tokio::task::spawn_local(replica.clone().keep_best_leader());
-            tokio::task::spawn_local(replica.clone().ask_for_reads(reading));
-            tokio::task::spawn_local(replica.clone().append_writes(writing));
-            tokio::task::spawn_local(replica.clone().append_renewals(renewing));
-            tokio::task::spawn_local(replica.clone().expire());
-            tokio::task::spawn_local(replica.clone().reclaim());
-            tokio::task::spawn_local(replica.clone().compare_digests());
+            replica.spawn_tasks(receivers);
             Ok(replica)
         })
+    }
+
+    fn spawn_tasks(&self, receivers: Receivers) {
+        spawn_local(self.clone().tend());
+        spawn_local(self.clone().keep_time());
+        spawn_local(self.clone().check_quorum());
+        spawn_local(self.clone().replace_dead_leaders());
+        spawn_local(self.clone().keep_best_leader());
+        spawn_local(self.clone().ask_for_reads(receivers.reads));
+        spawn_local(self.clone().append_writes(receivers.commands));
+        spawn_local(self.clone().append_renewals(receivers.renewals));
+        spawn_local(self.clone().expire());
+        spawn_local(self.clone().reclaim());
+        spawn_local(self.clone().compare_digests());
+    }
+
+    async fn replace_dead_leaders(self) {
+        self.failover.replace_dead_leaders(async || self.prepare_campaign(true).await).await;
     }
 
     /// Refuses a replica whose own address is not the one that its log names. Only its
@@ -230,9 +220,9 @@ impl Replica {
         if !self.initialize().await {
             return;
         }
-        tokio::task::spawn_local(self.clone().go_on_announcing(noted));
+        spawn_local(self.clone().go_on_announcing(noted));
         let cluster = self.peers.cluster().get().expect("it takes part");
-        tokio::task::spawn_local(self.clone().keep_vetting(cluster));
+        spawn_local(self.clone().watch_for_divergence(cluster));
         let me = self.settings.id;
         let mut leader_shown = None;
         let mut publishing = Instant::now();
@@ -253,7 +243,7 @@ impl Replica {
                     log::info!("replica {me}: replica {leader} leads in term {term}");
                 }
             }
-            let silence = lock(&self.led_at).elapsed();
+            let silence = self.leader_contact.silence();
             if leader == Some(me) {
                 self.tend_members(&metrics).await;
             } else if silence > LEADERLESS.max(self.settings.election.1) {

@@ -3,8 +3,9 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use super::membership::doubt::{Doubt, SelfRepair};
+use super::placement::policy::DEFAULT_PRIORITY;
 use super::planted::Bug;
+use super::repair::reports::{Doubt, SelfRepair};
 use super::types::Profile;
 use identity::{ClusterId, ReplicaId};
 
@@ -62,4 +63,11 @@ pub struct Options {
     /// Has openraft assert that no follower's log shrinks, for simulations in which none can.
     #[doc(hidden)]
     pub asserts_log_growth: bool,
+}
+
+impl Options {
+    /// The priority that the replica was given, or the default.
+    pub(crate) fn priority(&self) -> u32 {
+        self.priority.unwrap_or(DEFAULT_PRIORITY)
+    }
 }

@@ -12,7 +12,7 @@ use super::support::runtime::Runtime;
 use crate::machine::command::{Command, Output};
 use crate::machine::rows::TREE_LEVEL;
 use crate::membership::admission::Admission;
-use crate::membership::doubt::Position;
+use crate::repair::reports::Position;
 use crate::support::levels::LEARNER_LEVEL;
 use identity::{FeatureLevel, Nonce, Raise, ReplicaId};
 use kv::{Key, Outcome, Submission};

@@ -8,8 +8,8 @@ use super::rows::RESTORE_MARK;
 use super::state::{State, Summary, position};
 use super::transaction::{Effects, Transaction};
 use super::v3_rows::{Current, add_rows, broken};
-use crate::membership::doubt::{RepairCall, RepairReply};
 use crate::planted::{Bug, skips_restore_check};
+use crate::repair::reports::{RepairCall, RepairReply};
 use crate::support::levels::LEVEL_3;
 use crate::types::{Entry, Payload, Published, Request, Response};
 use disk::StoreError;
@@ -89,7 +89,7 @@ impl<'a> Application<'a> {
         self.apply_with(entry, if is_awaited { Awaited::All } else { Awaited::Claims(&[]) })
     }
 
-    /// Applies the next entry, and returns the outputs of the [claimed](super::fates::Fates::claims)
+    /// Applies the next entry, and returns the outputs of the [claimed](super::forwarded_writes::ForwardedWrites::claims)
     /// commands with their ID numbers.
     pub fn apply_claimed(
         &mut self,

@@ -21,7 +21,7 @@ use serde::{Deserialize, Serialize};
 use super::receipts::{Receipts, WriteId};
 use super::rows::TREE_LEVEL;
 use crate::membership::admission::MemberRequest;
-use crate::membership::doubt::{RepairCall, RepairReply};
+use crate::repair::reports::{RepairCall, RepairReply};
 use crate::support::levels::{
     AUTH_LEVEL, LEARNER_LEVEL, LEVEL_3, LEVEL_5, OVERSIZE_LEVEL, REPAIR_LEVEL,
 };

@@ -3,7 +3,7 @@
 pub mod application;
 pub mod applied;
 pub mod command;
-pub mod fates;
+pub mod forwarded_writes;
 pub mod hashing;
 pub mod reading;
 pub mod receipts;

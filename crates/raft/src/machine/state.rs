@@ -9,7 +9,7 @@ use std::sync::{Arc, Mutex, MutexGuard, RwLock, RwLockReadGuard, RwLockWriteGuar
 use std::time::Duration;
 
 pub use super::applied::{Applied, Members, position};
-use super::fates::Fates;
+use super::forwarded_writes::ForwardedWrites;
 use super::hashing::{Capture, StateHash};
 use super::rows::{AFTER_RECORDS, decode_row};
 use super::v3_rows::Viewed;
@@ -77,7 +77,7 @@ pub struct State {
     progress: watch::Sender<Option<u64>>,
     /// The term of that entry, which seldom changes.
     applied_term: watch::Sender<u64>,
-    fates: Arc<Mutex<Fates>>,
+    forwarded_writes: Arc<Mutex<ForwardedWrites>>,
     /// The state at the latest entry where members compare theirs, until it is taken.
     captured: Arc<Mutex<Option<Capture>>>,
     capture_index: watch::Sender<Option<u64>>,
@@ -91,7 +91,7 @@ impl State {
         let visible = Visible { summary, expiry: Expiry::default(), isolated: None };
         let (visible, clock) = (Arc::new(visible.into()), Clock::default());
         let (captured, capture_index) = (Arc::default(), watch::Sender::new(None));
-        let (applied_term, fates) = (watch::Sender::new(0), Arc::default());
+        let (applied_term, forwarded_writes) = (watch::Sender::new(0), Arc::default());
         State {
             disk,
             visible,
@@ -99,7 +99,7 @@ impl State {
             clock,
             progress,
             applied_term,
-            fates,
+            forwarded_writes,
             captured,
             capture_index,
         }
@@ -195,11 +195,11 @@ impl State {
     }
 
     /// The forwarded writes that wait for their entries.
-    pub(crate) fn fates(&self) -> MutexGuard<'_, Fates> {
-        lock(&self.fates)
+    pub(crate) fn forwarded_writes(&self) -> MutexGuard<'_, ForwardedWrites> {
+        lock(&self.forwarded_writes)
     }
 
-    /// Wakes the tasks that wait for the end of an earlier term. The fates must be up to date.
+    /// Wakes the tasks that wait for the end of an earlier term. The forwarded writes must be up to date.
     pub(crate) fn wake_in_term(&self, term: u64) {
         self.applied_term.send_if_different(term);
     }

@@ -7,7 +7,7 @@
 //! committed entries. So a replica announces the [`Generation`] of its store when
 //! it starts, and each other member makes it durable before it answers what it now
 //! knows. Who knows a later one, or another one with the same count, has seen data
-//! that is gone: the replica ends, or is [repaired](super::repair).
+//! that is gone: the replica ends, or is [repaired](crate::repair).
 //!
 //! It takes part when a quorum with it has noted the generation, and all others
 //! have or were silent for a moment. It is told by a quorum of the newest members
@@ -30,13 +30,13 @@ use std::time::Duration;
 use futures::future::join_all;
 use tokio::time::{Instant, sleep};
 
-use super::cause::Cause;
-use super::condition::Event;
-use super::doubt::Roster;
 use super::generations::KnownGenerations;
-use super::history::may_refute;
 use crate::message::{Announcement, Call, Lane, Reply};
 use crate::planted::{Bug, is_planted};
+use crate::repair::cause::Cause;
+use crate::repair::condition::Event;
+use crate::repair::history::may_refute;
+use crate::repair::reports::Roster;
 use crate::replica::Replica;
 use crate::storage::job::Job;
 use crate::support::lock::lock;
@@ -80,15 +80,16 @@ impl Replica {
     /// Announces this replica until it may take part; `None` when it has ended or is stale.
     async fn announce_until_confirmed(&self) -> Option<Noted> {
         let (began, mut noted) = (Instant::now(), Noted::new());
-        *lock(&self.why_it_waits) = "announcing this replica's restart to the other members".into();
-        let mut has_vetted_again = false;
+        self.participation
+            .set_reason("announcing this replica's restart to the other members".into());
+        let mut has_checked_again = false;
         while !self.peers.has_ended() {
             // Short at first, so that one silent member hardly delays the start.
             let timeout = began.elapsed().clamp(SILENCE, self.longest_silence());
-            let vetted = match self.vet_start(timeout).await {
-                Ok(vetted) => vetted,
+            let checked = match self.check_start(timeout).await {
+                Ok(checked) => checked,
                 Err(why) => {
-                    self.tell_why_it_waits(why);
+                    self.participation.warn(why);
                     sleep(RETRY_AFTER).await;
                     continue;
                 }
@@ -100,28 +101,27 @@ impl Replica {
             let (mut aware, silent): (BTreeSet<ReplicaId>, BTreeSet<ReplicaId>) =
                 others.partition(|id| noted.get(id) == Some(&own));
             // A peer may have started between the two calls.
-            let is_vetted = vetted.all.is_empty() || aware.is_subset(&vetted.all);
-            if !is_vetted && !std::mem::replace(&mut has_vetted_again, true) {
+            let is_checked = checked.all.is_empty() || aware.is_subset(&checked.all);
+            if !is_checked && !std::mem::replace(&mut has_checked_again, true) {
                 continue;
             }
-            aware.retain(|id| !vetted.others.contains(id));
+            aware.retain(|id| !checked.others.contains(id));
             aware.insert(self.settings.id);
             let has_waited = began.elapsed() >= SILENCE;
             if is_quorum(&aware, members.membership()) && (silent.is_empty() || has_waited) {
                 // The first that is written from now on shows that it took part.
                 lock(&self.log).generations.is_mark_due = true;
-                self.peers.set_confirmed(true);
-                *lock(&self.heard) = StoredMembership::default();
-                return Some(noted);
+                self.discovery.forget_reported();
+                return self.repair.confirm().then_some(noted);
             }
-            if !vetted.others.is_empty() {
-                self.tell_why_it_waits(format!(
+            if !checked.others.is_empty() {
+                self.participation.warn(format!(
                     "its data contradicts that of members {:?}; start all members, so that a \
                      majority decides",
-                    vetted.others
+                    checked.others
                 ));
             } else if has_waited {
-                self.tell_why_it_waits(format!(
+                self.participation.warn(format!(
                     "waiting for a majority of the members to acknowledge this replica's restart; \
                      there is no answer from {silent:?}: start them"
                 ));
@@ -195,7 +195,11 @@ impl Replica {
                             continue;
                         }
                         let (known, own) = (of_this.count, self.generation().count);
-                        self.handle(Event::Stale(Cause::OlderCopy { witness: id, known, own }));
+                        self.repair.handle(Event::Stale(Cause::OlderCopy {
+                            witness: id,
+                            known,
+                            own,
+                        }));
                         return None;
                     }
                     learned.extend(known.into_iter().filter(|(id, _)| *id != me));
@@ -212,7 +216,7 @@ impl Replica {
         }
     }
 
-    pub(super) fn is_let_in_anyway(&self) -> bool {
+    pub(crate) fn is_let_in_anyway(&self) -> bool {
         let bugs = [Bug::OldCopyIsLetIn, Bug::EmptiedMemberIsLetIn];
         bugs.iter().any(|bug| is_planted(self.settings.bug, *bug))
     }
@@ -250,9 +254,8 @@ impl Replica {
 
     /// Keeps in mind which members another one knows, as long as this replica waits.
     fn hear(&self, members: StoredMembership) {
-        let mut heard = lock(&self.heard);
-        if !self.peers.is_confirmed() && members.log_id() > heard.log_id() {
-            *heard = members;
+        if !self.peers.is_confirmed() {
+            self.discovery.note_reported(members);
         }
     }
 
@@ -267,7 +270,7 @@ impl Replica {
                 return None;
             }
         };
-        let heard = lock(&self.heard).clone();
+        let heard = self.discovery.reported();
         let newest = if heard.log_id() > in_log.log_id() { heard } else { in_log };
         if newest.nodes().next().is_some() {
             return Some(newest);
@@ -287,7 +290,7 @@ impl Replica {
     /// The members as others have reported them to a replica with a new store.
     fn reported_members(&self) -> Option<StoredMembership> {
         let Roster { voters, urls, .. } =
-            Some(lock(&self.repair).roster.clone()).filter(|it| it.since.is_some())?;
+            Some(self.repair.roster()).filter(|it| it.since.is_some())?;
         let nodes = urls.into_iter().map(|(id, peer_url)| (id, Member { peer_url, nonce: None }));
         Some(StoredMembership::new(None, membership_of(voters, nodes.collect())?))
     }

@@ -21,7 +21,7 @@
 //! the old one it ends: it would vote again where it has voted, and miss
 //! entries that it has acknowledged (figure 2 of the paper: persistent state).
 //! Until it is sure it changes nothing and serves nobody. With self-repair it asks to be
-//! [admitted again](super::repair) instead.
+//! [admitted again](crate::repair) instead.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -30,17 +30,18 @@ use futures::future::join_all;
 use tokio::time::{sleep, timeout};
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::cause::{Cause, replacement};
-use super::condition::Event;
-use super::doubt::SelfRepair;
+use super::discovery::MAX_ASKED;
 use crate::message::{Call, Identity, Lane, Reply};
 use crate::planted::{Bug, ShortcutBug, is_planted};
+use crate::repair::cause::{Cause, replacement};
+use crate::repair::condition::Event;
+use crate::repair::reports::SelfRepair;
 use crate::replica::Replica;
 use crate::storage::job::Job;
 use crate::storage::log::Belonging;
 use crate::support::lock::lock;
 use crate::transport::peers::End;
-use crate::types::{Member, Published, position_of};
+use crate::types::{Member, Published};
 use disk::encode_at;
 use identity::signs::{Observation, Obstacle};
 use identity::start::{self, Flags, Peers, Responses, Start, Store};
@@ -56,9 +57,6 @@ const RETRY_AFTER: Duration = Duration::from_millis(200);
 /// How long the peers in its flags get to start, before a replica follows a cluster that lists
 /// them at other URLs.
 const FLAGS_PATIENCE: Duration = Duration::from_secs(5);
-
-/// Bounds the calls that a member list from elsewhere causes.
-const MAX_ASKED: usize = 300;
 
 /// What other members tell of themselves; `None`: nothing.
 type Answers = [(ReplicaId, Option<Identity>)];
@@ -97,23 +95,23 @@ impl Replica {
                         return false;
                     }
                     log::info!("replica {}: belongs to cluster {cluster}", self.settings.id);
-                    lock(&self.repair).turn_to(cluster);
+                    self.repair.turn_to(cluster);
                     self.peers.cluster().set(cluster);
                 }
                 Err(NoCluster::Lost) => {
-                    self.handle(Event::Lost);
+                    self.repair.handle(Event::Lost);
                     if let Err(why) = self.try_fence().await {
-                        self.tell_why_it_waits(why);
+                        self.participation.warn(why);
                         sleep(RETRY_AFTER).await;
                         if self.peers.cluster().get().is_none() {
-                            self.handle(Event::LossUnconfirmed);
+                            self.repair.handle(Event::LossUnconfirmed);
                         }
                     }
                 }
-                Err(NoCluster::Never(cause)) => self.handle(Event::Rejected(cause)),
+                Err(NoCluster::Never(cause)) => self.repair.handle(Event::Rejected(cause)),
                 Err(NoCluster::NotYet(_)) if self.peers.has_ended() => {}
                 Err(NoCluster::NotYet(why)) => {
-                    self.tell_why_it_waits(format!("no cluster yet: {why}"));
+                    self.participation.warn(format!("no cluster yet: {why}"));
                     sleep(RETRY_AFTER).await;
                 }
             }
@@ -143,7 +141,7 @@ impl Replica {
         let members: BTreeMap<ReplicaId, Member> =
             self.settings.members.iter().map(member).collect();
         // Initializing begins an election.
-        if self.priority() == 0 && members.len() > 1 {
+        if self.options.priority() == 0 && members.len() > 1 {
             let has_leader = self.consensus.until_elected(|leader| leader.is_some());
             let _ = timeout(3 * self.settings.election.1, has_leader).await;
         }
@@ -173,7 +171,7 @@ impl Replica {
         is_planted(self.settings.bug, Bug::EmptiedMemberIsLetIn)
     }
 
-    pub(super) fn nonce(&self) -> Nonce {
+    pub(crate) fn nonce(&self) -> Nonce {
         lock(&self.log).nonce
     }
 
@@ -184,48 +182,32 @@ impl Replica {
         }
         let own = self.peers.cluster().get();
         if own.is_none() {
-            lock(&self.callers).signs.observe(from, Observation::Member);
+            self.discovery.observe(from, Observation::Member);
         }
         let Call::Announce(announcement) = call else { return };
         if own.is_some_and(|own| own != cluster) {
-            lock(&self.vetting).other_cluster = Some((cluster, announcement.members.clone()));
+            self.repair.note_other_cluster(cluster, announcement.members.clone());
         } else if let Some(url) = self.settings.members.get(&self.settings.id)
             && announcement.members.nodes().any(|(_, member)| member.is_at(url))
         {
-            let since = announcement.members.log_id().map(position_of);
-            let callers = &mut *lock(&self.callers);
-            if callers.source.is_none_or(|known| known.0 != cluster || known.1 <= since) {
-                let members = announcement.members.nodes().take(MAX_ASKED);
-                callers.members = members.map(|(id, it)| (*id, it.peer_url.clone())).collect();
-                callers.source = Some((cluster, since));
-            }
+            self.discovery.note_announcement(cluster, &announcement.members);
         }
     }
 
-    /// The members that it was started with, and those that callers have announced. Where the two
-    /// differ, the caller counts if it is of this replica's cluster, or the flags lead to nobody.
-    pub(super) fn seed_members(&self) -> BTreeMap<ReplicaId, String> {
-        let (given, callers) = (self.settings.members.clone(), lock(&self.callers));
-        let announced = callers.members.clone();
-        match (self.peers.cluster().get(), callers.source) {
-            (Some(own), Some((cluster, _))) if own != cluster => given,
-            (None, _) if !callers.are_flags_outdated => {
-                announced.into_iter().chain(given).collect()
-            }
-            _ => given.into_iter().chain(announced).collect(),
-        }
+    /// The members that it was started with, and those that callers have announced.
+    pub(crate) fn seed_members(&self) -> BTreeMap<ReplicaId, String> {
+        self.discovery.seed_members(self.settings.members.clone(), self.peers.cluster().get())
     }
 
     /// Asks the [seed members](Self::seed_members) which cluster they belong to.
     async fn identify_seeds(&self) -> Vec<(ReplicaId, Option<Identity>)> {
-        let (given, announced) = (&self.settings.members, lock(&self.callers).members.clone());
+        let (given, announced) = (&self.settings.members, self.discovery.announced());
         let differ = announced.iter().any(|(id, url)| given.get(id).is_some_and(|it| it != url));
         let are_outdated = differ
             && self.started.elapsed() >= FLAGS_PATIENCE
             && self.identify(given).await.iter().all(|(_, identity)| identity.is_none());
-        if !std::mem::replace(&mut lock(&self.callers).are_flags_outdated, are_outdated)
-            && are_outdated
-        {
+        let were_outdated = self.discovery.set_flags_outdated(are_outdated);
+        if are_outdated && !were_outdated {
             log::warn!(
                 "replica {}: no peer responds at {given:?}, so it asks the cluster that calls it, \
                  at {announced:?}",
@@ -236,7 +218,7 @@ impl Replica {
     }
 
     /// Whether its cluster began without data, and has been neither restored nor recovered.
-    pub(super) fn has_bootstrapped_empty(&self, cluster: ClusterId) -> bool {
+    pub(crate) fn has_bootstrapped_empty(&self, cluster: ClusterId) -> bool {
         let is_founder =
             lock(&self.log).belonging.as_ref().is_some_and(|own| !own.founders.is_empty());
         (is_founder || self.options.empty_cluster == Some(cluster))
@@ -244,7 +226,7 @@ impl Replica {
     }
 
     /// Asks these members, except itself, which cluster they belong to.
-    pub(super) async fn identify(
+    pub(crate) async fn identify(
         &self,
         members: &BTreeMap<ReplicaId, String>,
     ) -> Vec<(ReplicaId, Option<Identity>)> {
@@ -272,7 +254,7 @@ impl Replica {
                 Some(_) => Observation::Empty,
                 None => Observation::Absent,
             };
-            lock(&self.callers).signs.observe(*id, seen);
+            self.discovery.observe(*id, seen);
         }
         let Testimony { responses, belonging, objection, unsure } = self.testimony(&answers);
         answers.retain(|(id, _)| self.settings.members.contains_key(id));
@@ -283,7 +265,7 @@ impl Replica {
             joins: self.settings.joins,
             replaces_cluster: self.options.awaits_restore,
         };
-        let signs = lock(&self.callers).signs.clone();
+        let signs = self.discovery.signs();
         let peers = Peers { responses, signs: &signs, listened: self.started.elapsed() };
         let objection = || objection.expect("a peer objects");
         match (start::decide(Store::New, flags, Some(peers)), unsure) {
@@ -398,7 +380,7 @@ impl Replica {
     }
 
     /// The cluster of the other members, and those who have told it.
-    pub(super) async fn cluster_of_others(&self) -> Result<(ClusterId, Vec<ReplicaId>), String> {
+    pub(crate) async fn cluster_of_others(&self) -> Result<(ClusterId, Vec<ReplicaId>), String> {
         let answers = self.identify_seeds().await;
         let told = answers.iter().filter_map(|(id, identity)| {
             let cluster = identity.as_ref()?.cluster?;

@@ -2,10 +2,10 @@
 
 use tokio::time::Instant;
 
-use super::cause::Cause;
-use super::condition::Event;
 use crate::message::NotLeader;
 use crate::planted::ShortcutBug;
+use crate::repair::cause::Cause;
+use crate::repair::condition::Event;
 use crate::replica::Replica;
 use crate::storage::log::Belonging;
 use crate::support::lock::lock;
@@ -62,7 +62,7 @@ impl Replica {
     pub(crate) fn end_as_forgotten(&self) {
         if !self.forgets_nonces() && !ShortcutBug::CountsOldVote.is_planted() {
             let witness = self.leader().unwrap_or(self.settings.id);
-            self.handle(Event::Diverged(Cause::DataLost { witness }));
+            self.repair.handle(Event::Diverged(Cause::DataLost { witness }));
         }
     }
 }

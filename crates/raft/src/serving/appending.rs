@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use tokio::time::{Instant, timeout};
+use tokio::time::timeout;
 
 use crate::consensus::Stopped;
 use crate::message::AppendResponse;
@@ -40,14 +40,7 @@ impl Replica {
         if is_heartbeat && response.is_success() && self.is_log_stuck() {
             return Err(AppendError::DiskHangs);
         }
-        if response.is_success()
-            && !lock(&self.acknowledged).is_some_and(|it| it.0 == vote && last <= it.1)
-        {
-            *lock(&self.acknowledged) = Some((vote, last));
-        }
-        if !matches!(response, AppendResponse::HigherVote(_)) {
-            *lock(&self.led_at) = Instant::now();
-        }
+        self.leader_contact.note_response(vote, last, &response);
         Ok(response)
     }
 
@@ -66,6 +59,6 @@ impl Replica {
     fn is_log_stuck(&self) -> bool {
         let limit = UNREACHED_ELECTIONS * self.settings.election.1;
         lock(&self.log).waiting_since().is_some_and(|since| since.elapsed() > limit)
-            && self.appended.get() > lock(&self.acknowledged).and_then(|(_, index)| index)
+            && self.appended.get() > self.leader_contact.acknowledged().and_then(|it| it.index)
     }
 }

@@ -4,9 +4,9 @@
 
 use super::raising::MAX_INDEX_FLOOR;
 use crate::machine::command::Command;
-use crate::membership::doubt::{Doubt, RepairCall};
 use crate::message::{Announcement, Call, Reply, SnapshotChunk};
 use crate::planted::{Bug, ShortcutBug, is_planted};
+use crate::repair::reports::{Doubt, RepairCall};
 use crate::replica::Replica;
 use crate::support::lock::lock;
 use crate::transport::network::other_cluster;
@@ -42,7 +42,7 @@ impl Replica {
         let is_served = is_planted(self.settings.bug, Bug::OtherClusterIsServed);
         if held.is_none() || (cluster != held && !is_served) {
             // One of the two has no quorum and serves nobody, and nothing else tells why.
-            if held.is_some() && cluster.is_some() && self.told_of_stranger.is_due("") {
+            if held.is_some() && cluster.is_some() && self.warnings.other_cluster.is_due("") {
                 log::warn!("replica {id}: {}", other_cluster(from, cluster, held));
             }
             return Some(Reply::OtherCluster { held });
@@ -158,7 +158,7 @@ impl Replica {
         };
         let silence = match leader == self.settings.id {
             true => metrics.last_quorum_acked.map(elapsed_since),
-            false => Some(lock(&self.led_at).elapsed()),
+            false => Some(self.leader_contact.silence()),
         };
         silence.is_some_and(|silence| silence < self.settings.election.0)
     }

@@ -93,7 +93,7 @@ impl Replica {
         let (me, (shortest, longest)) = (self.settings.id, self.settings.election);
         let mut voters = metrics.membership_config.membership().voter_ids();
         let is_idle = metrics.last_log_index == probed_index
-            && (self.leader() == Some(me) || lock(&self.led_at).elapsed() < shortest)
+            && (self.leader() == Some(me) || self.leader_contact.silence() < shortest)
             && voters.all(|id| id == me || self.quorum.reachability.is_healthy(id));
         if is_idle { 2 * longest } else { longest / 2 }
     }
@@ -185,10 +185,10 @@ impl Replica {
         looks.yields_since = yields.then(|| looks.yields_since.unwrap_or(now));
         let held_until = looks
             .yields_since
-            .map(|since| since.max(*lock(&self.led_at)) + HOLD_ELECTIONS * longest);
+            .map(|since| since.max(self.leader_contact.heard_at()) + HOLD_ELECTIONS * longest);
         self.quorum.allow_campaigns(held_until.is_none_or(|until| now >= until));
         // One that lacks entries would refuse, and wait for them in vain.
-        let may_hand_over = is_uncalled || self.is_successor_caught_up();
+        let may_hand_over = is_uncalled || self.placement.is_successor_caught_up();
         if yields && self.leader() == Some(me) && now >= looks.hands_over_at && may_hand_over {
             looks.hands_over_at = now + UNREACHED_ELECTIONS * longest;
             match is_uncalled {

@@ -10,7 +10,6 @@
 //! [`forwarding`](super::forwarding) finds the outcome of one whose reply was lost.
 
 use std::sync::Once;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use futures::future::LocalBoxFuture;
@@ -18,12 +17,13 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, sleep, timeout_at};
 
 use super::gathering::Gatherer;
+use super::queues::WaitingRead;
 use super::serve::{to_answer, unexpected};
 use crate::machine::command::{Command, Output};
 use crate::membership::admission::MemberRequest;
 use crate::message::{Call, ChangeError, Changed, Lane, MemberChange, Reply};
 use crate::planted::ShortcutBug;
-use crate::replica::{Replica, WaitingRead};
+use crate::replica::Replica;
 use crate::support::levels::LEVEL_3;
 use crate::transport::reachability::DISTANT;
 use identity::Raise;
@@ -142,8 +142,7 @@ impl Replica {
     /// Whether it is a member and has been up to date once since it started. Until then its
     /// state may be empty or belong to another cluster, so it must not serve stale reads.
     pub fn has_caught_up(&self) -> bool {
-        self.has_caught_up.load(Ordering::Relaxed)
-            && self.state.members().url(self.settings.id).is_some()
+        self.participation.has_caught_up() && self.state.members().url(self.settings.id).is_some()
     }
 
     /// Waits until all that was done before now is applied here.
@@ -159,7 +158,7 @@ impl Replica {
                     position.index
                 ))
             })?;
-            self.has_caught_up.store(true, Ordering::Relaxed);
+            self.participation.set_caught_up(true);
             Ok(())
         })
     }
@@ -170,8 +169,7 @@ impl Replica {
         let mut why = "the timeout was too short".to_owned();
         while Instant::now() < deadline {
             let (read, position) = oneshot::channel();
-            // Nobody takes it when the replica has stopped.
-            let _ = self.reads.send(read);
+            self.queues.push_read(read);
             match timeout_at(deadline, position).await {
                 Ok(Ok(Ok(position))) => return Ok(position),
                 // A read may always be tried again, but a way that is broken

@@ -64,7 +64,7 @@ impl Replica {
     /// put its own entry there (figure 8).
     pub(super) async fn apply_committed(&self, LogPosition { index, term }: LogPosition) {
         let tell = async {
-            let vote = lock(&self.acknowledged).map(|(vote, _)| vote);
+            let vote = self.leader_contact.acknowledged().map(|it| it.leader);
             let has_bug = |bug| has_reply_bug(self.settings.bug, bug);
             if let Some(vote) = vote
                 && (vote.leader_id.term == term || has_bug(ReplyBug::CommitsEarlierLog))

@@ -1,7 +1,7 @@
 //! One attempt to have the leader append commands, and what became of each.
 //!
 //! The leader's reply usually tells. If none comes, this replica's own log does, by the rules of
-//! [`fates`](crate::machine::fates).
+//! [`forwarded_writes`](crate::machine::forwarded_writes).
 
 use std::time::Duration;
 
@@ -10,14 +10,13 @@ use tokio::time::{Instant, sleep, timeout_at};
 use super::serve::{NO_LEADER, unexpected};
 use super::writes::admitted;
 use crate::machine::command::{Command, Output};
-use crate::machine::fates::Fate;
+use crate::machine::forwarded_writes::WriteOutcome;
 use crate::machine::receipts::WriteId;
 use crate::machine::state::State;
 use crate::message::{Call, Reply};
 use crate::planted::ShortcutBug;
 use crate::replica::Replica;
 use crate::support::levels::LEVEL_5;
-use crate::support::lock::lock;
 use crate::transport::peers::RpcError;
 use identity::ReplicaId;
 use kv::v2::Indexed;
@@ -58,7 +57,7 @@ struct WriteIds<'a> {
 
 impl Drop for WriteIds<'_> {
     fn drop(&mut self) {
-        self.state.fates().close(self.first);
+        self.state.forwarded_writes().close(self.first);
     }
 }
 
@@ -118,7 +117,7 @@ impl Replica {
         }
         let vote = self.consensus.vote();
         (vote.committed && vote.leader_id.voted_for == leader).then(|| {
-            let first = self.state.fates().open(vote.leader_id.term, commands.len());
+            let first = self.state.forwarded_writes().open(vote.leader_id.term, commands.len());
             WriteIds { state: &self.state, first }
         })
     }
@@ -127,8 +126,8 @@ impl Replica {
     async fn look_up(&self, first: WriteId, attempts: &mut [Attempt], deadline: Instant) {
         let open = Vec::from_iter((0..attempts.len()).filter(|at| is_unknown(&attempts[*at])));
         let are_settled = || {
-            let fates = self.state.fates();
-            open.iter().all(|offset| fates.is_settled(first, *offset))
+            let writes = self.state.forwarded_writes();
+            open.iter().all(|offset| writes.is_settled(first, *offset))
         };
         if !ShortcutBug::ResendsEarly.is_planted() {
             tokio::select! {
@@ -138,14 +137,14 @@ impl Replica {
             }
         }
         for offset in open {
-            let fate = self.state.fates().take(first, offset);
-            match fate {
-                Fate::Applied(output) => attempts[offset] = Ok(admitted(*output)),
+            let outcome = self.state.forwarded_writes().take(first, offset);
+            match outcome {
+                WriteOutcome::Applied(output) => attempts[offset] = Ok(admitted(*output)),
                 // The hint spares the next attempt its pause.
-                Fate::Lost => {
+                WriteOutcome::Lost => {
                     attempts[offset] = Err(NotAppended { hint: self.leader(), why: LOST.into() });
                 }
-                Fate::Unknown => {}
+                WriteOutcome::Unknown => {}
             }
         }
     }
@@ -156,7 +155,7 @@ impl Replica {
         let patience = self.settings.election.1.max(MIN_PATIENCE);
         loop {
             sleep(patience).await;
-            if self.term() == term && lock(&self.led_at).elapsed() < patience / 2 {
+            if self.term() == term && self.leader_contact.silence() < patience / 2 {
                 return;
             }
         }

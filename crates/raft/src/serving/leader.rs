@@ -8,6 +8,7 @@ use futures::future::join_all;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, timeout_at};
 
+use super::queues::WriteQueue;
 use super::writes::{InFlight, WaitingWrite, Written, admitted, append_groups};
 use crate::consensus::Committed;
 use crate::machine::command::{Command, Output};
@@ -64,7 +65,11 @@ impl Replica {
                 share => share,
             },
         };
-        let queue = if self.is_small_renewal(&command) { &self.renewals } else { &self.writes };
+        let queue = if self.is_small_renewal(&command) {
+            WriteQueue::Renewals
+        } else {
+            WriteQueue::Commands
+        };
         let unchecked = (self.state.feature_level() < LEVEL_3).then(|| command.clone());
         let hold = || unchecked.as_ref().and_then(|command| self.check_hold(command).err());
         if let Some(why) = hold() {
@@ -88,7 +93,7 @@ impl Replica {
         let is_plain =
             |command: &Command| command.feature_level() <= level && !command.is_renewal();
         if level >= LEVEL_3 && commands.iter().all(is_plain) && self.who_is_full().is_none() {
-            return self.enqueue(&self.writes, commands, ids, deadline).await;
+            return self.enqueue(WriteQueue::Commands, commands, ids, deadline).await;
         }
         let each = commands.into_iter().zip(ids.into_iter().chain(repeat(None)));
         join_all(each.map(|(command, id)| self.write(command, id, deadline))).await
@@ -96,18 +101,14 @@ impl Replica {
 
     async fn enqueue(
         &self,
-        queue: &mpsc::UnboundedSender<WaitingWrite>,
+        queue: WriteQueue,
         commands: Vec<Command>,
         ids: Vec<Option<WriteId>>,
         deadline: Instant,
     ) -> Vec<Written> {
         self.thrifty.note_queued(true);
         let (count, (written, results)) = (commands.len(), oneshot::channel());
-        if queue.same_channel(&self.writes) {
-            lock(&self.lingering).note_arrivals(Instant::now(), count);
-        }
-        // Nobody takes it when the replica has stopped.
-        let _ = queue.send(WaitingWrite { commands, ids, deadline, written });
+        self.queues.push_write(queue, WaitingWrite { commands, ids, deadline, written });
         let why = match timeout_at(deadline, results).await {
             Ok(Ok(results)) => return results,
             Ok(Err(_)) => "the replica has stopped; it may have taken effect",
@@ -148,14 +149,13 @@ impl Replica {
             let (replica, began) = (self.clone(), Instant::now());
             async move {
                 let answered = replica.append(group).await;
-                let (now, has_slow_disk) = (Instant::now(), lock(&replica.log).has_slow_disk());
-                let answered = if has_slow_disk { answered } else { 0 };
-                lock(&replica.lingering).note_answers(now, answered, now - began);
+                let answered = if lock(&replica.log).has_slow_disk() { answered } else { 0 };
+                replica.queues.note_answers(answered, began.elapsed());
             }
         };
-        let lingers_until = || lock(&self.lingering).until();
+        let delay_until = || self.queues.delay_until();
         let patience = || self.entry_patience();
-        append_groups(queue, InFlight::COMMANDS, patience, lingers_until, append).await;
+        append_groups(queue, InFlight::COMMANDS, patience, delay_until, append).await;
     }
 
     /// The same for renewals, which do not wait for one another.
@@ -182,7 +182,7 @@ impl Replica {
     /// Appends one entry and responds to its writers. Returns how many commands it has applied.
     async fn append(&self, mut group: Vec<WaitingWrite>) -> usize {
         self.thrifty.note_queued(false);
-        let _appending = self.appending.read().await;
+        let _in_flight = self.placement.delay_transfers().await;
         // Until this replica has applied the feature level, it may not store receipts.
         let term = (self.state.feature_level() >= LEVEL_5).then(|| self.term());
         for expired in group.extract_if(.., |waiting| !waiting.fits_term(term)) {

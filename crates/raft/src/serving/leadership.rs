@@ -7,7 +7,6 @@ use identity::ReplicaId;
 use tokio::time::Instant;
 
 use crate::replica::Replica;
-use crate::support::lock::lock;
 
 /// A leader is not given up for a shorter silence, however short the election timeout is.
 const MIN_SILENCE: Duration = Duration::from_secs(1);
@@ -23,7 +22,7 @@ impl Replica {
     pub fn hears_leader(&self) -> bool {
         self.leader().is_some_and(|leader| {
             leader == self.settings.id
-                || lock(&self.led_at).elapsed() < self.election_timeout().max(MIN_SILENCE)
+                || self.leader_contact.silence() < self.election_timeout().max(MIN_SILENCE)
         })
     }
 

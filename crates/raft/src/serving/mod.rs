@@ -1,25 +1,23 @@
 //! How a running replica handles requests from clients and other replicas.
 
 pub mod appending;
+pub mod batch_delay;
 pub mod batches;
 pub mod callers;
 pub mod check_quorum;
 pub mod clients;
 pub mod compacting;
-pub mod comparing;
 pub mod dispatch;
 pub mod expiring;
-pub mod failover;
 pub mod following;
 pub mod forwarding;
 pub mod gathering;
 pub mod leader;
+pub mod leader_contact;
 pub mod leadership;
 pub mod leases;
-pub mod lingering;
-pub mod placement;
-pub mod preferences;
 pub mod progress;
+pub mod queues;
 pub mod raising;
 pub mod receiving;
 pub mod reserve;

@@ -30,7 +30,7 @@ impl Replica {
         }
         let (is_first, megabytes) = (chunk.offset == 0, chunk.total_bytes.div_ceil(1_000_000));
         let received = self.incoming.take(chunk).await.map_err(|error| {
-            if self.told_of_snapshot.is_due("") {
+            if self.warnings.snapshot.is_due("") {
                 log::warn!(
                     "replica {}: cannot receive the leader's snapshot: {error}. This replica \
                      stays behind until it can; the leader will retry",

@@ -35,7 +35,7 @@ impl Replica {
         // It goes on following its leader, and catches up once there is space.
         if self.state.is_disk_full() && !self.has_space_for(from, &call) {
             let why = "no space is left on its disk";
-            if self.told_of_full.is_due("") {
+            if self.warnings.full_disk.is_due("") {
                 log::warn!("replica {}: rejecting new log entries: {why}", self.settings.id);
             }
             return Err(refused(why));
@@ -46,7 +46,7 @@ impl Replica {
                 Reply::Voted(self.consensus.request_vote(rpc).await.map_err(refused)?)
             }
             Call::PreVote(rpc) => {
-                Reply::PreVoted(self.answer_pre_vote(rpc).await.map_err(refused)?)
+                Reply::PreVoted(self.failover.answer_pre_vote(rpc).await.map_err(refused)?)
             }
             Call::TransferLeader(rpc) => {
                 let response = self.consensus.handle_transfer(rpc).await;
@@ -65,7 +65,7 @@ impl Replica {
                 Box::pin(self.serve_repair(from, call, deadline(timeout_ms))).await?
             }
             Call::Execute { command: Command::Leadership(call), .. } => {
-                self.note_leadership_call(from, call);
+                self.placement.note_call(from, call);
                 Reply::Noted
             }
             Call::Submit { .. } | Call::Execute { .. } => unreachable!("commands go in batches"),

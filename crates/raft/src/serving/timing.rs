@@ -76,7 +76,7 @@ impl Replica {
                 self.follow_until(due).await;
                 continue;
             }
-            if self.priority() == 0 && !is_alone && skipped < SKIPPED_CAMPAIGNS {
+            if self.options.priority() == 0 && !is_alone && skipped < SKIPPED_CAMPAIGNS {
                 skipped += u32::from(self.takes_part());
             } else if self.quorum.may_campaign()
                 // A lone candidate only waits for its disk.

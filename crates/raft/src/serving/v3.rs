@@ -9,7 +9,6 @@ use super::serve::unexpected;
 use crate::machine::command::{Command, Output};
 use crate::replica::Replica;
 use crate::storage::job::Job;
-use crate::support::lock::lock;
 use crate::transport::reachability::is_quorum;
 use crate::types::elapsed_since;
 use kv::Refusal;
@@ -49,7 +48,7 @@ impl Replica {
     pub fn since_quorum(&self) -> Option<Duration> {
         let me = self.settings.id;
         if self.leader()? != me {
-            return Some(lock(&self.led_at).elapsed());
+            return Some(self.leader_contact.silence());
         }
         self.consensus.with_metrics(|metrics| {
             match is_quorum(&[me].into(), metrics.membership_config.membership()) {

@@ -82,12 +82,12 @@ impl InFlight {
 
 /// Gives the commands that wait to `append`, entry after entry, until no more will come. They
 /// wait behind a partly filled entry for at most `patience`. An entry that has room waits for more
-/// commands as long as `lingers_until` returns a time.
+/// commands as long as `delay_until` returns a time.
 pub async fn append_groups<Appended: Future<Output = ()> + 'static>(
     mut queue: mpsc::UnboundedReceiver<WaitingWrite>,
     in_flight: InFlight,
     patience: impl Fn() -> Duration,
-    lingers_until: impl Fn() -> Option<Instant>,
+    delay_until: impl Fn() -> Option<Instant>,
     append: impl Fn(Vec<WaitingWrite>) -> Appended,
 ) {
     let entries = Arc::new(Semaphore::new(in_flight.entries));
@@ -98,7 +98,7 @@ pub async fn append_groups<Appended: Future<Output = ()> + 'static>(
     while let Ok(entry) = entries.clone().acquire_owned().await
         && let Ok(short) = short_entries.clone().acquire_owned().await
         && let Some((group, is_full)) =
-            next_group(&mut queue, &mut held, &mut gatherer, &lingers_until).await
+            next_group(&mut queue, &mut held, &mut gatherer, &delay_until).await
     {
         let short = (!is_full).then_some(short);
         let (appended, patience) = (append(group), patience());
@@ -121,7 +121,7 @@ async fn next_group(
     queue: &mut mpsc::UnboundedReceiver<WaitingWrite>,
     held: &mut Option<WaitingWrite>,
     gatherer: &mut Gatherer,
-    lingers_until: impl Fn() -> Option<Instant>,
+    delay_until: impl Fn() -> Option<Instant>,
 ) -> Option<(Vec<WaitingWrite>, bool)> {
     let mut next = Some(match held.take() {
         Some(held) => held,
@@ -153,7 +153,7 @@ async fn next_group(
         next = if is_full { None } else { queue.try_recv().ok() };
         if next.is_none()
             && !is_full
-            && let Some(until) = lingers_until().filter(|until| *until > Instant::now())
+            && let Some(until) = delay_until().filter(|until| *until > Instant::now())
         {
             next = timeout_at(until, queue.recv()).await.ok().flatten();
         }

@@ -21,7 +21,7 @@ use crate::types::{Entry, LogId, Types, Vote};
 /// A replica's log.
 #[derive(Clone)]
 pub struct LogStore {
-    log: SharedLog,
+    pub(crate) log: SharedLog,
     jobs: Jobs,
     /// The index of the entry that was appended last, durable or not.
     pub(crate) appended: watch::Sender<Option<u64>>,

@@ -15,11 +15,11 @@
 //! purge removes from the log is durable in the records.
 
 mod applying;
-mod doubting;
 mod installing;
 mod records;
 mod recovery;
 mod remains;
+mod repair_facts;
 mod seeding;
 mod syncer;
 mod v3;
@@ -30,9 +30,9 @@ use std::sync::{Arc, Mutex};
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
-pub use self::doubting::{first_condition, write_doubt, write_superseded};
 use self::records::{decode_entry, fact, index_of, key_of, put_fact, read_fact};
 pub use self::remains::Remains;
+pub use self::repair_facts::{first_condition, write_doubt, write_superseded};
 pub use self::seeding::Seeding;
 use self::syncer::Staged;
 pub use self::syncer::Syncer;

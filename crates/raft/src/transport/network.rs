@@ -21,8 +21,10 @@ use super::thrifty::{Append, MAX_DELAY, MAX_WAITING_BYTES, Thrifty};
 use crate::machine::state::State;
 use crate::machine::state_machine::SnapshotRows;
 use crate::message::{AppendResponse, Call, Lane, Reply, VoteRequest};
+use crate::settings::Settings;
 use crate::storage::compaction::Retention;
 use crate::storage::log::CHUNK_BYTES;
+use crate::storage::log_store::LogStore;
 use crate::storage::snapshot::Snapshots;
 use crate::support::lock::lock;
 use crate::support::throttle::Throttle;
@@ -81,6 +83,32 @@ const BACKOFF: Duration = Duration::from_millis(50);
 const LONGEST_BACKOFF: Duration = Duration::from_secs(2);
 
 impl Network {
+    /// The network of a replica, with what its leader needs to know about the followers.
+    pub fn new(
+        settings: &Settings,
+        peers: OwnPeers,
+        state: &State,
+        log: &LogStore,
+        snapshots: &Snapshots,
+    ) -> Network {
+        let members = state.clone();
+        Network {
+            peers,
+            state: state.clone(),
+            snapshots: snapshots.clone(),
+            retention: Retention::new(
+                (state.clone(), log.log.clone()),
+                snapshots.clone(),
+                settings,
+            ),
+            quorum: Arc::new(QuorumCheck::new(settings.id, settings.election.1)),
+            heartbeat: settings.heartbeat,
+            thrifty: Thrifty::new(settings.id, move || members.members()),
+            appended: log.appended.clone(),
+            told_of_snapshot: Arc::default(),
+        }
+    }
+
     fn way(&self, to: ReplicaId, member: &Member, lane: Lane) -> Way {
         let url = Mutex::new(member.peer_url.as_str().into());
         Way { network: self.clone(), to, url, lane, time_per_byte: TIME_PER_BYTE.into() }

@@ -36,7 +36,7 @@ impl Store {
             match responder {
                 Some(responder) => answers.push((responder, batch.apply(entry, true)?)),
                 None => {
-                    let claims = self.state.fates().claims(&entry);
+                    let claims = self.state.forwarded_writes().claims(&entry);
                     claimed.extend(batch.apply_claimed(entry, &claims)?);
                 }
             }
@@ -85,7 +85,7 @@ impl Store {
         if let Some((observer, changes)) = self.v3_observer.as_mut().zip(v3_changes) {
             observer.changed(changes);
         }
-        self.state.fates().note_applied(term, claimed);
+        self.state.forwarded_writes().note_applied(term, claimed);
         self.state.wake_in_term(term);
         self.state.wake(applied);
         answers.into_iter().for_each(|(responder, response)| responder.send(response));

@@ -62,7 +62,7 @@ impl Store {
         }
         self.reset_v3_observer();
         let term = meta.last_log_id.map_or(0, |id| position_of(id).0);
-        self.state.fates().note_snapshot(term);
+        self.state.forwarded_writes().note_snapshot(term);
         self.state.wake_in_term(term);
         self.state.wake(meta.last_log_id.map(|id| id.index));
         // Nobody reads the old records any more: readers hold the lock.

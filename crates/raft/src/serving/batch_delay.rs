@@ -20,7 +20,7 @@ const DECAY: f64 = 0.9;
 
 /// What a leader has observed about the arrival of commands.
 #[derive(Default)]
-pub struct Lingering {
+pub struct BatchDelay {
     window_end: Option<Instant>,
     /// How many more commands are expected within the window.
     expected: usize,
@@ -29,7 +29,7 @@ pub struct Lingering {
     arrived: f64,
 }
 
-impl Lingering {
+impl BatchDelay {
     /// Commands have been queued.
     pub fn note_arrivals(&mut self, now: Instant, count: usize) {
         self.arrived += count as f64;
@@ -63,13 +63,13 @@ mod tests {
     /// Runs entries of 6 ms, after each of which commands arrive with these delays. Returns after
     /// how many arrivals the last entry stopped waiting.
     fn awaited(delays_ms: &[u32]) -> usize {
-        let (mut lingering, mut now, mut awaited) = (Lingering::default(), Instant::now(), 0);
+        let (mut batch_delay, mut now, mut awaited) = (BatchDelay::default(), Instant::now(), 0);
         for _ in 0..20 {
-            lingering.note_answers(now, delays_ms.len(), 6 * MS);
+            batch_delay.note_answers(now, delays_ms.len(), 6 * MS);
             awaited = 0;
             for delay in delays_ms {
-                awaited += usize::from(lingering.until().is_some());
-                lingering.note_arrivals(now + *delay * MS, 1);
+                awaited += usize::from(batch_delay.until().is_some());
+                batch_delay.note_arrivals(now + *delay * MS, 1);
             }
             now += 7 * MS;
         }

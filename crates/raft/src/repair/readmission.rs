@@ -1,12 +1,10 @@
-//! What the other members do for one that is being [repaired](super::repair).
+//! What the other members do for one that is being [repaired](super).
 
 use std::collections::BTreeSet;
 
 use tokio::time::{Instant, timeout_at};
 
-use super::cause::Cause;
-use super::condition::Event;
-use super::doubt::{RepairCall, RepairReply, Report, Roster};
+use super::reports::{RepairCall, RepairReply, Report, Roster};
 use super::turns::Denial;
 use crate::machine::command::{Command, Output};
 use crate::message::{Call, Lane, NotLeader, Reply};
@@ -25,8 +23,7 @@ impl Replica {
     /// Whether its cluster has the feature level for repairs and comparisons.
     #[doc(hidden)]
     pub fn has_repair_level(&self) -> bool {
-        let stamp = self.state.disk().feature_level().unwrap_or_default();
-        stamp.max(self.state.feature_level()) >= REPAIR_LEVEL
+        self.repair.has_level()
     }
 
     /// The voters that respond but cannot help a quorum, as during a repair.
@@ -40,7 +37,7 @@ impl Replica {
     }
 
     /// What this replica tells a member.
-    pub(super) async fn report(&self, to: ReplicaId) -> Report {
+    pub(crate) async fn report(&self, to: ReplicaId) -> Report {
         let members = self.newest_members().await.unwrap_or_default();
         let roster = Roster {
             since: members.log_id().map(position_of),
@@ -50,23 +47,24 @@ impl Replica {
         // In this order, so that the log has what is applied.
         let applied = self.state.summary().applied;
         let term_ends = self.consensus.term_ends().await.unwrap_or_default();
-        let (term, is_suspect) = (self.metrics().current_term, lock(&self.scrubs).is_suspect());
-        let (digest, last_applied) = (lock(&self.digests).own, self.state.summary().applied.last);
-        let (log, repair) = (lock(&self.log), lock(&self.repair));
+        let term = self.metrics().current_term;
+        let last_applied = self.state.summary().applied.last;
+        let reported = self.repair.roster();
+        let log = lock(&self.log);
         Report {
-            doubt: repair.condition.doubt(),
+            doubt: self.repair.doubt(),
             takes_part: self.takes_part(),
-            is_suspect,
+            is_suspect: self.repair.is_suspect(),
             life: self.settings.seed,
-            has_served: log.last.map(position_of) != repair.first_last,
+            has_served: self.repair.has_served(log.last.map(position_of)),
             term: log.vote.map_or(0, |vote| vote.leader_id.term).max(term),
             last: log.last.max(last_applied).map(position_of),
             applied: applied.last.map(position_of),
             term_ends,
-            roster: if repair.roster.since > roster.since { repair.roster.clone() } else { roster },
+            roster: if reported.since > roster.since { reported } else { roster },
             known_count: log.generations.of(to).count,
-            resumed_with: repair.resumed_with.clone(),
-            digest,
+            resumed_with: self.repair.resumed_with(),
+            digest: self.repair.digest(),
         }
     }
 
@@ -80,8 +78,7 @@ impl Replica {
         let served = match call {
             RepairCall::Report => Ok((RepairReply::Report(self.report(from).await.into()), None)),
             RepairCall::Scrub => {
-                lock(&self.scrubs).request(from);
-                self.scrub_due.notify_one();
+                self.repair.request_scrub(from);
                 Ok((RepairReply::Applied(true), None))
             }
             _ if !self.takes_part() => return Err(NotLeader(None)),
@@ -162,13 +159,9 @@ impl Replica {
                 self.identify(&[(id, url)].into()).await.pop().and_then(|(_, identity)| identity);
             there.filter(|identity| identity.nonce == claimed).ok_or(Denial::NotAtItsUrl)?;
         }
-        let now = self.started.elapsed();
-        let given = lock(&self.turn).request(id, now, (&roster, &reports), &mut lock(&self.scrubs));
-        match given {
-            Ok(()) if claimed.is_some() => lock(&self.scrubs).forget(id),
-            Err(Denial::Verifying) => self.scrub_due.notify_one(),
-            Err(Denial::SourceDamaged) => self.hand_over_to_intact(&roster, &reports).await,
-            Ok(()) | Err(_) => {}
+        let given = self.repair.give_turn(id, claimed.is_some(), &roster, &reports);
+        if given == Err(Denial::SourceDamaged) {
+            self.hand_over_to_intact(&roster, &reports).await;
         }
         given
     }
@@ -178,18 +171,19 @@ impl Replica {
         let is_served = match call {
             Call::Vote(rpc) | Call::PreVote(rpc) => {
                 let last = rpc.last_log_id.map(position_of);
-                if !self.is_electable(last) && last >= lock(&self.log).last.map(position_of) {
+                if !self.repair.is_electable(last) && last >= lock(&self.log).last.map(position_of)
+                {
                     return Err(
                         "another member has applied entries that the candidate lacks".into()
                     );
                 }
-                lock(&self.repair).condition.may_vote(last)
+                self.repair.condition().may_vote(last)
             }
             Call::TransferLeader(_) => self.doubt().is_none(),
-            Call::Announce(_) | Call::Join(_) => lock(&self.repair).condition.is_witness(),
-            Call::Append(rpc) if rpc.entries.iter().any(|it| self.is_replaced_by(it)) => {
-                self.handle(Event::Rejected(Cause::Replaced));
-                false
+            Call::Announce(_) | Call::Join(_) => self.repair.condition().is_witness(),
+            Call::Append(rpc) => {
+                let mut admissions = rpc.entries.iter().filter(|it| self.admits_another_store(it));
+                !admissions.any(|it| self.repair.stop_if_replaced_at(position_of(it.log_id)))
             }
             _ => true,
         };
@@ -198,11 +192,9 @@ impl Replica {
             .ok_or_else(|| format!("replica {} is being repaired", self.settings.id))
     }
 
-    fn is_replaced_by(&self, entry: &Entry) -> bool {
+    fn admits_another_store(&self, entry: &Entry) -> bool {
         let Payload::Normal(Request::Execute(commands)) = &entry.payload else { return false };
-        let replaces_it = matches!(commands[..], [Command::Repair(RepairCall::Admit { id, replaces, nonce })]
-            if id == self.settings.id && replaces != Some(nonce) && replaces == Some(lock(&self.log).nonce));
-        // A copy that was made during a repair is admitted again under the nonce that it had.
-        replaces_it && Some(position_of(entry.log_id)) > lock(&self.repair).admission
+        matches!(commands[..], [Command::Repair(RepairCall::Admit { id, replaces, nonce })]
+            if id == self.settings.id && replaces != Some(nonce) && replaces == Some(lock(&self.log).nonce))
     }
 }

@@ -12,14 +12,10 @@
 //!
 //! Only an intact replica campaigns. A fenced or stopped one sends and answers nothing that counts,
 //! and serves no client. `Stopped` is final: the process exits, or applies the [`Remedy`] and starts
-//! again in `Fenced`. [`repair`](super::repair) has the safety argument.
-
-use std::collections::BTreeSet;
-
-use identity::ClusterId;
+//! again in `Fenced`. The [module](super) has the safety argument.
 
 use super::cause::Cause;
-use super::doubt::{Doubt, Position, Roster, SelfRepair};
+use super::reports::{Doubt, Position, SelfRepair};
 
 /// What the process must do for a replica that has stopped.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -72,31 +68,13 @@ pub enum Event {
     FloorReached,
 }
 
-/// A replica's condition, and what it has learned on the way there.
-#[derive(Default)]
-pub struct Repair {
+/// What a replica's store says about its repair when the process starts.
+pub struct InitialCondition {
     pub condition: Condition,
-    /// Where its log ended when the process started.
-    pub first_last: Option<Position>,
+    /// Where its log ends.
+    pub last: Option<Position>,
     /// The entry that admitted its store in place of another.
     pub admission: Option<Position>,
-    /// Whether that has happened since the process last asked.
-    pub is_newly_admitted: bool,
-    /// The newest members that others have reported.
-    pub roster: Roster,
-    /// Whose members those are. A replica without a cluster may ask one after another.
-    pub roster_cluster: Option<ClusterId>,
-    /// The incarnations with which it has resumed from copies.
-    pub resumed_with: BTreeSet<u64>,
-}
-
-impl Repair {
-    /// Forgets the members of any other cluster.
-    pub fn turn_to(&mut self, cluster: ClusterId) {
-        if self.roster_cluster.replace(cluster).is_some_and(|before| before != cluster) {
-            self.roster = Roster::default();
-        }
-    }
 }
 
 impl Condition {

@@ -1,6 +1,6 @@
 //! Why a replica stops. Each server adds its own way of replacing a member.
 
-use super::doubt::Doubt;
+use super::reports::Doubt;
 use identity::{ClusterId, ReplicaId};
 
 /// Why a replica cannot take part with its store.

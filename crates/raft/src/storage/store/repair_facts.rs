@@ -1,11 +1,11 @@
-//! A doubt about the store outlasts restarts until the member has caught up.
+//! The stored facts about a repair. They outlast restarts until the member has caught up.
 
 use super::{fact, put_fact, read_fact};
-use crate::membership::cause::Cause;
-use crate::membership::condition::{Condition, Repair};
-use crate::membership::doubt::{Doubt, Position, SelfRepair};
 use crate::membership::generations::StoredGeneration;
 use crate::planted::ShortcutBug;
+use crate::repair::cause::Cause;
+use crate::repair::condition::{Condition, InitialCondition};
+use crate::repair::reports::{Doubt, Position, SelfRepair};
 use crate::settings::Options;
 use crate::support::levels::REPAIR_LEVEL;
 use disk::{Disk, Durability, Space, StoreError, Writes};
@@ -18,7 +18,7 @@ pub fn first_condition(
     options: Options,
     cluster: Option<ClusterId>,
     first_last: Option<Position>,
-) -> Result<Repair, StoreError> {
+) -> Result<InitialCondition, StoreError> {
     let admission: Option<Position> = read_fact(&disk.view(), fact::ADMISSION)?;
     let heeds_tails =
         options.self_repair == SelfRepair::On && !ShortcutBug::TrustsTornTail.is_planted();
@@ -47,7 +47,7 @@ pub fn first_condition(
         }
         _ => doubt.map_or(Condition::Intact, Condition::Fenced),
     };
-    Ok(Repair { condition, first_last, admission, ..Repair::default() })
+    Ok(InitialCondition { condition, last: first_last, admission })
 }
 
 /// Records durably that the store's cluster must not serve beside the first one.

@@ -6,16 +6,15 @@ use std::time::Duration;
 use futures::future::LocalBoxFuture;
 use tokio::time::{Instant, sleep};
 
-use super::serve::unexpected;
+use super::cause::Cause;
+use super::condition::Event;
+use super::reports::{Comparison, RepairCall, SelfRepair, comparison};
 use crate::machine::command::Command;
-use crate::membership::cause::Cause;
-use crate::membership::condition::Event;
-use crate::membership::doubt::{Comparison, RepairCall, SelfRepair, comparison};
 use crate::message::{Call, Lane, Reply};
 use crate::replica::Replica;
+use crate::serving::serve::unexpected;
 use crate::storage::snapshot::Blocking;
 use crate::support::levels::REPAIR_LEVEL;
-use crate::support::lock::lock;
 use kv::Refusal;
 
 /// The first and the longest pause before it asks for the others' digests again.
@@ -46,7 +45,7 @@ impl Replica {
     /// The index of the latest comparison that had a result here, and that result.
     #[doc(hidden)]
     pub fn comparison(&self) -> Option<(u64, Comparison)> {
-        lock(&self.digests).compared
+        self.repair.comparison()
     }
 
     /// Takes each digest that is due, and compares it with those of the others.
@@ -54,7 +53,7 @@ impl Replica {
         let mut next = self.state.next_capture().await;
         loop {
             // A read of the damage would stop a member that the others may need.
-            if lock(&self.scrubs).has_found_damage {
+            if self.repair.has_found_damage() {
                 drop(next);
                 next = self.state.next_capture().await;
                 continue;
@@ -71,7 +70,7 @@ impl Replica {
             let hash = self.blocking.run(move || next.hash(pace).map_err(io::Error::other));
             let Ok(hash) = hash.await else { return };
             let digest = (hash.applied.index().unwrap_or(0), hash.hash);
-            lock(&self.digests).own = Some(digest);
+            self.repair.set_digest(digest);
             next = tokio::select! {
                 biased;
                 next = self.state.next_capture() => next,
@@ -86,9 +85,9 @@ impl Replica {
             let (roster, reports) = self.gather_reports(cluster).await;
             if let Some(result) = comparison(digest, &roster, &reports) {
                 if result == Comparison::Differs && self.options.self_repair == SelfRepair::On {
-                    return self.handle(Event::Diverged(Cause::StateDiffers { index }));
+                    return self.repair.handle(Event::Diverged(Cause::StateDiffers { index }));
                 }
-                lock(&self.digests).compared = Some((index, result));
+                self.repair.set_comparison(index, result);
                 return;
             }
             sleep((began.elapsed() / 4).clamp(PAUSES.0, PAUSES.1)).await;

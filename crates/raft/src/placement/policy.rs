@@ -104,7 +104,7 @@ impl Voters<'_> {
 
 /// What a member remembers between its decisions.
 #[derive(Default)]
-pub struct Placement {
+pub struct Policy {
     slow_since: Option<Instant>,
     /// A fit voter with a higher priority, and since when it is the best one.
     preferred: Option<(ReplicaId, Instant)>,
@@ -112,7 +112,7 @@ pub struct Placement {
     slow_handovers: Option<(u32, Instant)>,
 }
 
-impl Placement {
+impl Policy {
     /// Forgets the current reasons, because this member does not lead or may not hand over.
     pub fn reset(&mut self) {
         (self.slow_since, self.preferred) = (None, None);
@@ -176,12 +176,12 @@ mod tests {
     }
 
     /// The first handover within a minute of writes, or else the last advice, and how long it took.
-    fn advice(placement: &mut Placement, mut voters: Voters<'_>) -> (Advice, u64) {
+    fn advice(policy: &mut Policy, mut voters: Voters<'_>) -> (Advice, u64) {
         let (began, mut last) = (Instant::now(), Advice::Stay);
-        placement.reset();
+        policy.reset();
         for step in 0..120 {
             voters.observed_at = Some(began + step * STEP);
-            last = placement.advise(began + step * STEP, &voters);
+            last = policy.advise(began + step * STEP, &voters);
             if matches!(last, Advice::HandOver(..)) {
                 return (last, (step * STEP).as_secs());
             }
@@ -207,7 +207,7 @@ mod tests {
             ([(1, 100), (1, 100), (2, 120)], HandOver(3, Reason::Priority)),
             ([(1, 1), (1, 1), (2, 8)], Measure),
         ] {
-            assert_eq!(advice(&mut Placement::default(), voters(&given)).0, expected, "{given:?}");
+            assert_eq!(advice(&mut Policy::default(), voters(&given)).0, expected, "{given:?}");
         }
     }
 
@@ -217,7 +217,7 @@ mod tests {
             let mut voters = voters(&[(1, 1), (1, 1), (2, 1)]);
             voters.followers[1] = Voter { is_eligible, is_caught_up, ..voters.followers[1] };
             assert_eq!(voters.successor().map(|it| it.id), Some(2));
-            assert_eq!(advice(&mut Placement::default(), voters).0, Advice::Stay);
+            assert_eq!(advice(&mut Policy::default(), voters).0, Advice::Stay);
         }
     }
 
@@ -225,24 +225,20 @@ mod tests {
     fn distance_is_not_taken_for_a_slow_disk() {
         let mut voters = voters(&[(1, 1), (1, 1), (2, 81)]);
         voters.followers[1].distance = Duration::from_millis(80);
-        assert_eq!(
-            advice(&mut Placement::default(), voters).0,
-            Advice::HandOver(3, Reason::Priority)
-        );
+        assert_eq!(advice(&mut Policy::default(), voters).0, Advice::HandOver(3, Reason::Priority));
     }
 
     #[test]
     fn a_disk_that_is_slow_again_and_again_gets_more_time() {
-        let mut placement = Placement::default();
-        let seconds =
-            [(); 3].map(|()| advice(&mut placement, voters(&[(1, 100), (1, 1), (1, 1)])).1);
+        let mut policy = Policy::default();
+        let seconds = [(); 3].map(|()| advice(&mut policy, voters(&[(1, 100), (1, 1), (1, 1)])).1);
         assert_eq!(seconds, [2, 4, 8]);
     }
 
     #[test]
     fn slow_syncs_before_an_idle_period_move_nothing() {
-        let (mut placement, now) = (Placement::default(), Instant::now());
+        let (mut policy, now) = (Policy::default(), Instant::now());
         let voters = Voters { observed_at: Some(now), ..voters(&[(1, 100), (1, 1), (1, 1)]) };
-        assert!((0..20).all(|step| placement.advise(now + step * STEP, &voters) == Advice::Stay));
+        assert!((0..20).all(|step| policy.advise(now + step * STEP, &voters) == Advice::Stay));
     }
 }

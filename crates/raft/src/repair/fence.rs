@@ -1,58 +1,14 @@
-//! How a member whose store may have lost data returns under its old ID.
-//!
-//! Its *former life* may have voted and acknowledged entries that it no longer knows of, and those
-//! messages may still be on their way. So it is *fenced*: it sends and answers nothing that counts.
-//! There are two ways out, and both end with a *term* and a *floor*. The member durably enters that
-//! term with its vote spent, follows only leaders of that term or a later one, and helps elect
-//! nobody whose log ends below the floor. It does not campaign until its own log has reached the
-//! floor. Until then each restart fences it again.
-//!
-//! # Admission
-//!
-//! The leader appends an entry A for the member, in its term T, and responds once A is committed.
-//! The floor is A.
-//!
-//! 1. While the member is fenced it looks crashed, so the run up to A's commit is plain Raft. A is
-//!    appended after the former life has ended, so a quorum *without* the member has it. A former
-//!    life that still runs refuses A, and ends.
-//! 2. Old acknowledgements are for entries before A, or for leaders that A's quorum has replaced.
-//!    Whatever they committed is in every log that has A. A leader that still counts them can
-//!    commit nothing with them that A does not commit anyway.
-//! 3. Old votes are for terms up to T, whose leaders the member no longer elects or follows except
-//!    for A's, or for candidates that lack A. Those also need a vote from A's quorum, which has
-//!    none to give them. So it does no harm if the member votes again in such a term.
-//! 4. What it acknowledges from now on, it has durably, with all that precedes it.
-//! 5. An admission names the nonce that it replaces, so a delayed one changes nothing.
-//!
-//! A corrupt or stale store is set aside only after a leader has confirmed a quorum without the
-//! member, and deleted only after the new store has A. The leader gives one such member at a time
-//! the [turn](super::turns). A member that cut a torn tail keeps its store.
-//!
-//! # Resumption
-//!
-//! After a power cut, too many members may have torn tails to admit one another. So a member also
-//! goes on once *every* voter has reported its term and log since the member started. The term and
-//! the floor are the highest of these. A vote of the former life was for a candidate that has that
-//! term on its disk, and an entry that it helped commit is on another voter too, at or below the
-//! floor. That fails only if all who held the entry lost it, and then waiting would not help. A
-//! damaged store may still hold it, so beside one only a quorum without doubts goes on.
-//! A member whose new log has A may hold the last copy of a later entry, so after a restart it
-//! counts as torn.
-//!
-//! Stale members resume in the same way, but only if the others are no quorum or may lack what the
-//! stale ones hold, none has lost its store, none has appended an entry since it started, and the
-//! most complete log has all that they have applied. That is a cluster that has come back from
-//! copies. It loses what no copy has.
+//! What a fenced member does in order to be admitted, or to resume. The [module](super) has the
+//! safety argument.
 
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use futures::future::join_all;
 use tokio::time::{Instant, sleep};
 
-use super::cause::{Cause, replacement};
+use super::cause::Cause;
 use super::condition::{Condition, Event, Remedy};
-use super::doubt::{
+use super::reports::{
     Doubt, Position, RepairCall, RepairReply, Report, Reports, Resumption, Roster, SelfRepair,
     resumption,
 };
@@ -64,7 +20,6 @@ use crate::storage::job::Job;
 use crate::storage::log::Belonging;
 use crate::storage::store::write_doubt;
 use crate::support::lock::lock;
-use crate::transport::peers::End;
 use crate::types::{Vote, position_of};
 use identity::generation::Generation;
 use identity::{ClusterId, ReplicaId};
@@ -86,60 +41,29 @@ impl Replica {
     /// Why its store is not trusted, if it is not, and what it waits for before it can fetch data.
     #[doc(hidden)]
     pub fn doubt(&self) -> Option<(Doubt, Option<String>)> {
-        let condition = &lock(&self.repair).condition;
+        let condition = self.repair.condition();
         let waits = !condition.may_take_part();
-        Some((condition.doubt()?, waits.then(|| lock(&self.why_it_waits).clone())))
+        Some((condition.doubt()?, waits.then(|| self.participation.reason())))
     }
 
     /// Whether a new store has been admitted since the last call.
     #[doc(hidden)]
     pub fn take_admission(&self) -> bool {
-        std::mem::take(&mut lock(&self.repair).is_newly_admitted)
+        self.repair.take_admission()
     }
 
     /// Why the replica has [ended](Replica::ended) as refused, and what the process must do.
     #[doc(hidden)]
     pub fn refusal(&self) -> Option<(Cause, Option<Remedy>)> {
-        let Condition::Stopped { cause, remedy } = self.condition() else { return None };
+        let Condition::Stopped { cause, remedy } = self.repair.condition() else { return None };
         Some((cause, remedy))
-    }
-
-    fn condition(&self) -> Condition {
-        lock(&self.repair).condition.clone()
-    }
-
-    /// The only way in which the condition changes.
-    pub(crate) fn handle(&self, event: Event) {
-        // A copy may be older than the level. A leader below it confirms no repair.
-        let policy = match self.options.self_repair {
-            SelfRepair::Copies if !self.has_repair_level() => SelfRepair::Off,
-            policy => policy,
-        };
-        if let Event::Stale(cause) = &event {
-            log::warn!("replica {}: {cause}", self.settings.id);
-        }
-        let next = self.condition().after(event, policy);
-        lock(&self.repair).condition = next;
-        self.enforce_condition();
-    }
-
-    pub(crate) fn enforce_condition(&self) {
-        let condition = self.condition();
-        if !condition.may_take_part() {
-            self.peers.set_confirmed(false);
-            self.has_caught_up.store(false, Ordering::Relaxed);
-        }
-        if let Condition::Stopped { cause, .. } = condition {
-            *lock(&self.why_it_waits) = cause.to_string();
-            self.peers.end(End::Refused(cause.explain(&replacement(self.settings.id))));
-        }
     }
 
     /// Waits until the fence is open; false if the replica has ended.
     pub(crate) async fn pass_fence(&self) -> bool {
         while !self.peers.has_ended() && self.doubt().is_some_and(|(_, why)| why.is_some()) {
             if let Err(why) = self.try_fence().await {
-                self.tell_why_it_waits(why);
+                self.participation.warn(why);
                 sleep(RETRY_AFTER).await;
             }
         }
@@ -147,8 +71,8 @@ impl Replica {
     }
 
     /// One attempt. The error says what the replica waits for.
-    pub(super) async fn try_fence(&self) -> Result<(), String> {
-        let Condition::Fenced(doubt) = self.condition() else { return Ok(()) };
+    pub(crate) async fn try_fence(&self) -> Result<(), String> {
+        let Condition::Fenced(doubt) = self.repair.condition() else { return Ok(()) };
         let what = doubt.describe();
         let waits = |why: String| {
             format!("its store {what}, so it waits for a quorum of the other members: {why}")
@@ -176,7 +100,7 @@ impl Replica {
                          on from the most complete one. Later writes are lost",
                         self.settings.id
                     );
-                    lock(&self.repair).resumed_with.extend(reports.values().map(|it| it.life));
+                    self.repair.note_resumption(&reports);
                 }
                 let count = (doubt == Doubt::Stale).then_some(count);
                 return self.open_fence(cluster, Doubt::Torn, (term, floor), count).await;
@@ -206,14 +130,14 @@ impl Replica {
         let confirmed = self.ask(cluster, helper, RepairCall::Confirm(id), timeout).await;
         let discards = matches!(doubt, Doubt::Stale | Doubt::Damaged);
         if discards && (confirmed.is_ok() || ShortcutBug::DiscardsLastCopy.is_planted()) {
-            self.handle(Event::QuorumConfirmed);
+            self.repair.handle(Event::QuorumConfirmed);
             return Ok(());
         }
         let (RepairReply::Confirmed(replaces, known_count), _) = confirmed? else {
             return Err("the leader gave an unexpected response".into());
         };
         if doubt == Doubt::Torn && replaces.is_some_and(|known| known != nonce) {
-            self.handle(Event::Stale(Cause::Replaced));
+            self.repair.handle(Event::Stale(Cause::Replaced));
             return Ok(());
         }
         let call = RepairCall::Admit { id, replaces, nonce };
@@ -254,17 +178,21 @@ impl Replica {
         while !self.enter_term(term).await? {
             sleep(self.settings.heartbeat).await;
         }
-        self.handle(Event::Admitted { doubt, floor });
-        let mut repair = lock(&self.repair);
-        repair.admission = admission.or(repair.admission);
-        repair.is_newly_admitted |= admission.is_some();
+        assert!(self.durable_term() >= term, "the fence opens only once the term is durable");
+        self.repair.handle(Event::Admitted { doubt, floor });
+        if let Some(entry) = admission {
+            self.repair.note_admission(entry);
+        }
         Ok(())
+    }
+
+    fn durable_term(&self) -> u64 {
+        lock(&self.log).vote.map_or(0, |vote| vote.leader_id.term)
     }
 
     /// Enters a term with its vote spent. That fails while the lease of an earlier leader lasts.
     pub(super) async fn enter_term(&self, term: u64) -> Result<bool, String> {
-        let own_term = lock(&self.log).vote.map_or(0, |vote| vote.leader_id.term);
-        if own_term < term {
+        if self.durable_term() < term {
             let request = VoteRequest::new(Vote::new(term, NOBODY), lock(&self.log).last);
             let response = self.consensus.request_vote(request).await;
             return Ok(response.map_err(|error| error.to_string())?.vote_granted);
@@ -296,14 +224,14 @@ impl Replica {
     /// Ends the doubt once the log has reached the floor.
     pub(crate) async fn reach_floor(self) {
         let mut asks_at = Instant::now() + FLOOR_INTERVAL;
-        while let Condition::CatchingUp { doubt, floor } = self.condition() {
+        while let Condition::CatchingUp { doubt, floor } = self.repair.condition() {
             let reached = match doubt {
                 Doubt::Torn => lock(&self.log).last,
                 _ => self.state.summary().applied.last,
             };
             if reached.map(position_of) >= floor {
                 if self.store_doubt(None, None, None).await.is_ok() {
-                    self.handle(Event::FloorReached);
+                    self.repair.handle(Event::FloorReached);
                 }
                 return;
             }
@@ -313,7 +241,7 @@ impl Replica {
             {
                 let (roster, reports) = self.gather_reports(cluster).await;
                 if let Ok(now) = resumption(self.settings.id, &roster, &reports) {
-                    self.handle(Event::FloorLowered(now.floor));
+                    self.repair.handle(Event::FloorLowered(now.floor));
                 }
                 asks_at = Instant::now() + FLOOR_INTERVAL;
             }
@@ -335,7 +263,7 @@ impl Replica {
         cluster: ClusterId,
         timeout: Duration,
     ) -> (Roster, Reports) {
-        lock(&self.repair).turn_to(cluster);
+        self.repair.turn_to(cluster);
         let (me, own) = (self.settings.id, self.report(self.settings.id).await);
         let mut urls = self.seed_members();
         if own.roster.since.is_some() {
@@ -355,7 +283,7 @@ impl Replica {
                 roster = report.roster.clone();
             }
         }
-        lock(&self.repair).roster = roster.clone();
+        self.repair.set_roster(roster.clone());
         (roster, reports)
     }
 

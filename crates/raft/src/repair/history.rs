@@ -23,7 +23,7 @@
 
 use std::collections::BTreeMap;
 
-use super::doubt::{Position, Report, Reports, Roster};
+use super::reports::{Position, Report, Reports, Roster};
 use crate::machine::state::Members;
 use crate::message::Identity;
 use identity::{ClusterId, Nonce, ReplicaId};

@@ -1,4 +1,4 @@
-//! Which member the leader lets begin a [repair](super::repair). No I/O and no clock.
+//! Which member the leader lets begin a [repair](super). No I/O and no clock.
 //!
 //! 1. **The claim is true.** The leader asks the member at its registered URL. Whoever responds
 //!    there must doubt its own store, and have the nonce that is admitted. So a process elsewhere
@@ -14,7 +14,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use super::doubt::{Doubt, Report, Reports, Roster};
+use super::reports::{Doubt, Report, Reports, Roster};
 use crate::planted::ShortcutBug;
 use identity::ReplicaId;
 
@@ -45,7 +45,7 @@ pub enum Denial {
 /// The scrubs of a replica's own store. Times count from the start of the replica.
 #[derive(Default)]
 pub struct Scrubs {
-    pub has_found_damage: bool,
+    has_found_damage: bool,
     is_running: bool,
     /// How many have begun.
     begun: u64,

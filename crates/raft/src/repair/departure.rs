@@ -1,38 +1,29 @@
-//! When a member whose scrub has found damage may leave for its [repair](super::repair).
+//! When a member whose scrub has found damage may leave for its [repair](super).
 //!
 //! It still serves, and the repair reads all the leader's data. Damage there would take a second
 //! member out. So it leaves only as a follower, after a clean scrub of the leader, and once
 //! the leader has given it the [turn](super::turns). A leader of release 0.4.0 gives that without
 //! the other checks, so the member makes them too.
 
-use std::time::Duration;
-
 use futures::future::LocalBoxFuture;
 use tokio::time::Instant;
 
-use super::doubt::{RepairCall, Reports, Roster};
-use super::repair::{LEADER_TIMEOUT, REPORT_TIMEOUT};
+use super::fence::{LEADER_TIMEOUT, REPORT_TIMEOUT};
+use super::reports::{RepairCall, Reports, Roster};
 use crate::replica::Replica;
-use crate::support::lock::lock;
 use identity::ReplicaId;
-
-/// A handover that fails causes an election, so it is not tried more often.
-const HANDOVER_INTERVAL: Duration = Duration::from_secs(30);
 
 impl Replica {
     /// Takes note of its store's scrub, for the others.
     #[doc(hidden)]
     pub fn note_scrub(&self, is_running: bool, has_found_damage: bool) {
-        lock(&self.scrubs).note(self.started.elapsed(), is_running, has_found_damage);
-        self.scrub_due.notify_one();
+        self.repair.note_scrub(is_running, has_found_damage);
     }
 
     /// Resolves when another member waits for a scrub of this one's store.
     #[doc(hidden)]
     pub async fn scrub_wanted(&self) {
-        while !lock(&self.scrubs).is_due() {
-            self.scrub_due.notified().await;
-        }
+        self.repair.scrub_wanted().await;
     }
 
     /// Whether this damaged member may leave now. If not, it takes the next step towards that.
@@ -52,14 +43,14 @@ impl Replica {
         let serves = |id: &ReplicaId| *id != me && reports.get(id).is_some_and(|it| it.takes_part);
         if reports.values().any(|it| it.doubt.is_some()) || !roster.is_quorum(serves) {
             // The wait may be long, and the scrub must be recent.
-            lock(&self.leaving).asked_to_scrub = None;
+            self.repair.set_asked_to_scrub(None);
             return None;
         }
         let report = reports.get(&leader).filter(|it| it.is_intact())?;
         let to = (leader, roster.urls.get(&leader)?.as_str());
-        if lock(&self.leaving).asked_to_scrub != Some(report.life) {
+        if self.repair.asked_to_scrub() != Some(report.life) {
             self.ask(cluster, to, RepairCall::Scrub, REPORT_TIMEOUT).await.ok()?;
-            lock(&self.leaving).asked_to_scrub = Some(report.life);
+            self.repair.set_asked_to_scrub(Some(report.life));
             return None;
         }
         let (term, timeout) = (self.term(), LEADER_TIMEOUT + self.report_timeout());
@@ -74,17 +65,14 @@ impl Replica {
         let can_lead = |id: &&ReplicaId| {
             reports.get(id).is_some_and(|it| it.is_intact() && it.takes_part && it.last >= applied)
         };
-        let is_due =
-            lock(&self.leaving).handed_over_at.is_none_or(|at| now - at > HANDOVER_INTERVAL);
-        if let Some(to) =
-            roster.all_voters().intersection(&eligible).find(can_lead).filter(|_| is_due)
+        if let Some(to) = roster.all_voters().intersection(&eligible).find(can_lead)
+            && self.repair.take_handover_attempt(now)
         {
-            lock(&self.leaving).handed_over_at = Some(now);
             log::info!(
                 "replica {}: handing leadership to replica {to}, whose store is intact",
                 self.settings.id
             );
-            self.transfer_to(*to, now + self.election_timeout()).await;
+            self.placement.transfer_to(*to, now + self.election_timeout()).await;
         }
     }
 }

@@ -10,16 +10,22 @@
 //! No safety rule depends on this: the lease only protects a working leader from needless elections.
 
 use std::future::pending;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::consensus::Stopped;
+use crate::consensus::{Consensus, Stopped};
 use crate::message::{Call, Lane, VoteRequest};
 use crate::planted::ShortcutBug;
-use crate::replica::Replica;
+use crate::serving::leader_contact::LeaderContact;
+use crate::settings::Settings;
+use crate::storage::log::SharedLog;
 use crate::support::lock::lock;
-use crate::transport::connections::Connection;
+use crate::transport::connections::{Connection, Connections};
+use crate::transport::network::Network;
+use crate::transport::peers::OwnPeers;
+use crate::transport::reachability::QuorumCheck;
 use crate::types::{TransferRequest, Vote, VoteResponse};
 use identity::ReplicaId;
 
@@ -30,19 +36,64 @@ const TURN: Duration = Duration::from_millis(15);
 /// A member with priority 0 waits this many further turns. So does one that has granted a pre-vote.
 const DEFERRED_TURNS: u32 = 6;
 
-impl Replica {
+/// Watches the connections of a follower's leader.
+pub struct Failover {
+    id: ReplicaId,
+    /// The shortest and the longest election timeout.
+    election: (Duration, Duration),
+    priority: u32,
+    consensus: Consensus,
+    peers: OwnPeers,
+    quorum: Arc<QuorumCheck>,
+    log: SharedLog,
+    leader_contact: Arc<LeaderContact>,
+    connections: Arc<Connections>,
+    memory: Mutex<Memory>,
+}
+
+#[derive(Default)]
+struct Memory {
+    /// The leader whose lease it has ended. That lease is never renewed.
+    released_lease: Option<Vote>,
+    /// When it last granted a pre-vote.
+    pre_voted_at: Option<Instant>,
+}
+
+impl Failover {
+    pub fn new(
+        settings: &Settings,
+        priority: u32,
+        consensus: &Consensus,
+        network: &Network,
+        log: &SharedLog,
+        leader_contact: &Arc<LeaderContact>,
+    ) -> Failover {
+        Failover {
+            id: settings.id,
+            election: settings.election,
+            priority,
+            consensus: consensus.clone(),
+            peers: network.peers.clone(),
+            quorum: network.quorum.clone(),
+            log: log.clone(),
+            leader_contact: leader_contact.clone(),
+            connections: Arc::default(),
+            memory: Mutex::default(),
+        }
+    }
+
     /// Counts a connection from another replica for as long as the result is kept.
-    #[doc(hidden)]
     pub fn note_connection(&self, from: ReplicaId) -> Connection {
         self.connections.open(from)
     }
 
-    /// Starts over whenever a caller has disconnected. It never ends.
-    pub(crate) async fn replace_dead_leaders(self) {
+    /// Starts over whenever a caller has disconnected. It never ends. The replica campaigns only if
+    /// `prepare_campaign` allows it.
+    pub async fn replace_dead_leaders(&self, prepare_campaign: impl AsyncFn() -> bool) {
         let mut disconnects = self.connections.disconnects.subscribe();
         loop {
             let campaign = async {
-                self.campaign_while_disconnected().await;
+                self.campaign_while_disconnected(&prepare_campaign).await;
                 pending().await
             };
             tokio::select! {
@@ -53,24 +104,25 @@ impl Replica {
         }
     }
 
-    async fn campaign_while_disconnected(&self) {
+    async fn campaign_while_disconnected(&self, prepare_campaign: &impl AsyncFn() -> bool) {
         let is_disconnected =
             |vote: &Vote| self.connections.is_disconnected(vote.leader_id.voted_for);
         let Some(vote) = self.leased_vote().filter(is_disconnected) else { return };
-        let (me, leader) = (self.settings.id, vote.leader_id.voted_for);
-        let voters = Vec::from_iter(self.metrics().membership_config.voter_ids());
+        let (me, leader) = (self.id, vote.leader_id.voted_for);
+        let voters = Vec::from_iter(self.consensus.metrics().membership_config.voter_ids());
         let rivals = || voters.iter().filter(|id| ![me, leader].contains(id));
         let distance = rivals().map(|id| self.quorum.reachability.distance(*id)).max();
         // A voter makes two calls before it responds to a pre-vote.
         let turn = TURN + 3 * distance.unwrap_or_default();
         let round = turn * (1 + rivals().count() as u32);
-        let mut pause = match self.priority() {
+        let mut pause = match self.priority {
             0 => round + turn * DEFERRED_TURNS,
             _ => Duration::ZERO,
         };
         pause += turn * rivals().filter(|id| **id < me).count() as u32;
-        let has_granted =
-            || lock(&self.pre_voted_at).is_some_and(|at| at.elapsed() < turn * DEFERRED_TURNS);
+        let has_granted = || {
+            lock(&self.memory).pre_voted_at.is_some_and(|at| at.elapsed() < turn * DEFERRED_TURNS)
+        };
         while voters.contains(&me) {
             sleep(pause).await;
             if self.leased_vote().filter(is_disconnected) != Some(vote) {
@@ -78,7 +130,7 @@ impl Replica {
             }
             if self.quorum.may_campaign()
                 && self.release_if_gone(vote).await
-                && self.prepare_campaign(true).await
+                && prepare_campaign().await
                 && !has_granted()
                 && self.leased_vote() == Some(vote)
             {
@@ -90,18 +142,19 @@ impl Replica {
     }
 
     /// Responds to a pre-vote, after checking on a leader that has disconnected.
-    pub(super) async fn answer_pre_vote(&self, rpc: VoteRequest) -> Result<VoteResponse, Stopped> {
+    pub async fn answer_pre_vote(&self, rpc: VoteRequest) -> Result<VoteResponse, Stopped> {
         if let Some(vote) = self.leased_vote() {
             if ShortcutBug::TrustsOneWitness.is_planted() {
                 self.release(vote).await;
-            } else if !self.release_if_gone(vote).await && *lock(&self.released_lease) == Some(vote)
+            } else if !self.release_if_gone(vote).await
+                && lock(&self.memory).released_lease == Some(vote)
             {
                 return Ok(VoteResponse::new(vote, lock(&self.log).last, false));
             }
         }
         let response = self.consensus.request_pre_vote(rpc).await?;
         if response.vote_granted {
-            *lock(&self.pre_voted_at) = Some(Instant::now());
+            lock(&self.memory).pre_voted_at = Some(Instant::now());
         }
         Ok(response)
     }
@@ -109,9 +162,9 @@ impl Replica {
     /// The vote of another member that leads, and that this one has heard within the lease time.
     fn leased_vote(&self) -> Option<Vote> {
         let vote = self.consensus.vote();
-        let is_leased = lock(&self.led_at).elapsed() < self.settings.election.1;
-        let follows = vote.committed && vote.leader_id.voted_for != self.settings.id;
-        (follows && is_leased && self.takes_part()).then_some(vote)
+        let is_leased = self.leader_contact.silence() < self.election.1;
+        let follows = vote.committed && vote.leader_id.voted_for != self.id;
+        (follows && is_leased && self.peers.is_confirmed()).then_some(vote)
     }
 
     /// Ends the lease of a leader that is gone. Returns whether it is.
@@ -120,7 +173,7 @@ impl Replica {
         let Some(url) = self.consensus.url_of(leader) else { return false };
         let fails = async || {
             // A call that times out shows nothing, so this one is abandoned before it can.
-            let patience = self.settings.election.0 / 2;
+            let patience = self.election.0 / 2;
             let probe = || self.peers.call(leader, &url, Lane::Control, Call::Probe, 2 * patience);
             self.connections.is_disconnected(leader)
                 && timeout(patience, probe()).await.is_ok_and(|reply| reply.is_err())
@@ -137,8 +190,9 @@ impl Replica {
     }
 
     async fn release(&self, vote: Vote) {
-        let (me, leader) = (self.settings.id, vote.leader_id.voted_for);
-        if lock(&self.released_lease).replace(vote) != Some(vote) {
+        let (me, leader) = (self.id, vote.leader_id.voted_for);
+        assert!(vote.committed && leader != me, "only the lease of another leader is ended");
+        if lock(&self.memory).released_lease.replace(vote) != Some(vote) {
             log::warn!(
                 "replica {me}: leader {leader} has closed its connections and accepts no new ones"
             );

@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use super::placement::DEFAULT_PRIORITY;
+use super::policy::DEFAULT_PRIORITY;
 use identity::ReplicaId;
 
 /// How often a follower repeats a priority other than the default, and how long that counts.
-pub const REPORT_INTERVAL: Duration = Duration::from_secs(1);
+const REPORT_INTERVAL: Duration = Duration::from_secs(1);
 const REPORT_LIFETIME: Duration = Duration::from_secs(4);
 /// A follower is caught up if it has what the leader had between one and two of these ago.
 const LAG_INTERVAL: Duration = Duration::from_millis(500);
@@ -26,6 +26,8 @@ pub struct Preferences {
     /// The term that an operator has chosen this replica to lead, and when.
     pin: Option<(u64, Instant)>,
     yielded_at: Option<Instant>,
+    /// Its own last report: to whom, which priority, and when.
+    reported: Option<(ReplicaId, u32, Instant)>,
     /// The leader's last index at two recent moments, older first, and the later moment.
     ends: Option<([Option<u64>; 2], Instant)>,
 }
@@ -39,6 +41,21 @@ impl Preferences {
     pub fn priority_of(&self, now: Instant, id: ReplicaId) -> u32 {
         let reported = self.priorities.get(&id).filter(|(_, at)| now - *at < REPORT_LIFETIME);
         reported.map_or(DEFAULT_PRIORITY, |(priority, _)| *priority)
+    }
+
+    /// Whether this follower should report its priority now. If so, it counts as reported.
+    pub fn take_report(&mut self, now: Instant, leader: ReplicaId, priority: u32) -> bool {
+        let is_known = match self.reported {
+            Some((to, told, at)) if to == leader && told == priority => {
+                priority == DEFAULT_PRIORITY || now - at < REPORT_INTERVAL
+            }
+            Some(_) => false,
+            None => priority == DEFAULT_PRIORITY,
+        };
+        if !is_known {
+            self.reported = Some((leader, priority, now));
+        }
+        !is_known
     }
 
     /// An operator has chosen this replica to lead a term.

@@ -11,7 +11,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use futures::future::join;
@@ -19,8 +18,9 @@ use tokio::time::Instant;
 
 use super::cause::Cause;
 use super::condition::Event;
-use super::doubt::{Position, Report, Reports, Roster};
 use super::history::{FirstElection, contradicts, is_forked, is_second_cluster, overwrites};
+use super::reports::{Position, Report, Reports, Roster};
+use super::state::Suspicions;
 use crate::planted::ShortcutBug;
 use crate::replica::Replica;
 use crate::storage::store::write_superseded;
@@ -36,7 +36,7 @@ const FLOOR_ELECTIONS: u32 = 10;
 
 /// The peers that have responded to a starting replica.
 #[derive(Default)]
-pub struct Vetted {
+pub struct CheckedPeers {
     pub all: BTreeSet<ReplicaId>,
     /// Those with another history.
     pub others: BTreeSet<ReplicaId>,
@@ -44,7 +44,7 @@ pub struct Vetted {
 
 impl Replica {
     /// Fails with the reason if this replica must not announce itself. It may have stopped then.
-    pub(super) async fn vet_start(&self, timeout: Duration) -> Result<Vetted, String> {
+    pub(crate) async fn check_start(&self, timeout: Duration) -> Result<CheckedPeers, String> {
         let me = self.settings.id;
         // Its log may end with its own removal, which is not committed yet.
         let listing =
@@ -54,7 +54,7 @@ impl Replica {
         let is_established = members.log_id().is_some() && members.nodes().count() > 1;
         let own = members.membership().get_node(&me).filter(|_| is_established);
         let Some((cluster, own)) = self.peers.cluster().get().zip(own) else {
-            return Ok(Vetted::default());
+            return Ok(CheckedPeers::default());
         };
         let at_url = self.report_of(cluster, (me, &own.peer_url), timeout);
         let (at_url, (roster, reports)) =
@@ -68,14 +68,13 @@ impl Replica {
             return Err("the replica has stopped".into());
         }
         if ShortcutBug::IgnoresForks.is_planted() || self.is_let_in_anyway() {
-            return Ok(Vetted::default());
+            return Ok(CheckedPeers::default());
         }
         let until = Instant::now() + FLOOR_ELECTIONS * self.settings.election.1;
-        lock(&self.vetting).first_election =
-            Some((FirstElection::new(me, &roster, &reports), until));
+        self.repair.set_first_election(FirstElection::new(me, &roster, &reports), until);
         let others = reports.iter().filter(|(_, other)| contradicts(&reports[&me], other));
         let others = others.map(|(id, _)| *id).collect();
-        Ok(Vetted { all: reports.into_keys().collect(), others })
+        Ok(CheckedPeers { all: reports.into_keys().collect(), others })
     }
 
     /// `at_url` is the report of whoever responds at this member's registered URL.
@@ -104,12 +103,12 @@ impl Replica {
             }
         }
         let cause = Cause::WrongDirectory { url: url.clone() };
-        self.handle(Event::Rejected(cause.clone()));
+        self.repair.handle(Event::Rejected(cause.clone()));
         Err(cause.to_string())
     }
 
     /// This replica's report and a peer's, if the peer responds in time.
-    pub(super) async fn reports_with(
+    pub(crate) async fn reports_with(
         &self,
         peer: ReplicaId,
         members: &StoredMembership,
@@ -126,7 +125,7 @@ impl Replica {
         let (roster, reports) = self.gather_reports_within(cluster, timeout).await;
         if is_forked(self.settings.id, &roster, &reports) && !ShortcutBug::IgnoresForks.is_planted()
         {
-            self.handle(Event::Diverged(Cause::Forked));
+            self.repair.handle(Event::Diverged(Cause::Forked));
         }
         (roster, reports)
     }
@@ -140,9 +139,7 @@ impl Replica {
         if !applied.is_some_and(|applied| overwrites(entry, applied)) {
             return Ok(());
         }
-        // Until the next read index that fits, it serves no stale reads either.
-        self.has_caught_up.store(false, Ordering::Relaxed);
-        lock(&self.vetting).is_contradicted = true;
+        self.repair.note_contradiction();
         Err(format!("entry {index} of term {term} contradicts what is committed"))
     }
 
@@ -150,38 +147,28 @@ impl Replica {
         self.state.summary().applied.last.map(position_of)
     }
 
-    /// Whether a log that ends there has all that the peers had applied at this replica's start.
-    pub(crate) fn is_electable(&self, last: Option<Position>) -> bool {
-        let first = lock(&self.vetting).first_election;
-        first.is_none_or(|(election, until)| last >= election.floor || Instant::now() >= until)
-    }
-
     /// Whether it may campaign now. A voter first skips terms if that is due.
     pub(crate) async fn prepare_campaign(&self, is_voter: bool) -> bool {
         let last = lock(&self.log).last.map(position_of);
-        if self.doubt().is_some() || !self.is_electable(last.max(self.applied_position())) {
+        if self.doubt().is_some() || !self.repair.is_electable(last.max(self.applied_position())) {
             return false;
         }
         // A voter campaigns until its removal is committed.
         let committed = self.metrics().committed_membership_config.clone();
         let is_voter = is_voter || committed.voter_ids().any(|id| id == self.settings.id);
-        let has_served = last != lock(&self.repair).first_last;
-        let term = lock(&self.vetting).first_election.and_then(|(election, _)| election.term);
-        match term.filter(|_| is_voter && !has_served && self.takes_part()) {
+        let has_served = self.repair.has_served(last);
+        match self.repair.first_term().filter(|_| is_voter && !has_served && self.takes_part()) {
             Some(term) => self.enter_term(term).await == Ok(true),
             None => true,
         }
     }
 
     /// Runs until the replica stops.
-    pub(crate) async fn keep_vetting(self, cluster: ClusterId) {
+    pub(crate) async fn watch_for_divergence(self, cluster: ClusterId) {
         let mut was_behind = false;
         while !self.peers.has_ended() {
             self.tick(INTERVAL).await;
-            let (is_contradicted, other_cluster) = {
-                let vetting = &mut *lock(&self.vetting);
-                (std::mem::take(&mut vetting.is_contradicted), vetting.other_cluster.take())
-            };
+            let Suspicions { is_contradicted, other_cluster } = self.repair.take_suspicions();
             let is_behind = self.applied_position().is_some_and(|(term, _)| term < self.term());
             // An earlier release would reject the votes that share a batch with the question.
             if is_contradicted || (is_behind && was_behind && self.has_repair_level()) {
@@ -214,7 +201,7 @@ impl Replica {
             if let Err(error) = self.blocking.run(write).await {
                 log::warn!("replica {me}: cannot record why it stops: {error}");
             }
-            self.handle(Event::Rejected(Cause::SecondCluster { cluster: other }));
+            self.repair.handle(Event::Rejected(Cause::SecondCluster { cluster: other }));
         }
     }
 }

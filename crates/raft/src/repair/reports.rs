@@ -1,5 +1,5 @@
 //! What members say to each other about a store that may have lost data, and when such members go
-//! on without a leader's admission. No I/O. [`repair`](super::repair) has the safety argument.
+//! on without a leader's admission. No I/O. The [module](super) has the safety argument.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -15,7 +15,7 @@ use kv::v2::Indexed;
 
 /// What is known about one forwarded write.
 #[derive(Debug, PartialEq)]
-pub enum Fate {
+pub enum WriteOutcome {
     /// It has taken effect, with this output.
     Applied(Box<Indexed<Output>>),
     /// It is not committed, and never will be.
@@ -26,7 +26,7 @@ pub enum Fate {
 
 /// The forwarded writes whose clients still wait.
 #[derive(Default)]
-pub struct Fates {
+pub struct ForwardedWrites {
     sender: u64,
     next_number: u64,
     applied_term: u64,
@@ -40,13 +40,13 @@ struct Batch {
     outputs: Vec<Option<Indexed<Output>>>,
 }
 
-impl Fates {
+impl ForwardedWrites {
     /// Sets the name that IDs carry. No other process may ever use it.
     pub fn set_sender(&mut self, sender: u64) {
         self.sender = sender;
     }
 
-    /// Issues `count` consecutive IDs, and returns the first. [`Fates::close`] must follow.
+    /// Issues `count` consecutive IDs, and returns the first. [`ForwardedWrites::close`] must follow.
     pub fn open(&mut self, term: u64, count: usize) -> WriteId {
         let number = self.next_number;
         self.next_number += count.max(1) as u64;
@@ -72,6 +72,7 @@ impl Fates {
 
     /// Records that entries up to one of `term` are applied, with the outputs of their claims.
     pub fn note_applied(&mut self, term: u64, outputs: Vec<(u64, Indexed<Output>)>) {
+        assert!(term >= self.applied_term, "terms never decrease along the committed log");
         self.applied_term = term;
         for (number, output) in outputs {
             if let Some((first, batch)) = self.batches.range_mut(..=number).next_back()
@@ -96,14 +97,16 @@ impl Fates {
         batch.outputs[offset].is_some() || self.applied_term > batch.term
     }
 
-    /// The fate of the write at `offset` in a batch. It can be taken once.
-    pub fn take(&mut self, first: WriteId, offset: usize) -> Fate {
+    /// The outcome of the write at `offset` in a batch. It can be taken once.
+    pub fn take(&mut self, first: WriteId, offset: usize) -> WriteOutcome {
         let batch = self.batches.get_mut(&first.number).expect("the batch is open");
         match batch.outputs[offset].take() {
-            Some(output) => Fate::Applied(output.into()),
-            None if self.applied_term > batch.term && !batch.may_be_in_snapshot => Fate::Lost,
-            None if ShortcutBug::ResendsEarly.is_planted() => Fate::Lost,
-            None => Fate::Unknown,
+            Some(output) => WriteOutcome::Applied(output.into()),
+            None if self.applied_term > batch.term && !batch.may_be_in_snapshot => {
+                WriteOutcome::Lost
+            }
+            None if ShortcutBug::ResendsEarly.is_planted() => WriteOutcome::Lost,
+            None => WriteOutcome::Unknown,
         }
     }
 }
@@ -118,36 +121,36 @@ mod tests {
 
     #[test]
     fn a_write_is_lost_only_once_a_later_term_is_applied_without_it() {
-        let mut fates = Fates::default();
-        let first = fates.open(3, 2);
-        fates.note_applied(3, vec![(first.number + 1, output())]);
-        assert!(!fates.is_settled(first, 0) && fates.is_settled(first, 1));
-        assert_eq!(fates.take(first, 0), Fate::Unknown);
-        fates.note_applied(4, Vec::new());
-        assert!(fates.is_settled(first, 0));
+        let mut writes = ForwardedWrites::default();
+        let first = writes.open(3, 2);
+        writes.note_applied(3, vec![(first.number + 1, output())]);
+        assert!(!writes.is_settled(first, 0) && writes.is_settled(first, 1));
+        assert_eq!(writes.take(first, 0), WriteOutcome::Unknown);
+        writes.note_applied(4, Vec::new());
+        assert!(writes.is_settled(first, 0));
         assert_eq!(
-            [0, 1].map(|at| fates.take(first, at)),
-            [Fate::Lost, Fate::Applied(output().into())]
+            [0, 1].map(|at| writes.take(first, at)),
+            [WriteOutcome::Lost, WriteOutcome::Applied(output().into())]
         );
     }
 
     #[test]
     fn a_snapshot_hides_only_the_writes_that_it_may_cover() {
-        let mut fates = Fates::default();
-        let (covered, later) = (fates.open(3, 2), fates.open(4, 1));
-        fates.note_snapshot(3);
-        fates.note_applied(5, vec![(covered.number + 1, output())]);
-        assert_eq!(fates.take(covered, 0), Fate::Unknown);
-        assert_eq!(fates.take(covered, 1), Fate::Applied(output().into()));
-        assert_eq!(fates.take(later, 0), Fate::Lost);
+        let mut writes = ForwardedWrites::default();
+        let (covered, later) = (writes.open(3, 2), writes.open(4, 1));
+        writes.note_snapshot(3);
+        writes.note_applied(5, vec![(covered.number + 1, output())]);
+        assert_eq!(writes.take(covered, 0), WriteOutcome::Unknown);
+        assert_eq!(writes.take(covered, 1), WriteOutcome::Applied(output().into()));
+        assert_eq!(writes.take(later, 0), WriteOutcome::Lost);
     }
 
     #[test]
     fn the_output_of_a_closed_batch_reaches_no_other() {
-        let mut fates = Fates::default();
-        let (open, closed) = (fates.open(3, 1), fates.open(3, 1));
-        fates.close(closed);
-        fates.note_applied(4, vec![(closed.number, output())]);
-        assert_eq!(fates.take(open, 0), Fate::Lost);
+        let mut writes = ForwardedWrites::default();
+        let (open, closed) = (writes.open(3, 1), writes.open(3, 1));
+        writes.close(closed);
+        writes.note_applied(4, vec![(closed.number, output())]);
+        assert_eq!(writes.take(open, 0), WriteOutcome::Lost);
     }
 }

@@ -1,0 +1,95 @@
+//! What a starting replica learns from its peers about their cluster and its members. No I/O.
+
+use std::collections::BTreeMap;
+use std::sync::Mutex;
+
+use crate::repair::reports::Position;
+use crate::support::lock::lock;
+use crate::types::{StoredMembership, position_of};
+use identity::signs::{Observation, Signs};
+use identity::{ClusterId, ReplicaId};
+
+/// Bounds the calls that a member list from elsewhere causes.
+pub const MAX_ASKED: usize = 300;
+
+/// The peer URLs of members.
+type Urls = BTreeMap<ReplicaId, String>;
+
+/// What peers have told a replica that does not take part yet.
+#[derive(Default)]
+pub struct Discovery(Mutex<Learned>);
+
+#[derive(Default)]
+struct Learned {
+    signs: Signs<ReplicaId>,
+    /// The newest members that the latest cluster to call has announced.
+    announced: Urls,
+    /// That cluster, and the position of those members in its log.
+    source: Option<(ClusterId, Option<Position>)>,
+    /// Whether no peer responds at the URLs that the replica was started with.
+    are_flags_outdated: bool,
+    /// The newest membership that members of its own cluster have reported.
+    reported: StoredMembership,
+}
+
+impl Discovery {
+    pub fn observe(&self, peer: ReplicaId, observation: Observation) {
+        lock(&self.0).signs.observe(peer, observation);
+    }
+
+    /// The signs that a cluster exists.
+    pub fn signs(&self) -> Signs<ReplicaId> {
+        lock(&self.0).signs.clone()
+    }
+
+    /// A cluster that lists this replica's URL has announced its members.
+    pub fn note_announcement(&self, cluster: ClusterId, members: &StoredMembership) {
+        let since = members.log_id().map(position_of);
+        let learned = &mut *lock(&self.0);
+        if learned.source.is_none_or(|known| known.0 != cluster || known.1 <= since) {
+            let members = members.nodes().take(MAX_ASKED);
+            learned.announced = members.map(|(id, it)| (*id, it.peer_url.clone())).collect();
+            learned.source = Some((cluster, since));
+        }
+    }
+
+    pub fn announced(&self) -> Urls {
+        lock(&self.0).announced.clone()
+    }
+
+    /// Returns the previous value.
+    pub fn set_flags_outdated(&self, are_outdated: bool) -> bool {
+        std::mem::replace(&mut lock(&self.0).are_flags_outdated, are_outdated)
+    }
+
+    /// The `given` members, and those that callers have announced. Where the two differ, the caller
+    /// counts if it is of the replica's `own` cluster, or the flags lead to nobody.
+    pub fn seed_members(&self, given: Urls, own: Option<ClusterId>) -> Urls {
+        let learned = lock(&self.0);
+        let announced = learned.announced.clone();
+        match (own, learned.source) {
+            (Some(own), Some((cluster, _))) if own != cluster => given,
+            (None, _) if !learned.are_flags_outdated => {
+                announced.into_iter().chain(given).collect()
+            }
+            _ => given.into_iter().chain(announced).collect(),
+        }
+    }
+
+    /// Keeps a membership that a member of its own cluster knows, if that is the newest so far.
+    pub fn note_reported(&self, members: StoredMembership) {
+        let reported = &mut lock(&self.0).reported;
+        if members.log_id() > reported.log_id() {
+            *reported = members;
+        }
+    }
+
+    pub fn reported(&self) -> StoredMembership {
+        lock(&self.0).reported.clone()
+    }
+
+    /// The replica takes part, and now learns of members from its leader.
+    pub fn forget_reported(&self) {
+        lock(&self.0).reported = StoredMembership::default();
+    }
+}

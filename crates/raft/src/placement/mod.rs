@@ -1,0 +1,8 @@
+//! Which member leads: priorities, slow disks, and transfers of leadership.
+//!
+//! [`policy`] decides, [`preferences`] remembers what members and operators want, and
+//! [`transfers`] collects the facts and acts.
+
+pub mod policy;
+pub mod preferences;
+pub mod transfers;

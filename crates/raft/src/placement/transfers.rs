@@ -1,0 +1,237 @@
+//! Transfers of leadership: on request, before a leader stops, and to a better member.
+
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use futures::FutureExt;
+use futures::future::OptionFuture;
+use tokio::sync::{RwLock, RwLockReadGuard};
+use tokio::task::spawn_local;
+use tokio::time::{Instant, timeout, timeout_at};
+
+use super::policy::{Advice, DEFAULT_PRIORITY, Policy, Reason, Voter, Voters};
+use super::preferences::Preferences;
+use crate::consensus::Consensus;
+use crate::machine::command::{Command, LeadershipCall};
+use crate::machine::state::State;
+use crate::message::{Call, Lane, Reply};
+use crate::settings::Settings;
+use crate::storage::log::SharedLog;
+use crate::support::levels::LEVEL_5;
+use crate::support::lock::lock;
+use crate::transport::network::Network;
+use crate::transport::peers::OwnPeers;
+use crate::transport::reachability::{QuorumCheck, is_quorum};
+use crate::transport::thrifty::Thrifty;
+use crate::types::Metrics;
+use identity::ReplicaId;
+
+/// How long a transfer waits for the entries in flight, and for each call to the successor.
+pub const STEP_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// Moves leadership away from this replica, and reports its priority while it follows.
+pub struct Placement {
+    id: ReplicaId,
+    priority: u32,
+    election_timeout: Duration,
+    consensus: Consensus,
+    state: State,
+    log: SharedLog,
+    peers: OwnPeers,
+    quorum: Arc<QuorumCheck>,
+    thrifty: Arc<Thrifty>,
+    /// The locks of `quorum` and `thrifty` may be taken while this one is held.
+    preferences: Mutex<Preferences>,
+    /// Shared by the entries in flight. A transfer takes it to wait for them.
+    entries_in_flight: RwLock<()>,
+}
+
+impl Placement {
+    pub fn new(
+        settings: &Settings,
+        priority: u32,
+        consensus: &Consensus,
+        network: &Network,
+        log: &SharedLog,
+    ) -> Placement {
+        Placement {
+            id: settings.id,
+            priority,
+            election_timeout: settings.election.1,
+            consensus: consensus.clone(),
+            state: network.state.clone(),
+            log: log.clone(),
+            peers: network.peers.clone(),
+            quorum: network.quorum.clone(),
+            thrifty: network.thrifty.clone(),
+            preferences: Mutex::default(),
+            entries_in_flight: RwLock::default(),
+        }
+    }
+
+    /// The caller holds the result while its entry is in flight.
+    pub async fn delay_transfers(&self) -> RwLockReadGuard<'_, ()> {
+        self.entries_in_flight.read().await
+    }
+
+    /// Hands leadership to the best follower, if this replica leads, and waits for a new leader.
+    pub async fn hand_over(&self, deadline: Instant) {
+        lock(&self.preferences).note_yield(Instant::now());
+        let me = self.id;
+        let Some(to) = self.successor(&self.consensus.metrics()) else { return };
+        log::info!("replica {me}: handing leadership to replica {}", to.id);
+        if self.consensus.start_transfer(to.id).await.is_err() {
+            return;
+        }
+        let changed = self.consensus.until_elected(|leader| leader.is_some_and(|it| it != me));
+        if timeout_at(deadline, changed).await.is_err() {
+            log::warn!("replica {} did not take leadership over in time", to.id);
+        }
+    }
+
+    /// As [`Placement::transfer_to`], for an operator's choice, which then holds for a while.
+    pub async fn transfer_and_pin(&self, to: ReplicaId, deadline: Instant) -> bool {
+        let (me, term) = (self.id, self.consensus.term());
+        if to == me {
+            self.note_call(me, LeadershipCall::Pin(term));
+        } else {
+            log::info!("replica {me}: handing leadership to replica {to} on request");
+            let _ = timeout_at(deadline, self.tell(to, LeadershipCall::Pin(term + 1))).await;
+        }
+        self.transfer_to(to, deadline).await
+    }
+
+    /// Transfers leadership once the entries in flight are applied, so that no write is left in
+    /// doubt at any feature level. Returns whether `to` leads by the deadline.
+    pub async fn transfer_to(&self, to: ReplicaId, deadline: Instant) -> bool {
+        if to != self.id {
+            let patience = STEP_TIMEOUT.min(deadline.saturating_duration_since(Instant::now()) / 2);
+            let _drained = timeout(patience, self.entries_in_flight.write()).await;
+            if self.consensus.start_transfer(to).await.is_err() {
+                return false;
+            }
+        }
+        timeout_at(deadline, self.consensus.until_elected(|leader| leader == Some(to)))
+            .await
+            .is_ok()
+    }
+
+    /// Whether the voter that would lead next has the whole log of this leader.
+    pub fn is_successor_caught_up(&self) -> bool {
+        let metrics = self.consensus.metrics();
+        let matched = self.successor(&metrics).and_then(|it| it.matched);
+        matched.is_some() && matched == metrics.last_log_index
+    }
+
+    /// Records what a member says.
+    pub fn note_call(&self, from: ReplicaId, call: LeadershipCall) {
+        let (mut preferences, now) = (lock(&self.preferences), Instant::now());
+        match call {
+            LeadershipCall::Priority(priority) => preferences.note_priority(now, from, priority),
+            LeadershipCall::Pin(term) => preferences.pin(now, term),
+        }
+    }
+
+    /// `None` unless this replica leads, and while an operator's choice holds.
+    pub fn advice(&self, now: Instant, policy: &mut Policy) -> Option<Advice> {
+        let metrics = self.consensus.metrics();
+        lock(&self.preferences).note_last_index(now, metrics.last_log_index);
+        let is_pinned = lock(&self.preferences).is_pinned(now, metrics.current_term);
+        if is_pinned {
+            return None;
+        }
+        self.with_voters(&metrics, |voters| policy.advise(now, voters))
+    }
+
+    /// The successor must respond now, because a transfer to one that has just failed stops writes.
+    pub async fn can_take_over(&self, to: ReplicaId) -> bool {
+        let Some(url) = self.consensus.url_of(to) else { return false };
+        let reply = self.peers.call(to, &url, Lane::Control, Call::Probe, STEP_TIMEOUT).await;
+        matches!(reply, Ok(Reply::Probed(said)) if said.is_eligible)
+    }
+
+    /// Returns whether `to` has taken over.
+    pub async fn hand_over_because(&self, to: ReplicaId, reason: Reason) -> bool {
+        let (me, now) = (self.id, Instant::now());
+        assert_ne!(to, me, "a successor is a follower");
+        match reason {
+            Reason::SlowDisk => {
+                lock(&self.preferences).note_yield(now);
+                let took = self.own_append_time(now).0.unwrap_or_default().as_millis();
+                log::warn!(
+                    "replica {me}: transferring leadership to replica {to} because its own disk \
+                     takes {took} ms for a write, much longer than those of a majority"
+                );
+            }
+            Reason::Priority => log::info!(
+                "replica {me}: transferring leadership to replica {to}, which has a higher priority"
+            ),
+        }
+        self.transfer_to(to, now + 2 * STEP_TIMEOUT + self.election_timeout).await
+    }
+
+    /// Tells the leader this follower's priority, if that is due. A damaged member reports 0.
+    pub fn report_priority(&self, now: Instant, leader: ReplicaId, is_damaged: bool) {
+        let mut preferences = lock(&self.preferences);
+        let is_unwilling = is_damaged || preferences.has_yielded(now);
+        let priority = if is_unwilling { 0 } else { self.priority };
+        if preferences.take_report(now, leader, priority) {
+            spawn_local(self.tell(leader, LeadershipCall::Priority(priority)));
+        }
+    }
+
+    /// A failure is ignored: a priority is repeated, and a transfer works without its pin.
+    fn tell(&self, to: ReplicaId, call: LeadershipCall) -> impl Future<Output = ()> + use<> {
+        let url = self.consensus.url_of(to).filter(|_| self.state.feature_level() >= LEVEL_5);
+        let call = Call::Execute { command: Command::Leadership(call), timeout_ms: 0 };
+        let reply = url.map(|url| self.peers.call(to, &url, Lane::Control, call, STEP_TIMEOUT));
+        OptionFuture::from(reply).map(drop)
+    }
+
+    fn successor(&self, metrics: &Metrics) -> Option<Voter> {
+        self.with_voters(metrics, |voters| voters.successor().copied())?
+    }
+
+    /// How long its own disk takes or has been taking, and when that was observed.
+    fn own_append_time(&self, now: Instant) -> (Option<Duration>, Option<Instant>) {
+        let log = lock(&self.log);
+        let (typical, writing) = (log.sync_times.median(), log.waiting_since().map(|it| now - it));
+        if writing > typical { (writing, Some(now)) } else { (typical, log.synced_at) }
+    }
+
+    /// `None` unless this replica leads.
+    fn with_voters<T>(&self, metrics: &Metrics, look: impl FnOnce(&Voters<'_>) -> T) -> Option<T> {
+        let (me, now, reachability) = (self.id, Instant::now(), &self.quorum.reachability);
+        let (replication, membership) =
+            (metrics.replication.as_ref()?, metrics.membership_config.membership());
+        let (eligible, preferences) = (reachability.eligible(now), lock(&self.preferences));
+        let follower = |id| {
+            let matched = replication.get(&id).copied().flatten().map(|it| it.index);
+            Voter {
+                id,
+                priority: preferences.priority_of(now, id),
+                append_time: self.thrifty.append_time(now, id, metrics.current_term),
+                distance: reachability.distance(id),
+                is_eligible: eligible.contains(&id) && reachability.is_responsive(now, id),
+                is_caught_up: preferences.is_caught_up(matched),
+                matched,
+            }
+        };
+        let followers = membership.voter_ids().filter(|id| *id != me).map(follower).collect();
+        drop(preferences);
+        let (append_time, observed_at) = self.own_append_time(now);
+        // Below that level, it would take every follower for one with the default priority.
+        let knows_priorities = self.state.feature_level() >= LEVEL_5;
+        let leader = Voter {
+            id: me,
+            priority: if knows_priorities { self.priority } else { DEFAULT_PRIORITY },
+            append_time,
+            distance: Duration::ZERO,
+            is_eligible: true,
+            is_caught_up: true,
+            matched: metrics.last_log_index,
+        };
+        let is_quorum = |voters: &_| is_quorum(voters, membership);
+        Some(look(&Voters { leader, observed_at, followers, is_quorum: &is_quorum }))
+    }
+}

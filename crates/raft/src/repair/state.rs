@@ -1,0 +1,334 @@
+//! Everything that a running replica remembers about repairs, behind one lock.
+
+use std::collections::BTreeSet;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use tokio::sync::Notify;
+use tokio::time::Instant;
+
+use super::cause::{Cause, replacement};
+use super::condition::{Condition, Event, InitialCondition};
+use super::history::FirstElection;
+use super::reports::{Comparison, Doubt, Position, Reports, Roster, SelfRepair};
+use super::turns::{Denial, Scrubs, Turn};
+use crate::machine::state::State;
+use crate::membership::participation::Participation;
+use crate::support::levels::REPAIR_LEVEL;
+use crate::support::lock::lock;
+use crate::transport::network::Network;
+use crate::transport::peers::{End, OwnPeers};
+use crate::types::StoredMembership;
+use identity::{ClusterId, ReplicaId};
+
+/// A handover that fails causes an election, so it is not tried more often.
+const HANDOVER_INTERVAL: Duration = Duration::from_secs(30);
+
+/// The condition of a replica's store, and the progress of its own and of others' repairs.
+///
+/// No method calls out while it holds the lock, so the caller may hold any other.
+pub struct Repair {
+    id: ReplicaId,
+    policy: SelfRepair,
+    state: State,
+    peers: OwnPeers,
+    participation: Arc<Participation>,
+    started: Instant,
+    /// Where its log ended when the process started.
+    first_last: Option<Position>,
+    scrub_due: Notify,
+    memory: Mutex<Memory>,
+}
+
+#[derive(Default)]
+struct Memory {
+    condition: Condition,
+    /// The entry that admitted its store in place of another.
+    admission: Option<Position>,
+    /// Whether that has happened since the process last asked.
+    is_newly_admitted: bool,
+    /// The newest members that others have reported.
+    roster: Roster,
+    /// Whose members those are. A replica without a cluster may ask one after another.
+    roster_cluster: Option<ClusterId>,
+    /// The incarnations with which it has resumed from copies.
+    resumed_with: BTreeSet<u64>,
+    scrubs: Scrubs,
+    turn: Turn,
+    /// The incarnation of the leader that it has asked for a scrub.
+    asked_to_scrub: Option<u64>,
+    handed_over_at: Option<Instant>,
+    /// With the time until which its floor counts.
+    first_election: Option<(FirstElection, Instant)>,
+    suspicions: Suspicions,
+    /// The index of the latest digest of its state, and that digest.
+    digest: Option<(u64, u64)>,
+    /// The index of the latest comparison that had a result, and that result.
+    comparison: Option<(u64, Comparison)>,
+}
+
+/// Reasons to check whether a replica shares its peers' history.
+#[derive(Default)]
+pub struct Suspicions {
+    /// Whether a leader has contradicted it.
+    pub is_contradicted: bool,
+    /// The latest announcement of another cluster.
+    pub other_cluster: Option<(ClusterId, StoredMembership)>,
+}
+
+/// The condition of its own store.
+impl Repair {
+    /// Ends the replica at once if its store says so.
+    pub fn new(
+        id: ReplicaId,
+        policy: SelfRepair,
+        initial: InitialCondition,
+        network: &Network,
+        participation: Arc<Participation>,
+    ) -> Repair {
+        let InitialCondition { condition, last, admission } = initial;
+        let repair = Repair {
+            id,
+            policy,
+            state: network.state.clone(),
+            peers: network.peers.clone(),
+            participation,
+            started: Instant::now(),
+            first_last: last,
+            scrub_due: Notify::new(),
+            memory: Mutex::new(Memory { condition, admission, ..Memory::default() }),
+        };
+        repair.enforce_condition();
+        repair
+    }
+
+    /// Whether its cluster has the feature level for repairs and comparisons.
+    pub fn has_level(&self) -> bool {
+        let stamp = self.state.disk().feature_level().unwrap_or_default();
+        stamp.max(self.state.feature_level()) >= REPAIR_LEVEL
+    }
+
+    pub fn condition(&self) -> Condition {
+        lock(&self.memory).condition.clone()
+    }
+
+    /// Why its store is not trusted.
+    pub fn doubt(&self) -> Option<Doubt> {
+        lock(&self.memory).condition.doubt()
+    }
+
+    /// The only way in which the condition changes.
+    pub fn handle(&self, event: Event) {
+        // A copy may be older than the level. A leader below it confirms no repair.
+        let policy = match self.policy {
+            SelfRepair::Copies if !self.has_level() => SelfRepair::Off,
+            policy => policy,
+        };
+        if let Event::Stale(cause) = &event {
+            log::warn!("replica {}: {cause}", self.id);
+        }
+        let opens_fence = matches!(event, Event::Admitted { .. } | Event::LossUnconfirmed);
+        {
+            let condition = &mut lock(&self.memory).condition;
+            let next = condition.after(event, policy);
+            let is_stopped = matches!(condition, Condition::Stopped { .. });
+            assert!(!is_stopped || next == *condition, "a stopped replica stays stopped");
+            let is_let_in = next.may_take_part() && !condition.may_take_part();
+            assert!(opens_fence || !is_let_in, "only an admission or a resumption opens the fence");
+            *condition = next;
+        }
+        self.enforce_condition();
+    }
+
+    fn enforce_condition(&self) {
+        let condition = self.condition();
+        if !condition.may_take_part() {
+            self.peers.set_confirmed(false);
+            self.participation.set_caught_up(false);
+        }
+        if let Condition::Stopped { cause, .. } = condition {
+            self.participation.set_reason(cause.to_string());
+            self.peers.end(End::Refused(cause.explain(&replacement(self.id))));
+        }
+    }
+
+    /// Lets the replica take part, unless it has been fenced or stopped meanwhile (rule 6).
+    pub fn confirm(&self) -> bool {
+        let may_take_part = self.condition().may_take_part();
+        self.peers.set_confirmed(may_take_part);
+        may_take_part
+    }
+
+    /// Whether its log, which ends at `last`, has changed since the process started.
+    pub fn has_served(&self, last: Option<Position>) -> bool {
+        last != self.first_last
+    }
+
+    /// Its new store has been admitted by this entry.
+    pub fn note_admission(&self, entry: Position) {
+        let memory = &mut *lock(&self.memory);
+        memory.admission = Some(entry);
+        memory.is_newly_admitted = true;
+    }
+
+    /// Whether its store has been admitted since the last call.
+    pub fn take_admission(&self) -> bool {
+        std::mem::take(&mut lock(&self.memory).is_newly_admitted)
+    }
+
+    /// Stops the replica because an entry admits another store in place of its own. Returns whether
+    /// it has: a copy that was made during a repair is admitted again under the nonce that it had.
+    pub fn stop_if_replaced_at(&self, entry: Position) -> bool {
+        let is_replaced = Some(entry) > lock(&self.memory).admission;
+        if is_replaced {
+            self.handle(Event::Rejected(Cause::Replaced));
+        }
+        is_replaced
+    }
+
+    /// It goes on from copies, together with the members that have sent these reports.
+    pub fn note_resumption(&self, reports: &Reports) {
+        lock(&self.memory).resumed_with.extend(reports.values().map(|it| it.life));
+    }
+
+    pub fn resumed_with(&self) -> BTreeSet<u64> {
+        lock(&self.memory).resumed_with.clone()
+    }
+
+    /// Forgets the members of any other cluster.
+    pub fn turn_to(&self, cluster: ClusterId) {
+        let memory = &mut *lock(&self.memory);
+        if memory.roster_cluster.replace(cluster).is_some_and(|before| before != cluster) {
+            memory.roster = Roster::default();
+        }
+    }
+
+    /// The newest members that others have reported.
+    pub fn roster(&self) -> Roster {
+        lock(&self.memory).roster.clone()
+    }
+
+    pub fn set_roster(&self, roster: Roster) {
+        lock(&self.memory).roster = roster;
+    }
+}
+
+/// Scrubs, and whose [turn](super::turns) it is.
+impl Repair {
+    pub fn note_scrub(&self, is_running: bool, has_found_damage: bool) {
+        lock(&self.memory).scrubs.note(self.started.elapsed(), is_running, has_found_damage);
+        self.scrub_due.notify_one();
+    }
+
+    /// Another member asks for a scrub of this one's store.
+    pub fn request_scrub(&self, member: ReplicaId) {
+        lock(&self.memory).scrubs.request(member);
+        self.scrub_due.notify_one();
+    }
+
+    pub async fn scrub_wanted(&self) {
+        while !lock(&self.memory).scrubs.is_due() {
+            self.scrub_due.notified().await;
+        }
+    }
+
+    pub fn has_found_damage(&self) -> bool {
+        lock(&self.memory).scrubs.has_found_damage()
+    }
+
+    /// Whether a scrub has found damage, or may be about to.
+    pub fn is_suspect(&self) -> bool {
+        lock(&self.memory).scrubs.is_suspect()
+    }
+
+    /// Gives a follower the turn, or extends it. An admission uses up the scrub that it waited for.
+    pub fn give_turn(
+        &self,
+        member: ReplicaId,
+        is_admission: bool,
+        roster: &Roster,
+        reports: &Reports,
+    ) -> Result<(), Denial> {
+        assert_ne!(member, self.id, "a leader is not repaired");
+        let Memory { turn, scrubs, .. } = &mut *lock(&self.memory);
+        let given = turn.request(member, self.started.elapsed(), (roster, reports), scrubs);
+        match given {
+            Ok(()) if is_admission => scrubs.forget(member),
+            Err(Denial::Verifying) => self.scrub_due.notify_one(),
+            Ok(()) | Err(_) => {}
+        }
+        given
+    }
+
+    /// The incarnation of the leader that this damaged member has asked for a scrub.
+    pub fn asked_to_scrub(&self) -> Option<u64> {
+        lock(&self.memory).asked_to_scrub
+    }
+
+    pub fn set_asked_to_scrub(&self, leader: Option<u64>) {
+        lock(&self.memory).asked_to_scrub = leader;
+    }
+
+    /// Whether this damaged leader may try a handover now. If so, the attempt counts.
+    pub fn take_handover_attempt(&self, now: Instant) -> bool {
+        let handed_over_at = &mut lock(&self.memory).handed_over_at;
+        let is_due = handed_over_at.is_none_or(|at| now - at > HANDOVER_INTERVAL);
+        if is_due {
+            *handed_over_at = Some(now);
+        }
+        is_due
+    }
+}
+
+/// Comparisons with the other members.
+impl Repair {
+    pub fn set_first_election(&self, election: FirstElection, floor_until: Instant) {
+        lock(&self.memory).first_election = Some((election, floor_until));
+    }
+
+    /// Whether a log that ends there has all that the peers had applied at this replica's start.
+    pub fn is_electable(&self, last: Option<Position>) -> bool {
+        let first = lock(&self.memory).first_election;
+        first.is_none_or(|(election, until)| last >= election.floor || Instant::now() >= until)
+    }
+
+    /// The term to enter before its first campaign, if it must skip some.
+    pub fn first_term(&self) -> Option<u64> {
+        lock(&self.memory).first_election.and_then(|(election, _)| election.term)
+    }
+
+    /// A leader contradicts what is applied here. Until the next read index that fits, the replica
+    /// serves no stale reads either.
+    pub fn note_contradiction(&self) {
+        self.participation.set_caught_up(false);
+        lock(&self.memory).suspicions.is_contradicted = true;
+    }
+
+    pub fn note_other_cluster(&self, cluster: ClusterId, members: StoredMembership) {
+        lock(&self.memory).suspicions.other_cluster = Some((cluster, members));
+    }
+
+    /// The suspicions that have arisen since the last call.
+    pub fn take_suspicions(&self) -> Suspicions {
+        std::mem::take(&mut lock(&self.memory).suspicions)
+    }
+
+    /// The index of the latest digest of its state, and that digest.
+    pub fn digest(&self) -> Option<(u64, u64)> {
+        lock(&self.memory).digest
+    }
+
+    pub fn set_digest(&self, digest: (u64, u64)) {
+        lock(&self.memory).digest = Some(digest);
+    }
+
+    pub fn comparison(&self) -> Option<(u64, Comparison)> {
+        lock(&self.memory).comparison
+    }
+
+    pub fn set_comparison(&self, index: u64, result: Comparison) {
+        let memory = &mut *lock(&self.memory);
+        assert_eq!(memory.digest.map(|it| it.0), Some(index), "only the latest digest is compared");
+        memory.comparison = Some((index, result));
+    }
+}

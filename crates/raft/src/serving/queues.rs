@@ -1,0 +1,80 @@
+//! Where reads and writes wait to be batched.
+
+use std::sync::Mutex;
+use std::time::Duration;
+
+use tokio::sync::{mpsc, oneshot};
+use tokio::time::Instant;
+
+use super::batch_delay::BatchDelay;
+use super::writes::WaitingWrite;
+use crate::support::lock::lock;
+use kv::{LogPosition, Refusal};
+
+/// Where a read waits for the index that must have been applied.
+pub type WaitingRead = oneshot::Sender<Result<LogPosition, Refusal>>;
+
+/// The queue that a write waits in.
+#[derive(Clone, Copy)]
+pub enum WriteQueue {
+    Commands,
+    /// Renewals have entries of their own, so that they do not wait behind other writes.
+    Renewals,
+}
+
+/// The sending ends. Once the replica has stopped, what is queued is dropped, and its sender
+/// notices that.
+pub struct Queues {
+    reads: mpsc::UnboundedSender<WaitingRead>,
+    commands: mpsc::UnboundedSender<WaitingWrite>,
+    renewals: mpsc::UnboundedSender<WaitingWrite>,
+    delay: Mutex<BatchDelay>,
+}
+
+/// The receiving ends, each for a task of its own.
+pub struct Receivers {
+    pub reads: mpsc::UnboundedReceiver<WaitingRead>,
+    pub commands: mpsc::UnboundedReceiver<WaitingWrite>,
+    pub renewals: mpsc::UnboundedReceiver<WaitingWrite>,
+}
+
+impl Queues {
+    pub fn new() -> (Queues, Receivers) {
+        let (reads, read_receiver) = mpsc::unbounded_channel();
+        let (commands, command_receiver) = mpsc::unbounded_channel();
+        let (renewals, renewal_receiver) = mpsc::unbounded_channel();
+        (
+            Queues { reads, commands, renewals, delay: Mutex::default() },
+            Receivers {
+                reads: read_receiver,
+                commands: command_receiver,
+                renewals: renewal_receiver,
+            },
+        )
+    }
+
+    pub fn push_read(&self, read: WaitingRead) {
+        let _ = self.reads.send(read);
+    }
+
+    pub fn push_write(&self, queue: WriteQueue, write: WaitingWrite) {
+        let sender = match queue {
+            WriteQueue::Commands => {
+                lock(&self.delay).note_arrivals(Instant::now(), write.commands.len());
+                &self.commands
+            }
+            WriteQueue::Renewals => &self.renewals,
+        };
+        let _ = sender.send(write);
+    }
+
+    /// An entry that `took` so long has answered `count` commands, whose clients may write again.
+    pub fn note_answers(&self, count: usize, took: Duration) {
+        lock(&self.delay).note_answers(Instant::now(), count, took);
+    }
+
+    /// Until when the next entry of commands should wait for further ones, if at all.
+    pub fn delay_until(&self) -> Option<Instant> {
+        lock(&self.delay).until()
+    }
+}
