@@ -27,8 +27,8 @@ use crate::identity::FeatureLevel;
 use crate::raft::ReplicaId;
 use crate::rpc::{
     Batch, BatchCalls, BatchReplies, CHECK_DEPLOYMENTS, Held, MAX_OVERSIZED_BYTES,
-    MAX_REQUEST_BYTES, ServeAcceptor, ServeReplica, TRAFFIC, WIRE_VERSION, WireError, clocks,
-    decode_batch, encode_replies,
+    MAX_REQUEST_BYTES, ServeAcceptor, ServeReplica, TRAFFIC, WIRE_VERSION, WRONG_NODE_HEADER,
+    WireError, clocks, decode_batch, encode_replies,
 };
 use crate::store::Disk;
 use crate::tls::Caller;
@@ -106,6 +106,11 @@ pub async fn batch(
     }
     let mut response =
         once::respond(&request, process(request.clone(), state, version, batch, held)).await;
+    if response.status() == StatusCode::MISDIRECTED_REQUEST {
+        // Releases up to 0.5.0 expect this status.
+        *response.status_mut() = StatusCode::CONFLICT;
+        response.headers_mut().insert(HeaderName::from_static(WRONG_NODE_HEADER), 1.into());
+    }
     if reading.is_some() {
         response
             .headers_mut()
@@ -129,7 +134,8 @@ async fn process(
         let answer = serve(batch, held, &state).await;
         silent_if_dead(&state.chaos).await;
         // The level may have risen meanwhile, and the sender must not act on what it would learn.
-        check_release(&request, version).and(answer)
+        check_release(&request, version).map_err(|why| (StatusCode::CONFLICT, why))?;
+        answer.map_err(|why| (StatusCode::MISDIRECTED_REQUEST, why))
     };
     match tokio::time::timeout(timeout, answer).await {
         Ok(Ok(Some(replies))) => {
@@ -137,7 +143,7 @@ async fn process(
             TRAFFIC.sent_bytes.inc_by(body.len() as u64);
             (StatusCode::OK, body.into())
         }
-        Ok(Err(why)) => (StatusCode::CONFLICT, format!("{why}\n").into()),
+        Ok(Err((status, why))) => (status, format!("{why}\n").into()),
         Ok(Ok(None)) | Err(_) => once::UNANSWERED,
     }
 }

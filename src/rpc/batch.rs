@@ -30,7 +30,7 @@ use crate::raft::{self, ReplicaId};
 use crate::store::encode_behind;
 
 /// The version of the format.
-pub const WIRE_VERSION: u8 = 14;
+pub const WIRE_VERSION: u8 = 15;
 
 /// The version of the release before, which is read too.
 pub const FORMER_WIRE_VERSION: u8 = WIRE_VERSION - 1;

@@ -315,7 +315,7 @@ impl PeerClient {
                 ETCD_NOT_FOUND if response.status() == StatusCode::NOT_FOUND => IS_ETCD.into(),
                 start => format!("{}: {start}", response.status()),
             };
-            let other = responder::of_rejection(&start);
+            let other = responder::of_rejection(response.headers(), &start);
             let is_misdirected = other.is_some();
             self.pool.report(other.unwrap_or(Responder::Unknown));
             return Err(match response.status() {

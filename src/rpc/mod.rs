@@ -55,7 +55,7 @@ pub(crate) use pool::raised;
 #[doc(hidden)]
 pub use pool::wait_at_least;
 pub use replica::{OtherReplicas, ReplicaLinks, ServeReplica};
-pub(crate) use responder::CHECK_DEPLOYMENTS;
+pub(crate) use responder::{CHECK_DEPLOYMENTS, WRONG_NODE_HEADER};
 #[doc(hidden)]
 pub use schemes::prefer_tls;
 pub(crate) use session::{Arrival, SESSION_HEADER, Sessions, Ticket};

@@ -28,7 +28,7 @@ fn a_rolling_restart_fails_no_request(protocol: Protocol) {
     let load = Load::retrying_writers(&cluster);
     for node in 0..cluster.size() {
         load.wait_for_answers(100);
-        assert_eq!(level(&cluster, node), 5, "a new cluster is at the newest level");
+        assert_eq!(level(&cluster, node), 6, "a new cluster is at the newest level");
         cluster.stop(node);
         cluster.launch(node);
         cluster.wait_ready(node);
@@ -126,7 +126,7 @@ fn upgrade(previous: &Path, protocol: Protocol, on_redis: bool) {
     }
     assert!(finish(&cluster).status.success());
     load.wait_for_answers(1000);
-    (0..3).for_each(|node| assert_eq!(level(&cluster, node), 5));
+    (0..3).for_each(|node| assert_eq!(level(&cluster, node), 6));
     load.finish_and_check(&cluster);
     let snapshots = (0..3).map(|node| cluster.log(node).matches("is installed").count());
     println!("{} snapshots installed", snapshots.sum::<usize>());
@@ -137,12 +137,12 @@ fn upgrade(previous: &Path, protocol: Protocol, on_redis: bool) {
     cluster.launch(0);
     if on_redis {
         wait_until("the old proposer is rejected", || {
-            cluster.log(0).contains("at feature level 5")
+            cluster.log(0).contains("at feature level 6")
         });
         assert_eq!(put(&format!("{}/k", cluster.url(0)), b"v").status, 503);
     } else {
         assert!(!wait_for_end(cluster.node(0)).success());
-        assert!(cluster.log(0).contains("format 9"), "{}", cluster.log(0));
+        assert!(cluster.log(0).contains("format 10"), "{}", cluster.log(0));
     }
     // The previous release opens the store before it rejects the stamp, which must do no harm.
     cluster.kill(0);
@@ -170,7 +170,7 @@ fn assert_cannot_finish(cluster: &Cluster, on_redis: bool) {
     assert_eq!(finish(cluster).status.code(), Some(3));
     // A node checks the members itself. It does not know other proposers.
     if !on_redis {
-        let body = Some(("application/json", &br#"{"featureLevel":5}"#[..]));
+        let body = Some(("application/json", &br#"{"featureLevel":6}"#[..]));
         let response =
             request("POST", &format!("{}/v2/admin/upgrade", cluster.url(0)), body).unwrap();
         assert!(
@@ -178,5 +178,5 @@ fn assert_cannot_finish(cluster: &Cluster, on_redis: bool) {
             "{response:?}"
         );
     }
-    assert_eq!(level(cluster, 0), 4);
+    assert_eq!(level(cluster, 0), 5);
 }

@@ -68,7 +68,7 @@ pub enum OpenError {
 
 /// The newest layout of the spaces; the records in them have a version of their own. A store keeps
 /// an older one until the feature level of its cluster is raised.
-pub const STORE_FORMAT: &str = "9";
+pub const STORE_FORMAT: &str = "10";
 
 /// Names the operation and the directory of an error.
 pub fn failed(directory: &Path, what: &str, error: &io::Error) -> OpenError {

@@ -7,6 +7,7 @@
 //! | 3 | 7 | 12 | restores that are checked where commands are ordered |
 //! | 4 | 8 | 13 | v3 requests beyond etcd's default limits |
 //! | 5 | 9 | 14 | receipts for forwarded writes; leader priorities |
+//! | 6 | 10 | 15 | envelopes for new messages between replicas; two-byte row prefixes |
 //!
 //! A release behaves like its predecessor until the level is raised, so a node can be rolled
 //! back until then. Anything that the predecessor cannot read needs a new level.
@@ -39,7 +40,7 @@ impl FeatureLevel {
     /// From this level on, a cluster can be told to continue its indices above a floor.
     pub const INDEX_FLOOR: FeatureLevel = FeatureLevel(2);
     /// The highest level of this release. New clusters start here.
-    pub const NEWEST: FeatureLevel = FeatureLevel(5);
+    pub const NEWEST: FeatureLevel = FeatureLevel(6);
 
     /// The level with this number, which this release may not support.
     pub const fn new(number: u8) -> FeatureLevel {

@@ -22,6 +22,7 @@
 //! | module | responsibility |
 //! |---|---|
 //! | [`types`](Types), [`message`] | log entries, responses, and the messages between replicas |
+//! | `envelope` | the place for new messages between replicas |
 //! | `format` | the bytes of openraft's types, on disk and between replicas |
 //! | `consensus` | the only handle on the running openraft instance |
 //! | `storage` | the Raft log, its compaction, snapshots, and the order in which writes become durable |
@@ -97,6 +98,7 @@
 //! Lease-based reads and witness members.
 
 mod consensus;
+mod envelope;
 mod failover;
 mod format;
 mod machine;
@@ -183,6 +185,7 @@ pub use types::{
 
 #[doc(hidden)]
 pub use {
+    envelope::Envelope,
     format::decode_entry,
     message::{AppendResponse, VoteRequest},
     types::{AppendRequest, Membership, Payload, TransferRequest, VoteResponse},

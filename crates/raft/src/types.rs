@@ -165,6 +165,7 @@ impl Request {
             | Command::Tracked(..)
             | Command::Receipts(_)
             | Command::Leadership(_)
+            | Command::Envelope(_)
             | Command::Authenticated(_) => None,
         });
         Request::Submit(submissions.collect())

@@ -8,7 +8,7 @@ source "$lib/../../../bin/lib.sh"
 source "$root/bin/packages.sh"
 # The system's interpreter, which the postgres user can run too.
 python=/usr/bin/python3
-previous_release=c28f14d8
+previous_release=16a23950
 
 # install_python REQUIREMENT...: installs into CAMPAIGN_VENV, or into a temporary virtual
 # environment. It is outside the checkout because the postgres user must be able to read it.

@@ -25,6 +25,8 @@ fn a_copy_gets_the_first_response_without_being_served() {
         (format!("/{session}"), "test", 404),
         ("/7/1".into(), "test", 404),
     ] {
-        assert_eq!(post(&ticket, name).status, status, "{ticket} for {name}");
+        let response = post(&ticket, name);
+        assert_eq!(response.status, status, "{ticket} for {name}");
+        assert_eq!(response.header("gryadka-wrong-node").is_some(), status == 409);
     }
 }

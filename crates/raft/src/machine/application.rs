@@ -204,7 +204,8 @@ impl<'a> Application<'a> {
             Command::Members(_)
             | Command::Authenticated(_)
             | Command::Tracked(..)
-            | Command::Leadership(_) => Ok(Output::V3(Err(mvcc::Error::NotLeader))),
+            | Command::Leadership(_)
+            | Command::Envelope(_) => Ok(Output::V3(Err(mvcc::Error::NotLeader))),
         }
     }
 
@@ -249,6 +250,7 @@ impl<'a> Application<'a> {
             Command::CountDown(_) | Command::V3(_) | Command::Load(_) | Command::Restore(..) => {}
             Command::Members(_) | Command::Authenticated(_) | Command::Repair(_) => {}
             Command::Tracked(..) | Command::Receipts(_) | Command::Leadership(_) => {}
+            Command::Envelope(_) => {}
         }
     }
 

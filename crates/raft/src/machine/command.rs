@@ -13,17 +13,21 @@
 //! - A read reports an index at which its result was exactly the state.
 //! - Snapshots and the state hash cover every row.
 //!
-//! Another machine adds variants here, takes a free prefix in `rows`, and gets an arm in
+//! Another machine adds variants here, takes a two-byte prefix in `rows`, and gets an arm in
 //! `Application::execute` and, if a command frees space, in `serving/reserve.rs`.
+//!
+//! Some variants never enter the Raft log, and are messages between replicas. Add no more of those:
+//! a new message belongs in an [envelope](crate::envelope).
 
 use serde::{Deserialize, Serialize};
 
 use super::receipts::{Receipts, WriteId};
 use super::rows::TREE_LEVEL;
+use crate::envelope::{Envelope, PeerRequest};
 use crate::membership::admission::MemberRequest;
 use crate::repair::reports::{RepairCall, RepairReply};
 use crate::support::levels::{
-    AUTH_LEVEL, LEARNER_LEVEL, LEVEL_3, LEVEL_5, OVERSIZE_LEVEL, REPAIR_LEVEL,
+    AUTH_LEVEL, LEARNER_LEVEL, LEVEL_3, LEVEL_5, LEVEL_6, OVERSIZE_LEVEL, REPAIR_LEVEL,
 };
 use identity::{FeatureLevel, RestoreMark};
 use kv::v2::{Error, Event, Failure, Write};
@@ -65,9 +69,12 @@ pub enum Command {
     /// The last command of an entry that has writes with IDs. It changes nothing.
     #[doc(hidden)]
     Receipts(Receipts),
-    /// A message about who should lead. It never enters the Raft log.
+    /// How feature level 5 sends a message about who should lead. It never enters the Raft log.
     #[doc(hidden)]
     Leadership(LeadershipCall),
+    /// A request for one replica. It never enters the Raft log.
+    #[doc(hidden)]
+    Envelope(Envelope),
 }
 
 /// A write that may have an ID. It cannot hold a [`Command`], whose decoding would recurse.
@@ -90,6 +97,15 @@ pub enum LeadershipCall {
     Priority(u32),
     /// For its successor: an operator has chosen it to lead this term.
     Pin(u64),
+}
+
+impl From<LeadershipCall> for PeerRequest {
+    fn from(call: LeadershipCall) -> Self {
+        match call {
+            LeadershipCall::Priority(priority) => PeerRequest::Priority(priority),
+            LeadershipCall::Pin(term) => PeerRequest::Pin(term),
+        }
+    }
 }
 
 /// A client's write that names no user. It cannot hold a [`Command`], whose decoding would recurse.
@@ -143,6 +159,12 @@ impl Command {
             Command::V3(proposal) => matches!(proposal.command(), Ok(mvcc::Command::Skip(_))),
             _ => false,
         }
+    }
+
+    /// Whether the receiver serves it by itself, instead of appending it with clients' writes.
+    pub(crate) fn is_peer_message(&self) -> bool {
+        use Command::{Envelope, Leadership, Members, Repair};
+        matches!(self, Members(_) | Repair(_) | Leadership(_) | Envelope(_))
     }
 
     /// Its write, if it is one of the v2 API.
@@ -221,6 +243,7 @@ impl Command {
             Command::Members(_) => LEARNER_LEVEL,
             Command::Repair(_) => REPAIR_LEVEL,
             Command::Tracked(..) | Command::Receipts(_) | Command::Leadership(_) => LEVEL_5,
+            Command::Envelope(_) => LEVEL_6,
             Command::ImplicitWrite(_) => LEVEL_3,
             Command::Write(_) | Command::CountDown(_) | Command::V3(_) | Command::Load(_) => {
                 TREE_LEVEL
@@ -249,7 +272,7 @@ impl Command {
             Command::CountDown(countdown) => countdown.key.as_str().len(),
             // None of these enters the Raft log.
             Command::Members(_) | Command::Authenticated(_) => 0,
-            Command::Tracked(..) | Command::Leadership(_) => 0,
+            Command::Tracked(..) | Command::Leadership(_) | Command::Envelope(_) => 0,
             Command::Repair(_) | Command::Receipts(_) => 0,
             Command::V3(proposal) | Command::Restore(_, RestoreBatch::V3(proposal)) => {
                 proposal.size_bytes()
@@ -309,6 +332,9 @@ pub enum Output {
     /// Of [`Command::Receipts`].
     #[doc(hidden)]
     Nothing,
+    /// Of [`Command::Envelope`].
+    #[doc(hidden)]
+    Envelope(Envelope),
 }
 
 /// Receives the changes that a replica applies. It runs on the storage thread and must not wait.

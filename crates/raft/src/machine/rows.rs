@@ -3,6 +3,10 @@
 //! A record stands under its key as it is. No key, being UTF-8, begins with one
 //! of the bytes that stand in front of the other rows, and these are behind all
 //! records. The bytes `0xf5` to `0xf9` belong to [`mvcc`].
+//!
+//! All one-byte prefixes are taken. A new kind of row is an *extended row*: its prefix is `0xfa` and
+//! a second byte of its own, which leaves room for 256 kinds. It needs feature level 6 or later. No
+//! range that is read or cleared covers these rows, and snapshots and the state hash include them.
 
 use bytes::Bytes;
 use serde::de::DeserializeOwned;
@@ -15,8 +19,10 @@ use tree::Kind;
 /// The feature level of directories, TTLs and the commands that change them.
 pub const TREE_LEVEL: FeatureLevel = FeatureLevel::new(2);
 
-/// The row of the [`RestoreMark`].
-pub const RESTORE_MARK: &[u8] = &[0xfa];
+/// The first byte of the two-byte prefix of an extended row.
+pub const EXTENDED: u8 = 0xfa;
+/// The row of the [`RestoreMark`]. It has no second byte, so it is no extended row.
+pub const RESTORE_MARK: &[u8] = &[EXTENDED];
 /// The prefix of a stored directory.
 pub const DIRECTORY: u8 = 0xfb;
 /// The prefix of a key's lease.

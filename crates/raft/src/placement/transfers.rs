@@ -3,8 +3,6 @@
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use futures::FutureExt;
-use futures::future::OptionFuture;
 use tokio::sync::{RwLock, RwLockReadGuard};
 use tokio::task::spawn_local;
 use tokio::time::{Instant, timeout, timeout_at};
@@ -17,7 +15,7 @@ use crate::machine::state::State;
 use crate::message::{Call, Lane, Reply};
 use crate::settings::Settings;
 use crate::storage::log::SharedLog;
-use crate::support::levels::LEVEL_5;
+use crate::support::levels::{LEVEL_5, LEVEL_6};
 use crate::support::lock::lock;
 use crate::transport::network::Network;
 use crate::transport::peers::OwnPeers;
@@ -93,7 +91,7 @@ impl Placement {
     pub async fn transfer_and_pin(&self, to: ReplicaId, deadline: Instant) -> bool {
         let (me, term) = (self.id, self.consensus.term());
         if to == me {
-            self.note_call(me, LeadershipCall::Pin(term));
+            self.pin(term);
         } else {
             log::info!("replica {me}: handing leadership to replica {to} on request");
             let _ = timeout_at(deadline, self.tell(to, LeadershipCall::Pin(term + 1))).await;
@@ -123,13 +121,14 @@ impl Placement {
         matched.is_some() && matched == metrics.last_log_index
     }
 
-    /// Records what a member says.
-    pub fn note_call(&self, from: ReplicaId, call: LeadershipCall) {
-        let (mut preferences, now) = (lock(&self.preferences), Instant::now());
-        match call {
-            LeadershipCall::Priority(priority) => preferences.note_priority(now, from, priority),
-            LeadershipCall::Pin(term) => preferences.pin(now, term),
-        }
+    /// A follower has reported its priority.
+    pub fn note_priority(&self, from: ReplicaId, priority: u32) {
+        lock(&self.preferences).note_priority(Instant::now(), from, priority);
+    }
+
+    /// An operator has chosen this replica to lead a term.
+    pub fn pin(&self, term: u64) {
+        lock(&self.preferences).pin(Instant::now(), term);
     }
 
     /// `None` unless this replica leads, and while an operator's choice holds.
@@ -182,10 +181,17 @@ impl Placement {
 
     /// A failure is ignored: a priority is repeated, and a transfer works without its pin.
     fn tell(&self, to: ReplicaId, call: LeadershipCall) -> impl Future<Output = ()> + use<> {
-        let url = self.consensus.url_of(to).filter(|_| self.state.feature_level() >= LEVEL_5);
-        let call = Call::Execute { command: Command::Leadership(call), timeout_ms: 0 };
-        let reply = url.map(|url| self.peers.call(to, &url, Lane::Control, call, STEP_TIMEOUT));
-        OptionFuture::from(reply).map(drop)
+        let (peers, url, level) =
+            (self.peers.clone(), self.consensus.url_of(to), self.state.feature_level());
+        async move {
+            let Some(url) = url else { return };
+            if level >= LEVEL_6 {
+                let _ = peers.request(to, &url, Lane::Control, &call.into(), STEP_TIMEOUT).await;
+            } else if level >= LEVEL_5 {
+                let call = Call::Execute { command: Command::Leadership(call), timeout_ms: 0 };
+                let _ = peers.call(to, &url, Lane::Control, call, STEP_TIMEOUT).await;
+            }
+        }
     }
 
     fn successor(&self, metrics: &Metrics) -> Option<Voter> {

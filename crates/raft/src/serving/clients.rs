@@ -237,6 +237,7 @@ pub fn to_event(output: Indexed<Output>) -> Result<Indexed<Event>, Failure> {
         | Output::Loaded(_)
         | Output::Repair(_)
         | Output::Nothing
+        | Output::Envelope(_)
         | Output::NotAdmitted(_) => Err(unexpected(&value).into()),
     }
 }

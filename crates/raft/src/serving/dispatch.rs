@@ -43,12 +43,7 @@ impl Replica {
                     Call::Submit { key, submission, timeout_ms } => {
                         (Command::Submit(key, submission), timeout_ms, true)
                     }
-                    Call::Execute { command, timeout_ms }
-                        if !matches!(
-                            command,
-                            Command::Members(_) | Command::Repair(_) | Command::Leadership(_)
-                        ) =>
-                    {
+                    Call::Execute { command, timeout_ms } if !command.is_peer_message() => {
                         (command, timeout_ms, false)
                     }
                     call => {

@@ -6,6 +6,7 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
 use super::leader::PAUSE;
+use crate::envelope::{Envelope, PeerRequest, PeerResponse};
 use crate::machine::command::{Command, Output};
 use crate::message::{Announcement, Call, Lane, Reply};
 use crate::replica::Replica;
@@ -65,8 +66,13 @@ impl Replica {
                 Box::pin(self.serve_repair(from, call, deadline(timeout_ms))).await?
             }
             Call::Execute { command: Command::Leadership(call), .. } => {
-                self.placement.note_call(from, call);
+                self.serve_request(from, call.into());
                 Reply::Noted
+            }
+            Call::Execute { command: Command::Envelope(request), .. } => {
+                let response = self.serve_request(from, request.open().map_err(refused)?);
+                let output = Output::Envelope(Envelope::seal(&response));
+                Reply::Executed(Ok(Box::new(Indexed::new(output, 0, None))))
             }
             Call::Submit { .. } | Call::Execute { .. } => unreachable!("commands go in batches"),
             Call::Change { change, timeout_ms } => {
@@ -95,6 +101,15 @@ impl Replica {
                 self.note_announced(from, announcement).await.map_err(refused)?
             }
         })
+    }
+
+    /// Serves a request that a member has sent in an envelope.
+    fn serve_request(&self, from: ReplicaId, request: PeerRequest) -> PeerResponse {
+        match request {
+            PeerRequest::Priority(priority) => self.placement.note_priority(from, priority),
+            PeerRequest::Pin(term) => self.placement.pin(term),
+        }
+        PeerResponse::Recorded
     }
 
     /// The sender of a command waits to apply it, so its entries are not delayed.
@@ -231,6 +246,7 @@ pub fn to_answer(output: Indexed<Output>) -> Result<Answer, Refusal> {
         | Output::Loaded(_)
         | Output::Repair(_)
         | Output::Nothing
+        | Output::Envelope(_)
         | Output::NotAdmitted(_) => Err(unexpected(&value)),
     }
 }

@@ -31,3 +31,7 @@ pub const REPAIR_LEVEL: FeatureLevel = LEVEL_4;
 /// - A forwarded write has an ID, and its entry has a receipt.
 /// - Members tell the leader their priorities, and a leader learns that an operator chose it.
 pub const LEVEL_5: FeatureLevel = FeatureLevel::new(5);
+
+/// From this level on, replicas send [envelopes](crate::envelope), and the state may have
+/// [extended rows](crate::machine::rows).
+pub const LEVEL_6: FeatureLevel = FeatureLevel::new(6);

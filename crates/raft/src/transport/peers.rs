@@ -8,6 +8,8 @@ use std::time::Duration;
 use futures::future::{BoxFuture, join_all};
 use tokio::sync::watch;
 
+use crate::envelope::{Envelope, PeerRequest, PeerResponse};
+use crate::machine::command::{Command, Output};
 use crate::message::{Call, Lane, Message, Reply};
 use identity::{ClusterId, OwnCluster, ReplicaId};
 
@@ -143,6 +145,26 @@ impl OwnPeers {
         let reply = self.peers.call(to, url, lane, Message { cluster, call }, timeout);
         let ended = self.ended.clone();
         Box::pin(async move { unless_removed(reply.await?, &ended) })
+    }
+
+    /// Sends a request in an [envelope](crate::envelope). The caller has checked the feature level.
+    pub(crate) async fn request(
+        &self,
+        to: ReplicaId,
+        url: &str,
+        lane: Lane,
+        request: &PeerRequest,
+        timeout: Duration,
+    ) -> Result<PeerResponse, RpcError> {
+        let command = Command::Envelope(Envelope::seal(request));
+        let call = Call::Execute { command, timeout_ms: timeout.as_millis() as u32 };
+        match self.call(to, url, lane, call, timeout).await? {
+            Reply::Executed(Ok(output)) if let Output::Envelope(response) = &output.value => {
+                response.open().map_err(|error| RpcError::MaybeDelivered(error.to_string()))
+            }
+            Reply::Refused(why) => Err(RpcError::NotSent(why)),
+            other => Err(RpcError::MaybeDelivered(format!("unexpected response: {other:?}"))),
+        }
     }
 
     /// Forwards commands to the leader together.

@@ -38,7 +38,7 @@ fn stamp(fixture: &mut Fixture, kind: &str) -> String {
 fn is_stamped(fixture: &mut Fixture, kind: &str) -> bool {
     match stamp(fixture, kind).as_str() {
         "5" | "a1" => false,
-        "9" | "a1 at feature level 5" => true,
+        "10" | "a1 at feature level 6" => true,
         other => panic!("unknown stamp {other:?}"),
     }
 }

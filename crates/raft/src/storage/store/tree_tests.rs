@@ -276,3 +276,24 @@ fn abandoned_parents_stay_within_their_budget() {
     apply(&mut store, &[write(Set, "a/b", "")]);
     assert!(store.state.get_node(&key("a")).unwrap().value.dir);
 }
+
+#[tokio::test(start_paused = true)]
+async fn an_extended_row_is_hashed_and_is_neither_listed_nor_deleted_with_the_tree() {
+    let files = SimulatedDirectory::default();
+    let mut store = open(&files);
+    apply(&mut store, &[write(Set, "dir/key", "ttl=100")]);
+    let before = store.state.hash().unwrap();
+    let row = [crate::machine::rows::EXTENDED, 0, b'd'];
+    let mut writes = Writes::default();
+    writes.put(Space::State(0), row, b"anything".to_vec());
+    store.disk.commit(writes, Durability::Now).unwrap();
+    drop(store);
+
+    let mut store = open(&files);
+    let after = store.state.hash().unwrap();
+    assert!(after.hash != before.hash && after.keys == before.keys);
+    assert_eq!(store.state.restore_mark(), identity::RestoreMark::default());
+    apply(&mut store, &[write(Delete, "dir", "recursive")]);
+    assert_eq!(store.state.hash().unwrap().keys, 0);
+    assert!(store.disk.get(Space::State(0), &row).unwrap().is_some());
+}
