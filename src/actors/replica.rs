@@ -262,7 +262,8 @@ impl LocalView for Replica {
             });
         let contacts: serde_json::Map<String, Value> = contacts.collect();
         let voters: Vec<u64> = metrics.membership_config.voter_ids().collect();
-        let learners: Vec<u64> = metrics.membership_config.membership().learner_ids().collect();
+        let learners: Vec<u64> =
+            metrics.membership_config.membership().non_write_voter_ids().collect();
         json!({
             "id": metrics.id,
             "role": role,

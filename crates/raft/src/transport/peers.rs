@@ -159,7 +159,7 @@ impl OwnPeers {
         let command = Command::Envelope(Envelope::seal(request));
         let call = Call::Execute { command, timeout_ms: timeout.as_millis() as u32 };
         match self.call(to, url, lane, call, timeout).await? {
-            Reply::Executed(Ok(output)) if let Output::Envelope(response) = &output.value => {
+            Reply::Executed(Ok(ref output)) if let Output::Envelope(response) = &output.value => {
                 response.open().map_err(|error| RpcError::MaybeDelivered(error.to_string()))
             }
             Reply::Refused(why) => Err(RpcError::NotSent(why)),
