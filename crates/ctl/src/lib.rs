@@ -21,6 +21,8 @@
 //! the configuration, and the next run reads it there.
 
 mod backup;
+#[doc(hidden)]
+pub mod boxed;
 mod chaos;
 mod destination;
 mod dump;

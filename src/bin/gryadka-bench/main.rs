@@ -10,7 +10,7 @@ use std::time::Duration;
 use gryadka::ctl::{FileKind, is_stream};
 use gryadka::perseus::bench::{
     Accumulation, BenchError, Dimension, GrowthOptions, Options, Place, RowResults, Scale,
-    Selection, SoakOptions, Subject, measure, measure_growth, soak,
+    Selection, SoakOptions, Subject, boxed,
 };
 use gryadka::process::{self, LogFormat, fail, named_path, parse_duration, start_log};
 use serde::Serialize;
@@ -219,7 +219,7 @@ impl Rows {
         let mut results = RowResults::default();
         let outcome = async {
             for selection in &self.workloads {
-                results.add(selection, &options, scale, &threads).await?;
+                boxed::add_rows(&mut results, selection, &options, scale, &threads).await?;
             }
             Ok(())
         };
@@ -328,7 +328,7 @@ fn main() {
         None => run(async {
             let place = files.place(compared)?;
             let options = Options { rounds, duration, subjects, many_keys: keys, place };
-            let table = measure(&options).await?;
+            let table = boxed::measure(&options).await?;
             files.write_json(&table)?;
             files.print(&table.markdown())
         }),
@@ -348,10 +348,7 @@ fn main() {
                 }
                 let place = files.place(compared)?;
                 let options = GrowthOptions { rounds, duration, dimensions, subjects, place };
-                let mut growth = measure_growth(&options).await;
-                for accumulation in accumulations {
-                    growth.add(accumulation, &options.place).await;
-                }
+                let growth = boxed::measure_growth(&options, accumulations).await;
                 if let Some(path) = svg {
                     write(&path, &growth.svg()?)?;
                 }
@@ -362,7 +359,7 @@ fn main() {
         }
         Some(Instead::Soak { subject, windows, window, keys, files }) => run(async {
             let place = files.place(Compared { before: None })?;
-            let soak = soak(&SoakOptions { subject, windows, window, keys, place }).await?;
+            let soak = boxed::soak(&SoakOptions { subject, windows, window, keys, place }).await?;
             files.write_json(&soak)?;
             files.print(&soak.markdown())
         }),

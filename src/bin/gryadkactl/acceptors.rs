@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use gryadka::ctl::plan::Operation;
 use gryadka::ctl::single::SingleStep;
-use gryadka::ctl::{AcceptorControl, At, ControlError, Format, Layout, Pace};
+use gryadka::ctl::{AcceptorControl, At, ControlError, Format, Layout, Pace, boxed};
 use structopt::StructOpt;
 
 use super::ClusterFile;
@@ -177,34 +177,36 @@ async fn perform(command: Acceptors) -> Result<(), ControlError> {
     match command {
         Acceptors::Grow { options, rescans, acceptor } => {
             let operation = Operation::Grow(acceptor.as_str().into());
-            open(&options)?.operate(&operation, rescans.pace()).await
+            boxed::operate(&open(&options)?, &operation, rescans.pace()).await
         }
         Acceptors::Shrink { options, rescans, acceptor } => {
             let operation = Operation::Shrink(acceptor.as_str().into());
-            open(&options)?.operate(&operation, rescans.pace()).await
+            boxed::operate(&open(&options)?, &operation, rescans.pace()).await
         }
         Acceptors::Replace { options, rescans, old, new } => {
             let (old, new) = (old.as_str().into(), new.as_str().into());
-            open(&options)?.operate(&Operation::Replace { old, new }, rescans.pace()).await
+            boxed::operate(&open(&options)?, &Operation::Replace { old, new }, rescans.pace()).await
         }
         Acceptors::AddAccept(single) => step(SingleStep::AddAccept, single).await,
         Acceptors::AddPrepare(single) => step(SingleStep::AddPrepare, single).await,
         Acceptors::RmAccept(single) => step(SingleStep::RemoveAccept, single).await,
         Acceptors::RmPrepare(single) => step(SingleStep::RemovePrepare, single).await,
-        Acceptors::Rescan { options, rescans } => open(&options)?.rescan(rescans.pace()).await,
+        Acceptors::Rescan { options, rescans } => {
+            boxed::rescan(&open(&options)?, rescans.pace()).await
+        }
         Acceptors::Dump { options, write } => {
-            open(&options)?.dump(write.unwrap_or(Format::Table)).await
+            boxed::dump(&open(&options)?, write.unwrap_or(Format::Table)).await
         }
         Acceptors::Ls { options, acceptor, deleted } => {
-            open(&options)?.list(&acceptor, deleted).await
+            boxed::list_registers(&open(&options)?, &acceptor, deleted).await
         }
-        Acceptors::Wipe { options, acceptor } => open(&options)?.wipe(&acceptor).await,
+        Acceptors::Wipe { options, acceptor } => boxed::wipe(&open(&options)?, &acceptor).await,
     }
 }
 
 async fn step(step: SingleStep, single: Single) -> Result<(), ControlError> {
     let Single { options, at, acceptor, quorum } = single;
-    open(&options)?.step(step, &at, &acceptor, quorum).await
+    boxed::step(&open(&options)?, step, &at, &acceptor, quorum).await
 }
 
 fn open(Options { cluster, timeout }: &Options) -> Result<AcceptorControl, ControlError> {

@@ -4,8 +4,7 @@ use std::path::{Path, PathBuf};
 
 use gryadka::client::Endpoint;
 use gryadka::ctl::{
-    ControlError, FileKind, Merge, abort_restore, back_up, back_up_listed, export_etcd,
-    how_to_go_on, is_stream, restore_with_bump, say, verify_backup, warn,
+    ControlError, FileKind, Merge, boxed, how_to_go_on, is_stream, say, verify_backup, warn,
 };
 use gryadka::kv::DEFAULT_INDEX_BUMP;
 use structopt::StructOpt;
@@ -133,8 +132,8 @@ pub struct AbortRestore {
 /// Saves all keys, or checks a file, and ends the process.
 pub fn run(Backup { nodes, etcd, verify, file }: Backup) -> ! {
     let save = async |path: &Path| match etcd {
-        Some(etcd) => back_up_listed(&etcd, path).await,
-        None => back_up(&sources(&nodes), path).await,
+        Some(etcd) => boxed::back_up_listed(&etcd, path).await,
+        None => boxed::back_up(&sources(&nodes), path).await,
     };
     let done = async {
         match verify {
@@ -167,7 +166,7 @@ pub fn report(file: &Path, line: &str) {
 pub fn run_export(ExportEtcd { nodes, file }: ExportEtcd) -> ! {
     let endpoints = nodes.endpoints(Prefer::Endpoints);
     let done = async {
-        let save = async |path: &Path| export_etcd(&endpoints, path).await;
+        let save = async |path: &Path| boxed::export_etcd(&endpoints, path).await;
         let revision = FileKind::EtcdSnapshot.save(&file, save).await?;
         report(&file, &format!("saved revision {revision}"));
         Ok(())
@@ -179,7 +178,7 @@ pub fn run_export(ExportEtcd { nodes, file }: ExportEtcd) -> ! {
 pub fn run_restore(Restore { nodes, etcd, merge, lines, bump_index, file }: Restore) -> ! {
     let endpoints = nodes.or_only(etcd);
     let done = async {
-        let written = restore_with_bump(
+        let written = boxed::restore_with_bump(
             &file,
             lines,
             &endpoints,
@@ -197,5 +196,9 @@ pub fn run_restore(Restore { nodes, etcd, merge, lines, bump_index, file }: Rest
 /// Ends an unfinished restore, and exits.
 pub fn run_abort(AbortRestore { nodes, etcd }: AbortRestore) -> ! {
     let endpoints = nodes.or_only(etcd);
-    super::run(abort_restore(&endpoints), ControlError::exit_status, "interrupted; run it again")
+    super::run(
+        boxed::abort_restore(&endpoints),
+        ControlError::exit_status,
+        "interrupted; run it again",
+    )
 }

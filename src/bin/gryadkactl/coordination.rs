@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use futures::FutureExt;
 use gryadka::client::Watcher;
-use gryadka::ctl::{KeyError, KeyFormat, hold_lock, show_changes, show_leaders};
+use gryadka::ctl::{KeyError, KeyFormat, boxed, hold_lock};
 use gryadka::kv::v2::MAX_TTL_SECONDS;
 use gryadka::process::fail;
 use structopt::StructOpt;
@@ -148,7 +148,7 @@ pub fn watch(Watch { target, key, recursive, initial, count, write }: Watch) -> 
             true => target.connect().await?.watch_directory(&key).await?,
             false => watch_key(&target, &key).await?,
         };
-        show_changes(watcher, initial, count, write.unwrap_or(KeyFormat::Simple)).await
+        boxed::show_changes(watcher, initial, count, write.unwrap_or(KeyFormat::Simple)).await
     };
     super::run(shown, KeyError::exit_status, "interrupted")
 }
@@ -172,7 +172,8 @@ pub fn elect(Elect { contender, value, observe, .. }: Elect) -> ! {
     if !observe {
         contend(contender, &value.expect("required without --observe"));
     }
-    let shown = async { show_leaders(watch_key(&contender.target, &contender.key).await?).await };
+    let shown =
+        async { boxed::show_leaders(watch_key(&contender.target, &contender.key).await?).await };
     super::run(shown, KeyError::exit_status, "interrupted")
 }
 

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use gryadka::config::RedisAddress;
-use gryadka::ctl::{ControlError, Import};
+use gryadka::ctl::{ControlError, Import, boxed};
 use gryadka::process::parse_duration;
 use structopt::StructOpt;
 
@@ -53,6 +53,6 @@ pub fn run(arguments: Arguments) -> ! {
     let endpoints = nodes.endpoints(Prefer::ClusterFile);
     let import = Import { acceptors, quorum, is_dry: dry_run };
     let interrupted = "interrupted; imported keys are kept; run the same command again to resume";
-    let perform = import.perform(&endpoints, timeout.unwrap_or(TIMEOUT));
+    let perform = boxed::import(import, &endpoints, timeout.unwrap_or(TIMEOUT));
     super::run(perform, ControlError::exit_status, interrupted)
 }

@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use gryadka::client::{Endpoint, Security};
-use gryadka::ctl::{ControlError, EtcdSource, FileKind, Merge, say};
+use gryadka::ctl::{ControlError, EtcdSource, FileKind, Merge, boxed, say};
 use gryadka::kv::DEFAULT_INDEX_BUMP;
 use gryadka::tls::{Files, Tls};
 use structopt::StructOpt;
@@ -81,7 +81,7 @@ impl Source {
         let login = self.source_user.as_ref().map(|user| {
             user.split_once(':').ok_or_else(|| invalid("--source-user must be NAME:PASSWORD"))
         });
-        EtcdSource::connect(&self.endpoint, &Security { tls, token: None }, login.transpose()?)
+        boxed::connect_to_etcd(&self.endpoint, &Security { tls, token: None }, login.transpose()?)
             .await
     }
 }
@@ -90,13 +90,14 @@ impl Source {
 pub fn run(Arguments { nodes, into, output, merge, bump_index, source }: Arguments) -> ! {
     let done = async {
         if let Some(path) = output {
-            let save = async |path: &Path| source.connect().await?.back_up(path).await;
+            let save =
+                async |path: &Path| boxed::back_up_etcd(&source.connect().await?, path).await;
             let keys = FileKind::Backup.save(&path, save).await?;
             super::backup::report(&path, &format!("{keys} keys"));
             return Ok(());
         }
         let (target, bump) = (nodes.or_only(into), bump_index.unwrap_or(DEFAULT_INDEX_BUMP));
-        let written = source.connect().await?.import(&target, merge, bump).await?;
+        let written = boxed::import_etcd(&source.connect().await?, &target, merge, bump).await?;
         say(&format!("{written} keys written"));
         Ok(())
     };

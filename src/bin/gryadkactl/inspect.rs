@@ -2,9 +2,7 @@
 
 use std::time::Duration;
 
-use gryadka::ctl::{
-    ControlError, Format, StatusOptions, show_status_at, show_status_of, show_top_at, show_top_of,
-};
+use gryadka::ctl::{ControlError, Format, StatusOptions, boxed};
 use gryadka::process::parse_duration;
 use structopt::StructOpt;
 
@@ -71,8 +69,8 @@ pub fn status(Status { nodes, wait, watch, write, no_summary }: Status) -> ! {
     };
     let shown = async {
         match nodes.choose(Prefer::ClusterFile) {
-            Chosen::Endpoints(endpoints) => show_status_at(&endpoints, options).await,
-            Chosen::Cluster(cluster) => show_status_of(&cluster, options).await,
+            Chosen::Endpoints(endpoints) => boxed::show_status_at(&endpoints, options).await,
+            Chosen::Cluster(cluster) => boxed::show_status_of(&cluster, options).await,
         }
     };
     super::run(shown, ControlError::exit_status, "interrupted")
@@ -83,8 +81,8 @@ pub fn top(Top { nodes, every, count }: Top) -> ! {
     let every = every.unwrap_or(Duration::from_secs(1));
     let shown = async {
         match nodes.choose(Prefer::ClusterFile) {
-            Chosen::Endpoints(endpoints) => show_top_at(&endpoints, every, count).await,
-            Chosen::Cluster(cluster) => show_top_of(&cluster, every, count).await,
+            Chosen::Endpoints(endpoints) => boxed::show_top_at(&endpoints, every, count).await,
+            Chosen::Cluster(cluster) => boxed::show_top_of(&cluster, every, count).await,
         }
     };
     super::run(shown, ControlError::exit_status, "interrupted")

@@ -10,7 +10,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use gryadka::client::{Connection, Endpoint, Operator, OperatorError};
 use gryadka::config::{Cluster, EXIT_BAD_CONFIG};
-use gryadka::ctl::{KeyCommand, KeyError, KeyFormat, Keys, hint_at_v3, require_one_cluster, say};
+use gryadka::ctl::{KeyCommand, KeyError, KeyFormat, Keys, boxed, require_one_cluster, say};
 use gryadka::kv::MAX_VALUE_BYTES;
 use gryadka::process::{fail, input_path, parse_duration};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
@@ -127,9 +127,10 @@ pub fn perform(options: &KeyOptions, command: KeyCommand) -> ! {
 pub fn perform_with_ttl(options: &KeyOptions, command: KeyCommand, ttl: Option<Duration>) -> ! {
     let format = options.write.unwrap_or(KeyFormat::Simple);
     let (endpoints, timeout) = (options.target.endpoints(), options.target.timeout());
-    let done =
-        async { Keys::new(&endpoints, timeout, format).with_ttl(ttl).perform(command).await };
-    let hint = async |key: &str| hint_at_v3(&endpoints, key).await;
+    let done = async {
+        boxed::perform(&mut Keys::new(&endpoints, timeout, format).with_ttl(ttl), command).await
+    };
+    let hint = async |key: &str| boxed::hint_at_v3(&endpoints, key).await;
     run_with_hint(done, hint, "interrupted; the outcome is unknown")
 }
 

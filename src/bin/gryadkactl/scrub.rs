@@ -1,6 +1,6 @@
 //! `gryadkactl scrub`.
 
-use gryadka::ctl::{ControlError, scrub};
+use gryadka::ctl::{ControlError, boxed};
 use structopt::StructOpt;
 
 use super::nodes::{Nodes, Prefer};
@@ -24,5 +24,5 @@ pub struct Arguments {
 /// Runs the command and exits.
 pub fn run(Arguments { nodes }: Arguments) -> ! {
     let endpoints = nodes.endpoints(Prefer::Endpoints);
-    super::run(scrub(&endpoints), ControlError::exit_status, "interrupted; the nodes go on")
+    super::run(boxed::scrub(&endpoints), ControlError::exit_status, "interrupted; the nodes go on")
 }

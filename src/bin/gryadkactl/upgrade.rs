@@ -1,6 +1,6 @@
 //! `gryadkactl upgrade`.
 
-use gryadka::ctl::{ControlError, finish_upgrade, show_upgrade};
+use gryadka::ctl::{ControlError, boxed};
 use structopt::StructOpt;
 
 use super::nodes::{Nodes, Prefer};
@@ -31,8 +31,8 @@ pub fn run(command: Command) -> ! {
     let endpoints = nodes.endpoints(Prefer::Endpoints);
     let done = async {
         match command {
-            Command::Status(_) => show_upgrade(&endpoints).await,
-            Command::Finish(_) => finish_upgrade(&endpoints).await,
+            Command::Status(_) => boxed::show_upgrade(&endpoints).await,
+            Command::Finish(_) => boxed::finish_upgrade(&endpoints).await,
         }
     };
     super::run(done, ControlError::exit_status, "interrupted; see gryadkactl upgrade status")

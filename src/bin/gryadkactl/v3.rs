@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use gryadka::config::EXIT_BAD_CONFIG;
-use gryadka::ctl::{KeyError, KeyFormat, V3Keys, hint_at_v2};
+use gryadka::ctl::{KeyError, KeyFormat, V3Keys, boxed};
 use gryadka::process::fail;
 use mvcc::MAX_REQUEST_BYTES;
 use structopt::StructOpt;
@@ -143,28 +143,30 @@ fn parse_revision(text: &str) -> Result<i64, String> {
 pub fn run(command: Command) -> ! {
     match command {
         Command::Get { options: ReadOptions { target, write, rev }, key } => {
-            Options { target, write }.run(READING, |keys: V3Keys| keys.get(key, rev))
+            Options { target, write }.run(READING, |keys| boxed::v3_get(keys, key, rev))
         }
         Command::Ls { options: ReadOptions { target, write, rev }, prefix, limit } => {
             Options { target, write }
-                .run(READING, |keys: V3Keys| keys.list(prefix.unwrap_or_default(), rev, limit))
+                .run(READING, |keys| boxed::v3_list(keys, prefix.unwrap_or_default(), rev, limit))
         }
         Command::Watch { options, key, prefix, rev, count } => {
-            options.run(READING, |keys: V3Keys| keys.watch(key, prefix, rev.unwrap_or(0), count))
+            options.run(READING, |keys| boxed::v3_watch(keys, key, prefix, rev.unwrap_or(0), count))
         }
         Command::Put { options, key, value, ttl } => {
             let value = value_up_to(MAX_REQUEST_BYTES, "VALUE", &value);
             if value.len() > MAX_REQUEST_BYTES {
                 fail(EXIT_BAD_CONFIG, format!("the value exceeds {MAX_REQUEST_BYTES} bytes"));
             }
-            options.run(WRITING, |keys: V3Keys| keys.put(key, value, ttl))
+            options.run(WRITING, |keys| boxed::v3_put(keys, key, value, ttl))
         }
         Command::Del { options, key, prefix: true, yes } => {
-            options.run(WRITING, |keys: V3Keys| keys.delete_prefix(key, yes))
+            options.run(WRITING, |keys| boxed::v3_delete_prefix(keys, key, yes))
         }
-        Command::Del { options, key, .. } => options.run(WRITING, |keys: V3Keys| keys.delete(key)),
+        Command::Del { options, key, .. } => {
+            options.run(WRITING, |keys| boxed::v3_delete(keys, key))
+        }
         Command::Compact { options, revision } => {
-            options.run(WRITING, |keys: V3Keys| keys.compact(revision))
+            options.run(WRITING, |keys| boxed::v3_compact(keys, revision))
         }
     }
 }
@@ -181,8 +183,8 @@ impl Options {
     ) -> ! {
         let (endpoints, format) =
             (self.target.endpoints(), self.write.unwrap_or(KeyFormat::Simple));
-        let keys = V3Keys::new(&endpoints, self.target.timeout(), format);
-        let hint = async |key: &str| hint_at_v2(&endpoints, key).await;
+        let keys = boxed::v3_keys(&endpoints, self.target.timeout(), format);
+        let hint = async |key: &str| boxed::hint_at_v2(&endpoints, key).await;
         run_with_hint(async { command(keys.await?).await }, hint, interrupted)
     }
 }

@@ -2,6 +2,8 @@
 //! of real processes, loads from `wrk` and from Perseus, and the limits of the
 //! machine in the same run. It measures; it judges nothing but its own goals.
 
+#[doc(hidden)]
+pub mod boxed;
 mod cluster;
 mod compaction;
 mod error;

@@ -1,0 +1,90 @@
+//! The entry point of `gryadkactl`: this crate's commands as boxed futures.
+//!
+//! An `async fn` is compiled by each crate that awaits it, with that crate's optimization. These
+//! functions have it compiled here instead, with less. The originals keep their released signatures.
+
+use std::path::Path;
+use std::time::Duration;
+
+use bytes::Bytes;
+use client::{Endpoint, Security, Watcher};
+use config::Cluster;
+use futures::future::LocalBoxFuture;
+
+use crate::backup::{EtcdSource, Merge};
+use crate::dump::Format;
+use crate::error::ControlError;
+use crate::import::Import;
+use crate::keys::{KeyCommand, KeyError, Keys};
+use crate::listing::KeyFormat;
+use crate::operate::{AcceptorControl, At, Pace};
+use crate::plan::Operation;
+use crate::single::SingleStep;
+use crate::status::StatusOptions;
+use crate::v3_keys::V3Keys;
+
+type Done = Result<(), ControlError>;
+type Counted = Result<u64, ControlError>;
+type KeyDone = Result<(), KeyError>;
+
+macro_rules! boxed {
+    ($lifetime:lifetime: $($name:ident($($argument:ident: $type:ty),*) -> $output:ty = $original:path;)+) => {$(
+        #[inline(never)]
+        pub fn $name<$lifetime>($($argument: $type),*) -> LocalBoxFuture<$lifetime, $output> {
+            Box::pin($original($($argument),*))
+        }
+    )+};
+}
+
+boxed! {
+    'a:
+    operate(control: &'a AcceptorControl, operation: &'a Operation, pace: Pace)
+        -> Done = AcceptorControl::operate;
+    step(control: &'a AcceptorControl, step: SingleStep, at: &'a At, acceptor: &'a str,
+        quorum: usize) -> Done = AcceptorControl::step;
+    rescan(control: &'a AcceptorControl, pace: Pace) -> Done = AcceptorControl::rescan;
+    dump(control: &'a AcceptorControl, format: Format) -> Done = AcceptorControl::dump;
+    list_registers(control: &'a AcceptorControl, acceptor: &'a str, is_deleted: bool)
+        -> Done = AcceptorControl::list;
+    wipe(control: &'a AcceptorControl, acceptor: &'a str) -> Done = AcceptorControl::wipe;
+    back_up(admins: &'a [String], path: &'a Path) -> Counted = crate::back_up;
+    back_up_listed(endpoint: &'a Endpoint, path: &'a Path) -> Counted = crate::back_up_listed;
+    export_etcd(nodes: &'a [Endpoint], path: &'a Path)
+        -> Result<i64, ControlError> = crate::export_etcd;
+    restore_with_bump(path: &'a Path, are_lines: bool, nodes: &'a [Endpoint],
+        merge: Option<Merge>, bump: u64) -> Counted = crate::restore_with_bump;
+    abort_restore(nodes: &'a [Endpoint]) -> Done = crate::abort_restore;
+    import(import: Import, nodes: &'a [Endpoint], timeout: Duration) -> Done = Import::perform;
+    connect_to_etcd(endpoint: &'a Endpoint, security: &'a Security, login: Option<(&'a str,
+        &'a str)>) -> Result<EtcdSource, ControlError> = EtcdSource::connect;
+    back_up_etcd(source: &'a EtcdSource, path: &'a Path) -> Counted = EtcdSource::back_up;
+    import_etcd(source: &'a EtcdSource, nodes: &'a [Endpoint], merge: Option<Merge>, bump: u64)
+        -> Counted = EtcdSource::import;
+    show_status_at(nodes: &'a [Endpoint], options: StatusOptions) -> Done = crate::show_status_at;
+    show_status_of(cluster: &'a Cluster, options: StatusOptions) -> Done = crate::show_status_of;
+    show_top_at(nodes: &'a [Endpoint], every: Duration, count: Option<u64>)
+        -> Done = crate::show_top_at;
+    show_top_of(cluster: &'a Cluster, every: Duration, count: Option<u64>)
+        -> Done = crate::show_top_of;
+    scrub(nodes: &'a [Endpoint]) -> Done = crate::scrub;
+    show_upgrade(nodes: &'a [Endpoint]) -> Done = crate::show_upgrade;
+    finish_upgrade(nodes: &'a [Endpoint]) -> Done = crate::finish_upgrade;
+    perform(keys: &'a mut Keys, command: KeyCommand) -> KeyDone = Keys::perform;
+    show_changes(watcher: Watcher, initial: bool, count: Option<usize>, format: KeyFormat)
+        -> KeyDone = crate::show_changes;
+    show_leaders(watcher: Watcher) -> KeyDone = crate::show_leaders;
+    hint_at_v2(nodes: &'a [Endpoint], key: &'a str) -> Option<String> = crate::hint_at_v2;
+    hint_at_v3(nodes: &'a [Endpoint], key: &'a str) -> Option<String> = crate::hint_at_v3;
+    v3_keys(nodes: &'a [Endpoint], timeout: Duration, format: KeyFormat)
+        -> Result<V3Keys, KeyError> = V3Keys::new;
+    v3_get(keys: V3Keys, key: Bytes, revision: i64) -> KeyDone = V3Keys::get;
+    v3_list(keys: V3Keys, prefix: Bytes, revision: i64, limit: Option<u64>)
+        -> KeyDone = V3Keys::list;
+    v3_watch(keys: V3Keys, key: Bytes, is_prefix: bool, revision: i64, count: Option<usize>)
+        -> KeyDone = V3Keys::watch;
+    v3_put(keys: V3Keys, key: Bytes, value: Bytes, ttl: Option<Duration>) -> KeyDone = V3Keys::put;
+    v3_delete(keys: V3Keys, key: Bytes) -> KeyDone = V3Keys::delete;
+    v3_delete_prefix(keys: V3Keys, prefix: Bytes, is_confirmed: bool)
+        -> KeyDone = V3Keys::delete_prefix;
+    v3_compact(keys: V3Keys, revision: i64) -> KeyDone = V3Keys::compact;
+}
