@@ -233,6 +233,7 @@ fn change_keys(page: &Browser, url: &str) {
         page.run("return document.querySelector('#value').value") == "yellow"
     });
     let console = page.console();
+    assert!(!console.is_empty(), "the browser reports the failed comparison");
     assert!(console.iter().all(|line| line.contains("412")), "{console:?}");
 }
 

@@ -2,36 +2,55 @@
 //! WebDriver, which is JSON over HTTP: the crates for it would bring a second HTTP client
 //! with its runtime.
 
+use std::os::unix::process::CommandExt;
 use std::path::Path;
-use std::process::Command;
+use std::process::{Child, Command, Stdio};
+use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use gryadka::perseus::cluster::Process;
+use gryadka::perseus::cluster::{Process, ends_with_stdin};
 use serde_json::{Value, json};
-use tempfile::TempDir;
 
-use super::{request, require, start, wait_until};
+use super::{get, request, require, start, wait_until};
 
 /// What a reference to an element is called (WebDriver, 12.1).
 const ELEMENT: &str = "element-6066-11e4-a52e-4f735466cecf";
 
-/// A browser with one page; it ends when the test is done with it.
-pub struct Browser {
+/// The one browser of this process. Starting it takes longer than most tests use it.
+static CHROMIUM: OnceLock<Mutex<Chromium>> = OnceLock::new();
+
+struct Chromium {
     /// Where it takes commands.
     session: String,
+    /// The window that it started with. Closing the last one would end the session.
+    first_window: Value,
+    /// The lines on the consoles of all windows that no test has taken yet.
+    console: Vec<String>,
+    /// A static is never dropped, so these end when this process does.
     _driver: Process,
-    _profile: TempDir,
+    _cleaner: Child,
 }
 
-impl Browser {
-    /// Opens a page.
-    pub fn open(url: &str) -> Browser {
-        let profile = super::directory();
-        let mut command = Command::new(require("chromedriver"));
+impl Chromium {
+    /// A session has one current window, so the tests take turns for each command.
+    fn lock() -> MutexGuard<'static, Chromium> {
+        let chromium = CHROMIUM.get_or_init(|| Mutex::new(Chromium::start()));
+        // One failed test must not fail the others.
+        chromium.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn start() -> Chromium {
+        let (driver, binary) = (require("chromedriver"), require("chromium"));
+        let profile = super::directory().keep();
+        let mut cleaner = Command::new("/bin/sh");
+        cleaner.args(["-c", r#"read _; sleep 1; rm -rf "$0""#]).arg(&profile).process_group(0);
+        cleaner.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null());
+        let cleaner = cleaner.spawn().expect("a shell");
+        let mut command = ends_with_stdin(driver);
         // Browsers leave files where temporary ones are.
-        command.arg("--port=0").env("TMPDIR", profile.path());
-        let driver = start(command, &profile.path().join("driver.log"));
+        command.arg("--port=0").env("TMPDIR", &profile);
+        let driver = start(command, &profile.join("driver.log"));
         let mut port = None;
         wait_until("the browser's driver listens", || {
             let log = driver.log();
@@ -40,42 +59,78 @@ impl Browser {
             port.is_some()
         });
         let sessions = format!("http://127.0.0.1:{}/session", port.expect("it was told"));
-        let directory = format!("--user-data-dir={}", profile.path().join("profile").display());
+        let directory = format!("--user-data-dir={}", profile.join("profile").display());
         let arguments = [
             "--headless=new",
             "--no-sandbox",
             "--disable-gpu",
             "--disable-background-networking",
             "--disable-component-update",
-            "--window-size=1280,1000",
             &directory,
         ];
         let wanted = json!({ "capabilities": { "alwaysMatch": {
-            "goog:chromeOptions": { "args": arguments, "binary": require("chromium") },
+            "goog:chromeOptions": { "args": arguments, "binary": binary },
             "goog:loggingPrefs": { "browser": "ALL" },
         } } });
         let id = ask("POST", &sessions, &wanted)["sessionId"].clone();
         let session = format!("{sessions}/{}", id.as_str().expect("an id"));
-        let browser = Browser { session, _driver: driver, _profile: profile };
+        let first_window = get(&format!("{session}/window")).json()["value"].take();
+        Chromium { session, first_window, console: Vec::new(), _driver: driver, _cleaner: cleaner }
+    }
+
+    fn command(&self, path: &str, what: &Value) -> Value {
+        ask("POST", &format!("{}/{path}", self.session), what)
+    }
+
+    fn switch_to(&self, window: &Value) {
+        self.command("window", &json!({ "handle": window }));
+    }
+}
+
+/// A window of the browser with one page; it closes when the test is done with it.
+pub struct Browser {
+    window: Value,
+    /// The hosts of the pages that it has opened. Each test has addresses of its own.
+    hosts: Mutex<Vec<Option<String>>>,
+}
+
+impl Browser {
+    /// Opens a page.
+    pub fn open(url: &str) -> Browser {
+        let window = {
+            let chromium = Chromium::lock();
+            chromium.switch_to(&chromium.first_window);
+            chromium.command("window/new", &json!({ "type": "window" }))["handle"].take()
+        };
+        let browser = Browser { window, hosts: Mutex::default() };
+        browser.command("window/rect", &json!({ "width": 1280, "height": 1000 }));
         browser.go(url);
         browser
     }
 
+    fn focus(&self) -> MutexGuard<'static, Chromium> {
+        let chromium = Chromium::lock();
+        chromium.switch_to(&self.window);
+        chromium
+    }
+
     /// Opens another page.
     pub fn go(&self, url: &str) {
+        self.hosts.lock().unwrap().push(host_of(url));
         self.command("url", &json!({ "url": url }));
     }
 
     /// Saves `NAME.png` in the directory that `SCREENSHOTS` names, if that is set.
     pub fn screenshot(&self, name: &str) {
         let Some(directory) = std::env::var_os("SCREENSHOTS") else { return };
-        let image = request("GET", &format!("{}/screenshot", self.session), None).unwrap().json();
+        let chromium = self.focus();
+        let image = get(&format!("{}/screenshot", chromium.session)).json();
         let image = STANDARD.decode(image["value"].as_str().expect("an image")).unwrap();
         std::fs::write(Path::new(&directory).join(format!("{name}.png")), image).unwrap();
     }
 
     fn command(&self, path: &str, what: &Value) -> Value {
-        ask("POST", &format!("{}/{path}", self.session), what)
+        self.focus().command(path, what)
     }
 
     /// The page as it is now, as HTML.
@@ -91,11 +146,22 @@ impl Browser {
 
     /// What the page has said on its console since it was asked last.
     pub fn console(&self) -> Vec<String> {
-        let lines = self.command("se/log", &json!({ "type": "browser" }));
+        let mut chromium = self.focus();
+        let lines = chromium.command("se/log", &json!({ "type": "browser" }));
         let lines = lines.as_array().expect("lines").iter();
         let lines = lines.map(|line| line["message"].as_str().unwrap_or_default().to_owned());
         // Chromium's own pages log here too.
-        lines.filter(|line| !line.starts_with("chrome://")).collect()
+        chromium.console.extend(lines.filter(|line| !line.starts_with("chrome://")));
+        // A line begins with the URL that has caused it. One without a host may be anybody's.
+        let mut hosts = self.hosts.lock().unwrap();
+        // A link may have led to another host.
+        let current = get(&format!("{}/url", chromium.session)).json();
+        hosts.push(host_of(current["value"].as_str().expect("a URL")));
+        let is_own = |line: &mut String| {
+            let host = host_of(line.split(' ').next().unwrap_or_default());
+            host.is_none() || hosts.contains(&host)
+        };
+        chromium.console.extract_if(.., is_own).collect()
     }
 
     fn element(&self, selector: &str) -> String {
@@ -119,8 +185,22 @@ impl Browser {
 
 impl Drop for Browser {
     fn drop(&mut self) {
-        let _ = request("DELETE", &self.session, None);
+        let chromium = Chromium::lock();
+        let (url, window) =
+            (format!("{}/window", chromium.session), json!({ "handle": self.window }));
+        let switched =
+            request("POST", &url, Some(("application/json", window.to_string().as_bytes())));
+        if switched.is_ok_and(|response| response.status == 200) {
+            let _ = request("DELETE", &url, None);
+        }
     }
+}
+
+/// The host of a URL, or the path of a local file.
+fn host_of(url: &str) -> Option<String> {
+    let url = url::Url::parse(url).ok()?;
+    let host = if url.scheme() == "file" { url.path() } else { url.host_str()? };
+    Some(host.to_owned())
 }
 
 /// What a command of WebDriver is answered with.
