@@ -12,10 +12,23 @@ use crate::support::{
 /// `step` reads a command, and then the lines that it must print. It repeats the command until it
 /// prints them, because a reader's pauses give the nodes time. A command without such lines runs
 /// once, in this shell, and must succeed.
+///
+/// `mask` replaces the fields that differ between runs, in the page and in the output: who leads,
+/// terms, indices, times, sizes, fencing tokens and the release.
 const STEP: &str = r#"
+mask() {
+  sed -E 's/ +/ /g
+    s/^(r[0-9] yes) (leader|follower) r[0-9] [0-9]+ [0-9]+ [0-9]+ [0-9ms]+ /\1 ROLE LEADER TERM INDEX LAG UP /
+    s/[0-9.]+ [kMGT]B/SIZE/g
+    s/for [0-9.]+ s/for TIME/
+    s/on the disk of r[0-9]/on the disk of NODE/
+    s/^token [0-9]+$/token TOKEN/
+    s/ [0-9]+\.[0-9]+\.[0-9]+$/ RELEASE/'
+}
+
 step() {
   read -r command
-  mapfile -t expected
+  mapfile -t expected < <(mask)
   echo "\$ $command"
   if ((${#expected[@]} == 0)); then
     eval "$command" || exit 1
@@ -23,9 +36,10 @@ step() {
   fi
   while true; do
     output=$(eval "$command" 2>&1)
+    masked=$(mask <<<"$output")
     missing=
     for line in "${expected[@]}"; do
-      [[ $output == *"$line"* ]] || missing=$line
+      grep -qxF -- "$line" <<<"$masked" || missing=$line
     done
     [[ -z $missing ]] && break
     ((SECONDS < 100)) || { echo "$output"; echo "missing: $missing"; exit 1; }
@@ -35,8 +49,6 @@ step() {
 }
 "#;
 
-/// Lines with one of these differ between runs. Two spaces mark the rows of a table.
-const VARYING: [&str; 5] = ["  ", "space: ", "v3: ", " s (r3)", "os error"];
 /// Only the first scrub finds the corruption, so a repeated one cannot be required to.
 const SHOWN_ONCE: [&str; 2] = ["is damaged", "not verified"];
 
@@ -45,17 +57,9 @@ fn steps(page: &str) -> String {
     let blocks = page.split("```").filter_map(|block| block.strip_prefix("console\n$ "));
     let mut script = String::new();
     for step in blocks.flat_map(|block| block.split("\n$ ")) {
-        let (command, output) = step.split_once('\n').unwrap_or((step, ""));
-        let mut lines = vec!["step <<'END'", command];
-        for line in output.lines() {
-            if line.starts_with("token ") {
-                lines.push("token ");
-            } else if !VARYING.iter().chain(&SHOWN_ONCE).any(|part| line.contains(*part)) {
-                lines.push(line);
-            }
-        }
-        lines.push("END\n");
-        script.push_str(&lines.join("\n"));
+        let is_required = |line: &&str| !SHOWN_ONCE.iter().any(|part| line.contains(part));
+        let lines = Vec::from_iter(step.lines().filter(is_required));
+        script.push_str(&format!("step <<'END'\n{}\nEND\n", lines.join("\n")));
     }
     script
 }
