@@ -74,7 +74,7 @@
 //!    openraft a synthetic heartbeat, and openraft commits by log position. The follower has the
 //!    same entry at that position if its log comes from the leader of the entry's term, and it has
 //!    not left that term (§5.3). A read index proves a commit only after an entry of its term has
-//!    been applied. Bugs: `CommitsEarlierLog`, `CommitsLaterLog`, `CommitsReadIndex`.
+//!    been applied. Bugs: `CommitsLaterLog`, `CommitsReadIndex`.
 //! 2. **A read index needs no heartbeat round** if the leader and the requesting follower form a
 //!    quorum (`serving/leader.rs`). The leader is still in its term when it replies, and the
 //!    follower checks afterwards that it is in that term too. So no later leader existed when the

@@ -63,7 +63,7 @@ pub enum ReplyBug {
     AnyFollowerIsQuorum,
     /// A read index counts as committed, even the first entry of a new term.
     CommitsReadIndex,
-    /// A commit is applied to the log that an earlier leader has left.
+    /// A commit is applied to the log that an earlier leader has left. openraft rejects that too.
     CommitsEarlierLog,
     /// A commit is applied to the log of a later term.
     CommitsLaterLog,

@@ -19,7 +19,7 @@ pub fn config(settings: &Settings, options: Options) -> Result<Config, String> {
         enable_leader_restore: Some(false),
         // Entries go out while this replica's disk still writes them.
         broadcast_submitted_on_append: Some(true),
-        snapshot_policy: SnapshotPolicy::LogsSinceLast(settings.snapshot_entries),
+        snapshot_policy: SnapshotPolicy::LogsSinceLast(settings.snapshot_entries.max(1)),
         // What goes is decided in `compaction`, in bytes too.
         max_in_snapshot_log_to_keep: u64::MAX,
         // Whose next entry is still in the log gets entries.

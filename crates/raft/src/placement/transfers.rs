@@ -131,10 +131,14 @@ impl Placement {
         lock(&self.preferences).pin(Instant::now(), term);
     }
 
+    /// Records where this leader's log ends, by which it judges whether a follower keeps up.
+    pub fn note_last_index(&self, now: Instant) {
+        lock(&self.preferences).note_last_index(now, self.consensus.metrics().last_log_index);
+    }
+
     /// `None` unless this replica leads, and while an operator's choice holds.
     pub fn advice(&self, now: Instant, policy: &mut Policy) -> Option<Advice> {
         let metrics = self.consensus.metrics();
-        lock(&self.preferences).note_last_index(now, metrics.last_log_index);
         let is_pinned = lock(&self.preferences).is_pinned(now, metrics.current_term);
         if is_pinned {
             return None;

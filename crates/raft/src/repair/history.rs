@@ -1,4 +1,4 @@
-//! Whether members share one history. No I/O and no clock; [`vetting`](super::vetting) asks them.
+//! Whether members share one history. No I/O and no clock; [`divergence`](super::divergence) asks them.
 //!
 //! Raft assumes that no member forgets. A restore of all members from copies breaks that, and
 //! [generations](super::generations) do not tell copies apart that were taken within a second. A

@@ -45,9 +45,11 @@ impl Replica {
             self.tick(2 * self.settings.heartbeat).await;
             let (now, leader) = (Instant::now(), self.leader());
             let is_changing_members = self.changing.try_lock().is_err();
-            let may_hand_over =
-                leader == Some(self.settings.id) && now >= retry_at && !is_changing_members;
-            let advice = match may_hand_over {
+            let is_leading = leader == Some(self.settings.id);
+            if is_leading {
+                self.placement.note_last_index(now);
+            }
+            let advice = match is_leading && now >= retry_at && !is_changing_members {
                 true => self.placement.advice(now, &mut policy),
                 false => None,
             };

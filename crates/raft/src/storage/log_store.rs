@@ -106,7 +106,7 @@ impl RaftLogReader<Types> for LogStore {
         end: u64,
     ) -> Result<Vec<Entry>, io::Error> {
         let mut entries = self.read(start..end).await?;
-        // A stream to a member whose log has reverted may outlast the purge of its next entry.
+        // If the first entry has been purged, a message with the rest would have a gap.
         if entries.first().is_some_and(|first| first.index() != start) {
             entries.clear();
         }

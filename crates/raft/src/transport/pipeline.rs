@@ -217,7 +217,8 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_message_without_entries_is_not_taken_while_others_are_in_flight() {
+    async fn a_further_message_is_taken_only_after_the_log_has_grown() {
         assert_eq!(run(true, 1, &[1, 0], vec![Success]).await, (1, vec![1]));
+        assert_eq!(run(true, 2, &[1, 0], vec![Success, Success]).await, (2, vec![1, 1]));
     }
 }
