@@ -37,6 +37,9 @@ struct World {
     flags: Flags,
 }
 
+/// How many seeds run without a planted bug. Each bug must be found among the same seeds.
+const SEEDS: u64 = 10_000;
+
 fn url(id: usize) -> HttpUrl {
     format!("http://m{id}:1").parse().expect("a URL")
 }
@@ -152,7 +155,7 @@ fn run(seed: u64, flaw: Option<Flaw>) -> seeds::Run<u64> {
 
 #[test]
 fn exactly_one_cluster_results() {
-    seeds::run_all("bootstrap", 600, |seed| run(seed, None));
+    seeds::run_all("bootstrap", SEEDS, |seed| run(seed, None));
 }
 
 #[test]
@@ -165,6 +168,6 @@ fn replay() {
 #[test]
 fn finds_steps_and_signs_that_a_restart_loses() {
     for flaw in [Flaw::BootstrapNotDurable, Flaw::BootstrapForgetsSigns] {
-        seeds::assert_shows(flaw, 20_000, &["a second cluster"], |seed| run(seed, Some(flaw)));
+        seeds::assert_shows(flaw, SEEDS, &["a second cluster"], |seed| run(seed, Some(flaw)));
     }
 }

@@ -41,6 +41,11 @@ pub struct EmbeddedStore {
     broken: Option<StoreError>,
 }
 
+#[cfg(feature = "planted-bugs")]
+thread_local! {
+    static TRUSTS_DIRECTORIES: std::cell::Cell<bool> = const { std::cell::Cell::new(false) };
+}
+
 impl EmbeddedStore {
     /// Opens the store in a directory of its own.
     pub fn open(directory: &Path, identity: AcceptorIdentity) -> Result<Self, OpenError> {
@@ -59,7 +64,10 @@ impl EmbeddedStore {
         drawn: u64,
     ) -> Result<Self, OpenError> {
         let id = Some(identity.acceptor.clone());
-        claim(&disk, directory, identity.into())?;
+        let claimed = claim(&disk, directory, identity.into());
+        #[cfg(feature = "planted-bugs")]
+        let claimed = if TRUSTS_DIRECTORIES.get() { Ok(()) } else { claimed };
+        claimed?;
         let failed = |why| OpenError::Failed { directory: directory.display().to_string(), why };
         let stored = disk.get(Space::Acceptor, MEMBERSHIP.as_bytes());
         let mut membership = match stored.map_err(|error| failed(error.to_string()))? {
@@ -80,6 +88,13 @@ impl EmbeddedStore {
         registers.set_membership(&membership);
         registers.commit(Durability::Now).map_err(|error| failed(error.to_string()))?;
         Ok(EmbeddedStore { acceptor: Acceptor::new(membership, registers), broken: None })
+    }
+
+    /// Plants a bug in the stores that this thread opens: they do not check whose data they hold.
+    #[cfg(feature = "planted-bugs")]
+    #[doc(hidden)]
+    pub fn plant_trust_in_directories(is_planted: bool) {
+        TRUSTS_DIRECTORIES.set(is_planted);
     }
 
     /// Where the acceptor stands towards its cluster.

@@ -86,10 +86,6 @@ impl Flaw {
         Flaw::Proposer(Bug::WithdrawalHidesAttempts),
     ];
 
-    pub fn is_in_redis(self) -> bool {
-        matches!(self, Flaw::HidesUnknownCommits | Flaw::ForgetsEvaluations | Flaw::IgnoresWatch)
-    }
-
     pub fn reuses_ballots(self) -> bool {
         matches!(self, Flaw::ReusesBallots | Flaw::AcceptorAndReusesBallots(_))
     }
@@ -102,10 +98,10 @@ impl Flaw {
                 Focus::Changes
             }
             Flaw::Proposer(Bug::CachedPromiseSurvivesConfiguration) => Focus::UnevenQuorums,
+            Flaw::Proposer(Bug::ExpiresByIndex) => Focus::OnlyLocks,
             Flaw::Proposer(Bug::AdmitsAnyStore) => Focus::DiskLoss,
             Flaw::Proposer(
                 Bug::IgnoresDrift
-                | Bug::ExpiresByIndex
                 | Bug::ExpiryResetsIndex
                 | Bug::KeptWriteDefeatsExpiry
                 | Bug::RenewalKeepsCountdown

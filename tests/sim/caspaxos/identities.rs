@@ -21,6 +21,8 @@ use store::{AcceptorIdentity, AcceptorStore, Disk, EmbeddedStore, SimulatedDirec
 
 use super::steps::next_step;
 
+/// How many seeds run without a planted bug. Each bug must be found among the same seeds.
+const SEEDS: u64 = 90;
 const SECOND: Duration = Duration::from_secs(1);
 
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -29,7 +31,7 @@ enum Flaw {
     AcceptorIgnoresCallers,
     /// A restored proposer counts on from the ballots that a quorum of the copies has.
     ProposerRepeatsCounters,
-    /// A node takes its acceptor's name from the directory.
+    /// A store opens although another acceptor has written it.
     AcceptorTrustsDirectory,
 }
 
@@ -38,8 +40,6 @@ enum Flaw {
 struct Volume {
     files: SimulatedDirectory,
     kept: Option<(ClusterId, Configuration)>,
-    /// The node that has written it.
-    owner: Option<usize>,
 }
 
 struct Process {
@@ -101,11 +101,9 @@ impl World {
     }
 
     fn start(&mut self, node: usize) {
-        let Volume { files, kept, owner } = &mut self.volumes[node];
-        let trusts = self.flaw == Some(Flaw::AcceptorTrustsDirectory);
-        let acceptor = name(*owner.get_or_insert(node));
-        let acceptor = if trusts { acceptor } else { name(node) };
-        let identity = AcceptorIdentity { cluster: "sim".into(), acceptor };
+        let Volume { files, kept } = &self.volumes[node];
+        EmbeddedStore::plant_trust_in_directories(self.flaw == Some(Flaw::AcceptorTrustsDirectory));
+        let identity = AcceptorIdentity { cluster: "sim".into(), acceptor: name(node) };
         let (disk, drawn) = (Disk::simulated(files, 16 << 10), self.random.random());
         let opened = EmbeddedStore::new(disk, Path::new("simulated"), identity, drawn);
         let found = match &opened {
@@ -274,10 +272,10 @@ fn copy_neighbour(seed: u64, flaw: Option<Flaw>) -> Result<(), String> {
     world.replace(intact, own);
     [lost, donor].into_iter().for_each(|node| world.start(node));
     world.wait(2 * SECOND);
+    world.expect(Some("new"))?;
     if world.processes[lost].is_some() {
         return Err("a node runs on its neighbour's directory".into());
     }
-    world.expect(Some("new"))?;
     world.start(intact);
     world.wait(2 * SECOND);
     match world.ask(donor, Command::Get) {
@@ -324,7 +322,7 @@ fn run(seed: u64, flaw: Option<Flaw>) -> seeds::Run<u64> {
 
 #[test]
 fn one_cluster_keeps_one_history() {
-    seeds::run_all("caspaxos::identities", 90, |seed| run(seed, None));
+    seeds::run_all("caspaxos::identities", SEEDS, |seed| run(seed, None));
 }
 
 #[test]
@@ -341,6 +339,6 @@ fn finds_a_second_cluster_a_fork_and_a_false_identity() {
         (Flaw::ProposerRepeatsCounters, "a write is lost"),
         (Flaw::AcceptorTrustsDirectory, "neighbour's directory"),
     ] {
-        seeds::assert_shows(flaw, 300, &[sign], |seed| run(seed, Some(flaw)));
+        seeds::assert_shows(flaw, SEEDS, &[sign], |seed| run(seed, Some(flaw)));
     }
 }

@@ -31,18 +31,26 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 use caspaxos::Bug;
 
 use flaw::Flaw;
-use runner::run;
+use parameters::Focus;
+use runner::{RARE_FOCUSES, focus_of, run};
 use seeds::number_from_environment;
 use statistics::Statistics;
 
-fn run_quietly(seed: u64, flaw: Flaw) -> seeds::Run<Statistics> {
-    let run = run(seed, flaw, false);
+/// How many seeds run without a planted bug, and among how many each bug must be found.
+const SEEDS: u64 = 2_000;
+
+fn run_quietly(seed: u64, focus: Focus, flaw: Flaw) -> seeds::Run<Statistics> {
+    let run = run(seed, focus, flaw, false);
     (run.statistics, run.result)
+}
+
+fn run_clean(seed: u64) -> seeds::Run<Statistics> {
+    run_quietly(seed, focus_of(seed), Flaw::Nothing)
 }
 
 #[test]
 fn every_seed_is_linearizable_and_goes_on_after_faults() {
-    let (seeds, seen) = seeds::run_all("caspaxos", 2000, |seed| run_quietly(seed, Flaw::Nothing));
+    let (seeds, seen) = seeds::run_all("caspaxos", SEEDS, run_clean);
     assert!(seen.undecided * 5_000 <= seeds, "too many histories are hard to judge:\n{seen}");
     if seeds < 100 {
         return;
@@ -93,15 +101,24 @@ fn every_seed_is_linearizable_and_goes_on_after_faults() {
 }
 
 #[test]
+fn the_rare_focuses_are_clean() {
+    let seeds = number_from_environment("SIM_SEEDS").unwrap_or(SEEDS) / 25;
+    for focus in RARE_FOCUSES {
+        let failure = seeds::run_many(0..seeds, |seed| run_quietly(seed, focus, Flaw::Nothing)).1;
+        assert_eq!(failure, None, "to see it, replay the seed with SIM_FOCUS={focus:?}");
+    }
+}
+
+#[test]
 fn a_second_store_that_is_admitted_in_one_step_is_repaired_again() {
-    assert_eq!(run_quietly(6487, Flaw::Nothing).1, Ok(()));
+    assert_eq!(run_clean(6487).1, Ok(()));
 }
 
 /// Searches for a seed in which an acceptor is wiped after a collection has raised its age.
 #[test]
 fn an_acceptor_that_is_wiped_drops_its_age() {
     let drops_age = |seed| {
-        let (seen, result) = run_quietly(seed, Flaw::Nothing);
+        let (seen, result) = run_clean(seed);
         assert_eq!(result, Ok(()), "seed {seed}");
         seen.wipes > 0 && seen.ages_dropped > 0
     };
@@ -120,7 +137,16 @@ fn flaw_from_environment() -> Flaw {
 #[ignore = "it replays the seed in SIM_SEED"]
 fn replay() {
     let seed = number_from_environment("SIM_SEED").expect("SIM_SEED is the seed to replay");
-    let run = run(seed, flaw_from_environment(), true);
+    let flaw = flaw_from_environment();
+    let focus = match std::env::var("SIM_FOCUS") {
+        Ok(name) => {
+            let named = RARE_FOCUSES.into_iter().find(|focus| format!("{focus:?}") == name);
+            named.unwrap_or_else(|| panic!("SIM_FOCUS must be one of {RARE_FOCUSES:?}"))
+        }
+        Err(_) if flaw == Flaw::Nothing => focus_of(seed),
+        Err(_) => flaw.focus(),
+    };
+    let run = run(seed, focus, flaw, true);
     run.trace.iter().for_each(|line| println!("{line}"));
     println!("{}", run.statistics);
     run.result.unwrap_or_else(|why| panic!("seed {seed}: {why}"));
@@ -129,7 +155,7 @@ fn replay() {
 #[test]
 fn a_seed_repeats_itself() {
     let hash = |seed| {
-        let run = run(seed, Flaw::Nothing, true);
+        let run = run(seed, focus_of(seed), Flaw::Nothing, true);
         assert!(run.trace.len() > 100, "seed {seed} is all but empty");
         let mut hasher = DefaultHasher::new();
         run.trace.hash(&mut hasher);
@@ -138,11 +164,18 @@ fn a_seed_repeats_itself() {
     for seed in 0..50 {
         let (first, statistics) = hash(seed);
         assert_eq!((first, statistics), hash(seed), "seed {seed}");
-        assert_eq!(statistics, run(seed, Flaw::Nothing, false).statistics, "seed {seed}");
+        assert_eq!(statistics, run_clean(seed).0, "seed {seed}");
     }
 }
 
-/// Within 5,000 seeds the flaw must break a promise, and not just hold somebody up.
+/// A seed must show the flaw by one of the signs, and the same run without it must be clean.
+fn shows(flaw: Flaw, signs: &[&str]) {
+    let run = |seed, planted| run_quietly(seed, flaw.focus(), planted);
+    let seed = seeds::assert_shows(flaw, SEEDS, signs, |seed| run(seed, flaw));
+    assert_eq!(run(seed, Flaw::Nothing).1, Ok(()), "seed {seed} fails without the bug");
+}
+
+/// The flaw must break a promise, and not just hold somebody up.
 fn is_found(flaw: Flaw) {
     let signs = [
         "alarm",
@@ -151,12 +184,12 @@ fn is_found(flaw: Flaw) {
         "have one index",
         "a stranger has changed",
     ];
-    seeds::assert_shows(flaw, 5_000, &signs, |seed| run_quietly(seed, flaw));
+    shows(flaw, &signs);
 }
 
 /// No seed of the first ones may fail.
 fn is_harmless(flaw: Flaw) {
-    let (_, failure) = seeds::run_many(0..500, |seed| run_quietly(seed, flaw));
+    let (_, failure) = seeds::run_many(0..500, |seed| run_quietly(seed, flaw.focus(), flaw));
     assert!(failure.is_none(), "{flaw:?}: {failure:?}");
 }
 
@@ -227,14 +260,12 @@ fn finds_an_old_vote_that_counts_after_a_repair() {
 
 #[test]
 fn finds_two_repairs_at_once() {
-    let flaw = Flaw::Repairer(Bug::RepairsTwoAtOnce);
-    seeds::assert_shows(flaw, 5_000, &["redundancy does not"], |seed| run_quietly(seed, flaw));
+    shows(Flaw::Repairer(Bug::RepairsTwoAtOnce), &["redundancy does not"]);
 }
 
 #[test]
 fn finds_a_repair_that_discards_the_last_copy() {
-    let flaw = Flaw::Repairer(Bug::DiscardsLastCopy);
-    seeds::assert_shows(flaw, 5_000, &["no majority is intact"], |seed| run_quietly(seed, flaw));
+    shows(Flaw::Repairer(Bug::DiscardsLastCopy), &["no majority is intact"]);
 }
 
 #[test]
@@ -283,7 +314,7 @@ fn finds_a_command_that_is_applied_again_after_a_sweep() {
 }
 
 fn shows_as(bug: Bug, sign: &str) {
-    seeds::assert_shows(bug, 5_000, &[sign], |seed| run_quietly(seed, Flaw::Proposer(bug)));
+    shows(Flaw::Proposer(bug), &[sign]);
 }
 
 #[test]
@@ -323,21 +354,19 @@ fn finds_a_learned_countdown_that_shortens_a_later_lease() {
 
 #[test]
 fn finds_a_redis_increment_that_fails_and_counts() {
-    let flaw = Flaw::HidesUnknownCommits;
-    seeds::assert_shows(flaw, 5_000, &["counter is too high"], |seed| run_quietly(seed, flaw));
+    shows(Flaw::HidesUnknownCommits, &["counter is too high"]);
 }
 
 #[test]
 fn finds_a_withdrawn_redis_increment_that_counts() {
     let flaw = Flaw::ForgetsEvaluations;
     let symptoms = ["counter is too high", "increment was lost"];
-    seeds::assert_shows(flaw, 5_000, &symptoms, |seed| run_quietly(seed, flaw));
+    shows(flaw, &symptoms);
 }
 
 #[test]
 fn finds_a_redis_transaction_that_ignores_its_watch() {
-    let flaw = Flaw::IgnoresWatch;
-    seeds::assert_shows(flaw, 5_000, &["increment was lost"], |seed| run_quietly(seed, flaw));
+    shows(Flaw::IgnoresWatch, &["increment was lost"]);
 }
 
 #[test]

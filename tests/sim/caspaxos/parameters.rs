@@ -65,6 +65,8 @@ pub enum Focus {
     Wipes,
     /// Locks with a TTL and watches, under drifting clocks.
     Coordination,
+    /// The same without counters, Redis clients and learned countdowns, whose checks fail first.
+    OnlyLocks,
     /// Restores and merges, whose requests may be delivered late.
     Restores,
     /// Damaged acceptors are repaired, at times amid changes or restores.
@@ -97,6 +99,7 @@ pub struct Parameters {
     pub only_acceptors_crash: bool,
     pub loses_a_disk: bool,
     pub coordinates: bool,
+    pub has_only_locks: bool,
     pub restores: bool,
     pub repairs: bool,
     pub think: Span,
@@ -160,6 +163,7 @@ impl Parameters {
             | Focus::Changes
             | Focus::DiskLoss
             | Focus::Coordination
+            | Focus::OnlyLocks
             | Focus::Repairs
             | Focus::Restores => random.random_bool(0.35),
         };
@@ -191,7 +195,8 @@ impl Parameters {
             outage: Span(500, random.random_range(5_000..100_000)),
             only_acceptors_crash: false,
             loses_a_disk: focus == Focus::DiskLoss,
-            coordinates: focus == Focus::Coordination,
+            coordinates: matches!(focus, Focus::Coordination | Focus::OnlyLocks),
+            has_only_locks: focus == Focus::OnlyLocks,
             restores: focus == Focus::Restores
                 || (focus == Focus::Repairs && random.random_bool(0.15)),
             repairs: focus == Focus::Repairs,
@@ -237,7 +242,7 @@ impl Parameters {
     fn keep_to(&mut self, focus: Focus, random: &mut SmallRng) {
         match focus {
             Focus::Anything | Focus::BallotsComeAgain => {}
-            Focus::Coordination | Focus::Restores => {
+            Focus::Coordination | Focus::OnlyLocks | Focus::Restores => {
                 // One ordinary client, which sets the length of the run.
                 (self.clients, self.keys, self.operations) = (1, 1, 10);
                 (self.think, self.deadline) = (Span(30_000, 100_000), Span(10_000, 50_000));
@@ -334,7 +339,9 @@ impl Parameters {
     fn draw_changes(random: &mut SmallRng, focus: Focus) -> Option<Changes> {
         let sizes = match focus {
             Focus::BallotsComeAgain | Focus::Collections | Focus::Sweeps => return None,
-            Focus::Anything | Focus::Coordination | Focus::Restores if random.random_bool(0.55) => {
+            Focus::Anything | Focus::Coordination | Focus::OnlyLocks | Focus::Restores
+                if random.random_bool(0.55) =>
+            {
                 return None;
             }
             Focus::FromFiveToThree | Focus::Wipes => vec![3, 5],
@@ -342,7 +349,11 @@ impl Parameters {
             Focus::Repairs if random.random_bool(0.7) => return None,
             Focus::Repairs => vec![3, 4, 5],
             Focus::DiskLoss => pick(random, &[[2, 3], [2, 3], [3, 4], [4, 5]]).to_vec(),
-            Focus::Anything | Focus::Changes | Focus::Coordination | Focus::Restores => {
+            Focus::Anything
+            | Focus::Changes
+            | Focus::Coordination
+            | Focus::OnlyLocks
+            | Focus::Restores => {
                 const WALKS: [&[usize]; 7] =
                     [&[3, 4], &[3, 5], &[3, 4, 5], &[1, 2, 3], &[2, 1, 4], &[5, 3, 7], &[4, 6, 3]];
                 pick(random, &WALKS).to_vec()
@@ -357,6 +368,7 @@ impl Parameters {
             | Focus::Collections
             | Focus::Sweeps
             | Focus::Coordination
+            | Focus::OnlyLocks
             | Focus::Restores => 0.3,
         };
         Some(Changes { sizes, uneven, pause: Span(500, *pick(random, &[2_000, 10_000, 50_000])) })

@@ -16,17 +16,31 @@ pub struct Run {
     pub result: Result<(), String>,
 }
 
-/// Runs one seed.
-pub fn run(seed: u64, flaw: Flaw, is_traced: bool) -> Run {
-    let focus = match (flaw, seed % 28) {
-        (Flaw::Nothing, 6 | 13 | 20 | 27) => Focus::DiskLoss,
-        (Flaw::Nothing, 1 | 9 | 15 | 23) => Focus::Wipes,
-        (Flaw::Nothing, 3 | 8 | 17 | 22) => Focus::Coordination,
-        (Flaw::Nothing, 4 | 11 | 18) => Focus::Restores,
-        (Flaw::Nothing, 0 | 10 | 19) => Focus::Repairs,
-        (Flaw::Nothing, 2 | 16) => Focus::Sweeps,
-        _ => flaw.focus(),
-    };
+/// The focuses that [`focus_of`] never chooses.
+pub const RARE_FOCUSES: [Focus; 6] = [
+    Focus::BallotsComeAgain,
+    Focus::Changes,
+    Focus::UnevenQuorums,
+    Focus::FromFiveToThree,
+    Focus::Collections,
+    Focus::OnlyLocks,
+];
+
+/// The focus of a seed in the main run, which has no planted bug.
+pub fn focus_of(seed: u64) -> Focus {
+    match seed % 28 {
+        6 | 13 | 20 | 27 => Focus::DiskLoss,
+        1 | 9 | 15 | 23 => Focus::Wipes,
+        3 | 8 | 17 | 22 => Focus::Coordination,
+        4 | 11 | 18 => Focus::Restores,
+        0 | 10 | 19 => Focus::Repairs,
+        2 | 16 => Focus::Sweeps,
+        _ => Focus::Anything,
+    }
+}
+
+/// Runs one seed. The world depends on the seed and the focus, and not on the flaw.
+pub fn run(seed: u64, focus: Focus, flaw: Flaw, is_traced: bool) -> Run {
     let mut world = World::new(seed, flaw, focus, is_traced);
     let ran = catch_unwind(AssertUnwindSafe(|| world.run()));
     let result = ran.unwrap_or_else(|_| Err("a panic; see above".to_string()));

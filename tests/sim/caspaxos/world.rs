@@ -342,13 +342,10 @@ impl World {
         }
     }
 
-    /// Whether acceptors serve as soon as they are started: as if it had been made
-    /// sure by then, for it holds up what is to show in most seeds; or, with the
-    /// flaw, though nobody makes sure.
-    fn is_confirmed_at_once(&self) -> bool {
-        !self.parameters.loses_a_disk
-            && !self.parameters.repairs
-            && (self.flaw != Flaw::Nothing || !self.seed.is_multiple_of(4))
+    /// Whether an acceptor that starts waits until its peers have confirmed its store. Most seeds
+    /// skip that and copy no disks, because the wait would hide the faults that they are about.
+    fn checks_generations(&self) -> bool {
+        self.parameters.loses_a_disk || self.parameters.repairs || self.seed.is_multiple_of(4)
     }
 
     fn restart_acceptor(&mut self, acceptor: usize) -> Result<(), String> {
@@ -356,7 +353,8 @@ impl World {
             return Ok(());
         }
         self.note(|_| format!("a{} is back", acceptor + 1));
-        let (is_confirmed, drawn) = (self.is_confirmed_at_once(), self.random.random());
+        let is_confirmed = !self.checks_generations() || self.flaw == Flaw::IgnoresGenerations;
+        let drawn = self.random.random();
         self.acceptors[acceptor].restart(is_confirmed, drawn)
     }
 

@@ -304,8 +304,11 @@ async fn write(
         }
         let hangs_at = || world.machines.borrow()[&caller.id].hangs_at;
         while hangs_at().is_some_and(|hangs_at| group.iter().any(hangs_at)) {
+            // A real store records that before it blocks.
+            store.log().lock().unwrap().writing_since.get_or_insert(tokio::time::Instant::now());
             sleep(Duration::from_millis(1)).await;
         }
+        store.log().lock().unwrap().writing_since = None;
         world.note(|| format!("{} writes {}", caller.id, group.len()));
         observe_jobs(&world, caller.id, &group);
         let installs = group.iter().any(|job| matches!(job, Job::Install(..)));

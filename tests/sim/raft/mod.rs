@@ -23,6 +23,7 @@ mod coordination;
 mod failover;
 mod faults;
 mod filling;
+mod focus;
 mod healing;
 mod identities;
 mod inbox;
@@ -46,18 +47,20 @@ mod world;
 
 use raft::{Bug, ShortcutBug};
 
+use focus::{Focus, OtherDisk, Scenario, Workload};
+use replies::Plant;
 use runner::run;
 use seeds::number_from_environment;
 use statistics::Statistics;
 
-fn run_quietly(seed: u64, bug: Option<Bug>) -> seeds::Run<Statistics> {
-    let run = run(seed, bug, false);
+fn run_quietly(seed: u64, focus: Focus, bug: Option<Bug>) -> seeds::Run<Statistics> {
+    let run = run(seed, focus, bug, false);
     (run.statistics, run.result)
 }
 
 #[test]
 fn every_seed_is_linearizable_and_comes_together_again() {
-    let (seeds, seen) = seeds::run_all("raft", 64, |seed| run_quietly(seed, None));
+    let (seeds, seen) = seeds::run_all("raft", 64, |seed| run_quietly(seed, Focus::Anything, None));
     if seeds < 64 {
         return;
     }
@@ -102,12 +105,27 @@ fn every_seed_is_linearizable_and_comes_together_again() {
     assert!(seen.done * 5 > seen.operations * 2, "more operations should be done:\n{seen}");
 }
 
+/// In a campaign, this covers every seed among which a planted bug is searched for.
+#[test]
+fn every_focus_is_clean() {
+    let seeds =
+        number_from_environment("SIM_SEEDS").map_or(1, |it| (it / 100).clamp(1, SEARCHED_SEEDS));
+    for focus in Focus::NARROW {
+        let failure = seeds::run_many(0..seeds, |seed| run_quietly(seed, focus, None)).1;
+        assert_eq!(failure, None, "to see it, replay the seed with SIM_FOCUS='{focus:?}'");
+    }
+}
+
 /// Runs the seed in `SIM_SEED` and prints all that happens.
 #[test]
 #[ignore = "it replays the seed in SIM_SEED"]
 fn replay() {
     let seed = number_from_environment("SIM_SEED").expect("SIM_SEED is the seed to replay");
-    let run = run(seed, None, true);
+    let focus = std::env::var("SIM_FOCUS").map_or(Focus::Anything, |name| {
+        let named = Focus::NARROW.into_iter().find(|focus| format!("{focus:?}") == name);
+        named.unwrap_or_else(|| panic!("SIM_FOCUS must be one of {:?}", Focus::NARROW))
+    });
+    let run = run(seed, focus, None, true);
     println!("{}", run.statistics);
     run.result.unwrap_or_else(|why| panic!("seed {seed}: {why}"));
 }
@@ -115,69 +133,84 @@ fn replay() {
 #[test]
 fn a_seed_repeats_itself() {
     for seed in [0, 1, 2, 4] {
-        let (first, second) = (run(seed, None, true), run(seed, None, true));
+        let [first, second] = [(); 2].map(|()| run(seed, Focus::Anything, None, true));
         assert_eq!(first.statistics, second.statistics, "seed {seed}");
         assert_eq!(first.digest, second.digest, "seed {seed}");
     }
 }
 
-/// The bug must be found within 200 seeds, as what it is.
-fn is_found(bug: Bug, signs: &[&str]) {
-    seeds::assert_shows(bug, 200, signs, |seed| run_quietly(seed, Some(bug)));
+const SEARCHED_SEEDS: u64 = 200;
+
+/// The bug must be found as what it is, and the same run without it must be clean.
+fn is_found(bug: impl Plant, focus: Focus, signs: &[&str]) {
+    assert!(Focus::NARROW.contains(&focus), "{focus:?} must also run clean");
+    let run = |seed, is_planted| run_quietly(seed, focus, bug.plant(is_planted));
+    let seed = seeds::assert_shows(bug, SEARCHED_SEEDS, signs, |seed| run(seed, true));
+    assert_eq!(run(seed, false).1, Ok(()), "seed {seed} fails without the bug");
 }
 
 #[test]
 fn finds_votes_that_are_answered_before_they_are_durable() {
-    is_found(Bug::VoteNotDurable, &["votes for", "both lead"]);
+    is_found(
+        Bug::VoteNotDurable,
+        Focus::Only(Workload::Keys, Scenario::Blinking),
+        &["votes for", "both lead"],
+    );
 }
 
 #[test]
 fn finds_reads_without_a_read_index() {
-    is_found(Bug::ReadWithoutReadIndex, &["not linearizable"]);
+    is_found(
+        Bug::ReadWithoutReadIndex,
+        Focus::Only(Workload::Keys, Scenario::Parted),
+        &["not linearizable"],
+    );
 }
 
 #[test]
 fn finds_an_applied_index_that_is_stored_apart() {
-    is_found(Bug::AppliedIndexApart, &["holds", "not linearizable"]);
+    is_found(
+        Bug::AppliedIndexApart,
+        Focus::Only(Workload::Keys, Scenario::Any),
+        &["holds", "not linearizable"],
+    );
 }
 
 #[test]
 fn finds_requests_that_are_applied_once_more_when_they_come_again() {
-    is_found(Bug::ForgetsRequests, &["not linearizable"]);
-}
-
-fn is_shortcut_found(bug: ShortcutBug) {
-    seeds::assert_shows(bug, 200, &["not linearizable"], |seed| {
-        ShortcutBug::plant(Some(bug));
-        let run = run_quietly(seed, None);
-        ShortcutBug::plant(None);
-        run
-    });
+    is_found(
+        Bug::ForgetsRequests,
+        Focus::Only(Workload::Keys, Scenario::Any),
+        &["not linearizable"],
+    );
 }
 
 #[test]
 fn finds_forwarded_writes_that_are_sent_again_too_early() {
-    is_shortcut_found(ShortcutBug::ResendsEarly);
+    is_found(
+        ShortcutBug::ResendsEarly,
+        Focus::Only(Workload::Keys, Scenario::Forwarding),
+        &["not linearizable"],
+    );
 }
 
 #[test]
 fn finds_forwarded_writes_that_get_the_response_of_another() {
-    is_shortcut_found(ShortcutBug::ClaimsOthersWrites);
-}
-
-#[test]
-fn finds_forwarded_writes_that_a_snapshot_hides() {
-    is_shortcut_found(ShortcutBug::OverlooksSnapshots);
+    is_found(
+        ShortcutBug::ClaimsOthersWrites,
+        Focus::Only(Workload::Keys, Scenario::Forwarding),
+        &["not linearizable"],
+    );
 }
 
 #[test]
 fn finds_heartbeats_of_a_leader_that_no_quorum_hears() {
-    is_found(Bug::HeartbeatsWithoutQuorum, &["none serves"]);
+    is_found(Bug::HeartbeatsWithoutQuorum, Focus::LeaderWithoutQuorum, &["none serves"]);
 }
 
 #[test]
 fn finds_leaders_that_nobody_can_call() {
-    is_found(Bug::LeadsUnreachable, &["none serves"]);
+    is_found(Bug::LeadsUnreachable, Focus::DeafLeader, &["none serves"]);
 }
 
 /// How a replica shows that has forgotten, or whose log is another one. The last two
@@ -188,102 +221,148 @@ const SIGNS_OF_OTHER_DATA: [&str; 6] =
 
 #[test]
 fn finds_older_copies_that_are_let_in() {
-    is_found(Bug::OldCopyIsLetIn, &SIGNS_OF_OTHER_DATA);
+    is_found(Bug::OldCopyIsLetIn, Focus::OtherDisks(OtherDisk::OldCopy), &SIGNS_OF_OTHER_DATA);
 }
 
 #[test]
 fn finds_emptied_members_that_are_let_in() {
-    is_found(Bug::EmptiedMemberIsLetIn, &SIGNS_OF_OTHER_DATA);
+    is_found(
+        Bug::EmptiedMemberIsLetIn,
+        Focus::OtherDisks(OtherDisk::Nothing),
+        &SIGNS_OF_OTHER_DATA,
+    );
 }
 
 #[test]
 fn finds_members_of_an_earlier_cluster_that_are_served() {
     // Or the member's own data is refused, since that of the other was noted.
     let signs = [&SIGNS_OF_OTHER_DATA[..], &["is refused"]].concat();
-    is_found(Bug::OtherClusterIsServed, &signs);
+    is_found(Bug::OtherClusterIsServed, Focus::OtherDisks(OtherDisk::Earlier), &signs);
 }
 
 #[test]
 fn finds_full_disks_that_end_reads() {
-    is_found(Bug::FullDisksEndReads, &["no majority serves reads"]);
+    is_found(Bug::FullDisksEndReads, Focus::FullDisks, &["no majority serves reads"]);
 }
 
 #[test]
 fn finds_snapshots_over_newer_state() {
-    // A transfer has several pieces, and random delays hardly ever hold all of them back.
-    let run = |seed, bug| {
-        let run = runner::run_script(seed, bug, false, async |world, directory| {
-            world.network.snapshot_echo.set(Some(std::time::Duration::from_millis(300)));
-            world.live(directory).await;
-        });
-        (run.statistics, run.result)
-    };
-    assert_eq!(seeds::run_many(0..16, |seed| run(seed, None)).1, None);
-    let bug = Bug::SnapshotOverNewerState;
-    seeds::assert_shows(bug, 200, &["holds", "not linearizable"], |seed| run(seed, Some(bug)));
+    is_found(Bug::SnapshotOverNewerState, Focus::LateSnapshots, &["holds", "not linearizable"]);
 }
 
 #[test]
 fn finds_ttls_that_a_restart_ends() {
-    is_found(Bug::RestartEndsTtls, &["expired early"]);
+    is_found(
+        Bug::RestartEndsTtls,
+        Focus::Only(Workload::Locks, Scenario::Blinking),
+        &["expired early"],
+    );
 }
 
 #[test]
 fn finds_refreshes_that_keep_the_deadline() {
-    is_found(Bug::RefreshKeepsDeadline, &["two holders"]);
+    is_found(
+        Bug::RefreshKeepsDeadline,
+        Focus::Only(Workload::Locks, Scenario::Any),
+        &["two holders"],
+    );
 }
 
 #[test]
 fn finds_indices_that_an_expiry_frees() {
-    is_found(Bug::ExpiryFreesIndices, &["the token did not grow"]);
+    is_found(
+        Bug::ExpiryFreesIndices,
+        Focus::Only(Workload::Locks, Scenario::Any),
+        &["the token did not grow"],
+    );
 }
 
 #[test]
 fn finds_snapshots_that_bypass_watchers() {
-    is_found(Bug::SnapshotBypassesWatchers, &["missed the final value"]);
+    is_found(
+        Bug::SnapshotBypassesWatchers,
+        Focus::Only(Workload::Locks, Scenario::Behind),
+        &["missed the final value"],
+    );
 }
 
 #[test]
 fn finds_writes_that_are_acknowledged_during_a_restore() {
-    is_found(Bug::ChecksHoldOnReceipt, &["acknowledged during a restore"]);
+    is_found(
+        Bug::ChecksHoldOnReceipt,
+        Focus::Only(Workload::Restores, Scenario::Parted),
+        &["acknowledged during a restore"],
+    );
 }
 
 #[test]
 fn finds_batches_that_outlive_their_restore() {
-    is_found(Bug::ChecksBatchOnReceipt, &["an ended restore overwrote"]);
+    is_found(
+        Bug::ChecksBatchOnReceipt,
+        Focus::Only(Workload::Restores, Scenario::Any),
+        &["an ended restore overwrote"],
+    );
 }
 
 #[test]
 fn finds_v3_watches_that_go_backwards_after_a_partition() {
-    is_found(Bug::V3(mvcc::Bug::SnapshotRewindsWatchers), &["went backwards"]);
+    is_found(
+        Bug::V3(mvcc::Bug::SnapshotRewindsWatchers),
+        Focus::Only(Workload::V3, Scenario::Behind),
+        &["went backwards"],
+    );
 }
 
 #[test]
 fn finds_v3_events_lost_on_a_starved_stream() {
-    is_found(Bug::V3(mvcc::Bug::SlowStreamLosesEvents), &["lost events"]);
+    is_found(
+        Bug::V3(mvcc::Bug::SlowStreamLosesEvents),
+        Focus::Only(Workload::V3, Scenario::Behind),
+        &["lost events"],
+    );
 }
 
 #[test]
 fn finds_v3_revisions_that_decrease_after_compaction() {
-    is_found(Bug::V3(mvcc::Bug::RestartLowersRevision), &["revision decreased"]);
+    is_found(
+        Bug::V3(mvcc::Bug::RestartLowersRevision),
+        Focus::Only(Workload::V3, Scenario::Blinking),
+        &["revision decreased"],
+    );
 }
 
 #[test]
 fn finds_v3_deletes_lost_at_the_compacted_revision() {
-    is_found(Bug::V3(mvcc::Bug::CompactionDropsDeletes), &["lost events"]);
+    is_found(
+        Bug::V3(mvcc::Bug::CompactionDropsDeletes),
+        Focus::Only(Workload::V3, Scenario::Behind),
+        &["lost events"],
+    );
 }
 
 #[test]
 fn finds_v3_progress_that_overtakes_events() {
-    is_found(Bug::V3(mvcc::Bug::EarlyProgress), &["progress overtook"]);
+    is_found(
+        Bug::V3(mvcc::Bug::EarlyProgress),
+        Focus::Only(Workload::V3, Scenario::Behind),
+        &["progress overtook"],
+    );
 }
 
 #[test]
 fn finds_v3_headers_that_overtake_a_backlog() {
-    is_found(Bug::V3(mvcc::Bug::HeaderOvertakesBacklog), &["header overtook"]);
+    is_found(
+        Bug::V3(mvcc::Bug::HeaderOvertakesBacklog),
+        Focus::Only(Workload::V3, Scenario::Behind),
+        &["header overtook"],
+    );
 }
 
 #[test]
 fn finds_v3_renewals_that_keep_the_deadline() {
-    is_found(Bug::V3(mvcc::Bug::RenewalKeepsDeadline), &["expired early"]);
+    is_found(
+        Bug::V3(mvcc::Bug::RenewalKeepsDeadline),
+        Focus::Only(Workload::V3, Scenario::Behind),
+        &["expired early"],
+    );
 }

@@ -7,7 +7,7 @@ use std::rc::Rc;
 use identity::{ClusterId, Nonce};
 use kv::Command;
 use raft::{
-    Belonging, Bug, Entry, Job, LogId, Member, Membership, Payload, ReplicaId, Request, Store, Vote,
+    Belonging, Entry, Job, LogId, Member, Membership, Payload, ReplicaId, Request, Store, Vote,
 };
 use rand::Rng;
 use rand::seq::IteratorRandom;
@@ -15,6 +15,7 @@ use store::{Disk, Durability, SimulatedDirectory, Space, Writes, encode};
 use tokio::sync::oneshot;
 use tokio::time::{Duration, sleep};
 
+use super::focus::{Focus, OtherDisk};
 use super::machine::{Replica, crash, start, take_newest};
 use super::world::World;
 
@@ -29,51 +30,37 @@ const EARLIER_TERM: u64 = 1000;
 /// How often its replicas were started.
 const EARLIER_STARTS: u64 = 100;
 
-/// What a replica comes back with.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-enum Kind {
-    OldCopy,
-    Nothing,
-    Earlier,
-}
-
-impl Kind {
-    fn draw(world: &World) -> Kind {
-        match world.bug {
-            Some(Bug::OldCopyIsLetIn) => Kind::OldCopy,
-            Some(Bug::EmptiedMemberIsLetIn) => Kind::Nothing,
-            Some(Bug::OtherClusterIsServed) => Kind::Earlier,
-            Some(_) | None => {
-                let kinds = [Kind::OldCopy, Kind::OldCopy, Kind::Nothing, Kind::Earlier];
-                *kinds.iter().choose(&mut *world.random()).expect("there is one")
-            }
-        }
+fn draw_disk(world: &World) -> OtherDisk {
+    if let Focus::OtherDisks(disk) = world.parameters.focus {
+        return disk;
     }
+    let disks = [OtherDisk::OldCopy, OtherDisk::OldCopy, OtherDisk::Nothing, OtherDisk::Earlier];
+    *disks.iter().choose(&mut *world.random()).expect("there is one")
 }
 
 /// Gives replicas other disks and then their own again, until the time is over.
 pub async fn give_other_disks(world: Rc<World>) {
     let Some(span) = world.parameters.other_disk.filter(|_| !world.repairs.get()) else { return };
     while !world.is_over() {
-        let kind = Kind::draw(&world);
+        let kind = draw_disk(&world);
         let pause = span.draw(&mut world.random());
         let chosen = choose(&world);
         sleep(pause).await;
         let Some((id, count, copy)) = chosen else { continue };
         let files = match kind {
-            Kind::OldCopy if is_known_to_be_older(&world, id, count) => {
+            OtherDisk::OldCopy if is_known_to_be_older(&world, id, count) => {
                 world.count(|counts| counts.old_copies += 1);
                 copy
             }
-            Kind::Nothing if is_founder_of_several(&world, id) => {
+            OtherDisk::Nothing if is_founder_of_several(&world, id) => {
                 world.count(|counts| counts.empty_disks += 1);
                 SimulatedDirectory::default()
             }
-            Kind::Earlier if is_founder_of_several(&world, id) => {
+            OtherDisk::Earlier if is_founder_of_several(&world, id) => {
                 world.count(|counts| counts.foreign_disks += 1);
                 earlier_files(&world)
             }
-            Kind::OldCopy | Kind::Nothing | Kind::Earlier => continue,
+            OtherDisk::OldCopy | OtherDisk::Nothing | OtherDisk::Earlier => continue,
         };
         if can_be_replaced(&world, id) {
             give(&world, id, kind, files).await;
@@ -164,7 +151,7 @@ fn earlier_files(world: &World) -> SimulatedDirectory {
 
 /// Gives a machine another disk, and its own when the replica was started with that
 /// some times in vain.
-async fn give(world: &Rc<World>, id: ReplicaId, kind: Kind, files: SimulatedDirectory) {
+async fn give(world: &Rc<World>, id: ReplicaId, kind: OtherDisk, files: SimulatedDirectory) {
     crash(world, id);
     world.note(|| format!("{id} is given another disk: {kind:?}"));
     {
@@ -187,6 +174,7 @@ async fn give(world: &Rc<World>, id: ReplicaId, kind: Kind, files: SimulatedDire
             machines[&id].replica().is_some_and(|replica| replica.takes_part())
         };
         if takes_part {
+            // A planted bug must go on to do harm.
             if world.bug.is_none() {
                 world.fail(format!("replica {id} takes part with another disk: {kind:?}"));
             }

@@ -2,10 +2,11 @@
 
 use std::time::Duration;
 
-use raft::{Bug, ShortcutBug};
 use rand::Rng;
 use rand::rngs::SmallRng;
 use seeds::pick;
+
+use super::focus::{Focus, Scenario, Workload};
 
 /// A range of times in milliseconds of virtual time.
 #[derive(Clone, Copy, Debug)]
@@ -48,64 +49,14 @@ impl NetworkParameters {
     }
 }
 
-/// What a seed is about.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-enum Scenario {
-    Any,
-    /// Replicas crash for moments, voters above all, so that what was sent
-    /// before a crash arrives after it.
-    Blinking,
-    /// Replicas, the leader above all, are cut off and know nothing of it.
-    Parted,
-    /// Replicas stay away until the log they need is purged, and snapshots
-    /// come late.
-    Behind,
-    /// Replicas come back with other disks, while some of the others are cut off.
-    Restored,
-    /// Clients wait through several leaders, while replies get lost and snapshots are frequent.
-    Forwarding,
-}
-
-impl Scenario {
-    const ALL: [Scenario; 6] = [
-        Scenario::Any,
-        Scenario::Blinking,
-        Scenario::Parted,
-        Scenario::Behind,
-        Scenario::Restored,
-        Scenario::Forwarding,
-    ];
-
-    /// A seed with a bug is about where it hurts.
-    fn draw(random: &mut SmallRng, bug: Option<Bug>) -> Scenario {
-        use ShortcutBug::{ClaimsOthersWrites, OverlooksSnapshots, ResendsEarly};
-        let concerns_forwarding =
-            [ResendsEarly, ClaimsOthersWrites, OverlooksSnapshots].map(ShortcutBug::is_planted);
-        match bug {
-            None if concerns_forwarding.contains(&true) => Scenario::Forwarding,
-            None => *pick(random, &Self::ALL),
-            Some(Bug::VoteNotDurable | Bug::RestartEndsTtls) => Scenario::Blinking,
-            Some(Bug::SnapshotOverNewerState | Bug::SnapshotBypassesWatchers) => Scenario::Behind,
-            Some(Bug::V3(mvcc::Bug::RestartLowersRevision)) => Scenario::Blinking,
-            Some(Bug::V3(_)) => Scenario::Behind,
-            Some(Bug::ReadWithoutReadIndex | Bug::ChecksHoldOnReceipt) => Scenario::Parted,
-            Some(
-                Bug::AppliedIndexApart
-                | Bug::ForgetsRequests
-                | Bug::HeartbeatsWithoutQuorum
-                | Bug::LeadsUnreachable
-                | Bug::RefreshKeepsDeadline
-                | Bug::ExpiryFreesIndices
-                | Bug::ChecksBatchOnReceipt
-                | Bug::Reply(_)
-                | Bug::FullDisksEndReads,
-            ) => Scenario::Any,
-            Some(Bug::OldCopyIsLetIn | Bug::EmptiedMemberIsLetIn | Bug::OtherClusterIsServed) => {
-                Scenario::Restored
-            }
-        }
-    }
-}
+const SCENARIOS: [Scenario; 6] = [
+    Scenario::Any,
+    Scenario::Blinking,
+    Scenario::Parted,
+    Scenario::Behind,
+    Scenario::Restored,
+    Scenario::Forwarding,
+];
 
 /// How the network is cut for good at the end, around the leader of that time.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -126,15 +77,15 @@ impl LastingCut {
         [LastingCut::Bridge, LastingCut::Deaf, LastingCut::Mute, LastingCut::Any];
 
     /// Half of the seeds end without.
-    fn draw(random: &mut SmallRng, bug: Option<Bug>) -> Option<LastingCut> {
+    fn draw(random: &mut SmallRng, focus: Focus) -> Option<LastingCut> {
         let is_cut = random.random_bool(0.5);
-        match bug {
-            Some(Bug::HeartbeatsWithoutQuorum) => {
+        match focus {
+            Focus::Anything => is_cut.then(|| *pick(random, &Self::ALL)),
+            Focus::LeaderWithoutQuorum => {
                 Some(*pick(random, &[LastingCut::Bridge, LastingCut::Mute]))
             }
-            Some(Bug::LeadsUnreachable) => Some(LastingCut::Deaf),
-            Some(_) => None,
-            None => is_cut.then(|| *pick(random, &Self::ALL)),
+            Focus::DeafLeader => Some(LastingCut::Deaf),
+            _ => None,
         }
     }
 }
@@ -142,6 +93,7 @@ impl LastingCut {
 /// The parameters of one seed.
 #[derive(Clone, Debug)]
 pub struct Parameters {
+    pub focus: Focus,
     pub founders: u64,
     pub clients: u64,
     pub keys: usize,
@@ -194,13 +146,15 @@ pub struct Parameters {
 }
 
 impl Parameters {
-    pub fn draw(seed: u64, random: &mut SmallRng, bug: Option<Bug>) -> Parameters {
-        let scenario = Scenario::draw(random, bug);
+    pub fn draw(seed: u64, random: &mut SmallRng, focus: Focus) -> Parameters {
+        let scenario = focus.scenario().unwrap_or_else(|| *pick(random, &SCENARIOS));
+        let (workload, is_narrow) = (focus.workload(), focus != Focus::Anything);
         let mut weights = [0; 9];
         weights.iter_mut().for_each(|weight| *weight = random.random_range(0..4));
         weights[0] += random.random_range(1..8);
         weights[1] += 1;
         let mut drawn = Parameters {
+            focus,
             founders: *pick(random, &[1, 2, 3, 3, 3, 3, 4, 5]),
             clients: random.random_range(2..=6),
             keys: random.random_range(1..=3),
@@ -231,26 +185,27 @@ impl Parameters {
             snapshot_bytes: *pick(random, &[1 << 20, 1 << 20, 4_000]),
             keep_entries: random.random_range(0..=10),
             keep_bytes: *pick(random, &[1 << 20, 1 << 20, 1_000, 0]),
-            lasting_cut: LastingCut::draw(random, bug),
-            fills_disks: match bug {
-                None => random.random_bool(0.3),
-                Some(bug) => bug == Bug::FullDisksEndReads,
+            lasting_cut: LastingCut::draw(random, focus),
+            fills_disks: if is_narrow {
+                focus == Focus::FullDisks
+            } else {
+                random.random_bool(0.3)
             },
-            coordinates: bug.map_or_else(|| random.random_bool(0.25), concerns_ttls),
-            uses_v3: bug.map_or(seed % 5 == 4, |bug| bug.v3().is_some()),
-            has_operator: bug.is_none() && seed % 10 == 4,
-            restores: bug.map_or(seed % 5 == 2, concerns_restores),
-            has_priorities: bug.is_none() && seed % 3 == 1,
-            has_slow_disks: bug.is_none() && seed % 4 == 3,
+            coordinates: workload
+                .map_or_else(|| random.random_bool(0.25), |it| it == Workload::Locks),
+            uses_v3: workload.map_or(seed % 5 == 4, |it| it == Workload::V3),
+            has_operator: !is_narrow && seed % 10 == 4,
+            restores: workload.map_or(seed % 5 == 2, |it| it == Workload::Restores),
+            has_priorities: !is_narrow && seed % 3 == 1,
+            has_slow_disks: !is_narrow && seed % 4 == 3,
         };
-        if drawn.uses_v3 || bug.is_some_and(|bug| concerns_ttls(bug) || concerns_restores(bug)) {
+        if drawn.uses_v3 || workload.is_some_and(|it| it != Workload::Keys) {
             (drawn.clients, drawn.duration) = (0, Duration::ZERO);
         } else if drawn.coordinates || drawn.restores {
             // Both periods together take about as long as the one of other seeds.
             drawn.duration /= 4;
         }
-        if bug.is_some() {
-            // What it shows is not mixed with what other disks do.
+        if is_narrow {
             drawn.other_disk = None;
         }
         match scenario {
@@ -293,16 +248,7 @@ impl Parameters {
                 drawn.other_disk = Some(Span(400, 1_200));
             }
         }
-        if ShortcutBug::OverlooksSnapshots.is_planted() {
-            // A follower must miss a reply and some entries, and then see another leader.
-            (drawn.founders, drawn.clients, drawn.crashes) = (3, 12, 0.0);
-            (drawn.network.loss, drawn.network.slow, drawn.network.told) = (0.05, 0.0, 0.0);
-            (drawn.change, drawn.duration) = (Span(100, 300), Duration::from_secs(4));
-            (drawn.uses_v3, drawn.coordinates, drawn.restores) = (false, false, false);
-            drawn.weights[0] += 6;
-        }
-        if bug == Some(Bug::SnapshotOverNewerState) {
-            // A late snapshot must find its replica running, and further ahead.
+        if focus == Focus::LateSnapshots {
             (drawn.founders, drawn.crashes) = (3, 0.1);
             (drawn.network.loss, drawn.network.slow, drawn.network.told) = (0.0, 0.0, 1.0);
             (drawn.network.late, drawn.network.slow_delay) = (0.15, Span(50, 600));
@@ -310,12 +256,4 @@ impl Parameters {
         }
         drawn
     }
-}
-
-fn concerns_ttls(bug: Bug) -> bool {
-    matches!(bug, Bug::RestartEndsTtls | Bug::RefreshKeepsDeadline | Bug::ExpiryFreesIndices)
-}
-
-fn concerns_restores(bug: Bug) -> bool {
-    matches!(bug, Bug::ChecksHoldOnReceipt | Bug::ChecksBatchOnReceipt)
 }

@@ -150,7 +150,7 @@ fn run(seed: u64, is_printed: bool) -> Run {
 
 #[test]
 fn no_write_is_lost_and_redundancy_returns() {
-    let (seeds, seen) = seeds::run_all("raft::repairs", 48, |seed| {
+    let (seeds, seen) = seeds::run_all("raft::repairs", 64, |seed| {
         let run = run(seed, false);
         (run.statistics, run.result)
     });

@@ -28,6 +28,12 @@ pub trait Plant: Copy + Debug + Sync {
     fn plant(self, is_planted: bool) -> Option<Bug>;
 }
 
+impl Plant for Bug {
+    fn plant(self, is_planted: bool) -> Option<Bug> {
+        is_planted.then_some(self)
+    }
+}
+
 impl Plant for ReplyBug {
     fn plant(self, is_planted: bool) -> Option<Bug> {
         is_planted.then_some(Bug::Reply(self))
@@ -171,7 +177,10 @@ fn a_reply_commits_nothing_that_an_earlier_leader_has_left() {
         deafen(world, follower, &[old, a, b, c]);
         assert!(ask(world, follower, Command::Add(2), LONG).await);
     };
-    check(ReplyBug::CommitsEarlierLog, "applies", script);
+    // openraft checks this too, so the script must pass with our own check and without it.
+    for bug in [None, ReplyBug::CommitsEarlierLog.plant(true)] {
+        assert_eq!(seeds::run_many(0..SEEDS, |seed| run(seed, false, bug, &script)).1, None);
+    }
 }
 
 /// Figure 8 of the paper, in which the follower that has forwarded the write leads the second term.
@@ -227,12 +236,34 @@ fn a_follower_counts_towards_the_quorum_while_its_disk_is_busy_but_not_once_it_h
 fn a_snapshot_counts_as_installed_only_if_the_log_has_its_last_entry() {
     let script = async |world: &Rc<World>, [leader, behind, other]: [ReplicaId; 3]| {
         separate(world, &[behind], &[leader, other]);
-        let last = replica(world, behind).metrics().last_log_index;
-        while replica(world, leader).metrics().purged.map(|id| id.index) <= last {
-            assert!(ask(world, leader, Command::Add(1), LONG).await);
-        }
+        write_until_snapshot_is_needed(world, leader, behind).await;
     };
     check(ShortcutBug::SkipsSnapshot, "is broken", script);
+}
+
+#[test]
+fn a_forwarded_write_that_a_snapshot_may_contain_is_not_sent_again() {
+    let script = async |world: &Rc<World>, [old, follower, new]: [ReplicaId; 3]| {
+        // Its write arrives, but neither the reply nor the entry comes back.
+        *world.network.cuts.borrow_mut() = [old, new].map(|id| Cut::all(id, follower)).into();
+        let overtake = async {
+            sleep(SHORT).await;
+            assert!(replica(world, old).transfer_leadership(new, Instant::now() + LONG).await);
+            write_until_snapshot_is_needed(world, new, follower).await;
+            world.network.cuts.borrow_mut().clear();
+        };
+        join(ask(world, follower, Command::Add(1), 10 * LONG), overtake).await;
+        assert!(ask(world, new, Command::Get, LONG).await);
+    };
+    check(ShortcutBug::OverlooksSnapshots, "not linearizable", script);
+}
+
+/// Writes until the leader has purged entries that a follower lacks.
+async fn write_until_snapshot_is_needed(world: &Rc<World>, leader: ReplicaId, behind: ReplicaId) {
+    let last = replica(world, behind).metrics().last_log_index.map(|index| index + 3);
+    while replica(world, leader).metrics().purged.map(|id| id.index) <= last {
+        assert!(ask(world, leader, Command::Add(1), LONG).await);
+    }
 }
 
 /// A follower waits for a message that was overtaken, but not for as long as these take.

@@ -9,6 +9,7 @@ use std::sync::Once;
 use raft::Bug;
 use tokio::task::LocalSet;
 
+use super::focus::Focus;
 use super::statistics::Statistics;
 use super::world::{self, Run, World};
 
@@ -36,13 +37,23 @@ fn record_panics() {
 }
 
 /// Runs one seed.
-pub fn run(seed: u64, bug: Option<Bug>, is_printed: bool) -> Run {
-    run_script(seed, bug, is_printed, async |world, directory| world.live(directory).await)
+pub fn run(seed: u64, focus: Focus, bug: Option<Bug>, is_printed: bool) -> Run {
+    run_in(seed, focus, bug, is_printed, async |world, directory| world.live(directory).await)
 }
 
 /// Runs a script, with a directory for snapshots. It fails if any task panics.
 pub fn run_script(
     seed: u64,
+    bug: Option<Bug>,
+    is_printed: bool,
+    script: impl AsyncFnOnce(&Rc<World>, &Path),
+) -> Run {
+    run_in(seed, Focus::Anything, bug, is_printed, script)
+}
+
+fn run_in(
+    seed: u64,
+    focus: Focus,
     bug: Option<Bug>,
     is_printed: bool,
     script: impl AsyncFnOnce(&Rc<World>, &Path),
@@ -59,7 +70,7 @@ pub fn run_script(
             .expect("a runtime without sockets");
         let tasks = LocalSet::new();
         let script = async |world: &Rc<World>| script(world, directory.path()).await;
-        tasks.block_on(&runtime, world::run(seed, bug, is_printed, script))
+        tasks.block_on(&runtime, world::run(seed, focus, bug, is_printed, script))
     }));
     let mut run = ran.unwrap_or_else(|_| Run {
         statistics: Statistics::default(),

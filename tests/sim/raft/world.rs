@@ -20,6 +20,7 @@ use super::clients::ask;
 use super::coordination::{change_directories, contend, settle};
 use super::faults::{LAST_ID, blink, change_members, disturb};
 use super::filling::fill_disks;
+use super::focus::Focus;
 use super::healing::{READER, heal};
 use super::invariants::Invariants;
 use super::lasting::endure;
@@ -90,12 +91,13 @@ pub struct Run {
 /// Runs a script in the world of a seed.
 pub async fn run(
     seed: u64,
+    focus: Focus,
     bug: Option<Bug>,
     is_printed: bool,
     script: impl AsyncFnOnce(&Rc<World>),
 ) -> Run {
     let mut random = SmallRng::seed_from_u64(seed);
-    let parameters = Parameters::draw(seed, &mut random, bug);
+    let parameters = Parameters::draw(seed, &mut random, focus);
     let (calls, queue) = mpsc::unbounded_channel();
     let (blinking, blinkers) = mpsc::unbounded_channel();
     let keys = (0..parameters.keys).map(|i| Key::try_from(format!("k{i}").as_str()));
@@ -162,6 +164,10 @@ impl World {
 
     /// A period of faults, and then one to recover. Snapshots go into the directory.
     pub async fn live(self: &Rc<Self>, directory: &Path) {
+        if self.parameters.focus == Focus::LateSnapshots {
+            // A transfer has several pieces, and random delays hardly ever hold all of them back.
+            self.network.snapshot_echo.set(Some(Duration::from_millis(300)));
+        }
         for id in 1..=LAST_ID {
             if self.parameters.has_priorities {
                 self.priorities.borrow_mut().insert(id, self.random().random_range(0..4));

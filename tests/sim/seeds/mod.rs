@@ -51,14 +51,14 @@ pub fn run_all<S: Default + AddAssign + Display + Send>(
     (seeds, statistics)
 }
 
-/// Some of the first seeds must show a bug, by what is wrong then. The seeds that `witnesses.txt`
+/// Returns one of the first seeds that shows a bug, by what is wrong then. The seeds that `witnesses.txt`
 /// lists for it are tried first, which saves the search until the simulated code changes.
 pub fn assert_shows<S: Default + AddAssign + Send>(
     bug: impl Debug,
     seeds: u64,
     signs: &[&str],
     run: impl Fn(u64) -> Run<S> + Sync,
-) {
+) -> u64 {
     let has_sign = |why: &String| signs.iter().any(|sign| why.contains(sign));
     let show = |seed| {
         // A planted bug may trip a production assertion before it shows its sign.
@@ -82,6 +82,7 @@ pub fn assert_shows<S: Default + AddAssign + Send>(
         });
     let (seed, why) = failure.expect("no seed shows the bug");
     println!("{found}{seed}\n{why}");
+    seed
 }
 
 /// Runs the seeds on all cores, up to the first that fails. Tells what they exercised,

@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
-use caspaxos::{Bug, Event, TombstoneFloor};
+use caspaxos::{Event, TombstoneFloor};
 use kv::Key;
 use rand::Rng;
 use seeds::pick;
 
-use super::{Flaw, Happening, World};
+use super::{Happening, World};
 
 impl World {
     pub(super) fn plan_collection(&mut self) {
@@ -19,16 +19,10 @@ impl World {
 
     /// Nodes sweep. Those of release 0.3.0 collect batch by batch, and a cluster may have both.
     fn sweeps(&mut self) -> bool {
-        match self.flaw {
-            Flaw::Proposer(
-                Bug::SweepsWithoutAgreement | Bug::SweepsAnyIndex | Bug::TrustsSweptLineage,
-            ) => true,
-            Flaw::Nothing => match self.seed % 5 {
-                0 => false,
-                1 => self.random.random(),
-                _ => true,
-            },
-            _ => false,
+        match self.seed % 5 {
+            0 => false,
+            1 => self.random.random(),
+            _ => true,
         }
     }
 

@@ -2,18 +2,16 @@
 
 use std::time::Duration;
 
-use caspaxos::{Bug, Countdown};
+use caspaxos::Countdown;
 use rand::Rng;
 
-use super::{Flaw, Happening, World};
+use super::{Happening, World};
 
 impl World {
     /// A node asks after a restart, and again until it succeeds. So any moment is possible.
     pub(super) fn plan_countdowns(&mut self) {
-        if matches!(self.flaw, Flaw::Nothing | Flaw::Proposer(Bug::LearnsCountdownByKey)) {
-            let after = self.random.random_range(0..100_000);
-            self.plan(after, Happening::CountdownsAreAsked);
-        }
+        let after = self.random.random_range(0..100_000);
+        self.plan(after, Happening::CountdownsAreAsked);
     }
 
     pub(super) fn on_countdowns_asked(&mut self) -> Result<(), String> {

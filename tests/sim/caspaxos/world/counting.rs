@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use caspaxos::{Bug, ChangeFunction, CommandId, Event, Failure, Leases, Lifetime};
+use caspaxos::{ChangeFunction, CommandId, Event, Failure, Leases, Lifetime};
 use kv::{Command, Key, Outcome, Record};
 use rand::Rng;
 
-use super::{Flaw, Happening, World};
+use super::{Happening, World};
 
 const COUNTERS: usize = 2;
 const TTL: u64 = 40_000;
@@ -63,17 +63,9 @@ fn increment(renews: bool) -> ChangeFunction {
 }
 
 impl World {
-    /// Half of the seeds with locks have the counter too, and all that look for its bugs.
-    fn has_counter(&self) -> bool {
-        match self.flaw {
-            Flaw::Proposer(
-                Bug::KeptWriteDefeatsExpiry
-                | Bug::RenewalKeepsCountdown
-                | Bug::OverdueIgnoresDrift
-                | Bug::LearnsCountdownByKey,
-            ) => true,
-            flaw => flaw == Flaw::Nothing && self.seed % 4 >= 2,
-        }
+    /// Half of the seeds with locks have the counter too.
+    pub(super) fn has_counter(&self) -> bool {
+        !self.parameters.has_only_locks && self.seed % 4 >= 2
     }
 
     pub(super) fn plan_counters(&mut self) {

@@ -74,7 +74,7 @@ impl World {
 
     /// Whether the operator has to raise the feature level.
     pub(super) fn starts_at_base_level(&self) -> bool {
-        self.flaw == Flaw::Nothing && self.seed.is_multiple_of(5)
+        self.seed.is_multiple_of(5)
     }
 
     pub(super) fn plan_operator(&mut self) {
@@ -394,10 +394,8 @@ impl World {
         let acceptor = self.names.iter().position(|name| name == id).expect("it is listed");
         self.statistics.wipes += 1;
         let token = Token { key: Key::configuration(), round: 0 };
-        if self.flaw == Flaw::Nothing || self.parameters.repairs {
-            // As a node does when an acceptor that missed a step rejects the wipe.
-            self.on_request(self.operator_index(), 0, acceptor, token.clone(), raise)?;
-        }
+        // As a node does when an acceptor that missed a step rejects the wipe.
+        self.on_request(self.operator_index(), 0, acceptor, token.clone(), raise)?;
         self.on_request(self.operator_index(), 0, acceptor, token, call)
     }
 

@@ -32,8 +32,8 @@ impl World {
         let settings = Settings { nearest, ..self.parameters.settings.clone() };
         let mut proposer = Proposer::new(id, cluster, configuration, settings, seed);
         proposer.confirm_cluster();
-        // Planted bugs show sooner while the counters of proposers stay close.
-        if self.flaw == Flaw::Nothing {
+        // Not to skip the ballots of its former life is a part of that flaw.
+        if !self.flaw.reuses_ballots() {
             proposer.skip_ballots();
         }
         if self.parameters.coordinates {

@@ -195,7 +195,7 @@ fn transaction(seen: &State, is_watched: bool) -> Request {
 impl World {
     /// They run in the seeds with locks that lack the counter with a TTL.
     pub(super) fn plan_redis_clients(&mut self) {
-        if self.flaw.is_in_redis() || (self.flaw == Flaw::Nothing && self.seed % 4 < 2) {
+        if !self.has_counter() {
             (0..CLIENTS).for_each(|client| self.plan(0, Happening::RedisClientWakes(client)));
         }
     }

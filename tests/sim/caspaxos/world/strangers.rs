@@ -12,7 +12,6 @@ use kv::{Key, Record};
 use rand::Rng;
 
 use super::super::acceptor::IdleDisk;
-use super::super::flaw::Flaw;
 use super::{Happening, World};
 
 /// The earlier cluster.
@@ -97,8 +96,7 @@ impl World {
     /// Whether disks are copied: where acceptors are not just taken for what they
     /// should be, and all know each other from the beginning.
     pub(super) fn has_copies(&self) -> bool {
-        let is_told = !self.is_confirmed_at_once() || self.flaw == Flaw::IgnoresGenerations;
-        is_told && self.parameters.changes.is_none()
+        self.checks_generations() && self.parameters.changes.is_none()
     }
 
     pub(super) fn plan_marks(&mut self) {

@@ -23,9 +23,11 @@ pub struct Watcher {
 impl World {
     pub(super) fn plan_coordination(&mut self) {
         (0..LOCKERS).for_each(|locker| self.plan(0, Happening::LockerWakes(locker)));
-        self.plan_counters();
-        self.plan_redis_clients();
-        self.plan_countdowns();
+        if !self.parameters.has_only_locks {
+            self.plan_counters();
+            self.plan_redis_clients();
+            self.plan_countdowns();
+        }
         for (name, recursive) in [("d", true), (LOCK, false), (PERMANENT[0], false)] {
             self.plan(0, Happening::WatcherWakes(self.watchers.len()));
             let watch = Watch::new(name, recursive, Since::Index(1));

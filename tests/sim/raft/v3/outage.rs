@@ -12,6 +12,7 @@ use tokio::time::{Instant, sleep};
 use super::clients::execute;
 use super::model::TTL;
 use crate::raft::faults::hand_over;
+use crate::raft::focus::{Focus, Scenario, Workload};
 use crate::raft::is_found;
 use crate::raft::world::World;
 
@@ -57,10 +58,18 @@ pub async fn outlast(world: &Rc<World>) {
 
 #[test]
 fn finds_outages_that_count_against_v3_leases() {
-    is_found(Bug::V3(mvcc::Bug::OutagesCountAgainstLeases), &["the outage counted"]);
+    is_found(
+        Bug::V3(mvcc::Bug::OutagesCountAgainstLeases),
+        Focus::Only(Workload::V3, Scenario::Behind),
+        &["the outage counted"],
+    );
 }
 
 #[test]
 fn finds_elections_that_keep_v3_leases_alive() {
-    is_found(Bug::V3(mvcc::Bug::ElectionsKeepLeases), &["elections keep"]);
+    is_found(
+        Bug::V3(mvcc::Bug::ElectionsKeepLeases),
+        Focus::Only(Workload::V3, Scenario::Behind),
+        &["elections keep"],
+    );
 }
