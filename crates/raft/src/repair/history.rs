@@ -1,8 +1,9 @@
-//! Whether members share one history. No I/O and no clock; [`divergence`](super::divergence) asks them.
+//! Whether members share one history. No I/O and no clock; [`divergence`](super::divergence) asks
+//! them.
 //!
 //! Raft assumes that no member forgets. A restore of all members from copies breaks that, and
-//! [generations](super::generations) do not tell copies apart that were taken within a second. A
-//! majority may then start without entries that another copy has applied. Four rules cover this:
+//! generations do not tell copies apart that were taken within a second. A majority may then start
+//! without entries that another copy has applied. Four rules cover this:
 //!
 //! 1. **The most complete copy leads if it is there.** For a while after its start, a member
 //!    elects nobody whose log ends before an entry that a peer has applied. In plain Raft such a
