@@ -72,6 +72,23 @@ impl Programs {
         self.0.path().join(node.to_string())
     }
 
+    /// Starts a cluster whose nodes all run this program.
+    fn start(
+        &self,
+        program: &Path,
+        protocol: Protocol,
+        file: &serde_json::Value,
+        address: String,
+    ) -> Cluster {
+        let next = Cell::new(0);
+        let cluster = Cluster::with_command(protocol, file, address, || {
+            let node = next.replace(next.get() + 1);
+            self.install(node, program);
+            Command::new(self.of(node))
+        });
+        cluster.started()
+    }
+
     fn install(&self, node: usize, program: &Path) {
         let (path, new) = (self.of(node), self.0.path().join("new"));
         symlink(program, &new).and_then(|()| fs::rename(new, path)).expect("a link");
@@ -92,7 +109,7 @@ fn from_the_previous_release_and_back() {
 
 fn upgrade(previous: &Path, protocol: Protocol, on_redis: bool) {
     let programs = Programs(tempfile::tempdir().expect("a directory"));
-    let (address, next) = (own_address(), Cell::new(0));
+    let address = own_address();
     let mut file = file_at(&address, protocol, 3);
     let _servers = on_redis.then(|| {
         move_to_redis(&mut file, &address, 6401);
@@ -102,12 +119,7 @@ fn upgrade(previous: &Path, protocol: Protocol, on_redis: bool) {
         // A member that was away needs a snapshot, often from the other release.
         file["raft"] = serde_json::json!({ "snapshot_entries": 50, "keep_entries": 5 });
     }
-    let mut cluster = Cluster::with_command(protocol, &file, address, || {
-        let node = next.replace(next.get() + 1);
-        programs.install(node, previous);
-        Command::new(programs.of(node))
-    })
-    .started();
+    let mut cluster = programs.start(previous, protocol, &file, address);
     let load = Load::retrying_writers(&cluster);
     let (new, old) = ((program("gryadka"), WIRE_VERSION), (previous.into(), FORMER_WIRE_VERSION));
     for (binary, wire) in [&new, &old, &new] {
@@ -151,6 +163,70 @@ fn upgrade(previous: &Path, protocol: Protocol, on_redis: bool) {
     cluster.wait_ready(0);
     cluster.stop(1);
     assert_eq!(values(&cluster, 0), before);
+}
+
+/// Each release leads in turn, with the other one as the majority and as the minority.
+#[test]
+#[ignore = "bin/campaign upgrade builds the previous release and runs this"]
+fn a_mixed_cluster_survives_transfers_kills_and_snapshots() {
+    let directory = std::env::var_os("GRYADKA_BEFORE").expect("GRYADKA_BEFORE is set");
+    let previous = Path::new(&directory).join("gryadka");
+    for upgraded in [1, 2] {
+        let programs = Programs(tempfile::tempdir().expect("a directory"));
+        let address = own_address();
+        let mut file = file_at(&address, Protocol::Raft, 3);
+        file["raft"] = serde_json::json!({ "snapshot_entries": 50, "keep_entries": 5 });
+        let mut cluster = programs.start(&previous, Protocol::Raft, &file, address);
+        for node in 0..upgraded {
+            cluster.stop(node);
+            programs.install(node, &program("gryadka"));
+            cluster.launch(node);
+            cluster.wait_ready(node);
+        }
+        let load = Load::start(&cluster, 8);
+        for (leader, follower) in [(0, 2), (2, 0), (1, 2), (2, 1), (0, 1), (1, 0)] {
+            for to in [follower, leader, follower, leader] {
+                transfer(&cluster, to);
+                load.wait_for_answers(200);
+            }
+            // The follower misses enough entries to need the leader's snapshot.
+            load.excuse_death(follower, Some(leader));
+            cluster.kill(follower);
+            let installed = cluster.log(follower).matches("is installed").count();
+            let applied = |cluster: &Cluster| status(cluster, leader, "raftAppliedIndex");
+            let goal = applied(&cluster) + 2000;
+            wait_until("the log grows", || applied(&cluster) > goal);
+            cluster.launch(follower);
+            load.expect_service(&cluster, &[follower]);
+            assert!(cluster.log(follower).matches("is installed").count() > installed);
+
+            load.excuse_death(leader, Some(leader));
+            cluster.kill(leader);
+            load.wait_for_answers(200);
+            cluster.launch(leader);
+            load.expect_service(&cluster, &[0, 1, 2]);
+        }
+        load.finish_and_check(&cluster);
+    }
+}
+
+/// A number in a member's v3 status.
+fn status(cluster: &Cluster, node: usize, field: &str) -> u64 {
+    let url = format!("{}/v3/maintenance/status", cluster.url(node));
+    let status = request("POST", &url, Some(("application/json", b"{}"))).unwrap().json();
+    status[field].as_str().expect(field).parse().unwrap()
+}
+
+/// A transfer that works takes one term. A misread vote would need another election.
+fn transfer(cluster: &Cluster, to: usize) {
+    let from = cluster.leader().expect("one leads");
+    let term = status(cluster, from, "raftTerm");
+    let url = format!("{}/v3/maintenance/transfer-leadership", cluster.url(from));
+    let body = format!(r#"{{"targetID":"{}"}}"#, to + 1);
+    let response = request("POST", &url, Some(("application/json", body.as_bytes()))).unwrap();
+    assert_eq!(response.status, 200, "{}", response.text());
+    wait_until("the successor leads", || cluster.leader() == Some(to));
+    assert_eq!(status(cluster, to, "raftTerm"), term + u64::from(from != to));
 }
 
 /// What the writers have left, read through a node.

@@ -139,7 +139,7 @@ fn a_restore_at_level_2_holds_clients_off_and_allows_a_rollback() {
         assert_eq!(stamp(&mut fixture, "raft"), "6");
         fixture.run("gryadkactl upgrade finish --cluster cluster.json", 0);
         index("PUT", &urls[0], "after", "?value=1");
-        assert_eq!(stamp(&mut fixture, "raft"), "9");
+        assert_eq!(stamp(&mut fixture, "raft"), "10");
     });
 }
 
