@@ -321,10 +321,15 @@ async fn write(
             true => disk.tidy(),
             false => Ok(()),
         });
+        // A read may be the first to meet an injected disk failure.
+        let mut hash = None;
+        let written = written.and_then(|()| store.state().hash().map(|it| hash = Some(it)));
         if !goes_on(&world, caller, store.log(), written) {
             return;
         }
-        observe_state(&world, caller.id, store.state());
+        check_v3(&world, store.state());
+        let hash = hash.expect("the replica has survived");
+        world.check(|invariants| invariants.states_agree.holds(caller.id, &hash));
         if installs {
             world.check(|_| watcher.check());
         }
@@ -407,12 +412,6 @@ fn check_v3(world: &World, state: &State) {
     if world.parameters.uses_v3 {
         world.check(|_| world.model.borrow().check_state(state));
     }
-}
-
-fn observe_state(world: &World, id: ReplicaId, state: &State) {
-    check_v3(world, state);
-    let hash = state.hash().expect("the disk can be read");
-    world.check(|invariants| invariants.states_agree.holds(id, &hash));
 }
 
 /// Cuts the power of a machine. Of what was not durable some may survive.
