@@ -108,10 +108,7 @@ impl Replica {
             Some(Err(why)) => reasons.push(why),
             None => {}
         }
-        let helpers = reports.iter().filter(|(id, it)| **id != self.settings.id && it.takes_part);
-        // The member with the highest term is the most likely to know the leader.
-        let helper = helpers.max_by_key(|(_, it)| (it.term, it.applied));
-        let admitted = match helper.and_then(|(id, _)| Some((*id, roster.urls.get(id)?.as_str()))) {
+        let admitted = match choose_helper(self.settings.id, &roster, &reports) {
             Some(helper) => self.seek_admission(cluster, helper, doubt, count).await,
             None => Err(format!("no intact member of cluster {cluster} responds")),
         };
@@ -319,6 +316,20 @@ impl Replica {
     }
 }
 
+/// The member that is asked for an admission, and its URL. The one with the highest term is the
+/// most likely to know the leader. The roster may lack it, because of a removal that was never
+/// committed.
+fn choose_helper<'r>(
+    own: ReplicaId,
+    roster: &'r Roster,
+    reports: &Reports,
+) -> Option<(ReplicaId, &'r str)> {
+    let helpers = reports.iter().filter(|(id, report)| **id != own && report.takes_part);
+    let listed = helpers.filter_map(|(id, report)| Some((*id, roster.urls.get(id)?, report)));
+    let (id, url, _) = listed.max_by_key(|(_, _, report)| (report.term, report.applied))?;
+    Some((id, url))
+}
+
 fn call_of(call: RepairCall, timeout: Duration) -> Call {
     Call::Execute { command: Command::Repair(call), timeout_ms: timeout.as_millis() as u32 }
 }
@@ -332,5 +343,19 @@ fn reply_of(reply: Reply) -> Result<(RepairReply, Option<LogPosition>), String> 
         Reply::Executed(Err(refusal)) => Err(refusal.to_string()),
         Reply::Refused(why) => Err(why),
         other => Err(format!("unexpected response {other:?}")),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_helper_has_the_highest_term_among_the_members_of_the_roster() {
+        let urls = [1, 2, 3].map(|id| (id, format!("u{id}"))).into();
+        let roster = Roster { urls, ..Roster::default() };
+        let report = |(id, term)| (id, Report { term, takes_part: true, ..Report::default() });
+        let reports = Reports::from([(1, 9), (2, 6), (3, 5), (4, 7)].map(report));
+        assert_eq!(choose_helper(1, &roster, &reports), Some((2, "u2")));
     }
 }
