@@ -66,6 +66,7 @@ pub enum Focus {
     /// Locks with a TTL and watches, under drifting clocks.
     Coordination,
     /// The same without counters, Redis clients and learned countdowns, whose checks fail first.
+    /// Deleted keys are collected batch by batch, which lets an unchosen value's index come again.
     OnlyLocks,
     /// Restores and merges, whose requests may be delivered late.
     Restores,
@@ -157,13 +158,12 @@ impl Parameters {
         weights[0] += random.random_range(1..8);
         weights[1] += 1;
         let collects = match focus {
-            Focus::Collections | Focus::Sweeps | Focus::Wipes => true,
+            Focus::Collections | Focus::OnlyLocks | Focus::Sweeps | Focus::Wipes => true,
             Focus::BallotsComeAgain | Focus::FromFiveToThree | Focus::UnevenQuorums => false,
             Focus::Anything
             | Focus::Changes
             | Focus::DiskLoss
             | Focus::Coordination
-            | Focus::OnlyLocks
             | Focus::Repairs
             | Focus::Restores => random.random_bool(0.35),
         };

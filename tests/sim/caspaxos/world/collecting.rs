@@ -20,6 +20,7 @@ impl World {
     /// Nodes sweep. Those of release 0.3.0 collect batch by batch, and a cluster may have both.
     fn sweeps(&mut self) -> bool {
         match self.seed % 5 {
+            _ if self.parameters.has_only_locks => false,
             0 => false,
             1 => self.random.random(),
             _ => true,
