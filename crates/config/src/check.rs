@@ -137,11 +137,6 @@ impl Deployment {
     fn check_exposed(&self, redis: Option<SocketAddr>) -> Result<(), Problem> {
         for (name, address) in self.listen.each_with(redis) {
             let path = format!("listen.{name}");
-            if self.tls.is_some() && address.is_ipv6() && self.host.is_none() {
-                let message = "is an IPv6 address, which certificates cannot be verified against; \
-                               add \"host\" with a name";
-                return Err(Problem::at(path, message));
-            }
             let missing = match (&self.tls, &self.users) {
                 _ if self.insecure || address.ip().is_loopback() => continue,
                 (Some(_), Some(_)) => continue,

@@ -14,6 +14,7 @@ mod caller;
 mod diagnosis;
 mod error;
 mod fields;
+mod ipv6_alias;
 mod loaded;
 mod nodes;
 mod pem_file;
@@ -49,6 +50,8 @@ pub use caller::Caller;
 pub use diagnosis::{hosts, rejection, unusable_authorities};
 pub use error::TlsError;
 use fields::AltNames;
+#[doc(hidden)]
+pub use ipv6_alias::ipv6_alias;
 pub use loaded::Files;
 use loaded::Loaded;
 use nodes::Names;

@@ -13,6 +13,7 @@ use super::algorithms::ALGORITHMS;
 use super::diagnosis::hosts;
 use super::error::TlsError;
 use super::fields::AltNames;
+use super::ipv6_alias::unalias;
 use super::loaded::{Files, Loaded};
 use super::nodes::Names;
 use super::pem_file::Stamp;
@@ -73,8 +74,9 @@ impl ServerCertVerifier for Shared {
             return Ok(ServerCertVerified::assertion());
         }
         self.loaded().trust.verify(leaf, intermediates, Usage::Server, now).map_err(to_rustls)?;
-        if !AltNames::of(leaf).has(&name.to_str()) {
-            let (expected, presented) = (name.to_owned(), hosts(leaf));
+        let expected = unalias(name);
+        if !AltNames::of(leaf).has(&expected.to_str()) {
+            let presented = hosts(leaf);
             return Err(CertificateError::NotValidForNameContext { expected, presented }.into());
         }
         self.policy.check_names(leaf)?;

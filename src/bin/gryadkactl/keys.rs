@@ -173,7 +173,7 @@ pub fn debug(options: &DebugOptions, variable: &str) -> ! {
             urls.map(|url| url.to_string()).collect()
         }
         [ip, port] => match port.parse::<NonZeroU16>() {
-            Ok(port) => match format!("{ip}:{port}").parse::<Endpoint>() {
+            Ok(port) => match authority(ip, port).parse::<Endpoint>() {
                 Ok(endpoint) => vec![endpoint.url().to_owned()],
                 Err(error) => fail(EXIT_BAD_CONFIG, error),
             },
@@ -233,4 +233,12 @@ async fn ask(urls: &[String], path: &str) -> Result<Value, KeyError> {
         }
     }
     Err(KeyError::Silent(last))
+}
+
+/// `HOST:PORT`, with an IPv6 address in brackets.
+fn authority(host: &str, port: NonZeroU16) -> String {
+    match host.parse::<std::net::Ipv6Addr>() {
+        Ok(address) => format!("[{address}]:{port}"),
+        Err(_) => format!("{host}:{port}"),
+    }
 }

@@ -66,12 +66,7 @@ fn what_others_reach_is_not_open_by_accident() {
         (vec![client.clone(), ("/insecure", Some(json!(true)))], "fine".into()),
         (vec![peer.clone()], exposed("peer", "tls")),
         (vec![peer, certified.clone()], "fine".into()),
-        (
-            vec![certified.clone(), ("/listen/client", Some(json!("[::1]:9")))],
-            "listen.client: is an IPv6 address, which certificates cannot be verified against; \
-             add \"host\" with a name"
-                .into(),
-        ),
+        (vec![certified.clone(), ("/listen/client", Some(json!("[::1]:9")))], "fine".into()),
         (
             vec![("/peers/p2", Some(json!("https://127.0.0.1:8102")))],
             "peers.p2: https://127.0.0.1:8102 uses TLS, but this node has no tls setting".into(),
