@@ -59,6 +59,7 @@ pub async fn start_replica(
     let repair = repair_of(deployment, id, options);
     let record = repair.as_ref().map(Repair::record).unwrap_or_default();
     let mut settings = settings(deployment, actor, etcd);
+    ReplicaLinks::allow_for_distance(settings.election.1);
     let mut extra = Options::default();
     extra.ignores_address = etcd.is_etcd;
     extra.can_be_called = deployment.listen.peer.is_some();

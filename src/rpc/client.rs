@@ -2,6 +2,7 @@
 
 use std::cell::{Cell, RefCell};
 use std::convert::Infallible;
+use std::future::ready;
 use std::pin::{Pin, pin};
 use std::rc::Rc;
 use std::task::{Context, Poll};
@@ -20,12 +21,13 @@ use super::batch::{
 };
 use super::clocks::{self, Reading};
 use super::pool::Pool;
-use super::resending::{DOWN_AFTER, MAX_RESENT_BYTES, Resend, Resender};
+use super::resending::{DOWN_AFTER, MAX_RESENT_BYTES, Resend, Resender, STUCK_AFTER};
 use super::session::{SESSION_HEADER, Ticket};
+use super::stall::{Transfers, stalled};
 use super::traffic::TRAFFIC;
 use super::window::MAX_BATCHES;
 use super::{responder, schemes};
-use crate::client::{ErrorKind, peer_url};
+use crate::client::{ErrorKind, Progress, peer_url};
 use crate::identity::FeatureLevel;
 use crate::raft::RpcError;
 
@@ -53,6 +55,7 @@ pub struct PeerClient {
     copies: Option<Rc<Copies>>,
     failures: IntCounter,
     clock: Rc<ClockProbe>,
+    transfers: Rc<Transfers>,
 }
 
 /// The state of asking the node for its clock.
@@ -107,6 +110,7 @@ impl PeerClient {
             copies,
             failures,
             clock: Rc::default(),
+            transfers: Rc::default(),
         }
     }
 
@@ -120,13 +124,19 @@ impl PeerClient {
         FeatureLevel::of_wire_version(self.version.get())
     }
 
-    /// Sends a batch and waits for the replies: for as long as the batch says
-    /// once it is on its way, and for a connection before that.
+    /// The time from which nothing has moved on this link, if that is known.
+    pub(super) fn silent_from(&self) -> Option<tokio::time::Instant> {
+        self.transfers.silent_from()
+    }
+
+    /// Sends a batch and waits for the replies. The batch's timeout begins once there is a
+    /// connection, and begins again whenever bytes move on it.
     ///
     /// When the node turns out to read another version, it is asked once more.
     pub async fn exchange(&self, batch: &Batch) -> Result<BatchReplies, RpcError> {
         let least = batch.calls.least_version();
         let version = self.version.get().max(least);
+        let began = Instant::now();
         let mut result = self.exchange_in(version, batch).await;
         if let Err(Failure::NotSent(why) | Failure::Unread(why)) = &result
             && schemes::learn(&self.url, why)
@@ -138,7 +148,12 @@ impl PeerClient {
             result = self.exchange_in(told, batch).await;
         }
         match &result {
-            Ok(replies) => self.note_responder(&batch.calls, replies),
+            Ok(replies) => {
+                if began.elapsed().as_millis() > u128::from(batch.timeout_ms / 2) {
+                    self.transfers.note_slow_success();
+                }
+                self.note_responder(&batch.calls, replies);
+            }
             Err(Failure::NotSent(why)) if why.contains(BAD_CERTIFICATE) => {
                 self.pool.report(Responder::Other(why.clone()));
             }
@@ -198,7 +213,8 @@ impl PeerClient {
             request = request.insert_header((SESSION_HEADER, "new"));
         }
         let began = Instant::now();
-        let replies = self.send(request, body, timeout, None).await?;
+        let transfer = self.transfers.begin();
+        let replies = self.send(request, body, timeout, &transfer.progress, None).await?;
         // The first batch with a ticket may already need copies.
         copies.iter().for_each(|it| it.resender.note_response(Some(began.elapsed())));
         Ok(replies)
@@ -223,13 +239,19 @@ impl PeerClient {
         timeout: Duration,
     ) -> Result<BatchReplies, Failure> {
         let (url, began, sent) = (self.batch_url(ticket), Instant::now(), Rc::new(Cell::new(0)));
+        let original = self.transfers.begin();
         let copy = async || {
-            let request = pool.post(&url).force_close();
-            Box::pin(self.send(request, body.clone(), timeout, Some(sent.clone()))).await.ok()
+            // A copy would only take bandwidth from an original that is advancing.
+            if original.progress.silent_from().is_some_and(|at| at.elapsed() < STUCK_AFTER) {
+                return None;
+            }
+            let (request, progress) = (pool.post(&url).force_close(), Progress::default());
+            let sending = self.send(request, body.clone(), timeout, &progress, Some(sent.clone()));
+            Box::pin(sending).await.ok()
         };
         let (result, took) = tokio::select! {
             biased;
-            result = self.send(self.pool.post(&url), body.clone(), timeout, None) => {
+            result = self.send(self.pool.post(&url), body.clone(), timeout, &original.progress, None) => {
                 (result, Some(began.elapsed()))
             }
             replies = resender.resend(&sent, copy) => (Ok(replies), None),
@@ -263,19 +285,23 @@ impl PeerClient {
         request: awc::ClientRequest,
         body: Bytes,
         timeout: Duration,
+        progress: &Progress,
         sent: Option<Rc<Cell<u32>>>,
     ) -> Result<BatchReplies, Failure> {
         let (body, mut leaves) = BatchBody::new(body, sent);
-        let mut replies = pin!(self.post(request, body));
+        let mut replies = pin!(progress.follow(self.post(request, body)));
         tokio::select! {
             biased;
             result = &mut replies => result.map_err(|failure| match (failure, leaves.try_recv()) {
                 (Failure::MaybeServed(why), Err(_)) => Failure::NotSent(why),
                 (failure, _) => failure,
             }),
-            Ok(()) = &mut leaves => match tokio::time::timeout(timeout, replies).await {
-                Ok(result) => result,
-                Err(_) => Err(Failure::MaybeServed(NO_ANSWER.into())),
+            Ok(()) = &mut leaves => tokio::select! {
+                biased;
+                result = replies => result,
+                () = stalled(timeout, || ready(progress.silent_from())) => {
+                    Err(Failure::MaybeServed(NO_ANSWER.into()))
+                }
             },
         }
     }

@@ -33,6 +33,7 @@ mod resending;
 mod responder;
 mod schemes;
 mod session;
+mod stall;
 mod traffic;
 mod warning;
 mod window;

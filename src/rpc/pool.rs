@@ -10,7 +10,7 @@ use resolver::Responder;
 use super::window::MAX_BATCHES;
 use crate::client::{Bounds, Destination, http_client_to, tls_generation, unix_client};
 
-/// How long a connection may take to be made. It is short because a network that drops packets
+/// How long connecting to a nearby node may take. It is short because a network that drops packets
 /// silently makes the system wait ever longer before it tries again; a new attempt does not. A
 /// lookup that takes longer goes on, and serves the next attempt.
 const CONNECT_TIMEOUT: Duration = Duration::from_millis(200);

@@ -3,6 +3,7 @@
 
 use std::collections::HashMap;
 use std::pin::pin;
+use std::sync::OnceLock;
 use std::time::{Duration, Instant};
 
 use actix::{Actor, Addr, AsyncContext, Context, Handler, Message as ActorMessage};
@@ -15,6 +16,7 @@ use super::client::{NO_ANSWER, PeerClient};
 use super::link::{Destination, Ended, Link};
 use super::pool::raised;
 use super::resending::Resend;
+use super::stall::stalled;
 use crate::chaos::Chaos;
 use crate::raft::{Call, Lane, Message, Peers, ReplicaId, Reply, RpcError};
 
@@ -32,10 +34,12 @@ pub struct ServeReplica {
     pub held: Held,
 }
 
-/// Who waits for the reply to a call, and for how long from the start.
+/// Who waits for the reply to a call, and for how long.
 struct CallId {
     answer: oneshot::Sender<Result<Reply, RpcError>>,
     timeout: Duration,
+    /// Whether the timeout counts from the link's last progress, and not from the start.
+    is_bulk: bool,
 }
 
 /// The replica behind a link.
@@ -72,6 +76,7 @@ impl Destination for ReplicaDestination {
     fn timeout(call_id: &CallId, waited: Duration) -> Option<Duration> {
         // Who gave the call up took it for lost; it must not be sent later.
         let is_wanted = !call_id.answer.is_closed();
+        let waited = if call_id.is_bulk { Duration::ZERO } else { waited };
         call_id.timeout.checked_sub(waited).filter(|_| is_wanted)
     }
 
@@ -108,6 +113,9 @@ impl Destination for ReplicaDestination {
     }
 }
 
+/// Replaces [`ReplicaLinks::CONTROL_TIMEOUT`] in this process.
+static CONTROL_TIMEOUT: OnceLock<Duration> = OnceLock::new();
+
 /// The links of a replica, which its [`Peers`] reach from any thread. Members come
 /// and go, so it makes links as they are asked for, and ends them when they are not
 /// any more.
@@ -123,6 +131,7 @@ pub struct ReplicaLinks {
 struct ReplicaLink {
     url: String,
     link: Link<ReplicaDestination>,
+    client: PeerClient,
     last_used: Instant,
 }
 
@@ -137,6 +146,16 @@ impl ReplicaLinks {
     /// A link has few batches in flight, and each takes as long as the leader's disk. This many
     /// links carry all renewals that a member admits in about one round trip.
     const RENEWAL_LINKS: usize = 24;
+
+    /// A long election timeout stands for distant members, whose heartbeats and votes take longer
+    /// too. Only the first call counts.
+    pub(crate) fn allow_for_distance(election_timeout: Duration) {
+        CONTROL_TIMEOUT.get_or_init(|| Self::CONTROL_TIMEOUT.max(election_timeout / 3));
+    }
+
+    fn control_timeout() -> Duration {
+        raised(CONTROL_TIMEOUT.get().copied().unwrap_or(Self::CONTROL_TIMEOUT))
+    }
 
     /// The links of `replica` on `node` of `cluster`.
     pub fn new(cluster: &str, node: &str, replica: ReplicaId, chaos: Chaos) -> Self {
@@ -164,17 +183,18 @@ impl ReplicaLinks {
     }
 
     fn make(&self, to: ReplicaId, url: String, lane: Lane) -> ReplicaLink {
+        let client = PeerClient::resending(&url, resend(lane));
         let destination = ReplicaDestination {
             lane,
             cluster: self.cluster.clone(),
             node: self.node.clone(),
             from: self.replica,
             to,
-            client: PeerClient::resending(&url, resend(lane)),
+            client: client.clone(),
         };
         let name = format!("replica {to} ({})", describe(lane));
         let link = Link::new(Some(name), destination, self.chaos.clone());
-        ReplicaLink { url, link, last_used: Instant::now() }
+        ReplicaLink { url, link, client, last_used: Instant::now() }
     }
 }
 
@@ -184,6 +204,12 @@ fn resend(lane: Lane) -> Resend {
         lane if lane.may_repeat() => Resend::Freely,
         _ => Resend::Never,
     }
+}
+
+/// Whether a lane carries data that must get through however slow the link is. The calls on the
+/// other lanes are of no use after their deadline.
+fn is_bulk(lane: Lane) -> bool {
+    matches!(lane, Lane::Log | Lane::Snapshot)
 }
 
 fn describe(lane: Lane) -> &'static str {
@@ -202,7 +228,10 @@ impl Actor for ReplicaLinks {
 
     fn started(&mut self, ctx: &mut Context<Self>) {
         ctx.run_interval(Self::IDLE_TIMEOUT, |links, _| {
-            links.links.retain(|_, link| link.last_used.elapsed() < Self::IDLE_TIMEOUT);
+            links.links.retain(|_, link| {
+                link.last_used.elapsed() < Self::IDLE_TIMEOUT
+                    || link.link.load().batches_under_way > 0
+            });
         });
     }
 }
@@ -233,6 +262,19 @@ impl Handler<CallReplica> for ReplicaLinks {
     }
 }
 
+/// Asks from which time nothing has moved on the link to a replica.
+#[derive(ActorMessage)]
+#[rtype(result = "Option<tokio::time::Instant>")]
+struct SilentFrom(ReplicaId, Lane);
+
+impl Handler<SilentFrom> for ReplicaLinks {
+    type Result = Option<tokio::time::Instant>;
+
+    fn handle(&mut self, SilentFrom(to, lane): SilentFrom, _: &mut Context<Self>) -> Self::Result {
+        self.links.get(&(to, lane, 0))?.client.silent_from()
+    }
+}
+
 /// The way to the other replicas, for the one of this node.
 pub struct OtherReplicas(pub Addr<ReplicaLinks>);
 
@@ -257,12 +299,12 @@ impl Peers for OtherReplicas {
         timeout: Duration,
     ) -> BoxFuture<'static, Vec<Result<Reply, RpcError>>> {
         let timeout = match lane {
-            Lane::Control | Lane::Read => timeout.min(raised(ReplicaLinks::CONTROL_TIMEOUT)),
+            Lane::Control | Lane::Read => timeout.min(ReplicaLinks::control_timeout()),
             Lane::Log | Lane::Forward | Lane::Members | Lane::Snapshot => timeout,
         };
         let with_id = |message| {
             let (answer, reply) = oneshot::channel();
-            ((CallId { answer, timeout }, message), reply)
+            ((CallId { answer, timeout, is_bulk: is_bulk(lane) }, message), reply)
         };
         let (calls, replies): (Vec<_>, Vec<_>) = messages.into_iter().map(with_id).unzip();
         let (links, url) = (self.0.clone(), url.to_owned());
@@ -270,13 +312,19 @@ impl Peers for OtherReplicas {
             links.do_send(CallReplica { to, url: url.clone(), lane, calls });
             let lost =
                 |why: &str| Err(RpcError::MaybeDelivered(format!("replica {to} at {url}: {why}")));
-            let mut timer = pin!(tokio::time::sleep(timeout));
+            let silent_from = || async {
+                if is_bulk(lane) { links.send(SilentFrom(to, lane)).await.ok()? } else { None }
+            };
+            let (mut timer, mut is_over) = (pin!(stalled(timeout, silent_from)), false);
             let mut results = Vec::with_capacity(replies.len());
             for reply in replies {
                 results.push(tokio::select! {
                     biased;
                     reply = reply => reply.unwrap_or_else(|_| lost("the node is stopping")),
-                    () = &mut timer => lost(NO_ANSWER),
+                    () = async { if !is_over { timer.as_mut().await } } => {
+                        is_over = true;
+                        lost(NO_ANSWER)
+                    }
                 });
             }
             results

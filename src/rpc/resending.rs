@@ -13,6 +13,8 @@ use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 pub const MAX_RESENT_BYTES: usize = 64 << 10;
 /// The shortest wait before the first copy.
 const MIN_PATIENCE: Duration = Duration::from_millis(30);
+/// A batch gets no copy unless it has been silent for this long.
+pub const STUCK_AFTER: Duration = Duration::from_millis(15);
 /// The shortest wait for a copy's connection.
 const MIN_CONNECT: Duration = Duration::from_millis(8);
 /// A node that has not responded for this long gets no copies.

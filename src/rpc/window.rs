@@ -73,9 +73,10 @@ impl Window {
     /// Adapts the size of batches to how the last one ended, and how much of its timeout it took.
     pub fn resize(&mut self, is_answered: bool, took: Duration, timeout: Duration) {
         let calls = match (is_answered, self.calls()) {
+            // On a slow link, it may have been answered long after its calls were given up.
+            (_, calls) if took >= timeout => calls / 2,
             (true, calls) if took < timeout / 4 => calls * 2,
             (true, calls) => calls + calls / MIN_BATCH_CALLS,
-            (false, calls) if took >= timeout => calls / 2,
             (false, calls) => calls,
         };
         self.withheld = MAX_BATCH_CALLS - calls.clamp(MIN_BATCH_CALLS, MAX_BATCH_CALLS);

@@ -348,6 +348,62 @@ fn answer_hellos(mut stream: TcpStream) {
     }
 }
 
+/// A node that reads only `pieces` times 8 KiB of a request, with a pause before each, and then
+/// responds if that was all. Returns its URL, and how many connections it has accepted.
+fn slow_reader(pieces: usize, pause: Duration) -> (String, Arc<AtomicUsize>) {
+    let socket = socket2::Socket::new(socket2::Domain::IPV4, socket2::Type::STREAM, None).unwrap();
+    // Otherwise the system would acknowledge the whole request at once.
+    socket.set_recv_buffer_size(8 << 10).unwrap();
+    socket.bind(&any_port().into()).and_then(|()| socket.listen(8)).unwrap();
+    let (listener, accepted) = (TcpListener::from(socket), Arc::new(AtomicUsize::new(0)));
+    let result = (format!("http://{}", listener.local_addr().unwrap()), accepted.clone());
+    std::thread::spawn(move || {
+        let mut open = Vec::new();
+        for mut stream in listener.incoming().map(Result::unwrap) {
+            accepted.fetch_add(1, Ordering::SeqCst);
+            let read_piece = |_| {
+                std::thread::sleep(pause);
+                stream.read_exact(&mut [0; 8 << 10]).is_ok()
+            };
+            if (0..pieces).all(read_piece) && pieces == LARGE_PIECES {
+                let body = encode(&BatchReplies::Replica(vec![Reply::Noted]));
+                let head = format!("HTTP/1.1 200 OK\r\nContent-Length: {}\r\n\r\n", body.len());
+                let _ = stream.write_all(&[head.as_bytes(), &body].concat());
+            }
+            open.push(stream);
+        }
+    });
+    result
+}
+
+/// How many pieces of 8 KiB the value in [`large`] has.
+const LARGE_PIECES: usize = 120;
+
+fn large() -> Message {
+    let (key, value) = (Key::try_from("k").unwrap(), vec![0; LARGE_PIECES << 13]);
+    message(Call::Submit { key, submission: Command::Set(value.into()).into(), timeout_ms: 1 })
+}
+
+#[actix::test]
+async fn entries_and_snapshots_get_through_a_link_that_is_slower_than_their_timeout() {
+    let (peers, timeout) = (peers(), 60 * SHORT);
+    let send = async |lane| {
+        let (url, connections) = slow_reader(LARGE_PIECES, SHORT);
+        let reply = peers.call(2, &url, lane, large(), timeout).await;
+        assert!(matches!(reply, Ok(Reply::Noted)), "{lane:?}: {reply:?}");
+        assert_eq!(connections.load(Ordering::SeqCst), 1, "{lane:?}");
+    };
+    join_all([Lane::Log, Lane::Snapshot].map(send)).await;
+}
+
+#[actix::test]
+async fn a_transfer_that_stops_advancing_is_given_up() {
+    let (url, _) = slow_reader(LARGE_PIECES / 4, SHORT / 4);
+    let reply = peers().call(2, &url, Lane::Log, large(), 4 * SHORT);
+    let reply = tokio::time::timeout(6 * LONG, reply).await.expect("it ends");
+    assert!(reply.is_err(), "{reply:?}");
+}
+
 /// A server that does this with each connection.
 fn each_connection(mut act: impl FnMut(TcpStream) + Send + 'static) -> SocketAddr {
     let listener = TcpListener::bind(any_port()).unwrap();

@@ -24,10 +24,12 @@ mod answer;
 mod cluster;
 mod connection;
 mod destination;
+mod distance;
 mod endpoint;
 mod entry;
 mod error;
 mod operator;
+mod progress;
 mod retries;
 mod security;
 pub mod v3;
@@ -49,6 +51,7 @@ pub use security::{
 #[doc(hidden)]
 pub use {
     destination::Destination,
+    progress::Progress,
     security::{http_client_to, keep_peer_schemes, unix_client},
 };
 

@@ -14,9 +14,11 @@ use actix_service::{Service, fn_service};
 use actix_tls::connect::{ConnectError, ConnectInfo, Connection};
 use address::Address;
 use awc::http::Uri;
-use tls::{Files, Tls, TlsError};
+use tls::{Files, Tls, TlsError, ipv6_alias};
 
 use super::destination::Destination;
+use super::distance;
+use super::progress::WatchedSocket;
 
 /// The authority whose nodes are trusted: a file in PEM.
 pub(super) const AUTHORITIES_VARIABLE: &str = "GRYADKA_CACERT";
@@ -112,17 +114,29 @@ impl Credentials {
     }
 
     pub(super) fn http_client(&self, bounds: Bounds) -> awc::Client {
-        self.tcp_client(bounds, Destination::default())
+        self.tcp_client(bounds, Destination::default(), None)
     }
 
-    fn tcp_client(&self, bounds: Bounds, destination: Destination) -> awc::Client {
+    /// With `nearby_limit`, an attempt to connect ends after that time, unless the host is known
+    /// to be farther away.
+    fn tcp_client(
+        &self,
+        bounds: Bounds,
+        destination: Destination,
+        nearby_limit: Option<Duration>,
+    ) -> awc::Client {
         // A lookup gives up just before the attempt does, so that the error names the host.
-        let lookup_limit = bounds.connect.min(MAX_LOOKUP_WAIT).mul_f32(0.9);
+        let lookup_limit = nearby_limit.unwrap_or(bounds.connect).min(MAX_LOOKUP_WAIT).mul_f32(0.9);
         let connect = fn_service(move |target: ConnectInfo<Uri>| {
             let destination = destination.clone();
             async move {
-                let socket = destination.connect(target.hostname(), target.port(), lookup_limit);
-                Ok(Connection::new(target.request().clone(), socket.await?))
+                let (host, port) = (target.hostname(), target.port());
+                let connecting = destination.connect(host, port, lookup_limit);
+                let socket = match nearby_limit {
+                    Some(limit) => distance::connect_within(limit, host, port, connecting).await?,
+                    None => connecting.await?,
+                };
+                Ok(Connection::new(for_handshake(target.request()), WatchedSocket::new(socket)))
             }
         });
         self.client_with(awc::Connector::new().connector(connect), bounds)
@@ -187,10 +201,22 @@ pub fn http_client(bounds: Bounds) -> awc::Client {
     Credentials::default().http_client(bounds)
 }
 
-/// As [`http_client`], and `destination` learns which address each connection reached.
+/// As [`http_client`], and `destination` learns which address each connection reached. A distant
+/// host gets longer to accept a connection than the bounds say.
 #[doc(hidden)]
 pub fn http_client_to(destination: &Destination, bounds: Bounds) -> awc::Client {
-    Credentials::default().tcp_client(bounds, destination.clone())
+    let nearby_limit = Some(bounds.connect);
+    let bounds = Bounds { connect: bounds.connect + distance::LONGEST_LIMIT, ..bounds };
+    Credentials::default().tcp_client(bounds, destination.clone(), nearby_limit)
+}
+
+/// A URI whose host can be the server name of a TLS handshake with `target`.
+fn for_handshake(target: &Uri) -> Uri {
+    let bracketed = target.host().and_then(|host| host.strip_prefix('['));
+    // A zone ID is no part of a certificate.
+    let address = bracketed.and_then(|host| host.split([']', '%']).next()?.parse().ok());
+    let alias = address.and_then(|address| format!("https://{}", ipv6_alias(address)).parse().ok());
+    alias.unwrap_or_else(|| target.clone())
 }
 
 /// As [`http_client`], but a URL's `HOST:PORT` names a Unix socket in the working directory.

@@ -172,8 +172,6 @@ pub use support::runtime::Runtime;
 pub use support::{lock::lock, throttle::Throttle};
 #[doc(hidden)]
 pub use transport::connections::Connection;
-#[doc(hidden)]
-pub use transport::network::SLOWEST_TIME_PER_BYTE;
 pub use transport::peers::{End, OwnPeers, Peers, RpcError};
 pub use transport::reachability::Contact;
 #[doc(hidden)]

@@ -1,5 +1,7 @@
 //! Request bodies and paths, bounded in size and time.
 
+use std::cell::Cell;
+use std::pin::pin;
 use std::time::Duration;
 
 use actix_web::http::header::{CONTENT_LENGTH, HeaderMap, TRANSFER_ENCODING};
@@ -11,14 +13,15 @@ use tokio::time::{Instant, timeout};
 use crate::actors::memory::{Budget, REQUESTS, Reservation, SMALL_BYTES};
 use crate::http::ApiError;
 use crate::kv::{Key, MAX_VALUE_BYTES};
-use crate::raft::{MAX_ENTRY_BYTES, SLOWEST_TIME_PER_BYTE};
 
 /// What a body counts besides its bytes: the buffers of its connection.
 const OVERHEAD_BYTES: usize = 64 << 10;
 
 /// How long a client may take to send a body.
 const TIMEOUT: Duration = Duration::from_secs(10);
-/// How much of that time it may wait for memory.
+/// A batch from a node gets that time again whenever this much of it has arrived.
+const MIN_PROGRESS_BYTES: usize = 64 << 10;
+/// How long a body may wait for memory.
 pub const MEMORY_TIMEOUT: Duration = Duration::from_secs(7);
 
 /// The largest body of a form: a value may triple when it is percent-encoded.
@@ -46,38 +49,38 @@ pub async fn read_reserved(
     payload: Payload,
     limit: usize,
 ) -> Result<(Bytes, Reservation), ApiError> {
-    read_within(TIMEOUT, budget, headers, payload, limit).await
+    let received = Cell::new(0);
+    let reading = timeout(TIMEOUT, read_all(budget, headers, payload, limit, &received));
+    reading.await.unwrap_or(Err(ApiError::TooSlow(TIMEOUT.as_secs())))
 }
 
-/// The same for a batch from a node. The Raft log cannot go on without an oversized entry, so that
-/// gets the time that it needs on a slow link.
+/// The same for a batch from a node. The cluster cannot go on without it, so it may take any time
+/// while it keeps arriving.
 pub async fn read_batch(
     budget: &'static Budget,
     headers: &HeaderMap,
     payload: Payload,
     limit: usize,
 ) -> Result<(Bytes, Reservation), ApiError> {
-    let bytes = announced_length(headers).filter(|it| (MAX_ENTRY_BYTES..=limit).contains(it));
-    let time = TIMEOUT + SLOWEST_TIME_PER_BYTE * bytes.unwrap_or(0) as u32;
-    read_within(time, budget, headers, payload, limit).await
+    let received = Cell::new(0);
+    let mut reading = pin!(read_all(budget, headers, payload, limit, &received));
+    loop {
+        let before = received.get();
+        match timeout(TIMEOUT, &mut reading).await {
+            Ok(result) => return result,
+            Err(_) if received.get() >= before + MIN_PROGRESS_BYTES => {}
+            Err(_) => return Err(ApiError::TooSlow(TIMEOUT.as_secs())),
+        }
+    }
 }
 
-async fn read_within(
-    time: Duration,
-    budget: &'static Budget,
-    headers: &HeaderMap,
-    payload: Payload,
-    limit: usize,
-) -> Result<(Bytes, Reservation), ApiError> {
-    let reading = timeout(time, read_all(budget, headers, payload, limit));
-    reading.await.unwrap_or(Err(ApiError::TooSlow(time.as_secs())))
-}
-
+/// Keeps the length so far in `received`.
 async fn read_all(
     budget: &'static Budget,
     headers: &HeaderMap,
     mut payload: Payload,
     limit: usize,
+    received: &Cell<usize>,
 ) -> Result<(Bytes, Reservation), ApiError> {
     let (mut body, mut memory) = (Blocks::default(), budget.nothing());
     let mut pieces = 0;
@@ -97,6 +100,7 @@ async fn read_all(
             memory = budget.reserve(bytes, Instant::now() + MEMORY_TIMEOUT).await?;
         }
         body.push(piece);
+        received.set(length);
     }
     memory.shrink_to(OVERHEAD_BYTES + body.length);
     Ok((body.join(), memory))

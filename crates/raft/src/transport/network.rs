@@ -74,8 +74,9 @@ pub struct Way {
 const LOG_TIMEOUT: Duration = Duration::from_secs(1);
 /// What a byte of it adds to that.
 const TIME_PER_BYTE: Duration = Duration::from_micros(1);
-/// What it adds at most, for an oversized entry that has timed out before: 1 Mbit/s.
-pub const SLOWEST_TIME_PER_BYTE: Duration = Duration::from_micros(8);
+/// What it adds at most, for an oversized entry that has timed out before: 1 Mbit/s. That is needed
+/// where a proxy hides the progress of a message.
+const SLOWEST_TIME_PER_BYTE: Duration = Duration::from_micros(8);
 /// How long openraft waits before it tries a replica again that is away.
 const BACKOFF: Duration = Duration::from_millis(50);
 /// How long at most before it sends a snapshot again, of which much may go before the

@@ -36,7 +36,7 @@ pub trait Peers: Send + Sync + 'static {
     /// Sends a message to the replica `to`, whose peer listener is at `url`, and
     /// waits for its reply no longer than `timeout`; on [`Lane::Control`] the
     /// way may give up sooner, so that nothing there waits behind a dead
-    /// connection.
+    /// connection. On [`Lane::Log`] and [`Lane::Snapshot`], it may wait longer while data moves.
     fn call(
         &self,
         to: ReplicaId,

@@ -1,0 +1,153 @@
+//! Whether the bytes of a request or of its response are still moving.
+//!
+//! The system takes megabytes of a request at once, so only it knows how much of them the other
+//! host has acknowledged. It is asked when a deadline is reached, which quick requests never do.
+
+use std::cell::{Cell, RefCell};
+use std::io;
+use std::pin::Pin;
+use std::rc::{Rc, Weak};
+use std::task::{Context, Poll};
+use std::time::Duration;
+
+use actix_rt::net::{ActixStream, Ready, TcpStream};
+use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::time::Instant;
+
+/// TCP may need this many round trips to recover from a loss.
+const RECOVERY_ROUND_TRIPS: u32 = 4;
+
+tokio::task_local! {
+    /// The request that is being polled. The HTTP client does not say which connection it uses.
+    static CURRENT: Progress;
+}
+
+/// The progress of one request. Clones share it.
+#[derive(Clone, Default)]
+pub struct Progress(Rc<State>);
+
+#[derive(Default)]
+struct State {
+    socket: RefCell<Weak<RefCell<TcpStream>>>,
+    /// The socket's byte count when it was last asked, and the result that follows from it.
+    known: Cell<(u64, Option<Instant>)>,
+}
+
+impl Progress {
+    /// Runs a request, and follows the connection that it writes to.
+    pub fn follow<F: Future>(&self, request: F) -> impl Future<Output = F::Output> + use<F> {
+        CURRENT.scope(self.clone(), request)
+    }
+
+    /// The time from which the request counts as silent: when bytes last moved, plus the time that
+    /// TCP may need to send lost ones again. `None` if nothing is known.
+    pub fn silent_from(&self) -> Option<Instant> {
+        let socket = self.0.socket.borrow().upgrade();
+        if let Some(activity) = socket.and_then(|socket| activity(&socket.borrow()))
+            && activity.bytes > self.0.known.get().0
+        {
+            let round_trips = if activity.has_unacknowledged { RECOVERY_ROUND_TRIPS } else { 0 };
+            let recovered = Instant::now() + round_trips * activity.round_trip;
+            self.0.known.set((activity.bytes, recovered.checked_sub(activity.idle)));
+        }
+        self.0.known.get().1
+    }
+
+    /// Whether both follow the same request.
+    pub fn is_same(&self, other: &Progress) -> bool {
+        Rc::ptr_eq(&self.0, &other.0)
+    }
+}
+
+/// What the system knows about a connection.
+#[cfg_attr(not(target_os = "linux"), allow(dead_code))]
+struct Activity {
+    /// The bytes that the other host has acknowledged or sent.
+    bytes: u64,
+    /// How long ago the latest acknowledgement or data arrived.
+    idle: Duration,
+    round_trip: Duration,
+    has_unacknowledged: bool,
+}
+
+#[cfg(target_os = "linux")]
+fn activity(socket: &TcpStream) -> Option<Activity> {
+    use nix::{getsockopt_impl, libc, sockopt_impl};
+
+    // The start of `struct tcp_info`, in words. See tcp(7).
+    sockopt_impl!(TcpInfo, GetOnly, libc::IPPROTO_TCP, libc::TCP_INFO, [u32; 34]);
+    const UNACKED: usize = 6;
+    const LAST_DATA_RECEIVED_MS: usize = 13;
+    const LAST_ACK_RECEIVED_MS: usize = 14;
+    const ROUND_TRIP_US: usize = 17;
+    const BYTES_ACKED: usize = 30;
+    const BYTES_RECEIVED: usize = 32;
+
+    let info = nix::sys::socket::getsockopt(socket, TcpInfo).ok()?;
+    let wide = |at: usize| {
+        let [low, high] = if cfg!(target_endian = "little") { [at, at + 1] } else { [at + 1, at] };
+        u64::from(info[high]) << 32 | u64::from(info[low])
+    };
+    let idle_ms = info[LAST_DATA_RECEIVED_MS].min(info[LAST_ACK_RECEIVED_MS]);
+    Some(Activity {
+        bytes: wide(BYTES_ACKED) + wide(BYTES_RECEIVED),
+        idle: Duration::from_millis(idle_ms.into()),
+        round_trip: Duration::from_micros(info[ROUND_TRIP_US].into()),
+        has_unacknowledged: info[UNACKED] > 0,
+    })
+}
+
+#[cfg(not(target_os = "linux"))]
+fn activity(_: &TcpStream) -> Option<Activity> {
+    None
+}
+
+/// A socket that makes itself known to the [`Progress`] of the request that writes to it.
+#[derive(Debug)]
+pub(crate) struct WatchedSocket(Rc<RefCell<TcpStream>>);
+
+impl WatchedSocket {
+    pub fn new(socket: TcpStream) -> WatchedSocket {
+        WatchedSocket(Rc::new(RefCell::new(socket)))
+    }
+}
+
+impl AsyncRead for WatchedSocket {
+    fn poll_read(
+        self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        buffer: &mut ReadBuf<'_>,
+    ) -> Poll<io::Result<()>> {
+        Pin::new(&mut *self.0.borrow_mut()).poll_read(context, buffer)
+    }
+}
+
+impl AsyncWrite for WatchedSocket {
+    fn poll_write(
+        self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        bytes: &[u8],
+    ) -> Poll<io::Result<usize>> {
+        // Most callers do not follow their requests.
+        let _ = CURRENT.try_with(|progress| progress.0.socket.replace(Rc::downgrade(&self.0)));
+        Pin::new(&mut *self.0.borrow_mut()).poll_write(context, bytes)
+    }
+
+    fn poll_flush(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut *self.0.borrow_mut()).poll_flush(context)
+    }
+
+    fn poll_shutdown(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut *self.0.borrow_mut()).poll_shutdown(context)
+    }
+}
+
+impl ActixStream for WatchedSocket {
+    fn poll_read_ready(&self, context: &mut Context<'_>) -> Poll<io::Result<Ready>> {
+        ActixStream::poll_read_ready(&*self.0.borrow(), context)
+    }
+
+    fn poll_write_ready(&self, context: &mut Context<'_>) -> Poll<io::Result<Ready>> {
+        ActixStream::poll_write_ready(&*self.0.borrow(), context)
+    }
+}
