@@ -94,6 +94,21 @@ impl Round<'_> {
 }
 
 impl Context {
+    /// How long a round with this many bytes of values waits for a quorum, after earlier rounds of
+    /// its key have timed out so many times.
+    pub(super) fn round_timeout(&self, value_bytes: usize, timeouts: u32) -> Duration {
+        /// From this round trip on, the usual timeout leaves too little room.
+        const FAR: Duration = Duration::from_millis(100);
+        /// TCP sends about this much in its first round trip, and twice as much in each further one.
+        const FIRST_WINDOW_BYTES: usize = 8 << 10;
+        let distance = self.round_trip.max(self.fastest_round_trip.unwrap_or_default());
+        let distance = if distance < FAR { Duration::ZERO } else { distance };
+        let slow_start = distance * (1 + value_bytes / FIRST_WINDOW_BYTES).ilog2();
+        self.settings.round_timeout.max(2 * distance) * (1 << timeouts.min(2))
+            + self.settings.time_per_byte * value_bytes as u32
+            + slow_start
+    }
+
     /// Takes a sample of the round trip: the acceptor that completed the quorum was asked at
     /// `asked_at`. What was waited for others does not count (as in Karn's algorithm, RFC 6298 section
     /// 3); that an accept waited for other calls does.

@@ -100,9 +100,7 @@ impl Round<'_> {
         work.round = context.next_round();
         context.counts.phases += 1;
         work.began_at = context.now;
-        work.gives_up_at = context.now
-            + context.settings.round_timeout * (1 << work.timeouts.min(2))
-            + context.settings.time_per_byte * value_bytes as u32;
+        work.gives_up_at = context.now + context.round_timeout(value_bytes, work.timeouts);
         work.lost.clear();
         (work.is_contended, work.awaits_confirmation) = (false, false);
         self.send(&asked, &request, false);
