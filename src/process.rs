@@ -311,13 +311,21 @@ pub fn stop_signal() -> LocalBoxFuture<'static, &'static str> {
 }
 
 fn prepare_for_node() {
-    const VARIABLE: &str = "GRYADKA_REQUEST_TIMEOUT";
     end_on_panic();
     allow_descriptors();
-    if let Some(text) = env::var_os(VARIABLE).filter(|text| !text.is_empty()) {
+    apply_duration("GRYADKA_REQUEST_TIMEOUT", Service::set_timeout);
+    apply_duration("GRYADKA_GRPC_KEEPALIVE_INTERVAL", |interval| {
+        crate::grpc::keepalive::set_interval(interval);
+        Ok(())
+    });
+}
+
+/// Applies the duration in an environment variable, if it is set. Exits if it is invalid.
+fn apply_duration(variable: &str, apply: impl FnOnce(Duration) -> Result<(), String>) {
+    if let Some(text) = env::var_os(variable).filter(|text| !text.is_empty()) {
         parse_duration(&text.to_string_lossy().replace(char::is_control, "?"))
-            .and_then(Service::set_timeout)
-            .unwrap_or_else(|why| fail(EXIT_BAD_CONFIG, format!("{VARIABLE}: {why}")));
+            .and_then(apply)
+            .unwrap_or_else(|why| fail(EXIT_BAD_CONFIG, format!("{variable}: {why}")));
     }
 }
 

@@ -108,9 +108,15 @@ async fn accept_calls(
         .data_frame_budget(usize::MAX)
         .max_header_list_size(max_header_bytes)
         .max_send_buffer_size(SEND_BUFFER_BYTES)
-        .handshake(socket)
+        .handshake(socket.clone())
         .await?;
+    let keepalive = client.server.keepalive.zip(connection.ping_pong());
+    let mut gone = keepalive.map(|(keepalive, pings)| Box::pin(keepalive.run(pings, socket)));
     poll_fn(|context| {
+        if gone.as_mut().is_some_and(|gone| gone.as_mut().poll(context).is_ready()) {
+            log::debug!("closing a gRPC connection whose client does not respond to pings");
+            return Poll::Ready(Ok(()));
+        }
         if should_close.take() {
             connection.graceful_shutdown();
         }

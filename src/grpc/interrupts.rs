@@ -22,6 +22,8 @@ use crate::config::{Role, Users};
 use crate::raft::Lag;
 
 const CHECK_INTERVAL: Duration = Duration::from_millis(250);
+/// How soon a new watch looks for a leader again. Later pauses are longer.
+const FIRST_PAUSE: Duration = Duration::from_millis(20);
 /// Streams outlast this many election timeouts without a leader, as in etcd.
 const GRACE_ELECTIONS: u32 = 3;
 const MIN_GRACE: Duration = Duration::from_secs(2);
@@ -69,6 +71,18 @@ impl Interrupts {
 
     pub fn is_stopping(&self) -> bool {
         self.0.borrow().is_none()
+    }
+
+    /// Has a new watch wait for a leader for as long as an open one would. A stopping leader hands
+    /// over just when its clients open their watches on the other members.
+    pub async fn outlast_election(&self, method: &Method, hears_leader: impl Fn() -> bool) {
+        let may_wait = || self.0.borrow().as_ref().is_some_and(|it| !it.is_leaderless);
+        let mut pause = FIRST_PAUSE;
+        while method.shape != Shape::Unary && awaits_events(method) && may_wait() && !hears_leader()
+        {
+            sleep(pause).await;
+            pause = CHECK_INTERVAL.min(2 * pause);
+        }
     }
 
     /// Registers a long call. The future resolves to the error that ends it.

@@ -32,6 +32,7 @@ pub(crate) mod http2;
 mod identity;
 mod interrupts;
 mod json;
+pub(crate) mod keepalive;
 mod method;
 mod methods;
 mod metrics;

@@ -21,6 +21,7 @@ use super::deadline::Deadline;
 use super::error::api_error;
 use super::identity::{Grant, IdentityCache};
 use super::interrupts::Interrupts;
+use super::keepalive::Keepalive;
 use super::method::{Access, Method, Responses, Shape};
 use super::methods;
 use super::metrics::{Measurement, MethodMetrics, SENT_BYTES};
@@ -68,7 +69,15 @@ impl Api {
         let max_message_bytes = write_bytes.max(mvcc::MAX_REQUEST_BYTES) + (512 << 10);
         let (max_streams, gateway_calls) =
             (self.state.etcd().max_streams, self.gateway_calls.clone());
-        Rc::new(Server { endpoints, max_streams, gateway_calls, max_message_bytes, stopping })
+        let keepalive = Keepalive::new(self.state.etcd());
+        Rc::new(Server {
+            endpoints,
+            keepalive,
+            max_streams,
+            gateway_calls,
+            max_message_bytes,
+            stopping,
+        })
     }
 
     /// Ends the streams of all threads and sends clients elsewhere. Unary calls in flight complete.
@@ -81,6 +90,7 @@ impl Api {
 pub struct Server {
     /// Empty on CASPaxos.
     endpoints: Vec<Rc<Endpoint>>,
+    pub(super) keepalive: Option<Keepalive>,
     pub(super) max_streams: Option<u32>,
     /// As in etcd, the gateway counts as one connection towards `max_streams`.
     pub(super) gateway_calls: Option<Arc<Semaphore>>,
@@ -221,7 +231,11 @@ impl Endpoint {
         if self.awaits_joining.get() && matches!(format, Format::Protobuf) {
             Box::pin(self.require_joined()).await?;
         }
-        if requires_leader && !self.node.v3.replica().hears_leader() {
+        let hears_leader = || self.node.v3.replica().hears_leader();
+        if requires_leader && !hears_leader() {
+            Box::pin(self.interrupts.outlast_election(&self.method, hears_leader)).await;
+        }
+        if requires_leader && !hears_leader() {
             // etcd's clients give a watch up when they hear of no leader.
             let is_stopping = self.interrupts.is_stopping();
             return Err(if is_stopping { Error::Stopped } else { Error::NoLeader });

@@ -8,6 +8,7 @@ use std::io;
 use std::pin::Pin;
 use std::rc::Rc;
 use std::task::{Context, Poll, ready};
+use std::time::{Duration, Instant};
 
 use futures::FutureExt;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
@@ -35,6 +36,7 @@ struct State {
     frames: Frames,
     /// In this turn.
     read_bytes: usize,
+    read_at: Instant,
 }
 
 /// The bytes that wait for the end of the turn.
@@ -90,7 +92,14 @@ impl State {
 impl Socket {
     pub fn new(stream: Stream) -> Socket {
         let (output, frames) = (Output::new(), Frames::before_preface());
-        Socket(Rc::new(State { stream, output, frames, read_bytes: 0 }.into()))
+        Socket(Rc::new(
+            State { stream, output, frames, read_bytes: 0, read_at: Instant::now() }.into(),
+        ))
+    }
+
+    /// How long ago the client last sent anything.
+    pub fn silence(&self) -> Duration {
+        self.0.borrow().read_at.elapsed()
     }
 
     /// Runs the connection that uses this socket, and flushes after each of its turns.
@@ -123,6 +132,7 @@ impl AsyncRead for Socket {
         ready!(Pin::new(&mut state.stream).poll_read(cx, buf))?;
         let read = &mut buf.filled_mut()[start..];
         state.read_bytes += read.len();
+        state.read_at = Instant::now();
         state.frames.mask(read);
         Poll::Ready(Ok(()))
     }

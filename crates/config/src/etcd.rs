@@ -16,6 +16,12 @@ pub struct EtcdOptions {
     pub max_txn_ops: Option<usize>,
     /// Lowers the number of calls that a connection may have in flight. Clients queue the rest.
     pub max_streams: Option<u32>,
+    /// How long a gRPC connection may be quiet before the client is pinged. Zero turns that off.
+    #[doc(hidden)]
+    pub keepalive_interval: Duration,
+    /// How long the client may take to respond to a ping. Zero turns the pings off.
+    #[doc(hidden)]
+    pub keepalive_timeout: Duration,
     /// The advertised client URLs. If empty, the deployment's client URL is advertised.
     pub client_urls: Vec<String>,
     /// Replaces the default interval of progress notifications.
@@ -44,6 +50,8 @@ impl Default for EtcdOptions {
             max_request_bytes: None,
             max_txn_ops: None,
             max_streams: None,
+            keepalive_interval: Duration::from_hours(2),
+            keepalive_timeout: Duration::from_secs(20),
             client_urls: Vec::new(),
             watch_progress_interval: None,
             scrub_interval: None,

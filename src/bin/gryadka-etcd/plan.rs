@@ -287,6 +287,8 @@ fn api(given: &Given, notes: &mut Vec<Note>) -> Result<EtcdOptions, String> {
     }
     api.max_streams =
         u32::try_from(given.number("max-concurrent-streams")).ok().filter(|it| *it > 0);
+    api.keepalive_interval = given.duration("grpc-keepalive-interval").unwrap_or_default();
+    api.keepalive_timeout = given.duration("grpc-keepalive-timeout").unwrap_or_default();
     api.watch_progress_interval = given.duration("watch-progress-notify-interval");
     api.scrub_interval = given.duration("corrupt-check-time").filter(|it| !it.is_zero());
     let interval = given.duration("compact-hash-check-time").or(Some(Duration::from_secs(60)));

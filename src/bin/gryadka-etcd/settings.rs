@@ -70,7 +70,6 @@ const CHECKSUMS: Str =
     "the store always verifies checksums; `etcdctl endpoint hashkv` compares members";
 const CHECKPOINTS: Str = "leases always keep their remaining time across elections";
 const PACED: Str = "compaction always runs in small background steps";
-const KEEPALIVE: Str = "TCP keepalive finds dead clients, and clients may ping at any rate";
 const ELECTION: Str = "timeouts between members follow --election-timeout";
 const NO_TRACING: Str = "no traces are exported";
 const NO_PROXY: Str = "it applies only to the v2 proxy";
@@ -134,6 +133,8 @@ pub const SETTINGS: &[Setting] = &[
     honoured("max-request-bytes", Count, "1572864", "Largest request, up to 10 MiB"),
     honoured("max-txn-ops", Count, "128", "Most operations in a transaction, up to 65536"),
     honoured("max-concurrent-streams", Count, "0", "Most calls in flight on a connection or in the gateway; 0 means 10,000, which is also the most"),
+    honoured("grpc-keepalive-interval", Time, "7200000000000", "Ping a gRPC client that has been quiet for this long; 0 turns pings off"),
+    honoured("grpc-keepalive-timeout", Time, "20000000000", "Close its connection if it does not respond in this time; 0 turns pings off"),
     honoured("watch-progress-notify-interval", Time, "0", "Time between progress notifications; 0 means 5s"),
     honoured("auth-token", Text, "simple", "simple or jwt,OPTIONS; only the option ttl has an effect"),
     honoured("auth-token-ttl", Count, "300", "Seconds for which a token is valid"),
@@ -192,9 +193,7 @@ pub const SETTINGS: &[Setting] = &[
     needless("raft-write-timeout", Time, ELECTION),
     needless("strict-reconfig-check", Bool, "changes that would lose the quorum are always refused"),
     needless("max-learners", Signed, "a cluster may have several learners"),
-    needless("grpc-keepalive-min-time", Time, KEEPALIVE),
-    needless("grpc-keepalive-interval", Time, KEEPALIVE),
-    needless("grpc-keepalive-timeout", Time, KEEPALIVE),
+    needless("grpc-keepalive-min-time", Time, "clients may ping at any rate"),
     needless("socket-reuse-address", Bool, "SO_REUSEADDR is always set"),
     needless("socket-reuse-port", Bool, "a port is free again as soon as its member has exited"),
     needless("cors", Text, "requests from web pages are always rejected"),

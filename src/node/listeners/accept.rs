@@ -85,7 +85,7 @@ pub fn start(
     let (closing, closed) = (CancellationToken::new(), CancellationToken::new());
     let (told, is_open, cap) = (closing.clone(), closed.clone().drop_guard(), entrance.cap.clone());
     let task = actix::spawn(async move {
-        let mut handshakes = Handshakes::default();
+        let mut handshakes = Handshakes::for_cap(entrance.cap.connections.cap());
         let mut accept = async || {
             let (socket, peer) = tokio::select! {
                 biased;
@@ -154,23 +154,29 @@ async fn serve_one(entrance: Arc<Entrance>, server: Rc<Server>, accepted: Accept
 
 /// The TLS handshakes in progress on all threads. Clients that only connect must not keep others
 /// out, so when there are too many, the oldest ends.
-#[derive(Default)]
-struct Handshakes(VecDeque<oneshot::Sender<()>>);
+struct Handshakes {
+    in_progress: VecDeque<oneshot::Sender<()>>,
+    most: usize,
+}
 
 impl Handshakes {
-    const MOST: usize = 256;
+    /// A distant client needs round trips, and after an outage all clients connect at once. So
+    /// there is room for nearly as many handshakes as connections.
+    fn for_cap(connections: usize) -> Handshakes {
+        Handshakes { in_progress: VecDeque::new(), most: (connections / 8 * 7).max(256) }
+    }
 
     /// Counts a handshake until the result is dropped.
     fn begin(&mut self) -> oneshot::Receiver<()> {
-        if self.0.len() >= Self::MOST {
-            self.0.retain(|handshake| !handshake.is_closed());
+        if self.in_progress.len() >= self.most {
+            self.in_progress.retain(|handshake| !handshake.is_closed());
         }
-        if self.0.len() >= Self::MOST {
+        if self.in_progress.len() >= self.most {
             // Dropping the sender ends the handshake.
-            self.0.pop_front();
+            self.in_progress.pop_front();
         }
         let (sender, displaced) = oneshot::channel();
-        self.0.push_back(sender);
+        self.in_progress.push_back(sender);
         displaced
     }
 }
@@ -183,10 +189,10 @@ mod tests {
 
     #[test]
     fn only_unfinished_handshakes_displace_the_oldest() {
-        let mut handshakes = Handshakes::default();
+        let mut handshakes = Handshakes::for_cap(2048);
         let mut oldest = handshakes.begin();
-        (0..1000).for_each(|_| drop(handshakes.begin()));
-        let mut others = Vec::from_iter((1..Handshakes::MOST).map(|_| handshakes.begin()));
+        (0..5000).for_each(|_| drop(handshakes.begin()));
+        let mut others = Vec::from_iter((1..1792).map(|_| handshakes.begin()));
         assert_eq!(oldest.try_recv(), Err(Empty));
         others.push(handshakes.begin());
         assert_eq!(oldest.try_recv(), Err(Closed));

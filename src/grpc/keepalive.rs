@@ -1,0 +1,62 @@
+//! HTTP/2 pings on quiet connections.
+//!
+//! A load balancer closes a connection that carries no data, and TCP's keepalives are not data to
+//! it. A client that does not respond to a ping is gone.
+
+use std::pin::pin;
+use std::sync::OnceLock;
+use std::time::Duration;
+
+use h2::{Ping, PingPong};
+use tokio::time::{sleep, timeout};
+
+use super::socket::Socket;
+use crate::config::EtcdOptions;
+
+/// As in etcd, a shorter interval is raised to this.
+const MIN_INTERVAL: Duration = Duration::from_secs(1);
+
+static INTERVAL: OnceLock<Duration> = OnceLock::new();
+
+/// Replaces the interval in this process, unless it stands in for etcd.
+pub fn set_interval(interval: Duration) {
+    INTERVAL.get_or_init(|| interval);
+}
+
+/// When to ping a client, and how long to wait for it.
+#[derive(Clone, Copy)]
+pub struct Keepalive {
+    interval: Duration,
+    timeout: Duration,
+}
+
+impl Keepalive {
+    /// `None` if the pings are off.
+    pub fn new(options: &EtcdOptions) -> Option<Keepalive> {
+        let replaced = INTERVAL.get().filter(|_| !options.is_etcd);
+        let interval = replaced.copied().unwrap_or(options.keepalive_interval);
+        let timeout = options.keepalive_timeout;
+        let is_on = !interval.is_zero() && !timeout.is_zero();
+        is_on.then(|| Keepalive { interval: interval.max(MIN_INTERVAL), timeout })
+    }
+
+    /// Pings whenever the client has sent nothing for the interval. Resolves when it is gone.
+    pub async fn run(self, mut pings: PingPong, socket: Socket) {
+        loop {
+            while let Some(rest) = self.interval.checked_sub(socket.silence()) {
+                sleep(rest).await;
+            }
+            let mut pong = pin!(pings.ping(Ping::opaque()));
+            loop {
+                match timeout(self.timeout, &mut pong).await {
+                    Ok(Ok(_)) => break,
+                    // The connection has ended, and reports why.
+                    Ok(Err(_)) => return std::future::pending().await,
+                    Err(_) if socket.silence() >= self.timeout => return,
+                    // The response may be behind a large request.
+                    Err(_) => {}
+                }
+            }
+        }
+    }
+}
