@@ -29,6 +29,10 @@ groups:
         for: 2m
         annotations:
           summary: "{{ $labels.job }}: member {{ $labels.member }} is not serving; see gryadkactl status"
+      - alert: GryadkaWritesStalled
+        expr: max by (job, replica) (gryadka_replica_blocks_writes{job=~"gryadka.*"}) == 1
+        annotations:
+          summary: "{{ $labels.job }}: writes have waited for over 10 s; check the link to replica {{ $labels.replica }} and its disk"
       - alert: GryadkaAcceptorSilent
         expr: max by (job, acceptor) (gryadka_acceptor_silent_seconds{job=~"gryadka.*"}) > 30
         annotations:

@@ -240,10 +240,18 @@ impl LocalView for Replica {
             false => format!("{:?}", metrics.state).to_lowercase(),
         };
         let index = |id: &Option<raft::LogId>| id.as_ref().map(|id| id.index);
+        let milliseconds = |time: Duration| time.as_secs_f64() * 1000.0;
+        let lags = self.0.replication_lags();
         let replication = metrics.replication.as_ref().map(|replication| {
             let progress = replication.iter().map(|(id, matched)| {
-                let matched = matched.as_ref().map(|id| id.index);
-                (id.to_string(), json!({ "matchIndex": matched, "nextIndex": matched.map_or(0, |index| index + 1) }))
+                let (matched, lag) = (index(matched), lags.get(id));
+                let progress = json!({
+                    "matchIndex": matched,
+                    "nextIndex": matched.map_or(0, |index| index + 1),
+                    "lagMs": lag.map(|lag| milliseconds(lag.time)),
+                    "blocksWrites": lag.is_some_and(|lag| lag.blocks_writes),
+                });
+                (id.to_string(), progress)
             });
             progress.collect::<serde_json::Map<String, Value>>()
         });
@@ -254,7 +262,6 @@ impl LocalView for Replica {
         let generations = self.0.generations();
         let known: BTreeMap<u64, u64> =
             generations.known.iter().map(|(id, known)| (*id, known.count)).collect();
-        let milliseconds = |time: Duration| time.as_secs_f64() * 1000.0;
         let contacts =
             self.0.contacts().into_iter().map(|(id, raft::Contact { silence, round_trip })| {
                 let (silent, round_trip) = (milliseconds(silence), milliseconds(round_trip));

@@ -265,12 +265,17 @@ async fn complete(
         let name = told["memberNames"][who.trim_start_matches("replica ")].as_str();
         Some(summary::about(who, name, &format!(" has not answered it for {seconds:.1} s")))
     });
+    let replication = told["replication"].as_object().into_iter().flatten();
+    let blocking = replication.filter(|(_, it)| it["blocksWrites"] == true).map(|(id, _)| {
+        let what = " has not stored writes that have waited for over 10 s";
+        summary::about(&format!("replica {id}"), told["memberNames"][id].as_str(), what)
+    });
     let full = (told["disk"]["isFull"] == true).then(|| "its disk is full".to_owned());
     let repair = super::scrub::trouble(&told["repair"]);
     let addresses = told["addressProblems"].as_array().into_iter().flatten();
     let addresses = addresses.filter_map(|problem| problem.as_str().map(str::to_owned));
     let troubles = refused.into_iter().chain(full).chain(repair).chain(addresses).chain(silent);
-    shown["troubles"] = troubles.collect::<Vec<String>>().into();
+    shown["troubles"] = troubles.chain(blocking).collect::<Vec<String>>().into();
     shown
 }
 

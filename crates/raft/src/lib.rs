@@ -172,6 +172,8 @@ pub use support::runtime::Runtime;
 pub use support::{lock::lock, throttle::Throttle};
 #[doc(hidden)]
 pub use transport::connections::Connection;
+#[doc(hidden)]
+pub use transport::lag::ReplicationLag;
 pub use transport::peers::{End, OwnPeers, Peers, RpcError};
 pub use transport::reachability::Contact;
 #[doc(hidden)]

@@ -258,6 +258,8 @@ const FIGURES: &[Figure] = &[
     figure(Kind::Gauge, "etcd_server_proposals_pending", "log/uncommitted", &[], "Local Raft log entries not yet known to be committed."),
     figure(Kind::Gauge, "gryadka_raft_term", "term", &[], "Current Raft term."),
     figure(Kind::Gauge, "gryadka_raft_match_index", "replication/*/matchIndex", &["replica"], "Highest log index known to be on a replica; reported by the leader only."),
+    figure(Kind::Time, "gryadka_replica_lag_seconds", "replication/*/lagMs", &["replica"], "How long a replica has lacked an entry of the leader; reported by the leader only."),
+    figure(Kind::Gauge, "gryadka_replica_blocks_writes", "replication/*/blocksWrites", &["replica"], "1 if writes have waited for 10 s and this voter has not stored them; reported by the leader only."),
     figure(Kind::Time, "gryadka_replica_round_trip_seconds", "contacts/*/roundTripMs", &["replica"], "Latest round-trip time to another replica."),
     figure(Kind::Time, "gryadka_replica_silent_seconds", "contacts/*/silentMs", &["replica"], "Time spent waiting for a response from another replica."),
     figure(Kind::Gauge, "gryadka_leader_info", "leaderId/*", &["member"], "1 for the member that leads."),

@@ -21,6 +21,37 @@ pub fn wait_for_status(cluster: &Cluster, text: &str) {
     wait_until(text, || String::from_utf8_lossy(&status.output().unwrap().stdout).contains(text));
 }
 
+#[test]
+fn a_leader_that_commits_nothing_names_the_members_that_hold_it_up() {
+    // The leader must still accept the write after its followers have stopped.
+    let timeouts = serde_json::json!({ "election_ms": { "min": 4000, "max": 8000 } });
+    let mut cluster = Cluster::replicas(timeouts);
+    let leader = cluster.leader().expect("one leads");
+    let followers = [1, 2].map(|step| (leader + step) % 3);
+    let metric = |name: &str, node: usize| {
+        let prefix = format!("gryadka_replica_{name}{{replica=\"{}\"}} ", node + 1);
+        move |url: &str| {
+            let metrics = get(&format!("{url}/metrics")).text().to_string();
+            metrics.lines().find_map(|line| line.strip_prefix(&prefix)?.parse::<f64>().ok())
+        }
+    };
+    let url = cluster.url(leader);
+    followers.iter().for_each(|node| cluster.node(*node).signal("STOP"));
+    let key = format!("{url}/k");
+    let writer = std::thread::spawn(move || crate::support::request("PUT", &key, None).is_ok());
+    for node in followers {
+        wait_until("it blocks writes", || metric("blocks_writes", node)(&url) == Some(1.0));
+        assert!(metric("lag_seconds", node)(&url) >= Some(10.0));
+    }
+    assert_eq!(metric("blocks_writes", leader)(&url), Some(0.0));
+    wait_until("the log tells", || cluster.log(leader).contains("writes have waited for 10 s"));
+    wait_for_status(&cluster, "has not stored writes that have waited");
+
+    followers.iter().for_each(|node| cluster.node(*node).signal("CONT"));
+    wait_until("the stall ends", || metric("blocks_writes", followers[0])(&url) != Some(1.0));
+    writer.join().unwrap();
+}
+
 fn wait_for_tolerance(cluster: &Cluster, spare: i64, verdict: &str) {
     wait_for(cluster, "/metrics", &format!("\ngryadka_fault_tolerance {spare}\n"));
     wait_for(cluster, "/readyz?verbose", &format!("]fault tolerance {spare}\n"));

@@ -51,6 +51,10 @@ fn from_metrics(text: &str) -> Value {
         // A label's escapes are a subset of JSON's.
         serde_json::from_str::<String>(labels.split_once("problem=")?.1).ok()
     });
+    let replication = samples.clone().filter_map(|(name, blocks)| {
+        let labels = name.strip_prefix("gryadka_replica_blocks_writes{replica=\"")?;
+        Some((labels.strip_suffix("\"}")?.to_owned(), json!({ "blocksWrites": blocks == 1 })))
+    });
     let is_active = |alarm| get(&format!("gryadka_alarm_active{{alarm=\"{alarm}\"}}")) == Some(1);
     let now = std::time::UNIX_EPOCH.elapsed().unwrap_or_default().as_secs() as i64;
     let v3 = get("gryadka_v3_keys").map(|keys| {
@@ -71,6 +75,7 @@ fn from_metrics(text: &str) -> Value {
         "term": term,
         "leaderName": leader,
         "memberNames": names,
+        "replication": replication.collect::<Map<String, Value>>(),
         "addressProblems": address_problems.collect::<Vec<_>>(),
         "role": term.map(|_| if get("etcd_server_is_leader") == Some(1) { "leader" } else { "follower" }),
         "isLearner": get("etcd_server_is_learner") == Some(1),

@@ -46,6 +46,7 @@ struct Looks {
     yields_since: Option<Instant>,
     /// The last leader that was seen.
     leader: Option<ReplicaId>,
+    is_stalled: bool,
 }
 
 impl Replica {
@@ -58,6 +59,7 @@ impl Replica {
             hands_over_at: now,
             yields_since: None,
             leader: None,
+            is_stalled: false,
         };
         loop {
             let leads = self.consensus.elected() == Some(self.settings.id);
@@ -71,6 +73,7 @@ impl Replica {
                 self.quorum.leader_changes.fetch_add(1, Ordering::Relaxed);
             }
             let now = Instant::now();
+            looks.is_stalled = self.check_stall(now, &metrics, looks.is_stalled);
             let voters = metrics.membership_config.membership().voter_ids();
             let voters: Vec<ReplicaId> = voters.collect();
             // One that is being removed may lead until that is committed.

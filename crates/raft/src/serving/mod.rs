@@ -23,6 +23,7 @@ pub mod receiving;
 pub mod reserve;
 pub mod restoring;
 pub mod serve;
+mod stalls;
 pub mod succession;
 pub mod timing;
 pub mod v3;

@@ -1,6 +1,7 @@
 //! How messages reach the other replicas.
 
 pub mod connections;
+pub mod lag;
 pub mod network;
 pub mod peers;
 pub mod pipeline;

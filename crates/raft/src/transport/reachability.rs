@@ -13,6 +13,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
+use super::lag::AppendTimes;
 use crate::message::Probed;
 use crate::support::lock::lock;
 use crate::types::Membership;
@@ -196,6 +197,8 @@ pub struct QuorumCheck {
     pub reachability: Reachability,
     /// How often another leader was seen.
     pub leader_changes: AtomicU64,
+    /// When this leader has appended the entries that some member lacks.
+    pub(crate) append_times: Mutex<AppendTimes>,
     is_lost: AtomicBool,
     is_silent: AtomicBool,
     may_campaign: AtomicBool,
@@ -207,6 +210,7 @@ impl QuorumCheck {
         QuorumCheck {
             reachability: Reachability::new(own, UNREACHED_ELECTIONS * election),
             leader_changes: AtomicU64::new(0),
+            append_times: Mutex::default(),
             is_lost: AtomicBool::new(false),
             is_silent: AtomicBool::new(false),
             may_campaign: AtomicBool::new(true),
