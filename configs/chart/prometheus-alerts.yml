@@ -30,7 +30,9 @@ groups:
         annotations:
           summary: "{{ $labels.job }}: member {{ $labels.member }} is not serving; see gryadkactl status"
       - alert: GryadkaWritesStalled
-        expr: max by (job, replica) (gryadka_replica_blocks_writes{job=~"gryadka.*"}) == 1
+        # A leader that was cut off and replaced does not count.
+        expr: max by (job, replica) (gryadka_replica_blocks_writes{job=~"gryadka.*"} and on (job, instance) (gryadka_raft_term{job=~"gryadka.*"} == on (job) group_left () max by (job) (gryadka_raft_term{job=~"gryadka.*"}))) == 1
+        for: 10s
         annotations:
           summary: "{{ $labels.job }}: writes have waited for over 10 s; check the link to replica {{ $labels.replica }} and its disk"
       - alert: GryadkaAcceptorSilent

@@ -267,7 +267,7 @@ async fn complete(
     });
     let replication = told["replication"].as_object().into_iter().flatten();
     let blocking = replication.filter(|(_, it)| it["blocksWrites"] == true).map(|(id, _)| {
-        let what = " has not stored writes that have waited for over 10 s";
+        let what = " has not acknowledged its writes for over 10 s";
         summary::about(&format!("replica {id}"), told["memberNames"][id].as_str(), what)
     });
     let full = (told["disk"]["isFull"] == true).then(|| "its disk is full".to_owned());

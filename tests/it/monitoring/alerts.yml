@@ -18,6 +18,10 @@ tests:
       - {series: 'gryadka_alarm_active{job="gryadka",instance="p1",alarm="CORRUPT"}', values: 0+0x20}
       - {series: 'gryadka_replica_blocks_writes{job="gryadka",instance="p1",replica="3"}', values: 1+0x20}
       - {series: 'gryadka_replica_blocks_writes{job="gryadka",instance="p1",replica="1"}', values: 0+0x20}
+      - {series: 'gryadka_raft_term{job="gryadka",instance="p1"}', values: 5+0x20}
+      # No alert from a leader of an earlier term.
+      - {series: 'gryadka_raft_term{job="gryadka",instance="p3"}', values: 4+0x20}
+      - {series: 'gryadka_replica_blocks_writes{job="gryadka",instance="p3",replica="2"}', values: 1+0x20}
       # No alert for many tombstones that are collected in time.
       - {series: 'gryadka_deleted_keys{job="gryadka-dev",instance="d"}', values: 900000+0x20}
       - {series: 'gryadka_deleted_keys_oldest_seconds{job="gryadka-dev",instance="d"}', values: 90+0x20}

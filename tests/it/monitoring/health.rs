@@ -45,7 +45,7 @@ fn a_leader_that_commits_nothing_names_the_members_that_hold_it_up() {
     }
     assert_eq!(metric("blocks_writes", leader)(&url), Some(0.0));
     wait_until("the log tells", || cluster.log(leader).contains("writes have waited for 10 s"));
-    wait_for_status(&cluster, "has not stored writes that have waited");
+    wait_for_status(&cluster, "has not acknowledged its writes");
 
     followers.iter().for_each(|node| cluster.node(*node).signal("CONT"));
     wait_until("the stall ends", || metric("blocks_writes", followers[0])(&url) != Some(1.0));
