@@ -93,7 +93,9 @@ impl Given {
 
     /// `None` for zero.
     pub fn duration(&self, name: &str) -> Option<Duration> {
-        Some(Duration::from_nanos(self.number(name))).filter(|duration| !duration.is_zero())
+        // A given value is in nanoseconds, and a default is written as the help shows it.
+        let duration = crate::values::duration(self.text(name));
+        duration.or(Some(Duration::from_nanos(self.number(name)))).filter(|it| !it.is_zero())
     }
 
     /// The value that belongs to the setting's text.

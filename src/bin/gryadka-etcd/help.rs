@@ -51,12 +51,6 @@ pub fn help() -> String {
     for setting in SETTINGS {
         let (section, text) = match setting.treatment {
             Treatment::Honoured { default: "", help } => (&mut honoured, help.to_owned()),
-            Treatment::Honoured { default, help }
-                if let (Kind::Time, Ok(nanos @ 1..)) = (setting.kind, default.parse()) =>
-            {
-                let seconds = std::time::Duration::from_nanos(nanos).as_secs();
-                (&mut honoured, format!("{help} (default: {seconds}s)"))
-            }
             Treatment::Honoured { default, help } => {
                 (&mut honoured, format!("{help} (default: {default})"))
             }

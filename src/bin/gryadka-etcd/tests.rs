@@ -69,7 +69,13 @@ fn every_honoured_setting_is_read_and_every_needless_one_is_logged_once() {
         match setting.treatment {
             Treatment::Honoured { default, .. } => {
                 assert!(all.read.borrow().contains(setting.name), "{}", setting.name);
-                assert_eq!(setting.kind.normalize(default).as_deref(), Ok(default));
+                let read = match setting.kind {
+                    crate::values::Kind::Time => {
+                        all.duration(setting.name).unwrap_or_default().as_nanos().to_string()
+                    }
+                    _ => default.to_owned(),
+                };
+                assert_eq!(setting.kind.normalize(default), Ok(read));
             }
             Treatment::Needless(why) => {
                 let value = if setting.name == "feature-gates" { "AllBeta=true" } else { "0" };
