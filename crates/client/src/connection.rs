@@ -95,8 +95,8 @@ impl fmt::Debug for Connection {
 
 impl Connection {
     /// A connection to the node at `url` (`http://HOST:PORT`). A request
-    /// takes at most `request_timeout`, connecting included; a mutation of
-    /// unknown outcome is asked for again as [`Retries::default`] has it.
+    /// takes at most `request_timeout`, connecting included, not counting the time in which a large
+    /// value is on the wire. A mutation of unknown outcome is asked for again as [`Retries::default`] has it.
     pub fn new(url: &str, request_timeout: Duration) -> Connection {
         Connection {
             urls: vec![url.to_owned()],

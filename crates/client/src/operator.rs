@@ -10,13 +10,14 @@ use serde_json::Value;
 
 use super::cluster::{self, ClusterPin};
 use super::error::ErrorKind;
+use super::progress::unless_stalled;
 use super::security::{Bounds, Credentials, Security};
 
 /// The longest answer that is read, in bytes: a listing of 32 MiB, whose bytes JSON may
 /// write in six each.
 pub(crate) const MAX_BYTES: usize = 6 * (32 << 20);
 
-/// A listener of a node.
+/// A listener of a node. A timeout restarts while a large request or response keeps advancing.
 #[derive(Clone)]
 pub struct Operator {
     url: String,
@@ -229,9 +230,9 @@ impl Operator {
             let body = response.body().limit(MAX_BYTES).await;
             Ok((response.status(), body.map_err(|error| silent(error.to_string()))?))
         };
-        let (status, body) = match tokio::time::timeout(timeout, answer).await {
-            Ok(answer) => answer?,
-            Err(_) => return Err(silent(format!("no response within {timeout:?}"))),
+        let (status, body) = match unless_stalled(timeout, answer).await {
+            Some(answer) => answer?,
+            None => return Err(silent(format!("no response within {timeout:?}"))),
         };
         if body.is_empty() && status.is_success() {
             return Ok(Value::Null);

@@ -5,17 +5,21 @@
 
 use std::cell::{Cell, RefCell};
 use std::io;
-use std::pin::Pin;
+use std::pin::{Pin, pin};
 use std::rc::{Rc, Weak};
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use actix_rt::net::{ActixStream, Ready, TcpStream};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout_at};
 
 /// TCP may need this many round trips to recover from a loss.
 const RECOVERY_ROUND_TRIPS: u32 = 4;
+/// A smaller request or response fits into TCP's first window, so a slow link hardly delays it.
+const LARGE_BYTES: usize = 8 << 10;
+/// A transfer that has been silent for this long is not advancing.
+const MAX_PAUSE: Duration = Duration::from_millis(500);
 
 tokio::task_local! {
     /// The request that is being polled. The HTTP client does not say which connection it uses.
@@ -28,7 +32,7 @@ pub struct Progress(Rc<State>);
 
 #[derive(Default)]
 struct State {
-    socket: RefCell<Weak<RefCell<TcpStream>>>,
+    socket: RefCell<Weak<RefCell<Socket>>>,
     /// The socket's byte count when it was last asked, and the result that follows from it.
     known: Cell<(u64, Option<Instant>)>,
 }
@@ -43,19 +47,63 @@ impl Progress {
     /// TCP may need to send lost ones again. `None` if nothing is known.
     pub fn silent_from(&self) -> Option<Instant> {
         let socket = self.0.socket.borrow().upgrade();
-        if let Some(activity) = socket.and_then(|socket| activity(&socket.borrow()))
+        if let Some(activity) = socket.and_then(|socket| socket.borrow().activity())
             && activity.bytes > self.0.known.get().0
         {
-            let round_trips = if activity.has_unacknowledged { RECOVERY_ROUND_TRIPS } else { 0 };
+            let round_trips = if activity.is_in_transit { RECOVERY_ROUND_TRIPS } else { 0 };
             let recovered = Instant::now() + round_trips * activity.round_trip;
             self.0.known.set((activity.bytes, recovered.checked_sub(activity.idle)));
         }
         self.0.known.get().1
     }
 
+    /// Whether a large request or response is on the wire and advancing. That is not so while the
+    /// other process merely takes long, or does not read.
+    pub fn is_transferring(&self) -> bool {
+        let Some(socket) = self.0.socket.borrow().upgrade() else { return false };
+        let socket = socket.borrow();
+        socket.exchanged_bytes >= LARGE_BYTES
+            && socket.activity().is_some_and(|it| {
+                it.is_in_transit && it.idle < MAX_PAUSE + RECOVERY_ROUND_TRIPS * it.round_trip
+            })
+    }
+
     /// Whether both follow the same request.
     pub fn is_same(&self, other: &Progress) -> bool {
         Rc::ptr_eq(&self.0, &other.0)
+    }
+}
+
+/// Waits for a request until `timeout` has passed without a large transfer. `None` after that.
+pub(crate) async fn unless_stalled<F: Future>(timeout: Duration, request: F) -> Option<F::Output> {
+    let progress = Progress::default();
+    let (mut request, mut since) = (pin!(progress.follow(request)), Instant::now());
+    loop {
+        let left = timeout.saturating_sub(since.elapsed());
+        let next_check = Instant::now() + left.min(MAX_PAUSE);
+        match timeout_at(next_check, &mut request).await {
+            Ok(output) => return Some(output),
+            Err(_) if progress.is_transferring() => since = Instant::now(),
+            Err(_) if left <= MAX_PAUSE => return None,
+            Err(_) => {}
+        }
+    }
+}
+
+/// A connection, and how far its current exchange has come.
+#[derive(Debug)]
+struct Socket {
+    stream: TcpStream,
+    /// The size of the request and of its response so far.
+    exchanged_bytes: usize,
+    /// Whether the response has begun.
+    is_receiving: bool,
+}
+
+impl Socket {
+    fn activity(&self) -> Option<Activity> {
+        let activity = activity(&self.stream)?;
+        Some(Activity { is_in_transit: activity.is_in_transit || self.is_receiving, ..activity })
     }
 }
 
@@ -67,7 +115,8 @@ struct Activity {
     /// How long ago the latest acknowledgement or data arrived.
     idle: Duration,
     round_trip: Duration,
-    has_unacknowledged: bool,
+    /// Whether sent bytes are unacknowledged, or a response is incomplete.
+    is_in_transit: bool,
 }
 
 #[cfg(target_os = "linux")]
@@ -93,7 +142,7 @@ fn activity(socket: &TcpStream) -> Option<Activity> {
         bytes: wide(BYTES_ACKED) + wide(BYTES_RECEIVED),
         idle: Duration::from_millis(idle_ms.into()),
         round_trip: Duration::from_micros(info[ROUND_TRIP_US].into()),
-        has_unacknowledged: info[UNACKED] > 0,
+        is_in_transit: info[UNACKED] > 0,
     })
 }
 
@@ -104,10 +153,11 @@ fn activity(_: &TcpStream) -> Option<Activity> {
 
 /// A socket that makes itself known to the [`Progress`] of the request that writes to it.
 #[derive(Debug)]
-pub(crate) struct WatchedSocket(Rc<RefCell<TcpStream>>);
+pub(crate) struct WatchedSocket(Rc<RefCell<Socket>>);
 
 impl WatchedSocket {
-    pub fn new(socket: TcpStream) -> WatchedSocket {
+    pub fn new(stream: TcpStream) -> WatchedSocket {
+        let socket = Socket { stream, exchanged_bytes: 0, is_receiving: false };
         WatchedSocket(Rc::new(RefCell::new(socket)))
     }
 }
@@ -118,7 +168,11 @@ impl AsyncRead for WatchedSocket {
         context: &mut Context<'_>,
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        Pin::new(&mut *self.0.borrow_mut()).poll_read(context, buffer)
+        let (mut socket, before) = (self.0.borrow_mut(), buffer.filled().len());
+        ready!(Pin::new(&mut socket.stream).poll_read(context, buffer))?;
+        socket.exchanged_bytes += buffer.filled().len() - before;
+        socket.is_receiving = true;
+        Poll::Ready(Ok(()))
     }
 }
 
@@ -130,24 +184,30 @@ impl AsyncWrite for WatchedSocket {
     ) -> Poll<io::Result<usize>> {
         // Most callers do not follow their requests.
         let _ = CURRENT.try_with(|progress| progress.0.socket.replace(Rc::downgrade(&self.0)));
-        Pin::new(&mut *self.0.borrow_mut()).poll_write(context, bytes)
+        let mut socket = self.0.borrow_mut();
+        if std::mem::take(&mut socket.is_receiving) {
+            socket.exchanged_bytes = 0;
+        }
+        let written = ready!(Pin::new(&mut socket.stream).poll_write(context, bytes))?;
+        socket.exchanged_bytes += written;
+        Poll::Ready(Ok(written))
     }
 
     fn poll_flush(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut *self.0.borrow_mut()).poll_flush(context)
+        Pin::new(&mut self.0.borrow_mut().stream).poll_flush(context)
     }
 
     fn poll_shutdown(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut *self.0.borrow_mut()).poll_shutdown(context)
+        Pin::new(&mut self.0.borrow_mut().stream).poll_shutdown(context)
     }
 }
 
 impl ActixStream for WatchedSocket {
     fn poll_read_ready(&self, context: &mut Context<'_>) -> Poll<io::Result<Ready>> {
-        ActixStream::poll_read_ready(&*self.0.borrow(), context)
+        ActixStream::poll_read_ready(&self.0.borrow().stream, context)
     }
 
     fn poll_write_ready(&self, context: &mut Context<'_>) -> Poll<io::Result<Ready>> {
-        ActixStream::poll_write_ready(&*self.0.borrow(), context)
+        ActixStream::poll_write_ready(&self.0.borrow().stream, context)
     }
 }

@@ -17,10 +17,12 @@ use crate::kv::{Key, MAX_VALUE_BYTES};
 /// What a body counts besides its bytes: the buffers of its connection.
 const OVERHEAD_BYTES: usize = 64 << 10;
 
-/// How long a client may take to send a body.
+/// How long a body may take, unless it keeps arriving.
 const TIMEOUT: Duration = Duration::from_secs(10);
-/// A batch from a node gets that time again whenever this much of it has arrived.
-const MIN_PROGRESS_BYTES: usize = 64 << 10;
+/// A client gets that time again whenever this much has arrived in it: 0.4 Mbit/s.
+const CLIENT_PROGRESS_BYTES: usize = 512 << 10;
+/// The same for a batch from a node, without which the cluster cannot go on.
+const NODE_PROGRESS_BYTES: usize = 64 << 10;
 /// How long a body may wait for memory.
 pub const MEMORY_TIMEOUT: Duration = Duration::from_secs(7);
 
@@ -49,18 +51,26 @@ pub async fn read_reserved(
     payload: Payload,
     limit: usize,
 ) -> Result<(Bytes, Reservation), ApiError> {
-    let received = Cell::new(0);
-    let reading = timeout(TIMEOUT, read_all(budget, headers, payload, limit, &received));
-    reading.await.unwrap_or(Err(ApiError::TooSlow(TIMEOUT.as_secs())))
+    read_steadily(budget, headers, payload, limit, CLIENT_PROGRESS_BYTES).await
 }
 
-/// The same for a batch from a node. The cluster cannot go on without it, so it may take any time
-/// while it keeps arriving.
+/// The same for a batch from a node, which may arrive more slowly.
 pub async fn read_batch(
     budget: &'static Budget,
     headers: &HeaderMap,
     payload: Payload,
     limit: usize,
+) -> Result<(Bytes, Reservation), ApiError> {
+    read_steadily(budget, headers, payload, limit, NODE_PROGRESS_BYTES).await
+}
+
+/// Fails when fewer than `progress_bytes` arrive within [`TIMEOUT`].
+async fn read_steadily(
+    budget: &'static Budget,
+    headers: &HeaderMap,
+    payload: Payload,
+    limit: usize,
+    progress_bytes: usize,
 ) -> Result<(Bytes, Reservation), ApiError> {
     let received = Cell::new(0);
     let mut reading = pin!(read_all(budget, headers, payload, limit, &received));
@@ -68,7 +78,7 @@ pub async fn read_batch(
         let before = received.get();
         match timeout(TIMEOUT, &mut reading).await {
             Ok(result) => return result,
-            Err(_) if received.get() >= before + MIN_PROGRESS_BYTES => {}
+            Err(_) if received.get() >= before + progress_bytes => {}
             Err(_) => return Err(ApiError::TooSlow(TIMEOUT.as_secs())),
         }
     }

@@ -12,6 +12,7 @@ use super::position::Position;
 use super::request::Request;
 use super::{Connection, ttl};
 use crate::answer::{HttpAnswer, Written};
+use crate::progress::unless_stalled;
 use crate::{ClientError, ErrorKind, Retries, cluster};
 
 /// The header that names a request.
@@ -128,7 +129,8 @@ impl Connection {
 
     /// Sends one request and reads the whole answer, in time.
     pub(super) async fn exchange(&mut self, request: &Request) -> Result<Response, ClientError> {
-        let timeout = self.request_timeout.min(self.time_left());
+        let left = self.time_left();
+        let timeout = self.request_timeout.min(left);
         if timeout.is_zero() {
             let kind = ErrorKind::Connect("deadline exceeded".to_owned());
             return Err(self.error(&request.method, kind));
@@ -170,9 +172,9 @@ impl Connection {
             let position = Position::from_headers(response.headers());
             Ok(Response { status: response.status().as_u16(), body, is_bytes, position })
         };
-        let answer = match tokio::time::timeout(timeout, answer).await {
-            Ok(answer) => answer,
-            Err(_) => Err(ErrorKind::Timeout(Duration::from_millis(timeout.as_millis() as u64))),
+        let answer = match tokio::time::timeout(left, unless_stalled(timeout, answer)).await {
+            Ok(Some(answer)) => answer,
+            _ => Err(ErrorKind::Timeout(Duration::from_millis(timeout.as_millis() as u64))),
         };
         answer.map_err(|kind| self.error(&request.method, kind))
     }
