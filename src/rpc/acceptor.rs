@@ -109,6 +109,13 @@ impl AcceptorDestination {
     }
 }
 
+impl AcceptorLink {
+    /// Whether a large batch, or a large response, is on the wire and advancing.
+    pub(crate) fn is_transferring(&self) -> bool {
+        matches!(&self.destination().route, AcceptorRoute::Remote(it) if it.is_transferring())
+    }
+}
+
 impl Destination for AcceptorDestination {
     type CallId = CallId;
     type Call = Call;

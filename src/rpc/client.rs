@@ -129,6 +129,11 @@ impl PeerClient {
         self.transfers.silent_from()
     }
 
+    /// Whether a large batch, or a large response, is on the wire and advancing.
+    pub(super) fn is_transferring(&self) -> bool {
+        self.transfers.is_any_transferring()
+    }
+
     /// Sends a batch and waits for the replies. The batch's timeout begins once there is a
     /// connection, and begins again whenever bytes move on it.
     ///

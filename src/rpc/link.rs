@@ -14,7 +14,8 @@ use std::time::{Duration, Instant};
 use prometheus::{Histogram, HistogramVec, exponential_buckets, register_histogram_vec};
 use tokio::time::sleep;
 
-use super::batch::{BATCH_BYTES, MAX_BATCH_CALLS};
+use super::batch::MAX_BATCH_CALLS;
+use super::distances::{Meter, unexplained};
 use super::warning::RepeatedWarning;
 use super::window::Window;
 use crate::chaos::{Chaos, Delivery};
@@ -31,6 +32,9 @@ pub trait Destination: 'static {
     type Call: 'static;
     /// What is answered.
     type Reply: 'static;
+
+    /// Whether requests with large values get later deadlines if it is slow or distant.
+    const EXTENDS_DEADLINES: bool = false;
 
     /// The base URL of its node's peer listener; none when it is on this node.
     fn url(&self) -> Option<&str>;
@@ -122,6 +126,8 @@ struct State<D: Destination> {
     /// Batches are sent once calls are gathered.
     sends_soon: bool,
     round_trip: Duration,
+    /// None where it leads to the node itself.
+    meter: Option<Meter>,
     /// When the first call came that it owes an answer to, unless another was answered
     /// since.
     silent_since: Option<Instant>,
@@ -154,6 +160,7 @@ impl<D: Destination> Link<D> {
             awaits_window: false,
             sends_soon: false,
             round_trip: Duration::ZERO,
+            meter: destination.url().map(|url| Meter::new(url, D::EXTENDS_DEADLINES)),
             silent_since: None,
             warning: RepeatedWarning::default(),
         });
@@ -167,7 +174,13 @@ impl<D: Destination> Link<D> {
         let batches_under_way = state.window.in_flight();
         let State { round_trip, silent_since, .. } = *state;
         let silence = silent_since.map_or(Duration::ZERO, |since| since.elapsed());
+        let distance = state.meter.as_ref().map_or(Duration::ZERO, Meter::distance);
+        let silence = unexplained(silence, distance);
         LinkLoad { queued: state.queue.len(), batches_under_way, round_trip, silence }
+    }
+
+    pub(super) fn destination(&self) -> &D {
+        &self.0.destination
     }
 
     /// Sends a call. When it `may_wait`, nobody needs the reply soon: it goes when a
@@ -271,8 +284,10 @@ impl<D: Destination> Link<D> {
                 state.window.resize(result.is_ok(), began.elapsed(), timeout);
                 if result.is_ok() {
                     state.round_trip = began.elapsed();
-                    let took = state.round_trip.as_secs_f64();
-                    link.0.round_trips.iter().for_each(|all| all.observe(took));
+                    let took = state.round_trip;
+                    state.window.note_route(bytes, took);
+                    state.meter.iter_mut().for_each(|meter| meter.note_answer(bytes, took));
+                    link.0.round_trips.iter().for_each(|all| all.observe(took.as_secs_f64()));
                 }
                 drop(state);
                 match result {
@@ -304,14 +319,18 @@ impl<D: Destination> Link<D> {
         let (call_ids, calls, too_old) =
             (Vec::with_capacity(count), Vec::with_capacity(count), Vec::new());
         let mut next = Next { call_ids, calls, bytes: 0, timeout: Duration::ZERO, too_old };
-        while next.calls.len() < count && next.bytes < BATCH_BYTES {
-            let Some((since, call_id, call)) = state.queue.pop_front() else { break };
+        while next.calls.len() < count {
+            let Some(bytes) = state.queue.front().map(|(.., it)| D::size_bytes(it)) else { break };
+            if !next.calls.is_empty() && !state.window.fits(next.bytes, bytes) {
+                break;
+            }
+            let (since, call_id, call) = state.queue.pop_front().expect("it was just seen");
             let Some(timeout) = D::timeout(&call_id, now - since) else {
                 next.too_old.push(call_id);
                 continue;
             };
             next.timeout = next.timeout.max(timeout);
-            next.bytes += D::size_bytes(&call);
+            next.bytes += bytes;
             next.call_ids.push(call_id);
             next.calls.push(call);
         }

@@ -26,6 +26,7 @@ mod client;
 pub(crate) mod clocks;
 mod countdowns;
 mod discovery;
+pub(crate) mod distances;
 mod link;
 mod pool;
 mod replica;

@@ -57,6 +57,8 @@ impl Destination for ReplicaDestination {
     type Call = Message;
     type Reply = Reply;
 
+    const EXTENDS_DEADLINES: bool = true;
+
     fn url(&self) -> Option<&str> {
         Some(self.client.url())
     }

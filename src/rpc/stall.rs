@@ -47,6 +47,11 @@ impl Transfers {
         self.slow_ended_at.set(Some(Instant::now()));
     }
 
+    /// Whether [`Progress::is_transferring`] holds for any of them.
+    pub fn is_any_transferring(&self) -> bool {
+        self.in_flight.borrow().iter().any(Progress::is_transferring)
+    }
+
     /// The latest [`Progress::silent_from`] of the link.
     pub fn silent_from(&self) -> Option<Instant> {
         let in_flight = self.in_flight.borrow();

@@ -6,12 +6,12 @@
 //! Forwarded writes wait for the leader's disk. If that is slow, a third batch would miss the next
 //! sync while two wait for the current one, so such a link has a wider window too.
 //!
-//! A batch that timed out may have been too large for a slow node. The next one would then be just
+//! A batch that timed out may have been too large for a slow node or link. The next one would then be just
 //! as large and fail too, so each timeout halves the size, and responses let it grow again.
 
 use std::time::{Duration, Instant};
 
-use super::batch::MAX_BATCH_CALLS;
+use super::batch::{BATCH_BYTES, MAX_BATCH_CALLS};
 use crate::raft::DISTANT;
 
 /// The window of a nearby link.
@@ -21,6 +21,10 @@ const SYNCED_BATCHES: usize = 8;
 const SLOW_SYNC: Duration = Duration::from_millis(3);
 /// The window of a distant link.
 pub const MAX_BATCHES: usize = 16;
+/// If this many small batches in a row take this long, the route has changed.
+const MOVED_BATCHES: u32 = 8;
+const SMALL_BYTES: usize = 4 << 10;
+const MOVED: Duration = Duration::from_millis(100);
 /// How many batches a distant link sends per round trip.
 const BATCHES_PER_ROUND_TRIP: u32 = 12;
 /// The size below which batches do not shrink.
@@ -32,6 +36,8 @@ pub struct Window {
     in_flight: usize,
     last_sent: Option<Instant>,
     fastest: Option<Duration>,
+    /// How many of the latest round trips took at least [`MOVED`], and the shortest of them.
+    long: Option<(u32, Duration)>,
     /// The shortest round trip, which rises slowly while later ones are longer. It is only kept for
     /// batches that wait for syncs.
     recent: Option<Duration>,
@@ -65,6 +71,15 @@ impl Window {
         MAX_BATCH_CALLS - self.withheld
     }
 
+    /// Whether a call of this size may join a batch that has so many bytes. While batches are
+    /// smaller than usual, a large call travels alone.
+    pub fn fits(&self, batch_bytes: usize, call_bytes: usize) -> bool {
+        match self.withheld {
+            0 => batch_bytes < BATCH_BYTES,
+            _ => batch_bytes + call_bytes <= BATCH_BYTES / MAX_BATCH_CALLS * self.calls(),
+        }
+    }
+
     /// Whether the node was recently too slow, and so many queued calls already fill a batch.
     pub fn is_congested(&self, queued: usize) -> bool {
         self.withheld > 0 && queued >= self.calls()
@@ -88,6 +103,17 @@ impl Window {
         self.last_sent = Some(now);
     }
 
+    /// Notices that the node has moved away. Large batches say nothing about that, because load and
+    /// bandwidth delay them too.
+    pub fn note_route(&mut self, bytes: usize, took: Duration) {
+        let (count, shortest) = self.long.unwrap_or((0, took));
+        self.long =
+            (bytes <= SMALL_BYTES && took >= MOVED).then(|| (count + 1, took.min(shortest)));
+        if let Some((_, shortest)) = self.long.take_if(|(count, _)| *count == MOVED_BATCHES) {
+            self.fastest = Some(shortest);
+        }
+    }
+
     /// A batch has ended, with its round trip if it was answered.
     pub fn end(&mut self, round_trip: Option<Duration>) {
         self.in_flight -= 1;
@@ -108,6 +134,7 @@ mod tests {
         for milliseconds in round_trips {
             window.begin(now);
             window.end(Some(Duration::from_millis(*milliseconds)));
+            window.note_route(0, Duration::from_millis(*milliseconds));
         }
         while let Some(wait) = window.wait(now) {
             now += wait;
@@ -135,6 +162,14 @@ mod tests {
     }
 
     #[test]
+    fn a_slow_link_gets_fewer_bytes_in_a_batch() {
+        let (mut window, timeout) = (Window::default(), Duration::from_secs(1));
+        assert!(window.fits(100, BATCH_BYTES));
+        window.resize(true, 8 * timeout, timeout);
+        assert!(window.fits(100, BATCH_BYTES / 4) && !window.fits(100, BATCH_BYTES / 2));
+    }
+
+    #[test]
     fn only_lastingly_slow_syncs_widen_the_window_of_forwarded_writes() {
         let width = |mut window: Window, round_trips: &[u64]| {
             let now = Instant::now();
@@ -154,5 +189,6 @@ mod tests {
         assert_eq!(waits(&[]), [0, 0]);
         assert_eq!(waits(&[1, 120]), [0, 0]);
         assert_eq!(waits(&[240, 120]), [&[0; 2][..], &[10; 14]].concat());
+        assert_eq!(waits(&[&[1][..], &[120; 8]].concat()), waits(&[120]), "the node has moved");
     }
 }

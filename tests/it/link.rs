@@ -13,6 +13,7 @@ use actix_web::dev::ServerHandle;
 use actix_web::{App, HttpServer, web};
 use futures::future::join_all;
 use gryadka::chaos::Chaos;
+use gryadka::client::Operator;
 use gryadka::http::{PeerState, peer_routes};
 use gryadka::identity::ClusterId;
 use gryadka::kv::{Command, Key};
@@ -394,6 +395,26 @@ async fn entries_and_snapshots_get_through_a_link_that_is_slower_than_their_time
         assert_eq!(connections.load(Ordering::SeqCst), 1, "{lane:?}");
     };
     join_all([Lane::Log, Lane::Snapshot].map(send)).await;
+}
+
+#[actix::test]
+async fn a_tool_waits_while_its_response_keeps_arriving() {
+    let serve = |pieces| {
+        each_connection(move |mut stream| {
+            let _ = stream.read(&mut [0; 4096]);
+            let head = format!("HTTP/1.1 200 OK\r\nContent-Length: {}\r\n\r\n1", 1 + (80 << 13));
+            let _ = stream.write_all(head.as_bytes());
+            for _ in 0..pieces {
+                let _ = stream.write_all(&[b' '; 8 << 10]);
+                std::thread::sleep(SHORT);
+            }
+            let _ = stream.read(&mut [0]);
+        })
+    };
+    let get = async |pieces| {
+        Operator::new(&format!("http://{}", serve(pieces))).get("/", 60 * SHORT).await.ok()
+    };
+    assert_eq!(join_all([get(80), get(10)]).await, [Some(1.into()), None]);
 }
 
 #[actix::test]

@@ -11,6 +11,7 @@ use crate::actors::keyspace::Admission;
 use crate::actors::memory::LISTINGS;
 use crate::actors::permit::Permit;
 use crate::kv::{MAX_LISTING_BYTES, Refusal};
+use crate::rpc::distances;
 
 /// A command keeps this much of its time for running, or half if it has less than twice that. One
 /// that started later would risk an unknown outcome instead of a rejection.
@@ -18,6 +19,11 @@ const MIN_RUN_TIME: Duration = Duration::from_millis(1500);
 
 /// The longest timeout that a client may ask for.
 const MAX_WAIT: Duration = Duration::from_secs(60);
+
+/// A value of this size or more gets this much time per byte if a link is slow or distant. That is
+/// enough to reach the leader and then a follower at 1 Mbit/s.
+const LARGE_BYTES: usize = 32 << 10;
+const SLOW_TIME_PER_BYTE: Duration = Duration::from_micros(24);
 
 static CONFIGURED_TIMEOUT: OnceLock<Duration> = OnceLock::new();
 static DEFAULT_TIMEOUT: OnceLock<Duration> = OnceLock::new();
@@ -54,7 +60,9 @@ impl Service {
 
     /// How long a command with a value of this size may take.
     pub(crate) fn timeout_for(bytes: usize) -> Duration {
-        Self::timeout() + Self::TIME_PER_BYTE * bytes as u32
+        let is_slow = bytes >= LARGE_BYTES && distances::has_slow_link();
+        let time_per_byte = if is_slow { SLOW_TIME_PER_BYTE } else { Self::TIME_PER_BYTE };
+        Self::timeout() + time_per_byte * bytes as u32
     }
 
     /// Admits a command with a value of this size, and returns what is left of its timeout.

@@ -14,6 +14,9 @@ use crate::raft::Lag;
 /// How long a request waits for an outage to turn out to be over.
 const RECOVERY_TIMEOUT: Duration = Duration::from_millis(250);
 
+/// How much longer than its read a probe waits, so that the read's own error is shown if it has one.
+const PROBE_MARGIN: Duration = Duration::from_millis(250);
+
 impl Service {
     /// Starts the monitor on the caller's event loop, which must be the replica's.
     pub(crate) fn start_monitor(&self) {
@@ -41,7 +44,10 @@ impl Service {
     pub(crate) async fn check_quorum(&self, timeout: Duration) -> Result<(), Refusal> {
         let service = Service { commands: Arc::new(Semaphore::new(1)), ..self.clone() };
         let absent = Key::try_from("\0absent").expect("a constant");
-        service.submit_within(absent, Command::Get, timeout).await?;
+        // A slow link may prolong the read, but a probe must end in time.
+        let read = service.submit_within(absent, Command::Get, timeout);
+        let late = |_| Refusal::Failed("no quorum responded in time over a slow link".into());
+        tokio::time::timeout(timeout + PROBE_MARGIN, read).await.map_err(late)??;
         self.quorum.note_quorum();
         Ok(())
     }

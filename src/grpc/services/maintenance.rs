@@ -18,6 +18,7 @@ use crate::grpc::codec::malformed;
 use crate::grpc::error::api_error;
 use crate::kv::SILENT;
 use crate::raft::AUTH_LEVEL;
+use crate::rpc::distances::{farthest, unexplained};
 
 pub async fn status(call: Call, _: StatusRequest) -> Result<StatusResponse, Error> {
     let replica = call.v3().replica();
@@ -127,7 +128,11 @@ pub async fn move_leader(
         return Err(Error::NotLeader);
     }
     // A transfer to a member that is down would stop writes until the next election.
-    let is_down = replica.contacts().get(&target_id).is_some_and(|it| it.silence >= SILENT);
+    let silence = replica
+        .contacts()
+        .get(&target_id)
+        .map(|it| unexplained(it.silence, it.round_trip.min(farthest())));
+    let is_down = silence >= Some(SILENT);
     if !is_voter(&call, target_id) || is_down {
         return Err(Error::BadLeaderTransferee);
     }

@@ -9,10 +9,13 @@ use super::redundancy::Redundancy;
 use crate::http::{ClientState, Configurations};
 use crate::kv::Refusal;
 use crate::raft::TREE_LEVEL;
+use crate::rpc::distances;
 use crate::store::Disk;
 
-/// How long a quorum may take to answer a health check.
+/// How long a nearby quorum may take to answer a health check.
 const TIMEOUT: Duration = Duration::from_secs(1);
+/// How long a distant one may take at most, which is less than `gryadkactl status` waits.
+const MAX_TIMEOUT: Duration = Duration::from_millis(2500);
 /// How long a check waits for a store that has just been opened to count.
 const CONFIRMATION_TIME: Duration = Duration::from_millis(250);
 
@@ -20,7 +23,8 @@ const CONFIRMATION_TIME: Duration = Duration::from_millis(250);
 /// that ask for the members first find this node among them. With `?verbose` it says what
 /// was looked at, a line each. `/readyz` also fails while this node's own store does not count.
 pub async fn health(request: HttpRequest, state: web::Data<ClientState>) -> HttpResponse {
-    let mut checked = check_quorum(&state, TIMEOUT).await;
+    let timeout = MAX_TIMEOUT.min(TIMEOUT + 3 * distances::farthest());
+    let mut checked = check_quorum(&state, timeout).await;
     let store = if checked.is_ok() { check_store(&state).await } else { Ok(()) };
     if request.path() == "/readyz" {
         checked = checked.and(store.clone().map_err(Refusal::Failed));

@@ -15,6 +15,7 @@ use crate::caspaxos::AcceptorStatus;
 use crate::http::{ClientState, Configurations};
 use crate::identity::ClusterId;
 use crate::kv::SILENT;
+use crate::rpc::distances;
 
 const UNCONFIRMED: &str = "its data is not confirmed to be current";
 const UNREACHABLE: &str = "unreachable";
@@ -42,7 +43,8 @@ impl Member {
 }
 
 impl Redundancy {
-    /// Takes at most [`SILENT`]. `None` on a replica that is not a voter, which probes nobody.
+    /// Takes at most [`SILENT`] and three round trips. `None` on a replica that is not a voter, which
+    /// probes nobody.
     pub async fn measure(state: &ClientState) -> Option<Redundancy> {
         match &state.configuration {
             Configurations::Acceptors { acceptors, .. } => {
@@ -54,8 +56,9 @@ impl Redundancy {
 
     async fn of_acceptors(admin: &AcceptorAdmin, cluster: Option<ClusterId>) -> Option<Redundancy> {
         let configuration = admin.configuration();
+        let limit = SILENT + 3 * distances::farthest();
         let probes = configuration.acceptors().map(async |id| {
-            (id.to_string(), timeout(SILENT, admin.status(id.clone(), None)).await.ok().flatten())
+            (id.to_string(), timeout(limit, admin.status(id.clone(), None)).await.ok().flatten())
         });
         let statuses = join_all(probes).await;
         let proposer = admin.describe().await?;
