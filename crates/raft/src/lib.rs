@@ -4,7 +4,7 @@
 //! section. "The dissertation" is Ongaro's.
 //!
 //! openraft implements the algorithm: elections with pre-vote, log replication, commitment, joint
-//! membership and leadership transfer, with [six exceptions](#where-we-depart-from-openraft).
+//! membership and leadership transfer, with [seven exceptions](#where-we-depart-from-openraft).
 //! This crate adds log storage, the state machine, snapshots, request handling, bootstrap and
 //! self-repair.
 //!
@@ -67,7 +67,7 @@
 //! # Where we depart from openraft
 //!
 //! Each of these optimizations depends on the behavior of the pinned release of openraft, so check
-//! them when you upgrade it. Each has planted bugs, which `tests/sim/raft/replies.rs` finds.
+//! them when you upgrade it. Each has planted bugs, which the tests in `tests/sim/raft/` find.
 //!
 //! 1. **A follower treats the leader's reply as a commit notice** (`serving/following.rs`). The
 //!    reply to a forwarded write proves that its entry is committed. The follower then passes
@@ -76,7 +76,7 @@
 //!    not left that term (§5.3). A read index proves a commit only after an entry of its term has
 //!    been applied. Bugs: `CommitsLaterLog`, `CommitsReadIndex`.
 //! 2. **A read index needs no heartbeat round** if the leader and the requesting follower form a
-//!    quorum (`serving/leader.rs`). The leader is still in its term when it replies, and the
+//!    quorum (`serving/reads.rs`). The leader is still in its term when it replies, and the
 //!    follower checks afterwards that it is in that term too. So no later leader existed when the
 //!    read began. openraft's lease only supplies the index. Bug: `AnyFollowerIsQuorum`.
 //! 3. **The conflict of a pipelined message is withheld** (`transport/pipeline.rs`) if the message
@@ -92,6 +92,9 @@
 //!    follower passes openraft a synthetic heartbeat that names the snapshot's last entry. If that
 //!    entry matches, so do all before it (§5.3), and the follower keeps its state and its log.
 //!    Bug: `SkipsSnapshot`.
+//! 7. **A distant leader confirms reads with its own heartbeats** (`serving/reads.rs`). They name no
+//!    entry and no commit index, so a follower only compares the vote. A quorum that accepts it after
+//!    the read began shows that no later leader existed then. Bug: `CountsAnyReply`.
 //!
 //! # Not implemented
 //!
@@ -173,7 +176,7 @@ pub use support::{lock::lock, throttle::Throttle};
 #[doc(hidden)]
 pub use transport::connections::Connection;
 #[doc(hidden)]
-pub use transport::lag::ReplicationLag;
+pub use transport::lag::{ReplicationLag, STALL_TIME};
 pub use transport::peers::{End, OwnPeers, Peers, RpcError};
 pub use transport::reachability::Contact;
 #[doc(hidden)]

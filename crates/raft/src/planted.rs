@@ -106,6 +106,10 @@ pub enum ShortcutBug {
     OverlooksSnapshots,
     /// A follower grants a pre-vote without checking that its leader is gone.
     TrustsOneWitness,
+    /// A leader keeps the size and the deadline of its messages, however often they time out.
+    IgnoresBandwidth,
+    /// A distant leader confirms a read with the first reply, even one that names a later term.
+    CountsAnyReply,
 }
 
 thread_local! {

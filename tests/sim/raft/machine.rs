@@ -150,7 +150,8 @@ pub fn start(world: &Rc<World>, id: ReplicaId) {
     let nonce = Nonce(world.random().random());
     let (doubt, known_cluster) = machine.doubt.unzip();
     let stand_in = (doubt == Some(Doubt::Damaged)).then(SimulatedDirectory::default);
-    let disk = Disk::simulated(stand_in.as_ref().unwrap_or(&machine.files), 64 << 10);
+    let disk =
+        Disk::simulated(stand_in.as_ref().unwrap_or(&machine.files), world.segment_bytes.get());
     let mut options = Options::default();
     let repairs = world.repairs.get() && !machine.accepts_torn_tail;
     options.self_repair = if repairs { SelfRepair::On } else { SelfRepair::Off };

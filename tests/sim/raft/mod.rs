@@ -30,6 +30,7 @@ mod inbox;
 mod invariants;
 mod lasting;
 mod leases;
+mod links;
 mod machine;
 mod network;
 mod other_disks;

@@ -1,4 +1,6 @@
 //! The network between the replicas: it batches, loses, copies, delays, reorders and cuts.
+//!
+//! It can also limit the bandwidth. Like a proxy, it does not show a sender how far a message is.
 
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
@@ -17,6 +19,10 @@ use super::world::World;
 
 /// A connection that is silent for so long is given up.
 const CONNECTION_TIMEOUT: Duration = Duration::from_secs(2);
+/// A call of this size keeps its connection busy, so only its own timeout applies.
+const LARGE_BYTES: usize = 16 << 10;
+/// Bandwidth is shared out in pieces of this size.
+const PACKET_BYTES: usize = 8 << 10;
 /// How often a link ends a batch before the next call.
 const SPLITS: f64 = 0.1;
 
@@ -56,7 +62,9 @@ impl Peers for Line {
     ) -> BoxFuture<'static, Result<Reply, RpcError>> {
         let (from, network) = (self.from, self.network.clone());
         Box::pin(async move {
-            let deadline = Instant::now() + timeout.min(CONNECTION_TIMEOUT);
+            let is_large = call.call.size_bytes() >= LARGE_BYTES;
+            let timeout = if is_large { timeout } else { timeout.min(CONNECTION_TIMEOUT) };
+            let deadline = Instant::now() + timeout;
             let lost = Err(RpcError::MaybeDelivered(format!("replica {to} did not answer")));
             let (waiter, replied) = oneshot::channel();
             if network.send(Envelope { from, to, lane, call, waiter }).is_err() {
@@ -99,6 +107,10 @@ pub struct Network {
     pub cuts: RefCell<BTreeSet<Cut>>,
     /// If set, every piece of a snapshot arrives again after this long.
     pub snapshot_echo: Cell<Option<Duration>>,
+    /// If set, what each direction between two replicas carries in a second.
+    pub bytes_per_second: Cell<Option<u32>>,
+    /// Until when each direction is busy.
+    busy_until: RefCell<BTreeMap<(ReplicaId, ReplicaId), Instant>>,
     /// The connections that their receivers take for open, by caller and receiver.
     pub connections: RefCell<BTreeMap<(ReplicaId, ReplicaId), Connection>>,
 }
@@ -109,6 +121,8 @@ impl Network {
             parameters: RefCell::new(parameters),
             cuts: RefCell::default(),
             snapshot_echo: Cell::default(),
+            bytes_per_second: Cell::default(),
+            busy_until: RefCell::default(),
             connections: RefCell::default(),
         }
     }
@@ -118,6 +132,29 @@ impl Network {
         let mut connections = self.connections.borrow_mut();
         let closed = connections.extract_if(.., |(from, to), _| matches(*from, *to)).count();
         world.count(|counts| counts.closed_connections += closed as u64);
+    }
+
+    /// Takes the time that these bytes need, in turn with the other messages on their link. Returns
+    /// false if their senders give up first, which closes the connection.
+    async fn transmit(
+        &self,
+        link: (ReplicaId, ReplicaId),
+        bytes: usize,
+        waiters: &[Waiter],
+    ) -> bool {
+        let Some(bytes_per_second) = self.bytes_per_second.get() else { return true };
+        for sent in (0..bytes).step_by(PACKET_BYTES) {
+            if waiters.iter().all(Waiter::is_closed) {
+                return false;
+            }
+            let packet_bytes = PACKET_BYTES.min(bytes - sent) as u32;
+            let busy_until = self.busy_until.borrow().get(&link).copied();
+            let begins = busy_until.into_iter().fold(Instant::now(), Instant::max);
+            let ends = begins + Duration::from_secs(1) * packet_bytes / bytes_per_second;
+            self.busy_until.borrow_mut().insert(link, ends);
+            sleep_until(ends).await;
+        }
+        true
     }
 
     /// Draws what becomes of a message.
@@ -188,6 +225,10 @@ async fn deliver(
             world.votes(from.id, &rpc.vote);
         }
         world.note(|| format!("{} -> {to}: {}", from.id, name(call)));
+    }
+    let bytes = calls.iter().map(|it| it.call.size_bytes()).sum();
+    if !world.network.transmit((from.id, to), bytes, &waiters).await {
+        return;
     }
     let copies = world.network.parameters.borrow().copies;
     if lane.may_repeat() && world.random().random_bool(copies) {

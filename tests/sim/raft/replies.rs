@@ -64,26 +64,36 @@ pub fn check_with<const MEMBERS: usize>(
     sign: &str,
     script: impl AsyncFn(&Rc<World>, [ReplicaId; MEMBERS]) + Sync,
 ) {
-    let run = |seed, is_planted| run(seed, repairs, bug.plant(is_planted), &script);
+    check_after(|world| world.repairs.set(repairs), bug, sign, script);
+}
+
+/// The same, in a world that `prepare` has changed before the members start.
+pub fn check_after<const MEMBERS: usize>(
+    prepare: impl Fn(&World) + Sync,
+    bug: impl Plant,
+    sign: &str,
+    script: impl AsyncFn(&Rc<World>, [ReplicaId; MEMBERS]) + Sync,
+) {
+    let run = |seed, is_planted| run(seed, &prepare, bug.plant(is_planted), &script);
     assert_eq!(seeds::run_many(0..SEEDS, |seed| run(seed, false)).1, None);
     seeds::assert_shows(bug, SEEDS, &[sign], |seed| run(seed, true));
 }
 
 /// Runs a script for a rule that openraft itself keeps, so that no bug can be planted.
-fn check_clean<const MEMBERS: usize>(
+pub fn check_clean<const MEMBERS: usize>(
     script: impl AsyncFn(&Rc<World>, [ReplicaId; MEMBERS]) + Sync,
 ) {
-    assert_eq!(seeds::run_many(0..SEEDS, |seed| run(seed, false, None, &script)).1, None);
+    assert_eq!(seeds::run_many(0..SEEDS, |seed| run(seed, |_| (), None, &script)).1, None);
 }
 
 fn run<const MEMBERS: usize>(
     seed: u64,
-    repairs: bool,
+    prepare: impl Fn(&World),
     bug: Option<Bug>,
     script: &impl AsyncFn(&Rc<World>, [ReplicaId; MEMBERS]),
 ) -> seeds::Run<Statistics> {
     let run = run_script(seed, bug, false, async |world, directory| {
-        world.repairs.set(repairs);
+        prepare(world);
         let members = world.start_without_faults(directory, MEMBERS as u64).await;
         let mut members = members.expect("it starts");
         sleep(LONG).await;
@@ -179,7 +189,7 @@ fn a_reply_commits_nothing_that_an_earlier_leader_has_left() {
     };
     // openraft checks this too, so the script must pass with our own check and without it.
     for bug in [None, ReplyBug::CommitsEarlierLog.plant(true)] {
-        assert_eq!(seeds::run_many(0..SEEDS, |seed| run(seed, false, bug, &script)).1, None);
+        assert_eq!(seeds::run_many(0..SEEDS, |seed| run(seed, |_| (), bug, &script)).1, None);
     }
 }
 

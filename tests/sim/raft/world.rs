@@ -44,6 +44,8 @@ pub struct World {
     pub bug: Option<Bug>,
     /// Whether members repair themselves. The first three are then never removed.
     pub repairs: Cell<bool>,
+    /// The size of the disks' segments, which bounds a commit.
+    pub segment_bytes: Cell<u32>,
     /// After a restore from copies, only what clients see is checked, and that the members agree.
     is_restored: Cell<bool>,
     random: RefCell<SmallRng>,
@@ -104,6 +106,7 @@ pub async fn run(
     let world = Rc::new(World {
         bug,
         repairs: Cell::default(),
+        segment_bytes: Cell::new(64 << 10),
         is_restored: Cell::default(),
         random: RefCell::new(random),
         began: Instant::now(),

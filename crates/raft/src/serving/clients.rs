@@ -2,39 +2,26 @@
 //!
 //! Writes go to the leader, who appends them; the answer comes when the entry
 //! is committed and applied there, and a follower applies it too before it responds.
-//! Reads ask the leader for a read index
-//! (§6.4 of the dissertation), once for all reads that wait, and are then
-//! served from this replica's own state as soon as it has applied that index.
+//! Reads get a [read index](super::reads), and are served from this replica's own state as soon as
+//! it has applied that index.
 //!
 //! A write that openraft rejected before it appended it is tried again until the client's deadline.
 //! [`forwarding`](super::forwarding) finds the outcome of one whose reply was lost.
 
 use std::sync::Once;
-use std::time::Duration;
 
 use futures::future::LocalBoxFuture;
-use tokio::sync::{mpsc, oneshot};
-use tokio::time::{Instant, sleep, timeout_at};
+use tokio::time::{Instant, timeout_at};
 
-use super::gathering::Gatherer;
-use super::queues::WaitingRead;
 use super::serve::{to_answer, unexpected};
 use crate::machine::command::{Command, Output};
 use crate::membership::admission::MemberRequest;
 use crate::message::{Call, ChangeError, Changed, Lane, MemberChange, Reply};
-use crate::planted::ShortcutBug;
 use crate::replica::Replica;
 use crate::support::levels::LEVEL_3;
-use crate::transport::reachability::DISTANT;
 use identity::Raise;
 use kv::v2::{Error, Event, Failure, Indexed, Write};
-use kv::{Answer, Key, LogPosition, Refusal, Submission};
-
-/// How long one question may look for a leader. Who waits longer asks again.
-const ROUND_TIMEOUT: Duration = Duration::from_millis(500);
-/// How long the next read index waits for the clients of a slow one to return. Otherwise they would
-/// just miss it, and every read would take two round trips.
-const RETURN_TIME: Duration = Duration::from_millis(1);
+use kv::{Answer, Key, Refusal, Submission};
 
 impl Replica {
     /// Runs a command, if it can be done before the deadline.
@@ -161,63 +148,6 @@ impl Replica {
             self.participation.set_caught_up(true);
             Ok(())
         })
-    }
-
-    /// The entry that must have been applied before a read that begins now is
-    /// served.
-    pub(super) async fn read_index(&self, deadline: Instant) -> Result<LogPosition, Refusal> {
-        let mut why = "the timeout was too short".to_owned();
-        while Instant::now() < deadline {
-            let (read, position) = oneshot::channel();
-            self.queues.push_read(read);
-            match timeout_at(deadline, position).await {
-                Ok(Ok(Ok(position))) => return Ok(position),
-                // A read may always be tried again, but a way that is broken
-                // breaks again at once.
-                Ok(Ok(Err(refusal))) => {
-                    why = refusal.to_string();
-                    self.pause(deadline).await;
-                }
-                Ok(Err(_)) => return Err(Refusal::Failed("the replica has stopped".into())),
-                Err(_) => {}
-            }
-        }
-        Err(Refusal::Failed(why))
-    }
-
-    /// Asks the leader for one read index after the other, each for all reads that have
-    /// come since it was asked last: that answer is too old for them.
-    pub(crate) async fn ask_for_reads(self, mut reads: mpsc::UnboundedReceiver<WaitingRead>) {
-        let mut gatherer = Gatherer::default();
-        while let Some(first) = reads.recv().await {
-            gatherer.gather(|| false).await;
-            let mut waiting = vec![first];
-            waiting.extend(std::iter::from_fn(|| reads.try_recv().ok()));
-            let began = Instant::now();
-            let deadline = began + ROUND_TIMEOUT.max(self.settings.election.1);
-            let position = match self.at_leader(deadline, Lane::Read, |_| Call::ReadIndex).await {
-                // The leader may have counted this replica towards its quorum without asking.
-                Ok(Reply::ReadIndex(position)) if self.has_left_term(position.term) => {
-                    Err(Refusal::Failed("the leader changed during the read".into()))
-                }
-                Ok(Reply::ReadIndex(position)) => {
-                    let applied =
-                        self.applied_position().filter(|_| !ShortcutBug::IgnoresForks.is_planted());
-                    let fits = self.check_history((position.term, position.index), applied);
-                    fits.map(|()| position).map_err(Refusal::Failed)
-                }
-                Ok(other) => Err(unexpected(&other)),
-                Err(refusal) => Err(refusal),
-            };
-            gatherer.note(waiting.len() + reads.len());
-            for read in waiting {
-                // Who has gone does not wait.
-                let _ = read.send(position.clone());
-            }
-            if position.is_ok() && gatherer.expects_company() && began.elapsed() >= DISTANT {
-                sleep(RETURN_TIME).await;
-            }
-        }
     }
 }
 

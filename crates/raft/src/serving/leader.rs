@@ -14,15 +14,14 @@ use crate::consensus::Committed;
 use crate::machine::command::{Command, Output};
 use crate::machine::receipts::{Receipts, WriteId};
 use crate::message::NotLeader;
-use crate::planted::{Bug, ReplyBug, has_reply_bug, is_planted};
 use crate::replica::Replica;
 use crate::support::levels::{LEVEL_3, LEVEL_5};
 use crate::support::lock::lock;
 use crate::transport::reachability::{DISTANT, is_quorum};
 use crate::types::{Request, Response};
 use identity::ReplicaId;
+use kv::Refusal;
 use kv::v2::Indexed;
-use kv::{LogPosition, Refusal};
 
 /// How long to wait before somebody else is asked who leads.
 pub const PAUSE: Duration = Duration::from_millis(20);
@@ -171,12 +170,16 @@ impl Replica {
     /// that is stuck, they must find out who leads now. If the quorum is distant, waiting for the
     /// entry would add up to a round trip.
     fn entry_patience(&self) -> Duration {
-        let members = self.state.members();
-        let voters = members.membership.voter_ids();
-        match self.quorum.reachability.quorum_distance(Instant::now(), voters) {
+        match self.quorum_distance() {
             Some(distance) if distance >= DISTANT => distance / ENTRIES_PER_ROUND_TRIP,
             _ => self.settings.election.1,
         }
+    }
+
+    /// The round trip within which a majority answers, if one does.
+    pub(super) fn quorum_distance(&self) -> Option<Duration> {
+        let members = self.state.members();
+        self.quorum.reachability.quorum_distance(Instant::now(), members.membership.voter_ids())
     }
 
     /// Appends one entry and responds to its writers. Returns how many commands it has applied.
@@ -217,40 +220,6 @@ impl Replica {
             Err(not_leader) => respond(writers, repeat(Err(not_leader))),
         }
         0
-    }
-
-    /// Makes sure that this replica still leads; gives the index that a read
-    /// which began before must have applied.
-    pub(crate) async fn confirm_leadership(&self) -> Result<LogPosition, NotLeader> {
-        if is_planted(self.settings.bug, Bug::ReadWithoutReadIndex)
-            && self.metrics().current_leader == Some(self.settings.id)
-            && let Some(position) = self.state.summary().applied.position()
-        {
-            return Ok(position);
-        }
-        self.consensus.read_index().await
-    }
-
-    /// The read index for a member's reads. If the two are a quorum, no heartbeat is needed: this
-    /// replica still leads in its term now, and the member checks that it has not voted in a later
-    /// one. So no later leader existed when the reads began (§6.4 of the dissertation).
-    pub(crate) async fn read_index_for(&self, from: ReplicaId) -> Result<LogPosition, NotLeader> {
-        if self.is_quorum_with(from)
-            && let Some(position) = self.consensus.unconfirmed_read_index().await
-            && self.is_quorum_with(from)
-        {
-            return Ok(position);
-        }
-        self.confirm_leadership().await
-    }
-
-    fn is_quorum_with(&self, other: ReplicaId) -> bool {
-        let me = self.settings.id;
-        if other == me || self.state.feature_level() < LEVEL_3 || self.quorum.is_silent() {
-            return false;
-        }
-        self.consensus.with_membership(|membership| is_quorum(&[me, other].into(), membership))
-            || has_reply_bug(self.settings.bug, ReplyBug::AnyFollowerIsQuorum)
     }
 
     /// Waits a little, or until another leader is known, but not beyond the deadline.

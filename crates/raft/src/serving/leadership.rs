@@ -17,6 +17,21 @@ impl Replica {
         self.settings.election.1
     }
 
+    /// The peer URL of each other voter, and its distance if probes have measured that. Before there
+    /// are voters, the configured members stand for them.
+    #[doc(hidden)]
+    pub fn other_voters(&self) -> Vec<(String, Duration)> {
+        let mut ids = self.consensus.with_membership(|it| Vec::from_iter(it.voter_ids()));
+        if ids.is_empty() {
+            ids.extend(self.settings.members.keys());
+        }
+        let others = ids.into_iter().filter(|id| *id != self.settings.id).filter_map(|id| {
+            let url = self.consensus.url_of(id).or(self.settings.members.get(&id).cloned())?;
+            Some((url, self.quorum.reachability.distance(id)))
+        });
+        others.collect()
+    }
+
     /// Whether this replica leads or has recently heard from a leader. With pre-vote,
     /// [`Replica::leader`] on a partitioned follower keeps naming the last one.
     pub fn hears_leader(&self) -> bool {

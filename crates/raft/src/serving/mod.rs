@@ -19,6 +19,7 @@ pub mod leases;
 pub mod progress;
 pub mod queues;
 pub mod raising;
+pub mod reads;
 pub mod receiving;
 pub mod reserve;
 pub mod restoring;

@@ -257,7 +257,8 @@ impl Store {
     fn put_entry(&self, writes: &mut Writes, entry: &Entry) -> Result<(), StoreError> {
         let level = level_of(entry);
         writes.put_shared(Space::Log, key_of(entry.log_id.index), level, &Formatted(entry));
-        self.disk.stamp(level, writes)
+        // Whatever raised the applied level has stamped the store, and looking takes a read.
+        if level <= self.state.feature_level() { Ok(()) } else { self.disk.stamp(level, writes) }
     }
 
     fn save_vote(

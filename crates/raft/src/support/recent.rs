@@ -19,6 +19,11 @@ impl Recent {
         self.count += 1;
     }
 
+    /// The shortest, which load hardly moves.
+    pub fn shortest(self) -> Option<Duration> {
+        self.samples[..self.count.min(SAMPLES)].iter().copied().min()
+    }
+
     /// The median, which one or two outliers do not move. `None` until there are three durations.
     pub fn median(mut self) -> Option<Duration> {
         let samples = &mut self.samples[..self.count.min(SAMPLES)];

@@ -7,4 +7,5 @@ pub mod peers;
 pub mod pipeline;
 pub mod reachability;
 pub mod sending;
+mod sizing;
 pub mod thrifty;

@@ -1,5 +1,6 @@
 //! openraft's messages on their way to the other replicas.
 
+use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -17,13 +18,13 @@ use super::peers::{OwnPeers, RpcError};
 use super::pipeline::{Follower, Pipeline};
 use super::reachability::{DISTANT, QuorumCheck};
 use super::sending::{Sender, send_snapshot};
+use super::sizing::Sizing;
 use super::thrifty::{Append, MAX_DELAY, MAX_WAITING_BYTES, Thrifty};
 use crate::machine::state::State;
 use crate::machine::state_machine::SnapshotRows;
 use crate::message::{AppendResponse, Call, Lane, Reply, VoteRequest};
 use crate::settings::Settings;
 use crate::storage::compaction::Retention;
-use crate::storage::log::CHUNK_BYTES;
 use crate::storage::log_store::LogStore;
 use crate::storage::snapshot::Snapshots;
 use crate::support::lock::lock;
@@ -56,6 +57,8 @@ pub struct Network {
     pub appended: watch::Sender<Option<u64>>,
     /// Whether the log has said that no snapshot can be sent.
     pub told_of_snapshot: Arc<Throttle>,
+    /// The last entry of the snapshot that each follower was last sent.
+    sent_snapshots: Arc<Mutex<BTreeMap<ReplicaId, u64>>>,
 }
 
 /// The way to one replica, on one lane.
@@ -65,18 +68,9 @@ pub struct Way {
     /// openraft keeps a way when its member moves, so this is looked up again after a failure.
     url: Mutex<Arc<str>>,
     lane: Lane,
-    /// What a byte of an oversized message may take. Each timeout doubles it.
-    time_per_byte: Mutex<Duration>,
+    sizing: Mutex<Sizing>,
 }
 
-/// How long a message with entries may take: it waits for the other's disk. When
-/// it was lost, nothing else reaches that replica for so long.
-const LOG_TIMEOUT: Duration = Duration::from_secs(1);
-/// What a byte of it adds to that.
-const TIME_PER_BYTE: Duration = Duration::from_micros(1);
-/// What it adds at most, for an oversized entry that has timed out before: 1 Mbit/s. That is needed
-/// where a proxy hides the progress of a message.
-const SLOWEST_TIME_PER_BYTE: Duration = Duration::from_micros(8);
 /// How long openraft waits before it tries a replica again that is away.
 const BACKOFF: Duration = Duration::from_millis(50);
 /// How long at most before it sends a snapshot again, of which much may go before the
@@ -107,12 +101,13 @@ impl Network {
             thrifty: Thrifty::new(settings.id, move || members.members()),
             appended: log.appended.clone(),
             told_of_snapshot: Arc::default(),
+            sent_snapshots: Arc::default(),
         }
     }
 
     fn way(&self, to: ReplicaId, member: &Member, lane: Lane) -> Way {
         let url = Mutex::new(member.peer_url.as_str().into());
-        Way { network: self.clone(), to, url, lane, time_per_byte: TIME_PER_BYTE.into() }
+        Way { network: self.clone(), to, url, lane, sizing: Mutex::default() }
     }
 }
 
@@ -158,15 +153,33 @@ impl Way {
         }
     }
 
-    /// Sends entries. Those that come while these wait go with the next message.
+    /// Sends entries, except those that the follower got with a snapshot. A snapshot has the current
+    /// state, but openraft continues after an earlier entry, which may be 64 MiB ago.
     async fn append_to_log(&self, rpc: AppendRequest) -> Result<AppendResponse, SendError> {
-        let Network { retention, thrifty, .. } = &self.network;
+        let Network { retention, sent_snapshots, .. } = &self.network;
         let matched = rpc.prev_log_id.as_ref().map(|id| id.index);
         if !rpc.entries.is_empty() && retention.is_snapshot_better(matched) {
             // openraft goes on with a snapshot, once these entries are to be purged.
             let why = "the follower is so far behind that it gets a snapshot instead";
             return Err(unreachable(why));
         }
+        let covered = self.covered();
+        let skipped = rpc.entries.partition_point(|entry| Some(entry.log_id.index) <= covered);
+        if let Some(prev) = rpc.entries[..skipped].last() {
+            // The follower checks that it has the entry before the rest, as for any message.
+            let (prev_log_id, entries) = (Some(prev.log_id), rpc.entries[skipped..].to_vec());
+            match Box::pin(self.send_entries(AppendRequest { prev_log_id, entries, ..rpc })).await?
+            {
+                AppendResponse::Conflict => drop(lock(sent_snapshots).remove(&self.to)),
+                response => return Ok(response),
+            }
+        }
+        self.send_entries(rpc).await
+    }
+
+    /// Sends one message. Entries that come while it waits go with the next one.
+    async fn send_entries(&self, rpc: AppendRequest) -> Result<AppendResponse, SendError> {
+        let thrifty = &self.network.thrifty;
         let mut append = Append::new(self.to, &rpc);
         // One without entries has waited in `stream_append`, if it may.
         let has_entries = !rpc.entries.is_empty();
@@ -176,13 +189,10 @@ impl Way {
             sleep(MAX_DELAY).await;
         }
         thrifty.note_sent(Instant::now(), &mut append);
-        let is_oversized = bytes > 2 * CHUNK_BYTES;
-        let time_per_byte = if is_oversized { *lock(&self.time_per_byte) } else { TIME_PER_BYTE };
-        let (began, timeout) = (Instant::now(), LOG_TIMEOUT + time_per_byte * bytes as u32);
+        let began = Instant::now();
+        let timeout = lock(&self.sizing).timeout(began, bytes);
         let response = self.append(call, timeout).await;
-        if is_oversized && began.elapsed() > timeout - LOG_TIMEOUT {
-            *lock(&self.time_per_byte) = SLOWEST_TIME_PER_BYTE.min(2 * time_per_byte);
-        }
+        lock(&self.sizing).note_end(began..Instant::now(), bytes, response.is_ok());
         thrifty.note_end(Instant::now(), &append, response.as_ref().ok());
         response
     }
@@ -230,6 +240,14 @@ impl Way {
 impl Follower for Way {
     fn is_distant(&self) -> bool {
         self.network.quorum.reachability.distance(self.to) >= DISTANT
+    }
+
+    fn max_bytes(&self) -> Option<usize> {
+        lock(&self.sizing).max_bytes()
+    }
+
+    fn covered(&self) -> Option<u64> {
+        lock(&self.network.sent_snapshots).get(&self.to).copied()
     }
 
     fn send(&self, rpc: AppendRequest) -> BoxFuture<'_, Result<AppendResponse, SendError>> {
@@ -343,7 +361,11 @@ impl RaftNetworkV2<Types> for Way {
         tokio::select! {
             biased;
             closed = cancel => Err(closed.into()),
-            sent = send_snapshot(sender, vote, meta, snapshot) => Ok(SnapshotResponse::new(sent?)),
+            sent = send_snapshot(sender, vote, meta, snapshot) => {
+                let (vote, last) = sent?;
+                lock(&self.network.sent_snapshots).extend(last.map(|id| (self.to, id.index)));
+                Ok(SnapshotResponse::new(vote))
+            }
         }
     }
 

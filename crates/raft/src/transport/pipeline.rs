@@ -6,7 +6,8 @@
 //!
 //! A pipelined message may overtake its predecessor, and then gets a conflict. openraft would take
 //! that for a follower that has lost acknowledged entries. So the stream ends without reporting it,
-//! and openraft starts another after the acknowledged entries.
+//! and openraft starts another after the acknowledged entries. The stream also ends after a message
+//! that was cut short for a slow link.
 
 use std::sync::Arc;
 
@@ -17,7 +18,7 @@ use super::thrifty::Thrifty;
 use crate::message::{AppendResponse, entry_bytes};
 use crate::planted::ShortcutBug;
 use crate::support::watch;
-use crate::types::{AppendRequest, LogId, SendError, StreamAppendResult};
+use crate::types::{AppendRequest, Entry, LogId, SendError, StreamAppendResult};
 use identity::ReplicaId;
 
 /// No further message is sent while this many are in flight, or this many bytes of entries.
@@ -32,6 +33,12 @@ type Answer = Result<StreamAppendResult, SendError>;
 pub trait Follower: Sync {
     /// Whether waiting for its answers would delay entries noticeably.
     fn is_distant(&self) -> bool;
+
+    /// The most bytes of entries in a message, if its link is slow.
+    fn max_bytes(&self) -> Option<usize>;
+
+    /// The last entry that it has from a snapshot. Entries up to that one are not really sent.
+    fn covered(&self) -> Option<u64>;
 
     /// Sends one message.
     fn send(&self, request: Request) -> BoxFuture<'_, Response>;
@@ -48,6 +55,8 @@ pub struct Pipeline<'f, F, S> {
     in_flight: FuturesOrdered<BoxFuture<'f, (Sent, Response)>>,
     in_flight_bytes: usize,
     last_sent: Option<u64>,
+    /// Whether entries were left out, which later requests would skip.
+    is_cut_short: bool,
 }
 
 struct Sent {
@@ -76,6 +85,7 @@ impl<'f, F: Follower, S: Stream<Item = Request> + Unpin> Pipeline<'f, F, S> {
             in_flight: FuturesOrdered::new(),
             in_flight_bytes: 0,
             last_sent: None,
+            is_cut_short: false,
         }
     }
 
@@ -98,7 +108,7 @@ impl<'f, F: Follower, S: Stream<Item = Request> + Unpin> Pipeline<'f, F, S> {
     }
 
     async fn next_response(&mut self) -> Option<(Sent, Response)> {
-        if self.in_flight.is_empty() {
+        if self.in_flight.is_empty() && !self.is_cut_short {
             let request = self.thrifty.next_message(self.to, &mut self.requests).await?;
             self.send(request);
         }
@@ -124,16 +134,30 @@ impl<'f, F: Follower, S: Stream<Item = Request> + Unpin> Pipeline<'f, F, S> {
 
     fn has_room(&self) -> bool {
         self.in_flight.len() < MAX_MESSAGES
-            && self.in_flight_bytes < MAX_BYTES
+            && !self.is_cut_short
             && self.follower.is_distant()
+            && self.in_flight_bytes < MAX_BYTES.min(self.follower.max_bytes().unwrap_or(MAX_BYTES))
     }
 
-    fn send(&mut self, request: Request) {
+    fn send(&mut self, mut request: Request) {
+        let covered = self.follower.covered();
+        let sent_bytes = |entry: &Entry| {
+            if Some(entry.log_id.index) <= covered { 0 } else { entry_bytes(entry) }
+        };
+        if let Some(max_bytes) = self.follower.max_bytes() {
+            let totals = request.entries.iter().scan(0, |total, entry| {
+                *total += sent_bytes(entry);
+                Some(*total)
+            });
+            let fitting = totals.take_while(|total| *total <= max_bytes).count().max(1);
+            self.is_cut_short = fitting < request.entries.len();
+            request.entries.truncate(fitting);
+        }
         let prev = request.prev_log_id;
         let last = request.entries.last().map(|entry| entry.log_id).or(prev);
         // Measuring takes a pass over the entries, and only `has_room` needs the result.
         let measured = if self.follower.is_distant() { &request.entries[..] } else { &[] };
-        let bytes = measured.iter().map(entry_bytes).sum();
+        let bytes = measured.iter().map(sent_bytes).sum();
         let sent = Sent { prev, last, bytes, is_early: !self.in_flight.is_empty() };
         self.in_flight_bytes += bytes;
         self.last_sent = last.map(|id| id.index);
@@ -152,7 +176,7 @@ mod tests {
     use tokio::sync::oneshot;
 
     use super::*;
-    use crate::types::{Entry, Payload, Vote};
+    use crate::types::{Payload, Vote};
     use AppendResponse::{Conflict, Success};
 
     /// Whether it is distant, and a way to answer each message that it has received.
@@ -161,6 +185,14 @@ mod tests {
     impl Follower for Scripted {
         fn is_distant(&self) -> bool {
             self.0
+        }
+
+        fn max_bytes(&self) -> Option<usize> {
+            None
+        }
+
+        fn covered(&self) -> Option<u64> {
+            None
         }
 
         fn send(&self, _: Request) -> BoxFuture<'_, Response> {

@@ -24,7 +24,7 @@ use crate::storage::snapshot::Snapshots;
 use crate::support::levels::LEVEL_4;
 use crate::support::lock::lock;
 use crate::support::throttle::Throttle;
-use crate::types::{SendError, SnapshotMeta, Vote, unreachable};
+use crate::types::{LogId, SendError, SnapshotMeta, Vote, unreachable};
 use disk::{SnapshotSource, Space};
 use identity::ReplicaId;
 
@@ -74,13 +74,14 @@ enum Interruption {
     Failed(String),
 }
 
-/// Sends the current state, which has all that `snapshot` covers. Returns the receiver's vote.
+/// Sends the current state, which has all that `snapshot` covers. Returns the receiver's vote, and
+/// the last entry of that state.
 pub async fn send_snapshot(
     sender: Sender<'_>,
     vote: Vote,
     meta: SnapshotMeta,
     snapshot: SnapshotRows,
-) -> Result<Vote, Failure> {
+) -> Result<(Vote, Option<LogId>), Failure> {
     // openraft goes on with the entry after this one, whatever else was applied since.
     let upto = meta.last_log_id.map_or(0, |id| id.index);
     let _sending = sender.retention.note_sending(sender.to, upto);
@@ -94,7 +95,7 @@ pub async fn send_snapshot(
     loop {
         let Sender { to, state, told_of_snapshot, .. } = transfer.sender;
         match transfer.send_rest().await {
-            Ok(vote) => return Ok(vote),
+            Ok(vote) => return Ok((vote, transfer.meta.last_log_id)),
             Err(Interruption::Failed(why)) => {
                 if told_of_snapshot.is_due("") {
                     log::warn!("cannot send a snapshot to replica {to}: {why}; retrying");

@@ -1,0 +1,148 @@
+//! How large a message with entries may be, and how long it may take, by what its link has carried.
+//!
+//! A timeout counts from a message's last progress where the system shows that. Behind a proxy it
+//! does not, and a fixed deadline would then abandon the same message forever.
+
+use std::ops::Range;
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+use crate::planted::ShortcutBug;
+use crate::storage::log::CHUNK_BYTES;
+
+/// How long a message may take: it waits for the follower's disk. When it was lost, nothing else
+/// reaches that follower for so long.
+const TIMEOUT: Duration = Duration::from_secs(1);
+/// What a byte adds to that on a fast link, and on one that may be slow: half of 1 Mbit/s.
+const FAST_TIME_PER_BYTE: Duration = Duration::from_micros(1);
+const SLOW_TIME_PER_BYTE: Duration = Duration::from_micros(16);
+/// How long a link may be slow after the last sign of that. A dead connection is noticed later
+/// meanwhile.
+const SLOW_FOR: Duration = Duration::from_secs(30);
+/// Messages do not shrink below this size, and smaller ones say nothing about the link.
+const MIN_BYTES: usize = 32 << 10;
+/// Messages shrink if they take longer, so that a broken connection loses little and commits flow.
+const TARGET_TIME: Duration = Duration::from_secs(2);
+
+/// The limits for one follower.
+#[derive(Clone, Copy)]
+pub struct Sizing {
+    max_bytes: usize,
+    slow_until: Option<Instant>,
+    /// How many large messages have timed out since one was answered.
+    timeouts: u32,
+}
+
+impl Default for Sizing {
+    fn default() -> Sizing {
+        Sizing { max_bytes: CHUNK_BYTES, slow_until: None, timeouts: 0 }
+    }
+}
+
+impl Sizing {
+    /// The most bytes of entries in a message, if the link calls for less than the log's own limit.
+    /// A single entry may be larger.
+    pub fn max_bytes(self) -> Option<usize> {
+        (self.max_bytes < CHUNK_BYTES).then_some(self.max_bytes)
+    }
+
+    pub fn timeout(self, now: Instant, bytes: usize) -> Duration {
+        let is_slow = self.slow_until > Some(now);
+        TIMEOUT + if is_slow { SLOW_TIME_PER_BYTE } else { FAST_TIME_PER_BYTE } * bytes as u32
+    }
+
+    /// Learns from a message of this size that was in flight during this time.
+    pub fn note_end(
+        &mut self,
+        Range { start, end }: Range<Instant>,
+        bytes: usize,
+        is_answered: bool,
+    ) {
+        let took = end - start;
+        if bytes < MIN_BYTES / 2 || ShortcutBug::IgnoresBandwidth.is_planted() {
+            return;
+        }
+        let fast_time = FAST_TIME_PER_BYTE * bytes as u32;
+        if !is_answered {
+            if took >= TIMEOUT + fast_time {
+                (self.slow_until, self.max_bytes) = (Some(end + SLOW_FOR), MIN_BYTES);
+                self.timeouts = self.timeouts.saturating_add(1);
+            } else if self.timeouts == 1 {
+                // A quick failure shows a broken link, which explains one timeout before it.
+                self.slow_until = None;
+            }
+            return;
+        }
+        self.timeouts = 0;
+        if took <= fast_time {
+            self.slow_until = None;
+        } else if 2 * took > TIMEOUT + fast_time && self.slow_until > Some(start) {
+            self.slow_until = Some(end + SLOW_FOR);
+        }
+        if took > TARGET_TIME {
+            self.max_bytes = (bytes.min(self.max_bytes) / 2).max(MIN_BYTES);
+        } else if took < TARGET_TIME / 2 {
+            self.max_bytes = self.max_bytes.max(2 * bytes).min(CHUNK_BYTES);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Sends 20 full messages over a link that takes so long per byte. Returns how many time out.
+    fn send(sizing: &mut Sizing, now: &mut Instant, time_per_byte: Duration) -> usize {
+        let timeouts = (0..20).filter(|_| {
+            let (start, bytes) = (*now, sizing.max_bytes().unwrap_or(CHUNK_BYTES));
+            let (took, timeout) = (time_per_byte * bytes as u32, sizing.timeout(start, bytes));
+            *now += took.min(timeout);
+            sizing.note_end(start..*now, bytes, took < timeout);
+            took >= timeout
+        });
+        timeouts.count()
+    }
+
+    fn is_patient(sizing: Sizing, now: Instant) -> bool {
+        sizing.timeout(now, 1 << 20) > Duration::from_secs(9)
+    }
+
+    #[test]
+    fn messages_fit_a_slow_link_after_one_timeout_and_grow_when_it_recovers() {
+        let (mut sizing, mut now) = (Sizing::default(), Instant::now());
+        assert_eq!(send(&mut sizing, &mut now, Duration::from_micros(8)), 1);
+        assert_eq!(sizing.max_bytes(), Some(128 << 10));
+        assert!(is_patient(sizing, now) && !is_patient(sizing, now + SLOW_FOR));
+
+        assert_eq!(send(&mut sizing, &mut now, Duration::from_nanos(10)), 0);
+        assert_eq!(sizing.max_bytes(), None);
+        assert!(!is_patient(sizing, now));
+    }
+
+    #[test]
+    fn a_partition_does_not_lengthen_later_timeouts() {
+        let (mut sizing, start) = (Sizing::default(), Instant::now());
+        let end = start + sizing.timeout(start, CHUNK_BYTES);
+        sizing.note_end(start..end, CHUNK_BYTES, false);
+        sizing.note_end(end..end + Duration::from_millis(200), MIN_BYTES, false);
+        assert!(!is_patient(sizing, end));
+    }
+
+    #[test]
+    fn a_slow_link_is_recognized_even_if_a_quick_failure_follows_each_timeout() {
+        let (mut sizing, mut now) = (Sizing::default(), Instant::now());
+        for took in [3000, 10, 3000, 10].map(Duration::from_millis) {
+            sizing.note_end(now..now + took, 1 << 20, false);
+            now += took;
+        }
+        assert!(is_patient(sizing, now));
+        // Small messages at a distance are no sign that it is still slow.
+        for _ in 0..700 {
+            let took = Duration::from_millis(50);
+            sizing.note_end(now..now + took, MIN_BYTES, true);
+            now += took;
+        }
+        assert!(!is_patient(sizing, now));
+    }
+}

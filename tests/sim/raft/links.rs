@@ -1,0 +1,86 @@
+//! Clusters on slow and on distant links.
+
+use std::rc::Rc;
+use std::time::Duration;
+
+use futures::future::join_all;
+use kv::{Command, Key};
+use raft::{Call, Message, ReplicaId, Reply, ShortcutBug, TransferRequest};
+use tokio::time::{Instant, sleep};
+
+use super::clients::submit;
+use super::parameters::Span;
+use super::replies::{LONG, ask, check_after, check_clean, check_with, replica, separate, until};
+use super::world::World;
+
+/// 1 Mbit/s.
+const SLOW: u32 = 125_000;
+const PATIENT: Duration = Duration::from_secs(10);
+
+async fn put(world: &Rc<World>, id: ReplicaId, key: &str, bytes: usize) -> bool {
+    let (key, value) = (Key::try_from(key).expect("a valid key"), vec![b'v'; bytes]);
+    submit(world, id, id, key, Command::Set(value.into()).into(), PATIENT).await.is_some()
+}
+
+#[test]
+fn a_large_entry_does_not_stop_the_writes_on_a_slow_link() {
+    let script = async |world: &Rc<World>, [leader, ..]: [ReplicaId; 3]| {
+        world.network.bytes_per_second.set(Some(SLOW));
+        if !(put(world, leader, "large", 300_000).await && put(world, leader, "small", 1).await) {
+            world.fail("writes have stopped".into());
+        }
+        world.network.bytes_per_second.set(None);
+    };
+    let prepare = |world: &World| world.segment_bytes.set(2 << 20);
+    check_after(prepare, ShortcutBug::IgnoresBandwidth, "writes have stopped", script);
+}
+
+/// Makes each message take this many milliseconds, and waits until the members have measured that.
+async fn move_apart(world: &World, one_way: u64) {
+    world.network.parameters.borrow_mut().delay = Span(one_way, one_way);
+    sleep(2 * LONG).await;
+}
+
+#[test]
+fn reads_of_a_distant_cluster_take_one_round_trip() {
+    check_clean(async |world: &Rc<World>, [leader, follower, _]: [ReplicaId; 3]| {
+        move_apart(world, 20).await;
+        for id in [leader, follower] {
+            for _ in 0..5 {
+                assert!(ask(world, id, Command::Get, LONG).await);
+            }
+            // They begin in the middle of each other's rounds, and of heartbeats.
+            let reads = (0..20).map(async |client| {
+                sleep(Duration::from_millis(7 * client)).await;
+                let (began, key) = (Instant::now(), world.keys[0].clone());
+                submit(world, 10 + client, id, key, Command::Get.into(), LONG)
+                    .await
+                    .expect("a read");
+                began.elapsed()
+            });
+            let longest = join_all(reads).await.into_iter().max();
+            assert!(longest <= Some(Duration::from_millis(50)), "{longest:?} at member {id}");
+        }
+    });
+}
+
+/// A transfer that the leader knows nothing of stands for clocks that end its lease early.
+#[test]
+fn a_distant_leader_that_was_replaced_serves_no_read() {
+    let script = async |world: &Rc<World>, [old, new, other]: [ReplicaId; 3]| {
+        move_apart(world, 6).await;
+        separate(world, &[old], &[new, other]);
+        let call = async |cluster, call| {
+            let serving = world.serve(new, old, vec![Message { cluster, call }]).expect("it runs");
+            serving.await.expect("it replies").remove(0)
+        };
+        let Reply::Identity(identity) = call(None, Call::Identify).await else { panic!() };
+        let transfer = TransferRequest::new(replica(world, old).metrics().vote, new, None);
+        call(identity.cluster, Call::TransferLeader(transfer)).await;
+        until("the majority has a leader", || world.leads(new)).await;
+        assert!(ask(world, new, Command::Add(1), LONG).await);
+        world.network.cuts.take();
+        ask(world, old, Command::Get, LONG).await;
+    };
+    check_with(false, ShortcutBug::CountsAnyReply, "not linearizable", script);
+}
