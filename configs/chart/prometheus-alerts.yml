@@ -35,6 +35,10 @@ groups:
         for: 10s
         annotations:
           summary: "{{ $labels.job }}: writes have waited for over 10 s; check the link to replica {{ $labels.replica }} and its disk"
+      - alert: GryadkaAcceptorBlocksWrites
+        expr: max by (job, instance, acceptor) (gryadka_acceptor_blocks_writes{job=~"gryadka.*"}) == 1
+        annotations:
+          summary: "{{ $labels.instance }}: writes have failed for over 10 s; check the link to acceptor {{ $labels.acceptor }} and its disk"
       - alert: GryadkaAcceptorSilent
         expr: max by (job, acceptor) (gryadka_acceptor_silent_seconds{job=~"gryadka.*"}) > 30
         annotations:

@@ -7,14 +7,16 @@ mod sweeps;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use actix::Addr;
 use futures::stream::{FuturesUnordered, StreamExt, TryStreamExt};
 use serde::Serialize;
 use tokio::sync::oneshot;
 
-use super::admin::{Collect, Describe, Inquire, ProposerView, Reconfigure};
+use super::admin::{
+    Collect, Describe, Inquire, IsTransferring, MAX_TRANSFER_TIME, ProposerView, Reconfigure,
+};
 use super::proposer::Proposer;
 use super::service::Service;
 use crate::caspaxos::{
@@ -23,6 +25,7 @@ use crate::caspaxos::{
     ProposerId, ReconfigurationError, RegisterRequest, Reply, Request, UnsafeConfiguration,
 };
 use crate::kv::{Command, Key, Record, Refusal};
+use crate::rpc;
 
 /// What operators do to a proposer and, through it, to its acceptors.
 #[derive(Clone)]
@@ -421,10 +424,20 @@ impl AcceptorAdmin {
         let mut tries = 0..Self::TRIES;
         loop {
             tries.next()?;
-            let (answer, reply) = oneshot::channel();
-            let (to, address, request) = (to.clone(), address.clone(), request.clone());
-            self.first().do_send(Inquire { to, address, request, answer });
-            match tokio::time::timeout(crate::rpc::raised(timeout), reply).await.ok()?.ok()? {
+            let (answer, mut reply) = oneshot::channel();
+            let (address, request) = (address.clone(), request.clone());
+            self.first().do_send(Inquire { to: to.clone(), address, request, answer });
+            let timeout = rpc::raised(timeout) + 3 * rpc::distances::farthest();
+            let began = Instant::now();
+            let reply = loop {
+                match tokio::time::timeout(timeout, &mut reply).await {
+                    Ok(reply) => break reply.ok()?,
+                    Err(_) if began.elapsed() > MAX_TRANSFER_TIME => return None,
+                    Err(_) if self.first().send(IsTransferring(to.clone())).await.ok()? => {}
+                    Err(_) => return None,
+                }
+            };
+            match reply {
                 // The proposer follows the fence, or the acceptor is told of it, so
                 // that the next try may pass.
                 Some(Reply::Fenced(_) | Reply::Behind) if !tries.is_empty() => {}

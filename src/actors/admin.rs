@@ -75,6 +75,14 @@ pub struct Describe {
 #[rtype(result = "()")]
 pub struct Siblings(pub Vec<Recipient<Follow>>);
 
+/// How long one page may take on a slow link, however steadily data arrives.
+pub(super) const MAX_TRANSFER_TIME: Duration = Duration::from_secs(60);
+
+/// Asks whether a large transfer to or from an acceptor is advancing.
+#[derive(Message)]
+#[rtype(result = "bool")]
+pub(super) struct IsTransferring(pub AcceptorId);
+
 /// Tells a proposer of a configuration that is in force at a sibling.
 #[derive(Message)]
 #[rtype(result = "()")]

@@ -9,6 +9,8 @@ pub(super) mod keyspace;
 mod listings;
 mod messages;
 pub(super) mod shards;
+mod slow_links;
+mod stalls;
 pub(super) mod sweeps;
 mod watchers;
 
@@ -20,7 +22,8 @@ use actix::{Actor, Addr, ArbiterHandle, AsyncContext, Context, Handler, Message,
 use tokio::sync::oneshot;
 
 use self::messages::{Lister, Published, Watcher};
-use super::admin::{ConfigurationKeeper, Follow, ProposerView};
+use self::stalls::WriteStalls;
+use super::admin::{ConfigurationKeeper, Follow, MAX_TRANSFER_TIME, ProposerView};
 use super::pauses::Moment;
 use super::service::Permit;
 use super::timers::Timers;
@@ -65,6 +68,8 @@ struct ListingUnderWay {
     timeout: Duration,
     /// When it is given up, unless a page comes before.
     deadline: Duration,
+    /// When it began, or got its latest page.
+    page_at: Duration,
     /// Until then it begins anew when too many acceptors do not answer.
     retries_until: Duration,
     /// When it does so next, if it waits for that.
@@ -110,6 +115,9 @@ pub struct Proposer {
     wakes_at: Option<Duration>,
     /// When it next looks for abandoned writes.
     withdraws_at: Duration,
+    stalls: WriteStalls,
+    /// Whether the log has said that writes are stalled.
+    is_stalled: bool,
 }
 
 /// Ballots that others have asked the acceptor of this node for.
@@ -161,11 +169,14 @@ impl Proposer {
                 unidentified: None,
                 wakes_at: None,
                 withdraws_at: Duration::ZERO,
+                stalls: WriteStalls::default(),
+                is_stalled: false,
             };
             proposer.link(&configuration, ctx);
             proposer.handle_events([Event::Started], ctx);
             ctx.run_interval(MARK_EVERY, |proposer, ctx| {
                 proposer.handle_events([Event::MarkDue], ctx);
+                proposer.report_stall();
             });
             proposer
         })
@@ -222,6 +233,7 @@ impl Proposer {
                 Effect::Send { to, token, call, may_wait } => {
                     // Watchers here suggest watchers at the other nodes, which wait for this accept.
                     let may_wait = may_wait && self.watchers.is_empty();
+                    self.stalls.note_call(now, &to, &call);
                     self.links[&to].send(CallId::Round(token), call, may_wait);
                 }
                 Effect::SetTimer { token, after } if token.key.is_reserved() => {
@@ -289,10 +301,24 @@ impl Proposer {
         let now = self.now();
         let due = std::iter::from_fn(|| self.task_timers.take_due(now));
         let mut events: Vec<Event> = due.map(|token| Event::TimerFired { token }).collect();
+        // It takes system calls, so it is asked at most once.
+        let mut transferring = None;
         while let Some(call_id) = self.timers.take_due(now) {
+            let transferring = transferring.get_or_insert_with(|| self.transferring_acceptors());
             match call_id {
-                CallId::Round(token) => events.push(Event::TimerFired { token }),
-                CallId::Listing(id) => self.on_listing_timer(id, now, ctx),
+                CallId::Round(token) => {
+                    self.core.prolong(now, &token, transferring);
+                    events.push(Event::TimerFired { token });
+                }
+                CallId::Listing(id) => {
+                    if let Some(listing) = self.listings.get_mut(&id)
+                        && !transferring.is_empty()
+                        && now < listing.page_at + MAX_TRANSFER_TIME
+                    {
+                        listing.deadline = now + listing.timeout;
+                    }
+                    self.on_listing_timer(id, now, ctx);
+                }
                 // Who asks has a timer of its own.
                 CallId::Inquiry(_) => {}
             }
@@ -318,6 +344,7 @@ impl Handler<Replies> for Proposer {
                 CallId::Round(token) => {
                     if let Some(reply) = &reply {
                         self.note_refusal(&from, reply);
+                        self.stalls.note_reply(&from, reply);
                     }
                     events.push(Event::Replied { token, from: from.clone(), reply });
                 }

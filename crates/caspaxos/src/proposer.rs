@@ -39,6 +39,7 @@ mod coordination;
 mod finding;
 mod identification;
 mod observer;
+mod prolonging;
 mod reconfiguration;
 mod round;
 mod settings;

@@ -210,6 +210,7 @@ impl Handler<Describe> for Proposer {
 
     fn handle(&mut self, Describe { answer }: Describe, _: &mut Context<Self>) {
         let links = self.links.iter().filter(|(id, _)| self.is_member(id));
+        let blocking = self.blocking_acceptors(self.now());
         let acceptors = links.map(|(id, link)| {
             let load = link.load();
             let shown = json!({
@@ -218,6 +219,7 @@ impl Handler<Describe> for Proposer {
                 "roundTripMs": load.round_trip.as_secs_f64() * 1000.0,
                 "problem": self.view.store_problems.current(id),
                 "silentMs": load.silence.as_secs_f64() * 1000.0,
+                "blocksWrites": blocking.contains(id),
             });
             (id.to_string(), shown)
         });

@@ -7,7 +7,7 @@ use crate::caspaxos::{AcceptorId, Failure, Unidentified};
 use crate::kv::Refusal;
 
 /// Shorter than the timeout of any request.
-const MAX_SILENCE: Duration = Duration::from_millis(500);
+pub(super) const MAX_SILENCE: Duration = Duration::from_millis(500);
 
 impl Proposer {
     pub(super) fn explain(&self, failure: Failure) -> Refusal {

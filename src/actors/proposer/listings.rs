@@ -107,7 +107,7 @@ impl Proposer {
             // Nobody waits for it any more.
             Ok(_) if under_way.answer.is_closed() => drop(self.listings.remove(&id)),
             Ok(Some(call)) => {
-                under_way.deadline = now + under_way.timeout;
+                (under_way.page_at, under_way.deadline) = (now, now + under_way.timeout);
                 self.ask_for_page(from, id, call);
             }
             Ok(None) => {}
@@ -159,6 +159,7 @@ impl Proposer {
             answer,
             timeout,
             deadline,
+            page_at: self.now(),
             retries_until,
             retries_at,
             permit,

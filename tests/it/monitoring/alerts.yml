@@ -16,6 +16,8 @@ tests:
       - {series: 'gryadka_deleted_keys_oldest_seconds{job="gryadka",instance="p1"}', values: 60+60x20}
       - {series: 'gryadka_alarm_active{job="gryadka",instance="p1",alarm="NOSPACE"}', values: 1+0x20}
       - {series: 'gryadka_alarm_active{job="gryadka",instance="p1",alarm="CORRUPT"}', values: 0+0x20}
+      - {series: 'gryadka_acceptor_blocks_writes{job="gryadka",instance="p1",acceptor="a2"}', values: 1+0x20}
+      - {series: 'gryadka_acceptor_blocks_writes{job="gryadka",instance="p1",acceptor="a1"}', values: 0+0x20}
       - {series: 'gryadka_replica_blocks_writes{job="gryadka",instance="p1",replica="3"}', values: 1+0x20}
       - {series: 'gryadka_replica_blocks_writes{job="gryadka",instance="p1",replica="1"}', values: 0+0x20}
       - {series: 'gryadka_raft_term{job="gryadka",instance="p1"}', values: 5+0x20}
@@ -41,3 +43,4 @@ tests:
           - {labels: '{alertname="GryadkaTombstoneBacklog"}', value: 1}
           - {labels: '{alertname="GryadkaAlarm"}', value: 1}
           - {labels: '{alertname="GryadkaWritesStalled"}', value: 1}
+          - {labels: '{alertname="GryadkaAcceptorBlocksWrites"}', value: 1}

@@ -251,7 +251,9 @@ impl Round<'_> {
         }
         note(promised, from);
         if context.configuration.prepare.is_met_by(promised) {
-            context.note_round_trip(asked_at);
+            if work.prolonged_since.is_none() {
+                context.note_round_trip(asked_at);
+            }
             let ballot = *ballot;
             let base = match highest.is_zero() {
                 true => context.floor.value(),
@@ -269,7 +271,9 @@ impl Round<'_> {
         if !context.configuration.accept.is_met_by(accepted) {
             return;
         }
-        context.note_round_trip(asked_at);
+        if work.prolonged_since.is_none() {
+            context.note_round_trip(asked_at);
+        }
         context.counts.accepts += 1;
         context.counts.one_round_accepts += u64::from(work.is_on_cached_promise);
         context.report_chosen(key, &value.record, value.lineage.annotation());
@@ -284,6 +288,7 @@ impl Round<'_> {
 
     fn succeed(&mut self) {
         (self.work.failures, self.work.timeouts, self.work.turn_at) = (0, 0, None);
+        self.work.prolonged_since = None;
         self.begin();
     }
 

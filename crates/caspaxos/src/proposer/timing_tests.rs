@@ -189,3 +189,27 @@ fn a_mark_that_a_watermark_has_fenced_is_repeated() {
         assert_eq!(generation(&cluster), expected);
     }
 }
+
+#[test]
+fn a_round_outlasts_its_deadline_for_a_minute_while_its_messages_advance() {
+    for (transfer_seconds, is_done) in [(20, true), (70, false)] {
+        let mut cluster = Cluster::new();
+        let proposer = &mut cluster.proposer(1);
+        cluster.run(proposer, key(0), Command::Set("small".into()), Lifetime::Permanent);
+        let (submission, mut sent) = (Command::Set("large".into()).into(), Vec::new());
+        let event = Event::Submitted { id: 2, key: key(0), submission, deadline: SECOND };
+        proposer.handle(cluster.now, event, &mut sent);
+        let Some(Effect::Send { token, .. }) = sent.first().cloned() else { panic!("{sent:?}") };
+        let mut later = Vec::new();
+        while cluster.now < SECOND * transfer_seconds {
+            cluster.now += SECOND / 2;
+            proposer.prolong(cluster.now, &token, &["a2".into()]);
+            proposer.handle(cluster.now, Event::TimerFired { token: token.clone() }, &mut later);
+        }
+        assert_eq!(later.iter().all(|it| matches!(it, Effect::SetTimer { .. })), is_done);
+        if is_done {
+            assert_eq!(cluster.deliver(proposer, sent).unwrap().verdict, Verdict::Done);
+            assert!(proposer.load().round_trip < SECOND, "a transfer is no round trip");
+        }
+    }
+}

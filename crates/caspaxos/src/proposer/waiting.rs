@@ -279,6 +279,12 @@ impl Waiting {
         deadlines.map(|pending| pending.deadline.saturating_sub(now)).min()
     }
 
+    /// Lets the commands wait until then at least. A reconfiguration keeps its own deadline.
+    pub fn postpone_deadlines(&mut self, until: Instant) {
+        let commands = self.0.iter_mut().filter(|it| !matches!(it.asker, Asker::Reconfiguration));
+        commands.for_each(|pending| pending.deadline = pending.deadline.max(until));
+    }
+
     /// Answers those for which `is_meant` holds with what `failure` says, and leaves
     /// them in place: a round may have them in hand.
     fn fail(&mut self, is_meant: impl Fn(&Pending) -> bool, context: &mut Context) {

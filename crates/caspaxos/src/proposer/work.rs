@@ -62,6 +62,8 @@ pub struct Work {
     pub failures: u32,
     /// How many of them ran out of time.
     pub timeouts: u32,
+    /// When it was first [prolonged](super::prolonging) since its last success.
+    pub prolonged_since: Option<Instant>,
 }
 
 impl Work {

@@ -1,0 +1,51 @@
+//! More time for a round whose messages are still crossing a slow link.
+//!
+//! Starting again would send the value a second time, beside the copy that is advancing. Only the
+//! caller sees the links, so it says when that is the case. No safety rule depends on it.
+
+use std::time::Duration;
+
+use super::super::{AcceptorId, Instant, Token};
+use super::Proposer;
+use super::round::Round;
+use super::work::Phase;
+
+/// The work on a key is prolonged for at most this long without a successful round.
+const MAX_PROLONGATION: Duration = Duration::from_secs(60);
+/// The commands get time for this many more phases once the transfer has ended.
+const PHASES: u32 = 3;
+
+impl Proposer {
+    /// Tells that a round's timer is about to fire, and that large transfers to or from these
+    /// acceptors are advancing. If the round would end while it waits for one of them, it and its
+    /// commands go on for a little longer.
+    #[doc(hidden)]
+    pub fn prolong(&mut self, now: Instant, token: &Token, transferring: &[AcceptorId]) {
+        self.context.now = self.context.now.max(now);
+        self.in_round(token, |round| round.prolong(transferring));
+    }
+}
+
+impl Round<'_> {
+    fn prolong(&mut self, transferring: &[AcceptorId]) {
+        let Round { work, context, .. } = self;
+        let (now, timeout) = (context.now, context.round_timeout(0, 0));
+        let answered: &[AcceptorId] = match &work.phase {
+            Phase::Reading(reading) => &reading.answered,
+            Phase::Preparing { promised, .. } => promised,
+            Phase::Accepting { accepted, .. } => accepted,
+            Phase::BackingOff | Phase::Idle => return,
+        };
+        let is_awaited = |id| !answered.contains(id) && !work.lost.contains(id);
+        let is_due = work.gives_up_at <= now
+            || work.waiting.until_first_deadline(now).is_some_and(|left| left.is_zero());
+        if is_due
+            && !work.is_contended
+            && transferring.iter().any(is_awaited)
+            && now - *work.prolonged_since.get_or_insert(now) <= MAX_PROLONGATION
+        {
+            work.waiting.postpone_deadlines(now + PHASES * timeout);
+            work.gives_up_at = work.gives_up_at.max(now + timeout);
+        }
+    }
+}
