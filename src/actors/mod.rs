@@ -80,6 +80,7 @@ pub use proposer::{LinkTo, Preempted, Proposer};
 pub(crate) use quorum_monitor::{OutageWatch, QuorumMonitor};
 pub(crate) use redis::{Delivery, RedisQueues, WriteOrder};
 pub(crate) use replica::keyspace::{Feed, ReplicaKeyspace};
+pub(crate) use replica::standby::track_learner;
 pub use replica::{Replica, start_replica_storage};
 pub use service::{ChangeMembers, List, LocalView, MemberView, Permit, Service, Submit, shard_of};
 pub(crate) use store_problems::StoreProblems;

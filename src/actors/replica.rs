@@ -1,7 +1,9 @@
 //! The replica actor, which receives the requests of clients and other replicas, and its storage
 //! thread.
 
+mod election_timeout;
 pub(super) mod keyspace;
+pub(super) mod standby;
 
 use std::collections::BTreeMap;
 use std::io;
@@ -25,7 +27,7 @@ use crate::identity::FeatureLevel;
 use crate::kv::v2::Node;
 use crate::kv::{Answer, Key, Listed, Record, Refusal, Scope};
 use crate::raft::{self, ChangeError, CommandBatch, Job, Reply, Store};
-use crate::rpc::ServeReplica;
+use crate::rpc::{ServeReplica, distances};
 
 /// The actor through which a node's replica is asked.
 #[derive(Clone)]
@@ -264,10 +266,17 @@ impl LocalView for Replica {
             generations.known.iter().map(|(id, known)| (*id, known.count)).collect();
         let contacts =
             self.0.contacts().into_iter().map(|(id, raft::Contact { silence, round_trip })| {
+                let silence =
+                    distances::unexplained(silence, round_trip.min(distances::farthest()));
                 let (silent, round_trip) = (milliseconds(silence), milliseconds(round_trip));
                 (id.to_string(), json!({ "silentMs": silent, "roundTripMs": round_trip }))
             });
         let contacts: serde_json::Map<String, Value> = contacts.collect();
+        // Under a timeout that is far too short, probes are given up, and only the links know.
+        let others = self.0.other_voters().into_iter();
+        let farthest = others.map(|(url, probed)| probed.max(distances::distance_to(&url))).max();
+        let suggested =
+            farthest.and_then(|it| election_timeout::suggest(self.0.election_timeout(), it));
         let voters: Vec<u64> = metrics.membership_config.voter_ids().collect();
         let learners: Vec<u64> =
             metrics.membership_config.membership().non_write_voter_ids().collect();
@@ -295,6 +304,8 @@ impl LocalView for Replica {
             "retired": summary.members.retired,
             "replication": replication,
             "contacts": contacts,
+            "suggestedElectionMs": suggested.map(milliseconds),
+            "learnerLagMs": standby::lag().map(milliseconds),
             "leaderChanges": self.0.leader_changes(),
             "generation": generations.own.count,
             "knownGenerations": known,

@@ -133,6 +133,9 @@ pub async fn start_replica(
     }
     let has_tls = etcd.is_etcd && crate::client::tls_generation().is_some();
     actix::spawn(keep_connections(replica.clone(), has_tls));
+    if let Some(disk) = disk.opened() {
+        actix::spawn(actors::track_learner(replica.clone(), id, disk));
+    }
     let view = actors::Replica(replica.clone());
     let (address, raft) = view.clone().start_with_handle();
     let submit = vec![address.clone().recipient()];

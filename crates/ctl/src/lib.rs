@@ -75,6 +75,8 @@ pub use other_keyspace::{hint_at_v2, hint_at_v3};
 pub use output::warn;
 pub use output::{output_failure, say};
 pub use rebuild::{RebuildError, RebuildPlan, replace_member, write_members};
+#[doc(hidden)]
+pub use recover::describe_loss;
 pub use recover::{WHAT_MAY_BE_LOST, found_anew, lock_own_store, parse_index_bump, recover};
 #[doc(hidden)]
 pub use scrub::scrub;

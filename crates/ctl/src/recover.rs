@@ -12,8 +12,8 @@ use config::{AcceptorActor, Deployment};
 use identity::{ClusterId, Nonce, Raise};
 use kv::DEFAULT_INDEX_BUMP;
 use store::{
-    AcceptorIdentity, Disk, EmbeddedStore, OpenError, ReplicaIdentity, Space, StoppedStore,
-    StoredConfiguration, claim, decode, sync_directory, write_configuration,
+    AcceptorIdentity, CompleteUntil, Disk, EmbeddedStore, OpenError, ReplicaIdentity, Space,
+    StoppedStore, StoredConfiguration, claim, decode, sync_directory, write_configuration,
 };
 
 /// What an operator must know before.
@@ -22,6 +22,19 @@ this creates a new cluster from this node's data. Writes stored only on other no
 acknowledged or not, and an unacknowledged write may take effect. Nodes of the previous cluster
 are rejected permanently: remove their data and add them as new members. If a majority of
 them can come back, start them instead";
+
+/// Says from when writes may be lost, if the node is a stopped learner that has recorded it.
+#[doc(hidden)]
+pub fn describe_loss(deployment: &Deployment) -> Option<String> {
+    deployment.actors.raft.as_ref()?;
+    let CompleteUntil(time) = CompleteUntil::find(&lock_own_store(deployment).ok()??).ok()??;
+    Some(format!(
+        "this learner has every write that was acknowledged before {}, which was {} s ago; later \
+         writes may be lost",
+        humantime::format_rfc3339_seconds(time),
+        time.elapsed().unwrap_or_default().as_secs()
+    ))
+}
 
 /// Makes the node of a deployment, which does not run, the only one of a new cluster. Gives
 /// its id, and who is left behind.

@@ -1,6 +1,7 @@
 //! How the nodes of a cluster are.
 
 mod endpoint;
+mod links;
 mod summary;
 
 use std::collections::BTreeMap;
@@ -15,7 +16,6 @@ use super::dump::{Format, aligned, row};
 use super::output::{say, say_anew};
 use client::{Endpoint, Operator, OperatorError};
 use config::{Cluster, Deployment};
-use kv::SILENT;
 
 /// How long a node may take to answer.
 const TIMEOUT: Duration = Duration::from_secs(3);
@@ -259,23 +259,12 @@ async fn complete(
     shown["isRepairing"] = told["repair"]["isUnderWay"].clone();
     shown["isDamaged"] = told["repair"]["scrub"]["damage"].is_string().into();
     shown["isDiskFull"] = told["disk"]["isFull"].clone();
-    let contacts = told["silentSeconds"].as_object().into_iter().flatten();
-    let silent = contacts.filter_map(|(who, seconds)| {
-        let seconds = seconds.as_f64().filter(|seconds| *seconds >= SILENT.as_secs_f64())?;
-        let name = told["memberNames"][who.trim_start_matches("replica ")].as_str();
-        Some(summary::about(who, name, &format!(" has not answered it for {seconds:.1} s")))
-    });
-    let replication = told["replication"].as_object().into_iter().flatten();
-    let blocking = replication.filter(|(_, it)| it["blocksWrites"] == true).map(|(id, _)| {
-        let what = " has not acknowledged its writes for over 10 s";
-        summary::about(&format!("replica {id}"), told["memberNames"][id].as_str(), what)
-    });
     let full = (told["disk"]["isFull"] == true).then(|| "its disk is full".to_owned());
     let repair = super::scrub::trouble(&told["repair"]);
     let addresses = told["addressProblems"].as_array().into_iter().flatten();
     let addresses = addresses.filter_map(|problem| problem.as_str().map(str::to_owned));
-    let troubles = refused.into_iter().chain(full).chain(repair).chain(addresses).chain(silent);
-    shown["troubles"] = troubles.chain(blocking).collect::<Vec<String>>().into();
+    let troubles = refused.into_iter().chain(full).chain(repair).chain(addresses);
+    shown["troubles"] = troubles.chain(links::troubles(&told)).collect::<Vec<String>>().into();
     shown
 }
 

@@ -15,6 +15,7 @@
 
 mod acceptor_identity;
 mod acceptor_store;
+mod complete_until;
 mod configuration_file;
 mod embedded;
 #[cfg(test)]
@@ -26,6 +27,8 @@ use disk::encoding;
 pub use self::redis::{OriginalAcceptor, OriginalBallot, OriginalRegister, RedisError, RedisStore};
 pub use acceptor_identity::AcceptorIdentity;
 pub use acceptor_store::{AcceptorStore, StoreError};
+#[doc(hidden)]
+pub use complete_until::CompleteUntil;
 pub use configuration_file::{
     ConfigurationFileError, StoredConfiguration, read_configuration, write_configuration,
 };

@@ -200,5 +200,6 @@ fn force_new_cluster(deployment: &mut Deployment, url: &HttpUrl) -> Result<(), B
          --force-new-cluster out of the settings before you add members",
         removed.len()
     );
+    ctl::describe_loss(deployment).iter().for_each(|loss| log::warn!("{loss}"));
     Ok(())
 }

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use gryadka::config::{Deployment, EXIT_BAD_CONFIG};
-use gryadka::ctl::{WHAT_MAY_BE_LOST, recover, say};
+use gryadka::ctl::{WHAT_MAY_BE_LOST, describe_loss, recover, say};
 use gryadka::kv::DEFAULT_INDEX_BUMP;
 use gryadka::node::preflight;
 use gryadka::process::{fail, input_path};
@@ -41,8 +41,10 @@ pub struct Arguments {
 pub fn run(Arguments { deployment: file, yes_i_lose, bump_index }: Arguments) -> ! {
     let (deployment, options) =
         Deployment::load_with_options(&file).unwrap_or_else(|error| fail(EXIT_BAD_CONFIG, error));
+    let loss = describe_loss(&deployment);
     if !yes_i_lose {
-        fail(EXIT_BAD_CONFIG, format!("{WHAT_MAY_BE_LOST}.\nTo do it, add --yes-i-lose"));
+        let loss = loss.map(|loss| format!("Note: {loss}.\n")).unwrap_or_default();
+        fail(EXIT_BAD_CONFIG, format!("{WHAT_MAY_BE_LOST}.\n{loss}To do it, add --yes-i-lose"));
     }
     let found = || {
         preflight(&deployment, options)?;
@@ -54,6 +56,7 @@ pub fn run(Arguments { deployment: file, yes_i_lose, bump_index }: Arguments) ->
             let name = &deployment.node;
             say(&format!("{name} is the only node of the new cluster {cluster}"));
             say(&format!("left behind: {}", left_behind.join(", ")));
+            loss.iter().for_each(|loss| say(loss));
             super::end()
         }
         Err(error) => fail(1, format!("{}: {error}", file.display())),

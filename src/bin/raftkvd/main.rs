@@ -9,7 +9,8 @@ use std::path::{Path, PathBuf};
 
 use gryadka::config::raftkv::{self, CommandLine};
 use gryadka::config::{
-    AutoCompaction, EXIT_BAD_CONFIG, HttpUrl, Listen, MemoryBudget, NodeOptions, Threads, TlsFiles,
+    AutoCompaction, EXIT_BAD_CONFIG, ElectionTimes, HttpUrl, Listen, MemoryBudget, NodeOptions,
+    Threads, TlsFiles,
 };
 use gryadka::ctl;
 use gryadka::node::preflight;
@@ -110,6 +111,10 @@ struct Arguments {
     /// (default: 1)
     #[structopt(long, value_name = "N")]
     leader_priority: Option<u32>,
+    /// Milliseconds without a leader before an election, from 300 to 50000. For distant members,
+    /// use ten round trips (default: 300)
+    #[structopt(long, value_name = "MS", parse(try_from_str = parse_election_timeout))]
+    election_timeout: Option<u64>,
     /// Memory for requests, responses and events in transit, at least 64 (default: a quarter of
     /// the cgroup limit or physical memory, at most 1024)
     #[structopt(long, value_name = "MIB")]
@@ -180,6 +185,11 @@ impl Arguments {
     }
 }
 
+fn parse_election_timeout(text: &str) -> Result<u64, &'static str> {
+    let milliseconds = text.parse().ok().filter(|it| (300..=50_000).contains(it));
+    milliseconds.ok_or("expected a whole number from 300 to 50000")
+}
+
 /// The name that the program was called by, if it is one of ours: another one
 /// would start an empty member in a directory of that name.
 fn program() -> &'static str {
@@ -211,6 +221,7 @@ fn main() {
     let is_forced = arguments.force_new_cluster && arguments.yes_i_lose;
     let bump = arguments.bump_index.unwrap_or(gryadka::kv::DEFAULT_INDEX_BUMP);
     let (name, dashboard_port) = (arguments.name.clone(), arguments.dashboard_port);
+    let election_timeout = arguments.election_timeout;
     let line = arguments.command_line(program);
     let mut deployment = raftkv::deployment(line.clone())
         .unwrap_or_else(|error| process::fail(EXIT_BAD_CONFIG, error));
@@ -225,6 +236,10 @@ fn main() {
         deployment = rebuilt.unwrap_or_else(|error| process::fail(1, error));
         deployment.listen.admin = admin;
     }
+    if let Some((raft, max)) = deployment.actors.raft.as_mut().zip(election_timeout) {
+        raft.settings.election_ms = ElectionTimes { min: max / 2, max };
+        raft.settings.heartbeat_ms = raft.settings.heartbeat_ms.max(max / 10);
+    }
     if is_forced {
         let found = actix::System::new().block_on(async {
             preflight(&deployment, options)?;
@@ -236,6 +251,7 @@ fn main() {
             "this is now the only member of the new cluster {cluster}; removed members: {others}; \
              start it without --force-new-cluster"
         );
+        ctl::describe_loss(&deployment).iter().for_each(|loss| log::warn!("{loss}"));
         // Whoever starts it again with the same command would lose what came since.
         return;
     }

@@ -1,12 +1,12 @@
 //! Members whose settings and addresses differ, as while a change is rolled out.
 
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use gryadka::tls::{Authority, Holder};
 use serde_json::json;
 
 use super::Site;
-use crate::support::wait_until;
+use crate::support::{get, wait_until};
 
 const PAIR: &str = "--initial-cluster=m1=http://HOST:11380,m2=http://HOST:12380";
 
@@ -94,4 +94,32 @@ fn a_cluster_with_another_token_takes_over_one_member_at_a_time() {
     members[1].kill();
     members[1] = site.start(2, &flags(2));
     assert!(site.call(1, "kv/range", &json!({ "key": "aw==" }))["kvs"].is_null());
+}
+
+#[test]
+fn a_learner_becomes_the_cluster_and_says_from_when_writes_may_be_lost() {
+    let site = Site::new();
+    let mut voter = site.start(1, "");
+    let url = format!("http://{}:12380", site.host);
+    site.call(1, "cluster/member/add", &json!({ "peerURLs": [url], "isLearner": true }));
+    site.call(1, "kv/put", &json!({ "key": "a2VwdA==" }));
+    let before = SystemTime::now() - Duration::from_secs(1);
+    let mut learner = site.start(2, &format!("{PAIR} --initial-cluster-state=existing"));
+    let is_recorded = || site.shell("grep -rq 'complete until' m2").is_ok();
+    wait_until("the learner has been current", is_recorded);
+    assert!(
+        get(&format!("{}/metrics", site.url(2))).text().contains("gryadka_learner_lag_seconds ")
+    );
+    learner.kill();
+    let stopped = SystemTime::now();
+    site.call(1, "kv/put", &json!({ "key": "bG9zdA==" }));
+    voter.kill();
+
+    let learner = site.start(2, "--force-new-cluster");
+    assert_eq!(site.call(2, "kv/range", &json!({ "key": "a2VwdA==" }))["count"], "1");
+    assert!(site.call(2, "kv/range", &json!({ "key": "bG9zdA==" }))["kvs"].is_null());
+    let log = learner.log();
+    let said = log.split_once("acknowledged before ").and_then(|it| it.1.split_once(','));
+    let said = humantime::parse_rfc3339(said.unwrap_or_else(|| panic!("{log}")).0).unwrap();
+    assert!((before..=stopped).contains(&said), "{log}");
 }

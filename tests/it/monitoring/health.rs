@@ -4,10 +4,11 @@ use std::io::{Read, Write};
 use std::net::TcpStream;
 use std::process::Command;
 
+use crate::chaos::matrix::Matrix;
 use crate::support::redis_server::RedisServer;
 use crate::support::{
     Cluster, Protocol, file_at, get, move_to_redis, own_address, program, put, request, require,
-    wait_until, write,
+    shipped_timeouts, wait_until, write,
 };
 
 fn wait_for(cluster: &Cluster, path: &str, text: &str) {
@@ -50,6 +51,39 @@ fn a_leader_that_commits_nothing_names_the_members_that_hold_it_up() {
     followers.iter().for_each(|node| cluster.node(*node).signal("CONT"));
     wait_until("the stall ends", || metric("blocks_writes", followers[0])(&url) != Some(1.0));
     writer.join().unwrap();
+}
+
+#[test]
+fn a_proposer_that_can_only_read_names_the_acceptors_that_hold_up_its_writes() {
+    let mut cluster = Cluster::start(Protocol::Caspaxos, 3);
+    write(&format!("{}/k", cluster.url(0)), b"v");
+    let hangs = [1, 2].map(|node| cluster.inject_into_syncs(node, "delay_enter=60s"));
+    let (key, metrics) =
+        (format!("{}/other", cluster.url(0)), format!("{}/metrics", cluster.url(0)));
+    let blockers = || {
+        let text = get(&metrics).text().to_string();
+        let lines = text.lines().filter(|it| it.starts_with("gryadka_acceptor_blocks_writes"));
+        lines.filter(|it| it.ends_with(" 1")).count()
+    };
+    wait_until("two acceptors are named", || {
+        let _ = request("PUT", &key, None);
+        blockers() == 2
+    });
+    wait_until("the log tells", || cluster.log(0).contains("stored by acceptor a2 or acceptor a3"));
+    wait_for_status(&cluster, "acceptor a3 has not acknowledged its writes");
+
+    drop(hangs);
+    wait_until("the stall ends", || request("PUT", &key, None).is_ok() && blockers() == 0);
+}
+
+#[test]
+fn status_suggests_an_election_timeout_that_suits_the_distance() {
+    let cluster = Cluster::with_chaos_and(Protocol::Raft, 3, shipped_timeouts());
+    let mut matrix = Matrix::of(&cluster);
+    matrix.delay.iter_mut().flatten().for_each(|delay| *delay = "50".into());
+    matrix.install();
+    wait_for_status(&cluster, "too short for the distance to the other voters");
+    wait_for(&cluster, "/metrics", "\ngryadka_suggested_election_timeout_seconds 1\n");
 }
 
 fn wait_for_tolerance(cluster: &Cluster, spare: i64, verdict: &str) {

@@ -51,9 +51,15 @@ fn from_metrics(text: &str) -> Value {
         // A label's escapes are a subset of JSON's.
         serde_json::from_str::<String>(labels.split_once("problem=")?.1).ok()
     });
-    let replication = samples.clone().filter_map(|(name, blocks)| {
-        let labels = name.strip_prefix("gryadka_replica_blocks_writes{replica=\"")?;
-        Some((labels.strip_suffix("\"}")?.to_owned(), json!({ "blocksWrites": blocks == 1 })))
+    let blocking = |kind: &str| {
+        let (metric, label) = (format!("gryadka_{kind}_blocks_writes{{"), format!("{kind}=\""));
+        let ids = samples.clone().filter(|sample| sample.1 == 1).filter_map(|(name, _)| {
+            Some(name.strip_prefix(&metric)?.split_once(&label)?.1.split_once('"')?.0)
+        });
+        Map::from_iter(ids.map(|id| (id.to_owned(), json!({ "blocksWrites": true }))))
+    };
+    let suggested_election = text.lines().find_map(|line| {
+        line.strip_prefix("gryadka_suggested_election_timeout_seconds ")?.parse::<f64>().ok()
     });
     let is_active = |alarm| get(&format!("gryadka_alarm_active{{alarm=\"{alarm}\"}}")) == Some(1);
     let now = std::time::UNIX_EPOCH.elapsed().unwrap_or_default().as_secs() as i64;
@@ -75,7 +81,9 @@ fn from_metrics(text: &str) -> Value {
         "term": term,
         "leaderName": leader,
         "memberNames": names,
-        "replication": replication.collect::<Map<String, Value>>(),
+        "replication": blocking("replica"),
+        "acceptors": blocking("acceptor"),
+        "suggestedElectionMs": suggested_election.map(|seconds| seconds * 1000.0),
         "addressProblems": address_problems.collect::<Vec<_>>(),
         "role": term.map(|_| if get("etcd_server_is_leader") == Some(1) { "leader" } else { "follower" }),
         "isLearner": get("etcd_server_is_learner") == Some(1),

@@ -1,0 +1,91 @@
+//! How current a learner is, so that it can say what is lost if it has to become the cluster.
+//!
+//! The leader's view of the lag disappears with the leader's region. So a learner keeps making
+//! linearizable reads: once one has succeeded, the learner has every write that was acknowledged
+//! before that read began.
+
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, SystemTime};
+
+use tokio::task::spawn_blocking;
+use tokio::time::{Instant, sleep};
+
+use crate::raft::Replica;
+use crate::store::{CompleteUntil, Disk};
+
+const READ_INTERVAL: Duration = Duration::from_secs(1);
+/// A read may wait this long for its entries, so that a learner that lags still advances.
+const READ_TIMEOUT: Duration = Duration::from_secs(3600);
+/// A read is given up after this long without a leader. On a busy link, heartbeats may be late.
+const MAX_SILENCE: Duration = Duration::from_secs(10);
+/// How often the time is saved while it keeps advancing, and while nothing is written either.
+const SAVE_INTERVAL: Duration = Duration::from_secs(10);
+const IDLE_SAVE_INTERVAL: Duration = Duration::from_secs(600);
+
+/// `None` unless this process runs a learner that has been current once.
+static COMPLETE_UNTIL: Mutex<Option<SystemTime>> = Mutex::new(None);
+
+fn complete_until() -> MutexGuard<'static, Option<SystemTime>> {
+    COMPLETE_UNTIL.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// The age of the latest moment before which this learner has every acknowledged write.
+pub fn lag() -> Option<Duration> {
+    complete_until().map(|time| time.elapsed().unwrap_or_default())
+}
+
+/// Tracks that moment and saves it in the store, whenever the replica is a learner.
+pub async fn track_learner(replica: Replica, id: u64, disk: Disk) {
+    let is_learner = || replica.state().members().is_learner(id) && replica.doubt().is_none();
+    let applied = || replica.state().summary().applied.index();
+    let (mut saved, mut saved_index) = (CompleteUntil::read(&disk).map(|it| it.0), applied());
+    *complete_until() = saved.filter(|_| is_learner());
+    let read = async {
+        loop {
+            let began = SystemTime::now();
+            if is_learner() && catches_up(&replica).await {
+                *complete_until() = Some(began);
+            }
+            sleep(READ_INTERVAL).await;
+        }
+    };
+    let save = async {
+        loop {
+            let time = complete_until().filter(|_| is_learner());
+            *complete_until() = time;
+            let interval =
+                if applied() == saved_index { IDLE_SAVE_INTERVAL } else { SAVE_INTERVAL };
+            let is_due = time.zip(saved).is_none_or(|(time, saved)| {
+                !(saved..saved + interval).contains(&time) || lag() > Some(3 * READ_INTERVAL)
+            });
+            if time != saved && is_due && !disk.is_full() {
+                let (disk, index) = (disk.clone(), applied());
+                let write = move || CompleteUntil::write(&disk, time.map(CompleteUntil));
+                // After a failure, the store still has an earlier time, which is true as well.
+                if let Ok(Ok(())) = spawn_blocking(write).await {
+                    (saved, saved_index) = (time, index);
+                }
+            }
+            sleep(READ_INTERVAL).await;
+        }
+    };
+    futures::join!(read, save);
+}
+
+/// Whether a linearizable read succeeds. It is given up while there is no leader to ask.
+async fn catches_up(replica: &Replica) -> bool {
+    let leader_is_gone = async {
+        let mut heard_at = Instant::now();
+        while heard_at.elapsed() < MAX_SILENCE {
+            sleep(READ_INTERVAL).await;
+            if replica.hears_leader() {
+                heard_at = Instant::now();
+            }
+        }
+    };
+    replica.hears_leader()
+        && tokio::select! {
+            () = leader_is_gone => false,
+            result = replica.catch_up(Instant::now() + READ_TIMEOUT) => result.is_ok(),
+        }
+}
