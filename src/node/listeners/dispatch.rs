@@ -29,6 +29,9 @@ use crate::tls::{self, Caller, Callers, Tls};
 
 /// How long a client may take to send the head of a request.
 pub const HEAD_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long a client may take for a TLS handshake, and then to begin its first request. After an
+/// outage, thousands do both at once. gRPC's clients give up after this long.
+const TLS_TIMEOUT: Duration = Duration::from_secs(20);
 /// How much of its answers the system keeps for a connection before it is sent.
 const UNSENT_BYTES: u32 = 128 << 10;
 /// How often the system probes an idle client, whose host may have vanished.
@@ -239,10 +242,11 @@ impl Entrance {
         // The cap and injected faults also apply to a client that has sent nothing yet.
         let (connection, chaos) =
             (self.cap.connections.track(), self.chaos.note_client(tcp(&stream)));
+        let patience = if matches!(stream, Stream::Right(_)) { TLS_TIMEOUT } else { HEAD_TIMEOUT };
         let is_http2 = tokio::select! {
             biased;
             () = connection.dismissed() => return,
-            is_http2 = timeout(HEAD_TIMEOUT, is_http2(&mut stream)) => is_http2,
+            is_http2 = timeout(patience, is_http2(&mut stream)) => is_http2,
         };
         match is_http2 {
             Ok(Ok(true)) => {
@@ -339,7 +343,7 @@ async fn shake_hands(mut stream: TcpStream, tls: Arc<ServerConfig>) -> io::Resul
         let stream = TlsAcceptor::from(tls).accept(stream).await?;
         Ok(Stream::Right(Box::new(stream)))
     };
-    timeout(HEAD_TIMEOUT, shaken).await.unwrap_or(Err(io::ErrorKind::TimedOut.into()))
+    timeout(TLS_TIMEOUT, shaken).await.unwrap_or(Err(io::ErrorKind::TimedOut.into()))
 }
 
 /// Has the system send each answer at once, and end a connection whose other side
