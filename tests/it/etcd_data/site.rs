@@ -41,7 +41,11 @@ fn etcd_program(name: &str) -> PathBuf {
 
 impl Site {
     pub fn new(size: u8) -> Site {
-        Site { dir: crate::support::directory(), host: own_address(), size }
+        Site::on(own_address(), size)
+    }
+
+    pub fn on(host: String, size: u8) -> Site {
+        Site { dir: crate::support::directory(), host, size }
     }
 
     pub fn path(&self, name: &str) -> PathBuf {

@@ -1,6 +1,7 @@
 //! `gryadka-etcd snapshot save` and `snapshot restore`.
 
 use super::site::{ETCD, GRYADKA, Site};
+use crate::support::hosts::with_hosts;
 use crate::support::wait_until;
 
 #[test]
@@ -39,6 +40,27 @@ fn a_cluster_goes_back_with_authentication_and_todays_members() {
     let _members = [1, 2, 3].map(|number| site.start(GRYADKA, number, ""));
     site.wait_for(2);
     assert_eq!(site.ctl(2, "--user root:secret get a"), "a\n3\n");
+}
+
+#[test]
+fn a_cluster_on_ipv6_switches_from_etcd_and_back() {
+    with_hosts("etcd_data::way_back::a_cluster_on_ipv6_switches_from_etcd_and_back", |_| {
+        let (site, members) = (Site::on("[::1]".into(), 2), [1, 2]);
+        for (turn, server) in [ETCD, GRYADKA, ETCD].into_iter().enumerate() {
+            if turn == 2 {
+                site.offline(1, "snapshot save back.db", "", 0);
+                for number in members {
+                    site.offline(number, "snapshot restore back.db", "", 0);
+                }
+            }
+            let mut running = members.map(|number| site.start(server, number, ""));
+            members.into_iter().for_each(|number| site.wait_for(number));
+            site.ctl(1, &format!("put k{turn} v"));
+            let keys = site.ctl(2, "get k --prefix --keys-only");
+            assert_eq!(keys.split_whitespace().count(), turn + 1, "{server}");
+            running.iter_mut().for_each(|member| site.stop(member));
+        }
+    });
 }
 
 #[test]

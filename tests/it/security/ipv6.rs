@@ -39,3 +39,32 @@ fn nodes_and_tools_verify_certificates_against_ipv6_addresses() {
         }
     });
 }
+
+#[test]
+fn sentinel_names_ipv6_addresses_without_brackets() {
+    with_hosts("security::ipv6::sentinel_names_ipv6_addresses_without_brackets", |_| {
+        let directory = directory();
+        let directory = directory.path();
+        let mut file = cluster_file("test", Protocol::Caspaxos, &["[::1]"; 2], 8000);
+        for number in [1, 2] {
+            let listen = &mut file["nodes"][format!("p{number}")]["listen"];
+            listen["redis"] = format!("[::1]:700{number}").into();
+        }
+        std::fs::write(directory.join("cluster.json"), file.to_string()).unwrap();
+        operate(directory, "deploy cluster.json", &[]);
+        let _nodes = [1, 2].map(|number| {
+            let mut node = Command::new(program("gryadka"));
+            node.current_dir(directory).arg(format!("deployment/p{number}.json"));
+            start(node, &directory.join(format!("p{number}.log")))
+        });
+        let ask = |query: &str| {
+            let mut client = redis::Client::open("redis://[::1]:7001").unwrap();
+            let reply = redis::cmd("SENTINEL").arg(query).arg("mymaster").query(&mut client);
+            format!("{:?}", reply.unwrap_or(redis::Value::Nil))
+        };
+        for (query, port) in [("GET-MASTER-ADDR-BY-NAME", "7001"), ("SENTINELS", "7002")] {
+            wait_until(query, || ask(query).contains(port));
+            assert!(ask(query).contains("\"::1\""), "{}", ask(query));
+        }
+    });
+}
