@@ -1,0 +1,15 @@
+#!/usr/bin/env bash
+# Both protocols and etcd on links with random delay, loss and bandwidth
+#
+#   bin/campaign links [--rounds 100] [--first 0] [--jobs 6] [--kinds etcd,raft,caspaxos]
+#   bin/campaign links --scenes [NAME...]
+#
+# A round's number is its seed, and odd rounds use IPv6 and TLS. The scenes measure fixed set-ups:
+# reads, large-values, standby and handshakes. It needs /dev/net/tun.
+set -euo pipefail
+# shellcheck source=tests/campaigns/lib/run.sh
+source "$(dirname "${BASH_SOURCE[0]}")/lib/run.sh"
+
+help_if_asked "$@"
+fetch_etcd_35
+run_isolated links.py "$@"
