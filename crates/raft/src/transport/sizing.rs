@@ -17,6 +17,8 @@ const TIMEOUT: Duration = Duration::from_secs(1);
 /// What a byte adds to that on a fast link, and on one that may be slow: half of 1 Mbit/s.
 const FAST_TIME_PER_BYTE: Duration = Duration::from_micros(1);
 const SLOW_TIME_PER_BYTE: Duration = Duration::from_micros(16);
+/// Each further timeout adds as much again, up to this many times the slow link's time.
+const MAX_FACTOR: u32 = 4;
 /// How long a link may be slow after the last sign of that. A dead connection is noticed later
 /// meanwhile.
 const SLOW_FOR: Duration = Duration::from_secs(30);
@@ -48,8 +50,12 @@ impl Sizing {
     }
 
     pub fn timeout(self, now: Instant, bytes: usize) -> Duration {
-        let is_slow = self.slow_until > Some(now);
-        TIMEOUT + if is_slow { SLOW_TIME_PER_BYTE } else { FAST_TIME_PER_BYTE } * bytes as u32
+        let time_per_byte = match self.slow_until > Some(now) {
+            // The messages to several followers may share the link.
+            true => SLOW_TIME_PER_BYTE * self.timeouts.clamp(1, MAX_FACTOR),
+            false => FAST_TIME_PER_BYTE,
+        };
+        TIMEOUT + time_per_byte * bytes as u32
     }
 
     /// Learns from a message of this size that was in flight during this time.
@@ -136,7 +142,7 @@ mod tests {
             sizing.note_end(now..now + took, 1 << 20, false);
             now += took;
         }
-        assert!(is_patient(sizing, now));
+        assert!(sizing.timeout(now, 1 << 20) > Duration::from_secs(32));
         // Small messages at a distance are no sign that it is still slow.
         for _ in 0..700 {
             let took = Duration::from_millis(50);
