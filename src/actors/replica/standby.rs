@@ -30,8 +30,12 @@ fn complete_until() -> MutexGuard<'static, Option<SystemTime>> {
 }
 
 /// The age of the latest moment before which this learner has every acknowledged write.
-pub fn lag() -> Option<Duration> {
-    complete_until().map(|time| time.elapsed().unwrap_or_default())
+/// It is zero on a voter.
+pub fn lag(is_learner: bool) -> Option<Duration> {
+    match is_learner {
+        true => complete_until().map(|time| time.elapsed().unwrap_or_default()),
+        false => Some(Duration::ZERO),
+    }
 }
 
 /// Tracks that moment and saves it in the store, whenever the replica is a learner.
@@ -56,7 +60,7 @@ pub async fn track_learner(replica: Replica, id: u64, disk: Disk) {
             let interval =
                 if applied() == saved_index { IDLE_SAVE_INTERVAL } else { SAVE_INTERVAL };
             let is_due = time.zip(saved).is_none_or(|(time, saved)| {
-                !(saved..saved + interval).contains(&time) || lag() > Some(3 * READ_INTERVAL)
+                !(saved..saved + interval).contains(&time) || lag(true) > Some(3 * READ_INTERVAL)
             });
             if time != saved && is_due && !disk.is_full() {
                 let (disk, index) = (disk.clone(), applied());

@@ -7,8 +7,8 @@ import time
 from collections import Counter
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
-from datetime import datetime
 from contextlib import suppress
+from datetime import datetime
 from pathlib import Path
 
 from harness import figure, say, wait_for

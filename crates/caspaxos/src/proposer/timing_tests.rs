@@ -199,12 +199,17 @@ fn a_round_outlasts_its_deadline_for_a_minute_while_its_messages_advance() {
         let (submission, mut sent) = (Command::Set("large".into()).into(), Vec::new());
         let event = Event::Submitted { id: 2, key: key(0), submission, deadline: SECOND };
         proposer.handle(cluster.now, event, &mut sent);
-        let Some(Effect::Send { token, .. }) = sent.first().cloned() else { panic!("{sent:?}") };
+        let Some(Effect::Send { mut token, .. }) = sent.first().cloned() else {
+            panic!("{sent:?}")
+        };
         let mut later = Vec::new();
         while cluster.now < SECOND * transfer_seconds {
             cluster.now += SECOND / 2;
             proposer.prolong(cluster.now, &token, &["a2".into()]);
             proposer.handle(cluster.now, Event::TimerFired { token: token.clone() }, &mut later);
+            if let Some(Effect::SetTimer { token: next, .. }) = later.last() {
+                token = next.clone();
+            }
         }
         assert_eq!(later.iter().all(|it| matches!(it, Effect::SetTimer { .. })), is_done);
         if is_done {

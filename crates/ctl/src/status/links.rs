@@ -20,7 +20,7 @@ pub fn troubles(told: &Value) -> Vec<String> {
     let blocking = blocking
         .iter()
         .map(|who| about(who, name(who), " has not acknowledged its writes for over 10 s"));
-    let election = told["suggestedElectionMs"].as_f64().map(|ms| {
+    let election = told["suggestedElectionMs"].as_f64().filter(|ms| *ms > 0.0).map(|ms| {
         format!(
             "its election timeout is too short for the distance to the other voters; on every \
              member, set --election-timeout={ms:.0}, or \"election_ms\": {{\"min\": {:.0}, \
