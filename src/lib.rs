@@ -31,6 +31,8 @@
 //! | [`backup`] | the backup format and its checksums | the source of the keys |
 //! | [`ctl`] | the operator commands of `gryadkactl` | the server's implementation |
 //! | [`rpc`] | batched calls between nodes, and their delivery status | what the calls do |
+//! | `output` | writing logs without blocking | what the lines say |
+//! | `clients` | who sends each request, fair limits, and the audit log | the APIs and protocols |
 //! | [`actors`] | the actors and their threads | HTTP |
 //! | [`http`] | the HTTP APIs, one file each, and the admin and peer routes | consensus internals |
 //! | [`grpc`] | the etcd v3 API: transports, permissions and handlers | storage |
@@ -52,10 +54,12 @@ pub use aliases::{bench, caspaxos, client, control, kv, perseus, raft, store, tr
 
 pub mod actors;
 mod aliases;
+mod clients;
 pub mod demo;
 pub mod grpc;
 pub mod http;
 pub mod node;
+mod output;
 pub mod process;
 pub mod redis;
 pub mod rpc;

@@ -151,10 +151,9 @@ fn modules_import_from_below_and_never_in_a_circle() {
         read(&entry.path().join("src"), &vec![name], &mut modules);
     }
     let text = fs::read_to_string(root.join("src/lib.rs")).expect("the table");
-    let rows = text.lines().filter_map(|line| line.strip_prefix("//! | [`"));
+    let rows = text.lines().filter_map(|line| line.strip_prefix("//! | "));
     let names = |(rank, row): (usize, &str)| -> Vec<(String, usize)> {
-        let names = row.split(" | ").next().unwrap_or_default().split("[`");
-        let names = names.map(|name| name.trim_end_matches([',', ' ', ']', '`']));
+        let names = row.split(" | ").next().unwrap_or_default().split('`').skip(1).step_by(2);
         names.map(|name| (name.trim_start_matches("mod@").to_owned(), rank)).collect()
     };
     let mut ranks: BTreeMap<String, usize> = rows.enumerate().flat_map(names).collect();

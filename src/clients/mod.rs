@@ -1,0 +1,38 @@
+//! Who sends each request, what each client uses, and the limits that all clients share.
+//!
+//! A client is a user, if it has one, at an address. Every API runs its requests in a [`scope`], so
+//! the code below it finds the client without passing it along.
+//!
+//! | file | job |
+//! |---|---|
+//! | `scheduler` | decides who is served, who waits and who is rejected; no I/O |
+//! | `limit` | a shared limit, built on the scheduler |
+//! | `registry` | the clients and connections of this process |
+//! | `report` | the figures that the operator sees |
+//! | `usage` | one client's rates, leases and busiest prefixes; no I/O |
+//! | `transfer` | whether a connection sends or reads its large messages slowly |
+//! | `context` | the client and the keys of the request that is being served |
+//! | `audit` | the audit log |
+//! | `slow_log`, `warnings` | the latest slow Redis commands, and log lines about limits |
+
+pub mod audit;
+mod context;
+mod limit;
+mod registry;
+mod report;
+mod scheduler;
+pub mod slow_log;
+mod transfer;
+mod usage;
+mod warnings;
+
+pub use context::{
+    Described, Ended, Requester, amend_audit, begin_request, current_session, end_request, fork,
+    holder, identify, key_hash, note_bytes, note_key, note_leases, note_rejection,
+    note_stream_bytes, scope, update_audit,
+};
+pub use limit::{Grant, Limit, Rejected, WATCHERS};
+pub use registry::{RedisState, Session, end_connection, sessions};
+pub use report::describe;
+pub use scheduler::{Holder, dominant_address};
+pub use transfer::Transfer;

@@ -1,0 +1,287 @@
+//! Shares a limited amount among clients, and among the connections of each client. No I/O.
+//!
+//! Anybody may take all of it while nobody else wants any. Once requests wait, the client that holds
+//! the least is served first, and equals take turns. The same rule orders one client's connections.
+//! A connection's own requests keep their order.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::hash::Hash;
+use std::net::IpAddr;
+
+use foldhash::HashMap;
+
+/// A connection of a client. The default stands for the member's own work.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default)]
+pub struct Holder {
+    pub client: u64,
+    pub connection: u64,
+}
+
+/// Names a waiting request.
+pub type Ticket = (Holder, u64);
+
+/// What a client or a connection holds and waits for.
+#[derive(Clone, Copy, Default)]
+struct Share {
+    held: usize,
+    waiting: usize,
+    /// When it began to wait, or was last served while it waited.
+    turn: u64,
+}
+
+/// The decision about something that is kept for long, and so cannot be waited for.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Claim {
+    Granted,
+    /// Granted, and this connection must give back what it holds.
+    Displaces(Holder),
+    Rejected,
+}
+
+/// The state of one limit. `W` is the way to tell a waiting request.
+pub struct Scheduler<W> {
+    capacity: usize,
+    max_waiting: usize,
+    used: usize,
+    clock: u64,
+    clients: HashMap<u64, Share>,
+    connections: HashMap<Holder, Share>,
+    /// Those that wait, in the order in which they are served: by what they hold, then by turn.
+    client_order: BTreeSet<(usize, u64, u64)>,
+    /// The same, after their client.
+    connection_order: BTreeSet<(u64, usize, u64, u64)>,
+    waiting: BTreeMap<Ticket, (usize, W)>,
+}
+
+impl<W> Scheduler<W> {
+    pub fn new(capacity: usize, max_waiting: usize) -> Self {
+        let (clients, connections, client_order, connection_order, waiting) = Default::default();
+        Scheduler {
+            capacity,
+            max_waiting,
+            used: 0,
+            clock: 0,
+            clients,
+            connections,
+            client_order,
+            connection_order,
+            waiting,
+        }
+    }
+
+    pub fn used(&self) -> usize {
+        self.used
+    }
+
+    pub fn held_by(&self, client: u64) -> usize {
+        self.clients.get(&client).map_or(0, |share| share.held)
+    }
+
+    /// Takes an amount if it is free, and nobody waits who would be served first.
+    pub fn try_take(&mut self, holder: Holder, amount: usize) -> bool {
+        let fits = self.used + amount <= self.capacity
+            && self.first().is_none_or(|(first, _)| self.holds_less(holder, first, 1));
+        if fits {
+            self.take(holder, amount);
+        }
+        fits
+    }
+
+    /// Takes a small amount from a `reserve` beyond the capacity, whoever waits. The less a client holds,
+    /// the more of the reserve it may use, so the last of it stays for the lightest. For the client
+    /// that holds the majority, that applies to its connections and to half of the reserve.
+    pub fn try_borrow(&mut self, holder: Holder, amount: usize, reserve: usize) -> bool {
+        let (held, reserve) = match self.held_by(holder.client) {
+            held if 2 * held > self.used => (self.holdings(holder, holder).0, reserve / 2),
+            held => (held, reserve),
+        };
+        let overdraft = (self.used + amount).saturating_sub(self.capacity);
+        let fits = overdraft + 2 * (held + amount) <= reserve;
+        if fits {
+            self.take(holder, amount);
+        }
+        fits
+    }
+
+    /// Call [`Self::serve_next`] afterwards, as after every change that follows.
+    pub fn release(&mut self, holder: Holder, amount: usize) {
+        self.used -= amount;
+        self.update(holder, |share| share.held -= amount);
+    }
+
+    /// Adds a request. If too many wait then, the newest one of the connection with the most, of the
+    /// client with the most, is rejected and returned. That may be this one.
+    pub fn enqueue(&mut self, holder: Holder, amount: usize, waiter: W) -> (Ticket, Option<W>) {
+        self.clock += 1;
+        let now = self.clock;
+        self.update(holder, |share| {
+            share.turn = if share.waiting == 0 { now } else { share.turn };
+            share.waiting += 1;
+        });
+        self.waiting.insert((holder, now), (amount.min(self.capacity), waiter));
+        if self.waiting.len() <= self.max_waiting {
+            return ((holder, now), None);
+        }
+        let most = self.most(holder, |share| share.waiting);
+        let newest = self.waiting.range(..=(most, u64::MAX)).next_back().map(|(it, _)| *it);
+        ((holder, now), newest.and_then(|newest| self.cancel(newest)))
+    }
+
+    /// Removes a request, unless it has been served or rejected.
+    pub fn cancel(&mut self, ticket: Ticket) -> Option<W> {
+        let (_, waiter) = self.waiting.remove(&ticket)?;
+        self.update(ticket.0, |share| share.waiting -= 1);
+        Some(waiter)
+    }
+
+    /// Gives the next request its amount, if that is free.
+    pub fn serve_next(&mut self) -> Option<(Holder, usize, W)> {
+        let ticket = self.first().filter(|it| self.used + self.waiting[it].0 <= self.capacity)?;
+        let (amount, waiter) = self.waiting.remove(&ticket)?;
+        self.clock += 1;
+        let turn = self.clock;
+        self.used += amount;
+        self.update(ticket.0, |share| {
+            *share = Share { held: share.held + amount, waiting: share.waiting - 1, turn };
+        });
+        Some((ticket.0, amount, waiter))
+    }
+
+    /// Takes one unit without waiting. When none is free, whoever holds much less than the heaviest
+    /// connection may use a reserve of a tenth more. Beyond that, the heaviest must give way, and a
+    /// second tenth covers the time until it has.
+    pub fn claim(&mut self, holder: Holder) -> Claim {
+        let (reserve, mut claim) = (self.capacity / 10, Claim::Granted);
+        if self.used >= self.capacity {
+            let heaviest = self.most(holder, |share| share.held);
+            if !self.holds_less(holder, heaviest, 2) || self.used >= self.capacity + 2 * reserve {
+                return Claim::Rejected;
+            }
+            if self.used >= self.capacity + reserve {
+                claim = Claim::Displaces(heaviest);
+            }
+        }
+        self.take(holder, 1);
+        claim
+    }
+
+    /// The connections that must give back what they hold, so that the next request fits. Only those
+    /// for which `is_slow` holds do, the heaviest first. Each has at least twice what the request's
+    /// holder would have, or else over a quarter of everything, if `may_preempt` holds for that holder.
+    /// With `spares_own`, the connections of that holder's own client stay.
+    pub fn obstacles(
+        &self,
+        is_slow: impl Fn(Holder) -> bool,
+        spares_own: bool,
+        may_preempt: impl FnOnce(Holder) -> bool,
+    ) -> Vec<Holder> {
+        let Some(ticket @ (waiter, _)) = self.first() else { return Vec::new() };
+        let (amount, may_preempt) = (self.waiting[&ticket].0, may_preempt(waiter));
+        let must_yield = |other: Holder| {
+            let (own, held) = self.holdings(waiter, other);
+            let is_huge = may_preempt && held > own && 4 * held > self.capacity;
+            (held >= 2 * (own + amount) || is_huge)
+                && !(spares_own && other.client == waiter.client)
+        };
+        let others = self.connections.iter().filter(|(it, share)| share.held > 0 && **it != waiter);
+        let others = others.filter(|(it, _)| must_yield(**it) && is_slow(**it));
+        let mut others = Vec::from_iter(others.map(|(it, share)| (share.held, *it)));
+        others.sort_unstable();
+        let mut lacking = (self.used + amount).saturating_sub(self.capacity);
+        let mut chosen = Vec::new();
+        while let Some((held, holder)) = others.pop().filter(|_| lacking > 0) {
+            lacking = lacking.saturating_sub(held);
+            chosen.push(holder);
+        }
+        if lacking == 0 { chosen } else { Vec::new() }
+    }
+
+    fn take(&mut self, holder: Holder, amount: usize) {
+        self.used += amount;
+        self.update(holder, |share| share.held += amount);
+    }
+
+    /// The request that is served next.
+    fn first(&self) -> Option<Ticket> {
+        let (.., client) = *self.client_order.first()?;
+        let (.., connection) = *self.connection_order.range((client, 0, 0, 0)..).next()?;
+        self.waiting.range((Holder { client, connection }, 0)..).next().map(|(ticket, _)| *ticket)
+    }
+
+    /// Whether `one`, with a unit more, would hold at most a `factor`th of what `other` does.
+    fn holds_less(&self, one: Holder, other: Holder, factor: usize) -> bool {
+        let (own, held) = self.holdings(one, other);
+        (own + 1) * factor <= held
+    }
+
+    /// What two holders have: their clients if those differ, and otherwise their connections.
+    fn holdings(&self, one: Holder, other: Holder) -> (usize, usize) {
+        let held = |it: Holder| match one.client == other.client {
+            true => self.connections.get(&it).map_or(0, |share| share.held),
+            false => self.held_by(it.client),
+        };
+        (held(one), held(other))
+    }
+
+    /// The connection with the most, of the client with the most. Among equals it is `preferred`.
+    fn most(&self, preferred: Holder, measure: fn(&Share) -> usize) -> Holder {
+        let clients =
+            self.clients.iter().map(|(id, it)| (measure(it), *id == preferred.client, *id));
+        let client = clients.max().map_or(preferred.client, |(.., id)| id);
+        let own = self.connections.iter().filter(|(holder, _)| holder.client == client);
+        let own = own.map(|(holder, share)| (measure(share), *holder == preferred, *holder));
+        own.max().map_or(preferred, |(.., holder)| holder)
+    }
+
+    /// Changes the share of a connection and that of its client in the same way.
+    fn update(&mut self, holder: Holder, change: impl Fn(&mut Share)) {
+        let Holder { client, connection } = holder;
+        let place = |share: Share| (share.held, share.turn, client);
+        update(&mut self.clients, client, &mut self.client_order, place, &change);
+        let place = |share: Share| (client, share.held, share.turn, connection);
+        update(&mut self.connections, holder, &mut self.connection_order, place, &change);
+    }
+}
+
+/// Changes a share, keeps its place in `order` current, and forgets it once it is empty.
+fn update<Id: Hash + Eq + Copy, Place: Ord>(
+    shares: &mut HashMap<Id, Share>,
+    id: Id,
+    order: &mut BTreeSet<Place>,
+    place: impl Fn(Share) -> Place,
+    change: impl Fn(&mut Share),
+) {
+    let share = shares.entry(id).or_default();
+    if share.waiting > 0 {
+        order.remove(&place(*share));
+    }
+    change(share);
+    if share.waiting > 0 {
+        order.insert(place(*share));
+    } else if share.held == 0 {
+        shares.remove(&id);
+    }
+}
+
+/// An address that holds much of a limit on connections or handshakes, whose users are unknown.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Dominant {
+    pub address: IpAddr,
+    /// Whether it has at least twice as many as the newcomer would have with one more.
+    pub must_yield: bool,
+    pub is_majority: bool,
+}
+
+/// The address that has the most of `all`, if that is over an eighth of them.
+pub fn dominant_address(newcomer: IpAddr, all: impl Iterator<Item = IpAddr>) -> Option<Dominant> {
+    let mut counts = HashMap::<IpAddr, usize>::default();
+    all.for_each(|address| *counts.entry(address).or_default() += 1);
+    let (own, total) =
+        (counts.get(&newcomer).copied().unwrap_or(0), counts.values().sum::<usize>());
+    let (count, address) = counts.into_iter().map(|(address, count)| (count, address)).max()?;
+    let (must_yield, is_majority) = (2 * (own + 1) <= count, 2 * count > total);
+    (count > 1 && 8 * count > total).then_some(Dominant { address, must_yield, is_majority })
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,197 @@
+//! What one client has used lately, in bounded memory. No I/O.
+
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+use serde_json::{Value, json};
+
+/// Rates cover the current period of this length and the one before it.
+const PERIOD: Duration = Duration::from_secs(5);
+/// How many prefixes are counted, and how many of them are shown.
+const PREFIXES: usize = 8;
+const SHOWN_PREFIXES: usize = 3;
+const MAX_PREFIX_BYTES: usize = 64;
+/// A client with more leases is shown with this many.
+const MAX_LEASES: usize = 1000;
+
+#[derive(Clone, Copy, Default)]
+struct Counts {
+    requests: u64,
+    bytes: u64,
+    /// The sum of the requests' durations.
+    time: Duration,
+}
+
+pub struct Usage {
+    period_began: Instant,
+    current: Counts,
+    previous: Option<Counts>,
+    pub active_at: Instant,
+    pub rejections: u64,
+    /// When a connection of it was last closed to make room.
+    pub evicted_at: Option<Instant>,
+    /// The busiest prefixes by the Space-Saving algorithm. Their counts halve with each period.
+    prefixes: Vec<(Vec<u8>, u64)>,
+    /// When each lease ends that it has granted or renewed.
+    leases: BTreeMap<i64, Instant>,
+}
+
+impl Usage {
+    pub fn new(now: Instant) -> Usage {
+        let (current, previous, evicted_at, prefixes, leases) = Default::default();
+        let (period_began, active_at, rejections) = (now, now, 0);
+        Usage {
+            period_began,
+            current,
+            previous,
+            active_at,
+            rejections,
+            evicted_at,
+            prefixes,
+            leases,
+        }
+    }
+
+    /// Counts requests and their bytes in both directions. An empty key counts for no prefix.
+    pub fn add(&mut self, now: Instant, requests: u64, bytes: usize, key: &[u8]) {
+        self.advance(now);
+        self.active_at = now;
+        self.current.requests += requests;
+        self.current.bytes += bytes as u64;
+        if key.is_empty() {
+            return;
+        }
+        let prefix = prefix_of(key);
+        if let Some((_, count)) = self.prefixes.iter_mut().find(|(known, _)| known == prefix) {
+            *count += 1;
+        } else if self.prefixes.len() < PREFIXES {
+            self.prefixes.push((prefix.to_vec(), 1));
+        } else if let Some((rarest, count)) = self.prefixes.iter_mut().min_by_key(|it| it.1) {
+            prefix.clone_into(rarest);
+            *count += 1;
+        }
+    }
+
+    /// Adds the duration of the request that was counted last.
+    pub fn add_time(&mut self, took: Duration) {
+        self.current.time += took;
+    }
+
+    pub fn note_eviction(&mut self, now: Instant) {
+        (self.rejections, self.evicted_at) = (self.rejections + 1, Some(now));
+    }
+
+    /// Records that a lease has this many seconds left; none means that it has ended.
+    pub fn note_lease(&mut self, now: Instant, id: i64, seconds: i64) {
+        if seconds <= 0 {
+            self.leases.remove(&id);
+        } else if self.leases.len() < MAX_LEASES || self.leases.contains_key(&id) {
+            self.leases.insert(id, now + Duration::from_secs(seconds.min(1 << 30) as u64));
+        }
+    }
+
+    pub fn describe(&mut self, now: Instant) -> Value {
+        self.advance(now);
+        let earlier = self.previous.map_or(Duration::ZERO, |_| PERIOD);
+        let seconds = (now.saturating_duration_since(self.period_began) + earlier).as_secs_f64();
+        let previous = self.previous.unwrap_or_default();
+        let rate = |count: f64| (count / seconds.max(1.0) * 10.0).round() / 10.0;
+        self.prefixes.sort_by_key(|(_, count)| std::cmp::Reverse(*count));
+        let busiest = self.prefixes.iter().take(SHOWN_PREFIXES);
+        json!({
+            "requestsPerSecond": rate((self.current.requests + previous.requests) as f64),
+            "inFlight": rate((self.current.time + previous.time).as_secs_f64()),
+            "bytesPerSecond": rate((self.current.bytes + previous.bytes) as f64),
+            "leases": self.leases.values().filter(|end| **end > now).count(),
+            "rejections": self.rejections,
+            "prefixes": Vec::from_iter(busiest.map(|(it, _)| String::from_utf8_lossy(it))),
+        })
+    }
+
+    fn advance(&mut self, now: Instant) {
+        let elapsed = now.saturating_duration_since(self.period_began);
+        if elapsed < PERIOD {
+            return;
+        }
+        let (ended, is_recent) = (std::mem::take(&mut self.current), elapsed < 2 * PERIOD);
+        self.previous = Some(if is_recent { ended } else { Counts::default() });
+        self.period_began = if is_recent { self.period_began + PERIOD } else { now };
+        self.prefixes.iter_mut().for_each(|(_, count)| *count = count.div_ceil(2));
+        self.leases.retain(|_, end| *end > now);
+    }
+}
+
+/// How all large transfers of one connection advance together.
+pub struct Pace {
+    transfers: usize,
+    step_began: Instant,
+    step_bytes: usize,
+}
+
+impl Pace {
+    /// A connection is slow if it takes longer than this for so many bytes.
+    const STEP_TIME: Duration = Duration::from_secs(1);
+    const STEP_BYTES: usize = 2 << 20;
+
+    pub fn new(now: Instant) -> Pace {
+        Pace { transfers: 0, step_began: now, step_bytes: 0 }
+    }
+
+    pub fn begin(&mut self, now: Instant) {
+        if self.transfers == 0 {
+            *self = Pace::new(now);
+        }
+        self.transfers += 1;
+    }
+
+    pub fn advance(&mut self, now: Instant, bytes: usize) {
+        self.step_bytes += bytes;
+        if self.step_bytes >= Pace::STEP_BYTES {
+            (self.step_began, self.step_bytes) = (now, 0);
+        }
+    }
+
+    pub fn end(&mut self) {
+        self.transfers -= 1;
+    }
+
+    pub fn is_slow(&self, now: Instant) -> bool {
+        self.transfers > 0 && now > self.step_began + Pace::STEP_TIME
+    }
+}
+
+/// A key up to its second slash or colon, not counting a leading one, or else up to its first.
+fn prefix_of(key: &[u8]) -> &[u8] {
+    let key = &key[..key.len().min(MAX_PREFIX_BYTES)];
+    let separators = (1..key.len()).filter(|at| matches!(key[*at], b'/' | b':'));
+    separators.take(2).last().map_or(key, |at| &key[..=at])
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn rates_follow_the_last_ten_seconds_and_a_busy_prefix_outlasts_many_rare_ones() {
+        let start = Instant::now();
+        let (mut usage, at) = (Usage::new(start), |ms| start + Duration::from_millis(ms));
+        for step in 0..2000 {
+            let key = if step % 3 == 0 { "/registry/pods/a/b".into() } else { format!("k{step}") };
+            usage.add(at(10 * step), 1, 50, key.as_bytes());
+        }
+        usage.note_lease(at(20_000), 7, 30);
+        let shown = usage.describe(at(20_000));
+        assert_eq!(
+            (&shown["requestsPerSecond"], &shown["bytesPerSecond"]),
+            (&json!(100.0), &json!(5000.0))
+        );
+        assert_eq!(
+            (&shown["prefixes"][0], &shown["leases"]),
+            (&json!("/registry/pods/"), &json!(1))
+        );
+        assert_eq!(usage.prefixes.len(), PREFIXES);
+
+        let later = usage.describe(at(60_000));
+        assert_eq!((&later["requestsPerSecond"], &later["leases"]), (&json!(0.0), &json!(0)));
+    }
+}

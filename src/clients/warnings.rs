@@ -1,0 +1,13 @@
+//! Log lines about clients that meet a limit, at a bounded rate.
+
+use std::fmt::Arguments;
+use std::sync::{LazyLock, Mutex};
+
+use crate::raft::lock;
+use crate::rpc::RepeatedWarning;
+
+static WARNINGS: LazyLock<Mutex<RepeatedWarning>> = LazyLock::new(Mutex::default);
+
+pub fn warn(line: Arguments<'_>) {
+    lock(&WARNINGS).say(&line);
+}
