@@ -366,7 +366,7 @@ fn end_if_broken(end: raft::End, node: &str, replica: &Replica) -> Result<(), St
                 end_with_broken_disk("replica", error);
             }
             log::error!("{node}: the replica cannot go on: {why}");
-            std::process::exit(BROKEN_STATUS);
+            crate::output::exit(BROKEN_STATUS);
         }
     }
 }

@@ -1,5 +1,6 @@
 //! What the programs have in common: arguments, the log, signals, exit codes.
 
+mod logging;
 mod panics;
 mod tracing_events;
 
@@ -7,7 +8,6 @@ use std::env;
 use std::ffi::OsString;
 use std::fmt::Display;
 use std::io::{self, Write, copy, sink, stdin, stdout};
-use std::str::FromStr;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
@@ -17,6 +17,9 @@ use structopt::clap::{App, ArgMatches, ErrorKind};
 use tokio::signal::unix::{SignalKind, signal};
 
 #[doc(hidden)]
+pub use self::logging::{LIBRARY_LOG_FILTER, log_target, lost, start_audit_log};
+pub use self::logging::{LogFormat, start_log};
+#[doc(hidden)]
 pub use self::panics::end_on_panic;
 #[doc(hidden)]
 pub use self::tracing_events::log_tracing_events;
@@ -24,61 +27,12 @@ use crate::actors::Service;
 use crate::client;
 use crate::config::{Deployment, EXIT_BAD_CONFIG, NodeOptions, RedisOrder, Threads};
 use crate::node;
+use crate::output;
 use crate::rpc::WIRE_VERSION;
 use crate::store::STORE_FORMAT;
 
 /// How wide the text of `--help` is.
 const HELP_COLUMNS: usize = 80;
-
-/// Quiets the libraries. openraft calls it an error when a change of members must be finished by
-/// another leader, which then does so. Its warning that a follower has lost entries stays.
-#[doc(hidden)]
-pub const LIBRARY_LOG_FILTER: &str = "actix_server=warn,openraft=error,\
-    openraft::progress::entry::update=warn,openraft::raft::api::management=off,tracing=warn";
-
-/// How the lines of the log are written.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub enum LogFormat {
-    /// For people.
-    #[default]
-    Text,
-    /// An object a line, for programs that collect logs: `time`, `level`, `target` and
-    /// `message`.
-    Json,
-}
-
-impl FromStr for LogFormat {
-    type Err = String;
-
-    fn from_str(text: &str) -> Result<Self, String> {
-        match text {
-            "text" => Ok(LogFormat::Text),
-            "json" => Ok(LogFormat::Json),
-            _ => Err(format!("there is no log format \"{text}\"; choose text or json")),
-        }
-    }
-}
-
-/// Logs to standard error: what `RUST_LOG` says, or else what matters to an
-/// operator.
-pub fn start_log(format: LogFormat) {
-    let filter = format!("info,{LIBRARY_LOG_FILTER}");
-    let environment = env_logger::Env::default().default_filter_or(filter);
-    let mut builder = env_logger::Builder::from_env(environment);
-    if format == LogFormat::Json {
-        builder.format(|line, record| {
-            let shown = serde_json::json!({
-                "time": line.timestamp_millis().to_string(),
-                "level": record.level().as_str(),
-                "target": record.target(),
-                "message": record.args().to_string(),
-            });
-            writeln!(line, "{shown}")
-        });
-    }
-    builder.init();
-    log_tracing_events();
-}
 
 /// The program's arguments. Ends the process when they ask for help, or are bad.
 pub fn arguments<Arguments: StructOpt>() -> Arguments {
@@ -242,6 +196,7 @@ fn with_whole_usage<Arguments: StructOpt>(message: String) -> String {
 
 /// Ends the process with a message on standard error.
 pub fn fail(status: i32, error: impl Display) -> ! {
+    output::flush();
     crate::ctl::warn(error);
     std::process::exit(status)
 }
@@ -273,6 +228,7 @@ pub fn run_node_with(
     if let Err(error) = node::run_with(deployment, options, told_to_stop(exits_with_stdin)) {
         fail(error.disk_status().unwrap_or(EXIT_BAD_CONFIG), format!("{source}: {error}"));
     }
+    output::flush();
 }
 
 /// Runs a node that stands in for etcd until `stop`.
@@ -284,7 +240,9 @@ pub fn run_as_etcd(
     stop: LocalBoxFuture<'static, &'static str>,
 ) -> Result<(), node::StartError> {
     prepare_for_node();
-    node::start_and_run(deployment, options, Some(front), stop)
+    let result = node::start_and_run(deployment, options, Some(front), stop);
+    output::flush();
+    result
 }
 
 /// As [`told_to_stop`], from now on. Until the result is first polled, the process has nothing to
@@ -300,7 +258,7 @@ pub fn stop_signal() -> LocalBoxFuture<'static, &'static str> {
         });
         if !IS_AWAITED.load(Ordering::SeqCst) {
             log::info!("{why} while starting");
-            std::process::exit(0);
+            output::exit(0);
         }
         let _ = tell.send(why);
     });

@@ -135,5 +135,5 @@ pub fn end_with_broken_disk(whose: impl Display, error: impl Display) -> ! {
          the disk and restart it"
     );
     super::damage::repair_if_damaged(false);
-    std::process::exit(74)
+    crate::output::exit(74)
 }

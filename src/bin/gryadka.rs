@@ -50,6 +50,10 @@ struct Arguments {
     /// GRYADKA_SELF_REPAIR, else the file's setting, else off)
     #[structopt(long, requires = "DEPLOYMENT.json")]
     self_repair: bool,
+    /// Write a JSON line for each change and failed login to this file, or to standard output for -
+    /// (default: GRYADKA_AUDIT_LOG, else none)
+    #[structopt(long, value_name = "PATH", requires = "DEPLOYMENT.json")]
+    audit_log: Option<PathBuf>,
     /// Log format: text or json (default: text)
     #[structopt(long, value_name = "FORMAT", requires = "DEPLOYMENT.json")]
     log_format: Option<process::LogFormat>,
@@ -99,6 +103,7 @@ fn run_node(file: PathBuf, arguments: &Arguments) {
     let loaded = Deployment::load_with_options(&file);
     let (deployment, mut options) =
         loaded.unwrap_or_else(|error| process::fail(EXIT_BAD_CONFIG, error));
+    process::start_audit_log(arguments.audit_log.as_deref());
     options.await_restore = arguments.await_restore;
     options.threads = process::threads(arguments.threads, options.threads);
     options.self_repair = process::self_repair(arguments.self_repair, options.self_repair);

@@ -58,7 +58,7 @@ impl Repair {
                  replace the disk, or delete repair.json to try again"
             );
             let stays_down = env::var_os(STAY_DOWN).is_some_and(|it| it == "1");
-            std::process::exit(if stays_down { CONDEMNED_STATUS } else { DISK_STATUS });
+            crate::output::exit(if stays_down { CONDEMNED_STATUS } else { DISK_STATUS });
         }
         let checked = match record.stage {
             Stage::Intact | Stage::Replacing => return Ok(()),
@@ -200,6 +200,7 @@ impl Repair {
         // The link would rename the process, but outlasts an upgrade that replaces the file.
         let path = env::current_exe().ok().filter(|path| path.exists());
         let mut program = Command::new(path.unwrap_or_else(|| "/proc/self/exe".into()));
+        crate::output::flush();
         give_up(program.arg0(arguments.next().unwrap_or_default()).args(arguments).exec())
     }
 }
@@ -212,5 +213,5 @@ fn or_give_up<T>(result: io::Result<T>) -> T {
 
 fn give_up(why: impl std::fmt::Display) -> ! {
     log::error!("the store cannot be repaired: {why}");
-    std::process::exit(DISK_STATUS)
+    crate::output::exit(DISK_STATUS)
 }

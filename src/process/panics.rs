@@ -4,7 +4,15 @@
 //! must stay down: restarted, it could spread the damage. So it exits with the status that the
 //! systemd unit does not restart. Any other panic aborts.
 
+use std::process::{abort, exit};
+use std::thread;
+use std::time::Duration;
+
 use crate::node::BROKEN_STATUS;
+use crate::output;
+
+/// How long the logs and the report of a panic may take.
+const REPORT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Parts of the paths of that code. A panic is judged by its place, so that no assertion, `expect`
 /// or index there is overlooked, openraft's included.
@@ -23,12 +31,17 @@ const GUARDED_SOURCES: [&str; 8] = [
 pub fn end_on_panic() {
     let report = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |panic| {
-        report(panic);
         let file = panic.location().map_or("", |location| location.file());
-        if GUARDED_SOURCES.iter().any(|source| file.contains(source)) {
-            std::process::exit(BROKEN_STATUS);
-        }
-        std::process::abort();
+        let is_guarded = GUARDED_SOURCES.iter().any(|source| file.contains(source));
+        let end = move || if is_guarded { exit(BROKEN_STATUS) } else { abort() };
+        // The report blocks if standard error is a full pipe.
+        let _ = thread::Builder::new().spawn(move || {
+            thread::sleep(REPORT_TIMEOUT);
+            end()
+        });
+        output::flush();
+        report(panic);
+        end();
     }));
 }
 
@@ -37,7 +50,6 @@ mod tests {
     use std::os::unix::process::ExitStatusExt;
     use std::path::Path;
     use std::process::Command;
-    use std::time::Duration;
 
     use tokio::sync::oneshot;
 

@@ -2,8 +2,9 @@
 
 use std::fs::File;
 use std::io::{self, Write};
+use std::time::SystemTime;
 
-use gryadka::process::{LIBRARY_LOG_FILTER, log_tracing_events};
+use gryadka::process::{LIBRARY_LOG_FILTER, log_target, log_tracing_events, lost};
 use log::{LevelFilter, Record};
 use serde_json::Value;
 
@@ -54,7 +55,7 @@ impl Logging {
         let outputs = self.outputs.iter().map(|name| {
             open(name).map_err(|error| invalid("log-outputs", format!("{name}: {error}")))
         });
-        let outputs = Outputs(outputs.collect::<Result<_, _>>()?);
+        let outputs = outputs.collect::<Result<_, _>>()?;
         // The HTTP/2 and TLS libraries log every frame at the debug level.
         let libraries = self.level.min(LevelFilter::Info);
         let own = ["gryadka", "raft", "disk", "store"].map(|name| format!("{name}={}", self.level));
@@ -75,7 +76,19 @@ impl Logging {
                 r#"{{"level":"{level}","ts":"{time}","logger":"{logger}","caller":{caller},"msg":{message}}}"#
             )
         });
-        builder.target(env_logger::Target::Pipe(Box::new(outputs))).init();
+        let marker = move |count| {
+            let (time, message) =
+                (humantime::format_rfc3339_millis(SystemTime::now()), lost(count));
+            match is_json {
+                true => {
+                    format!(
+                        r#"{{"level":"warn","ts":"{time}","logger":"gryadka","msg":"{message}"}}"#
+                    ) + "\n"
+                }
+                false => format!("[{time} WARN  gryadka] {message}\n"),
+            }
+        };
+        builder.target(log_target(outputs, marker)).init();
         log_tracing_events();
         Ok(())
     }
@@ -112,22 +125,6 @@ fn open(name: &str) -> io::Result<Box<dyn Write + Send>> {
         "stdout" => Box::new(io::stdout()),
         path => Box::new(File::options().create(true).append(true).open(path)?),
     })
-}
-
-/// Writes to all of them, even if one is full or closed.
-struct Outputs(Vec<Box<dyn Write + Send>>);
-
-impl Write for Outputs {
-    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        for output in &mut self.0 {
-            let _ = output.write_all(bytes).and_then(|()| output.flush());
-        }
-        Ok(bytes.len())
-    }
-
-    fn flush(&mut self) -> io::Result<()> {
-        Ok(())
-    }
 }
 
 #[cfg(test)]

@@ -100,6 +100,7 @@ fn read_arguments() -> Result<(Action, Given), String> {
 
 fn run(plan: Plan) {
     plan.logging.start().unwrap_or_else(|why| fail(EXIT_BAD_CONFIG, why));
+    process::start_audit_log(plan.audit_log.as_deref());
     if let Err(error) = serve(&plan) {
         if plan.logging.outputs != ["stderr"] {
             log::error!("{error}");

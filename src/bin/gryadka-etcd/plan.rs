@@ -40,6 +40,7 @@ pub struct Plan {
     pub node: NodeOptions,
     pub api: EtcdOptions,
     pub logging: Logging,
+    pub audit_log: Option<std::path::PathBuf>,
     pub notes: Vec<Note>,
 }
 
@@ -120,6 +121,7 @@ impl Plan {
             node,
             api: api(given, &mut notes)?,
             logging: Logging::plan(given)?,
+            audit_log: given.path("audit-log"),
             notes,
         })
     }

@@ -111,6 +111,7 @@ pub const SETTINGS: &[Setting] = &[
     honoured("listen-peer-urls", Text, "http://localhost:2380", "Where to serve other members"),
     honoured("listen-metrics-urls", Text, "", "Where to serve only /metrics and the probes"),
     honoured("self-repair", Bool, "false", "Replace a store that is corrupt, missing or stale with the others' data; by default GRYADKA_SELF_REPAIR; etcd lacks this flag"),
+    honoured("audit-log", Text, "", "Write a JSON line for each change and failed login to this file, or to standard output for -; by default GRYADKA_AUDIT_LOG; etcd lacks this flag"),
     honoured("await-restore", Bool, "false", "In a new cluster, reject clients until `gryadkactl restore` has finished; etcd lacks this flag"),
     honoured("corrupt-check-time", Time, "0", "Interval at which stored bytes are verified and the members compare their states; 0 verifies daily"),
     honoured("compact-hash-check-enabled", Bool, "false", "Have the members compare their states after compactions"),

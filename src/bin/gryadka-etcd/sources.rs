@@ -39,13 +39,20 @@ pub fn read(
         let mut file = file.map_err(|why| format!("{}: {why}", path.display()))?;
         set_threads(given.text("threads").to_owned(), threads.as_deref(), &mut file)?;
         let switches = ["self-repair", "await-restore"].into_iter().filter(|it| given.is_on(it));
-        let priority = given.has("leader-priority").then(|| given.text("leader-priority"));
+        let valued = ["leader-priority", "audit-log"].into_iter().filter(|it| given.has(it));
         let overrides = switches.map(|name| (name, "true"));
-        for (name, value) in overrides.chain(priority.map(|it| ("leader-priority", it))) {
+        for (name, value) in overrides.chain(valued.map(|name| (name, given.text(name)))) {
             let setting = Setting::find(name).expect("it is in the table");
             file.set(setting, &format!("--{name}"), value)?;
         }
-        let kept = ["config-file", "threads", "self-repair", "await-restore", "leader-priority"];
+        let kept = [
+            "config-file",
+            "threads",
+            "self-repair",
+            "await-restore",
+            "leader-priority",
+            "audit-log",
+        ];
         let is_replaced = |flag: &&String| !kept.contains(&flag.as_str());
         let flags = spelled.iter().filter(is_replaced).map(|it| format!("--{it}"));
         let known = |it: &&Variable| it.flag != "config-file" && Setting::find(&it.flag).is_some();

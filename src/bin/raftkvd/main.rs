@@ -115,6 +115,10 @@ struct Arguments {
     /// use ten round trips (default: 300)
     #[structopt(long, value_name = "MS", parse(try_from_str = parse_election_timeout))]
     election_timeout: Option<u64>,
+    /// Write a JSON line for each change and failed login to this file, or to standard output for -
+    /// (default: GRYADKA_AUDIT_LOG, else none)
+    #[structopt(long, value_name = "PATH")]
+    audit_log: Option<PathBuf>,
     /// Memory for requests, responses and events in transit, at least 64 (default: a quarter of
     /// the cgroup limit or physical memory, at most 1024)
     #[structopt(long, value_name = "MIB")]
@@ -217,6 +221,7 @@ fn main() {
     process::start_log(arguments.log_format.unwrap_or_default());
     let mut options =
         arguments.options().unwrap_or_else(|error| process::fail(EXIT_BAD_CONFIG, error));
+    process::start_audit_log(arguments.audit_log.as_deref());
     let (program, cluster) = (program(), arguments.rebuild.clone());
     let is_forced = arguments.force_new_cluster && arguments.yes_i_lose;
     let bump = arguments.bump_index.unwrap_or(gryadka::kv::DEFAULT_INDEX_BUMP);

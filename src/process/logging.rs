@@ -1,0 +1,133 @@
+//! Starts the ordinary log and the audit log of a process.
+
+use std::env;
+use std::io::{self, IsTerminal, Write};
+use std::path::Path;
+use std::str::FromStr;
+use std::time::SystemTime;
+
+use env_logger::{Target, WriteStyle};
+use serde_json::json;
+
+use super::{fail, log_tracing_events};
+use crate::clients::audit;
+use crate::config::EXIT_BAD_CONFIG;
+use crate::output::Output;
+
+/// Quiets the libraries. openraft calls it an error when a change of members must be finished by
+/// another leader, which then does so. Its warning that a follower has lost entries stays.
+#[doc(hidden)]
+pub const LIBRARY_LOG_FILTER: &str = "actix_server=warn,openraft=error,\
+    openraft::progress::entry::update=warn,openraft::raft::api::management=off,tracing=warn";
+
+/// How the lines of the log are written.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub enum LogFormat {
+    /// For people.
+    #[default]
+    Text,
+    /// An object a line, for programs that collect logs: `time`, `level`, `target` and
+    /// `message`.
+    Json,
+}
+
+impl FromStr for LogFormat {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        match text {
+            "text" => Ok(LogFormat::Text),
+            "json" => Ok(LogFormat::Json),
+            _ => Err(format!("there is no log format \"{text}\"; choose text or json")),
+        }
+    }
+}
+
+/// Logs to standard error: what `RUST_LOG` says, or else what matters to an
+/// operator.
+pub fn start_log(format: LogFormat) {
+    let filter = format!("info,{LIBRARY_LOG_FILTER}");
+    let environment = env_logger::Env::default().default_filter_or(filter);
+    let mut builder = env_logger::Builder::from_env(environment);
+    if format == LogFormat::Json {
+        builder.format(|line, record| {
+            let shown = json!({
+                "time": line.timestamp_millis().to_string(),
+                "level": record.level().as_str(),
+                "target": record.target(),
+                "message": record.args().to_string(),
+            });
+            writeln!(line, "{shown}")
+        });
+    }
+    // The library cannot see the terminal behind a pipe of its own.
+    if io::stderr().is_terminal()
+        && ["RUST_LOG_STYLE", "NO_COLOR"].iter().all(|it| env::var_os(it).is_none())
+    {
+        builder.write_style(WriteStyle::Always);
+    }
+    let marker = move |count| match format {
+        LogFormat::Text => format!("[{} WARN  gryadka] {}\n", now(), lost(count)),
+        LogFormat::Json => {
+            let (time, message) = (now().to_string(), lost(count));
+            format!(
+                "{}\n",
+                json!({ "time": time, "level": "WARN", "target": "gryadka", "message": message })
+            )
+        }
+    };
+    builder.target(log_target(vec![Box::new(io::stderr())], marker)).init();
+    log_tracing_events();
+}
+
+fn now() -> humantime::Rfc3339Timestamp {
+    humantime::format_rfc3339_millis(SystemTime::now())
+}
+
+/// What a log says in the place of lines that could not be written.
+#[doc(hidden)]
+pub fn lost(count: u64) -> String {
+    format!("lines that were lost here, because the log did not take them: {count}")
+}
+
+/// Writes to each of `writers` from a thread of its own, so that one that blocks stalls nothing.
+/// `marker` makes the line that stands for so many lost ones.
+#[doc(hidden)]
+pub fn log_target(
+    writers: Vec<Box<dyn Write + Send>>,
+    marker: impl Fn(u64) -> String + Clone + Send + 'static,
+) -> Target {
+    let start = |writer| Output::start("main", writer, Box::new(marker.clone()));
+    let outputs = writers.into_iter().map(start).collect::<io::Result<_>>();
+    Target::Pipe(Box::new(Outputs(outputs.unwrap_or_else(|error| {
+        fail(1, format!("error: the thread of the log cannot start: {error}"))
+    }))))
+}
+
+struct Outputs(Vec<Output>);
+
+impl Write for Outputs {
+    fn write(&mut self, lines: &[u8]) -> io::Result<usize> {
+        self.0.iter().for_each(|output| output.push_and_wait(lines));
+        Ok(lines.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+/// Starts the audit log if the flag, or else `GRYADKA_AUDIT_LOG`, names a file or `-`. Exits if the
+/// file cannot be opened.
+#[doc(hidden)]
+pub fn start_audit_log(flag: Option<&Path>) {
+    let variable = env::var_os("GRYADKA_AUDIT_LOG").filter(|path| !path.is_empty());
+    if let Some(path) = flag.or(variable.as_deref().map(Path::new))
+        && let Err(error) = audit::start(path)
+    {
+        fail(
+            EXIT_BAD_CONFIG,
+            format!("error: cannot open the audit log {}: {error}", path.display()),
+        );
+    }
+}
