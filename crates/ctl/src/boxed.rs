@@ -66,6 +66,10 @@ boxed! {
         -> Done = crate::show_top_at;
     show_top_of(cluster: &'a Cluster, every: Duration, count: Option<u64>)
         -> Done = crate::show_top_of;
+    show_clients(nodes: &'a [Endpoint], most: usize, format: crate::Format)
+        -> Done = crate::show_clients;
+    disconnect_clients(nodes: &'a [Endpoint], user: Option<&'a str>, address: Option<std::net::IpAddr>)
+        -> Done = crate::disconnect_clients;
     scrub(nodes: &'a [Endpoint]) -> Done = crate::scrub;
     show_upgrade(nodes: &'a [Endpoint]) -> Done = crate::show_upgrade;
     finish_upgrade(nodes: &'a [Endpoint]) -> Done = crate::finish_upgrade;

@@ -24,6 +24,7 @@ mod backup;
 #[doc(hidden)]
 pub mod boxed;
 mod chaos;
+mod clients;
 mod destination;
 mod dump;
 mod error;
@@ -58,6 +59,8 @@ pub use backup::{
     restore_with_bump, verify as verify_backup,
 };
 pub use chaos::ChaosControl;
+#[doc(hidden)]
+pub use clients::{CLIENTS_PATH, disconnect_clients, merge_clients, show_clients, sort_clients};
 #[doc(hidden)]
 pub use destination::{FileKind, is_stream};
 pub use dump::{Format, UnknownFormat};

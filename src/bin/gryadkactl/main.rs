@@ -5,6 +5,7 @@ mod backup;
 mod certificates;
 mod chaos;
 mod check;
+mod clients;
 mod coordination;
 mod import;
 mod import_etcd;
@@ -42,7 +43,7 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
     Use keys             get, put, cas, del, incr, ls, watch, v3
     Coordinate           lock, elect
     Set up               deploy, check, certs, user, completions
-    Inspect              status, top, debug, scrub, log
+    Inspect              status, top, clients, debug, scrub, log
     Change the cluster   acceptors, upgrade, chaos
     Back up and recover  backup, restore, abort-restore, recover
     Move data            import, import-etcd, export-etcd
@@ -213,6 +214,7 @@ enum Command {
     Restore(backup::Restore),
     AbortRestore(backup::AbortRestore),
     Recover(recover::Arguments),
+    Clients(clients::Arguments),
     Scrub(scrub::Arguments),
     Upgrade(upgrade::Command),
     /// Generate a shell completion script
@@ -307,6 +309,7 @@ fn main() {
         Command::Restore(arguments) => backup::run_restore(arguments),
         Command::AbortRestore(arguments) => backup::run_abort(arguments),
         Command::ImportEtcd(arguments) => import_etcd::run(arguments),
+        Command::Clients(arguments) => clients::run(arguments),
         Command::Scrub(arguments) => scrub::run(arguments),
         Command::Upgrade(command) => upgrade::run(command),
         Command::Recover(arguments) => recover::run(arguments),

@@ -1,0 +1,50 @@
+//! `gryadkactl clients`.
+
+use std::net::IpAddr;
+
+use gryadka::ctl::{ControlError, Format, boxed};
+use structopt::StructOpt;
+
+use super::nodes::{Nodes, Prefer};
+
+#[derive(StructOpt)]
+#[structopt(
+    about = "Show who uses the cluster, or close a client's connections",
+    after_help = "EXAMPLES:
+    gryadkactl clients --cluster cluster.json
+    gryadkactl clients --cluster cluster.json --disconnect-address 10.0.3.7
+
+EXIT CODES:
+    0  all nodes have responded
+    1  a node is unavailable or denies access
+    2  invalid arguments or files"
+)]
+pub struct Arguments {
+    #[structopt(flatten)]
+    nodes: Nodes,
+    /// How many of the heaviest clients the table shows (default: 20)
+    #[structopt(long, value_name = "N")]
+    limit: Option<usize>,
+    /// Output format: table or json (default: table)
+    #[structopt(short = "w", long, value_name = "FORMAT")]
+    write: Option<Format>,
+    /// Close the connections of this user
+    #[structopt(long, value_name = "NAME", conflicts_with_all = &["limit", "write"])]
+    disconnect_user: Option<String>,
+    /// Close the connections from this address; with --disconnect-user, only those that match both
+    #[structopt(long, value_name = "IP", conflicts_with_all = &["limit", "write"])]
+    disconnect_address: Option<IpAddr>,
+}
+
+/// Runs the command and exits.
+pub fn run(arguments: Arguments) -> ! {
+    let Arguments { nodes, limit, write, disconnect_user, disconnect_address } = arguments;
+    let endpoints = nodes.endpoints(Prefer::Endpoints);
+    let work = match (disconnect_user.as_deref(), disconnect_address) {
+        (None, None) => {
+            boxed::show_clients(&endpoints, limit.unwrap_or(20), write.unwrap_or(Format::Table))
+        }
+        (user, address) => boxed::disconnect_clients(&endpoints, user, address),
+    };
+    super::run(work, ControlError::exit_status, "interrupted")
+}
