@@ -17,20 +17,26 @@ use std::time::{Duration, Instant};
 use tokio::sync::Notify;
 
 use super::memory::SMALL_BYTES;
+use crate::clients::{Limit, Rejected};
 
 /// The bytes of values under way. Clones share it.
 #[derive(Clone, Default)]
 pub struct AdmissionLimit(Arc<Shared>);
 
-#[derive(Default)]
 struct Shared {
     state: Mutex<State>,
-    /// For small and for large values. The first in a line holds its lock, which is fair.
-    lines: [tokio::sync::Mutex<()>; 2],
-    /// How many wait in each line. Trying its lock instead would fail whenever two threads did so
-    /// at once.
+    /// For small and for large values. Clients take turns at being the first in a line.
+    lines: [Limit; 2],
+    /// How many wait in each line.
     waiting: [AtomicUsize; 2],
     released: Notify,
+}
+
+impl Default for Shared {
+    fn default() -> Self {
+        let (state, waiting, released) = Default::default();
+        Shared { state, lines: [1, 1].map(Limit::new), waiting, released }
+    }
 }
 
 /// Counts a value as waiting until it is dropped.
@@ -80,15 +86,15 @@ impl AdmissionLimit {
         is_first.then(|| self.take_if_fits(bytes))?
     }
 
-    /// Admits a value after those that arrived before it.
-    pub async fn take_in_turn(&self, bytes: usize) -> BytesPermit {
+    /// Admits a value when it is its client's turn.
+    pub async fn take_in_turn(&self, bytes: usize) -> Result<BytesPermit, Rejected> {
         let waiting = Waiting(&self.0.waiting[Self::line(bytes)]);
         waiting.0.fetch_add(1, Ordering::Relaxed);
-        let _first = self.0.lines[Self::line(bytes)].lock().await;
+        let _first = self.0.lines[Self::line(bytes)].take(1).await?;
         loop {
             let released = self.0.released.notified();
             if let Some(permit) = self.take_if_fits(bytes) {
-                return permit;
+                return Ok(permit);
             }
             released.await;
         }

@@ -1,8 +1,8 @@
 //! The memory that requests, responses and events in transit may hold.
 //!
 //! One total per process is divided into fixed shares, so that no kind of load can take another's
-//! memory. Work reserves its bytes in one step before it allocates them, and waits in order of
-//! arrival if its share is used up. Nothing waits for a share while holding part of it, and work
+//! memory. Work reserves its bytes in one step before it allocates them, and waits for its
+//! client's turn if its share is used up. Nothing waits for a share while holding part of it, and work
 //! that needs several takes them in the order requests, responses, listings. So waiting cannot
 //! deadlock.
 
@@ -32,9 +32,10 @@ const MAX_DEFAULT_BYTES: u64 = 1 << 30;
 static TOTAL_BYTES: OnceLock<u64> = OnceLock::new();
 
 /// Large client requests, from their first bytes until they have been executed.
-pub static REQUESTS: LazyLock<Budget> = LazyLock::new(|| share("requests", 5));
+pub static REQUESTS: LazyLock<Budget> =
+    LazyLock::new(|| share("requests", 5).with_room_for_small());
 /// Bytes that already exist and wait for another share, or for their stream's handler.
-pub static BACKLOG: LazyLock<Budget> = LazyLock::new(|| share("backlog", 2));
+pub static BACKLOG: LazyLock<Budget> = LazyLock::new(|| share("backlog", 2).with_room_for_small());
 /// Lease renewals that have arrived but not been processed.
 pub static RENEWALS: LazyLock<Budget> = LazyLock::new(|| share("renewals", 1));
 /// Requests of v3 watch streams that have arrived but not been processed.
@@ -69,7 +70,7 @@ fn share(name: &'static str, thirty_seconds: u64) -> Budget {
     Budget::new(name, (total_bytes() / 32 * thirty_seconds).try_into().unwrap_or(usize::MAX))
 }
 
-fn total_bytes() -> u64 {
+pub fn total_bytes() -> u64 {
     *TOTAL_BYTES.get_or_init(|| default_bytes(machine::limit_bytes(Path::new("/"))))
 }
 

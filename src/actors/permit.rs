@@ -2,27 +2,26 @@
 
 use std::sync::Arc;
 
-use tokio::sync::OwnedSemaphorePermit;
-
 use super::admission_limit::BytesPermit;
 use super::memory::Reservation;
+use crate::clients::Grant;
 
 /// Permission for a command or a listing to be in flight; it ends with its last clone.
 #[derive(Clone)]
 pub struct Permit(#[expect(dead_code, reason = "it is only held")] Arc<Held>);
 
 struct Held {
-    _count: OwnedSemaphorePermit,
+    _count: Grant,
     _bytes: Option<BytesPermit>,
     _memory: Option<Reservation>,
 }
 
 impl Permit {
-    pub(super) fn new(count: OwnedSemaphorePermit, bytes: Option<BytesPermit>) -> Self {
+    pub(super) fn new(count: Grant, bytes: Option<BytesPermit>) -> Self {
         Permit(Arc::new(Held { _count: count, _bytes: bytes, _memory: None }))
     }
 
-    pub(super) fn with_memory(count: OwnedSemaphorePermit, memory: Reservation) -> Self {
+    pub(super) fn with_memory(count: Grant, memory: Reservation) -> Self {
         Permit(Arc::new(Held { _count: count, _bytes: None, _memory: Some(memory) }))
     }
 }

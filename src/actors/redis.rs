@@ -22,6 +22,7 @@ use self::register::KeyRegister;
 use self::scripts::Scripts;
 use super::memory::{READ_RESPONSES, Reservation, SMALL_BYTES};
 use super::service::Service;
+use crate::clients::Requester;
 use crate::kv::{Key, Refusal};
 
 /// A request's result, on its way to the connection.
@@ -54,6 +55,8 @@ struct Waiter {
     /// Whether its connection may have other requests in flight.
     is_concurrent: bool,
     turn: Option<Arc<Turn>>,
+    /// A batch counts for the client of its first request.
+    requester: Requester,
 }
 
 impl Waiter {
@@ -103,7 +106,17 @@ impl RedisQueues {
             return committer.commit_first(request, deadline).await;
         }
         let (reply, result) = oneshot::channel();
-        self.enqueue(key, request, Waiter { reply, deadline, is_concurrent: false, turn: None })?;
+        self.enqueue(
+            key,
+            request,
+            Waiter {
+                reply,
+                deadline,
+                is_concurrent: false,
+                turn: None,
+                requester: Requester::current(),
+            },
+        )?;
         match result.await.unwrap_or_else(|_| Delivery::stopped()) {
             Delivery::Result(result, _) => result,
             Delivery::Dropped => unreachable!("only replies to concurrent requests are dropped"),
@@ -119,7 +132,13 @@ impl RedisQueues {
         let (key, (reply, result)) =
             (request.key().expect("it has a key").clone(), oneshot::channel());
         let deadline = Instant::now() + Service::timeout();
-        let waiter = Waiter { reply, deadline, is_concurrent: true, turn: turn.clone() };
+        let waiter = Waiter {
+            reply,
+            deadline,
+            is_concurrent: true,
+            turn: turn.clone(),
+            requester: Requester::current(),
+        };
         let queued = self.enqueue(key, request, waiter);
         queued.inspect_err(|_| turn.iter().for_each(|turn| turn.end())).map(|()| result)
     }
@@ -207,7 +226,8 @@ impl Committer {
         }
         let Some(deadline) = waiters.last().map(|waiter| waiter.deadline) else { return };
         let batch = Batch::new(requests);
-        let result = self.node.commit(&self.key, &batch, deadline).await;
+        let commit = self.node.commit(&self.key, &batch, deadline);
+        let result = waiters[0].requester.clone().scope(commit).await;
 
         let ended = result.as_ref().map_or_else(|failed| failed.requests, Vec::len);
         if ended < waiters.len() {

@@ -13,7 +13,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use actix::{Message, Recipient};
-use tokio::sync::{Semaphore, oneshot};
+use tokio::sync::oneshot;
 
 use super::admission_limit::AdmissionLimit;
 use super::handoff::Handoff;
@@ -25,6 +25,7 @@ use super::quorum_monitor::QuorumMonitor;
 use super::raft_loop::RaftLoop;
 use super::subscription::Subscriptions;
 use super::v3::V3;
+use crate::clients::Limit;
 use crate::config::EtcdOptions;
 use crate::identity::{FeatureLevel, Raise};
 use crate::kv::{Answer, Command, Consistency, Key, Listed, Record, Refusal, Scope, Submission};
@@ -95,11 +96,11 @@ pub struct Service {
     etcd: Arc<EtcdOptions>,
     subscriptions: Arc<Subscriptions>,
     quorum: Arc<QuorumMonitor>,
-    commands: Arc<Semaphore>,
+    commands: Limit,
     /// As many again for refreshes alone, so that overload does not end TTLs and locks.
-    refreshes: Arc<Semaphore>,
+    refreshes: Limit,
     values: AdmissionLimit,
-    listings: Arc<Semaphore>,
+    listings: Limit,
     /// Those that wait for any of these three.
     queue: Arc<Queue>,
     is_closed: Arc<AtomicBool>,
@@ -150,11 +151,11 @@ impl Service {
             etcd: Arc::default(),
             subscriptions: Arc::default(),
             quorum: Arc::default(),
-            commands: Arc::new(Semaphore::new(Self::MAX_COMMANDS)),
-            refreshes: Arc::new(Semaphore::new(Self::MAX_COMMANDS)),
+            commands: Limit::new(Self::MAX_COMMANDS),
+            refreshes: Limit::new(Self::MAX_COMMANDS),
             values: AdmissionLimit::default(),
-            listings: Arc::new(Semaphore::new(Self::MAX_LISTINGS)),
-            queue: Arc::default(),
+            listings: Limit::new(Self::MAX_LISTINGS),
+            queue: Arc::new(Queue::new("requests in flight".into())),
             is_closed: Arc::default(),
             awaits_restore: false,
             redis_address: None,
@@ -390,12 +391,11 @@ impl Service {
 
     /// What is under way, and how much may be.
     pub fn describe(&self) -> serde_json::Value {
-        let under_way = |all: usize, kind: &Semaphore| all - kind.available_permits();
         let (value_bytes, most_value_bytes) = self.values.in_use();
         serde_json::json!({
-            "commands": under_way(Self::MAX_COMMANDS, &self.commands),
+            "commands": self.commands.used(),
             "mostCommands": Self::MAX_COMMANDS,
-            "listings": under_way(Self::MAX_LISTINGS, &self.listings),
+            "listings": self.listings.used(),
             "mostListings": Self::MAX_LISTINGS,
             "waiting": self.queue.waiting(),
             "rejected": self.queue.rejected(),
@@ -418,12 +418,12 @@ impl Service {
 
     /// Waits until nothing is under way, but no longer than `timeout`.
     pub async fn drained(&self, timeout: Duration) {
-        let commands = self.commands.acquire_many(Self::MAX_COMMANDS as u32);
-        let listings = self.listings.acquire_many(Self::MAX_LISTINGS as u32);
-        let refreshes = self.refreshes.acquire_many(Self::MAX_COMMANDS as u32);
+        let commands = self.commands.take(Self::MAX_COMMANDS);
+        let listings = self.listings.take(Self::MAX_LISTINGS);
+        let refreshes = self.refreshes.take(Self::MAX_COMMANDS);
         let all = futures::future::join3(commands, listings, refreshes);
         if tokio::time::timeout(timeout, all).await.is_err() {
-            let under_way = Self::MAX_COMMANDS - self.commands.available_permits();
+            let under_way = self.commands.used();
             log::warn!("{under_way} commands are still in flight after {timeout:?}");
         }
     }

@@ -13,6 +13,7 @@ use std::time::{Instant, SystemTime};
 use bytes::Bytes;
 
 use super::memory::V2_WATCHERS;
+use crate::clients::{Grant, WATCHERS};
 use crate::kv::Refusal;
 use crate::kv::v2::{Cursor, Event};
 use crate::raft::lock;
@@ -117,14 +118,14 @@ pub(crate) struct Subscriptions {
 impl Subscriptions {
     /// Adds a watcher, which ends after one event unless `is_stream`.
     pub fn open(self: &Arc<Self>, is_stream: bool) -> Result<(Sink, Subscription), Refusal> {
-        let mut queues = lock(&self.queues);
-        if queues.len() >= MAX_WATCHERS {
+        let (mut queues, mut grant) = (lock(&self.queues), WATCHERS.nothing());
+        if queues.len() >= MAX_WATCHERS || !grant.claim("watchers") {
             return Err(Refusal::Overloaded);
         }
         let id = self.next_id.fetch_add(1, Relaxed);
         let queue = queues.entry(id).or_default().clone();
         let sink = Sink { id, is_stream, queue: queue.clone(), all: self.clone() };
-        Ok((sink, Subscription { id, queue, all: self.clone() }))
+        Ok((sink, Subscription { id, queue, all: self.clone(), _grant: grant }))
     }
 
     /// Ends every watcher after its queued events.
@@ -245,6 +246,7 @@ pub(crate) struct Subscription {
     id: u64,
     queue: Arc<Mutex<Queue>>,
     all: Arc<Subscriptions>,
+    _grant: Grant,
 }
 
 impl Subscription {

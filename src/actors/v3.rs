@@ -62,7 +62,7 @@ pub(super) trait Limits: Send + Sync + 'static {
     fn try_admit_request(&self, bytes: usize) -> Option<(Permit, Duration)>;
 
     /// Waits until an admitted request may read much.
-    fn admit_large_read(&self) -> BoxFuture<'_, Permit>;
+    fn admit_large_read(&self) -> BoxFuture<'_, Result<Permit, Refusal>>;
 }
 
 /// Validates, admits and runs v3 requests. Callers check the users file and the feature level, and
@@ -215,7 +215,9 @@ impl V3 {
         let executed = self.0.raft.execute(MachineCommand::V3(proposal), timeout, permit).await;
         let explain = |refusal| explain(self.replica(), refusal);
         let (executed, permit) = executed.map_err(explain)?;
-        Ok((to_v3_output(executed).map_err(explain)??, permit))
+        let output = to_v3_output(executed).map_err(explain)??;
+        crate::clients::amend_audit(|entry| entry.revision = Some(output.revision));
+        Ok((output, permit))
     }
 
     /// Admits a read, and waits until the applied state is recent enough.

@@ -2,6 +2,7 @@
 //! Raft's heartbeats.
 
 use std::collections::VecDeque;
+use std::sync::LazyLock;
 
 use bytes::Bytes;
 use etcd_proto::{Code, Error};
@@ -10,10 +11,10 @@ use prost::Message;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
-use tokio::sync::Semaphore;
 
 use super::json;
 use crate::actors::memory::{Reservation, Reserved};
+use crate::clients::Limit;
 
 /// Messages up to this size are converted on the event loop.
 const INLINE_BYTES: usize = 64 << 10;
@@ -25,7 +26,7 @@ pub const PREFIX_BYTES: usize = 5;
 const MAX_RESPONSE_BYTES: usize = i32::MAX as usize;
 
 /// Bounds the threads, and the memory, that large messages use at once.
-static WORKERS: Semaphore = Semaphore::const_new(4);
+static WORKERS: LazyLock<Limit> = LazyLock::new(|| Limit::with_unbounded_queue(4));
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Format {
@@ -206,7 +207,7 @@ type Erased = Result<Box<dyn std::any::Any + Send>, Error>;
 /// Not generic, so that tokio's task machinery is compiled once rather than per message type.
 fn run_blocking(work: Box<dyn FnOnce() -> Erased + Send>) -> LocalBoxFuture<'static, Erased> {
     Box::pin(async {
-        let permit = WORKERS.acquire().await;
+        let permit = WORKERS.take(1).await;
         let task = tokio::task::spawn_blocking(move || (work(), permit));
         task.await.map_err(|_| Error::Stopped)?.0
     })

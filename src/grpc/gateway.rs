@@ -14,7 +14,6 @@ use etcd_proto::{Code, Error, PutRequest, TxnRequest};
 use futures::{StreamExt, TryStreamExt, stream};
 use serde::de::IgnoredAny;
 use serde_json::{Deserializer, json};
-use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::timeout;
 
 use super::call::{Messages, Requests};
@@ -28,6 +27,7 @@ use super::requests::too_large;
 use super::server::{Endpoint, Metadata, Reply, Server};
 use super::unsent::{self, Unsent};
 use crate::actors::memory::{READ_RESPONSES, REQUESTS, Reservation};
+use crate::clients::{self, Grant};
 use crate::http::connection::activity::{UNBUFFERED, withdraw_if_abandoned};
 use crate::http::request::{body, guard};
 use crate::http::{ApiError, Connections};
@@ -56,10 +56,13 @@ pub async fn respond(server: Rc<Server>, mut request: ServiceRequest) -> Service
     request.into_response(response)
 }
 
-async fn wait_for_turn(server: &Server) -> Result<Option<OwnedSemaphorePermit>, Error> {
-    let Some(calls) = server.gateway_calls.clone() else { return Ok(None) };
-    let turn = timeout(REQUEST_TIMEOUT, calls.acquire_owned()).await;
-    turn.map(Result::ok).map_err(|_| Error::TooManyRequests)
+async fn wait_for_turn(server: &Server) -> Result<Option<Grant>, Error> {
+    let Some(calls) = &server.gateway_calls else { return Ok(None) };
+    let Ok(Ok(turn)) = timeout(REQUEST_TIMEOUT, calls.take(1)).await else {
+        clients::note_rejection("calls of the gateway");
+        return Err(Error::TooManyRequests);
+    };
+    Ok(Some(turn))
 }
 
 async fn read(
@@ -86,7 +89,7 @@ async fn call(
     endpoint: &Endpoint,
     request: &ServiceRequest,
     body: Bytes,
-    (memory, turn): (Reservation, Option<OwnedSemaphorePermit>),
+    (memory, turn): (Reservation, Option<Grant>),
     format: Format,
 ) -> Result<HttpResponse, Error> {
     let header = |name| request.headers().get(name).map(HeaderValue::as_bytes);

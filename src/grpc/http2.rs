@@ -29,6 +29,7 @@ use super::responses::{advise_http1, send_error, send_reply};
 use super::server::{Endpoint, Metadata, Server};
 use super::socket::Socket;
 use super::unsent::Unsent;
+use crate::clients;
 use crate::http::connection::connections::Connection;
 use crate::http::{SEND_TIMEOUT, Stream};
 use crate::tls::Caller;
@@ -48,6 +49,8 @@ const MAX_RELAYED_HEADER_BYTES: u32 = 128 << 10;
 const SEND_BUFFER_BYTES: usize = 128 << 10;
 /// How long calls in flight may take after GOAWAY.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long a call that has crossed the GOAWAY to an idle connection may take to arrive.
+const DISMISS_TIME: Duration = Duration::from_millis(700);
 /// How long a connection beyond the cap stays open to report that.
 const REJECT_TIME: Duration = Duration::from_secs(1);
 
@@ -84,7 +87,17 @@ pub async fn serve(
         () = sleep(REJECT_TIME), if client.connection.check().is_err() => {}
     }
     should_close.set(true);
-    let _ = timeout(CLOSE_TIMEOUT, socket.drive(serving)).await;
+    // A client that ignores GOAWAY must not keep the place of the connection that displaces it.
+    let displaced = async {
+        client.connection.dismissed().await;
+        sleep(DISMISS_TIME).await;
+        client.calls.get() == 0
+    };
+    tokio::select! {
+        biased;
+        _ = timeout(CLOSE_TIMEOUT, socket.drive(serving)) => {}
+        true = displaced => {}
+    }
 }
 
 /// Runs each call as a task of the event loop. Sends GOAWAY once `should_close` is set.
@@ -228,12 +241,12 @@ fn begin(
             return advise_http1(&head, response);
         }
         let (call, request) = (InFlight::begin(client), Request::from_parts(head, body));
-        tokio::task::spawn_local(async move {
+        tokio::task::spawn_local(clients::fork(async move {
             let Client { others: Some(others), connection, .. } = &*call.0 else { return };
             let result = others(request, response, connection).await;
             result.unwrap_or_else(|error| log::debug!("a request ended early: {error}"));
             drop(call);
-        });
+        }));
         return Ok(());
     }
     let route = match client.route(&head) {
@@ -243,14 +256,14 @@ fn begin(
     let (method, max_bytes) = (&route.endpoint.method, client.server.max_message_bytes);
     let (requests, inbox) = requests::open(body, method, max_bytes, route.is_gzip, context);
     let call = InFlight::begin(client);
-    tokio::task::spawn_local(Box::pin(async move {
+    tokio::task::spawn_local(clients::fork(Box::pin(async move {
         let responding = pin!(respond(&call, &route, requests, inbox.as_ref(), response));
         let result = match &inbox {
             Some(inbox) => inbox.receive_during(responding).await,
             None => responding.await,
         };
         result.unwrap_or_else(|error| log::debug!("a gRPC call ended early: {error}"));
-    }));
+    })));
     Ok(())
 }
 

@@ -38,6 +38,10 @@ impl Grant {
         Grant { role: Cell::new(Role::Read), keys: identity.user.keys.clone().into(), identity }
     }
 
+    pub fn user_name(&self) -> &str {
+        &self.identity.name
+    }
+
     /// The user, unless it has lost a right that the call has relied on.
     pub fn check<'a>(&self, users: &'a Users) -> Result<&'a User, Error> {
         let user = self.identity.current(users)?;

@@ -6,7 +6,7 @@
 
 use std::cell::RefCell;
 use std::rc::Rc;
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
 use etcd_proto::{Code, Error};
@@ -18,6 +18,7 @@ use tokio_util::sync::CancellationToken;
 use super::call::Call;
 use super::method::{Access, Method, Shape};
 use crate::actors::{QuorumMonitor, V3};
+use crate::clients::Limit;
 use crate::config::{Role, Users};
 use crate::raft::Lag;
 
@@ -31,7 +32,7 @@ const MIN_GRACE: Duration = Duration::from_secs(2);
 const MAX_UNCONFIRMED: Duration = Duration::from_secs(5);
 const BEHIND: &str = "this member has fallen behind the cluster; use another one";
 /// Streams and waiting calls on a node.
-const MAX_STREAMS: usize = 65_536;
+static STREAMS: LazyLock<Limit> = LazyLock::new(|| Limit::new(65_536));
 
 #[derive(Default, PartialEq)]
 struct Conditions {
@@ -92,8 +93,8 @@ impl Interrupts {
         method: &Method,
         requires_leader: bool,
     ) -> Result<LocalBoxFuture<'static, Error>, Error> {
-        let mut conditions = self.0.subscribe();
-        if self.0.receiver_count() > MAX_STREAMS {
+        let (mut conditions, mut grant) = (self.0.subscribe(), STREAMS.nothing());
+        if !grant.claim("streams") {
             return Err(Error::TooManyRequests);
         }
         let awaits_events = awaits_events(method);
@@ -114,6 +115,7 @@ impl Interrupts {
             call.check_user()
         };
         Ok(Box::pin(async move {
+            let _grant = grant;
             loop {
                 if let Err(error) = check(&conditions.borrow_and_update()) {
                     return error;

@@ -8,8 +8,10 @@ use futures::future::LocalBoxFuture;
 use futures::{StreamExt, TryStreamExt, stream};
 
 use super::call::{Call, Messages, Requests};
-use super::codec::{Request, Response, decode, malformed};
+use super::codec::{Format, Request, Response, decode, malformed};
+use super::subjects;
 use crate::actors::Requirement;
+use crate::clients;
 use crate::config::Role;
 
 /// How long a client may take to send a large request, or the only request of a call.
@@ -84,7 +86,7 @@ pub fn unary<Q: Request, R: Response>(
 ) -> Method {
     let handler: Box<Handler> = Box::new(move |call, requests| {
         Box::pin(async move {
-            let request = decode(call.format, only(requests).await?).await?;
+            let request = receive(call.format, requests).await?;
             Ok(Responses::One(Box::new(handle(call, request).await?)))
         })
     });
@@ -106,7 +108,7 @@ pub fn server_stream<Q: Request, R: Response>(
 ) -> Method {
     let handler: Box<Handler> = Box::new(move |call, requests| {
         Box::pin(async move {
-            let request = decode(call.format, only(requests).await?).await?;
+            let request = receive(call.format, requests).await?;
             handle(call, request).await.map(many)
         })
     });
@@ -132,7 +134,11 @@ pub fn duplex<Q: Request, R: Response>(
             Requests::One(request) => stream::iter([Ok(request)]).boxed_local(),
             Requests::Stream(requests) => requests,
         };
-        let requests = requests.and_then(move |bytes| decode(format, bytes)).fuse().boxed_local();
+        let requests = requests.and_then(move |bytes| {
+            clients::note_stream_bytes(1, bytes.len());
+            decode(format, bytes)
+        });
+        let requests = requests.fuse().boxed_local();
         Box::pin(async move { handle(call, requests).await.map(many) })
     });
     Method {
@@ -147,6 +153,14 @@ pub fn duplex<Q: Request, R: Response>(
 
 fn many<R: Response>(responses: Messages<R>) -> Responses {
     Responses::Many(responses.map_ok(|it| Box::new(it) as Box<dyn Response>).boxed_local())
+}
+
+/// The only request of a call.
+async fn receive<Q: Request>(format: Format, requests: Requests) -> Result<Q, Error> {
+    let bytes = only(requests).await?;
+    // The gateway has counted its body.
+    clients::note_bytes(if format == Format::Protobuf { bytes.len() } else { 0 });
+    decode(format, bytes).await.inspect(|request: &Q| subjects::note(request))
 }
 
 async fn only(requests: Requests) -> Result<Bytes, Error> {

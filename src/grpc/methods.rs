@@ -101,6 +101,15 @@ pub fn all() -> Vec<Method> {
     ]
 }
 
+/// The methods that need the right to write, or root, and yet change nothing worth a line.
+const UNAUDITED: [&str; 5] = ["/LeaseKeepAlive", "/UserList", "/RoleList", "/Hash", "/HashKV"];
+
+/// Whether each call gets a line in the audit log, even one that is denied before it is read.
+pub fn always_changes(method: &Method) -> bool {
+    matches!(method.access, Keys(Write) | Operator)
+        && !UNAUDITED.iter().any(|name| method.path.ends_with(name))
+}
+
 /// The budget for the unread requests of a call to this gRPC path.
 pub fn backlog_budget(path: &str) -> &'static Budget {
     match path {

@@ -3,7 +3,7 @@
 use std::cell::OnceCell;
 use std::rc::Rc;
 use std::sync::LazyLock;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use etcd_proto::{Code, Error};
 use prometheus::{
@@ -13,6 +13,7 @@ use prometheus::{
 
 use super::deadline;
 use super::method::{Access, Method, Shape};
+use crate::clients::{self, Ended};
 use crate::http::{ClientState, Metrics};
 
 const LABELS: [&str; 4] = ["grpc_type", "grpc_service", "grpc_method", "grpc_code"];
@@ -98,6 +99,11 @@ pub struct Measurement {
 }
 
 impl Measurement {
+    /// Zero if the client decides how long the call lasts.
+    fn took(&self) -> Duration {
+        self.method.api.map_or(Duration::ZERO, |_| self.began.elapsed())
+    }
+
     pub fn end(mut self, error: Option<&Error>) {
         self.has_ended = true;
         let method = &self.method;
@@ -105,15 +111,21 @@ impl Measurement {
             None => method.succeeded.inc(),
             Some(error) => method.handled(&format!("{:?}", error.code())).inc(),
         }
-        let (Some(api), [.., name]) = (method.api, method.labels) else { return };
-        let took = self.began.elapsed();
-        let labels = [api, name, error.map_or("done", outcome)];
-        let latency = || method.node.latency(labels);
-        match error {
-            None => method.latency.get_or_init(latency).observe(took.as_secs_f64()),
-            Some(_) => latency().observe(took.as_secs_f64()),
+        let ([.., name], outcome) = (method.labels, error.map_or("done", outcome));
+        let took = self.took();
+        if let Some(api) = method.api {
+            let labels = [api, name, outcome];
+            let latency = || method.node.latency(labels);
+            match error {
+                None => method.latency.get_or_init(latency).observe(took.as_secs_f64()),
+                Some(_) => latency().observe(took.as_secs_f64()),
+            }
+            method.node.warn_if_slow(labels, took);
         }
-        method.node.warn_if_slow(labels, took);
+        if let Some(Error::AuthFailed | Error::InvalidAuthToken) = error {
+            clients::update_audit(|entry| entry.login_failed = true);
+        }
+        clients::end_request(Ended { api: "v3", operation: name, outcome, took });
     }
 }
 
@@ -121,6 +133,13 @@ impl Drop for Measurement {
     fn drop(&mut self) {
         if !self.has_ended {
             self.method.handled("Canceled").inc();
+            let [.., operation] = self.method.labels;
+            clients::end_request(Ended {
+                api: "v3",
+                operation,
+                outcome: "unknown",
+                took: self.took(),
+            });
         }
         if let Some(handling) = &self.method.handling {
             handling.observe(self.began.elapsed().as_secs_f64());

@@ -42,6 +42,7 @@ mod responses;
 mod server;
 mod services;
 mod socket;
+mod subjects;
 mod unsent;
 
 pub(crate) use authority::authority_of;

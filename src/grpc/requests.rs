@@ -24,6 +24,7 @@ use super::methods::backlog_budget;
 use super::metrics::RECEIVED_BYTES;
 use crate::actors::memory::{Budget, REQUESTS, Reservation, SMALL_BYTES};
 use crate::actors::v3_error;
+use crate::clients::Transfer;
 use crate::http::request::body::MEMORY_TIMEOUT;
 
 /// A longer compressed message is inflated off the event loop.
@@ -84,6 +85,8 @@ struct State {
     covered_bytes: usize,
     /// For the large message that is arriving, or was taken last.
     message: Option<Reservation>,
+    /// Present while that message is arriving.
+    transfer: Option<Transfer>,
     /// For all other unread bytes.
     backlog: Reservation,
     end: Option<Result<(), Error>>,
@@ -101,6 +104,7 @@ impl Inbox {
             released_bytes: 0,
             covered_bytes: 0,
             message: None,
+            transfer: None,
             backlog: backlog.nothing(),
             end: None,
             reader: None,
@@ -183,7 +187,10 @@ impl Inbox {
             Err(error) = self.wait_for(bytes) => return Err(error),
         };
         self.0.borrow_mut().cover(bytes, reserved.map_err(v3_error)?);
-        self.wait_for(bytes).await.map(drop)
+        self.0.borrow_mut().transfer = Some(Transfer::begin());
+        let arrived = self.wait_for(bytes).await;
+        self.0.borrow_mut().transfer = None;
+        arrived.map(drop)
     }
 
     /// Waits for this many unread bytes. False if the body has ended between two messages.
@@ -235,13 +242,15 @@ impl State {
     }
 
     fn append(&mut self, data: &[u8]) -> Result<(), Error> {
-        if !self.backlog.try_resize(self.backlog_bytes(self.unread().len() + data.len())) {
+        if !self.backlog.try_resize_or_borrow(self.backlog_bytes(self.unread().len() + data.len()))
+        {
             return Err(v3_error(self.backlog.budget().reject()));
         }
         if self.start > self.unread().len() {
             self.compact();
         }
         self.buffer.extend_from_slice(data);
+        self.transfer.iter().for_each(|transfer| transfer.advance(data.len()));
         self.open_window(self.covered_bytes);
         Ok(())
     }

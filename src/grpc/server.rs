@@ -3,7 +3,6 @@
 use std::cell::{Cell, RefCell};
 use std::pin::pin;
 use std::rc::Rc;
-use std::sync::Arc;
 use std::task::Poll;
 use std::time::Duration;
 
@@ -11,7 +10,6 @@ use bytes::Bytes;
 use etcd_proto::{Code, Error};
 use futures::future::LocalBoxFuture;
 use futures::{StreamExt, stream};
-use tokio::sync::Semaphore;
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
@@ -28,6 +26,7 @@ use super::metrics::{Measurement, MethodMetrics, SENT_BYTES};
 use super::unsent::reserve;
 use crate::actors::memory::{READ_RESPONSES, Reservation};
 use crate::actors::{Login, V3};
+use crate::clients::{self, Limit};
 use crate::config::{Role, Users};
 use crate::http::ClientState;
 use crate::tls::Caller;
@@ -38,7 +37,7 @@ pub struct Api {
     state: ClientState,
     /// `None` on CASPaxos.
     interrupts: Option<Interrupts>,
-    gateway_calls: Option<Arc<Semaphore>>,
+    gateway_calls: Option<Limit>,
     stopping: CancellationToken,
 }
 
@@ -48,8 +47,7 @@ impl Api {
         let stopping = CancellationToken::new();
         let start = |v3| Interrupts::start(v3, state.service.quorum().clone(), stopping.clone());
         let interrupts = state.service.v3().map(start);
-        let gateway_calls =
-            state.etcd().max_streams.map(|it| Arc::new(Semaphore::new(it as usize)));
+        let gateway_calls = state.etcd().max_streams.map(|it| Limit::new(it as usize));
         Api { state, interrupts, gateway_calls, stopping }
     }
 
@@ -93,7 +91,7 @@ pub struct Server {
     pub(super) keepalive: Option<Keepalive>,
     pub(super) max_streams: Option<u32>,
     /// As in etcd, the gateway counts as one connection towards `max_streams`.
-    pub(super) gateway_calls: Option<Arc<Semaphore>>,
+    pub(super) gateway_calls: Option<Limit>,
     /// The largest request message: as in etcd, the limit on a write plus 512 KiB.
     pub(super) max_message_bytes: usize,
     pub(super) stopping: CancellationToken,
@@ -150,6 +148,7 @@ pub(super) struct Endpoint {
     metrics: Rc<MethodMetrics>,
     /// Acts for all callers without credentials.
     anonymous: Rc<V3>,
+    is_audited: bool,
     /// Whether its gRPC calls are turned away until the member has caught up with a leader.
     awaits_joining: Cell<bool>,
 }
@@ -160,7 +159,16 @@ impl Endpoint {
         let anonymous = Rc::new(node.v3.acting_for(Login::new(method.requirement, None, None)));
         let awaits_joining =
             Cell::new(node.state.etcd().is_etcd && !method.path.contains(".Maintenance/"));
-        Rc::new(Endpoint { method, node, interrupts, metrics, anonymous, awaits_joining })
+        let is_audited = methods::always_changes(&method);
+        Rc::new(Endpoint {
+            method,
+            node,
+            interrupts,
+            metrics,
+            anonymous,
+            is_audited,
+            awaits_joining,
+        })
     }
 
     /// A restarted member without a leader accepts connections for the sake of operators. Other
@@ -180,6 +188,9 @@ impl Endpoint {
 
     pub async fn call(&self, metadata: &Metadata<'_>, requests: Requests) -> Result<Reply, Error> {
         let measurement = self.metrics.begin();
+        if self.is_audited {
+            clients::update_audit(|_| ());
+        }
         let running = pin!(self.run(metadata, requests));
         match metadata.deadline.limit(running).await {
             Ok(Reply::Stream(chunks)) => Ok(Reply::Stream(measured(chunks, measurement))),
@@ -213,6 +224,7 @@ impl Endpoint {
                 let message = output.pop().unwrap_or_default();
                 let memory = reserve(memory, message.len()).await?;
                 SENT_BYTES.inc_by(message.len() as u64);
+                clients::note_bytes(message.len());
                 Reply::Message(message, memory)
             }
             Responses::Many(responses) => {
@@ -245,6 +257,13 @@ impl Endpoint {
             users.map(|it| identities.authenticate(&it.borrow(), credentials, certificate));
         let grant = identity.transpose()?.map(|identity| Rc::new(Grant::new(identity)));
         let common_name = self.node.state.certified_name(certificate);
+        let certified = common_name.filter(|_| credentials.is_none());
+        grant
+            .as_ref()
+            .map(|it| it.user_name())
+            .or(certified)
+            .into_iter()
+            .for_each(clients::identify);
         let v3 = match (credentials, common_name) {
             (None, None) => self.anonymous.clone(),
             _ => {
@@ -282,6 +301,7 @@ impl Encoder {
         loop {
             if let Some(chunk) = self.output.pop() {
                 SENT_BYTES.inc_by(chunk.len() as u64);
+                clients::note_stream_bytes(0, chunk.len());
                 return Ok(Some(chunk));
             }
             if let Some(end) = self.end.take() {

@@ -11,6 +11,7 @@ use tokio::time::Instant;
 
 use super::call::Messages;
 use crate::actors::memory::{self, RESPONSE_TIMEOUT, Reservation, SMALL_BYTES};
+use crate::clients::Transfer;
 
 const CHUNK_BYTES: usize = 64 << 10;
 
@@ -34,7 +35,8 @@ pub struct Unsent {
 impl Unsent {
     /// Splits a response into chunks. It stays reserved until the transport has dropped them all.
     pub fn track(&self, bytes: Bytes, memory: Reservation) -> impl Iterator<Item = Bytes> + use<> {
-        Counted { _memory: Some(memory), is_waiting: self.is_waiting.clone() }.split(bytes)
+        Counted { held: Some((memory, Transfer::begin())), is_waiting: self.is_waiting.clone() }
+            .split(bytes)
     }
 
     /// Makes [`Self::check_stalled`] cover a stream. Its chunks are not counted: watchers share
@@ -43,7 +45,7 @@ impl Unsent {
         let is_waiting = Arc::downgrade(&self.is_waiting);
         let split = move |chunk: Bytes| {
             let counted =
-                Counted { _memory: None, is_waiting: is_waiting.upgrade().unwrap_or_default() };
+                Counted { held: None, is_waiting: is_waiting.upgrade().unwrap_or_default() };
             stream::iter(counted.split(chunk).map(Ok))
         };
         Box::pin(chunks.map_ok(split).try_flatten())
@@ -57,7 +59,7 @@ impl Unsent {
 }
 
 struct Counted {
-    _memory: Option<Reservation>,
+    held: Option<(Reservation, Transfer)>,
     is_waiting: Arc<AtomicBool>,
 }
 
@@ -81,6 +83,7 @@ impl AsRef<[u8]> for Chunk {
 
 impl Drop for Chunk {
     fn drop(&mut self) {
+        self.1.held.iter().for_each(|(_, transfer)| transfer.advance(self.0.len()));
         self.1.is_waiting.store(false, Relaxed);
     }
 }

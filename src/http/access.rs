@@ -52,6 +52,7 @@ impl Access {
                 false => Err(ApiError::Unauthorized("Authentication is required.")),
             };
         };
+        crate::clients::identify(name);
         if user.role < needed {
             let why = format!("{} {path} needs the role {needed:?}", request.method());
             return Err(ApiError::Forbidden(why.to_lowercase()));
@@ -94,7 +95,7 @@ fn named<'a>(caller: Option<&Caller>, users: &'a Users) -> Option<Named<'a>> {
 }
 
 /// The key or directory that a request is about, read as its handler reads it.
-fn key(route: Option<&Route>, request: &ServiceRequest) -> Option<String> {
+pub(super) fn key(route: Option<&Route>, request: &ServiceRequest) -> Option<String> {
     let path = request.uri().path();
     match route?.path {
         V2_KEYS => Some(v2::clean(&body::decode_path(path.strip_prefix("/v2/keys")?).ok()?)),

@@ -3,6 +3,7 @@
 //! one place, [`error::ApiError`].
 
 mod access;
+pub(crate) mod accounting;
 pub(crate) mod admin;
 pub(crate) mod api;
 pub(crate) mod connection;

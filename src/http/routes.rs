@@ -11,7 +11,9 @@ use actix_web::http::Method;
 use actix_web::middleware::DefaultHeaders;
 use actix_web::{FromRequest, Handler, Resource, Responder, web};
 
-use super::admin::{acceptors, backup, chaos, configuration, copies, load, page, restore, upgrade};
+use super::admin::{
+    acceptors, backup, chaos, clients, configuration, copies, load, page, restore, upgrade,
+};
 use super::api::{gryadka, member_changes, members, raw, stats, v2};
 use super::monitoring::{debug, figures, health, probes};
 use super::peer;
@@ -42,6 +44,8 @@ pub const RAW_KEYS: &str = "/*";
 const V2: Route = keys(V2_KEYS, Write, |config, _| add(config, v2_scope()));
 const V2_BACKUP: Route = route("/v2/admin/backup", Admin, Admin, |_, _| {});
 const V2_RESTORE: Route = route("/v2/admin/restore/*", Admin, Admin, |_, _| {});
+// It names the keys of all users.
+const V2_CLIENTS: Route = route("/v2/admin/clients/*", Admin, Admin, |_, _| {});
 const V2_ADMIN: Route = route("/v2/admin/*", Read, Admin, |_, _| {});
 const V2_MEMBERS: Route = route("/v2/members/*", Read, Admin, |_, _| {});
 const V2_OTHERS: Route = keys("/v2/*", Write, |_, _| {});
@@ -61,6 +65,9 @@ const VERSION: Route =
 // The dashboard.
 const NODES: Route =
     route("/nodes", Read, Admin, |config, path| add(config, readable(path, page::nodes)));
+const CLIENTS: Route = route("/clients", Admin, Admin, |config, path| {
+    add(config, readable(path, clients::of_cluster))
+});
 const VIEWER: Route =
     route("/viewer", Read, Admin, |config, path| add(config, readable(path, page::viewer)));
 const PAGE: Route = route("/", Read, Admin, |config, _| page::routes(config));
@@ -72,6 +79,7 @@ pub const CLIENT_ROUTES: &[Route] = &[
     V2,
     V2_BACKUP,
     V2_RESTORE,
+    V2_CLIENTS,
     V2_ADMIN,
     V2_MEMBERS,
     V2_OTHERS,
@@ -98,6 +106,7 @@ pub const ADMIN_ROUTES: &[Route] = &[
     V2,
     V2_BACKUP,
     V2_RESTORE,
+    V2_CLIENTS,
     V2_ADMIN,
     V2_MEMBERS,
     V2_OTHERS,
@@ -120,6 +129,7 @@ pub const ADMIN_ROUTES: &[Route] = &[
     }),
     METRICS,
     NODES,
+    CLIENTS,
     // All values, and what requests were called.
     route("/backup", Admin, Admin, |config, path| add(config, readable(path, backup::all))),
     route("/copies", Read, Admin, |config, path| add(config, readable(path, copies::all))),
@@ -208,6 +218,10 @@ impl Route {
         [VIEWER.path, PAGE.path, PAGE_FILES.path].contains(&self.path)
     }
 
+    pub(super) fn is_open(&self) -> bool {
+        self.read.is_none()
+    }
+
     /// The role that a request needs; none if everybody may.
     pub fn role(&self, method: &Method) -> Option<Role> {
         match *method {
@@ -258,6 +272,8 @@ fn with_v2_admin(scope: actix_web::Scope) -> actix_web::Scope {
                 .default_service(otherwise("GET, POST", JSON)),
         )
         .service(writable("/admin/compare", super::admin::scrub::compare))
+        .service(readable("/admin/clients", clients::of_node))
+        .service(writable("/admin/clients/disconnect", clients::disconnect))
         .service(readable("/admin/backup", backup::in_any_format))
         .service(
             writable("/admin/restore", restore::step)

@@ -19,6 +19,7 @@ use tokio::time::{Instant, sleep_until};
 
 use self::backlog::Backlog;
 use self::pipeline::Pipeline;
+use super::accounting::Accounting;
 use super::errors::{REVOKED, explain};
 use super::login::Login;
 use super::peers::Announcement;
@@ -26,6 +27,7 @@ use super::server::Server;
 use super::socket::Socket;
 use crate::actors::OutageWatch;
 use crate::actors::pauses::{self, BACKLOG, Moment};
+use crate::clients;
 use crate::http::Stream;
 use crate::http::connection::connections::Connection;
 use crate::http::connection::presence::Since;
@@ -49,11 +51,15 @@ pub(crate) async fn serve(
     caller: Option<Caller>,
 ) {
     let certified = server.users.as_ref().zip(caller);
+    let login = certified.and_then(|(users, it)| Login::by_certificate(&users.borrow(), &it));
+    login.iter().for_each(|login| clients::identify(login.name()));
+    let accounting = Accounting::start();
     let mut client = Client {
-        login: certified.and_then(|(users, it)| Login::by_certificate(&users.borrow(), &it)),
+        login,
         socket: Socket::new(stream),
         parser: Parser::default(),
-        session: server.api.new_session(),
+        session: server.api.new_session(accounting.session().id),
+        accounting,
         outages: server.api.service.quorum().watch(),
         announcements: None,
         since: Since::now(),
@@ -86,6 +92,7 @@ struct Client {
     slot: Connection,
     parser: Parser,
     session: Session,
+    accounting: Accounting,
     login: Option<Login>,
     outages: OutageWatch,
     /// Present while it has subscriptions.
@@ -209,7 +216,7 @@ impl Client {
         }
         if is_authenticated && is_idle {
             // Pools keep thousands of idle connections, for which only the watchers' cap has room.
-            let _ = self.slot.join_watchers();
+            self.slot.join_watchers_if_free();
             self.slot.set_busy(false);
         }
         let announced = async {
@@ -221,6 +228,7 @@ impl Client {
         let read_bytes = tokio::select! {
             biased;
             () = self.slot.dismissed() => 0,
+            () = self.accounting.session().ended() => 0,
             () = expired => {
                 let awaited = if is_authenticated { "the rest of the request" } else { "AUTH" };
                 let reply = Reply::error(format!("ERR timed out waiting for {awaited}"));
@@ -254,8 +262,14 @@ impl Client {
         if self.pipeline.loads_script() && words.first().is_some_and(needs_scripts) {
             Box::pin(self.await_scripts()).await?;
         }
+        let may_rename = words.first().is_some_and(|name| {
+            ["client", "hello"].iter().any(|it| name.eq_ignore_ascii_case(it.as_bytes()))
+        });
         let task = self.session.task(words, self.is_authenticated());
         let next = self.perform(task).await?;
+        if may_rename {
+            self.accounting.set_name(self.session.name());
+        }
         // Neither failed logins nor the commands of an open transaction gain time.
         if self.is_authenticated() && self.session.held_bytes() == 0 {
             self.deadline = None;

@@ -35,6 +35,10 @@ impl Login {
         Some(Login { name: name.to_owned(), token: Some(Token::of(token)) })
     }
 
+    pub fn name(&self) -> &str {
+        &self.name
+    }
+
     /// `None` once the user is removed or the token replaced.
     pub fn user<'a>(&self, users: &'a Users) -> Option<&'a User> {
         users.0.get(&self.name).filter(|user| self.token.is_none() || user.token == self.token)

@@ -21,10 +21,12 @@
 //! after replying to every command that it has run, unless the client has stopped reading or is no
 //! longer trusted.
 
+mod accounting;
 mod connection;
 mod discovery;
 mod errors;
 mod info;
+mod inspection;
 mod login;
 mod metrics;
 mod peers;

@@ -58,8 +58,9 @@ impl Api {
         self.service.quorum().stop();
     }
 
-    pub(super) fn new_session(&self) -> Session {
-        Session::new(self.sessions.fetch_add(1, Ordering::Relaxed) + 1, self.queues.scripts())
+    pub(super) fn new_session(&self, id: u64) -> Session {
+        self.sessions.fetch_add(1, Ordering::Relaxed);
+        Session::new(id, self.queues.scripts())
     }
 }
 

@@ -19,6 +19,7 @@ use tokio::time::{Instant, timeout};
 
 use crate::actors::Service;
 use crate::actors::memory::{self, BACKLOG, READ_RESPONSES, REQUESTS, Reservation, SMALL_BYTES};
+use crate::clients::{self, Transfer};
 use crate::http::connection::presence::has_closed;
 use crate::http::{SEND_TIMEOUT, Stream};
 use crate::kv::Refusal;
@@ -44,6 +45,8 @@ pub(super) struct Socket {
     /// Covers the peak size of the output buffer, until that is empty again.
     reply_memory: Reservation,
     peak_output_bytes: usize,
+    /// Present while a reply that has a reservation waits for the client.
+    transfer: Option<Transfer>,
     read_bytes: u64,
     /// Whether the client has reset the connection. What it sent before still runs, as in Redis.
     is_reset: bool,
@@ -64,6 +67,7 @@ impl Socket {
             request_memory: None,
             reply_memory: READ_RESPONSES.nothing(),
             peak_output_bytes: 0,
+            transfer: None,
             read_bytes: 0,
             is_reset: false,
         }
@@ -137,6 +141,7 @@ impl Socket {
         self.is_reset |= read.as_ref().is_err_and(is_reset);
         let bytes = read.or_else(|error| if self.is_reset { Ok(0) } else { Err(error) })?;
         self.read_bytes += bytes as u64;
+        clients::note_bytes(bytes);
         Poll::Ready(Ok(bytes))
     }
 
@@ -243,12 +248,19 @@ impl Socket {
     /// The system ends a connection that accepts nothing for [`SEND_TIMEOUT`].
     fn poll_write(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         while !self.output.is_empty() {
-            match ready!(Pin::new(&mut self.stream).poll_write(context, &self.output))? {
-                0 => return Poll::Ready(Err(io::ErrorKind::WriteZero.into())),
-                sent => self.output.advance(sent),
+            if self.peak_output_bytes > 0 {
+                self.transfer.get_or_insert_with(Transfer::begin);
             }
+            let sent = match ready!(Pin::new(&mut self.stream).poll_write(context, &self.output))? {
+                0 => return Poll::Ready(Err(io::ErrorKind::WriteZero.into())),
+                sent => sent,
+            };
+            self.output.advance(sent);
+            self.transfer.iter().for_each(|transfer| transfer.advance(sent));
+            clients::note_bytes(sent);
             self.needs_flush = true;
         }
+        self.transfer = None;
         if self.needs_flush {
             ready!(Pin::new(&mut self.stream).poll_flush(context))?;
             self.needs_flush = false;

@@ -1,6 +1,7 @@
 //! The Redis listener of real nodes. `bin/campaign redis-differential` compares the commands
 //! themselves with Redis.
 
+mod clients;
 mod discovery;
 mod keys;
 

@@ -8,9 +8,9 @@ use crate::etcd_v2::watcher::{Watcher, done, metric};
 use crate::support::{Cluster, Protocol, TIMEOUT, file_at, get, own_address, program, wait_until};
 
 const THREADS: [&str; 4] = ["client-1", "client-2", "client-3", "client-4"];
-/// What 448 descriptors allow.
-const CAP: usize = 32;
+/// What 448 descriptors allow. Other connections may use the watchers' places.
 const WATCH_CAP: usize = 64;
+const CAP: usize = 32 + WATCH_CAP;
 
 fn per_thread(cluster: &Cluster, name: &str) -> [f64; 4] {
     let metrics = get(&format!("{}/metrics", cluster.admin_url(0)));

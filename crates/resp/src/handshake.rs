@@ -102,7 +102,7 @@ pub(crate) struct Client {
     id: i64,
     pub protocol: Protocol,
     /// Empty if it has none.
-    name: Bytes,
+    pub name: Bytes,
 }
 
 impl Client {
@@ -137,7 +137,7 @@ impl Client {
                 self.name = client_name(name)?;
                 Ok(Reply::OK)
             }
-            // Only CLIENT LIST and CLIENT INFO would show these.
+            // Nothing shows these.
             (b"setinfo", [field, _]) if is(field, "lib-name") || is(field, "lib-ver") => {
                 Ok(Reply::OK)
             }
@@ -148,9 +148,11 @@ impl Client {
             (b"getname", _) => Err(Rejection::Arity("client|getname")),
             (b"setname", _) => Err(Rejection::Arity("client|setname")),
             (b"setinfo", _) => Err(Rejection::Arity("client|setinfo")),
-            _ => {
-                Err(Rejection::subcommand("CLIENT", subcommand, "ID, GETNAME, SETNAME and SETINFO"))
-            }
+            _ => Err(Rejection::subcommand(
+                "CLIENT",
+                subcommand,
+                "ID, GETNAME, SETNAME, SETINFO, LIST and KILL",
+            )),
         }
     }
 }

@@ -15,6 +15,7 @@ mod commit;
 mod draft;
 mod glob;
 mod handshake;
+mod inspection;
 mod key;
 mod limits;
 mod parser;
@@ -33,6 +34,8 @@ pub use batch::{Batch, Evaluation, TooLong, WITHDRAWN};
 pub use commit::{Committed, Failed, Register, Swap, commit};
 pub use draft::{Effect, Lifetime, State, Write};
 pub use handshake::{Login, REDIS_VERSION, Sentinel};
+#[doc(hidden)]
+pub use inspection::{ClientFilter, Inspection};
 pub use key::{KEY_PREFIX, escape_key, locate_key, unescape_key};
 pub use limits::{Budget, MAX_REPLY_BYTES, MAX_REQUEST_BYTES};
 pub use parser::{Parser, ProtocolError};

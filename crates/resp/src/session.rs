@@ -14,6 +14,7 @@ use kv::Key;
 use crate::command::Command;
 use crate::draft::{State, Version};
 use crate::handshake::{Client, Hello, Login, Sentinel};
+use crate::inspection::Inspection;
 use crate::key::{DATABASES, escape_key_in};
 use crate::limits::{MAX_REQUEST_BYTES, MAX_TRANSACTION_COMMANDS};
 use crate::reply::{Protocol, Reply};
@@ -52,6 +53,8 @@ pub enum Task {
     Scan(Scan),
     /// Counts the selected keys.
     Count(Scan),
+    /// Looks at the server's connections.
+    Inspect(Inspection),
     /// Sends these with [`Reply::encode_push`].
     Push(Vec<Reply>),
     /// Sends this and closes the connection.
@@ -130,7 +133,12 @@ impl Session {
         match self.task(words, is_authenticated) {
             Task::Action(action) => action,
             Task::Ping(reply) | Task::Close(reply) => Action::Reply(reply),
-            Task::Role | Task::Watch(_) | Task::Scan(_) | Task::Count(_) | Task::Push(_) => {
+            Task::Role
+            | Task::Inspect(_)
+            | Task::Watch(_)
+            | Task::Scan(_)
+            | Task::Count(_)
+            | Task::Push(_) => {
                 self.subscriptions = Subscriptions::default();
                 Action::Reply(Reply::error("ERR this server does not support the command"))
             }
@@ -163,6 +171,12 @@ impl Session {
     #[doc(hidden)]
     pub fn is_sentinel(&self) -> bool {
         self.is_sentinel
+    }
+
+    /// What the client has called the connection.
+    #[doc(hidden)]
+    pub fn name(&self) -> &[u8] {
+        &self.client.name
     }
 
     #[doc(hidden)]
@@ -272,7 +286,13 @@ impl Session {
                 self.database = Some(number.ok_or_else(out_of_range)?);
                 Action::Reply(Reply::OK)
             }
-            ("client", [first, rest @ ..]) => Action::Reply(self.client.run(first, rest)?),
+            ("client", [first, rest @ ..]) => match Inspection::of_client(first, rest)? {
+                Some(inspection) => return Ok(Task::Inspect(inspection)),
+                None => Action::Reply(self.client.run(first, rest)?),
+            },
+            ("slowlog", [first, rest @ ..]) => {
+                return Ok(Task::Inspect(Inspection::of_slow_log(first, rest)?));
+            }
             ("info", sections) => Action::Info(sections.to_vec()),
             ("sentinel", [first, rest @ ..]) => Action::Sentinel(Sentinel::parse(first, rest)?),
             ("script", [first, rest @ ..]) => self.script(first, rest, words)?,

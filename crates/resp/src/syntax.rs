@@ -56,6 +56,7 @@ const COMMANDS: &[(&str, usize, usize)] = &[
     ("sentinel", 2, ANY),
     ("setex", 4, 4),
     ("setnx", 3, 3),
+    ("slowlog", 2, ANY),
     ("subscribe", 2, ANY),
     ("ttl", 2, 2),
     ("type", 2, 2),

@@ -1,29 +1,41 @@
 //! A share of the memory total, and reservations of it.
 
+use std::sync::Mutex;
 use std::sync::atomic::AtomicUsize;
 use std::sync::atomic::Ordering::Relaxed;
+use std::time::Duration;
 
 use serde_json::{Value, json};
 use tokio::sync::{Semaphore, SemaphorePermit};
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep};
 
 use super::queue::Queue;
+use crate::clients::{Grant, Limit, Rejected};
 use crate::kv::Refusal;
+use crate::raft::lock;
 
-/// The bytes per permit. A semaphore grants at most `u32::MAX` permits in one step.
+/// Reservations are multiples of this.
 const UNIT_BYTES: usize = 1 << 10;
 /// A reservation above 2 MiB is large.
 const LARGE_UNITS: usize = (2 << 20) / UNIT_BYTES;
+/// How long a request waits before slow connections must make room, and how often that is checked.
+const PATIENCE: Duration = Duration::from_millis(500);
+/// The same for the connections of its own client. `etcdctl` gives up after 5 s.
+const OWN_PATIENCE: Duration = Duration::from_secs(2);
 
-/// An amount of memory that any thread may reserve parts of, first come first served.
+/// An amount of memory that any thread may reserve parts of. Clients share it fairly.
 ///
 /// Large reservations first wait for one another, and together take at most three quarters.
 /// Otherwise one that waits for a slow client's response would hold up all smaller ones.
 pub struct Budget {
     name: &'static str,
     units: usize,
-    free: Semaphore,
-    free_for_large: Semaphore,
+    /// The part of them that only clients who hold little may use.
+    kept_units: usize,
+    all: Limit,
+    large: Limit,
+    /// When slow connections were last looked for: of any client, and of other clients only.
+    evicted_at: Mutex<[Option<Instant>; 2]>,
     queue: Queue,
     charged_bytes: AtomicUsize,
     peak_bytes: AtomicUsize,
@@ -32,9 +44,26 @@ pub struct Budget {
 impl Budget {
     pub fn new(name: &'static str, limit_bytes: usize) -> Budget {
         let units = (limit_bytes / UNIT_BYTES).min(u32::MAX as usize);
-        let (queue, charged_bytes, peak_bytes) = Default::default();
-        let (free, free_for_large) = (Semaphore::new(units), Semaphore::new(units / 4 * 3));
-        Budget { name, units, free, free_for_large, queue, charged_bytes, peak_bytes }
+        let (evicted_at, charged_bytes, peak_bytes) = Default::default();
+        let (all, large) = (Limit::new(units), Limit::new(units / 4 * 3));
+        let queue = Queue::new(format!("memory for {}", name.replace('_', " ")));
+        Budget {
+            name,
+            units,
+            kept_units: 0,
+            all,
+            large,
+            evicted_at,
+            queue,
+            charged_bytes,
+            peak_bytes,
+        }
+    }
+
+    /// Keeps a sixteenth for small messages, so that they do not wait behind large ones.
+    pub fn with_room_for_small(self) -> Budget {
+        let kept_units = self.units / 16;
+        Budget { kept_units, all: Limit::new(self.units - kept_units), ..self }
     }
 
     pub fn name(&self) -> &'static str {
@@ -45,17 +74,16 @@ impl Budget {
         self.units * UNIT_BYTES
     }
 
-    /// Includes what has been set aside for the first waiter.
     pub fn used_bytes(&self) -> usize {
-        (self.units - self.free.available_permits()) * UNIT_BYTES + self.charged_bytes.load(Relaxed)
+        self.all.used() * UNIT_BYTES + self.charged_bytes.load(Relaxed)
     }
 
     /// An empty reservation, which can grow.
     pub fn nothing(&'static self) -> Reservation {
-        Reservation { budget: self, permit: None, large: None }
+        Reservation { budget: self, all: None, large: None }
     }
 
-    /// Reserves bytes if they are free and nobody waits.
+    /// Reserves bytes if they are free, and nobody waits who would be served first.
     pub fn try_reserve(&'static self, bytes: usize) -> Option<Reservation> {
         let mut reservation = self.nothing();
         reservation.try_resize(bytes).then_some(reservation)
@@ -68,29 +96,69 @@ impl Budget {
         bytes: usize,
         deadline: Instant,
     ) -> Result<Reservation, Refusal> {
-        if let Some(reservation) = self.try_reserve(bytes) {
+        let mut reservation = self.nothing();
+        if reservation.try_resize_or_borrow(bytes) {
             return Ok(reservation);
         }
         // Boxed to keep the futures of ordinary requests small.
-        Box::pin(self.queue.wait(deadline, self.reserve_eventually(bytes))).await
+        let patience = OWN_PATIENCE.min(deadline.saturating_duration_since(Instant::now()) / 3);
+        Box::pin(self.queue.wait(deadline, self.wait_for(bytes, patience))).await
     }
 
     /// Like [`Budget::reserve`], for work that has no deadline and bounds its own waiters.
     pub async fn reserve_eventually(&'static self, bytes: usize) -> Reservation {
-        let acquire = async |semaphore: &'static Semaphore, units| match units {
-            0 => None,
-            units => Some(semaphore.acquire_many(units as u32).await.expect("it is never closed")),
+        loop {
+            match self.wait_for(bytes, OWN_PATIENCE).await {
+                Ok(reservation) => return reservation,
+                Err(Rejected) => sleep(PATIENCE).await,
+            }
+        }
+    }
+
+    /// Slow connections of the waiter's own client get `patience` before they must make room.
+    async fn wait_for(
+        &'static self,
+        bytes: usize,
+        patience: Duration,
+    ) -> Result<Reservation, Rejected> {
+        let take = async |limit: &Limit, units| match units {
+            0 => Ok(None),
+            units => limit.take(units).await.map(Some),
         };
         let units = self.units_for(bytes);
-        let large = acquire(&self.free_for_large, large_units(units)).await;
-        let permit = acquire(&self.free, units).await;
-        self.record_peak();
-        Reservation { budget: self, permit, large }
+        let reserve = async {
+            let large = take(&self.large, large_units(units)).await?;
+            let all = take(&self.all, units).await?;
+            self.record_peak();
+            Ok(Reservation { budget: self, all, large })
+        };
+        tokio::select! {
+            biased;
+            result = reserve => result,
+            never = self.evict_slow_holders(Instant::now() + patience) => never,
+        }
+    }
+
+    /// Every waiter runs this, but only one of them acts in each period.
+    async fn evict_slow_holders(&self, spares_own_until: Instant) -> ! {
+        loop {
+            sleep(PATIENCE).await;
+            let spares_own = Instant::now() < spares_own_until;
+            let evicted_at = &mut lock(&self.evicted_at)[usize::from(spares_own)];
+            if evicted_at.is_none_or(|at| at.elapsed() >= PATIENCE) {
+                *evicted_at = Some(Instant::now());
+                let why = "it transfers large messages slowly, and others wait for their memory";
+                [&self.large, &self.all]
+                    .iter()
+                    .for_each(|limit| limit.evict_slow_holders(spares_own, why));
+            }
+        }
     }
 
     /// The rising amounts to reserve for a read of unknown size. The last one has no limit.
     pub fn steps_from(&self, first_bytes: usize) -> impl Iterator<Item = usize> + use<> {
-        let middle = Some(self.limit_bytes() / 8).filter(|bytes| *bytes > first_bytes);
+        let middle = [8, 4, 2].map(|part| self.limit_bytes() / part);
+        let middle = middle.into_iter().filter(move |bytes| *bytes > first_bytes);
         [first_bytes].into_iter().chain(middle).chain([usize::MAX])
     }
 
@@ -135,36 +203,23 @@ impl Budget {
 /// Part of a budget, until it is dropped.
 pub struct Reservation {
     budget: &'static Budget,
-    permit: Permit,
+    all: Option<Grant>,
     /// As many units again, if it is large.
-    large: Permit,
+    large: Option<Grant>,
 }
-
-type Permit = Option<SemaphorePermit<'static>>;
 
 fn large_units(units: usize) -> usize {
     if units > LARGE_UNITS { units } else { 0 }
 }
 
-fn units_of(permit: &Permit) -> usize {
-    permit.as_ref().map_or(0, SemaphorePermit::num_permits)
+fn try_grow(grant: &mut Option<Grant>, limit: &Limit, units: usize) -> bool {
+    units == 0 || grant.get_or_insert_with(|| limit.nothing()).try_grow_to(units)
 }
 
-fn try_grow(permit: &mut Permit, semaphore: &'static Semaphore, units: usize) -> bool {
-    let more @ 1.. = units.saturating_sub(units_of(permit)) else { return true };
-    let Ok(more) = semaphore.try_acquire_many(more as u32) else { return false };
-    match permit {
-        Some(permit) => permit.merge(more),
-        None => *permit = Some(more),
-    }
-    true
-}
-
-fn shrink(permit: &mut Permit, units: usize) {
-    let excess = units_of(permit).saturating_sub(units);
-    if let Some(permit) = permit.as_mut().filter(|_| excess > 0) {
-        drop(permit.split(excess));
-    }
+/// An empty grant is dropped, because its connection may have another user next time.
+fn shrink(grant: &mut Option<Grant>, units: usize) {
+    grant.take_if(|_| units == 0);
+    grant.iter_mut().for_each(|grant| grant.shrink_to(units));
 }
 
 impl Reservation {
@@ -175,14 +230,14 @@ impl Reservation {
     /// Changes its size without waiting. Shrinking always succeeds; a failure changes nothing.
     #[must_use]
     pub fn try_resize(&mut self, bytes: usize) -> bool {
-        let (budget, held) = (self.budget, units_of(&self.permit));
+        let (budget, held) = (self.budget, self.all.as_ref().map_or(0, Grant::amount));
         let units = budget.units_for(bytes);
         if units <= held {
             self.shrink_to(bytes);
             return true;
         }
-        let has_grown = try_grow(&mut self.large, &budget.free_for_large, large_units(units))
-            && try_grow(&mut self.permit, &budget.free, units);
+        let has_grown = try_grow(&mut self.large, &budget.large, large_units(units))
+            && try_grow(&mut self.all, &budget.all, units);
         match has_grown {
             true => budget.record_peak(),
             false => shrink(&mut self.large, large_units(held)),
@@ -190,23 +245,44 @@ impl Reservation {
         has_grown
     }
 
+    /// The same, but a client that holds little may also use the room for small messages.
+    #[must_use]
+    pub fn try_resize_or_borrow(&mut self, bytes: usize) -> bool {
+        let (budget, units) = (self.budget, self.budget.units_for(bytes));
+        if self.try_resize(bytes) {
+            return true;
+        }
+        let grant = self.all.get_or_insert_with(|| budget.all.nothing());
+        let has_grown = units <= LARGE_UNITS && grant.try_borrow_to(units, budget.kept_units);
+        budget.record_peak();
+        has_grown
+    }
+
     /// Frees what it holds beyond `bytes`.
     pub fn shrink_to(&mut self, bytes: usize) {
         let units = self.budget.units_for(bytes);
-        shrink(&mut self.permit, units);
+        shrink(&mut self.all, units);
         shrink(&mut self.large, large_units(units));
     }
 
-    /// The same reservation, as [`rpc::Held`](crate::rpc::Held).
-    pub fn into_permit(self) -> Option<SemaphorePermit<'static>> {
-        self.permit
+    /// The same reservation, as [`rpc::Held`](crate::rpc::Held). That public type is a semaphore's
+    /// permit, so a task keeps the reservation until the permit of a spare semaphore returns.
+    pub fn into_permit(mut self) -> Option<SemaphorePermit<'static>> {
+        static SPARE: Mutex<Vec<&Semaphore>> = Mutex::new(Vec::new());
+        self.all.as_ref()?;
+        self.large = None;
+        let semaphore = lock(&SPARE).pop().unwrap_or_else(|| Box::leak(Semaphore::new(1).into()));
+        let permit = semaphore.try_acquire().ok();
+        tokio::spawn(async move {
+            drop((semaphore.acquire().await, self));
+            lock(&SPARE).push(semaphore);
+        });
+        permit
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use std::time::Duration;
-
     use futures::poll;
 
     use super::*;
@@ -246,7 +322,7 @@ mod tests {
         let (budget, deadline) = (budget(100 * KIB), soon());
         let _held = budget.try_reserve(70 * KIB).unwrap();
         let mut waiters = Vec::new();
-        for _ in 0..Queue::MAX_WAITING {
+        for _ in 0..Limit::MAX_WAITING {
             waiters.push(Box::pin(budget.reserve(60 * KIB, deadline)));
             assert!(poll!(waiters.last_mut().unwrap()).is_pending());
         }

@@ -1,40 +1,41 @@
-//! Bounds how many requests wait for a resource, and for how long.
+//! Bounds how long requests wait for a resource, and counts them.
 
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicU64, AtomicUsize};
 
 use tokio::time::{Instant, timeout_at};
 
+use crate::clients::{self, Rejected};
 use crate::kv::Refusal;
 
-/// Counts the waiters of a resource. The resource itself keeps their order.
-#[derive(Default)]
+/// Counts the waiters of a resource. Its limit keeps their order, and bounds their number.
 pub struct Queue {
+    /// What the log calls the resource.
+    resource: String,
     waiting: AtomicUsize,
     rejected: AtomicU64,
 }
 
 impl Queue {
-    /// More than the calls of one gRPC connection, so that one client's burst fits.
-    pub const MAX_WAITING: usize = 16_384;
+    pub fn new(resource: String) -> Queue {
+        Queue { resource, waiting: AtomicUsize::new(0), rejected: AtomicU64::new(0) }
+    }
 
-    /// Waits for `turn`. Fails if the queue is full or the deadline passes.
+    /// Waits for `turn`. Fails if that is rejected or the deadline passes.
     pub async fn wait<T>(
         &self,
         deadline: Instant,
-        turn: impl Future<Output = T>,
+        turn: impl Future<Output = Result<T, Rejected>>,
     ) -> Result<T, Refusal> {
-        let is_full = self.waiting.fetch_add(1, Relaxed) >= Self::MAX_WAITING;
+        self.waiting.fetch_add(1, Relaxed);
         let _place = Place(self);
-        if is_full {
-            return Err(self.reject());
-        }
-        timeout_at(deadline, turn).await.map_err(|_| self.reject())
+        timeout_at(deadline, turn).await.unwrap_or(Err(Rejected)).map_err(|_| self.reject())
     }
 
     /// Counts a request that is rejected for lack of the resource.
     pub fn reject(&self) -> Refusal {
         self.rejected.fetch_add(1, Relaxed);
+        clients::note_rejection(&self.resource);
         Refusal::Overloaded
     }
 

@@ -4,7 +4,7 @@
 //! start again.
 
 use std::cell::{LazyCell, RefCell};
-use std::sync::mpsc::{Receiver, SyncSender, TrySendError, sync_channel};
+use std::sync::mpsc::{Receiver, Sender, channel};
 use std::sync::{Arc, LazyLock};
 use std::time::{Duration, Instant};
 
@@ -12,6 +12,7 @@ use resp::{Batch, Budget, Evaluation, Interpreter, ScriptCache, State, TooLong};
 use rustix::time::{ClockId, clock_gettime};
 use tokio::sync::oneshot;
 
+use crate::clients::{self, Grant, Limit};
 use crate::kv::Refusal;
 
 const MAX_WAITING_JOBS: usize = 128;
@@ -27,18 +28,20 @@ struct Job {
     batch: Batch,
     state: State,
     result: oneshot::Sender<Evaluation>,
+    turn: Grant,
 }
 
 pub(super) struct Scripts {
     cache: Arc<ScriptCache>,
-    jobs: SyncSender<Job>,
+    jobs: Sender<Job>,
+    /// One job runs at a time, and clients take turns.
+    turns: Limit,
 }
 
 impl Scripts {
     /// Starts the thread for long scripts. It ends when this is dropped.
     pub fn start() -> Scripts {
-        let (cache, (jobs, waiting)) =
-            (Arc::<ScriptCache>::default(), sync_channel(MAX_WAITING_JOBS));
+        let (cache, (jobs, waiting)) = (Arc::<ScriptCache>::default(), channel());
         let thread = std::thread::Builder::new().name("scripts".into()).stack_size(STACK_BYTES);
         let shared = cache.clone();
         if let Err(error) = thread.spawn(move || run_jobs(waiting, shared)) {
@@ -46,7 +49,7 @@ impl Scripts {
                 "long Redis scripts will fail, because their thread did not start: {error}"
             );
         }
-        Scripts { cache, jobs }
+        Scripts { cache, jobs, turns: Limit::with_queue(1, MAX_WAITING_JOBS) }
     }
 
     pub fn cache(&self) -> Arc<ScriptCache> {
@@ -64,13 +67,17 @@ impl Scripts {
         }
         let (result, evaluated) = oneshot::channel();
         let no_thread = || Refusal::Failed("the thread for long scripts is not running".into());
-        let job = Job { batch: batch.clone(), state: state.clone(), result };
-        self.jobs.try_send(job).map_err(|error| match error {
-            TrySendError::Full(_) => Refusal::Overloaded,
-            TrySendError::Disconnected(_) => no_thread(),
-        })?;
-        let evaluated = tokio::time::timeout_at(deadline.into(), evaluated).await;
-        evaluated.map_err(|_| Refusal::Overloaded)?.map_err(|_| no_thread())
+        let overloaded = || {
+            clients::note_rejection("long scripts");
+            Refusal::Overloaded
+        };
+        let evaluate = async {
+            let turn = self.turns.take(1).await.map_err(|_| overloaded())?;
+            let job = Job { batch: batch.clone(), state: state.clone(), result, turn };
+            self.jobs.send(job).map_err(|_| no_thread())?;
+            evaluated.await.map_err(|_| no_thread())
+        };
+        tokio::time::timeout_at(deadline.into(), evaluate).await.map_err(|_| overloaded())?
     }
 }
 
@@ -98,8 +105,9 @@ fn thread_clock() -> Instant {
 
 fn run_jobs(jobs: Receiver<Job>, cache: Arc<ScriptCache>) {
     let mut lua = LazyCell::new(|| Interpreter::new(Budget::FULL, cache, Instant::now));
-    for Job { batch, state, result } in jobs.iter().filter(|job| !job.result.is_closed()) {
+    for Job { batch, state, result, turn } in jobs.iter().filter(|job| !job.result.is_closed()) {
         let evaluation = batch.evaluate(&state, &mut lua).expect("the full budget is final");
+        drop(turn);
         // The deadline may have passed meanwhile.
         let _ = result.send(evaluation);
     }

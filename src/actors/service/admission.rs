@@ -1,10 +1,10 @@
-//! Admits commands and listings. Those that do not fit wait in order of arrival, within their
+//! Admits commands and listings. Those that do not fit wait for their client's turn, within their
 //! deadline, and are rejected before they have begun.
 
 use std::sync::OnceLock;
 use std::time::Duration;
 
-use tokio::time::{Instant, timeout_at};
+use tokio::time::Instant;
 
 use super::Service;
 use crate::actors::keyspace::Admission;
@@ -80,7 +80,7 @@ impl Service {
     }
 
     pub(super) fn try_admit_command(&self, bytes: usize) -> Option<Permit> {
-        let count = self.commands.clone().try_acquire_owned().ok()?;
+        let count = self.commands.try_take(1)?;
         let value = if bytes > 0 { Some(self.values.take(bytes)?) } else { None };
         Some(Permit::new(count, value))
     }
@@ -93,9 +93,8 @@ impl Service {
         let arrived = Instant::now();
         let turn = async {
             // The value first, so that those waiting for it keep no other command out.
-            let value = if bytes > 0 { Some(self.values.take_in_turn(bytes).await) } else { None };
-            let count = self.commands.clone().acquire_owned().await;
-            Permit::new(count.expect("it is never closed"), value)
+            let value = if bytes > 0 { Some(self.values.take_in_turn(bytes).await?) } else { None };
+            Ok(Permit::new(self.commands.take(1).await?, value))
         };
         let deadline = arrived + timeout - MIN_RUN_TIME.min(timeout / 2);
         let permit = self.queue.wait(deadline, turn).await?;
@@ -106,10 +105,14 @@ impl Service {
     /// Admits a refresh. It competes only with other refreshes, also while it waits.
     pub(super) async fn admit_refresh(&self) -> Result<Admission, Refusal> {
         let deadline = Instant::now() + Self::timeout();
-        let turn = timeout_at(deadline - MIN_RUN_TIME, self.refreshes.clone().acquire_owned());
-        let turn = turn.await.map_err(|_| Refusal::Overloaded)?;
+        let turn = match self.refreshes.try_take(1) {
+            Some(turn) => turn,
+            None => {
+                Box::pin(self.queue.wait(deadline - MIN_RUN_TIME, self.refreshes.take(1))).await?
+            }
+        };
         self.check_open()?;
-        let permit = Permit::new(turn.expect("it is never closed"), None);
+        let permit = Permit::new(turn, None);
         Ok(Admission { timeout: deadline - Instant::now(), permit, connection: 0 })
     }
 
@@ -122,9 +125,9 @@ impl Service {
     pub(super) async fn scan_permit(&self, bytes: usize) -> Result<Permit, Refusal> {
         let deadline = Instant::now() + Self::timeout();
         let memory = LISTINGS.reserve(bytes, deadline).await?;
-        let turn = self.queue.wait(deadline, self.listings.clone().acquire_owned()).await?;
+        let turn = self.queue.wait(deadline, self.listings.take(1)).await?;
         self.check_open()?;
-        Ok(Permit::with_memory(turn.expect("it is never closed"), memory))
+        Ok(Permit::with_memory(turn, memory))
     }
 }
 

@@ -3,11 +3,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::sync::Semaphore;
 use tokio::time::timeout;
 
 use super::Service;
 use crate::actors::quorum_monitor::{Monitored, QuorumMonitor};
+use crate::clients::Limit;
 use crate::kv::{Command, Key, Refusal};
 use crate::raft::Lag;
 
@@ -42,7 +42,7 @@ impl Service {
 
     /// A linearizable read with its own permit, since overload says nothing about the quorum.
     pub(crate) async fn check_quorum(&self, timeout: Duration) -> Result<(), Refusal> {
-        let service = Service { commands: Arc::new(Semaphore::new(1)), ..self.clone() };
+        let service = Service { commands: Limit::new(1), ..self.clone() };
         let absent = Key::try_from("\0absent").expect("a constant");
         // A slow link may prolong the read, but a probe must end in time.
         let read = service.submit_within(absent, Command::Get, timeout);

@@ -44,8 +44,9 @@ impl Limits for Service {
         Box::pin(self.admit_command(bytes, Self::timeout_for(bytes)))
     }
 
-    fn admit_large_read(&self) -> BoxFuture<'_, Permit> {
-        let turn = self.listings.clone().acquire_owned();
-        Box::pin(async { Permit::new(turn.await.expect("nobody closes it"), None) })
+    fn admit_large_read(&self) -> BoxFuture<'_, Result<Permit, Refusal>> {
+        Box::pin(async {
+            Ok(Permit::new(self.listings.take(1).await.map_err(|_| self.queue.reject())?, None))
+        })
     }
 }

@@ -1,11 +1,10 @@
 //! The countdown of leases, and the limits on their renewals.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use mvcc::Lessor;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
+use crate::clients::{Grant, Holder, Limit};
 use crate::raft::{Clock, LeaseTimers};
 
 /// How long clients have to reconnect after an election. etcd's Go client retries every 500 ms.
@@ -17,28 +16,28 @@ const MAX_RENEWALS: usize = 16_384;
 #[derive(Clone)]
 pub(crate) struct Leases {
     pub timers: LeaseTimers,
-    renewals: Arc<Semaphore>,
+    renewals: Limit,
     /// Held for a turn of the consensus loop by each batch of renewals that starts.
-    starting: Arc<Semaphore>,
+    starting: Limit,
 }
 
 impl Leases {
     pub(super) fn new() -> Self {
         let timers = LeaseTimers::new(Lessor::new(GRACE, None), Clock::default());
-        let [renewals, starting] = [MAX_RENEWALS, 1].map(|it| Arc::new(Semaphore::new(it)));
+        let [renewals, starting] = [MAX_RENEWALS, 1].map(Limit::with_unbounded_queue);
         Leases { timers, renewals, starting }
     }
 
     /// Waits until this many renewals may be in flight.
-    pub(super) async fn admit(&self, count: usize) -> OwnedSemaphorePermit {
+    pub(super) async fn admit(&self, holder: Holder, count: usize) -> Grant {
         assert!(count <= MAX_RENEWALS);
-        self.renewals.clone().acquire_many_owned(count as u32).await.expect("nobody closes it")
+        self.renewals.take_for(holder, count).await.expect("its queue has no bound")
     }
 
     /// Lets one batch of renewals start per turn of the consensus loop, so that Raft's heartbeats
     /// do not wait behind thousands of them.
-    pub(super) async fn pace(&self) {
-        let _turn = self.starting.acquire().await;
+    pub(super) async fn pace(&self, holder: Holder) {
+        let _turn = self.starting.take_for(holder, 1).await;
         tokio::task::yield_now().await;
     }
 }

@@ -12,6 +12,7 @@ use mvcc::{Auth, Principal};
 
 use super::passwords::Passwords;
 use super::tokens::Tokens;
+use crate::clients;
 use crate::rpc::clocks;
 
 static ANONYMOUS: LazyLock<Principal> = LazyLock::new(Principal::default);
@@ -95,7 +96,7 @@ impl Login {
                 })
                 .ok_or(Error::InvalidAuthToken)?,
         };
-        self.proved.get_or_init(|| principal);
+        clients::identify(&self.proved.get_or_init(|| principal).name);
         Ok(())
     }
 }

@@ -1,14 +1,17 @@
 //! Hashes and checks passwords with bcrypt, as etcd does, on a few blocking threads.
 
 use std::collections::HashSet;
+use std::hash::{BuildHasher, RandomState};
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
 use bcrypt::{HashParts, Version};
 use bytes::Bytes;
 use etcd_proto::{Code, Error};
 use ring::hmac::{self, HMAC_SHA256, Key};
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::time::sleep;
 
+use crate::clients::{self, Grant, Holder, Limit};
 use crate::raft::lock;
 
 /// One hash takes seconds at this cost, and each step doubles that.
@@ -19,16 +22,40 @@ const MAX_PASSWORD_BYTES: usize = 72;
 const MAX_THREADS: usize = 4;
 /// How many passwords may wait for a thread.
 const MAX_WAITING: usize = 256;
-/// How many successful checks are remembered.
-const MAX_VERIFIED: usize = 16_384;
+/// How many right passwords are remembered, and how many wrong ones.
+const MAX_KNOWN: usize = 16_384;
+/// How long a password that is known to be wrong takes, so that its clients do not spin.
+const FAILURE_DELAY: Duration = Duration::from_millis(100);
 
 pub(super) struct Passwords {
     cost: u32,
-    threads: Arc<Semaphore>,
-    waiting: Semaphore,
-    /// Digests of hashes with their passwords. HTTP clients send theirs with every request.
-    verified: Arc<Mutex<HashSet<Vec<u8>>>>,
+    threads: Limit,
+    known: Arc<Mutex<Known>>,
     digest_key: Key,
+    hasher: RandomState,
+}
+
+/// Digests of hashes with passwords. HTTP clients send theirs with every request, and clients with
+/// an old password keep trying it.
+#[derive(Default)]
+struct Known {
+    right: HashSet<Vec<u8>>,
+    wrong: HashSet<Vec<u8>>,
+}
+
+impl Known {
+    fn is_right(&self, digest: &[u8]) -> Option<bool> {
+        let is_right = self.right.contains(digest);
+        (is_right || self.wrong.contains(digest)).then_some(is_right)
+    }
+
+    fn insert(&mut self, digest: Vec<u8>, is_right: bool) {
+        let digests = if is_right { &mut self.right } else { &mut self.wrong };
+        if digests.len() >= MAX_KNOWN {
+            digests.clear();
+        }
+        digests.insert(digest);
+    }
 }
 
 impl Passwords {
@@ -36,9 +63,9 @@ impl Passwords {
         let cores = std::thread::available_parallelism().map_or(1, usize::from);
         Passwords {
             cost: cost.min(MAX_COST),
-            threads: Arc::new(Semaphore::new((cores / 2).clamp(1, MAX_THREADS))),
-            waiting: Semaphore::new(MAX_WAITING),
-            verified: Arc::default(),
+            threads: Limit::with_queue((cores / 2).clamp(1, MAX_THREADS), MAX_WAITING),
+            known: Arc::default(),
+            hasher: RandomState::new(),
             digest_key: Key::new(HMAC_SHA256, &rand::random::<[u8; 32]>()),
         }
     }
@@ -49,7 +76,7 @@ impl Passwords {
         }
         let cost = self.cost;
         let hash = move || bcrypt::hash_with_salt(password, cost, rand::random());
-        let hash = run(self.thread().await?, hash).await?.map_err(invalid)?;
+        let hash = run(self.thread(b"").await?, hash).await?.map_err(invalid)?;
         Ok(hash.format_for_version(Version::TwoA).into())
     }
 
@@ -57,34 +84,41 @@ impl Passwords {
     pub async fn verify(&self, password: &str, hash: &[u8]) -> Result<(), Error> {
         let password = &password.as_bytes()[..password.len().min(MAX_PASSWORD_BYTES)];
         let digest = hmac::sign(&self.digest_key, &[hash, password].concat()).as_ref().to_vec();
-        if lock(&self.verified).contains(&digest) {
-            return Ok(());
+        let is_right = lock(&self.known).is_right(&digest);
+        match is_right {
+            Some(true) => return Ok(()),
+            Some(false) => {
+                sleep(FAILURE_DELAY).await;
+                return Err(Error::AuthFailed);
+            }
+            None => {}
         }
         let hash = check_hash(hash).map_err(|error| match error.code() {
             Code::FailedPrecondition => error,
             _ => Error::AuthFailed,
         })?;
-        let (hash, password, verified) =
-            (hash.to_owned(), password.to_vec(), self.verified.clone());
+        let thread = self.thread(hash.as_bytes()).await?;
+        let (hash, password, known) = (hash.to_owned(), password.to_vec(), self.known.clone());
         let verify = move || {
             // Clients that start together often have the same password.
-            let is_known = lock(&verified).contains(&digest);
-            if !is_known && !bcrypt::verify(password, &hash).unwrap_or(false) {
-                return Err(Error::AuthFailed);
-            }
-            let mut verified = lock(&verified);
-            if verified.len() >= MAX_VERIFIED {
-                verified.clear();
-            }
-            verified.insert(digest);
-            Ok(())
+            let is_right = lock(&known).is_right(&digest);
+            let is_right =
+                is_right.unwrap_or_else(|| bcrypt::verify(password, &hash).unwrap_or(false));
+            lock(&known).insert(digest, is_right);
+            if is_right { Ok(()) } else { Err(Error::AuthFailed) }
         };
-        run(self.thread().await?, verify).await?
+        run(thread, verify).await?
     }
 
-    async fn thread(&self) -> Result<OwnedSemaphorePermit, Error> {
-        let _place = self.waiting.try_acquire().map_err(|_| Error::TooManyRequests)?;
-        Ok(self.threads.clone().acquire_owned().await.expect("nobody closes it"))
+    /// Nobody has proved to be a user yet. So the users that are tried take turns, known by their
+    /// salted hashes, and the addresses that try the same user do too.
+    async fn thread(&self, hash: &[u8]) -> Result<Grant, Error> {
+        let address = clients::current_session().map(|session| session.peer.ip());
+        let (client, connection) = (self.hasher.hash_one(hash), self.hasher.hash_one(address));
+        self.threads.take_for(Holder { client, connection }, 1).await.map_err(|_| {
+            clients::note_rejection("password checks");
+            Error::TooManyRequests
+        })
     }
 }
 
@@ -101,7 +135,7 @@ pub(super) fn check_hash(hash: &[u8]) -> Result<&str, Error> {
 
 /// The thread stays taken even if the caller leaves.
 async fn run<T: Send + 'static>(
-    thread: OwnedSemaphorePermit,
+    thread: Grant,
     work: impl FnOnce() -> T + Send + 'static,
 ) -> Result<T, Error> {
     let task = tokio::task::spawn_blocking(move || {
@@ -118,6 +152,24 @@ fn invalid(why: impl ToString) -> Error {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[tokio::test]
+    async fn wrong_passwords_of_one_user_do_not_keep_another_out() {
+        let passwords = Passwords { threads: Limit::with_queue(1, 8), ..Passwords::new(4) };
+        let agent = passwords.hash("new".into()).await.unwrap();
+        let other = passwords.hash("right".into()).await.unwrap();
+        let busy = passwords.thread(&agent).await.unwrap();
+        let guesses = Vec::from_iter((0..20).map(|number| format!("old {number}")));
+        let guesses = guesses.iter().map(|guess| passwords.verify(guess, &agent));
+        let all = guesses.chain([passwords.verify("right", &other)]);
+        let (mut results, ()) =
+            futures::join!(futures::future::join_all(all), async { drop(busy) });
+        assert_eq!(results.pop(), Some(Ok(())));
+        assert_eq!(results.iter().filter(|it| **it == Err(Error::AuthFailed)).count(), 7);
+
+        let _busy = passwords.thread(&other).await.unwrap();
+        assert_eq!(passwords.verify("old 0", &agent).await, Err(Error::AuthFailed), "it is known");
+    }
 
     #[tokio::test]
     async fn only_the_right_password_matches_and_costs_are_bounded() {

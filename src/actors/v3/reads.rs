@@ -52,7 +52,7 @@ impl V3 {
         for limit_bytes in budget.steps_from(LARGE_BYTES) {
             let memory = budget.reserve(limit_bytes, deadline).await.map_err(v3_error)?;
             let turn = match limit_bytes > LARGE_BYTES {
-                true => Some(self.0.limits.admit_large_read().await),
+                true => Some(self.0.limits.admit_large_read().await.map_err(v3_error)?),
                 false => None,
             };
             let (v3, read) = (self.clone(), read.clone());

@@ -9,6 +9,7 @@ use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep};
 
 use super::{FAILED_PROPOSALS, MAX_TIMED_KEYS, TIME_PER_KEY, V3, explain};
+use crate::clients::{self, Holder};
 
 /// How long one attempt may wait for a quorum.
 const TIMEOUT: Duration = Duration::from_secs(3);
@@ -29,16 +30,17 @@ impl V3 {
             return (Vec::new(), None);
         }
         let (v3, (mut caller, _waiting)) = (self.clone(), oneshot::channel::<()>());
+        let holder = clients::holder();
         // All of it runs on the consensus loop, whose turns pace it. A client that reads no
         // responses then holds no permits either.
         let renewed = self.on_loop(async move |_| {
             let _permit = tokio::select! {
                 biased;
-                permit = v3.leases().admit(ids.len()) => permit,
+                permit = v3.leases().admit(holder, ids.len()) => permit,
                 () = caller.closed() => return None,
             };
             let timeout = TIMEOUT + TIME_PER_KEY * v3.status().keys.min(MAX_TIMED_KEYS) as u32;
-            let results = v3.renew_with_leader(&ids, timeout).await;
+            let results = v3.renew_with_leader(holder, &ids, timeout).await;
             let mut ttls = Vec::with_capacity(results.len());
             let error = results.into_iter().try_for_each(|ttl| ttl.map(|it| ttls.push(it))).err();
             Some((ttls, error))
@@ -63,14 +65,19 @@ impl V3 {
 
     /// Without a leader, a batch waits as a whole and then starts over. Thousands of renewals that
     /// each looked for a leader would starve the election.
-    async fn renew_with_leader(&self, ids: &[i64], timeout: Duration) -> Vec<Result<i64, Error>> {
+    async fn renew_with_leader(
+        &self,
+        holder: Holder,
+        ids: &[i64],
+        timeout: Duration,
+    ) -> Vec<Result<i64, Error>> {
         let give_up = Instant::now() + 2 * timeout;
         while Instant::now() < give_up {
             if !self.replica().hears_leader() {
                 sleep(LEADER_POLL).await;
                 continue;
             }
-            self.leases().pace().await;
+            self.leases().pace(holder).await;
             tokio::select! {
                 biased;
                 results = join_all(ids.iter().map(|id| self.renew_one(*id, timeout))) => return results,

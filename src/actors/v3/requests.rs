@@ -11,8 +11,8 @@ use etcd_proto::{
 use mvcc::{Command, Output, Proposal, Reader};
 use tokio::time::{sleep, timeout};
 
-use super::V3;
 use super::counters::COUNTERS;
+use super::{V3, v3_error};
 use crate::actors::memory::{READ_RESPONSES, Reserved, WRITE_RESPONSES};
 
 /// How long a physical compaction waits for its versions to be removed, and how often it looks.
@@ -142,7 +142,7 @@ impl V3 {
     /// Hashes this replica's history up to a revision; 0 means its current one.
     pub async fn hash_kv(&self, revision: i64) -> Result<HashKvResponse, Error> {
         let _admitted = self.prepare_read(true).await?;
-        let turn = self.0.limits.admit_large_read().await;
+        let turn = self.0.limits.admit_large_read().await.map_err(v3_error)?;
         let hash = Arc::new(move |reader: &Reader| reader.hash_kv(revision));
         let response = self.read_blocking(turn, usize::MAX, hash).await?;
         Ok(HashKvResponse { header: self.complete(response.header), ..response })

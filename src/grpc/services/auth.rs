@@ -8,6 +8,7 @@ use bytes::Bytes;
 use etcd_proto::{self as pb, Code, Error, ResponseHeader, User};
 use mvcc::{Auth, AuthChange};
 
+use crate::clients;
 use crate::grpc::call::Call;
 use crate::grpc::codec::malformed;
 use crate::grpc::error::api_error;
@@ -24,8 +25,11 @@ pub async fn authenticate(
     let token = match is_in_file {
         Some(true) => credentials::with_name(&name, &password),
         Some(false) => return Err(Error::AuthFailed),
-        None => call.v3().log_in(name, &password).await?,
+        None => call.v3().log_in(name.clone(), &password).await?,
     };
+    // As at the start of the user's next request, which also drops the line for a failed login.
+    clients::begin_request();
+    clients::identify(&name);
     Ok(pb::AuthenticateResponse { header: Some(call.header()), token })
 }
 

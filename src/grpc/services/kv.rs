@@ -6,6 +6,7 @@ use etcd_proto::{
 };
 
 use crate::actors::memory::Reserved;
+use crate::clients::amend_audit;
 use crate::config::Role::{Read, Write};
 use crate::grpc::call::Call;
 use crate::grpc::range::Range;
@@ -27,14 +28,18 @@ pub async fn delete_range_reserved(
     request: DeleteRangeRequest,
 ) -> Result<Reserved<DeleteRangeResponse>, Error> {
     call.authorize(Write, &request.key, &request.range_end)?;
-    call.v3().delete_range_reserved(request).await
+    let response = call.v3().delete_range_reserved(request).await?;
+    amend_audit(|entry| entry.deleted = Some(response.value.deleted));
+    Ok(response)
 }
 
 pub async fn txn_reserved(call: Call, request: TxnRequest) -> Result<Reserved<TxnResponse>, Error> {
     let mut leases = Vec::new();
     call.authorize_txn(&request, &mut leases)?;
     call.authorize_leases(&leases).await?;
-    call.v3().txn_reserved(request).await
+    let response = call.v3().txn_reserved(request).await?;
+    amend_audit(|entry| entry.take_branch(response.value.succeeded));
+    Ok(response)
 }
 
 /// Compaction discards the history of all keys, so it needs write access to all of them.

@@ -9,8 +9,11 @@ use etcd_proto::{
 use futures::{StreamExt, stream};
 use mvcc::{Reader, Rights};
 
+use crate::clients;
+use crate::clients::audit::{self, Action};
 use crate::config::Role;
 use crate::grpc::call::{Call, Messages};
+use crate::grpc::codec::offload;
 
 /// Renewals that have arrived together are authorized and admitted in batches of up to this many.
 const BATCH_RENEWALS: usize = 256;
@@ -18,12 +21,23 @@ const BATCH_RENEWALS: usize = 256;
 const MAX_BATCHES: usize = 48;
 
 pub async fn grant(call: Call, request: LeaseGrantRequest) -> Result<LeaseGrantResponse, Error> {
-    call.v3().lease_grant(request).await
+    let response = call.v3().lease_grant(request).await?;
+    clients::note_leases([(response.id, response.ttl)]);
+    clients::amend_audit(|entry| entry.set_target(format!("lease {:x}", response.id)));
+    Ok(response)
 }
 
 pub async fn revoke(call: Call, request: LeaseRevokeRequest) -> Result<LeaseRevokeResponse, Error> {
-    call.authorize_lease(request.id).await?;
-    call.v3().lease_revoke(request).await
+    let id = request.id;
+    call.authorize_lease(id).await?;
+    if audit::is_on() {
+        let replica = call.v3().replica().clone();
+        let keys = offload(move || Ok(replica.state().v3().lease_keys(id))).await?;
+        clients::amend_audit(|entry| {
+            keys.iter().for_each(|key| entry.add(Action::Delete, key, &[]))
+        });
+    }
+    call.v3().lease_revoke(request).await.inspect(|_| clients::note_leases([(id, 0)]))
 }
 
 pub async fn keep_alive(
@@ -46,6 +60,7 @@ async fn renew(
 ) -> impl Iterator<Item = Result<LeaseKeepAliveResponse, Error>> {
     let denied = call.authorize_renewals(&mut ids).await.err();
     let (ttls, failed) = call.v3().renew(ids.clone()).await;
+    clients::note_leases(ids.iter().copied().zip(ttls.iter().copied()));
     let header = Some(call.header());
     let respond = move |(id, ttl)| Ok(LeaseKeepAliveResponse { header, id, ttl });
     ids.into_iter().zip(ttls).map(respond).chain(failed.or(denied).or(malformed).map(Err))

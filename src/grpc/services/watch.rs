@@ -6,8 +6,9 @@ use futures::StreamExt;
 use futures::stream::{Fuse, try_unfold};
 use tokio::sync::watch::Receiver;
 
-use super::watchers::{Watchers, reason};
+use super::watchers::Watchers;
 use crate::actors::WatchStream;
+use crate::clients;
 use crate::config::Role;
 use crate::grpc::call::{Call, Messages};
 use crate::grpc::codec::{Output, Response};
@@ -84,10 +85,10 @@ impl Session {
             return Err(Error::new(Code::InvalidArgument, message));
         };
         if let RequestUnion::CreateRequest(create) = &request {
+            clients::note_key(&create.key);
             let authorized = self.authorize(&create.key, &create.range_end).await;
-            self.watchers.request(authorized.is_ok().then_some(create));
-            if let Err(error) = authorized {
-                return self.stream.reject(reason(&error)).await;
+            if let Err(reason) = self.watchers.request(authorized.map(|()| create)) {
+                return self.stream.reject(reason).await;
             }
         }
         self.stream.request(request).await

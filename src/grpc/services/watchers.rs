@@ -7,8 +7,11 @@ use bytes::Bytes;
 use etcd_proto::{Error, WatchCreateRequest, WatchResponse};
 use mvcc::{Auth, KeyRange, Principal};
 
+use crate::clients::{Grant, WATCHERS};
+
 /// The watch ID of a progress notification for the whole stream.
 const WHOLE_STREAM: i64 = -1;
+const TOO_MANY: &str = "too many watchers on this member; cancel some or use another member";
 
 #[derive(Default)]
 pub struct Watchers {
@@ -22,15 +25,23 @@ pub struct Watchers {
     revoked_count: usize,
     /// What all others were checked against.
     checked: Arc<Auth>,
+    /// Covers those that are requested or active. The first request has shown whose they are.
+    grant: Option<Grant>,
 }
 
 impl Watchers {
-    /// Records a create request that is permitted or, with `None`, one that is rejected.
-    pub fn request(&mut self, create: Option<&WatchCreateRequest>) {
+    /// Records a create request, or the error that denies it. Fails with the reason for rejecting it.
+    pub fn request(&mut self, create: Result<&WatchCreateRequest, Error>) -> Result<(), String> {
         // Copied, so that they keep no buffer of the connection alive.
         let copy = |bytes: &Bytes| Bytes::copy_from_slice(bytes);
-        self.requested
-            .push_back(create.map(|it| KeyRange::new(copy(&it.key), copy(&it.range_end))));
+        let range = create.map_err(|error| reason(&error)).and_then(|it| {
+            match self.grant.get_or_insert_with(|| WATCHERS.nothing()).claim("watchers") {
+                true => Ok(KeyRange::new(copy(&it.key), copy(&it.range_end))),
+                false => Err(TOO_MANY.into()),
+            }
+        });
+        self.requested.push_back(range.clone().ok());
+        range.map(drop)
     }
 
     /// Applies the current permissions. It fails if there are watchers and the login has ended.
@@ -56,6 +67,11 @@ impl Watchers {
         Ok(())
     }
 
+    fn release(&mut self) {
+        let count = self.active.len() + self.requested.len();
+        self.grant.iter_mut().for_each(|grant| grant.shrink_to(count));
+    }
+
     /// The watchers that must be canceled now.
     pub fn take_revoked(&mut self) -> Vec<i64> {
         std::mem::take(&mut self.revoked)
@@ -73,6 +89,7 @@ impl Watchers {
                 self.active.insert(id, Some(range));
                 self.check_watcher(id, principal)?;
             }
+            self.release();
             return Ok(true);
         }
         if head.canceled {
@@ -81,6 +98,7 @@ impl Watchers {
                 self.revoked.retain(|revoked| *revoked != id);
                 (head.cancel_reason, head.compact_revision) = (reason(&Error::PermissionDenied), 0);
             }
+            self.release();
             return Ok(true);
         }
         // Progress would tell a revoked watcher that it has missed nothing.

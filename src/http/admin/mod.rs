@@ -4,6 +4,7 @@ pub mod acceptors;
 mod awaiting;
 pub mod backup;
 pub mod chaos;
+pub(super) mod clients;
 pub mod configuration;
 pub mod copies;
 pub mod load;

@@ -20,7 +20,7 @@ use charts::uplot;
 const SCRIPT: &str = "text/javascript; charset=utf-8";
 
 /// Path, content and type of each file.
-const FILES: [(&str, &str, &str); 13] = [
+const FILES: [(&str, &str, &str); 14] = [
     ("/", include_str!("page/index.html"), "text/html; charset=utf-8"),
     ("/page.css", include_str!("page/page.css"), "text/css; charset=utf-8"),
     ("/views.js", include_str!("page/views.js"), SCRIPT),
@@ -31,6 +31,7 @@ const FILES: [(&str, &str, &str); 13] = [
     ("/editor.js", include_str!("page/editor.js"), SCRIPT),
     ("/locks.js", include_str!("page/locks.js"), SCRIPT),
     ("/usage.js", include_str!("page/usage.js"), SCRIPT),
+    ("/clients.js", include_str!("page/clients.js"), SCRIPT),
     ("/start.js", include_str!("page/start.js"), SCRIPT),
     ("/uplot.css", uplot::STYLE, "text/css; charset=utf-8"),
     ("/uplot.js", uplot::SCRIPT, SCRIPT),
@@ -109,18 +110,11 @@ pub async fn nodes(state: web::Data<ClientState>) -> HttpResponse {
     let mut urls = members::client_urls(&state);
     // A member that has lost its store knows no members.
     urls.entry(state.node.clone()).or_default();
-    // The limit covers all nodes together, and a slow one must not make the rest time out.
-    let bounds = Bounds {
-        connections: urls.len().max(1),
-        connect: TIMEOUT,
-        handshake: TIMEOUT,
-        idle: TIMEOUT,
-    };
-    let client = http_client(bounds);
+    let client = node_client(urls.len());
     let each = urls.into_iter().map(async |(node, url)| {
         let metrics = match node == state.node {
             true => own_metrics(state.clone()).await,
-            false => metrics(&client, &url).await,
+            false => fetch(client.get(format!("{url}/metrics"))).await,
         };
         match metrics {
             Ok(metrics) => json!({ "node": node, "url": url, "metrics": metrics }),
@@ -145,8 +139,16 @@ async fn own_metrics(state: web::Data<ClientState>) -> Result<String, String> {
     if is_success { Ok(text) } else { Err(text) }
 }
 
-async fn metrics(client: &awc::Client, url: &str) -> Result<String, String> {
-    let answer = client.get(format!("{url}/metrics")).send();
+/// A client that asks this many nodes at once.
+pub(super) fn node_client(nodes: usize) -> awc::Client {
+    // The limit covers all nodes together, and a slow one must not make the rest time out.
+    let connections = nodes.max(1);
+    http_client(Bounds { connections, connect: TIMEOUT, handshake: TIMEOUT, idle: TIMEOUT })
+}
+
+/// The body of a node's successful response.
+pub(super) async fn fetch(request: awc::ClientRequest) -> Result<String, String> {
+    let answer = request.send();
     let answer = tokio::time::timeout(TIMEOUT, answer).await.map_err(|_| "no answer in time")?;
     let mut answer = answer.map_err(|error| ErrorKind::from(error).to_string())?;
     let body = tokio::time::timeout(TIMEOUT, answer.body().limit(MAX_BYTES)).await;

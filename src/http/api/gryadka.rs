@@ -15,6 +15,7 @@ use serde_json::json;
 use serde_json::value::RawValue;
 
 use crate::actors::memory::REQUESTS;
+use crate::clients::{self, audit::Action};
 use crate::http::connection::sending;
 use crate::http::outcome::Outcome;
 use crate::http::request::body::MAX_JSON_BYTES;
@@ -93,6 +94,10 @@ pub async fn change(
         Err(error) => return Ok(malformed(&error)),
     };
     let key = body::key(&change.key)?;
+    clients::note_key(change.key.as_bytes());
+    if change.name == "write" {
+        clients::update_audit(|entry| entry.add(Action::Write, change.key.as_bytes(), &[]));
+    }
     let answered = match change.name.as_str() {
         name @ ("read" | "id") => {
             sending::read(async || run(&state, name, key.clone(), Command::Get.into()).await).await

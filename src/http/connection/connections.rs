@@ -1,17 +1,17 @@
 //! The cap on connections of a listener.
 //!
 //! A connection that watches moves to a separate pool, so that watchers cannot crowd out other
-//! clients. It stays there between watches and returns with its next ordinary request.
+//! clients. It stays there between watches and returns with its next ordinary request. Other
+//! connections may borrow the places that watchers do not use.
 //!
 //! All threads share the pools. An ordinary request takes none of their locks.
 
 use std::cell::Cell;
-use std::collections::BTreeMap;
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::rc::Rc;
+use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
 use std::sync::atomic::Ordering::Relaxed;
-use std::sync::{Arc, Mutex, MutexGuard};
 use std::task::Poll;
 use std::time::Duration;
 
@@ -22,7 +22,7 @@ use prometheus::IntGauge;
 use tokio::time::Instant;
 
 use super::activity::{Stage, Streaming, TIMEOUT};
-use super::idleness::Idleness;
+use super::pool::Pool;
 use crate::http::{Activity, ApiError};
 use crate::kv::Refusal;
 
@@ -30,45 +30,6 @@ thread_local! {
     /// The watching connections of all listeners, which share the process's descriptors. A node
     /// creates all of its listeners on one thread.
     static WATCHING: Arc<Pool> = Arc::default();
-}
-
-/// Connections that share a cap, in order of arrival.
-#[derive(Default)]
-struct Pool(Mutex<Members>);
-
-#[derive(Default)]
-struct Members {
-    by_number: BTreeMap<u64, Arc<Idleness>>,
-    joined: u64,
-}
-
-impl Pool {
-    /// Adds a connection and returns its number. A full pool closes its longest idle one.
-    fn join(&self, activity: &Activity, cap: usize) -> Option<u64> {
-        let Members { by_number, joined } = &mut *self.members();
-        while by_number.len() >= cap {
-            let idle = by_number.iter().filter_map(|(number, it)| Some((it.rank()?, *number)));
-            let (rank, number) = idle.min()?;
-            if by_number[&number].dismiss(rank) {
-                by_number.remove(&number);
-            }
-        }
-        *joined += 1;
-        by_number.insert(*joined, activity.idleness.clone());
-        Some(*joined)
-    }
-
-    fn leave(&self, number: u64) {
-        self.members().by_number.remove(&number);
-    }
-
-    fn len(&self) -> usize {
-        self.members().by_number.len()
-    }
-
-    fn members(&self) -> MutexGuard<'_, Members> {
-        self.0.lock().expect("a panic exits the process")
-    }
 }
 
 /// The connections of a listener.
@@ -82,6 +43,9 @@ struct Listed {
     watching: Arc<Pool>,
     /// How many of the watching connections belong to this listener.
     own_watching: AtomicUsize,
+    /// How many places of the watchers it may borrow, and how many it has.
+    borrowable: usize,
+    borrowed: AtomicUsize,
     /// How many are served, where somebody wants to know.
     gauge: Option<IntGauge>,
 }
@@ -110,10 +74,23 @@ impl Connection {
     /// Moves it to the watchers, unless it is there already.
     pub fn join_watchers(&self) -> Result<(), Refusal> {
         if !self.is_watching() {
-            let number = self.listed.watching.join(&self.activity, self.listed.watch_cap);
+            let number = self.listed.watching.join(&self.activity.idleness, self.watch_cap());
             self.move_to(Some(Slot::Watching(number.ok_or(Refusal::Overloaded)?)));
         }
         Ok(())
+    }
+
+    /// The same, but only if nobody has to make room.
+    pub fn join_watchers_if_free(&self) {
+        if !self.is_watching() && self.listed.watching.len() < self.watch_cap() {
+            let _ = self.join_watchers();
+        }
+    }
+
+    /// It brings a place with it if its listener has borrowed any.
+    fn watch_cap(&self) -> usize {
+        let Listed { watching, watch_cap, borrowed, .. } = &*self.listed;
+        (watch_cap + borrowed.load(Relaxed).min(1)).saturating_sub(watching.lent.load(Relaxed))
     }
 
     /// A busy connection is never dismissed.
@@ -138,11 +115,15 @@ impl Connection {
     }
 
     fn join_served(&self) {
-        self.move_to(self.listed.served.join(&self.activity, self.listed.cap).map(Slot::Served));
+        let Listed { served, cap, watching, watch_cap, borrowable, borrowed, .. } = &*self.listed;
+        let others = watching.len().saturating_sub(self.is_watching().into());
+        let taken = others + watching.lent.load(Relaxed);
+        let extra = (watch_cap + borrowed.load(Relaxed)).saturating_sub(taken).min(*borrowable);
+        self.move_to(served.join(&self.activity.idleness, cap + extra).map(Slot::Served));
     }
 
     fn move_to(&self, slot: Option<Slot>) {
-        let Listed { served, watching, own_watching, gauge, .. } = &*self.listed;
+        let Listed { served, watching, own_watching, gauge, cap, borrowed, .. } = &*self.listed;
         if matches!(slot, Some(Slot::Watching(_))) {
             own_watching.fetch_add(1, Relaxed);
         }
@@ -154,29 +135,44 @@ impl Connection {
             }
             None => {}
         }
-        if let Some(gauge) = gauge {
-            // Under the lock, so that the last thread to set it has seen every change.
-            let served = served.members();
-            gauge.set((served.by_number.len() + own_watching.load(Relaxed)) as i64);
-        }
+        // Under the lock, so that the last thread to set these has seen every change.
+        served.with_len(|len| {
+            let excess = len.saturating_sub(*cap);
+            watching.lent.fetch_add(excess.wrapping_sub(borrowed.swap(excess, Relaxed)), Relaxed);
+            gauge.iter().for_each(|gauge| gauge.set((len + own_watching.load(Relaxed)) as i64));
+        });
     }
 }
 
 impl Connections {
-    /// The most connections that a listener serves, whatever the system allows.
+    /// The most connections that a listener has to itself, whatever the system allows.
     pub const MOST: usize = 2048;
 
     /// Serves so many connections, and shows in a gauge how many there are; those beyond
     /// get 503 and are closed.
     pub fn new(cap: usize, gauge: Option<IntGauge>) -> Self {
-        Self::with_watch_cap(cap, cap, gauge)
+        Self::with_watch_cap(cap, cap, 0, gauge)
     }
 
     /// Also admits watchers while all listeners together have fewer than `watch_cap`.
-    pub(crate) fn with_watch_cap(cap: usize, watch_cap: usize, gauge: Option<IntGauge>) -> Self {
-        let (served, watching, own_watching) =
-            (Pool::default(), WATCHING.with(Arc::clone), AtomicUsize::new(0));
-        Connections(Arc::new(Listed { cap, served, watch_cap, watching, own_watching, gauge }))
+    pub(crate) fn with_watch_cap(
+        cap: usize,
+        watch_cap: usize,
+        borrowable: usize,
+        gauge: Option<IntGauge>,
+    ) -> Self {
+        let (watching, (served, own_watching, borrowed)) =
+            (WATCHING.with(Arc::clone), Default::default());
+        Connections(Arc::new(Listed {
+            cap,
+            served,
+            watch_cap,
+            watching,
+            own_watching,
+            borrowable,
+            borrowed,
+            gauge,
+        }))
     }
 
     /// The connections that are served.
@@ -189,15 +185,19 @@ impl Connections {
         self.0.own_watching.load(Relaxed)
     }
 
-    /// The watching connections of all listeners.
-    pub(crate) fn watching_anywhere(&self) -> usize {
-        self.0.watching.len()
+    /// The connections of this listener that watch, or have borrowed a watcher's place.
+    pub(crate) fn beyond_cap_here(&self) -> usize {
+        self.watching_here() + self.0.borrowed.load(Relaxed)
+    }
+
+    /// The same for all listeners.
+    pub(crate) fn beyond_cap_anywhere(&self) -> usize {
+        self.0.watching.len() + self.0.watching.lent.load(Relaxed)
     }
 
     /// How many of the served connections have been idle for at least this long.
     pub(crate) fn idle_for(&self, duration: Duration) -> usize {
-        let (moment, served) = (Instant::now() + TIMEOUT - duration, self.0.served.members());
-        served.by_number.values().filter(|idleness| idleness.times_out_before(moment)).count()
+        self.0.served.timing_out_before(Instant::now() + TIMEOUT - duration)
     }
 
     /// Notes a new connection in its extensions. When all are in use, the one that has

@@ -18,6 +18,8 @@ static EPOCH: LazyLock<Instant> = LazyLock::new(Instant::now);
 pub(super) struct Idleness {
     /// [`BUSY`], [`DISMISSED`], or the idle timeout in nanoseconds after [`EPOCH`].
     state: AtomicU64,
+    /// How often it has become idle, which includes once before its first request.
+    pauses: AtomicU64,
     /// Its lock orders a dismissal before the woken task's next look at the state.
     task: Mutex<Option<Waker>>,
 }
@@ -25,7 +27,7 @@ pub(super) struct Idleness {
 impl Idleness {
     /// A busy connection.
     pub fn new() -> Idleness {
-        Idleness { state: AtomicU64::new(BUSY), task: Mutex::new(None) }
+        Idleness { state: AtomicU64::new(BUSY), pauses: AtomicU64::new(0), task: Mutex::new(None) }
     }
 
     /// Marks it idle until its timeout, or busy, unless it was dismissed. Only its own thread may
@@ -35,7 +37,10 @@ impl Idleness {
         match self.state.load(Relaxed) {
             DISMISSED => {}
             // No other thread changes a busy connection.
-            BUSY => self.state.store(new, Relaxed),
+            BUSY => {
+                self.pauses.store(self.pauses.load(Relaxed) + u64::from(new != BUSY), Relaxed);
+                self.state.store(new, Relaxed);
+            }
             idle => drop(self.state.compare_exchange(idle, new, Relaxed, Relaxed)),
         }
     }
@@ -48,6 +53,11 @@ impl Idleness {
     /// Whether it is idle, with a timeout before this moment.
     pub fn times_out_before(&self, moment: Instant) -> bool {
         self.rank().is_some_and(|rank| u128::from(rank) < (moment - *EPOCH).as_nanos())
+    }
+
+    /// How many requests it has served, counting those that overlapped as one.
+    pub fn uses(&self) -> u64 {
+        self.pauses.load(Relaxed).saturating_sub(1)
     }
 
     /// Tells it to close. Fails if it has been used since it had this rank.

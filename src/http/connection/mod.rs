@@ -4,6 +4,7 @@ pub mod activity;
 pub mod connections;
 mod idleness;
 pub mod persistence;
+mod pool;
 pub mod portions;
 pub(crate) mod presence;
 pub mod sending;

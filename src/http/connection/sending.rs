@@ -12,6 +12,7 @@ use tokio::time::Instant;
 
 use crate::actors::Service;
 use crate::actors::memory::{self, READ_RESPONSES, Reservation, SMALL_BYTES, WRITE_RESPONSES};
+use crate::clients::Transfer;
 use crate::kv::Refusal;
 
 /// Runs a read, and reserves memory for its response.
@@ -58,7 +59,7 @@ fn large_size(response: &HttpResponse) -> Option<usize> {
 
 fn counted(response: HttpResponse, memory: Reservation) -> HttpResponse {
     response.map_body(|_, body| match body.try_into_bytes() {
-        Ok(bytes) => BoxBody::new(Sending { bytes, _memory: memory }),
+        Ok(bytes) => BoxBody::new(Sending { bytes, transfer: Transfer::begin(), _memory: memory }),
         Err(body) => body,
     })
 }
@@ -66,6 +67,7 @@ fn counted(response: HttpResponse, memory: Reservation) -> HttpResponse {
 /// A body that frees its reservation when it has left the node.
 struct Sending {
     bytes: Bytes,
+    transfer: Transfer,
     _memory: Reservation,
 }
 
@@ -86,6 +88,7 @@ impl MessageBody for Sending {
             return Poll::Ready(None);
         }
         let length = self.bytes.len().min(SMALL_BYTES);
+        self.transfer.advance(length);
         Poll::Ready(Some(Ok(self.bytes.split_to(length))))
     }
 }

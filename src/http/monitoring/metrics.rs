@@ -14,6 +14,7 @@ use prometheus::proto::MetricFamily;
 use prometheus::{Histogram, HistogramOpts, HistogramVec, IntGauge, Registry, exponential_buckets};
 
 use super::operations::Operations;
+use crate::clients::Described;
 use crate::http::outcome::Outcome;
 use crate::http::request::idempotency;
 use crate::rpc::{RepeatedWarning, TRAFFIC};
@@ -130,7 +131,7 @@ impl Metrics {
             let mut slow = self.slow_ones.lock().expect("nothing panics while it holds it");
             let seconds = took.as_secs_f64();
             slow.say(&format_args!(
-                "slow: {api} {method} took {seconds:.1} s (outcome: {outcome})"
+                "slow: {api} {method} took {seconds:.1} s (outcome: {outcome}){Described}"
             ));
         }
     }
@@ -181,7 +182,7 @@ impl Metrics {
             let mut slow = self.slow_ones.lock().expect("nothing panics while it holds it");
             let id = id().map_or_else(String::new, |id| format!(" (request {id:?})"));
             slow.say(&format_args!(
-                "slow: {method} {path}{id} took {:.1} s and was answered with {status}",
+                "slow: {method} {path}{id} took {:.1} s and was answered with {status}{Described}",
                 took.as_secs_f64()
             ));
         }

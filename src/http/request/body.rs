@@ -11,6 +11,7 @@ use percent_encoding::percent_decode_str;
 use tokio::time::{Instant, timeout};
 
 use crate::actors::memory::{Budget, REQUESTS, Reservation, SMALL_BYTES};
+use crate::clients::{self, Transfer};
 use crate::http::ApiError;
 use crate::kv::{Key, MAX_VALUE_BYTES};
 
@@ -93,7 +94,7 @@ async fn read_all(
     received: &Cell<usize>,
 ) -> Result<(Bytes, Reservation), ApiError> {
     let (mut body, mut memory) = (Blocks::default(), budget.nothing());
-    let mut pieces = 0;
+    let (mut pieces, mut transfer) = (0, None);
     while let Some(piece) = payload.next().await {
         let broken = |error| ApiError::Malformed(format!("the body is broken: {error}"));
         let piece = piece.map_err(broken)?;
@@ -108,10 +109,13 @@ async fn read_all(
         if length > SMALL_BYTES && body.length <= SMALL_BYTES {
             let bytes = OVERHEAD_BYTES + announced_length(headers).unwrap_or(limit).min(limit);
             memory = budget.reserve(bytes, Instant::now() + MEMORY_TIMEOUT).await?;
+            transfer = Some(Transfer::begin());
         }
+        transfer.iter().for_each(|transfer| transfer.advance(piece.len()));
         body.push(piece);
         received.set(length);
     }
+    clients::note_bytes(body.length);
     memory.shrink_to(OVERHEAD_BYTES + body.length);
     Ok((body.join(), memory))
 }

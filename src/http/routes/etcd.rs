@@ -3,8 +3,9 @@
 use actix_web::web;
 
 use super::{
-    HEALTH, LIVE, LIVE_CHECK, NODES, PAGE, PAGE_FILES, READY, READY_CHECK, Route, V2, V2_ADMIN,
-    V2_BACKUP, V2_MEMBERS, V2_OTHERS, V2_RESTORE, VERSION, VIEWER, add, open, route, with_v2_admin,
+    CLIENTS, HEALTH, LIVE, LIVE_CHECK, NODES, PAGE, PAGE_FILES, READY, READY_CHECK, Route, V2,
+    V2_ADMIN, V2_BACKUP, V2_CLIENTS, V2_MEMBERS, V2_OTHERS, V2_RESTORE, VERSION, VIEWER, add, open,
+    route, with_v2_admin,
 };
 use crate::config::Role::Admin;
 use crate::http::ApiError;
@@ -34,6 +35,7 @@ pub const V2_AND_V3_ROUTES: &[Route] = &[
     V2,
     V2_BACKUP,
     V2_RESTORE,
+    V2_CLIENTS,
     V2_ADMIN,
     V2_MEMBERS,
     V2_OTHERS,
@@ -52,12 +54,13 @@ pub const METRICS_ROUTES: &[Route] =
     &[METRICS, HEALTH, READY, READY_CHECK, LIVE, LIVE_CHECK, NOTHING];
 
 /// The routes of a dashboard listener, beside the gateway's reads.
-pub const DASHBOARD_ROUTES: &[Route] = &[NODES, VERSION, VIEWER, PAGE, PAGE_FILES, NOTHING];
+pub const DASHBOARD_ROUTES: &[Route] =
+    &[NODES, CLIENTS, VERSION, VIEWER, PAGE, PAGE_FILES, NOTHING];
 
 /// The routes of a dashboard listener with `--enable-v2`.
 pub const V2_DASHBOARD_ROUTES: &[Route] = &[
-    V2, V2_BACKUP, V2_RESTORE, V2_ADMIN, V2_MEMBERS, V2_OTHERS, NODES, VERSION, VIEWER, PAGE,
-    PAGE_FILES, NOTHING,
+    V2, V2_BACKUP, V2_RESTORE, V2_CLIENTS, V2_ADMIN, V2_MEMBERS, V2_OTHERS, NODES, CLIENTS,
+    VERSION, VIEWER, PAGE, PAGE_FILES, NOTHING,
 ];
 
 async fn v2_is_off() -> Result<(), ApiError> {

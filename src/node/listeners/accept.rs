@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 use std::io;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,16 +11,21 @@ use futures::future::{Either, LocalBoxFuture};
 use tokio::net::TcpStream;
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::{JoinHandle, JoinSet, yield_now};
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
 use super::caps::{Cap, CountedSocket};
 use super::dispatch::{Entrance, Server};
 use super::sockets::Socket;
+use crate::clients::dominant_address;
 use crate::node::threads::{Placement, Pool};
 
 /// How long nothing is accepted after an error.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
+/// How long after the last admitted socket a new one waits for displaced connections to close, and
+/// how often it looks. After that, sockets beyond the limit are closed at once.
+const DISPLACE_TIME: Duration = Duration::from_secs(1);
+const DISPLACE_POLL: Duration = Duration::from_millis(10);
 /// How many sockets may wait for a thread. The rest of a burst waits in the system's backlog,
 /// where it neither counts against the limits nor displaces handshakes.
 const QUEUED_SOCKETS: usize = 4;
@@ -86,16 +91,24 @@ pub fn start(
     let (told, is_open, cap) = (closing.clone(), closed.clone().drop_guard(), entrance.cap.clone());
     let task = actix::spawn(async move {
         let mut handshakes = Handshakes::for_cap(entrance.cap.connections.cap());
+        let mut counted_at = Instant::now();
         let mut accept = async || {
             let (socket, peer) = tokio::select! {
                 biased;
                 accepted = listener.accept() => accepted?,
                 () = told.cancelled() => return Ok(()),
             };
-            let Some(counted) = entrance.cap.count_socket() else { return Ok(()) };
+            let counted = loop {
+                match entrance.cap.count_socket() {
+                    Some(counted) => break counted,
+                    None if counted_at.elapsed() < DISPLACE_TIME => sleep(DISPLACE_POLL).await,
+                    None => return Ok(()),
+                }
+            };
+            counted_at = Instant::now();
             let socket =
                 if is_local { Either::Left(socket) } else { Either::Right(socket.into_std()?) };
-            let displaced = entrance.tls.is_some().then(|| handshakes.begin());
+            let displaced = entrance.tls.is_some().then(|| handshakes.begin(peer.ip()));
             let placement = balancer.place();
             let queue = &queues[placement.thread()];
             let accepted = Accepted { socket, peer, displaced, counted: (counted, placement) };
@@ -153,9 +166,9 @@ async fn serve_one(entrance: Arc<Entrance>, server: Rc<Server>, accepted: Accept
 }
 
 /// The TLS handshakes in progress on all threads. Clients that only connect must not keep others
-/// out, so when there are too many, the oldest ends.
+/// out, so when there are too many, the oldest ends: that of the dominant address, if there is one.
 struct Handshakes {
-    in_progress: VecDeque<oneshot::Sender<()>>,
+    in_progress: VecDeque<(IpAddr, oneshot::Sender<()>)>,
     most: usize,
 }
 
@@ -167,16 +180,19 @@ impl Handshakes {
     }
 
     /// Counts a handshake until the result is dropped.
-    fn begin(&mut self) -> oneshot::Receiver<()> {
+    fn begin(&mut self, address: IpAddr) -> oneshot::Receiver<()> {
         if self.in_progress.len() >= self.most {
-            self.in_progress.retain(|handshake| !handshake.is_closed());
+            self.in_progress.retain(|(_, handshake)| !handshake.is_closed());
         }
         if self.in_progress.len() >= self.most {
+            let mut addresses = self.in_progress.iter().map(|(address, _)| *address);
+            let dominant = dominant_address(address, addresses.clone());
+            let oldest = addresses.position(|it| dominant.is_none_or(|most| most.address == it));
             // Dropping the sender ends the handshake.
-            self.in_progress.pop_front();
+            self.in_progress.remove(oldest.unwrap_or(0));
         }
         let (sender, displaced) = oneshot::channel();
-        self.in_progress.push_back(sender);
+        self.in_progress.push_back((address, sender));
         displaced
     }
 }
@@ -188,14 +204,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_unfinished_handshakes_displace_the_oldest() {
-        let mut handshakes = Handshakes::for_cap(2048);
-        let mut oldest = handshakes.begin();
-        (0..5000).for_each(|_| drop(handshakes.begin()));
-        let mut others = Vec::from_iter((1..1792).map(|_| handshakes.begin()));
+    fn only_unfinished_handshakes_displace_the_oldest_of_the_dominant_address() {
+        let (mut handshakes, greedy) = (Handshakes::for_cap(2048), [10, 0, 0, 1].into());
+        let mut modest = handshakes.begin([10, 0, 0, 2].into());
+        let mut oldest = handshakes.begin(greedy);
+        (0..5000).for_each(|_| drop(handshakes.begin(greedy)));
+        let mut others = Vec::from_iter((2..1792).map(|_| handshakes.begin(greedy)));
         assert_eq!(oldest.try_recv(), Err(Empty));
-        others.push(handshakes.begin());
-        assert_eq!(oldest.try_recv(), Err(Closed));
+        others.push(handshakes.begin(greedy));
+        assert_eq!((oldest.try_recv(), modest.try_recv()), (Err(Closed), Err(Empty)));
         assert!(others.iter_mut().all(|other| other.try_recv() == Err(Empty)));
     }
 }

@@ -6,7 +6,7 @@ use std::sync::atomic::AtomicUsize;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
-use crate::actors::MAX_WATCHERS;
+use crate::actors::{MAX_WATCHERS, memory};
 use crate::http::{Connections, Metrics};
 
 /// Caps of a node: for clients, peers and operators.
@@ -16,6 +16,8 @@ const RESERVED_DESCRIPTORS: usize = 256;
 /// How many connection threads that reserve covers.
 const RESERVED_THREADS: usize = 8;
 const DESCRIPTORS_PER_THREAD: usize = 4;
+/// A connection beyond the cap is admitted for each so many bytes of the memory budget.
+const BUDGET_BYTES_PER_CONNECTION: u64 = 32 << 10;
 /// What a system usually allows that does not say it.
 const USUAL_DESCRIPTORS: u64 = 1024;
 
@@ -37,8 +39,8 @@ impl Descriptors {
         self.cap_with(0, None)
     }
 
-    /// Watchers get what remains after every cap, and one more cap for rejections. Fault injection
-    /// holds a second descriptor per connection.
+    /// Watchers get what remains after every cap, and one more cap for rejections. Other connections
+    /// may borrow what watchers do not use, as far as the memory goes. Fault injection holds a second descriptor per connection.
     pub fn cap_with_watchers(self, has_chaos: bool, metrics: Option<&Metrics>) -> Cap {
         let remaining = self.0.saturating_sub((CAPS + 1) * self.connections());
         self.cap_with((remaining / if has_chaos { 2 } else { 1 }).min(MAX_WATCHERS), metrics)
@@ -46,8 +48,14 @@ impl Descriptors {
 
     fn cap_with(self, watchers: usize, metrics: Option<&Metrics>) -> Cap {
         let gauge = metrics.map(Metrics::connections);
+        let borrowable = (memory::total_bytes() / BUDGET_BYTES_PER_CONNECTION) as usize;
         Cap {
-            connections: Connections::with_watch_cap(self.connections(), watchers, gauge),
+            connections: Connections::with_watch_cap(
+                self.connections(),
+                watchers,
+                borrowable,
+                gauge,
+            ),
             spare: self.0.saturating_sub(CAPS * self.connections()),
             sockets: Arc::default(),
         }
@@ -69,12 +77,12 @@ pub struct Cap {
 }
 
 impl Cap {
-    /// Counts an accepted socket, unless too many are open: the cap, the watchers, and a share of
+    /// Counts an accepted socket, unless too many are open: the cap, those beyond it, and a share of
     /// the unused descriptors for connections that are being rejected or closed.
     pub fn count_socket(&self) -> Option<CountedSocket> {
         let (connections, cap) = (&self.connections, self.connections.cap());
-        let share = self.spare.saturating_sub(connections.watching_anywhere()) / CAPS;
-        let limit = cap + connections.watching_here() + share.clamp(1, cap);
+        let share = self.spare.saturating_sub(connections.beyond_cap_anywhere()) / CAPS;
+        let limit = cap + connections.beyond_cap_here() + share.clamp(1, cap);
         let counted = CountedSocket(self.sockets.clone());
         (self.sockets.fetch_add(1, Relaxed) < limit).then_some(counted)
     }

@@ -1,5 +1,6 @@
 //! Begins TLS on an accepted socket, and hands it to the server for its protocol.
 
+use std::future::pending;
 use std::io;
 use std::net::SocketAddr;
 use std::rc::Rc;
@@ -20,6 +21,7 @@ use super::caps::Cap;
 use super::hosts;
 use super::relay::{Http1, Relay};
 use crate::chaos::Chaos;
+use crate::clients::{self, Session};
 use crate::grpc;
 use crate::grpc::http2::Others;
 use crate::http::connection::connections::Connection;
@@ -42,6 +44,10 @@ const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 const PREFACE_PAUSE: Duration = Duration::from_millis(50);
 /// How long a gRPC connection waits for the member to join. Clients give up after 20 s.
 const JOIN_TIMEOUT: Duration = Duration::from_secs(25);
+/// How long a [`Handler`] has to close a session that has ended, after the commands in flight.
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
+/// The listener whose connections come from nodes, not from clients.
+const PEER_LISTENER: &str = "peer";
 
 /// What all connections of a listener pass through, on any thread. Clones share the limits.
 #[derive(Clone)]
@@ -190,7 +196,24 @@ impl Entrance {
         self.rejections.lock().expect("a panic exits the process").say(&line);
     }
 
+    /// Serves an established connection for its client, until either of them ends.
     async fn dispatch(&self, server: &Server, stream: Stream, peer: SocketAddr) {
+        let session = (self.name != PEER_LISTENER).then(|| Session::open(peer));
+        let ended = async {
+            let Some(session) = &session else { return pending().await };
+            session.ended().await;
+            if let Server::Streams(_) = server {
+                sleep(CLOSE_TIMEOUT).await;
+            }
+        };
+        tokio::select! {
+            biased;
+            () = clients::scope(session.clone(), self.hand_over(server, stream, peer)) => {}
+            () = ended => {}
+        }
+    }
+
+    async fn hand_over(&self, server: &Server, stream: Stream, peer: SocketAddr) {
         match server {
             Server::Http { http1, grpc: None } => http1(Portions::new(stream), peer).await,
             Server::Http { http1, grpc: Some(grpc) } => {

@@ -12,6 +12,7 @@ use actix_web::dev::{
     AppConfig, RequestHead, Service, ServiceFactory, ServiceRequest, ServiceResponse,
 };
 use actix_web::error::InternalError;
+use actix_web::http::header::AUTHORIZATION;
 use actix_web::http::{Method, Uri};
 use actix_web::middleware::from_fn;
 use actix_web::{App, Error, web};
@@ -20,8 +21,10 @@ use futures::future::{Either, LocalBoxFuture};
 
 use super::dispatch::{Entrance, HEAD_TIMEOUT, Server};
 use super::hosts;
+use crate::clients;
 use crate::config::Users;
 use crate::grpc::{self, gateway};
+use crate::http::accounting::Accounting;
 use crate::http::admin::page::V3_READS;
 use crate::http::connection::activity::ABANDONED;
 use crate::http::connection::presence;
@@ -138,6 +141,20 @@ impl Checks {
         self.access.as_ref().filter(|_| !is_v3).map_or(Ok(()), |access| access.check(request))
     }
 
+    /// The gateway accounts for its calls itself.
+    fn begin_accounting(&self, request: &ServiceRequest, is_v3: bool) -> Option<Accounting> {
+        let (Routes::Clients(_, routes), Some(apis)) = (&self.site.routes, &self.apis) else {
+            return None;
+        };
+        clients::begin_request();
+        if let Some(name) = apis.state.certified_name(request.conn_data())
+            && !request.headers().contains_key(AUTHORIZATION)
+        {
+            clients::identify(name);
+        }
+        (!is_v3).then(|| Accounting::begin(request, routes))
+    }
+
     fn respond<S: Service<ServiceRequest, Response = ServiceResponse, Error = Error>>(
         self: Rc<Self>,
         mut request: ServiceRequest,
@@ -148,6 +165,7 @@ impl Checks {
         let v3 = self.gateway(request.head());
         // The gateway records metrics per v3 method.
         let began = (v3.is_none() && self.recorder.is_some()).then(Instant::now);
+        let accounting = self.begin_accounting(&request, v3.is_some());
         let persistence = http::Persistence::of(request.head());
         let write = writes_keys(request.head(), v3.is_some()).then(|| request.uri().clone());
         let response = match (self.check(&request, v3.is_some()), v3) {
@@ -174,6 +192,9 @@ impl Checks {
             if let (Ok(response), Some(recorder), Some(began)) = (&response, &self.recorder, began)
             {
                 recorder.record(response, began);
+            }
+            if let Some((accounting, response)) = accounting.zip(response.as_ref().ok()) {
+                accounting.end(response);
             }
             let is_stopping = self.apis.as_ref().is_some_and(|apis| apis.grpc.is_stopping());
             let is_last = response.as_mut().ok().is_none_or(|response| {

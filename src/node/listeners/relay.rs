@@ -66,7 +66,7 @@ impl Relay {
         let (mut near, far) = UnixStream::pair()?;
         let far = Portions::relayed(Stream::Left(as_tcp(far)?), self.certificates.clone());
         // The server decides what becomes of a request whose client has left.
-        let serving = (self.http1)(far, (self.peer, 0).into());
+        let serving = crate::clients::fork((self.http1)(far, (self.peer, 0).into()));
         tokio::task::spawn_local(async move {
             serving.await;
             drop(counted);

@@ -7,12 +7,15 @@ use tokio::time::Instant;
 
 use super::{Client, Next};
 use crate::actors::Service;
-use crate::config::User;
+use crate::clients;
+use crate::config::{Role, User};
 use crate::http::connection::presence;
 use crate::http::outcome::Outcome;
 use crate::kv::Refusal;
+use crate::redis::accounting::Subject;
 use crate::redis::errors::{REVOKED, explain};
 use crate::redis::info::Info;
+use crate::redis::inspection;
 use crate::redis::login::{self, Login};
 
 const WRONG_PASSWORD: &str = "WRONGPASS invalid username-password pair or user is disabled.";
@@ -65,6 +68,15 @@ impl Client {
             Task::Role => {
                 api.discovery.role(api.service.serves_registers().await, &self.socket.stream)
             }
+            Task::Inspect(inspection) => {
+                match self.with_user(|user| user.role == Role::Admin && user.keys.is_none()) {
+                    Ok(is_admin) => {
+                        let limited = self.login.as_ref().filter(|_| is_admin == Some(false));
+                        inspection::run(inspection, limited.map(Login::name))
+                    }
+                    Err(denial) => denial,
+                }
+            }
             Task::Watch(request) => self.watch(request).await,
             Task::Scan(scan) => self.list("scan", scan).await,
             Task::Count(scan) => self.list("dbsize", scan).await,
@@ -107,7 +119,7 @@ impl Client {
             }
             (denied, _) => Ok(denied.expect_err("WATCH has a key")),
         };
-        self.conclude("watch", began, result)
+        self.conclude(&Subject::of_read("watch", request.key()), began, result)
     }
 
     async fn list(&mut self, name: &'static str, scan: Scan) -> Reply {
@@ -120,13 +132,13 @@ impl Client {
                 () = presence::until(|| self.has_gone()) => Ok(WITHDRAWN),
             },
         };
-        self.conclude(name, began, result)
+        self.conclude(&Subject::of_read(name, None), began, result)
     }
 
     /// Records the outcome of a command, and returns its reply.
     pub(super) fn conclude(
         &mut self,
-        name: &'static str,
+        subject: &Subject,
         began: Instant,
         result: Result<Reply, Refusal>,
     ) -> Reply {
@@ -144,7 +156,9 @@ impl Client {
             Err(refusal) => explain(&refusal),
         };
         self.outages.record(matches!(outcome, Outcome::Failed | Outcome::Unknown));
-        self.server.metrics.record(name, outcome, took);
+        subject.note_key();
+        self.server.metrics.record(subject.name, outcome, took);
+        self.accounting.record(subject, outcome, began.into_std(), took);
         reply
     }
 
@@ -165,8 +179,11 @@ impl Client {
         let name = credentials.user.as_deref();
         match &self.server.users {
             Some(users) => match Login::by_token(&users.borrow(), name, &credentials.password) {
-                Some(login) => self.login = Some(login),
-                None => return Reply::error(WRONG_PASSWORD),
+                Some(login) => clients::identify(self.login.insert(login).name()),
+                None => {
+                    self.accounting.record_failed_login(name);
+                    return Reply::error(WRONG_PASSWORD);
+                }
             },
             None if name.is_none() => return Reply::error(NO_USERS),
             None if login::is_default(name) => {}

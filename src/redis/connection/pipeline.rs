@@ -16,6 +16,7 @@ use tokio::time::Instant;
 
 use crate::actors::{Delivery, Service, WriteOrder};
 use crate::kv::Key;
+use crate::redis::accounting::Subject;
 
 const BYTES_PER_WEIGHT: usize = 4 << 10;
 /// What one connection may have in flight.
@@ -32,7 +33,7 @@ pub enum Part {
     /// It needs no key, such as `QUEUED`.
     Known(Reply),
     Command {
-        name: &'static str,
+        subject: Subject,
         may_write: bool,
         may_return_value: bool,
     },
@@ -127,20 +128,21 @@ impl Pipeline {
 
     /// Adds a request to the open group, or returns it if that group must start first.
     pub fn add(&mut self, request: Request, protocol: Protocol) -> Option<Request> {
-        let (name, may_write) = (request.name(), !request.is_read_only());
+        let (subject, may_write) = (Subject::of(&request), !request.is_read_only());
         let (may_return_value, loads_script) = (request.may_return_value(), request.loads_script());
         let weight = request.size_bytes() / BYTES_PER_WEIGHT
             + if may_return_value { self.read_weight } else { 1 };
         match &mut self.open.request {
             Some(first) => {
                 if let Some(request) = first.join(request) {
+                    subject.discard();
                     return Some(request);
                 }
             }
             None => self.open.request = Some(request),
         }
         self.open.loads_script |= loads_script;
-        self.open.parts.push((Part::Command { name, may_write, may_return_value }, protocol));
+        self.open.parts.push((Part::Command { subject, may_write, may_return_value }, protocol));
         self.open.weight += weight;
         None
     }

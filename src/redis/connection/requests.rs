@@ -19,6 +19,7 @@ use crate::actors::{Delivery, Service};
 use crate::config::RedisOrder;
 use crate::http::connection::presence;
 use crate::kv::Refusal;
+use crate::redis::accounting::Subject;
 
 const SLOW_CONNECTION: &str = "commands on a Redis connection wait for more than a second, because \
     they commit one after another; set \"redis_order\": \"key\" or GRYADKA_REDIS_ORDER=key \
@@ -32,7 +33,7 @@ impl Client {
     /// Takes a command, a script or a transaction.
     pub(super) async fn enqueue(&mut self, mut request: Request) -> io::Result<()> {
         if let Err(denial) = self.authorize(&mut request) {
-            let reply = self.conclude(request.name(), Instant::now(), Ok(denial));
+            let reply = self.conclude(&Subject::of(&request), Instant::now(), Ok(denial));
             return self.enqueue_reply(reply).await;
         }
         let mut rest = self.pipeline.add(request, self.session.protocol());
@@ -210,10 +211,10 @@ impl Client {
                     (Part::Command { may_write, .. }, false) => {
                         self.push_no_memory(protocol, may_write).await
                     }
-                    (Part::Command { name, may_write, may_return_value }, true) => {
+                    (Part::Command { subject, may_write, may_return_value }, true) => {
                         let result =
                             own.next().map(Ok).or_else(|| common.clone()).expect("it has one");
-                        let reply = self.conclude(name, began, result);
+                        let reply = self.conclude(&subject, began, result);
                         if may_return_value {
                             self.pipeline.note_value(&reply);
                         }

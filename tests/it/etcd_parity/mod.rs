@@ -2,6 +2,7 @@
 
 mod balancers;
 mod certificates;
+mod clients;
 mod directories;
 mod failures;
 mod limits;

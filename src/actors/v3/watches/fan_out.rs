@@ -35,6 +35,9 @@ const WAKEUP_BYTES: usize = 16 << 10;
 /// mailbox is never empty.
 const TURN_TIME: Duration = Duration::from_millis(10);
 
+/// Above the fair limits on clients' watchers and on waiting calls together, which apply first.
+const MAX_WATCHERS: usize = 200_000;
+
 pub(super) type Batch = Result<Vec<Response>, Error>;
 
 /// What all hubs of a member use.
@@ -149,8 +152,10 @@ impl FanOut {
     /// Starts a hub on this thread.
     pub fn launch(shared: Arc<Shared>) -> (Addr<Self>, Arc<Hints>) {
         let hints = Arc::<Hints>::default();
+        let mut limits = Limits::default();
+        limits.watchers = MAX_WATCHERS;
         let actor = FanOut {
-            hub: Hub::sharing(Limits::default(), shared.common.clone()),
+            hub: Hub::sharing(limits, shared.common.clone()),
             shared,
             hints: hints.clone(),
             streams: HashMap::default(),

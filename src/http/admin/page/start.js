@@ -8,7 +8,8 @@ function showTab() {
   leaving = new AbortController();
   const { tab: wanted, parameters } = place();
   const { space, prefix = "" } = parameters;
-  const offered = { cluster: !viewer.isLimited, keys: true, locks: true, leases: viewer.v3, usage: true };
+  const offered = { cluster: !viewer.isLimited, keys: true, locks: true, leases: viewer.v3, usage: true,
+    clients: !viewer.isLimited && (viewer.role ?? "admin") === "admin" };
   const tab = offered[wanted] === true ? wanted : viewer.isLimited ? "keys" : "cluster";
   const hasSearch = name => ["keys", "locks", "usage"].includes(name);
   for (const name in offered) {

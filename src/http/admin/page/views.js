@@ -161,6 +161,7 @@ setInterval(() => Source.all.forEach(source => source.draw()), 1000);
 
 // Tab -> its views. `open(parameters, signal)` returns a function that reads the view once and
 // returns { content, isBusy, isFinal }: a busy view is read again at once, a final one never.
+// A view that does not read the keyspace also returns `origin`, which says where its data is from.
 // The content stays on the screen, and so does the scroll position, if only `minor` parameters change.
 const views = {};
 function view(tab, id, open, minor = []) {
@@ -185,11 +186,11 @@ async function follow(shown, parameters, signal) {
         const isLocal = readsLocally();
         const whose = isLocal ? `${own.name} has no quorum, so this is its own copy, which may be behind.`
           : `Quorum read through ${own.name}.`;
-        const { content, isBusy, isFinal } = await read();
+        const { content, isBusy, isFinal, origin } = await read();
         if (signal.aborted) return;
         patch(body, content.flat().filter(Boolean));
-        source.updated(whose, !isFinal, isLocal);
-        source.line.classList.toggle("warning", isLocal);
+        source.updated(origin ?? whose, !isFinal, isLocal && !origin);
+        source.line.classList.toggle("warning", isLocal && !origin);
         if (isFinal) return;
         if (isBusy) continue;
       }

@@ -42,6 +42,10 @@ fn redis_keys_and_locks_have_their_own_names() {
     shows(&page, "#detail", "redis lock:a/b c owner-1");
     visit(&page, "usage");
     shows(&page, "#usage", "redis 2 keys");
+    visit(&page, "clients");
+    shows(&page, "#clients tbody", "- 127.");
+    shows(&page, "#clients tbody", ".db3/");
+    page.screenshot("clients");
     set(0, b"", &["nameless"]);
     visit(&page, "keys?space=redis");
     shows(&page, "#list tbody", "redis empty name nameless");

@@ -1,0 +1,90 @@
+//! `/v2/admin/clients` and `/clients`: who uses this node, or any node.
+
+use std::net::IpAddr;
+
+use actix_web::http::header::AUTHORIZATION;
+use actix_web::{HttpRequest, HttpResponse, web};
+use futures::future::join_all;
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+use super::page::{fetch, node_client};
+use crate::actors::memory::REQUESTS;
+use crate::clients;
+use crate::http::api::members;
+use crate::http::request::body;
+use crate::http::{ApiError, ClientState};
+
+/// A node reports this many of its heaviest clients.
+const MAX_CLIENTS: usize = 1000;
+const MAX_REQUEST_BYTES: usize = 4096;
+
+fn describe(state: &ClientState) -> Value {
+    let mut all = clients::describe();
+    ctl::sort_clients(&mut all);
+    let omitted = all.split_off(all.len().min(MAX_CLIENTS)).len();
+    json!({ "node": state.node, "clients": all, "omitted": omitted })
+}
+
+/// Thousands of clients take milliseconds, which the event loop does not have.
+async fn describe_off_the_loop(state: web::Data<ClientState>) -> Result<Value, String> {
+    web::block(move || describe(&state)).await.map_err(|error| error.to_string())
+}
+
+/// `GET /v2/admin/clients`.
+pub async fn of_node(state: web::Data<ClientState>) -> Result<HttpResponse, ApiError> {
+    let report = describe_off_the_loop(state).await.map_err(crate::kv::Refusal::Failed)?;
+    Ok(HttpResponse::Ok().json(report))
+}
+
+/// `GET /clients`: the sum over all nodes, which are asked with the caller's credentials.
+pub async fn of_cluster(request: HttpRequest, state: web::Data<ClientState>) -> HttpResponse {
+    let mut urls = members::client_urls(&state);
+    urls.entry(state.node.clone()).or_default();
+    let (client, authorization) = (node_client(urls.len()), request.headers().get(AUTHORIZATION));
+    let reports = urls.into_iter().map(async |(node, url)| {
+        if node == state.node {
+            return (node, describe_off_the_loop(state.clone()).await);
+        }
+        let mut asked = client.get(format!("{url}{}", ctl::CLIENTS_PATH));
+        if let Some(authorization) = authorization {
+            asked = asked.insert_header((AUTHORIZATION, authorization.clone()));
+        }
+        let text = fetch(asked).await;
+        (node, text.and_then(|text| serde_json::from_str(&text).map_err(|error| error.to_string())))
+    });
+    HttpResponse::Ok().json(ctl::merge_clients(join_all(reports).await))
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields, expecting = "an object with a user, an address or both")]
+struct Selection {
+    user: Option<String>,
+    address: Option<IpAddr>,
+}
+
+/// `POST /v2/admin/clients/disconnect`: closes the matching connections, except the caller's.
+pub async fn disconnect(
+    request: HttpRequest,
+    payload: web::Payload,
+) -> Result<HttpResponse, ApiError> {
+    let (body, _) =
+        body::read_reserved(&REQUESTS, request.headers(), payload, MAX_REQUEST_BYTES).await?;
+    let Selection { user, address } =
+        serde_json::from_slice(&body).map_err(|error| ApiError::Malformed(error.to_string()))?;
+    if user.is_none() && address.is_none() {
+        return Err(ApiError::Malformed("give a user, an address or both".into()));
+    }
+    let names =
+        [user.as_ref().map(|it| format!("user {it}")), address.map(|it| format!("address {it}"))];
+    let target = Vec::from_iter(names.into_iter().flatten()).join(", ");
+    clients::update_audit(|entry| entry.set_target(format!("connections of {target}")));
+    let own = clients::holder().connection;
+    let selected = clients::sessions().into_iter().filter(|session| {
+        session.id != own
+            && address.is_none_or(|address| address.to_canonical() == session.peer.ip())
+            && (user.is_none() || session.account().user == user)
+    });
+    Ok(HttpResponse::Ok()
+        .json(json!({ "closed": selected.filter(|session| session.end()).count() })))
+}

@@ -1,0 +1,125 @@
+//! Records each Redis command for its client, for `SLOWLOG` and for the audit log.
+
+use std::cell::Cell;
+use std::sync::{Arc, Mutex};
+use std::time::{Duration, Instant};
+
+use resp::{KEY_PREFIX, Request};
+
+use crate::clients::audit::{self, Action};
+use crate::clients::{self, Ended, RedisState, Session, slow_log};
+use crate::http::outcome::Outcome;
+use crate::kv::Key;
+use crate::raft::lock;
+
+/// What a command is about. If a write is dropped before it is recorded, its outcome is unknown.
+pub struct Subject {
+    pub name: &'static str,
+    register: Option<Key>,
+    /// `None` if it only reads, or has its line in the audit log already.
+    action: Cell<Option<Action>>,
+}
+
+impl Subject {
+    pub fn of(request: &Request) -> Subject {
+        let action = if request.is_deletion() { Action::Delete } else { Action::Write };
+        let (name, register) = (request.name(), request.key().cloned());
+        Subject { name, register, action: (!request.is_read_only()).then_some(action).into() }
+    }
+
+    pub fn of_read(name: &'static str, register: Option<&Key>) -> Subject {
+        Subject { name, register: register.cloned(), action: None.into() }
+    }
+
+    /// Forgets a command that will be taken again.
+    pub fn discard(self) {
+        self.action.take();
+    }
+
+    /// Names its key in the log lines that follow.
+    pub fn note_key(&self) {
+        let register = self.register.as_ref().map_or("", Key::as_str);
+        clients::note_key(register.strip_prefix(KEY_PREFIX).unwrap_or(register).as_bytes());
+    }
+
+    /// Its database and its key, as the client has written it.
+    fn key(&self) -> Option<(u8, Vec<u8>)> {
+        resp::locate_key(self.register.as_ref()?.as_str())
+    }
+
+    fn end(&self, outcome: Outcome, took: Duration) {
+        if let Some(action) = self.action.take().filter(|_| audit::is_on())
+            && let Some((database, key)) = self.key()
+        {
+            clients::update_audit(|entry| {
+                entry.add(action, &key, &[]);
+                if database != 0 {
+                    entry.set_target(format!("database {database}"));
+                }
+            });
+        }
+        clients::end_request(Ended {
+            api: "redis",
+            operation: self.name,
+            outcome: outcome.label(),
+            took,
+        });
+    }
+}
+
+impl Drop for Subject {
+    fn drop(&mut self) {
+        if self.action.get().is_some() {
+            self.end(Outcome::Unknown, Duration::ZERO);
+        }
+    }
+}
+
+/// The accounting of one connection.
+pub(super) struct Accounting(Arc<Session>);
+
+impl Accounting {
+    pub fn start() -> Accounting {
+        let session =
+            clients::current_session().expect("a listener serves each client in its scope");
+        let state =
+            RedisState { name: String::new(), last_command: "NULL", active_at: Instant::now() };
+        session.redis.get_or_init(|| Mutex::new(state));
+        Accounting(session)
+    }
+
+    pub fn session(&self) -> &Session {
+        &self.0
+    }
+
+    fn state(&self) -> &Mutex<RedisState> {
+        self.0.redis.get().expect("it was set at the start")
+    }
+
+    pub fn set_name(&self, name: &[u8]) {
+        lock(self.state()).name = String::from_utf8_lossy(name).into();
+    }
+
+    pub fn record(&self, subject: &Subject, outcome: Outcome, began: Instant, took: Duration) {
+        if took >= slow_log::THRESHOLD {
+            slow_log::add(subject.name, subject.key().as_ref().map(|(_, key)| &key[..]), took);
+        }
+        subject.end(outcome, took);
+        let mut state = lock(self.state());
+        (state.last_command, state.active_at) = (subject.name, began + took);
+    }
+
+    pub fn record_failed_login(&self, user: Option<&[u8]>) {
+        clients::update_audit(|entry| {
+            entry.login_failed = true;
+            user.iter()
+                .for_each(|it| entry.set_target(format!("user {}", String::from_utf8_lossy(it))));
+        });
+        clients::end_request(Ended {
+            api: "redis",
+            operation: "auth",
+            outcome: Outcome::Refused.label(),
+            took: Duration::ZERO,
+        });
+    }
+}
