@@ -28,12 +28,19 @@ def prefixed(message: bytes) -> bytes:
     return struct.pack(">BI", 0, len(message)) + message
 
 
+def literal(text: str) -> bytes:
+    """An HPACK string without Huffman coding."""
+    length = bytes([len(text)]) if len(text) < 127 else b"\x7f" + varint(len(text) - 127)
+    return length + text.encode()
+
+
 class Connection:
     """Raises OSError once the connection is lost."""
 
-    def __init__(self, port: int) -> None:
+    def __init__(self, port: int, token: str = "", source: str | None = None) -> None:
         self.port = port
-        self.socket = socket.create_connection((HOST, port), timeout=5)
+        self.token = token
+        self.socket = socket.create_connection((HOST, port), 5, (source, 0) if source else None)
         self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         self.socket.setblocking(False)
         self.input = b""
@@ -53,9 +60,8 @@ class Connection:
         stream, self.next_stream = self.next_stream, self.next_stream + 2
         fields = [":method", "POST", ":scheme", "http", ":path", method, ":authority"]
         fields += [f"{HOST}:{self.port}", "content-type", "application/grpc", "te", "trailers"]
-        literals = (
-            b"\0" * (1 - i % 2) + bytes([len(f)]) + f.encode() for i, f in enumerate(fields)
-        )
+        fields += ["token", self.token] if self.token else []
+        literals = (b"\0" * (1 - i % 2) + literal(f) for i, f in enumerate(fields))
         self.output += frame(HEADERS, END_HEADERS, stream, b"".join(literals))
         self.credit[stream] = 0
         return stream
@@ -73,11 +79,12 @@ class Connection:
 
     def exchange(self, timeout: float) -> Iterator[tuple[int, bytes | None]]:
         """Yields the data that has arrived for each stream, and None when one ends."""
-        writers = [self.socket] if self.output else []
-        readable, writable, _ = select.select([self.socket], writers, [], timeout)
-        if writable:
+        poll = select.poll()
+        poll.register(self.socket, select.POLLIN | (select.POLLOUT if self.output else 0))
+        events = sum(mask for _, mask in poll.poll(timeout * 1000))
+        if events & select.POLLOUT:
             del self.output[: self.socket.send(self.output)]
-        if not readable:
+        if not events & ~select.POLLOUT:
             return
         received = self.socket.recv(1 << 20)
         if not received:
