@@ -61,6 +61,16 @@ groups:
         expr: max by (job) (gryadka_deleted_keys{job=~"gryadka.*"}) > 10000 and max by (job) (gryadka_deleted_keys_oldest_seconds{job=~"gryadka.*"}) > 600
         annotations:
           summary: "{{ $labels.job }}: {{ $value }} deleted keys are not being collected; see GET /collector"
+      - alert: GryadkaHistoryNotCompacted
+        expr: max by (job) (gryadka_v3_versions{job=~"gryadka.*"} - gryadka_v3_keys) > 1000000 and max by (job) (changes(etcd_debugging_mvcc_compact_revision{job=~"gryadka.*"}[6h])) == 0
+        for: 30m
+        annotations:
+          summary: "{{ $labels.job }} keeps {{ $value }} old versions of keys, and nobody compacts them; turn on automatic compaction"
+      - alert: GryadkaMemoryExhausted
+        expr: sum by (job, instance) (rate(gryadka_memory_rejected_total{job=~"gryadka.*"}[5m])) > 0
+        for: 10m
+        annotations:
+          summary: "{{ $labels.instance }} is rejecting requests for lack of memory; `gryadkactl clients` shows whose"
       - alert: GryadkaRestoreUnfinished
         expr: min by (job) (gryadka_restoring{job=~"gryadka.*"}) == 1
         for: 15m

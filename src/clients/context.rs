@@ -4,14 +4,13 @@
 
 use std::cell::RefCell;
 use std::fmt;
-use std::hash::BuildHasher;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use foldhash::fast::FixedState;
 use smallvec::SmallVec;
 
 use super::audit;
+use super::crowd::Traits;
 use super::registry::{Account, Session};
 use super::scheduler::Holder;
 use super::warnings::warn;
@@ -82,9 +81,18 @@ pub fn holder() -> Holder {
     holder.unwrap_or_default()
 }
 
-/// Stands for the request's key, if it has one.
-pub fn key_hash() -> Option<u64> {
-    with(|it| (!it.key.is_empty()).then(|| FixedState::default().hash_one(&it.key)))?
+/// The traits of the current connection, which is about the current request's key from now on.
+pub fn current_traits() -> Traits {
+    let traits = with(|Context { session, account, key, .. }| {
+        if !key.is_empty() {
+            session.set_key(key);
+        }
+        match key.is_empty() && account.user.is_none() {
+            true => Traits::of_address(session.peer.ip()),
+            false => session.traits(),
+        }
+    });
+    traits.unwrap_or_default()
 }
 
 /// Forgets the previous request of the task, and its user.
@@ -109,7 +117,12 @@ pub fn identify(user: &str) {
 
 /// Records the key, or the start of the range, that the request is about.
 pub fn note_key(key: &[u8]) {
-    with(|it| it.key = SmallVec::from_slice(&key[..key.len().min(MAX_KEY_BYTES)]));
+    with(|it| {
+        it.key = SmallVec::from_slice(&key[..key.len().min(MAX_KEY_BYTES)]);
+        if !key.is_empty() && !it.session.has_key() {
+            it.session.set_key(&it.key);
+        }
+    });
 }
 
 /// Adds to the size of the request and its response.

@@ -7,6 +7,7 @@
 //! |---|---|
 //! | `scheduler` | decides who is served, who waits and who is rejected; no I/O |
 //! | `limit` | a shared limit, built on the scheduler |
+//! | `crowd` | which connections fill a limit on connections; no I/O |
 //! | `registry` | the clients and connections of this process |
 //! | `report` | the figures that the operator sees |
 //! | `usage` | one client's rates, leases and busiest prefixes; no I/O |
@@ -17,6 +18,7 @@
 
 pub mod audit;
 mod context;
+mod crowd;
 mod limit;
 mod registry;
 mod report;
@@ -27,12 +29,13 @@ mod usage;
 mod warnings;
 
 pub use context::{
-    Described, Ended, Requester, amend_audit, begin_request, current_session, end_request, fork,
-    holder, identify, key_hash, note_bytes, note_key, note_leases, note_rejection,
+    Described, Ended, Requester, amend_audit, begin_request, current_session, current_traits,
+    end_request, fork, holder, identify, note_bytes, note_key, note_leases, note_rejection,
     note_stream_bytes, scope, update_audit,
 };
+pub use crowd::{Crowd, Traits};
 pub use limit::{Grant, Limit, Rejected, WATCHERS};
 pub use registry::{RedisState, Session, end_connection, sessions};
 pub use report::describe;
-pub use scheduler::{Holder, dominant_address};
+pub use scheduler::Holder;
 pub use transfer::Transfer;

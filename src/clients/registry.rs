@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 
 use tokio_util::sync::CancellationToken;
 
+use super::crowd::{Traits, hash_key};
 use super::usage::{Pace, Usage};
 use crate::raft::lock;
 
@@ -82,6 +83,8 @@ pub struct Session {
     latest: Mutex<Arc<Account>>,
     /// The ID of that client, which is read far more often.
     latest_id: AtomicU64,
+    /// The hashes of the first key that it has used, or of the one that it watches. They are 0 before.
+    key: [AtomicU64; 2],
     /// It is unset unless the connection speaks Redis's protocol.
     pub redis: OnceLock<Mutex<RedisState>>,
     pub(super) pace: Mutex<Pace>,
@@ -107,6 +110,7 @@ impl Session {
             latest: anonymous.clone().into(),
             latest_id: anonymous.id.into(),
             anonymous,
+            key: Default::default(),
             redis: OnceLock::new(),
             pace: Pace::new(now).into(),
             ended: CancellationToken::new(),
@@ -123,6 +127,18 @@ impl Session {
     /// The ID of that client.
     pub fn client(&self) -> u64 {
         self.latest_id.load(Relaxed)
+    }
+
+    pub fn traits(&self) -> Traits {
+        Traits::new(self.peer.ip(), self.client(), self.key.each_ref().map(|it| it.load(Relaxed)))
+    }
+
+    pub(super) fn has_key(&self) -> bool {
+        self.key[1].load(Relaxed) != 0
+    }
+
+    pub(super) fn set_key(&self, key: &[u8]) {
+        self.key.iter().zip(hash_key(key)).for_each(|(it, hash)| it.store(hash, Relaxed));
     }
 
     pub(super) fn log_in(&self, user: &str) -> Arc<Account> {

@@ -6,7 +6,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::Hash;
-use std::net::IpAddr;
 
 use foldhash::HashMap;
 
@@ -261,26 +260,6 @@ fn update<Id: Hash + Eq + Copy, Place: Ord>(
     } else if share.held == 0 {
         shares.remove(&id);
     }
-}
-
-/// An address that holds much of a limit on connections or handshakes, whose users are unknown.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Dominant {
-    pub address: IpAddr,
-    /// Whether it has at least twice as many as the newcomer would have with one more.
-    pub must_yield: bool,
-    pub is_majority: bool,
-}
-
-/// The address that has the most of `all`, if that is over an eighth of them.
-pub fn dominant_address(newcomer: IpAddr, all: impl Iterator<Item = IpAddr>) -> Option<Dominant> {
-    let mut counts = HashMap::<IpAddr, usize>::default();
-    all.for_each(|address| *counts.entry(address).or_default() += 1);
-    let (own, total) =
-        (counts.get(&newcomer).copied().unwrap_or(0), counts.values().sum::<usize>());
-    let (count, address) = counts.into_iter().map(|(address, count)| (count, address)).max()?;
-    let (must_yield, is_majority) = (2 * (own + 1) <= count, 2 * count > total);
-    (count > 1 && 8 * count > total).then_some(Dominant { address, must_yield, is_majority })
 }
 
 #[cfg(test)]

@@ -161,7 +161,7 @@ impl Pace {
 }
 
 /// A key up to its second slash or colon, not counting a leading one, or else up to its first.
-fn prefix_of(key: &[u8]) -> &[u8] {
+pub(super) fn prefix_of(key: &[u8]) -> &[u8] {
     let key = &key[..key.len().min(MAX_PREFIX_BYTES)];
     let separators = (1..key.len()).filter(|at| matches!(key[*at], b'/' | b':'));
     separators.take(2).last().map_or(key, |at| &key[..=at])

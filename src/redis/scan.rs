@@ -1,8 +1,9 @@
 //! `SCAN` and `DBSIZE`, from the pages of a directory listing.
 //!
 //! A page continues after a name, but clients need a number. So the node remembers the names of its
-//! latest cursors.
+//! latest cursors. When there are too many, the client with the most loses its oldest.
 
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard};
 
@@ -10,6 +11,7 @@ use resp::{Reply, Scan};
 
 use super::login::may_use;
 use crate::actors::Service;
+use crate::clients::{self, Crowd, Traits};
 use crate::config::User;
 use crate::kv::v2::{Failure, Page, PageRequest};
 use crate::kv::{Consistency, Refusal};
@@ -22,8 +24,28 @@ const MAX_PAGE_BYTES: usize = 256 << 10;
 
 pub(super) struct Scans {
     service: Service,
-    /// In the order of their creation.
-    cursors: Mutex<BTreeMap<u64, String>>,
+    cursors: Mutex<Cursors>,
+}
+
+/// The name after which each cursor continues, and whose it is, in the order of their creation.
+#[derive(Default)]
+struct Cursors(BTreeMap<u64, (String, Traits)>);
+
+impl Cursors {
+    /// The numbers start at random, so that another node's cursor is not mistaken for one of these.
+    /// They stay below 2^53, which JavaScript can hold.
+    fn remember(&mut self, after: String, owner: Traits) -> u64 {
+        if self.0.len() >= MAX_CURSORS {
+            let crowd = Crowd::among(self.0.values().map(|(_, owner)| *owner), owner);
+            let first = self.0.iter().min_by_key(|(_, (_, owner))| Reverse(crowd.likeness(*owner)));
+            let first = *first.expect("there are cursors").0;
+            self.0.remove(&first);
+        }
+        let latest = self.0.last_key_value().map(|(cursor, _)| *cursor);
+        let cursor = latest.unwrap_or_else(|| rand::random::<u64>() >> 12) + 1;
+        self.0.insert(cursor, (after, owner));
+        cursor
+    }
 }
 
 impl Scans {
@@ -33,14 +55,15 @@ impl Scans {
 
     /// The next page of the keys that `user` may read.
     pub async fn scan(&self, scan: &Scan, user: Option<&User>) -> Result<Reply, Refusal> {
-        let after = self.cursors().get(&scan.cursor).cloned();
+        let after = self.cursors().0.get(&scan.cursor).map(|(after, _)| after.clone());
         let Some(after) = after.or((scan.cursor == 0).then(String::new)) else {
             let text = "ERR invalid cursor: it is too old, or belongs to another node";
             return Ok(Reply::error(text));
         };
         self.service.probe_registers().await?;
         let (keys, next) = self.page(scan, after, user).await?;
-        let cursor = next.map_or(0, |after| self.remember(after));
+        let owner = clients::current_session().map(|it| it.traits()).unwrap_or_default();
+        let cursor = next.map_or(0, |after| self.cursors().remember(after, owner));
         Ok(Reply::Array(vec![Reply::bulk(cursor.to_string()), Reply::Array(keys)]))
     }
 
@@ -80,20 +103,22 @@ impl Scans {
         }
     }
 
-    /// The numbers start at random, so that another node's cursor is not mistaken for one of these.
-    /// They stay below 2^53, which JavaScript can hold.
-    fn remember(&self, after: String) -> u64 {
-        let mut cursors = self.cursors();
-        let latest = cursors.last_key_value().map(|(cursor, _)| *cursor);
-        let cursor = latest.unwrap_or_else(|| rand::random::<u64>() >> 12) + 1;
-        cursors.insert(cursor, after);
-        if cursors.len() > MAX_CURSORS {
-            cursors.pop_first();
-        }
-        cursor
-    }
-
-    fn cursors(&self) -> MutexGuard<'_, BTreeMap<u64, String>> {
+    fn cursors(&self) -> MutexGuard<'_, Cursors> {
         self.cursors.lock().expect("a panic ends the process")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_client_that_scans_without_end_displaces_only_its_own_cursors() {
+        let [modest, greedy] = [1, 2].map(|host| Traits::of_address([10, 0, 0, host].into()));
+        let mut cursors = Cursors::default();
+        let kept = cursors.remember("a".into(), modest);
+        let all = Vec::from_iter((0..=MAX_CURSORS).map(|_| cursors.remember("b".into(), greedy)));
+        assert_eq!(cursors.0.len(), MAX_CURSORS);
+        assert!(cursors.0.contains_key(&kept) && !cursors.0.contains_key(&all[0]));
     }
 }

@@ -42,7 +42,7 @@ impl<Waiter> Queues<Waiter> {
     /// then commit it, and [`take`](Queues::take) batches until there are none.
     pub fn try_begin(&mut self, key: &Key, request: &Request) -> bool {
         let bytes = cost(request);
-        if self.bytes + bytes > MAX_QUEUED_BYTES {
+        if !self.has_room(key, bytes) {
             return false;
         }
         let Entry::Vacant(idle) = self.keys.entry(key.clone()) else { return false };
@@ -60,7 +60,7 @@ impl<Waiter> Queues<Waiter> {
     /// [`take`]: Queues::take
     pub fn push(&mut self, key: &Key, request: Request, waiter: Waiter) -> Result<bool, Refusal> {
         let bytes = cost(&request);
-        if self.bytes + bytes > MAX_QUEUED_BYTES {
+        if !self.has_room(key, bytes) {
             return Err(Refusal::Overloaded);
         }
         let Some(queue) = self.keys.get_mut(key) else {
@@ -76,6 +76,14 @@ impl<Waiter> Queues<Waiter> {
         queue.bytes += bytes;
         self.bytes += bytes;
         Ok(false)
+    }
+
+    /// Beyond the node's limit there is a reserve. The less a key has queued, the more of it that key
+    /// may use, so a few busy keys never keep out a small request on another.
+    fn has_room(&self, key: &Key, bytes: usize) -> bool {
+        let excess = (self.bytes + bytes).saturating_sub(MAX_QUEUED_BYTES);
+        let own = || self.keys.get(key).map_or(0, |queue| queue.bytes) + bytes;
+        excess == 0 || excess + 8 * own() <= MAX_QUEUED_BYTES / 16
     }
 
     /// Ends the key's batch in flight, and returns the next. After `None` the key is idle.

@@ -5,8 +5,9 @@ use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
 use etcd_proto::{Error, KeyValue};
-use tokio::sync::{Semaphore, oneshot};
+use tokio::sync::oneshot;
 
+use crate::clients::{self, Grant, Limit};
 use crate::raft::lock;
 
 /// How many contenders there may be. One counts once more for each KiB of its key.
@@ -18,12 +19,12 @@ const MAX_WITHDRAWALS: usize = 1024;
 
 pub(crate) struct Contenders {
     state: Mutex<State>,
-    pub(super) withdrawals: Semaphore,
+    places: Limit,
+    pub(super) withdrawals: Limit,
 }
 
 #[derive(Default)]
 struct State {
-    weight: usize,
     /// Who waits for the revision of the put with this tag.
     puts: HashMap<u64, oneshot::Sender<i64>>,
     keys: HashMap<Bytes, Calls>,
@@ -39,21 +40,23 @@ struct Calls {
 
 impl Default for Contenders {
     fn default() -> Self {
-        Contenders { state: Mutex::default(), withdrawals: Semaphore::new(MAX_WITHDRAWALS) }
+        let withdrawals = Limit::with_unbounded_queue(MAX_WITHDRAWALS);
+        Contenders { state: Mutex::default(), places: Limit::new(MAX_CONTENDERS), withdrawals }
     }
 }
 
 impl Contenders {
     pub(super) fn register(self: &Arc<Self>, key: Bytes) -> Result<Registration, Error> {
-        let mut state = lock(&self.state);
-        if state.weight + weight(&key) > MAX_CONTENDERS {
+        let (mut place, weight) = (self.places.nothing(), 1 + key.len() / 1024);
+        if !place.try_grow_to(weight) && !place.try_borrow_to(weight, MAX_CONTENDERS / 10) {
+            clients::note_rejection("lock contenders");
             return Err(Error::TooManyRequests);
         }
         let (tag, (sender, applied)) = (rand::random(), oneshot::channel());
-        state.weight += weight(&key);
+        let mut state = lock(&self.state);
         state.puts.insert(tag, sender);
         state.keys.entry(key.clone()).or_default().count += 1;
-        Ok(Registration { contenders: self.clone(), key, tag, applied })
+        Ok(Registration { contenders: self.clone(), _place: place, key, tag, applied })
     }
 
     /// Reports the tags and revisions of applied puts, whichever member proposed them.
@@ -67,13 +70,10 @@ impl Contenders {
     }
 }
 
-fn weight(key: &[u8]) -> usize {
-    1 + key.len() / 1024
-}
-
 /// One call's share of [`Contenders`].
 pub(super) struct Registration {
     contenders: Arc<Contenders>,
+    _place: Grant,
     pub key: Bytes,
     /// For the call's put.
     pub tag: u64,
@@ -104,7 +104,6 @@ impl Registration {
 impl Drop for Registration {
     fn drop(&mut self) {
         let mut state = lock(&self.contenders.state);
-        state.weight -= weight(&self.key);
         state.puts.remove(&self.tag);
         let calls = state.keys.get_mut(&self.key).expect("it is registered");
         calls.count -= 1;
@@ -138,15 +137,17 @@ mod tests {
         assert_eq!(second.failed_puts(&kv(8, 3)), (false, false));
     }
 
-    #[test]
-    fn contenders_are_bounded_and_leave_nothing_behind() {
+    #[tokio::test]
+    async fn contenders_are_bounded_fairly_and_leave_nothing_behind() {
         let contenders = Arc::<Contenders>::default();
         let key = Bytes::from(vec![0; 9000]);
         let register = |number: usize| contenders.register(key.slice(..8192 + number % 2)).ok();
         let registered: Vec<_> = (0..MAX_CONTENDERS).map_while(register).collect();
         assert_eq!(registered.len(), MAX_CONTENDERS / 9);
+        let other = clients::Session::open(([10, 9, 2, 1], 1).into());
+        assert!(clients::scope(Some(other), async { register(0).is_some() }).await);
         drop(registered);
         let state = lock(&contenders.state);
-        assert_eq!((state.weight, state.puts.len(), state.keys.len()), (0, 0, 0));
+        assert_eq!((contenders.places.used(), state.puts.len(), state.keys.len()), (0, 0, 0));
     }
 }

@@ -3,14 +3,12 @@
 //! A page holds whole revisions and belongs to one watcher, so one large deletion may be copied
 //! many times. Large pages therefore wait until earlier ones have been sent.
 
-use std::sync::Arc;
-
 use etcd_proto::Error;
 use mvcc::over_budget;
 use mvcc::watch::{Fetch, Page};
-use tokio::sync::{Mutex, Semaphore};
 
 use crate::actors::memory::V3_WATCHERS;
+use crate::clients::Limit;
 use crate::raft::State;
 
 /// How many small pages are read concurrently.
@@ -21,26 +19,26 @@ const SMALL_BYTES: usize = 512 << 10;
 #[derive(Clone)]
 pub(super) struct Pages {
     state: State,
-    small_reads: Arc<Semaphore>,
-    large_read: Arc<Mutex<()>>,
+    small_reads: Limit,
+    large_read: Limit,
 }
 
 impl Pages {
     pub fn new(state: State) -> Self {
-        let small_reads = Arc::new(Semaphore::new(MAX_SMALL_READS));
-        Pages { state, small_reads, large_read: Arc::default() }
+        let [small_reads, large_read] = [MAX_SMALL_READS, 1].map(Limit::with_unbounded_queue);
+        Pages { state, small_reads, large_read }
     }
 
     /// Cancel-safe: a read that has begun keeps its turn until it ends.
     pub async fn read(&self, fetch: Fetch) -> Result<Page, Error> {
-        let turn = self.small_reads.clone().acquire_owned().await;
+        let turn = self.small_reads.take(1).await;
         let (result, turn) = self.run(fetch.clone(), SMALL_BYTES, turn).await?;
         drop(turn);
         match result {
             Err(error) if error == over_budget() => {}
             result => return result,
         }
-        let mut turn = self.large_read.clone().lock_owned().await;
+        let mut turn = self.large_read.take(1).await;
         for limit_bytes in V3_WATCHERS.steps_from(SMALL_BYTES).skip(1) {
             let memory = V3_WATCHERS.reserve_eventually(limit_bytes).await;
             let (result, (same_turn, mut memory)) =

@@ -20,6 +20,7 @@ use mvcc::watch::{Response, StreamId};
 use tokio::sync::mpsc;
 
 use self::fan_out::{Batch, FanOut, Hints, Input, Shared};
+use crate::clients::Requester;
 use crate::raft::State;
 use crate::raft::lock;
 
@@ -71,7 +72,7 @@ impl Watches {
         drop(hubs);
         // Holds one batch per demand.
         let (sender, batches) = mpsc::unbounded_channel();
-        actor.do_send(Input::Open(id, sender));
+        actor.do_send(Input::Open(id, sender, Requester::current()));
         let (watches, batch) = (self.clone(), Vec::new().into_iter());
         WatchStream { id, watches, hub, actor, batches, batch, has_demand: false, last_event: None }
     }

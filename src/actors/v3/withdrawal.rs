@@ -95,7 +95,7 @@ impl Contender {
     }
 
     async fn try_withdraw(&self, queue: &RangeRequest, revision: i64) -> Result<(), Error> {
-        let _turn = self.v3.0.feed.contenders.withdrawals.acquire().await;
+        let _turn = self.v3.0.feed.contenders.withdrawals.take(1).await;
         // Usually this call created the key.
         if self.delete(revision, 1).await? {
             return Ok(());

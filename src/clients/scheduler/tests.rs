@@ -137,19 +137,6 @@ fn a_lone_client_may_claim_everything_and_then_gives_way() {
 }
 
 #[test]
-fn only_a_much_heavier_address_gives_way() {
-    let [one, two, three] = [1, 2, 3].map(|last| IpAddr::from([10, 0, 0, last]));
-    let dominant = |newcomer, all: &[IpAddr]| {
-        dominant_address(newcomer, all.iter().copied()).map(|it| (it.address, it.must_yield))
-    };
-    assert_eq!(dominant(three, &[one, one, two]), Some((one, true)));
-    assert_eq!(dominant(two, &[one, one, two]), Some((one, false)));
-    assert_eq!(dominant(three, &[one, two]), None);
-    let fleet = (0..40_u32).map(|number| IpAddr::from(number.to_be_bytes()));
-    assert_eq!(dominant(three, &Vec::from_iter(fleet.chain([one; 4]))), None);
-}
-
-#[test]
 fn only_a_slow_holder_of_much_more_gives_way_and_no_more_of_them_than_needed() {
     let holder = |client, connection| Holder { client, connection };
     let obstacles = |held: &[(Holder, usize)], wanted, slow_client, may_preempt| {

@@ -1,17 +1,16 @@
 //! Connections that share a cap, and which of them makes room for another.
 
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
-use std::net::{IpAddr, Ipv4Addr};
 use std::sync::atomic::AtomicUsize;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use foldhash::HashMap;
 use tokio::time::Instant;
 
 use super::activity::TIMEOUT;
 use super::idleness::Idleness;
-use crate::clients::{self, Session, dominant_address};
+use crate::clients::{self, Crowd, Session, Traits};
 use crate::raft::lock;
 
 /// For this long after a request, a connection that is used again and again is likely to have another.
@@ -35,26 +34,18 @@ struct Members {
 
 struct Member {
     idleness: Arc<Idleness>,
-    address: IpAddr,
     /// `None` for another node's connection.
     session: Option<Arc<Session>>,
-    /// Stands for the key of the request with which it joined, such as a watch.
-    key: Option<u64>,
 }
 
 impl Pool {
     /// Adds the current client's connection and returns its number.
     pub fn join(&self, idleness: &Arc<Idleness>, cap: usize) -> Option<u64> {
         let session = clients::current_session();
-        let address = session.as_ref().map_or(Ipv4Addr::UNSPECIFIED.into(), |it| it.peer.ip());
-        let client = session.as_ref().map(|it| it.client());
-        let (mut members, key) = (lock(&self.members), clients::key_hash());
+        let newcomer = clients::current_traits();
+        let mut members = lock(&self.members);
         while members.by_number.len() >= cap {
-            if members
-                .make_room(address, client)
-                .or_else(|| members.make_room_by_key(address, key?))
-                .is_none()
-            {
+            if members.make_room(newcomer).is_none() {
                 drop(members);
                 clients::note_rejection("connections");
                 return None;
@@ -62,9 +53,7 @@ impl Pool {
         }
         members.joined += 1;
         let number = members.joined;
-        members
-            .by_number
-            .insert(number, Member { idleness: idleness.clone(), address, session, key });
+        members.by_number.insert(number, Member { idleness: idleness.clone(), session });
         Some(number)
     }
 
@@ -88,29 +77,15 @@ impl Pool {
 }
 
 impl Members {
-    /// Closes the longest idle connection, if possible one of the dominant address and its heaviest
-    /// user. If that address has the majority, that user cannot displace others, and even a busy connection
-    /// of the address gives way before theirs.
-    fn make_room(&mut self, newcomer: IpAddr, its_client: Option<u64>) -> Option<()> {
-        let dominant = dominant_address(newcomer, self.by_number.values().map(|it| it.address));
-        let is_dominant = |it: &Member| dominant.is_some_and(|most| most.address == it.address);
-        let client = |it: &Member| it.session.as_ref().map(|session| session.client());
-        let clients = self.by_number.values().filter(|it| is_dominant(it)).filter_map(client);
-        let heaviest = most_frequent(clients).map(|(client, _)| client);
-        let is_spared = |it: &Member| match dominant.filter(|most| most.is_majority) {
-            None => false,
-            Some(_) if is_dominant(it) => its_client == heaviest && client(it) != heaviest,
-            Some(most) => most.must_yield || it.address != newcomer,
-        };
-        let candidates = self.by_number.iter().filter(|(_, it)| !is_spared(it));
-        let latest_timeout = Instant::now() + TIMEOUT;
-        let is_active = |it: &Idleness| match it.uses() {
-            0 => !it.times_out_before(latest_timeout - NEW_TIME),
-            1 => false,
-            _ => !it.times_out_before(latest_timeout - ACTIVE_TIME),
-        };
-        let idle = candidates.filter_map(|(number, it)| {
-            let priority = (!is_dominant(it), client(it) != heaviest, is_active(&it.idleness));
+    /// Closes the longest idle connection of those that are most like the [`Crowd`]. If none of those
+    /// that may go is idle, the crowd gives up its newest one to a newcomer that has far fewer.
+    fn make_room(&mut self, newcomer: Traits) -> Option<()> {
+        let now = Instant::now();
+        let members = Vec::from_iter(self.by_number.iter().map(|(n, it)| (*n, it, it.traits(now))));
+        let crowd = Crowd::among(members.iter().map(|(.., traits)| *traits), newcomer);
+        let idle = members.iter().filter(|(.., traits)| !crowd.spares(*traits));
+        let idle = idle.filter_map(|(number, it, traits)| {
+            let priority = (Reverse(crowd.likeness(*traits)), it.is_active(now));
             Some((priority, it.idleness.rank()?, *number))
         });
         if let Some((_, rank, number)) = idle.min() {
@@ -119,34 +94,31 @@ impl Members {
             }
             return Some(());
         }
-        dominant.filter(|most| most.must_yield)?;
-        self.end_newest(is_dominant, "its address has the most connections")
-    }
-
-    /// Within one address, only the keys tell applications apart. So one of the connections for a key
-    /// that fills most of the pool gives way to a connection for another key.
-    fn make_room_by_key(&mut self, address: IpAddr, key: u64) -> Option<()> {
-        let own = self.by_number.values().filter(|it| it.address == address);
-        let (most, _) = most_frequent(own.filter_map(|it| it.key))
-            .filter(|(most, count)| *most != key && 2 * count > self.by_number.len())?;
-        let why = "most connections watch the same key";
-        self.end_newest(|it| it.address == address && it.key == Some(most), why)
-    }
-
-    fn end_newest(&mut self, is_meant: impl Fn(&Member) -> bool, why: &str) -> Option<()> {
-        let mut meant = self.by_number.iter().rev().filter(|(_, it)| is_meant(it));
+        let mut newest = members.iter().rev().filter(|(.., traits)| crowd.must_yield(*traits));
         let (number, session) =
-            meant.find_map(|(number, it)| Some((*number, it.session.as_ref()?.id)))?;
-        clients::end_connection(session, why);
+            newest.find_map(|(n, it, _)| Some((*n, it.session.as_ref()?.id)))?;
+        clients::end_connection(session, "most connections are like it");
         self.by_number.remove(&number).map(drop)
     }
 }
 
-/// The most frequent item, and how often it occurs.
-fn most_frequent(items: impl Iterator<Item = u64>) -> Option<(u64, usize)> {
-    let mut counts = HashMap::<u64, usize>::default();
-    items.for_each(|item| *counts.entry(item).or_default() += 1);
-    counts.into_iter().max_by_key(|(item, count)| (*count, *item))
+impl Member {
+    fn is_active(&self, now: Instant) -> bool {
+        match self.idleness.uses() {
+            0 => !self.idleness.times_out_before(now + TIMEOUT - NEW_TIME),
+            1 => false,
+            _ => !self.idleness.times_out_before(now + TIMEOUT - ACTIVE_TIME),
+        }
+    }
+
+    fn traits(&self, now: Instant) -> Traits {
+        let is_new = self.idleness.uses() == 0 && self.idleness.rank().is_some();
+        match &self.session {
+            Some(session) if is_new && self.is_active(now) => Traits::of_address(session.peer.ip()),
+            Some(session) => session.traits(),
+            None => Traits::default(),
+        }
+    }
 }
 
 #[cfg(test)]
@@ -171,29 +143,53 @@ mod tests {
         assert_eq!(greedy.map(|it| it.unwrap().0.has_ended()), [false, false, true]);
     }
 
-    #[tokio::test]
-    async fn within_one_address_the_most_watched_key_and_connections_used_once_give_way() {
-        let pool = Pool::default();
-        let join = async |key: &str, requests: Option<usize>| {
-            let session = Session::open(([10, 9, 1, 1], 1).into());
-            let idleness = Arc::new(Idleness::new());
-            let joining = async {
-                clients::note_key(key.as_bytes());
-                pool.join(&idleness, 3)
-            };
-            clients::scope(Some(session.clone()), joining).await?;
-            for _ in requests.into_iter().flat_map(|count| 0..=count) {
-                idleness.set(None);
-                idleness.set(Some(Instant::now() + TIMEOUT + Duration::from_secs(3600)));
-            }
-            Some((session, idleness))
+    /// Joins from one address with a user and a key. It is busy, or idle after so many requests.
+    async fn join(
+        pool: &Pool,
+        (user, key): (&str, &str),
+        requests: Option<usize>,
+    ) -> Option<(Arc<Session>, Arc<Idleness>)> {
+        let (session, idleness) =
+            (Session::open(([10, 9, 1, 1], 1).into()), Idleness::new().into());
+        let joining = async {
+            clients::identify(user);
+            clients::note_key(key.as_bytes());
+            pool.join(&idleness, 4)
         };
-        let (_, reused) = join("", Some(2)).await.unwrap();
-        let (_, once) = join("", Some(1)).await.unwrap();
-        let leaked = [join("a", None).await, join("a", None).await];
-        assert!(once.is_dismissed() && !reused.is_dismissed());
-        let (newest, _) = join("a", None).await.unwrap();
-        assert!(join("a", None).await.is_none() && join("b", None).await.is_some());
-        assert!(newest.has_ended() && leaked.iter().flatten().all(|it| !it.0.has_ended()));
+        clients::scope(Some(session.clone()), joining).await?;
+        for _ in requests.into_iter().flat_map(|count| 0..=count) {
+            idleness.set(None);
+            idleness.set(Some(Instant::now() + TIMEOUT + Duration::from_secs(3600)));
+        }
+        Some((session, idleness))
+    }
+
+    #[tokio::test]
+    async fn within_one_address_the_heaviest_user_prefix_or_key_gives_way() {
+        let modest = ("ann", "/shop/lock");
+        for leaker in [("bob", "/shop/lock"), ("ann", "/agent/lock"), ("ann", "/shop/config")] {
+            for requests in [None, Some(1)] {
+                let pool = Pool::default();
+                let (_, idle) = join(&pool, modest, Some(1)).await.unwrap();
+                let mut leaked = Vec::new();
+                for _ in 0..9 {
+                    leaked.extend(join(&pool, leaker, requests).await);
+                }
+                assert_eq!(leaked.len(), if requests.is_some() { 9 } else { 3 }, "{leaker:?}");
+                assert!(join(&pool, ("eve", "other"), None).await.is_some(), "{leaker:?}");
+                assert!(!idle.is_dismissed(), "{leaker:?}");
+                assert_eq!(leaked.last().unwrap().0.has_ended(), requests.is_none());
+            }
+        }
+    }
+
+    #[tokio::test]
+    async fn among_equals_a_connection_in_repeated_use_goes_last() {
+        let (pool, mut joined) = (Pool::default(), Vec::new());
+        for requests in [2, 1, 2, 2, 1] {
+            joined.extend(join(&pool, ("ann", "k"), Some(requests)).await);
+        }
+        let dismissed = Vec::from_iter(joined.iter().map(|(_, it)| it.is_dismissed()));
+        assert_eq!(dismissed, [false, true, false, false, false]);
     }
 }

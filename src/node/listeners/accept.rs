@@ -17,7 +17,7 @@ use tokio_util::sync::CancellationToken;
 use super::caps::{Cap, CountedSocket};
 use super::dispatch::{Entrance, Server};
 use super::sockets::Socket;
-use crate::clients::dominant_address;
+use crate::clients::{Crowd, Traits};
 use crate::node::threads::{Placement, Pool};
 
 /// How long nothing is accepted after an error.
@@ -185,9 +185,9 @@ impl Handshakes {
             self.in_progress.retain(|(_, handshake)| !handshake.is_closed());
         }
         if self.in_progress.len() >= self.most {
-            let mut addresses = self.in_progress.iter().map(|(address, _)| *address);
-            let dominant = dominant_address(address, addresses.clone());
-            let oldest = addresses.position(|it| dominant.is_none_or(|most| most.address == it));
+            let mut all = self.in_progress.iter().map(|(it, _)| Traits::of_address(*it));
+            let crowd = Crowd::among(all.clone(), Traits::of_address(address));
+            let oldest = all.position(|it| crowd.likeness(it) > 0);
             // Dropping the sender ends the handshake.
             self.in_progress.remove(oldest.unwrap_or(0));
         }

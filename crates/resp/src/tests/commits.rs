@@ -252,7 +252,8 @@ fn queues_are_bounded_per_key_and_per_node() {
     let (mut queues, get) = (Queues::default(), request(GET));
     let mut fill = |key| (0..).take_while(|_| queues.push(key, get.clone(), ()).is_ok()).count();
     let accepted = keys.each_ref().map(&mut fill);
-    assert!(accepted[0] > 30_000 && accepted[1] == accepted[0] && accepted[2] <= 1, "{accepted:?}");
+    assert!(accepted[0] > 30_000 && accepted[1] == accepted[0], "{accepted:?}");
+    assert!((1..500).contains(&accepted[2]), "a third key uses the reserve: {accepted:?}");
 
     // A batch counts until it has ended.
     assert!(queues.take(&keys[0]).unwrap().0.len() <= 2048);

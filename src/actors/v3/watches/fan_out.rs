@@ -20,6 +20,7 @@ use prometheus::{IntCounter, IntGauge, register_int_counter, register_int_gauge}
 use tokio::sync::mpsc;
 
 use crate::actors::v3::pages::Pages;
+use crate::clients::Requester;
 use crate::raft::State;
 
 /// The default interval of progress notifications. kubeadm configures etcd likewise.
@@ -77,7 +78,7 @@ pub(super) struct Hints {
 pub(super) enum Input {
     Publish { changes: Arc<Changes>, bytes: usize },
     SkipTo { revision: i64, compacted: i64 },
-    Open(StreamId, mpsc::UnboundedSender<Batch>),
+    Open(StreamId, mpsc::UnboundedSender<Batch>, Requester),
     Request(StreamId, RequestUnion),
     Reject(StreamId, String),
     Demand(StreamId),
@@ -91,7 +92,7 @@ pub(super) struct FanOut {
     hub: Hub,
     shared: Arc<Shared>,
     hints: Arc<Hints>,
-    streams: HashMap<StreamId, mpsc::UnboundedSender<Batch>>,
+    streams: HashMap<StreamId, (mpsc::UnboundedSender<Batch>, Requester)>,
     /// Spent since the actor last yielded.
     turn_bytes: usize,
     /// Spent on changes since the actor last paused.
@@ -123,8 +124,8 @@ impl Handler<Input> for FanOut {
             Input::SkipTo { revision, compacted } => {
                 self.advance(context, |hub| hub.skip_to(revision, compacted));
             }
-            Input::Open(id, sender) => {
-                self.streams.insert(id, sender);
+            Input::Open(id, sender, requester) => {
+                self.streams.insert(id, (sender, requester));
                 self.hub.open(id);
             }
             Input::Request(id, request) => self.hub.request(id, &request),
@@ -200,17 +201,17 @@ impl FanOut {
     }
 
     fn send(&self, id: StreamId, batch: Batch) {
-        if let Some(stream) = self.streams.get(&id) {
+        if let Some((stream, _)) = self.streams.get(&id) {
             // A dropped stream is about to be closed.
             let _ = stream.send(batch);
         }
     }
 
     fn fetch(&self, id: StreamId, fetch: Fetch, actor: Addr<Self>) {
-        let (pages, stream) = (self.shared.pages.clone(), self.streams[&id].clone());
+        let (pages, (stream, requester)) = (self.shared.pages.clone(), self.streams[&id].clone());
         actix::spawn(async move {
             tokio::select! {
-                page = pages.read(fetch) => actor.do_send(Input::Fetched(id, page)),
+                page = requester.scope(pages.read(fetch)) => actor.do_send(Input::Fetched(id, page)),
                 () = stream.closed() => {}
             }
         });

@@ -1,0 +1,117 @@
+//! Finds the connections that fill a limit on connections or handshakes. No I/O.
+//!
+//! Applications may share an address and a user, so the keys that they use also tell them apart.
+
+use std::hash::BuildHasher;
+use std::net::IpAddr;
+
+use foldhash::HashMap;
+use foldhash::fast::FixedState;
+
+use super::usage::prefix_of;
+
+/// What is known about a connection, from the most general to the most specific: its address, its
+/// client, the prefix of its key, and that key. Each one is a hash.
+#[derive(Clone, Copy, Default, PartialEq, Eq, Debug)]
+pub struct Traits {
+    values: [u64; 4],
+    known: usize,
+}
+
+impl Traits {
+    /// For a connection that has not had the time to send a request.
+    pub fn of_address(address: IpAddr) -> Traits {
+        Traits { values: [FixedState::default().hash_one(address), 0, 0, 0], known: 1 }
+    }
+
+    pub(super) fn new(address: IpAddr, client: u64, [prefix, key]: [u64; 2]) -> Traits {
+        Traits { values: [Traits::of_address(address).values[0], client, prefix, key], known: 4 }
+    }
+
+    fn known(&self) -> &[u64] {
+        &self.values[..self.known]
+    }
+}
+
+/// The hashes of a key's prefix, and of the key.
+pub(super) fn hash_key(key: &[u8]) -> [u64; 2] {
+    [prefix_of(key), key].map(|it| FixedState::default().hash_one(it))
+}
+
+/// The most frequent address, its most frequent client, and so on, as far as each has over an eighth
+/// of all connections.
+pub struct Crowd {
+    traits: Traits,
+    /// Connections that share fewer of its traits stay.
+    spared_below: usize,
+    /// Whether it has at least twice as many as the newcomer's like would have with one more.
+    must_yield: bool,
+}
+
+impl Crowd {
+    /// The crowd that a newcomer meets.
+    pub fn among(all: impl Iterator<Item = Traits> + Clone, newcomer: Traits) -> Crowd {
+        let total = all.clone().count();
+        let mut crowd = Crowd { traits: Traits::default(), spared_below: 0, must_yield: false };
+        for level in 0..newcomer.values.len() {
+            let mut counts = HashMap::<u64, usize>::default();
+            for member in all.clone().filter(|it| it.known > level && crowd.likeness(*it) == level)
+            {
+                *counts.entry(member.values[level]).or_default() += 1;
+            }
+            let most = counts.iter().map(|(value, count)| (*count, *value)).max();
+            let Some((count, value)) = most.filter(|(it, _)| *it > 1 && 8 * it > total) else {
+                break;
+            };
+            let is_alike = newcomer.known > level && crowd.likeness(newcomer) == level;
+            (crowd.traits.values[level], crowd.traits.known) = (value, level + 1);
+            if is_alike {
+                let own = counts.get(&newcomer.values[level]).copied().unwrap_or(0);
+                crowd.must_yield = 2 * (own + 1) <= count;
+                // A majority displaces nobody else, and gives way before anybody else.
+                if 2 * count > total && (crowd.must_yield || newcomer.values[level] == value) {
+                    crowd.spared_below = level + 1;
+                }
+            }
+        }
+        crowd
+    }
+
+    /// How many of its traits a connection shares. Those that share the most go first.
+    pub fn likeness(&self, member: Traits) -> usize {
+        self.traits.known().iter().zip(member.known()).take_while(|(a, b)| a == b).count()
+    }
+
+    /// Whether a connection stays even though it is idle.
+    pub fn spares(&self, member: Traits) -> bool {
+        self.likeness(member) < self.spared_below
+    }
+
+    /// Whether a connection may have to go even though it is busy.
+    pub fn must_yield(&self, member: Traits) -> bool {
+        self.must_yield && self.likeness(member) == self.traits.known
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_an_address_with_far_more_connections_gives_up_a_busy_one() {
+        let host = |number: u8| Traits::of_address([10, 0, 0, number].into());
+        // Whether host 1 is the crowd, whether it must yield, and whether host 2 is spared.
+        for (hosts, newcomer, expected) in [
+            (&[1, 1, 1, 1, 2][..], 3, (true, true, true)),
+            (&[1, 1, 1, 1, 2], 1, (true, false, true)),
+            (&[1, 1, 1, 2, 2], 2, (true, false, false)),
+            (&[1, 1, 2, 3, 4], 5, (true, true, false)),
+            (&[1, 2, 3], 4, (false, false, false)),
+        ] {
+            let crowd = Crowd::among(hosts.iter().copied().map(host), host(newcomer));
+            let found =
+                (crowd.likeness(host(1)) == 1, crowd.must_yield(host(1)), crowd.spares(host(2)));
+            assert_eq!(found, expected, "{hosts:?} and {newcomer}");
+        }
+    }
+}
