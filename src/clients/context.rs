@@ -88,7 +88,7 @@ pub fn current_traits() -> Traits {
             session.set_key(key);
         }
         match key.is_empty() && account.user.is_none() {
-            true => Traits::of_address(session.peer.ip()),
+            true => session.traits().without_key(),
             false => session.traits(),
         }
     });

@@ -10,22 +10,32 @@ use foldhash::fast::FixedState;
 
 use super::usage::prefix_of;
 
+const LEVELS: usize = 4;
+
 /// What is known about a connection, from the most general to the most specific: its address, its
 /// client, the prefix of its key, and that key. Each one is a hash.
 #[derive(Clone, Copy, Default, PartialEq, Eq, Debug)]
 pub struct Traits {
-    values: [u64; 4],
+    values: [u64; LEVELS],
     known: usize,
 }
 
 impl Traits {
-    /// For a connection that has not had the time to send a request.
+    /// For a handshake.
     pub fn of_address(address: IpAddr) -> Traits {
         Traits { values: [FixedState::default().hash_one(address), 0, 0, 0], known: 1 }
     }
 
     pub(super) fn new(address: IpAddr, client: u64, [prefix, key]: [u64; 2]) -> Traits {
-        Traits { values: [Traits::of_address(address).values[0], client, prefix, key], known: 4 }
+        Traits {
+            values: [Traits::of_address(address).values[0], client, prefix, key],
+            known: LEVELS,
+        }
+    }
+
+    /// For a connection that has not had the time to send a request.
+    pub fn without_key(self) -> Traits {
+        Traits { known: self.known.min(2), ..self }
     }
 
     fn known(&self) -> &[u64] {
@@ -39,7 +49,7 @@ pub(super) fn hash_key(key: &[u8]) -> [u64; 2] {
 }
 
 /// The most frequent address, its most frequent client, and so on, as far as each has over an eighth
-/// of all connections.
+/// of all connections. A prefix or a key must also have over half of those that share the rest.
 pub struct Crowd {
     traits: Traits,
     /// Connections that share fewer of its traits stay.
@@ -53,23 +63,27 @@ impl Crowd {
     pub fn among(all: impl Iterator<Item = Traits> + Clone, newcomer: Traits) -> Crowd {
         let total = all.clone().count();
         let mut crowd = Crowd { traits: Traits::default(), spared_below: 0, must_yield: false };
-        for level in 0..newcomer.values.len() {
+        for level in 0..LEVELS {
             let mut counts = HashMap::<u64, usize>::default();
             for member in all.clone().filter(|it| it.known > level && crowd.likeness(*it) == level)
             {
                 *counts.entry(member.values[level]).or_default() += 1;
             }
-            let most = counts.iter().map(|(value, count)| (*count, *value)).max();
-            let Some((count, value)) = most.filter(|(it, _)| *it > 1 && 8 * it > total) else {
-                break;
-            };
+            let (most, alike) =
+                (counts.iter().map(|(it, n)| (*n, *it)).max(), counts.values().sum());
+            let stands_out =
+                |count| count > 1 && 8 * count > total && (level < 2 || 2 * count > alike);
+            let Some((count, value)) = most.filter(|(count, _)| stands_out(*count)) else { break };
             let is_alike = newcomer.known > level && crowd.likeness(newcomer) == level;
             (crowd.traits.values[level], crowd.traits.known) = (value, level + 1);
             if is_alike {
                 let own = counts.get(&newcomer.values[level]).copied().unwrap_or(0);
-                crowd.must_yield = 2 * (own + 1) <= count;
+                let is_majority = 2 * count > total;
+                // A new connection may yet turn out to be one of the crowd.
+                let is_comparable = level == 0 || is_majority && newcomer.known == LEVELS;
+                crowd.must_yield = is_comparable && 2 * (own + 1) <= count;
                 // A majority displaces nobody else, and gives way before anybody else.
-                if 2 * count > total && (crowd.must_yield || newcomer.values[level] == value) {
+                if is_majority && (crowd.must_yield || newcomer.values[level] == value) {
                     crowd.spared_below = level + 1;
                 }
             }

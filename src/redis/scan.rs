@@ -1,9 +1,8 @@
 //! `SCAN` and `DBSIZE`, from the pages of a directory listing.
 //!
 //! A page continues after a name, but clients need a number. So the node remembers the names of its
-//! latest cursors. When there are too many, the client with the most loses its oldest.
+//! latest cursors. When there are too many, the oldest goes, or that of a client with most of them.
 
-use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard};
 
@@ -37,7 +36,7 @@ impl Cursors {
     fn remember(&mut self, after: String, owner: Traits) -> u64 {
         if self.0.len() >= MAX_CURSORS {
             let crowd = Crowd::among(self.0.values().map(|(_, owner)| *owner), owner);
-            let first = self.0.iter().min_by_key(|(_, (_, owner))| Reverse(crowd.likeness(*owner)));
+            let first = self.0.iter().find(|(_, (_, owner))| !crowd.spares(*owner));
             let first = *first.expect("there are cursors").0;
             self.0.remove(&first);
         }

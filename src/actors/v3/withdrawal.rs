@@ -20,6 +20,7 @@ use tokio::time::{Instant, sleep};
 
 use super::contenders::Registration;
 use super::{V3, explain};
+use crate::clients::{self, Holder};
 
 /// How long a put of unknown outcome may be delayed in the network, generously.
 const MAX_DELAY: Duration = Duration::from_secs(300);
@@ -31,6 +32,8 @@ pub(crate) struct Contender {
     v3: V3,
     registration: Registration,
     put: Put,
+    /// Its withdrawal outlasts the request.
+    holder: Holder,
 }
 
 enum Put {
@@ -45,7 +48,12 @@ impl V3 {
         // A key that is too long to withdraw must not join.
         Proposal::new(&delete_if(&key, i64::MAX, i64::MAX))?;
         let registration = self.0.feed.contenders.register(key)?;
-        Ok(Contender { v3: self.clone(), registration, put: Put::NotApplied })
+        Ok(Contender {
+            v3: self.clone(),
+            registration,
+            put: Put::NotApplied,
+            holder: clients::holder(),
+        })
     }
 }
 
@@ -95,7 +103,7 @@ impl Contender {
     }
 
     async fn try_withdraw(&self, queue: &RangeRequest, revision: i64) -> Result<(), Error> {
-        let _turn = self.v3.0.feed.contenders.withdrawals.take(1).await;
+        let _turn = self.v3.0.feed.contenders.withdrawals.take_for(self.holder, 1).await;
         // Usually this call created the key.
         if self.delete(revision, 1).await? {
             return Ok(());

@@ -114,7 +114,7 @@ impl Member {
     fn traits(&self, now: Instant) -> Traits {
         let is_new = self.idleness.uses() == 0 && self.idleness.rank().is_some();
         match &self.session {
-            Some(session) if is_new && self.is_active(now) => Traits::of_address(session.peer.ip()),
+            Some(session) if is_new && self.is_active(now) => session.traits().without_key(),
             Some(session) => session.traits(),
             None => Traits::default(),
         }
@@ -152,7 +152,9 @@ mod tests {
         let (session, idleness) =
             (Session::open(([10, 9, 1, 1], 1).into()), Idleness::new().into());
         let joining = async {
-            clients::identify(user);
+            if !user.is_empty() {
+                clients::identify(user);
+            }
             clients::note_key(key.as_bytes());
             pool.join(&idleness, 4)
         };
@@ -180,6 +182,20 @@ mod tests {
                 assert!(!idle.is_dismissed(), "{leaker:?}");
                 assert_eq!(leaked.last().unwrap().0.has_ended(), requests.is_none());
             }
+        }
+    }
+
+    #[tokio::test]
+    async fn a_new_connection_ends_no_busy_one_of_its_address_and_a_flood_spares_users() {
+        for (crowd, is_admitted) in [(("", ""), false), (("bob", "k"), true)] {
+            let pool = Pool::default();
+            let (_, idle) = join(&pool, ("ann", "lock"), Some(1)).await.unwrap();
+            let mut busy = Vec::new();
+            for _ in 0..3 {
+                busy.extend(join(&pool, crowd, None).await);
+            }
+            assert_eq!(join(&pool, ("", ""), None).await.is_some(), is_admitted);
+            assert!(idle.is_dismissed() == is_admitted && busy.iter().all(|it| !it.0.has_ended()));
         }
     }
 
