@@ -4,13 +4,13 @@
 mod acceptor_repair;
 mod caspaxos;
 mod certificate;
+mod data_directory;
 mod directories;
 mod disk;
 mod error;
 mod front;
 mod listeners;
 mod repair;
-mod repair_record;
 mod replica;
 mod security;
 mod systemd;
@@ -27,6 +27,8 @@ use load::LoadHandle;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::Instant;
 
+#[doc(hidden)]
+pub use data_directory::REPAIR_RECORD;
 pub use directories::{check_directories, is_volume, snapshot_dir};
 pub use error::StartError;
 #[doc(hidden)]
@@ -34,8 +36,6 @@ pub use front::{Endpoint, EtcdFront, Listeners, Serves};
 pub use listeners::try_addresses;
 #[doc(hidden)]
 pub use listeners::{listen_while_founding, try_endpoints};
-#[doc(hidden)]
-pub use repair_record::REPAIR_RECORD;
 pub use security::{check_security, secure_connections, tls_files};
 #[doc(hidden)]
 pub use systemd::notify_systemd;
@@ -180,7 +180,7 @@ impl Node {
             peer_state.acceptor = Some((id.clone(), address));
             arbiters.push(arbiter);
         }
-        let mut countdowns = None;
+        let mut acceptors = None;
         if let Some(proposer) = &actors.proposer {
             let own = peer_state.acceptor.clone();
             let running = start_proposer(
@@ -193,7 +193,7 @@ impl Node {
                 threads,
             )?;
             peer_state.proposers = running.proposers;
-            countdowns = Some(running.countdowns);
+            acceptors = Some(running.acceptors);
             arbiters.extend(running.arbiters);
             services.push(running.clients.service.clone());
             if deployment.serving() == Some(Serving::Proposer) {
@@ -268,11 +268,11 @@ impl Node {
             let clients = Clients::new(deployment, &security, &pool, state);
             listeners = listen_as_etcd(&front, (peer_state, disk, replica), &clients)?;
             actix::spawn(reload_when_replaced(deployment.node.clone(), front));
-        } else if disk.opened().is_some() || countdowns.is_some() {
-            // Peers call an acceptor or a replica, which open the disk, or ask for countdowns.
+        } else if disk.opened().is_some() || acceptors.is_some() {
+            // Peers call an acceptor or a replica, which open the disk, or ask a proposer.
             let parts = (disk.opened(), replica.as_ref().map(|(replica, _)| replica.clone()));
             listeners.extend(listen_for_peers(
-                deployment, &security, &pool, peer_state, parts, countdowns,
+                deployment, &security, &pool, peer_state, parts, acceptors,
             )?);
         }
         if let Some(mut state) = clients {
@@ -315,7 +315,7 @@ impl Node {
                         let end = match (replica.refusal(), &self.repair, &self.replacement) {
                             (Some((cause, Some(remedy))), Some((repair, cluster)), _) => {
                                 log::error!("{}: {cause}", self.name);
-                                repair.apply(remedy, *cluster)
+                                repair.restart_after(remedy.response(*cluster))
                             }
                             (Some((cause, _)), _, Some(how)) => raft::End::Refused(cause.explain(how)),
                             _ => end,

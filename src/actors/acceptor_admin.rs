@@ -2,6 +2,7 @@
 
 mod merged;
 mod nodes;
+mod reach;
 mod repairs;
 mod sweeps;
 
@@ -424,24 +425,32 @@ impl AcceptorAdmin {
         let mut tries = 0..Self::TRIES;
         loop {
             tries.next()?;
-            let (answer, mut reply) = oneshot::channel();
-            let (address, request) = (address.clone(), request.clone());
-            self.first().do_send(Inquire { to: to.clone(), address, request, answer });
-            let timeout = rpc::raised(timeout) + 3 * rpc::distances::farthest();
-            let began = Instant::now();
-            let reply = loop {
-                match tokio::time::timeout(timeout, &mut reply).await {
-                    Ok(reply) => break reply.ok()?,
-                    Err(_) if began.elapsed() > MAX_TRANSFER_TIME => return None,
-                    Err(_) if self.first().send(IsTransferring(to.clone())).await.ok()? => {}
-                    Err(_) => return None,
-                }
-            };
-            match reply {
+            match self.ask_once(to.clone(), address.clone(), request.clone(), timeout).await {
                 // The proposer follows the fence, or the acceptor is told of it, so
                 // that the next try may pass.
                 Some(Reply::Fenced(_) | Reply::Behind) if !tries.is_empty() => {}
                 reply => return reply,
+            }
+        }
+    }
+
+    async fn ask_once(
+        &self,
+        to: AcceptorId,
+        address: Option<AcceptorAddress>,
+        request: Request,
+        timeout: Duration,
+    ) -> Option<Reply> {
+        let (answer, mut reply) = oneshot::channel();
+        self.first().do_send(Inquire { to: to.clone(), address, request, answer });
+        let (timeout, began) =
+            (rpc::raised(timeout) + 3 * rpc::distances::farthest(), Instant::now());
+        loop {
+            match tokio::time::timeout(timeout, &mut reply).await {
+                Ok(reply) => return reply.ok()?,
+                Err(_) if began.elapsed() > MAX_TRANSFER_TIME => return None,
+                Err(_) if self.first().send(IsTransferring(to.clone())).await.ok()? => {}
+                Err(_) => return None,
             }
         }
     }

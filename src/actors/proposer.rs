@@ -108,7 +108,7 @@ pub struct Proposer {
     /// Those of long-lived tasks, which would keep spent timers behind them from being dropped.
     task_timers: Timers<Token>,
     /// Acceptors that refuse this proposer.
-    refusing: HashMap<AcceptorId, RepeatedWarning>,
+    refusing: HashMap<AcceptorId, admin::Refusals>,
     /// Why it does not know its cluster.
     unidentified: Option<(Unidentified, RepeatedWarning)>,
     /// When the actor will look at its timers next, if it will.

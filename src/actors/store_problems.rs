@@ -22,6 +22,8 @@ pub(crate) struct StoreProblems {
     own: OnceLock<(AcceptorId, Disk)>,
     /// The cluster in whose quorums the embedded acceptor counts.
     counts_in: Mutex<Option<ClusterId>>,
+    /// Why the peers are not known to reach it yet.
+    unreached: Mutex<Option<String>>,
     observed: Mutex<BTreeMap<AcceptorId, Problems>>,
     /// The description of a repair that is under way.
     repair: Mutex<Value>,
@@ -41,6 +43,14 @@ impl StoreProblems {
 
     pub fn set_counts_in(&self, cluster: Option<ClusterId>) {
         *self.counts_in.lock().unwrap_or_else(PoisonError::into_inner) = cluster;
+    }
+
+    pub fn unreached(&self) -> Option<String> {
+        self.unreached.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    pub fn set_unreached(&self, why: Option<String>) {
+        *self.unreached.lock().unwrap_or_else(PoisonError::into_inner) = why;
     }
 
     /// The embedded acceptor, and the cluster in whose quorums it counts.

@@ -70,7 +70,7 @@ impl Crowd {
                 *counts.entry(member.values[level]).or_default() += 1;
             }
             let (most, alike) =
-                (counts.iter().map(|(it, n)| (*n, *it)).max(), counts.values().sum());
+                (counts.iter().map(|(it, n)| (*n, *it)).max(), counts.values().sum::<usize>());
             let stands_out =
                 |count| count > 1 && 8 * count > total && (level < 2 || 2 * count > alike);
             let Some((count, value)) = most.filter(|(count, _)| stands_out(*count)) else { break };

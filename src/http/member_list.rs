@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use actix_web::{HttpResponse, web};
+use etcd_bootstrap::kinship::Roster;
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
@@ -19,8 +20,14 @@ const TIMEOUT: Duration = Duration::from_secs(3);
 pub fn add(config: &mut web::ServiceConfig, replica: Replica, cluster: OwnCluster, charter: Value) {
     config.service(readable(MEMBERS_PATH, list).app_data(web::Data::new(replica.clone())));
     config.service(readable(FOUNDING_PATH, move || {
-        let (cluster, nonces) = (cluster.get(), &replica.state().members().nonces);
-        let running = json!({ "cluster": cluster, "nonces": nonces, "charter": charter });
+        let members = replica.state().members();
+        let name = |id| members.profiles.get(id).map(|it| it.name.clone()).unwrap_or_default();
+        let listed =
+            members.membership.nodes().map(|(id, it)| (*id, (name(id), it.peer_url.clone())));
+        let roster = Roster { members: listed.collect(), removed: members.retired.clone() };
+        let (cluster, nonces) = (cluster.get(), &members.nonces);
+        let running =
+            json!({ "cluster": cluster, "nonces": nonces, "charter": charter, "roster": roster });
         std::future::ready(HttpResponse::Ok().json(json!({ "Running": running })))
     }));
 }

@@ -31,7 +31,7 @@ pub use error::ApiError;
 pub use monitoring::metrics::Metrics;
 pub(crate) use monitoring::metrics::Recorder;
 pub use peer::PeerState;
-pub(crate) use peer::{connections::CallingReplica, countdowns};
+pub(crate) use peer::{connections::CallingReplica, inquiries};
 pub(crate) use request::authorization::Authorization;
 pub use request::guard::Guard;
 pub use routes::{ADMIN_ROUTES, CLIENT_ROUTES, Route, add_all as add_routes, peer_routes};

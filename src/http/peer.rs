@@ -1,7 +1,7 @@
 //! The peer API: batches of calls from other nodes.
 
 pub(crate) mod connections;
-pub(crate) mod countdowns;
+pub(crate) mod inquiries;
 mod once;
 
 use std::collections::BTreeMap;

@@ -6,15 +6,14 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use super::repair::Repair;
-use super::repair_record::Stage;
 use crate::actors::StoreProblems;
 use crate::actors::health_checks::is_suspect;
 use crate::caspaxos::bootstrap_guard::BootstrapGuard;
-use crate::caspaxos::repair::{SUSPECT, stand_in};
+use crate::caspaxos::repair::{SUSPECT, stand_in, whole_in};
 use crate::caspaxos::{Call, Epoch, Reply};
 use crate::identity::Nonce;
 use crate::identity::signs::Obstacle;
-use crate::raft::Remedy;
+use crate::identity::start::Response;
 use crate::rpc::RepeatedWarning;
 use crate::store::{AcceptorStore, EmbeddedStore, StoreError};
 
@@ -25,7 +24,8 @@ impl AcceptorStore for StandIn {
     fn serve(&mut self, calls: &[Call]) -> Result<Vec<Reply>, StoreError> {
         let held = self.0.record().cluster;
         let reply = |call| {
-            stand_in(held, self.1, call).unwrap_or_else(|| self.0.apply(Remedy::SetAside, None))
+            stand_in(held, self.1, call)
+                .unwrap_or_else(|| self.0.restart_after(Response::QuorumConfirmed(None)))
         };
         Ok(calls.iter().map(reply).collect())
     }
@@ -81,22 +81,13 @@ impl Followed {
     }
 
     fn record(&mut self) -> Option<()> {
-        let repair = self.repair.as_ref()?;
-        let membership = self.store.membership();
-        let known = membership.fence.configuration.as_ref();
-        let now = known.filter(|it| Some(it.epoch) != self.recorded)?;
-        let own = membership.id.as_ref().filter(|_| membership.generations.serves())?;
-        if now.patient().is_some() || now.acceptors().all(|id| id != own) {
-            return None;
-        }
-        let current = (
-            Some(membership.cluster?),
-            (0..).zip(now.acceptors().map(ToString::to_string)).collect(),
-        );
+        let (repair, membership) = (self.repair.as_ref()?, self.store.membership());
+        let epoch = membership.fence.configuration.as_ref()?.epoch;
+        let (cluster, members) = (Some(epoch) != self.recorded).then(|| whole_in(membership))??;
         let repair = repair.clone();
         // Deleting a store must not hold up calls.
-        let settle = move || repair.settle(current, repair.record().stage == Stage::Replacing);
-        self.recorded = std::thread::Builder::new().spawn(settle).ok().map(|_| now.epoch);
+        let note = move || repair.note_whole(cluster, members, false);
+        self.recorded = std::thread::Builder::new().spawn(note).ok().map(|_| epoch);
         Some(())
     }
 }

@@ -23,10 +23,10 @@ use crate::chaos::Chaos;
 use crate::config::{AcceptorPlace, AcceptorRef, Deployment, NodeOptions, ProposerActor};
 use crate::http::{ClientState, Configurations, Metrics, Protocol};
 use crate::identity::Nonce;
-use crate::identity::start::{self, Flags, Start, Store};
+use crate::identity::start::Flags;
 use crate::kv::Consistency;
 use crate::rpc::{
-    AcceptorDestination, AcceptorLink, AcceptorRoute, CountdownClient, PeerClient, ServeAcceptor,
+    AcceptorDestination, AcceptorLink, AcceptorRoute, InquiryClient, PeerClient, ServeAcceptor,
 };
 use crate::store::{
     AcceptorIdentity, AcceptorStore, ConfigurationFileError, EmbeddedStore, RedisError, RedisStore,
@@ -43,41 +43,37 @@ pub fn start_own_acceptor(
     let identity =
         AcceptorIdentity { cluster: deployment.cluster.clone(), acceptor: acceptor.clone() };
     // A replica would lose its log with the store.
-    let repair = (options.self_repair && deployment.actors.raft.is_none())
-        .then(|| Repair::new(format!("acceptor {acceptor}"), &deployment.data_dir));
-    let opened = repair
-        .iter()
-        .try_for_each(Repair::check)
-        .and_then(|()| EmbeddedStore::new(disk.get()?, disk.directory(), identity, rand::random()));
-    let opened = opened.map_err(|error| StartError::Store { acceptor: acceptor.clone(), error });
-    let found = match &opened {
-        Ok(store) if store.membership().cluster.is_some() => Store::Member,
-        // The proposers, which know the other acceptors, find out whether it had an earlier store.
-        Ok(_) => Store::New,
-        Err(error) => disk.classify(error),
+    let self_repair = options.self_repair && deployment.actors.raft.is_none();
+    let flags = Flags { self_repair, ..Flags::default() };
+    let repair = Repair::new(format!("acceptor {acceptor}"), &deployment.data_dir, flags);
+    let unopened = |error| StartError::Store { acceptor: acceptor.clone(), error };
+    let open = |disk: &mut NodeDisk| {
+        let opened = disk.get().and_then(|it| {
+            EmbeddedStore::new(it, disk.directory(), identity.clone(), rand::random())
+        });
+        let store = opened.map_err(unopened)?;
+        let is_member = store.membership().cluster.is_some();
+        Ok((store, is_member))
     };
-    let is_alone = repair.as_ref().is_some_and(|repair| repair.record().members.len() == 1);
-    let flags = Flags { self_repair: repair.is_some(), is_alone, ..Flags::default() };
-    let start = start::decide_locally(found, flags);
-    let store: Box<dyn AcceptorStore> = match (opened, repair) {
-        (Err(error), Some(repair)) if start == Start::Repair => {
-            log::error!("{}", error.cause());
+    // The proposers, which know the other acceptors, find out whether it had an earlier store.
+    let store: Box<dyn AcceptorStore> = match repair.start(disk, open, unopened)?.0 {
+        None => {
             log::warn!("acceptor {acceptor} waits for a proposer with self-repair to repair it");
-            disk.use_stand_in();
-            repair.retry_store();
             Box::new(StandIn(repair, Nonce(rand::random())))
         }
-        (opened, repair) => {
-            if let Some((repair, disk)) = repair.as_ref().zip(disk.opened()) {
-                repair.guard(disk);
-            }
-            if repair.is_some() && deployment.actors.proposer.is_none() {
+        Some(opened) => {
+            if self_repair && deployment.actors.proposer.is_none() {
                 // It cannot ask the other acceptors.
                 actix::spawn(repair_after_scrubs(async || true));
             }
             let heeds_callers = deployment.listen.peer.is_some() && !options.await_restore;
             let guard = heeds_callers.then(Default::default);
-            Box::new(Followed::new(opened?, repair, guard, disk.problems.clone()))
+            Box::new(Followed::new(
+                opened,
+                self_repair.then_some(repair),
+                guard,
+                disk.problems.clone(),
+            ))
         }
     };
     log::info!("{}: acceptor {acceptor} in {disk}", deployment.node);
@@ -93,7 +89,7 @@ pub struct RunningProposer {
     /// For what others ask the acceptor of this node for.
     pub proposers: Vec<Recipient<Preempted>>,
     /// For peers that have restarted.
-    pub countdowns: Countdowns,
+    pub acceptors: AcceptorAdmin,
     /// The event loops of all shards but the first.
     pub arbiters: Vec<Arbiter>,
 }
@@ -153,7 +149,7 @@ pub fn start_proposer(
         .with_founders(links.founding);
     let keyspace = ProposerKeyspace::start(acceptors.clone(), links.own.is_some());
     let service = service.with_handoffs(keyspace.open_inboxes()).with_keyspace(Arc::new(keyspace));
-    let countdowns = learn_countdowns(deployment, &acceptors, chaos);
+    ask_peers(deployment, &acceptors, chaos);
     let collector = CollectorView::default();
     actix::spawn(Collector::new(acceptors.clone(), proposer.collection, collector.clone()).run());
     for url in deployment.peers.values() {
@@ -172,7 +168,7 @@ pub fn start_proposer(
         cluster: deployment.cluster.clone(),
         cluster_id,
         machines: deployment.machines(),
-        configuration: Configurations::Acceptors { acceptors, collector },
+        configuration: Configurations::Acceptors { acceptors: acceptors.clone(), collector },
         protocol: Protocol::Caspaxos,
         v2_reads: Consistency::Linearizable,
         chaos: chaos.clone(),
@@ -181,28 +177,27 @@ pub fn start_proposer(
         metrics: Metrics::new(disk.opened().as_ref(), deployment.slow())
             .with_directory(disk.directory()),
     };
-    Ok(RunningProposer { clients, proposers, countdowns, arbiters })
+    Ok(RunningProposer { clients, proposers, acceptors, arbiters })
 }
 
-/// Asks the nodes of the deployment for their countdowns, and those that joined later.
-fn learn_countdowns(
-    deployment: &Deployment,
-    acceptors: &AcceptorAdmin,
-    chaos: &Chaos,
-) -> Countdowns {
-    let (countdowns, configuration) = (Countdowns::of(acceptors), acceptors.configuration());
-    let own = deployment.actors.acceptor.as_ref().map(|acceptor| &acceptor.id);
-    let others = configuration.acceptors().filter(|id| Some(*id) != own);
-    let joined = others.filter_map(|id| match configuration.addresses.get(id)?.0.parse() {
-        Ok(Location::Peer(url)) => Some(url.to_string()),
-        Ok(Location::Redis { .. }) | Err(_) => None,
-    });
-    let peers = deployment.peers.values().map(ToString::to_string).chain(joined);
-    for url in peers.collect::<BTreeSet<String>>() {
-        let peer = CountdownClient::new(&deployment.cluster, &url, chaos.clone());
-        actix::spawn(countdowns.clone().learn_from(peer));
+/// Asks the other nodes for their countdowns, and whether they reach this node's acceptor.
+fn ask_peers(deployment: &Deployment, acceptors: &AcceptorAdmin, chaos: &Chaos) {
+    let own = deployment.actors.acceptor.as_ref().map(|acceptor| acceptor.id.clone());
+    let deployed = Vec::from_iter(deployment.peers.values().map(ToString::to_string));
+    let (cluster, chaos) = (deployment.cluster.clone(), chaos.clone());
+    let peers = move |configuration: &Configuration| {
+        let others = configuration.acceptors().filter(|id| Some(*id) != own.as_ref());
+        let joined = others.filter_map(|id| match configuration.addresses.get(id)?.0.parse() {
+            Ok(Location::Peer(url)) => Some(url.to_string()),
+            Ok(Location::Redis { .. }) | Err(_) => None,
+        });
+        let urls = BTreeSet::from_iter(joined.chain(deployed.clone()));
+        Vec::from_iter(urls.iter().map(|url| InquiryClient::new(&cluster, url, chaos.clone())))
+    };
+    for peer in peers(&acceptors.configuration()) {
+        actix::spawn(Countdowns::of(acceptors).learn_from(peer));
     }
-    countdowns
+    actix::spawn(acceptors.await_reach(peers));
 }
 
 /// Starts the proposers that share the keys: the first one on this event loop, with

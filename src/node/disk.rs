@@ -6,7 +6,6 @@ use std::sync::Arc;
 
 use super::error::StartError;
 use crate::actors::{StoreProblems, end_with_broken_disk};
-use crate::identity::start::Store;
 use crate::store::{Disk, OpenError, SimulatedDirectory};
 
 /// The disk of a node, opened when it is needed first.
@@ -43,16 +42,15 @@ impl NodeDisk {
         self.disk = Some(Disk::simulated(&SimulatedDirectory::default(), 64 << 10));
     }
 
-    /// What an error in opening the store says about it.
-    pub fn classify(&self, error: &StartError) -> Store {
-        let is_damage = match (&self.disk, error) {
+    /// Whether an error in opening the store says that it is damaged.
+    pub fn is_damage(&self, error: &StartError) -> bool {
+        match (&self.disk, error) {
             (Some(opened), _) => opened.log().is_damaged(),
             (None, StartError::ReplicaStore { error, .. } | StartError::Store { error, .. }) => {
                 matches!(error, OpenError::Failed { .. })
             }
             (None, _) => false,
-        };
-        if is_damage { Store::Damaged } else { Store::Unusable }
+        }
     }
 
     /// The disk, if it was needed.

@@ -36,7 +36,7 @@ use self::sockets::Socket;
 use super::error::StartError;
 use super::security::Security;
 use super::threads::{PerThread, Pool};
-use crate::actors::Countdowns;
+use crate::actors::AcceptorAdmin;
 use crate::config::{Deployment, Listen, NodeOptions, RedisOrder, Users};
 use crate::grpc;
 use crate::http::{self, ClientState, PeerState};
@@ -54,7 +54,7 @@ pub fn listen_for_peers(
     pool: &Pool,
     state: PeerState,
     (disk, replica): (Option<Disk>, Option<crate::raft::Replica>),
-    countdowns: Option<Countdowns>,
+    acceptors: Option<AcceptorAdmin>,
 ) -> Result<Option<Listener>, StartError> {
     let Some(address) = deployment.listen.peer else { return Ok(None) };
     let state = web::Data::new(state);
@@ -66,8 +66,8 @@ pub fn listen_for_peers(
         if let Some(replica) = &replica {
             config.app_data(replica.clone());
         }
-        if let Some(countdowns) = &countdowns {
-            http::countdowns::add(config, countdowns.clone());
+        if let Some(acceptors) = &acceptors {
+            http::inquiries::add(config, acceptors.clone());
         }
     }));
     let tls = security.tls.clone().map(|tls| (tls, Callers::Certified));

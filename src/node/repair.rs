@@ -1,20 +1,20 @@
-//! The process's part in self-repair: which store it starts on, and when that changes.
-//!
-//! A member cannot change its store while it runs, so the process executes itself again. While its
-//! store is damaged it runs on a stand-in in memory, until the others have confirmed a quorum.
+//! Executes the [plans](crate::identity::start) for a node's store: its start, and its self-repair.
 
+use std::collections::BTreeMap;
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
-use std::{env, io};
+use std::{env, fs};
 
-use super::error::DISK_STATUS;
-use super::repair_record::{Record, Stage, store_id};
+use super::data_directory::{move_files, read_facts, write_record};
+use super::disk::NodeDisk;
+use super::error::{DISK_STATUS, StartError};
 use crate::actors::damage;
+use crate::identity::start::{Action, Error, Facts, Flags, Mode, Record, Response, Stage, plan};
 use crate::identity::{ClusterId, OwnCluster, ReplicaId};
-use crate::raft::{Remedy, Replica};
+use crate::raft::{Replica, lock};
 use crate::store::{Disk, OpenError, StoppedStore};
 
 const POLL: Duration = Duration::from_millis(250);
@@ -25,76 +25,153 @@ const CONDEMNED_STATUS: i32 = 69;
 /// Set to 1, it selects that status. Units and scripts of earlier releases expect `DISK_STATUS`.
 const STAY_DOWN: &str = "GRYADKA_STAY_DOWN";
 
-/// The self-repair of a node's store.
+/// The start and the self-repair of a node's store.
 #[derive(Clone)]
 pub struct Repair {
     /// Whose store it is, for the log.
     name: String,
     data_dir: PathBuf,
+    flags: Flags,
+    /// It is newer than the file if that could not be written. It is locked while a plan runs.
     record: Arc<Mutex<Record>>,
 }
 
 impl Repair {
-    pub fn new(name: String, data_dir: &Path) -> Repair {
-        Repair {
-            name,
-            data_dir: data_dir.into(),
-            record: Mutex::new(Record::read(data_dir)).into(),
-        }
+    pub fn new(name: String, data_dir: &Path, flags: Flags) -> Repair {
+        let record = Mutex::new(read_facts(data_dir).record).into();
+        Repair { name, data_dir: data_dir.into(), flags, record }
     }
 
     pub fn record(&self) -> Record {
-        self.record.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        lock(&self.record).clone()
     }
 
-    /// Fails if an earlier process has found the store damaged, and it still is.
-    pub fn check(&self) -> Result<(), OpenError> {
-        let (mut record, store) = (self.record(), self.data_dir.join("store"));
-        let failed =
-            |why: String| OpenError::Failed { directory: store.display().to_string(), why };
-        if record.keeps_failing() {
-            log::error!(
-                "the store cannot be repaired: it has been damaged again and again within an hour; \
-                 replace the disk, or delete repair.json to try again"
-            );
-            let stays_down = env::var_os(STAY_DOWN).is_some_and(|it| it == "1");
-            crate::output::exit(if stays_down { CONDEMNED_STATUS } else { DISK_STATUS });
+    /// Returns the store, unless the disk has become a stand-in. `open` also says whether the store
+    /// belongs to a cluster.
+    pub fn start<Store>(
+        &self,
+        disk: &mut NodeDisk,
+        open: impl Fn(&mut NodeDisk) -> Result<(Store, bool), StartError>,
+        unopened: impl Fn(OpenError) -> StartError,
+    ) -> Result<(Option<Store>, Mode), StartError> {
+        let (directory, why) = (
+            disk.directory().display().to_string(),
+            "its state differs from that of the others".into(),
+        );
+        let mut store = Err(unopened(OpenError::Failed { directory, why }));
+        let mut response = Response::Started;
+        loop {
+            let result = match self.execute(response) {
+                Ok(Some(Action::Verify)) => {
+                    self.verify().map(|_| Response::Verified).map_err(&unopened)
+                }
+                Ok(Some(Action::Open)) => open(disk).map(|(opened, is_member)| {
+                    store = Ok(opened);
+                    Response::Opened { is_member }
+                }),
+                Ok(Some(Action::Run(Mode::StandIn))) => {
+                    store.err().inspect(|error| log::error!("{}: {}", self.name, error.cause()));
+                    disk.use_stand_in();
+                    self.retry_store();
+                    return Ok((None, Mode::StandIn));
+                }
+                Ok(Some(Action::Run(mode))) => {
+                    disk.opened()
+                        .into_iter()
+                        .filter(|_| self.flags.self_repair)
+                        .for_each(|it| self.guard(it));
+                    return Ok((Some(store?), mode));
+                }
+                Ok(other) => unreachable!("a start does not end with {other:?}"),
+                Err(Error::Unusable) => return Err(store.err().expect("it has failed")),
+                Err(error @ Error::KeepsFailing) => {
+                    log::error!("the store cannot be repaired: {error}");
+                    let stays_down = env::var_os(STAY_DOWN).is_some_and(|it| it == "1");
+                    crate::output::exit(if stays_down { CONDEMNED_STATUS } else { DISK_STATUS });
+                }
+            };
+            response = result.unwrap_or_else(|error| {
+                let is_damaged = disk.is_damage(&error);
+                store = Err(error);
+                Response::Unusable { is_damaged }
+            });
         }
-        let checked = match record.stage {
-            Stage::Intact | Stage::Replacing => return Ok(()),
-            // An operator may have put the right file back.
-            Stage::Corrupt => StoppedStore::open(&store)
-                .and_then(|it| it.verify())
-                .map(|_| record.stage = Stage::Intact),
-            Stage::Diverged => Err(failed("its state differs from that of the others".into())),
-            Stage::SettingAside(_) => {
-                or_give_up(record.set_aside(&self.data_dir, None));
-                Ok(())
+    }
+
+    /// Does what a running member has to do after this response. That may restart the process.
+    pub fn handle(&self, response: Response) {
+        assert_eq!(self.execute(response), Ok(None), "only a start asks for more");
+    }
+
+    /// The same for a response after which the member cannot go on.
+    pub fn restart_after(&self, response: Response) -> ! {
+        self.handle(response);
+        unreachable!("the process has restarted")
+    }
+
+    /// Executes a plan up to the action that gives a response or runs the member, and returns that.
+    fn execute(&self, response: Response) -> Result<Option<Action>, Error> {
+        let (mut current, store) = (lock(&self.record), self.data_dir.join("store"));
+        let facts = Facts { record: current.clone(), ..read_facts(&self.data_dir) };
+        for action in plan(&facts, self.flags, response)? {
+            match action {
+                Action::Write(record) => {
+                    write_record(&self.data_dir, &record).unwrap_or_else(|error| give_up(error));
+                    *current = record;
+                }
+                Action::Note(record) => {
+                    if let Err(error) = write_record(&self.data_dir, &record) {
+                        log::warn!(
+                            "{}: the repair record cannot be written: {error}",
+                            self.data_dir.display()
+                        );
+                    }
+                    *current = record;
+                }
+                Action::SetAside(name) => {
+                    let target = store.join(name);
+                    move_files(&store, &target).unwrap_or_else(|error| give_up(error));
+                    log::warn!(
+                        "a quorum of the others is intact; the store is now in {}",
+                        target.display()
+                    );
+                }
+                Action::Delete(name) => {
+                    if let Err(error) = fs::remove_dir_all(store.join(name)) {
+                        log::warn!("the store that was set aside cannot be deleted: {error}");
+                    }
+                }
+                Action::Restart => self.restart(),
+                Action::Verify | Action::Open | Action::Run(_) => return Ok(Some(action)),
             }
-        };
-        self.change(|it| *it = record);
-        checked
+        }
+        Ok(None)
+    }
+
+    /// Whether there is a store. Fails unless that is intact.
+    fn verify(&self) -> Result<bool, OpenError> {
+        Ok(StoppedStore::open(&self.data_dir.join("store"))?.verify()?.is_some())
     }
 
     /// While the member runs on a stand-in, verifies its store again and again, and returns to it
     /// if it is intact. The reads may have failed only for a while.
-    pub fn retry_store(&self) {
+    fn retry_store(&self) {
         // Checksums say nothing about a state that differs from the others'.
         if self.record().stage == Stage::Diverged {
             return;
         }
-        let (repair, store) = (self.clone(), self.data_dir.join("store"));
+        let repair = self.clone();
         let retry = move || {
             let began = Instant::now();
             // A store may pass the verification, and fail again when it is opened.
-            let mut pause = RETRY_PAUSES.0 * (1 << repair.record().recent_failures().min(7));
+            let failures = repair.record().recent_failures(read_facts(&repair.data_dir).now);
+            let mut pause = RETRY_PAUSES.0 * (1 << failures.min(7));
             loop {
                 std::thread::sleep(pause);
                 let attempt = Instant::now();
-                let verified = StoppedStore::open(&store).and_then(|stopped| stopped.verify());
-                if matches!(verified, Ok(Some(_))) {
+                if matches!(repair.verify(), Ok(true)) {
                     log::warn!("{}: the store can be read again", repair.name);
-                    repair.restart(|record| record.note_failure(record.stage.clone()));
+                    repair.restart_after(Response::Readable);
                 }
                 // A large store must not keep its disk busy.
                 pause = (began.elapsed() / 4)
@@ -107,94 +184,54 @@ impl Repair {
         }
     }
 
-    /// Whether the directory has held a store of a cluster.
-    pub fn had_earlier_store(&self) -> bool {
-        let record = self.record();
-        record.cluster.is_some() || record.stage == Stage::Replacing
-    }
-
-    /// Has damage that is found from now on start a repair, if there are others to repair from.
-    pub fn guard(&self, disk: Disk) {
+    /// Has damage that is found from now on start a repair.
+    fn guard(&self, disk: Disk) {
         let repair = self.clone();
         damage::on_damage(move |is_certain| {
-            if (is_certain || disk.log().is_damaged()) && repair.record().members.len() > 1 {
-                repair.restart(|record| record.note_failure(Stage::Corrupt));
+            if is_certain || disk.log().is_damaged() {
+                repair.handle(Response::Corrupt);
             }
         });
     }
 
     /// Keeps the record current, and deletes what was set aside once the replica is whole.
     pub async fn follow(self, id: ReplicaId, replica: Replica, cluster: OwnCluster) {
-        let mut is_repaired = self.record().stage == Stage::Replacing;
+        let (mut was_admitted, mut recorded) = (false, BTreeMap::new());
         loop {
-            let (members, record) = (replica.state().members(), self.record());
-            let is_whole = replica.doubt().is_none() && replica.takes_part();
-            is_repaired |= replica.take_admission();
-            let urls =
-                members.membership.nodes().map(|(id, it)| (*id, it.peer_url.clone())).collect();
-            let current = (cluster.get(), urls);
-            if is_whole
-                && members.url(id).is_some()
-                && (is_repaired || current != (record.cluster, record.members))
+            let members = replica.state().members();
+            was_admitted |= replica.take_admission();
+            let urls = members.membership.nodes().map(|(id, it)| (*id, it.peer_url.clone()));
+            let urls = BTreeMap::from_iter(urls);
+            if let Some(cluster) = cluster.get().filter(|_| was_admitted || urls != recorded)
+                && replica.doubt().is_none()
+                && replica.takes_part()
+                && urls.contains_key(&id)
             {
-                let repair = self.clone();
-                let _ =
-                    tokio::task::spawn_blocking(move || repair.settle(current, is_repaired)).await;
-                is_repaired = false;
+                let (repair, was_admitted) = (self.clone(), std::mem::take(&mut was_admitted));
+                recorded = urls.clone();
+                let _ = tokio::task::spawn_blocking(move || {
+                    repair.note_whole(cluster, urls, was_admitted)
+                })
+                .await;
             }
             tokio::time::sleep(POLL).await;
         }
     }
 
-    /// Records the cluster and its members. After a repair, deletes what was set aside.
-    pub fn settle(&self, (cluster, members): (Option<ClusterId>, Members), is_repaired: bool) {
-        if is_repaired
-            && let Some(cluster) = cluster
-            && let Err(error) = Record::remove_set_aside(&self.data_dir, cluster)
-        {
-            log::warn!("the store that was set aside cannot be deleted: {error}");
-        }
-        self.change(|record| {
-            (record.cluster, record.members) = (cluster, members);
-            record.store_id = store_id(&self.data_dir);
-            if record.stage == Stage::Replacing {
-                record.stage = Stage::Intact;
-                record.attempts.clear();
-            }
-        });
+    pub fn note_whole(
+        &self,
+        cluster: ClusterId,
+        members: BTreeMap<ReplicaId, String>,
+        was_admitted: bool,
+    ) {
+        let is_repaired = was_admitted || self.record().stage == Stage::Replacing;
+        self.handle(Response::Whole { cluster, members, was_admitted });
         if is_repaired {
             log::info!("{}: the store is repaired, and this member votes again", self.name);
         }
     }
 
-    /// Does what a member has ended for.
-    pub fn apply(&self, remedy: Remedy, cluster: Option<ClusterId>) -> ! {
-        self.restart(|record| match remedy {
-            Remedy::SetAside => {
-                let target = or_give_up(record.set_aside(&self.data_dir, cluster));
-                log::warn!(
-                    "a quorum of the others is intact; the store is now in {}",
-                    target.display()
-                );
-            }
-            _ => record.note_failure(Stage::Diverged),
-        })
-    }
-
-    /// A record that cannot be written, as on a full disk, is written with the next change.
-    fn change(&self, change: impl FnOnce(&mut Record)) {
-        let mut record = self.record.lock().unwrap_or_else(PoisonError::into_inner);
-        change(&mut record);
-        if let Err(error) = record.write(&self.data_dir) {
-            log::warn!("{}: the repair record cannot be written: {error}", self.data_dir.display());
-        }
-    }
-
-    /// Changes the record and executes this program again. Other threads that try wait for that.
-    fn restart(&self, change: impl FnOnce(&mut Record)) -> ! {
-        let mut record = self.record.lock().unwrap_or_else(PoisonError::into_inner);
-        change(&mut record);
-        or_give_up(record.write(&self.data_dir));
+    fn restart(&self) -> ! {
         log::warn!("{}: starting again, to repair the store", self.name);
         let mut arguments = env::args_os();
         // The link would rename the process, but outlasts an upgrade that replaces the file.
@@ -203,12 +240,6 @@ impl Repair {
         crate::output::flush();
         give_up(program.arg0(arguments.next().unwrap_or_default()).args(arguments).exec())
     }
-}
-
-type Members = std::collections::BTreeMap<ReplicaId, String>;
-
-fn or_give_up<T>(result: io::Result<T>) -> T {
-    result.unwrap_or_else(|error| give_up(error))
 }
 
 fn give_up(why: impl std::fmt::Display) -> ! {

@@ -18,7 +18,7 @@ use crate::actors::{self, Feed, ReplicaKeyspace, Service, V3Feed, start_replica_
 use crate::chaos::Chaos;
 use crate::config::{Deployment, EtcdOptions, HttpUrl, NodeOptions, RaftActor, ReadDefault};
 use crate::http::{ClientState, Configurations, Metrics, Protocol};
-use crate::identity::start::{self, Flags, Start};
+use crate::identity::start::Flags;
 use crate::identity::{ClusterId, Nonce, OwnCluster};
 use crate::kv::Consistency;
 use crate::raft::{
@@ -56,13 +56,23 @@ pub async fn start_replica(
     threads: &mut Vec<JoinHandle<()>>,
 ) -> Result<RunningReplica, StartError> {
     let (id, etcd) = (actor.id, &front.map(|front| front.options.clone()).unwrap_or_default());
-    let repair = repair_of(deployment, id, options);
-    let record = repair.as_ref().map(Repair::record).unwrap_or_default();
+    // An acceptor would lose its registers with the store.
+    let self_repair = options.self_repair && deployment.actors.acceptor.is_none();
+    let flags = Flags { self_repair, is_alone: actor.members.len() <= 1, ..Flags::default() };
+    let repair = Repair::new(format!("replica {id}"), &deployment.data_dir, flags);
+    let open = |disk: &mut NodeDisk| open_store(deployment, id, disk);
+    let (store, mode) = repair.start(disk, open, |error| StartError::ReplicaStore { id, error })?;
+    let mut store = match store {
+        Some(store) => store,
+        None => open(disk)?.0,
+    };
+    let (record, repair) = (repair.record(), self_repair.then_some(repair));
     let mut settings = settings(deployment, actor, etcd);
     ReplicaLinks::allow_for_distance(settings.election.1);
     let mut extra = Options::default();
     extra.ignores_address = etcd.is_etcd;
     extra.can_be_called = deployment.listen.peer.is_some();
+    extra.trusts_callers = !deployment.has_default_name();
     extra.priority = options.priority;
     extra.awaits_restore = options.await_restore;
     extra.empty_cluster = front.and_then(|front| front.empty_cluster);
@@ -71,37 +81,7 @@ pub async fn start_replica(
         (None, true) => SelfRepair::Copies,
         (None, false) => SelfRepair::Off,
     };
-    let has_others =
-        if record.members.is_empty() { actor.members.len() } else { record.members.len() } > 1;
-    let opened = repair
-        .iter()
-        .try_for_each(Repair::check)
-        .map_err(|error| StartError::ReplicaStore { id, error })
-        .and_then(|()| open_store(deployment, id, disk));
-    let found = match &opened {
-        Ok(store) if store.cluster().is_some() => start::Store::Member,
-        Ok(_) if repair.as_ref().is_some_and(Repair::had_earlier_store) => start::Store::Emptied,
-        Ok(_) => start::Store::New,
-        Err(error) => disk.classify(error),
-    };
-    let flags = Flags { self_repair: repair.is_some(), is_alone: !has_others, ..Flags::default() };
-    let mut store = match (start::decide_locally(found, flags), opened) {
-        (Start::Repair, Err(error)) => {
-            log::error!("replica {id}: {}", error.cause());
-            extra.doubt = Some(Doubt::Damaged);
-            disk.use_stand_in();
-            repair.iter().for_each(Repair::retry_store);
-            open_store(deployment, id, disk)?
-        }
-        (_, Err(error)) => return Err(error),
-        (start, Ok(store)) => {
-            extra.doubt = (start == Start::Rejoin).then_some(Doubt::Emptied);
-            if let Some((repair, disk)) = repair.as_ref().zip(disk.opened()) {
-                repair.guard(disk);
-            }
-            store
-        }
-    };
+    extra.doubt = Doubt::in_mode(mode);
     if extra.doubt.is_some() {
         // The members that it was started with may be gone.
         settings.members.extend(record.members.into_iter().filter(|(other, _)| *other != id));
@@ -192,23 +172,20 @@ async fn keep_connections(replica: Replica, has_tls: bool) {
     replica.keep_connections(raised(interval)).await;
 }
 
-fn repair_of(deployment: &Deployment, id: ReplicaId, options: NodeOptions) -> Option<Repair> {
-    // An acceptor would lose its registers with the store.
-    (options.self_repair && deployment.actors.acceptor.is_none())
-        .then(|| Repair::new(format!("replica {id}"), &deployment.data_dir))
-}
-
+/// Also says whether the store belongs to a cluster.
 fn open_store(
     deployment: &Deployment,
     id: ReplicaId,
     disk: &mut NodeDisk,
-) -> Result<Store, StartError> {
+) -> Result<(Store, bool), StartError> {
     let unopened = |error| StartError::ReplicaStore { id, error };
     let identity = ReplicaIdentity { cluster: deployment.cluster.clone(), id };
     let opened = disk.get().map_err(unopened)?;
     claim(&opened, disk.directory(), identity.into()).map_err(unopened)?;
-    Store::open(opened, Nonce(rand::random()), None)
-        .map_err(|error| StartError::ReplicaData { id, error })
+    let store = Store::open(opened, Nonce(rand::random()), None);
+    let store = store.map_err(|error| StartError::ReplicaData { id, error })?;
+    let is_member = store.cluster().is_some();
+    Ok((store, is_member))
 }
 
 fn settings(deployment: &Deployment, actor: &RaftActor, etcd: &EtcdOptions) -> Settings {

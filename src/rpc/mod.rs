@@ -24,9 +24,9 @@ mod acceptor;
 mod batch;
 mod client;
 pub(crate) mod clocks;
-mod countdowns;
 mod discovery;
 pub(crate) mod distances;
+mod inquiries;
 mod link;
 mod pool;
 mod replica;
@@ -49,9 +49,11 @@ pub use batch::{
     WIRE_VERSION, WireError, decode, decode_batch, encode, encode_in, encode_replies,
 };
 pub use client::PeerClient;
-pub(crate) use countdowns::{COUNTDOWNS_PATH, CountdownClient, CountdownPage, CountdownRequest};
 #[doc(hidden)]
 pub use discovery::{FOUNDING_PATH, Inquirer, MEMBERS_PATH, discover};
+pub(crate) use inquiries::{
+    COUNTDOWNS_PATH, CountdownPage, InquiryClient, REACH_PATH, ReachRequest,
+};
 pub use link::{Link, LinkLoad};
 pub(crate) use pool::raised;
 #[doc(hidden)]

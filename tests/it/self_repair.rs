@@ -3,6 +3,7 @@
 //! `bin/campaign self-repair` runs it in full.
 
 mod changes;
+mod copies;
 mod mixed;
 mod signals;
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use config::HttpUrl;
 use etcd_bootstrap::agreement::{Candidate, Charter, PeerStatus, Step};
-use etcd_bootstrap::lookout::{Lookout, Peer};
+use etcd_bootstrap::lookout::Lookout;
 use etcd_bootstrap::origin::Origin;
 use identity::signs::Observation;
 use identity::start::Flags;
@@ -53,6 +53,7 @@ impl World {
             cluster: ClusterId::new(1),
             nonces: (1..=size as u64).map(|id| (id, Nonce(id))).collect(),
             charter: None,
+            roster: None,
         });
         let member = |id| Member {
             candidate: Candidate::new(id as u64, Nonce(random.random()), origin.clone()),
@@ -72,14 +73,15 @@ impl World {
                 cluster: Some(charter.cluster),
                 nonces: charter.founders.clone(),
                 charter: Some(charter.clone().into()),
+                roster: None,
             }),
             Some(other) => Some(PeerStatus::Candidate(other.candidate.clone().into())),
         };
         let lookout = &mut self.members[at].lookout;
         if !responds {
-            lookout.signs.observe(Peer::At(url(peer)), Observation::Absent);
+            lookout.observe(&url(peer), Observation::Absent);
         }
-        lookout.note_response(&url(peer), status.filter(|_| responds));
+        lookout.note_response(&url(peer), status.filter(|_| responds), Duration::ZERO);
     }
 
     fn restart(&mut self, at: usize) {

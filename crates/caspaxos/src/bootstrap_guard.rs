@@ -15,7 +15,6 @@ use std::time::Duration;
 use super::{Call, Epoch, Fence, Membership, MembershipRequest, Request};
 use identity::ClusterId;
 use identity::signs::{Observation, Obstacle, Signs};
-use identity::start::{self, Flags, Peers, Responses, Start, Store};
 
 /// How long after the last call several acceptors may bootstrap.
 const QUIET_TIME: Duration = Duration::from_secs(3);
@@ -66,14 +65,7 @@ impl BootstrapGuard {
                 && (is_alone(fence) || now < self.called_at + QUIET_TIME) =>
             {
                 self.signs.observe(cluster, Observation::Empty);
-                let flags =
-                    Flags { is_alone: is_alone(fence), can_be_called: true, ..Flags::default() };
-                let peers =
-                    Peers { responses: Responses::default(), signs: &self.signs, listened: now };
-                match start::decide(Store::New, flags, Some(peers)) {
-                    Start::Wait(obstacle) => Some(obstacle),
-                    _ => None,
-                }
+                self.signs.obstacle(is_alone(fence), now)
             }
             _ => None,
         }

@@ -269,7 +269,7 @@ impl Configuration {
         if step.accept != self.accept && !held.contains(&self.accept) {
             held.push(self.accept.clone());
         }
-        let ConfigurationStep { prepare, accept, mut addresses, .. } = step;
+        let ConfigurationStep { prepare, accept, mut addresses, is_rescanned, .. } = step;
         // An acceptor that left and returns is empty: it holds nothing for the earlier quorums.
         let listed = prepare.acceptors.iter().chain(&accept.acceptors);
         for newcomer in listed.filter(|id| self.acceptors().all(|member| member != *id)) {
@@ -294,6 +294,13 @@ impl Configuration {
         next.inherit_numbers(&self.addresses);
         next.inherit_numbers(&addresses);
         next.inherit_patient(self, &addresses);
+        // A resumption ends when the quorums change, or when the former ones return after a rescan.
+        let is_same = (&next.prepare, &next.accept) == (&self.prepare, &self.accept)
+            && !(is_rescanned
+                && self.resumption().is_some_and(|it| it.prepare == next.prepare.size));
+        let resumption = self.addresses.get_key_value(&crate::resumption::ENTRY.into());
+        next.addresses
+            .extend(resumption.filter(|_| is_same).map(|(name, it)| (name.clone(), it.clone())));
         Ok(next)
     }
 

@@ -73,6 +73,7 @@ mod register;
 mod registers;
 #[doc(hidden)]
 pub mod repair;
+mod resumption;
 mod store_version;
 
 pub use {identity, kv};

@@ -283,6 +283,12 @@ impl Membership {
         if fence.epoch > self.fence.epoch && !self.has_stayed(fence.epoch) {
             self.generations.doubt();
         }
+        // The cluster resumes from this store, though it may be an old copy.
+        let resumption = fence.configuration.as_ref().and_then(Configuration::resumption);
+        if let Some(resumption) = resumption.filter(|it| it.epoch > self.admitted) {
+            self.admitted = resumption.epoch;
+            self.generations.doubt();
+        }
         let raised = self.raise_fence(fence);
         match self.generations.serves() {
             true => raised,

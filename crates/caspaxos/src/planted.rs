@@ -81,6 +81,12 @@ pub enum Bug {
     /// A damaged store is wiped although the others are no quorum.
     #[cfg(feature = "planted-bugs")]
     DiscardsLastCopy,
+    /// A value counts whose tombstone was collected between the copies.
+    #[cfg(feature = "planted-bugs")]
+    RevivesCollectedKeys,
+    /// An acceptor is confirmed on the word of one that it knows to be an old copy.
+    #[cfg(feature = "planted-bugs")]
+    TrustsOldWitness,
 }
 
 /// Whether a bug is planted whose variant exists only with the feature.

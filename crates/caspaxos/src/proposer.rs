@@ -142,6 +142,7 @@ impl Proposer {
             cluster,
             restore_mark: configuration.restore_mark(),
             index_floor: configuration.index_floor(),
+            resumption: configuration.resumption(),
             configuration,
             age: Age::default(),
             watermarks_since: Age::default(),

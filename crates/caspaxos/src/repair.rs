@@ -19,9 +19,10 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use super::planted::{Planted, is_planted};
+use super::resumption::{self, newest_fence};
 use super::{
-    AcceptorAddress, AcceptorId, AcceptorStatus, Call, Configuration, ConfigurationStep, Quorum,
-    Reply, Request,
+    AcceptorAddress, AcceptorId, AcceptorStatus, Call, Configuration, ConfigurationStep, Fence,
+    Membership, Quorum, Reply, Request,
 };
 use identity::{ClusterId, Nonce};
 use kv::{Command, Compare};
@@ -54,6 +55,8 @@ pub enum Next {
     /// If the step says that all keys are rescanned, that is to be done first.
     Step(ConfigurationStep),
     Wipe(Patient),
+    /// All acceptors get this fence, so that the cluster [resumes](crate::resumption) from copies.
+    Resume(Fence),
 }
 
 /// Decides from what acceptors say. It remembers nothing but their previous statuses.
@@ -68,6 +71,9 @@ impl Repairer {
     pub fn next(&mut self, ours: ClusterId, now: &Configuration, statuses: Statuses) -> Next {
         let before = std::mem::replace(&mut self.previous, statuses);
         let statuses = &self.previous;
+        if let Some(next) = self.resume(ours, now, &before) {
+            return next;
+        }
         let is_intact = |it: &AcceptorStatus| it.cluster == Some(ours) && it.is_confirmed;
         // One that is just starting, or being admitted, does not say the same twice.
         let is_damaged = |id: &&AcceptorId| {
@@ -121,6 +127,52 @@ impl Repairer {
             }
         };
         Next::Step(patient.step(now, (prepare, accept), is_rescanned, false))
+    }
+
+    /// What follows if at least half of the acceptors are old copies, or while the cluster resumes.
+    fn resume(&self, ours: ClusterId, now: &Configuration, before: &Statuses) -> Option<Next> {
+        let mut copies = self.previous.clone();
+        copies.retain(|id, it| {
+            it.cluster == Some(ours) && now.acceptors().any(|member| member == id)
+        });
+        let is_stale = |(id, is): &(&AcceptorId, &AcceptorStatus)| {
+            let mut known = before
+                .values()
+                .filter(|it| it.cluster == Some(ours))
+                .filter_map(|it| it.known.get(*id));
+            !is.is_confirmed
+                && before.get(*id).is_some_and(|was| was.claim == is.claim)
+                && known.any(|it| !is.claim.continues(*it))
+        };
+        let stale = Vec::from_iter(copies.iter().filter(is_stale).map(|(id, _)| id.clone()));
+        let is_restored = 2 * stale.len() >= now.acceptors().count()
+            && (now.prepare.is_out_of_reach_without(&stale)
+                || now.accept.is_out_of_reach_without(&stale));
+        let (fence, under_way) = (newest_fence(&copies), now.resumption());
+        if !is_restored && under_way.is_none() {
+            return None;
+        }
+        let missing = Vec::from_iter(now.acceptors().filter(|id| !copies.contains_key(*id)));
+        let wait = |why: &str| {
+            Next::Wait(format!(
+                "the acceptors have come back from copies, but cannot resume: {why}. If that cannot be \
+             mended, use `gryadkactl recover`"
+            ))
+        };
+        Some(match under_way {
+            _ if fence.epoch > now.epoch => Next::Nothing,
+            _ if !missing.is_empty() => {
+                wait(&format!("acceptors {missing:?} do not respond, or have lost their data"))
+            }
+            Some(it) if copies.values().any(|copy| copy.claim.epoch < it.epoch) => {
+                Next::Resume(fence)
+            }
+            Some(it) if stale.is_empty() => match copies.values().all(|copy| copy.is_confirmed) {
+                true => Next::Step(it.last_step(now)),
+                false => Next::Nothing,
+            },
+            _ => resumption::begin(&copies).map_or_else(wait, Next::Resume),
+        })
     }
 }
 
@@ -186,6 +238,17 @@ impl Configuration {
     }
 }
 
+/// The cluster of an acceptor that serves and needs no repair, and the names of all its acceptors.
+pub fn whole_in(own: &Membership) -> Option<(ClusterId, BTreeMap<u64, String>)> {
+    let (now, id) = (own.fence.configuration.as_ref()?, own.id.as_ref()?);
+    let is_whole =
+        own.generations.serves() && now.patient().is_none() && now.acceptors().any(|it| it == id);
+    Some((
+        own.cluster.filter(|_| is_whole)?,
+        (0..).zip(now.acceptors().map(ToString::to_string)).collect(),
+    ))
+}
+
 /// A command that changes nothing but needs a full round, in which all acceptors are sent the
 /// value. After it, no value that was accepted before can still become chosen.
 pub fn rewrite() -> Command {
@@ -216,8 +279,9 @@ pub fn stand_in(held: Option<ClusterId>, nonce: Nonce, call: &Call) -> Option<Re
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::Epoch;
+    use crate::{Epoch, StoreVersion};
     use identity::Raise;
+    use identity::generation::Generation;
 
     const OURS: Option<ClusterId> = ClusterId::new(7);
 
@@ -259,6 +323,39 @@ mod tests {
         let removed = after(&three(2, 2), AcceptorStatus::default());
         assert!(matches!(next(&removed, foreign), Next::Wait(_)));
         assert!(matches!(next(&three(3, 1), AcceptorStatus::default()), Next::Wait(_)));
+    }
+
+    #[test]
+    fn a_cluster_resumes_only_from_the_copies_of_all_acceptors() {
+        let version =
+            |count| StoreVersion { epoch: Epoch(1), generation: Generation { count, tag: 0 } };
+        // The copies of a, b and c were taken in this order.
+        let copy = |count, now: &Configuration| AcceptorStatus {
+            cluster: OURS,
+            fence: Fence { epoch: now.epoch, configuration: Some(now.clone()), ..Fence::default() },
+            claim: version(count).into(),
+            known: ["a", "b", "c"].map(|id| (id.into(), version(count))).into(),
+            ..Default::default()
+        };
+        let next = |now: &Configuration, counts: &[u64]| {
+            let ids = ["a", "b", "c"].map(AcceptorId::from);
+            let statuses =
+                Statuses::from_iter(ids.into_iter().zip(counts.iter().map(|it| copy(*it, now))));
+            let mut repairer = Repairer::default();
+            repairer.next(OURS.unwrap(), now, statuses.clone());
+            repairer.next(OURS.unwrap(), now, statuses)
+        };
+        let Next::Resume(fence) = next(&three(2, 2), &[1, 2, 3]) else {
+            panic!("it does not resume")
+        };
+        let resumed = fence.configuration.clone().unwrap();
+        assert!(resumed.prepare.size == 3 && resumed.index_floor() > 0 && !resumed.is_settled());
+        assert!(matches!(next(&resumed, &[1, 2]), Next::Wait(why) if why.contains("[c]")));
+        for (now, counts) in
+            [(three(2, 2), &[1, 2][..]), (three(2, 2), &[1, 3, 3]), (three(3, 1), &[1, 3, 3])]
+        {
+            assert!(!matches!(next(&now, counts), Next::Resume(_)), "{now:?} {counts:?}");
+        }
     }
 
     #[test]

@@ -81,6 +81,12 @@ pub struct TlsFiles {
 }
 
 impl Deployment {
+    /// Whether other clusters are likely to have the same name.
+    #[doc(hidden)]
+    pub fn has_default_name(&self) -> bool {
+        [super::original::CLUSTER, super::raftkv::CLUSTER].contains(&self.cluster.as_str())
+    }
+
     /// A node that does nothing yet.
     pub(super) fn new(cluster: &str, node: &str) -> Deployment {
         Deployment {

@@ -14,7 +14,7 @@ use super::listen::Listen;
 use super::raft::{RaftActor, RaftSettings, parse_replica_id};
 
 /// The cluster that all members belong to.
-const CLUSTER: &str = "raftkv";
+pub(super) const CLUSTER: &str = "raftkv";
 
 /// `--id` from its text. The error says what is wrong, as with the other two.
 pub fn parse_id(text: &str) -> Result<ReplicaId, String> {

@@ -24,6 +24,7 @@ use config::HttpUrl;
 use identity::{ClusterId, Founding, Nonce, ReplicaId};
 use serde::{Deserialize, Serialize};
 
+use crate::kinship::Roster;
 use crate::origin::{Data, Origin};
 
 /// A round, and the member that leads it.
@@ -61,6 +62,9 @@ pub enum PeerStatus {
         cluster: Option<ClusterId>,
         nonces: BTreeMap<ReplicaId, Nonce>,
         charter: Option<Box<Charter>>,
+        /// Releases up to 0.5.0 do not tell it.
+        #[serde(default)]
+        roster: Option<Roster>,
     },
     /// A cluster of release 0.3.0.
     Older,
@@ -165,8 +169,13 @@ impl Candidate {
 
     /// Whether it is empty, and a running cluster knows it with other data.
     pub fn has_lost_its_data(&self, heard: &Heard) -> bool {
-        let knows_it = |it: &PeerStatus| matches!(it, PeerStatus::Running { nonces, .. } if self.is_replaced_in(nonces));
-        self.origin.data.is_none() && heard.values().any(knows_it)
+        heard.values().any(|peer| self.is_known_with_other_data(peer))
+    }
+
+    /// The same for one peer.
+    pub fn is_known_with_other_data(&self, peer: &PeerStatus) -> bool {
+        self.origin.data.is_none()
+            && matches!(peer, PeerStatus::Running { nonces, .. } if self.is_replaced_in(nonces))
     }
 
     fn is_replaced_in(&self, nonces: &BTreeMap<ReplicaId, Nonce>) -> bool {

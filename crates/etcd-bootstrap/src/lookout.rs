@@ -5,15 +5,18 @@ use std::time::Duration;
 
 use config::HttpUrl;
 use identity::signs::{Observation, Signs};
-use identity::start::{self, Flags, Peers, Responses, Start, Store};
-use identity::{Nonce, ReplicaId};
+use identity::start::{Flags, Peers, Responses, Start, choose};
+use identity::{ClusterId, Nonce, ReplicaId};
 
 use crate::agreement::{Candidate, Heard, PeerStatus, Step};
+use crate::kinship::{InitialCluster, Kinship};
 
 /// How long a majority waits for a member that is converting, which otherwise needs a snapshot later.
 const CONVERSION_PATIENCE: Duration = Duration::from_secs(60);
 /// How long an emptied member tries to find itself in a running cluster before it may exit.
 const LOOKUP_PATIENCE: Duration = Duration::from_secs(10);
+/// How long the peers in its flags must be silent before a member follows a [`Kinship::Namesake`].
+const PEERS_PATIENCE: Duration = Duration::from_secs(30);
 /// Bounds the URLs that other members can make this one ask.
 pub const MAX_URLS: usize = 300;
 
@@ -28,6 +31,7 @@ pub enum Peer {
 
 /// A call that a member of a cluster has made to one that has no replica yet.
 pub struct ClusterCall {
+    pub cluster: ClusterId,
     pub from: ReplicaId,
     /// The member that it wants.
     pub to: ReplicaId,
@@ -40,7 +44,21 @@ pub struct Lookout {
     pub heard: Heard,
     /// The URLs that have been asked at least once.
     pub tried: BTreeSet<HttpUrl>,
-    pub signs: Signs<Peer>,
+    /// The flags of an empty member. Without them, every cluster that calls counts as its own.
+    pub initial: Option<InitialCluster>,
+    signs: Signs<Peer>,
+    /// The cluster in whose name each caller has called.
+    callers: BTreeMap<Peer, ClusterId>,
+    /// The members of clusters that share only this member's URL.
+    foreign: BTreeMap<HttpUrl, ClusterId>,
+    /// The latest cluster that has shown a second sign.
+    own: Option<ClusterId>,
+    /// For how long it had listened when a peer in its flags last responded.
+    met_peer_at: Duration,
+    /// Whether such a peer has made a promise, so that a new cluster may count on this member.
+    is_bootstrapping: bool,
+    /// The latest cluster that is a [`Kinship::Namesake`].
+    namesake: Option<ClusterId>,
     /// The URLs that callers have announced.
     announced: BTreeMap<ReplicaId, HttpUrl>,
 }
@@ -65,13 +83,40 @@ impl Lookout {
         let has_waited =
             !may_be_repaired && is_settled && (!is_converting || listened >= CONVERSION_PATIENCE);
         let has_lost_its_data = me.has_lost_its_data(&self.heard);
-        let know_another_store = usize::from(has_lost_its_data && !flags.replaces_cluster);
-        let responses = Responses { asked: 1, know_another_store, ..Responses::default() };
+        let objects = |it: &&PeerStatus| me.is_known_with_other_data(it) && !flags.replaces_cluster;
+        let (asked, know_another_store) =
+            (self.heard.len(), self.heard.values().filter(objects).count());
+        let responses = Responses { asked, know_another_store, ..Responses::default() };
         let peers = Peers { signs: &self.signs, listened, responses };
-        let store = if is_empty { Store::New } else { Store::Converted };
         let flags = Flags { is_alone: me.origin.members.len() == 1, ..flags };
         let lost = || "it was a member of a running cluster, but its data is gone".into();
-        match (me.next(&self.heard, has_waited), start::decide(store, flags, Some(peers))) {
+        let start = if is_empty { choose(flags, peers) } else { Start::Bootstrap };
+        let foreign = self.foreign.iter().next().filter(|_| self.own.is_none()).map(|(url, cluster)| {
+            if self.namesake == Some(*cluster) {
+                return format!(
+                    "cluster {cluster} at {url} lists this member's name and URL, but has another \
+                     token. This member joins it if no peer in its settings responds for \
+                     {PEERS_PATIENCE:?}"
+                );
+            }
+            format!(
+                "cluster {cluster} at {url} calls this member's URL, but shares no token, name or \
+                 peer with its settings. To join it on purpose, start this member with \
+                 --initial-cluster-state=existing and that cluster's members in \
+                 --initial-cluster. Otherwise remove this URL there with `etcdctl member remove`, \
+                 and restart this member"
+            )
+        });
+        match (me.next(&self.heard, has_waited), start) {
+            // With peers, it bootstraps the cluster that they expect.
+            _ if flags.is_alone
+                && let Some(foreign) = foreign =>
+            {
+                Step::Wait(foreign)
+            }
+            (Step::Wait(why), _) if let Some(foreign) = foreign => {
+                Step::Wait(format!("{why}; {foreign}"))
+            }
             (Step::Promise(_) | Step::Accept(..), Start::Exit) => Step::Exit(lost()),
             (Step::Promise(_) | Step::Accept(..), Start::Rejoin) => Step::Wait(lost()),
             (Step::Promise(_) | Step::Accept(..), Start::Wait(why)) => Step::Wait(why.to_string()),
@@ -84,9 +129,56 @@ impl Lookout {
         }
     }
 
-    pub fn note_response(&mut self, url: &HttpUrl, status: Option<PeerStatus>) {
+    /// Records what is seen at a URL while no response comes from it.
+    pub fn observe(&mut self, url: &HttpUrl, seen: Observation) {
+        if !self.foreign.contains_key(url) {
+            self.signs.observe(Peer::At(url.clone()), seen);
+        }
+    }
+
+    /// The cluster of a response, if that shares only this member's URL.
+    fn judge(
+        &mut self,
+        url: &HttpUrl,
+        status: &PeerStatus,
+        listened: Duration,
+    ) -> Option<ClusterId> {
+        let initial = self.initial.as_ref()?;
+        if initial.is_peer(url) && *status != PeerStatus::Foreign {
+            self.met_peer_at = listened;
+            self.is_bootstrapping |=
+                matches!(status, PeerStatus::Candidate(it) if it.promise != (0, 0));
+        }
+        let PeerStatus::Running { cluster: Some(cluster), roster: Some(roster), .. } = status
+        else {
+            return None;
+        };
+        let is_deserted = !self.is_bootstrapping && listened >= self.met_peer_at + PEERS_PATIENCE;
+        match initial.kinship(url, roster) {
+            // One that is being repaired knows no members yet.
+            _ if roster.members.is_empty() => {
+                return Some(*cluster).filter(|it| self.foreign.values().any(|known| known == it));
+            }
+            Kinship::Own => self.own = Some(*cluster),
+            Kinship::Namesake if is_deserted => self.own = Some(*cluster),
+            Kinship::Namesake => self.namesake = Some(*cluster),
+            Kinship::Foreign => {}
+        }
+        self.foreign.retain(|_, foreign| Some(*foreign) != self.own);
+        Some(*cluster).filter(|it| Some(*it) != self.own)
+    }
+
+    pub fn note_response(&mut self, url: &HttpUrl, status: Option<PeerStatus>, listened: Duration) {
         self.tried.insert(url.clone());
         let Some(status) = status else { return drop(self.heard.remove(url)) };
+        if let Some(cluster) = self.judge(url, &status, listened) {
+            let callers = self.callers.extract_if(.., |_, of| *of == cluster).map(|(peer, _)| peer);
+            for peer in callers.chain([Peer::At(url.clone())]) {
+                self.signs.observe(peer, Observation::Empty);
+            }
+            self.foreign.insert(url.clone(), cluster);
+            return drop(self.heard.remove(url));
+        }
         let seen = match &status {
             PeerStatus::Candidate(peer) if peer.origin.data.is_none() => {
                 // Its earlier calls may have been noted under one of its URLs that does not work.
@@ -108,7 +200,11 @@ impl Lookout {
         self.heard.insert(url.clone(), status);
     }
 
-    pub fn note_call(&mut self, me: &Candidate, ClusterCall { from, to, members }: ClusterCall) {
+    pub fn note_call(&mut self, me: &Candidate, call: ClusterCall) {
+        let ClusterCall { cluster, from, to, members } = call;
+        if self.foreign.values().any(|foreign| *foreign == cluster) {
+            return;
+        }
         let room = MAX_URLS.saturating_sub(self.announced.len());
         self.announced.extend(members.into_iter().take(room));
         let listed = |id| me.origin.members.get(&id).into_iter().flatten();
@@ -118,8 +214,9 @@ impl Lookout {
         let url = self.announced.get(&from).or(listed(from).next());
         self.signs.observe(Peer::Caller(from), Observation::Empty);
         if is_meant {
-            self.signs
-                .observe(url.cloned().map_or(Peer::Caller(from), Peer::At), Observation::Member);
+            let peer = url.cloned().map_or(Peer::Caller(from), Peer::At);
+            self.callers.extend((self.callers.len() < MAX_URLS).then(|| (peer.clone(), cluster)));
+            self.signs.observe(peer, Observation::Member);
         }
     }
 

@@ -1,40 +1,46 @@
-//! How a member starts, given its directory, its flags and its peers' responses. No I/O and no clock.
+//! What a member does with its data directory, at its start and in a repair. No I/O and no clock.
 //!
-//! All servers and the simulators ask [`decide`] when they have opened the directory. Most starts
-//! end there. A member with a new store asks again each time it has heard from its peers.
+//! The servers and the simulators read the directory into [`Facts`], ask [`plan`], and execute its
+//! actions in order. The last action may give a [`Response`], with which they ask again. A crash after
+//! any action loses nothing, because the next start plans the rest.
 //!
 //! 1. **The directory counts for more than the flags**, which describe only the first start.
 //! 2. **A lost store is never replaced silently.** The member may have voted with it. It returns
 //!    through a repair, which a quorum of the others admits, or it exits.
-//! 3. **One peer cannot make a member exit**, because that peer may have the wrong directory itself.
-//! 4. **A member bootstraps only without any [sign](crate::signs) of an existing cluster.**
+//! 3. **A store is set aside only after a quorum has confirmed that it can do without it.** It is
+//!    deleted only after the repair, and only if it is known to be of the same cluster.
 
-use std::time::Duration;
+mod choice;
+mod record;
 
-use crate::signs::{Obstacle, Signs};
+use std::collections::{BTreeMap, BTreeSet};
 
-/// What a member has found in its data directory.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Store {
-    /// The store belongs to a cluster.
-    Member,
-    /// The store belongs to no cluster, and the directory records no earlier one.
-    New,
-    /// The store belongs to no cluster, but an earlier one in this directory did.
-    Emptied,
-    /// The store holds etcd's data, and belongs to no cluster yet.
-    Converted,
-    /// The store is corrupt, or cannot be read.
-    Damaged,
-    /// The store is locked, forbidden, too new or another member's.
-    Unusable,
+pub use self::choice::{Peers, Responses, Start, choose};
+use self::record::recent;
+pub use self::record::{Record, Stage};
+use crate::{ClusterId, ReplicaId};
+
+/// With a cluster's ID, it holds a store of that cluster until the repair is done.
+const DAMAGED: &str = "damaged-";
+/// Holds a store whose cluster is not known. It is never deleted.
+const UNIDENTIFIED: &str = "unidentified-";
+
+/// What a data directory holds.
+pub struct Facts {
+    pub record: Record,
+    /// The ID of the store's log. The rest of the store may be unreadable.
+    pub store_id: Option<u64>,
+    /// The directories within the store's.
+    pub set_aside: BTreeSet<String>,
+    /// In seconds since 1970.
+    pub now: u64,
 }
 
 /// What the operator has set.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Flags {
     pub self_repair: bool,
-    /// Whether it is the only member, by its last record of the members or else by its flags.
+    /// Whether they list no other member.
     pub is_alone: bool,
     /// Whether it has a peer listener, where an existing cluster could call it.
     pub can_be_called: bool,
@@ -44,137 +50,154 @@ pub struct Flags {
     pub replaces_cluster: bool,
 }
 
-/// How many peers say what about this member.
-#[derive(Clone, Copy, Debug, Default)]
-pub struct Responses {
-    /// How many were asked, including those that have not responded.
-    pub asked: usize,
-    /// Their cluster knows the random nonce of its present store.
-    pub know_this_store: usize,
-    /// Their cluster knows it with another nonce.
-    pub know_another_store: usize,
-    /// Their cluster does not list it.
-    pub exclude_it: usize,
+/// What the member has just learned from its store or its peers.
+#[derive(Clone, Debug)]
+pub enum Response {
+    /// Nothing yet.
+    Started,
+    /// All checksums of the store match.
+    Verified,
+    /// The store is open, and belongs to a cluster or not.
+    Opened { is_member: bool },
+    /// The store cannot be verified or opened. Unless it is damaged, it is locked, forbidden, too new
+    /// or another member's.
+    Unusable { is_damaged: bool },
+    /// The store has failed in use.
+    Corrupt,
+    /// Its state differs from that of the others.
+    Diverged,
+    /// A store that had failed can be read again.
+    Readable,
+    /// The others have a quorum without the store, which may have told its cluster.
+    QuorumConfirmed(Option<ClusterId>),
+    /// The member counts in this cluster, perhaps after a new store `was_admitted`.
+    Whole { cluster: ClusterId, members: BTreeMap<ReplicaId, String>, was_admitted: bool },
 }
 
-/// What a member has learned from its peers.
-pub struct Peers<'a, Peer> {
-    pub responses: Responses,
-    pub signs: &'a Signs<Peer>,
-    /// How long it has listened for calls.
-    pub listened: Duration,
-}
-
-/// The ways of starting.
+/// One step. Each is durable before the next begins.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Start<Peer> {
+pub enum Action {
+    Write(Record),
+    /// The same, but the member goes on if that fails, as on a full disk.
+    Note(Record),
+    /// Moves the store's files into this directory within it.
+    SetAside(String),
+    /// Deletes such a directory.
+    Delete(String),
+    Verify,
+    /// Opens the store, or creates one.
+    Open,
+    Run(Mode),
+    /// Executes the program again, because a member cannot change its store while it runs.
+    Restart,
+}
+
+/// How a member runs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Mode {
     /// It goes on as a member, once a quorum has confirmed that its store is current.
     Resume,
-    /// It runs without its store, until the others have confirmed that they can replace it.
-    Repair,
+    /// It asks its peers, and then has to [`choose`].
+    AskPeers,
     /// It has its new store admitted in place of the lost one.
     Rejoin,
-    /// It asks a running cluster to note it as the member that was added.
-    Join,
-    /// It takes part in the bootstrap of a new cluster.
-    Bootstrap,
-    /// It cannot decide without its peers.
-    AskPeers,
-    Wait(Obstacle<Peer>),
-    /// Only an operator may decide about its data.
-    Exit,
+    /// It runs without its store, until the others have confirmed that they can replace it.
+    StandIn,
 }
 
-/// The decision before any peer has been asked.
-pub fn decide_locally(store: Store, flags: Flags) -> Start<&'static ()> {
-    decide(store, flags, None)
+/// Why only an operator may decide about a member's data.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum Error {
+    #[error(
+        "it has been damaged again and again within an hour; replace the disk, or delete repair.json to try again"
+    )]
+    KeepsFailing,
+    #[error("the store cannot be used")]
+    Unusable,
 }
 
-/// Decides how a member starts.
-pub fn decide<Peer: Ord>(
-    store: Store,
-    flags: Flags,
-    peers: Option<Peers<'_, Peer>>,
-) -> Start<&Peer> {
-    let can_be_repaired = flags.self_repair && !flags.is_alone;
-    let Peers { responses, signs, listened } = match (store, peers) {
-        (Store::Member, _) => return Start::Resume,
-        (Store::Converted, _) => return Start::Bootstrap,
-        (Store::Damaged, _) if can_be_repaired => return Start::Repair,
-        (Store::Damaged | Store::Unusable, _) => return Start::Exit,
-        (Store::Emptied, _) if can_be_repaired => return Start::Rejoin,
-        (Store::New | Store::Emptied, None) => return Start::AskPeers,
-        (Store::New | Store::Emptied, Some(peers)) => peers,
+/// Decides what a member does next.
+pub fn plan(facts: &Facts, flags: Flags, response: Response) -> Result<Vec<Action>, Error> {
+    use Action::{Note, Open, Restart, Run, Verify, Write};
+    let Facts { record, now, .. } = facts;
+    let is_alone =
+        if record.members.is_empty() { flags.is_alone } else { record.members.len() == 1 };
+    let can_be_repaired = flags.self_repair && !is_alone;
+    let had_store = record.cluster.is_some() || record.stage == Stage::Replacing;
+    let fail = |stage| {
+        let failures = recent(&record.failures, *now).chain([*now]).collect();
+        vec![Write(Record { stage, failures, ..record.clone() }), Restart]
     };
-    let objections = responses.know_another_store + responses.exclude_it;
-    if responses.know_another_store > 0 && flags.self_repair {
-        Start::Rejoin
-    } else if responses.know_this_store > 0 {
-        Start::Resume
-    } else if 2 * objections > responses.asked {
-        Start::Exit
-    } else if objections > 0 {
-        Start::Wait(Obstacle::Disputed)
-    } else if flags.joins {
-        Start::Join
-    } else if flags.replaces_cluster {
-        Start::Bootstrap
-    } else {
-        let listens = flags.is_alone && flags.can_be_called;
-        signs.obstacle(listens, listened).map_or(Start::Bootstrap, Start::Wait)
-    }
+    Ok(match response {
+        Response::Started if !flags.self_repair => vec![Open],
+        Response::Started if record.keeps_failing(*now) => return Err(Error::KeepsFailing),
+        Response::Started => match &record.stage {
+            Stage::Intact | Stage::Replacing => vec![Open],
+            // An operator may have put the right file back.
+            Stage::Corrupt => vec![Verify],
+            Stage::Diverged => return plan(facts, flags, Response::Unusable { is_damaged: true }),
+            Stage::SettingAside(_) => set_aside(facts, None, Open),
+        },
+        Response::Verified => vec![Note(Record { stage: Stage::Intact, ..record.clone() }), Open],
+        Response::Opened { is_member: true } => vec![Run(Mode::Resume)],
+        Response::Opened { .. } if can_be_repaired && had_store => vec![Run(Mode::Rejoin)],
+        Response::Opened { .. } => vec![Run(Mode::AskPeers)],
+        Response::Unusable { is_damaged: true } if can_be_repaired => vec![Run(Mode::StandIn)],
+        Response::Unusable { .. } => return Err(Error::Unusable),
+        Response::Corrupt if record.members.len() > 1 => fail(Stage::Corrupt),
+        Response::Corrupt => Vec::new(),
+        Response::Diverged => fail(Stage::Diverged),
+        Response::Readable => fail(record.stage.clone()),
+        Response::QuorumConfirmed(cluster) => set_aside(facts, cluster, Restart),
+        Response::Whole { cluster, members, was_admitted } => {
+            let mut next = Record {
+                cluster: Some(cluster),
+                members,
+                store_id: facts.store_id,
+                ..record.clone()
+            };
+            let is_replaced = record.stage == Stage::Replacing;
+            if is_replaced {
+                (next.stage, next.attempts) = (Stage::Intact, Vec::new());
+            }
+            let prefix = format!("{DAMAGED}{cluster}-");
+            let is_own = |name: &&String| {
+                name.strip_prefix(&prefix).is_some_and(|it| it.parse::<u64>().is_ok())
+            };
+            let obsolete =
+                facts.set_aside.iter().filter(is_own).filter(|_| is_replaced || was_admitted);
+            obsolete
+                .cloned()
+                .map(Action::Delete)
+                .chain((next != *record).then_some(Note(next)))
+                .collect()
+        }
+    })
+}
+
+/// Moves the store away, or goes on with that after a crash.
+fn set_aside(
+    Facts { record, store_id, set_aside, now }: &Facts,
+    told: Option<ClusterId>,
+    then: Action,
+) -> Vec<Action> {
+    let is_recorded = store_id.is_some() && *store_id == record.store_id;
+    let owner = told.or(record.cluster.filter(|_| is_recorded));
+    let prefix = owner.map_or(UNIDENTIFIED.into(), |it| format!("{DAMAGED}{it}-"));
+    let mut free = (1..).map(|number: u64| format!("{prefix}{number}"));
+    let name = match &record.stage {
+        Stage::SettingAside(name) => name.clone(),
+        _ => free.find(|name| !set_aside.contains(name)).expect("the numbers do not end"),
+    };
+    let before = Record {
+        cluster: told.or(record.cluster),
+        stage: Stage::SettingAside(name.clone()),
+        ..record.clone()
+    };
+    let attempts = recent(&record.attempts, *now).chain([*now]).collect();
+    let after = Record { stage: Stage::Replacing, attempts, ..before.clone() };
+    vec![Action::Write(before), Action::SetAside(name), Action::Write(after), then]
 }
 
 #[cfg(test)]
-mod tests {
-    use super::Start::*;
-    use super::*;
-    use crate::signs::Observation;
-
-    #[test]
-    fn the_directory_decides_unless_the_store_is_new() {
-        let repairs = Flags { self_repair: true, ..Flags::default() };
-        let alone = Flags { is_alone: true, ..repairs };
-        for (store, expected) in [
-            (Store::Member, [Resume, Resume, Resume]),
-            (Store::New, [AskPeers, AskPeers, AskPeers]),
-            (Store::Emptied, [AskPeers, Rejoin, AskPeers]),
-            (Store::Converted, [Bootstrap, Bootstrap, Bootstrap]),
-            (Store::Damaged, [Exit, Repair, Exit]),
-            (Store::Unusable, [Exit, Exit, Exit]),
-        ] {
-            let found = [Flags::default(), repairs, alone].map(|it| decide_locally(store, it));
-            assert_eq!(found, expected, "{store:?}");
-        }
-    }
-
-    #[test]
-    fn a_new_store_bootstraps_only_without_an_objection_or_a_sign() {
-        let plain = Flags { can_be_called: true, ..Flags::default() };
-        let repairs = Flags { self_repair: true, ..plain };
-        let restores = Flags { replaces_cluster: true, ..plain };
-        let (quiet, mut called) = (Signs::default(), Signs::default());
-        called.observe(2, Observation::Member);
-        for (flags, [this, another, excluded], signs, expected) in [
-            (plain, [0, 0, 0], &quiet, Bootstrap),
-            (Flags { is_alone: true, ..plain }, [0, 0, 0], &quiet, Wait(Obstacle::Listening)),
-            (Flags { joins: true, ..plain }, [0, 0, 0], &called, Join),
-            (plain, [0, 0, 0], &called, Wait(Obstacle::Member(&2))),
-            (restores, [0, 0, 0], &called, Bootstrap),
-            (restores, [0, 1, 0], &called, Wait(Obstacle::Disputed)),
-            (plain, [0, 1, 1], &called, Exit),
-            (plain, [1, 1, 0], &called, Resume),
-            (repairs, [1, 1, 0], &called, Rejoin),
-            (repairs, [0, 0, 2], &called, Exit),
-        ] {
-            let responses = Responses {
-                asked: 2,
-                know_this_store: this,
-                know_another_store: another,
-                exclude_it: excluded,
-            };
-            let peers = Peers { responses, signs, listened: Duration::ZERO };
-            assert_eq!(decide(Store::New, flags, Some(peers)), expected, "{flags:?} {responses:?}");
-        }
-    }
-}
+mod tests;

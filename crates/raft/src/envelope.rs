@@ -14,6 +14,8 @@ use bytes::Bytes;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
+use crate::machine::receipts::WriteId;
+
 /// Bounds the work of decoding one envelope.
 const MAX_BYTES: usize = 256 << 10;
 
@@ -24,6 +26,14 @@ pub enum PeerRequest {
     Priority(u32),
     /// For its successor: an operator has chosen it to lead this term.
     Pin(u64),
+    /// For the leader: the sender's priority, and with how many voters it has no contact both ways.
+    Standing { priority: u32, unreached: u32 },
+    /// For the leader: append none of the sender's writes up to this one any more.
+    Revoke(WriteId),
+    /// For a follower: call the sender.
+    CallBack,
+    /// For a follower: nobody could renew a lease or a TTL lately.
+    RestartCountdowns,
 }
 
 /// The response to a [`PeerRequest`]. Variants are sent by position: add new ones at the end.
@@ -31,6 +41,10 @@ pub enum PeerRequest {
 pub enum PeerResponse {
     /// The receiver has recorded what the request says.
     Recorded,
+    /// The revoked writes that are ever committed precede the committed entry with this index.
+    Revoked(u64),
+    /// Whether the call has succeeded.
+    CalledBack(bool),
 }
 
 /// An encoded request or response.

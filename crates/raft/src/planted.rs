@@ -110,6 +110,18 @@ pub enum ShortcutBug {
     IgnoresBandwidth,
     /// A distant leader confirms a read with the first reply, even one that names a later term.
     CountsAnyReply,
+    /// An empty member follows any cluster that lists its URL.
+    TrustsAnyCaller,
+    /// A member that is to become a voter is ready before it votes.
+    IsReadyBeforeVoting,
+    /// A leader hands over to a member that fewer members can reach.
+    IgnoresReach,
+    /// The priority of a member counts as soon after a failure as before it.
+    ForgetsFailures,
+    /// A leader reports that it has revoked the IDs of writes, but still appends them.
+    IgnoresRevocations,
+    /// A leader expires leases although no member can call it.
+    ExpiresUncalled,
 }
 
 thread_local! {

@@ -53,6 +53,9 @@ pub struct Options {
     pub doubt: Option<Doubt>,
     /// Whether it has a peer listener, where an existing cluster could call it.
     pub can_be_called: bool,
+    /// Whether only its own cluster can call it, because that has a name of its own.
+    #[doc(hidden)]
+    pub trusts_callers: bool,
     /// Whether it bootstraps in order to replace an existing cluster with a backup.
     pub awaits_restore: bool,
     /// The cluster that its process has bootstrapped without data before the replica started.

@@ -60,6 +60,14 @@ impl Timers {
         }
     }
 
+    /// Gives every lease its stored time again, after a period in which nobody could renew it.
+    #[doc(hidden)]
+    pub fn restart(&mut self, now: Duration) {
+        for ((kind, key), timer) in std::mem::take(self).by_node {
+            self.set(kind, key, Some(timer.lease), now);
+        }
+    }
+
     /// The number of leases.
     pub fn count(&self) -> usize {
         self.by_node.len()

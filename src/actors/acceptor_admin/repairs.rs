@@ -11,7 +11,9 @@ use tokio::time::{sleep, timeout};
 
 use super::AcceptorAdmin;
 use crate::caspaxos::repair::{Next, Repairer, SUSPECT, Statuses, leave};
-use crate::caspaxos::{AcceptorId, Configuration, ConfigurationStep, Epoch};
+use crate::caspaxos::{
+    AcceptorId, Configuration, ConfigurationStep, Epoch, Fence, MembershipRequest, Request,
+};
 use crate::rpc::RepeatedWarning;
 
 const POLL: Duration = Duration::from_millis(500);
@@ -24,6 +26,9 @@ const PATIENCE_PER_KEY: Duration = Duration::from_millis(1);
 const MAX_FILLING_PATIENCE: Duration = Duration::from_secs(3);
 /// The most for any other rescan.
 const MAX_PATIENCE: Duration = Duration::from_secs(30);
+const RESUMING: &str = "the acceptors have come back from copies of their data; going on from the \
+    newest value of each key. Writes that are in no copy are lost. This needs all acceptors, each \
+    with free space and release 0.6.0 or later";
 
 impl AcceptorAdmin {
     /// Repairs acceptors for as long as the node runs.
@@ -51,7 +56,7 @@ impl AcceptorAdmin {
             let is_filling =
                 now.patient().is_some_and(|patient| now.accept.acceptors.contains(&patient.id));
             let limit = if is_filling { MAX_FILLING_PATIENCE } else { MAX_PATIENCE };
-            let is_its_turn = now.patient().is_none()
+            let is_its_turn = now.patient().is_none() && now.resumption().is_none()
                 || own == now.epoch
                 || seen.1.elapsed()
                     > limit.min(PATIENCE + PATIENCE_PER_KEY.mul_f64(rescanned as f64));
@@ -64,6 +69,12 @@ impl AcceptorAdmin {
                     log::warn!("acceptor {}: the others hold all keys; emptying it", patient.id);
                     self.wipe(patient.id, patient.address).await.map_err(|it| it.to_string())
                 }
+                // An outdated fence must not be sent in the name of a later configuration.
+                Next::Resume(fence) if self.configuration().epoch == now.epoch => {
+                    own = fence.epoch;
+                    self.resume(&now, fence).await;
+                    Err(RESUMING.into())
+                }
                 _ => continue,
             };
             has_progressed = done.is_ok();
@@ -71,6 +82,15 @@ impl AcceptorAdmin {
                 warning.say(&format_args!("self-repair: {why}"));
             }
         }
+    }
+
+    /// Whatever this does not reach gets the fence again after the next survey.
+    async fn resume(&self, now: &Configuration, fence: Fence) {
+        let raise = Request::Membership(MembershipRequest::RaiseFence { fence });
+        join_all(
+            now.acceptors().map(|id| self.ask_once(id.clone(), None, raise.clone(), Self::TIMEOUT)),
+        )
+        .await;
     }
 
     /// Whether a damaged acceptor may leave for its repair. If the others can do without it, this
@@ -85,14 +105,21 @@ impl AcceptorAdmin {
 
     /// Why the acceptor of this node does not count towards quorums, although it should.
     pub(crate) fn own_problem(&self) -> Option<String> {
-        let ((id, counts_in), now) = (self.view.store_problems.own()?, self.configuration());
+        let now = self.configuration();
+        if now.resumption().is_some() {
+            return Some("the cluster is resuming from copies, and needs all acceptors".into());
+        }
+        let (id, counts_in) = self.view.store_problems.own()?;
         if now.patient().is_some_and(|patient| patient.id == *id) {
             return Some(format!("acceptor {id} is being repaired"));
         }
-        let is_missed =
-            counts_in != self.view.cluster().get() && now.acceptors().any(|member| member == id);
-        is_missed
-            .then(|| format!("acceptor {id} has lost its data, or is not confirmed to be current"))
+        if now.acceptors().all(|member| member != id) {
+            None
+        } else if counts_in != self.view.cluster().get() {
+            Some(format!("acceptor {id} has lost its data, or is not confirmed to be current"))
+        } else {
+            Some(format!("acceptor {id} serves, but {}", self.view.store_problems.unreached()?))
+        }
     }
 
     /// Whether the others are an intact quorum without an acceptor, and none is being repaired.

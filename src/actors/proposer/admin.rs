@@ -1,7 +1,5 @@
 //! What operators ask of a proposer.
 
-use std::fmt::Display;
-
 use actix::{Context, Handler};
 use serde_json::{Map, Value, json};
 
@@ -14,10 +12,23 @@ use crate::caspaxos::{
 };
 use crate::identity::ClusterId;
 use crate::rpc::CallId;
+use crate::rpc::RepeatedWarning;
 
 /// What is done about an acceptor that lost data.
 const ANEW: &str =
     "unless self-repair does so, remove it and add it again: gryadkactl acceptors shrink";
+
+/// For this long, a round that has succeeded shows that there is a quorum.
+const RECENT: std::time::Duration = std::time::Duration::from_secs(3);
+
+/// What the log has said about an acceptor that does not serve this proposer.
+#[derive(Default)]
+pub(super) struct Refusals {
+    cause: RepeatedWarning,
+    remedy: RepeatedWarning,
+    /// How many rounds had succeeded at its previous refusal, and when that was.
+    successes: Option<(u64, std::time::Instant)>,
+}
 
 impl Proposer {
     pub(super) fn configured(&mut self, configuration: Configuration) {
@@ -66,48 +77,59 @@ impl Proposer {
     /// Tells people of an acceptor whose store is an old copy.
     pub(super) fn found_old_copy(&mut self, old: &OldCopy) {
         let OldCopy { acceptor, told, witness, known } = old;
-        self.complain(
-            acceptor,
-            &format_args!(
-                "was restored from an old copy, or was replaced while it was stopped, so it lacks \
-                 acknowledged writes: its store is at generation {} of configuration {}, but \
-                 acceptor {witness} has recorded generation {} of configuration {}; the others \
-                 keep serving without it. Restore its newest data, or {ANEW} {acceptor}, then \
-                 wipe its data and grow {acceptor}",
-                told.generation.count, told.epoch.0, known.generation.count, known.epoch.0,
-            ),
+        let why = format!(
+            "was restored from an old copy, or was replaced while it was stopped, so it lacks \
+             acknowledged writes: its store is at generation {} of configuration {}, but acceptor \
+             {witness} has recorded generation {} of configuration {}",
+            told.generation.count, told.epoch.0, known.generation.count, known.epoch.0,
         );
+        let remedy = format!(
+            "Restore its newest data, or {ANEW} {acceptor}, then wipe its data and grow {acceptor}"
+        );
+        self.complain(acceptor, &why, Some(remedy));
     }
 
     /// Tells people of an acceptor that serves this proposer no more.
     pub(super) fn note_refusal(&mut self, id: &AcceptorId, reply: &Reply) {
-        let why = match reply {
-            Reply::NotAMember => format!(
-                "is not admitted, so it has lost its data (was its data directory removed?); the \
-                 others keep serving without it. To repair it, {ANEW} {id}, then grow {id}"
+        let (why, remedy) = match reply {
+            Reply::NotAMember => (
+                "is not admitted, so it has lost its data (was its data directory removed?)".into(),
+                Some(format!("To repair it, {ANEW} {id}, then grow {id}")),
             ),
             Reply::OtherCluster { held } => {
                 let ours = self.core.cluster().map_or("none".into(), |ours| ours.to_string());
-                format!(
+                let why = format!(
                     "belongs to cluster {held}, and this node to cluster {ours}; stop whichever \
-                     has the data of another cluster, and remove that data. If that is the \
-                     acceptor, {ANEW} {id}, then grow {id}"
-                )
+                     has the data of another cluster, and remove that data"
+                );
+                (why, Some(format!("If that is the acceptor, {ANEW} {id}, then grow {id}")))
             }
             Reply::TooHigh => {
-                "rejects this node's ballots as implausibly high; check both nodes for corrupt data"
-                    .into()
+                let why = "rejects this node's ballots as implausibly high; check both nodes for corrupt data";
+                (why.into(), None)
             }
             _ => return,
         };
-        self.complain(id, &why);
+        self.complain(id, &why, remedy);
     }
 
-    fn complain(&mut self, id: &AcceptorId, why: &dyn Display) {
-        if self.is_member(id) {
-            let complaints = self.refusing.entry(id.clone()).or_default();
-            complaints.say(&format_args!("acceptor {id} is refused: it {why}"));
+    /// The `remedy` needs a quorum, so it is advised only after the others have shown to be one.
+    fn complain(&mut self, id: &AcceptorId, why: &str, remedy: Option<String>) {
+        if !self.is_member(id) {
+            return;
         }
+        let (counts, said) =
+            (self.core.load().counts, self.refusing.entry(id.clone()).or_default());
+        let now = counts.reads + counts.accepts;
+        let before = said.successes.replace((now, std::time::Instant::now()));
+        match remedy
+            .filter(|_| before.is_some_and(|(count, at)| count < now && at.elapsed() < RECENT))
+        {
+            None => said.cause.say(&format_args!("acceptor {id} is refused: it {why}")),
+            Some(remedy) => said.remedy.say(&format_args!(
+                "acceptor {id} is refused: it {why}; the others keep serving without it. {remedy}"
+            )),
+        };
     }
 
     pub(super) fn is_member(&self, id: &AcceptorId) -> bool {

@@ -9,7 +9,7 @@ use super::messages::{LearnCountdowns, ListCountdowns};
 use super::shards::Shards;
 use crate::actors::AcceptorAdmin;
 use crate::kv::Key;
-use crate::rpc::{CountdownClient, CountdownPage};
+use crate::rpc::{CountdownPage, InquiryClient};
 
 const FIRST_RETRY: Duration = Duration::from_millis(100);
 const LONGEST_RETRY: Duration = Duration::from_secs(10);
@@ -29,7 +29,7 @@ impl Countdowns {
     }
 
     /// Takes over all countdowns of a peer, once it can be reached.
-    pub async fn learn_from(self, peer: CountdownClient) {
+    pub async fn learn_from(self, peer: InquiryClient) {
         let (mut after, mut pause) = (None, FIRST_RETRY);
         loop {
             match peer.page(after.clone()).await {

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use etcd_bootstrap::kinship::InitialCluster;
 use gryadka::config::HttpUrl;
 use gryadka::identity::ReplicaId;
 use sha1::{Digest, Sha1};
@@ -17,7 +18,7 @@ const MAX_MEMBERS: usize = 100;
 #[derive(Debug, PartialEq, Eq)]
 pub enum Bootstrap {
     /// It starts a cluster with these members.
-    New { id: ReplicaId, members: BTreeMap<ReplicaId, Vec<HttpUrl>> },
+    New(InitialCluster),
     /// It asks the `others` for the ID of the member at one of its `own` URLs.
     Existing { own: Vec<HttpUrl>, others: Vec<HttpUrl> },
 }
@@ -26,7 +27,7 @@ impl Bootstrap {
     /// The peer URLs that it names.
     pub fn urls(&self) -> Vec<HttpUrl> {
         match self {
-            Bootstrap::New { members, .. } => members.values().flatten().cloned().collect(),
+            Bootstrap::New(initial) => initial.urls.values().flatten().cloned().collect(),
             Bootstrap::Existing { others, .. } => others.clone(),
         }
     }
@@ -68,8 +69,13 @@ pub fn plan(given: &Given, name: &str, advertised: &[HttpUrl]) -> Result<Bootstr
         let why = format!("has {url} for {name:?}, which --initial-advertise-peer-urls lacks");
         return Err(invalid(CLUSTER, why));
     }
-    let by_id = members.values().map(|urls| (member_id(urls, token), urls.clone()));
-    Ok(Bootstrap::New { id: member_id(own, token), members: by_id.collect() })
+    let by_id = members.iter().map(|(name, urls)| (member_id(urls, token), name, urls));
+    Ok(Bootstrap::New(InitialCluster {
+        own: member_id(own, token),
+        urls: by_id.clone().map(|(id, _, urls)| (id, urls.clone())).collect(),
+        names: by_id.map(|(id, name, _)| (id, name.clone())).collect(),
+        has_token: !["", "etcd-cluster"].contains(&token),
+    }))
 }
 
 /// The peer URLs of each name, sorted as text.

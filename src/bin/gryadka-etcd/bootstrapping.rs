@@ -7,7 +7,9 @@ use std::time::Duration;
 
 use actix_web::http::StatusCode;
 use etcd_bootstrap::agreement::{Candidate, Charter, Heard, PeerStatus, Step, candidates};
-use etcd_bootstrap::lookout::{ClusterCall, Lookout, MAX_URLS, Peer};
+use etcd_bootstrap::directory::Identity;
+use etcd_bootstrap::kinship::InitialCluster;
+use etcd_bootstrap::lookout::{ClusterCall, Lookout, MAX_URLS};
 use gryadka::config::HttpUrl;
 use gryadka::identity::signs::Observation;
 use gryadka::identity::start::Flags;
@@ -16,8 +18,6 @@ use gryadka::rpc::{FOUNDING_PATH, Inquirer, MEMBERS_PATH, RepeatedWarning, disco
 use tokio::sync::{mpsc, watch};
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep, timeout};
-
-use crate::identity::Identity;
 
 const STEP_PAUSE: Duration = Duration::from_millis(20);
 const ASK_PAUSE: Duration = Duration::from_millis(50);
@@ -30,6 +30,8 @@ const QUEUED_CALLS: usize = 64;
 pub struct Bootstrapping<'a> {
     pub front: &'a EtcdFront,
     pub election_timeout: Duration,
+    /// It is empty unless the flags describe a new cluster.
+    pub initial: InitialCluster,
     /// Whom to ask if its own data does not list it, because it had only begun to join etcd.
     pub initial_urls: Vec<HttpUrl>,
     pub flags: Flags,
@@ -72,6 +74,8 @@ impl Bootstrapping<'_> {
         mut calls: mpsc::Receiver<ClusterCall>,
     ) -> Result<Outcome, String> {
         let lookout = Rc::new(RefCell::new(Lookout::remembering(&self.member_urls)));
+        lookout.borrow_mut().initial =
+            Some(self.initial.clone()).filter(|it| self.heeds_signs(me) && it.own == me.id);
         let (inquirer, mut saved) = (Rc::<Inquirer>::default(), self.member_urls.clone());
         let (mut asked, mut warning) = (BTreeSet::new(), RepeatedWarning::default());
         let (began, mut has_notified) = (Instant::now(), false);
@@ -92,6 +96,7 @@ impl Bootstrapping<'_> {
                             inquirer.clone(),
                             lookout.clone(),
                             self.patience(),
+                            began,
                         ));
                     }
                 }
@@ -151,7 +156,9 @@ impl Bootstrapping<'_> {
     /// Who an emptied member is in the running cluster. The ID from its flags is wrong after a
     /// change of its URL, or a restore with another token.
     async fn find_itself(&self, me: &Candidate, lookout: &RefCell<Lookout>) -> Option<Identity> {
-        let peers = lookout.borrow().member_urls();
+        // A peer that has not responded may belong to another cluster.
+        let mut peers = lookout.borrow().member_urls();
+        peers.retain(|url| lookout.borrow().heard.contains_key(url));
         if !self.flags.self_repair || me.origin.data.is_some() || peers.is_empty() {
             return None;
         }
@@ -196,8 +203,9 @@ async fn keep_asking(
     inquirer: Rc<Inquirer>,
     lookout: Rc<RefCell<Lookout>>,
     patience: Duration,
+    started: Instant,
 ) {
-    let observe = |seen| lookout.borrow_mut().signs.observe(Peer::At(url.clone()), seen);
+    let observe = |seen| lookout.borrow_mut().observe(&url, seen);
     loop {
         // A peer is not absent just because the name server is slow.
         let resolve = || resolver::resolve(url.host(), url.port(), SILENCE_PAUSE);
@@ -220,7 +228,7 @@ async fn keep_asking(
             observe(Observation::Absent);
         }
         let pause = if status.is_some() { ASK_PAUSE } else { SILENCE_PAUSE };
-        lookout.borrow_mut().note_response(&url, status);
+        lookout.borrow_mut().note_response(&url, status, started.elapsed());
         sleep(pause).await;
     }
 }

@@ -5,6 +5,7 @@ mod peers;
 use std::io::ErrorKind;
 use std::path::Path;
 
+use etcd_bootstrap::directory::{Owner, check_empty};
 use gryadka::node::{self, StartError};
 use gryadka::tls::Tls;
 use rustix::fs::{Access, access, statvfs};
@@ -13,8 +14,7 @@ use crate::certificates::{Authorities, Certificates};
 use crate::conversion::{Source, discard};
 use crate::given::Given;
 use crate::plan::Plan;
-use crate::start::check_empty;
-use crate::survey::{Found, survey};
+use crate::survey::{explain, survey};
 
 /// What the store adds to each version of a key, and keeps free to delete it.
 const RECORD_BYTES: u64 = 100;
@@ -135,18 +135,16 @@ impl Report {
                 self.problems.push(format!("{} cannot be written: {error}", existing.display()));
             }
         }
-        match survey(layout, true) {
+        match survey(&plan.member, true) {
             Err(why) => self.problems.push(why),
-            Ok(Found::Member | Found::Converted(_) | Found::Candidate(_)) => {
-                self.notes.push("this directory already belongs to gryadka-etcd".into());
-            }
-            Ok(Found::Nothing) => {
-                self.problems.push(check_empty(plan).err().unwrap_or_else(|| {
+            Ok((facts, Owner::Nobody)) => {
+                let error = check_empty(&facts, &plan.directory_flags()).err();
+                self.problems.push(error.map(|it| explain(layout, it)).unwrap_or_else(|| {
                     let directory = layout.data_dir.display();
                     format!("{directory} holds no data of etcd; pass the member's own --data-dir")
                 }))
             }
-            Ok(Found::Etcd) => {
+            Ok((_, Owner::Etcd)) => {
                 let mut attempts = (1..ATTEMPTS).map(|_| Report::of_data(plan));
                 let read = attempts.find(|(_, source)| source.is_some());
                 let (report, source) = read.unwrap_or_else(|| Report::of_data(plan));
@@ -156,6 +154,7 @@ impl Report {
                     peers::check(self, plan, (&source, revision), peer_tls);
                 }
             }
+            Ok(_) => self.notes.push("this directory already belongs to gryadka-etcd".into()),
         }
     }
 

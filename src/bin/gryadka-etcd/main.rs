@@ -5,7 +5,7 @@
 //! | `settings`, `values` | the table of etcd's settings, and Go's notation for values |
 //! | `sources`, `yaml`, `given` | what the operator gave |
 //! | `plan`, `addresses`, `certificates`, `bootstrap`, `logging` | its translation |
-//! | `layout`, `identity`, `survey` | the data directory, the member's ID, and whose data is there |
+//! | `layout`, `identity`, `survey` | the data directory, the member's ID, and the facts about them |
 //! | `conversion` | a store from etcd's files |
 //! | `bootstrapping` | the calls by which a majority [agrees on a new cluster](etcd_bootstrap) |
 //! | `start` | all that precedes the replica |
@@ -54,7 +54,6 @@ use self::certificates::Certificates;
 use self::given::Given;
 use self::plan::Plan;
 use self::sources::Request;
-use self::survey::Found;
 
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
@@ -147,14 +146,7 @@ fn serve(plan: &Plan) -> Result<(), Box<dyn Error>> {
     rpc::wait_at_least(member.election_timeout());
     Service::default_to_etcds_timeout(member.election_timeout());
 
-    let repairs = plan.node.self_repair && !plan.forces_new_cluster;
-    let found = match repairs && survey::can_be_repaired(layout, &member.peer_url)? {
-        true => Found::Member,
-        false => survey::survey(layout, false)?,
-    };
-    let has_data = matches!(found, Found::Etcd)
-        || !matches!(found, Found::Nothing) && layout.own().join(identity::STORE).exists();
-    let mut identity = start::prepare(plan, found, &front)?;
+    let (mut identity, has_data) = start::prepare(plan, &front)?;
     let (id, charter) = (identity.id, start::charter(layout));
     front.charter = serde_json::to_value(&charter)?;
     let began_empty = charter.filter(|charter| charter.origin.data.is_none());

@@ -3,6 +3,7 @@
 use std::num::NonZeroU64;
 use std::time::Duration;
 
+use etcd_bootstrap::directory::{self, Identity};
 use gryadka::config::{
     Actors, AutoCompaction, Deployment, ElectionTimes, EtcdOptions, HttpUrl, Listen, NodeOptions,
     RaftActor, RaftSettings,
@@ -15,7 +16,6 @@ use crate::addresses::{self, urls};
 use crate::bootstrap::{self, Bootstrap};
 use crate::certificates::{self, Certificates, Side};
 use crate::given::{Given, Note, invalid};
-use crate::identity::Identity;
 use crate::layout::Layout;
 use crate::logging::Logging;
 use crate::settings::{FEATURE_GATES, NO_DISCOVERY, Treatment};
@@ -124,6 +124,15 @@ impl Plan {
             audit_log: given.path("audit-log"),
             notes,
         })
+    }
+
+    pub fn directory_flags(&self) -> directory::Flags {
+        let joins = self.bootstrap.as_ref().map(|it| matches!(it, Bootstrap::Existing { .. }));
+        directory::Flags {
+            self_repair: self.node.self_repair,
+            forces_new_cluster: self.forces_new_cluster,
+            joins: joins.map_err(String::clone),
+        }
     }
 
     /// Whether this member's own peer URLs use https.

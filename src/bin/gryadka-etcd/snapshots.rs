@@ -11,6 +11,7 @@ use std::os::unix::fs::{MetadataExt, lchown};
 use std::path::{Path, PathBuf};
 
 use disk::Disk;
+use etcd_bootstrap::directory::{Identity, Owner, Record};
 use etcd_files::{Database, Listed, NewMember, Provenance, Snapshot, verify_hash};
 use gryadka::http::provenance;
 use gryadka::identity::Nonce;
@@ -19,12 +20,12 @@ use gryadka::raft::{Remains, Store};
 use xxhash_rust::xxh3::Xxh3;
 
 use crate::conversion::Source;
-use crate::identity::{self, Identity, STORE};
+use crate::identity::{self, STORE};
 use crate::layout::{
     Layout, create_private, failed, files, free_name, last_numbered, remove, rename,
 };
 use crate::plan::Member;
-use crate::survey::{self, Found, RECORD, Record, survey};
+use crate::survey::{self, RECORD, survey};
 
 const SET_ASIDE: &str = "gryadka-before-restore";
 /// In `snap/` and in `wal/`.
@@ -39,19 +40,22 @@ struct Held {
 
 impl Held {
     /// `None` if the member has no cluster.
-    fn current(layout: &Layout) -> Result<Option<Held>, String> {
-        match survey(layout, false)? {
-            Found::Converted(identity) => {
-                identity.write(&layout.own()).and_then(|()| Held::read(&layout.own()))
+    fn current(member: &Member) -> Result<Option<Held>, String> {
+        let own = member.layout.own();
+        match survey(member, false)? {
+            (_, Owner::Converted(identity)) => {
+                identity::write(&identity, &own).and_then(|()| Held::read(&own))
             }
-            Found::Member if identity::has_joined(&layout.own())? => Held::read(&layout.own()),
-            Found::Member | Found::Candidate(_) | Found::Etcd | Found::Nothing => Ok(None),
+            (facts, Owner::Member(_)) if facts.has_joined || survey::has_served(&own)? => {
+                Held::read(&own)
+            }
+            _ => Ok(None),
         }
     }
 
     fn read(own: &Path) -> Result<Option<Held>, String> {
         let Identity { id, .. } =
-            Identity::read(own)?.ok_or_else(|| Identity::unusable(own, "missing"))?;
+            identity::read(own)?.ok_or_else(|| identity::unusable(own, "missing"))?;
         let disk = Disk::open(&own.join(STORE)).map_err(|error| error.to_string())?;
         let store = Store::open(disk, Nonce(rand::random()), None).map_err(|it| it.to_string())?;
         let Some(cluster) = store.cluster() else { return Ok(None) };
@@ -65,9 +69,10 @@ impl Held {
 }
 
 /// Writes all that the member holds, including entries whose outcome is unknown.
-pub fn save(Member { layout, .. }: &Member, file: &Path) -> Result<String, String> {
+pub fn save(member: &Member, file: &Path) -> Result<String, String> {
+    let layout = &member.layout;
     as_owner(layout, || {
-        let held = Held::current(layout)?.filter(|it| !it.provenance.members.is_empty());
+        let held = Held::current(member)?.filter(|it| !it.provenance.members.is_empty());
         let nothing =
             || format!("{} holds no data of a gryadka-etcd cluster", layout.data_dir.display());
         let Held { provenance, remains, .. } = held.ok_or_else(nothing)?;
@@ -95,7 +100,7 @@ pub fn restore(member: &Member, file: &Path, drops_later_writes: bool) -> Result
     }
     as_owner(layout, || {
         let saved = data.provenance().map_err(failed(file))?;
-        let current = Held::current(layout)?;
+        let current = Held::current(member)?;
         let is_own = current.is_some();
         let etcd = if is_own { None } else { etcd_that_ran(layout)? };
         // A member that was down during the switch has nothing that the others lack.

@@ -1,91 +1,70 @@
-//! Takes a data directory from whatever it holds to the point where a replica can start on it.
-//!
-//! A first start converts etcd's files if there are any, agrees on a cluster, and prepares the
-//! store for it. It writes the member's [`Identity`] last, and repeats the rest after a crash.
+//! Executes the [plans](etcd_bootstrap::directory) that make a data directory ready for a replica.
 
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use disk::replace_json;
 use etcd_bootstrap::agreement::{Candidate, Charter};
+use etcd_bootstrap::directory::{self, Action, Identity, Record, Responses};
 use etcd_bootstrap::origin::Origin;
 use gryadka::config::HttpUrl;
 use gryadka::identity::Nonce;
 use gryadka::identity::start::Flags;
 use gryadka::node::EtcdFront;
 use gryadka::raft::{Admission, Member, Seeding};
+use gryadka::rpc;
 
 use crate::bootstrap::Bootstrap;
 use crate::bootstrapping::{Bootstrapping, Outcome};
 use crate::conversion::{Source, open_store};
-use crate::identity::{self, Identity, STORE};
+use crate::identity::{self, STORE};
 use crate::layout::{Layout, create_private, failed, remove, rename};
 use crate::plan::Plan;
-use crate::survey::{self, CONVERTED, Found, RECORD, Record};
+use crate::survey::{self, CONVERTED, RECORD, explain, inspect, read_facts};
 
 /// The [`Record`], once the member has its identity.
 const FOUNDED: &str = "founded.json";
+/// How long a new member looks for itself in the member list before it exits.
+const JOIN_PATIENCE: Duration = Duration::from_secs(60);
 
-/// Returns who this member is. etcd cannot use the directory afterwards.
-pub fn prepare(plan: &Plan, found: Found, front: &EtcdFront) -> Result<Identity, String> {
+/// Returns who this member is, and whether it has data. etcd cannot use the directory afterwards.
+pub fn prepare(plan: &Plan, front: &EtcdFront) -> Result<(Identity, bool), String> {
     let (layout, own) = (&plan.member.layout, plan.member.layout.own());
-    if layout.is_half_guarded() {
-        layout.guard()?;
-    }
-    let identity = match found {
-        Found::Member => Identity::establish(&own, &plan.bootstrap)?,
-        Found::Converted(identity) => {
-            identity.write(&own)?;
-            layout.guard()?;
-            fs::remove_file(own.join(CONVERTED)).map_err(failed(&own))?;
-            disk::sync_directory(&own).map_err(failed(&own))?;
-            identity
-        }
-        Found::Candidate(record) => match *record {
-            Record { candidate, charter: Some(charter), .. } => enter(layout, candidate, charter)?,
-            Record { candidate, .. } => bootstrap_cluster(plan, front, move || Ok(candidate))?,
-        },
-        Found::Etcd => {
-            let (layout, cost) = (layout.clone(), front.options.bcrypt_cost);
-            bootstrap_cluster(plan, front, move || convert(&layout, cost))?
-        }
-        Found::Nothing => {
-            check_empty(plan)?;
-            if own.join(STORE).exists() {
-                discard(layout)?;
-            }
-            match plan.bootstrap.as_ref()? {
-                Bootstrap::Existing { .. } => Identity::establish(&own, &plan.bootstrap)?,
-                Bootstrap::New { id, members } => {
-                    let origin = Origin::empty(members.clone());
-                    let candidate = Candidate::new(*id, Nonce(rand::random()), origin);
-                    bootstrap_cluster(plan, front, move || Ok(candidate))?
+    let (flags, mut responses) = (plan.directory_flags(), Responses::default());
+    loop {
+        let actions = directory::plan(&read_facts(&plan.member)?, &flags, &responses);
+        for action in actions.map_err(|error| explain(layout, error))? {
+            match action {
+                Action::Inspect(inspection) => inspect(layout, inspection, false, &mut responses)?,
+                Action::Guard => layout.guard()?,
+                Action::Discard => discard(layout)?,
+                Action::DeleteStore => {
+                    log::info!("this member gets the cluster's data from the leader");
+                    remove(&own.join(STORE))?;
                 }
+                Action::LookUp => responses.listed = Some(look_up(plan)),
+                Action::Bootstrap { source, is_alone, member_urls } => {
+                    bootstrap(plan, front, source, is_alone, member_urls)?;
+                }
+                Action::Seed { record, keeps_state } => seed(&own, *record, keeps_state)?,
+                Action::WriteIdentity(identity) => identity::write(&identity, &own)?,
+                Action::DeleteConverted => {
+                    let removed = fs::remove_file(own.join(CONVERTED));
+                    removed.and_then(|()| disk::sync_directory(&own)).map_err(failed(&own))?;
+                }
+                Action::RetireRecord => rename(&own.join(RECORD), &own.join(FOUNDED))?,
+                Action::Run { identity, has_data } => return Ok((identity, has_data)),
             }
         }
-    };
-    if own.join(RECORD).exists() {
-        // Founding must never be repeated on a store that has served.
-        rename(&own.join(RECORD), &own.join(FOUNDED))?;
     }
-    layout.guard().map(|()| identity)
 }
 
-/// Fails unless a member without data may start with these settings.
-pub fn check_empty(plan: &Plan) -> Result<(), String> {
-    let layout = &plan.member.layout;
-    let is_new = matches!(plan.bootstrap.as_ref()?, Bootstrap::New { .. });
-    match is_new && layout.is_guarded() && !layout.own().exists() {
-        true => Err(format!(
-            "{} is gone, although this server has used the directory; put it back, finish \
-             `snapshot restore`, or delete {} to start empty",
-            layout.own().display(),
-            layout.member().display()
-        )),
-        false => Ok(()),
-    }
+fn look_up(plan: &Plan) -> Result<Identity, String> {
+    let Ok(Bootstrap::Existing { own, others }) = &plan.bootstrap else { unreachable!("it joins") };
+    let (id, members) = actix::System::new().block_on(rpc::discover(own, others, JOIN_PATIENCE))?;
+    Ok(Identity { id, members, join: true })
 }
 
 /// The charter for initial members that start later; none on a member that was added.
@@ -119,22 +98,28 @@ fn convert(layout: &Layout, bcrypt_cost: u32) -> Result<Candidate, String> {
     converted
 }
 
-fn bootstrap_cluster(
+fn bootstrap(
     plan: &Plan,
     front: &EtcdFront,
-    prepare: impl FnOnce() -> Result<Candidate, String> + Send + 'static,
-) -> Result<Identity, String> {
-    let layout = &plan.member.layout;
-    if plan.forces_new_cluster && (layout.has_etcd_files()? || layout.own().join(STORE).exists()) {
-        let mut candidate = prepare()?;
-        candidate.origin.members.insert(candidate.id, vec![plan.member.peer_url.clone()]);
-        let charter = candidate.alone();
-        return enter(layout, candidate, charter);
-    }
-    let record = survey::read::<Record>(&layout.own().join(RECORD)).ok().flatten();
+    source: directory::Source,
+    is_alone: bool,
+    member_urls: Vec<HttpUrl>,
+) -> Result<(), String> {
+    let (layout, cost) = (&plan.member.layout, front.options.bcrypt_cost);
+    let initial = match &plan.bootstrap {
+        Ok(Bootstrap::New(initial)) => initial.clone(),
+        Ok(Bootstrap::Existing { .. }) | Err(_) => Default::default(),
+    };
+    let (id, origin, files) = (initial.own, Origin::empty(initial.urls.clone()), layout.clone());
+    let prepare = move || match source {
+        directory::Source::Etcd => convert(&files, cost),
+        directory::Source::Recorded(candidate) => Ok(*candidate),
+        directory::Source::Flags => Ok(Candidate::new(id, Nonce(rand::random()), origin)),
+    };
     let bootstrapping = Bootstrapping {
         front,
         election_timeout: plan.member.election_timeout(),
+        initial,
         initial_urls: plan.bootstrap.as_ref().map(Bootstrap::urls).unwrap_or_default(),
         flags: Flags {
             self_repair: plan.node.self_repair,
@@ -142,13 +127,23 @@ fn bootstrap_cluster(
             can_be_called: true,
             ..Flags::default()
         },
-        member_urls: record.map(|record| record.member_urls).unwrap_or_default(),
+        member_urls,
         save: &|candidate, member_urls| bind(layout, candidate, None, member_urls),
     };
-    match bootstrapping.run(prepare)? {
-        (candidate, Outcome::Bootstrap(charter)) => enter(layout, candidate, *charter),
-        (_, Outcome::Rejoin(identity)) => identity.write(&layout.own()).map(|()| identity),
-    }
+    let (candidate, charter) = if is_alone {
+        let mut candidate = prepare()?;
+        candidate.origin.members.insert(candidate.id, vec![plan.member.peer_url.clone()]);
+        let charter = candidate.alone();
+        (candidate, charter)
+    } else {
+        match bootstrapping.run(prepare)? {
+            (candidate, Outcome::Bootstrap(charter)) => (candidate, *charter),
+            (_, Outcome::Rejoin(identity)) => return identity::write(&identity, &layout.own()),
+        }
+    };
+    let (cluster, founders, all) = (charter.cluster, charter.founders.len(), charter.urls.len());
+    log::info!("cluster {cluster} has been founded by {founders} of {all} members");
+    bind(layout, &candidate, Some(&charter), &[])
 }
 
 /// Records what others may rely on. etcd must not accept another write after that.
@@ -179,41 +174,25 @@ fn write_record(
     replace_json(&own.join(RECORD), &record).map_err(failed(own))
 }
 
-/// Prepares the store for a chosen charter.
-fn enter(layout: &Layout, candidate: Candidate, charter: Charter) -> Result<Identity, String> {
-    bind(layout, &candidate, Some(&charter), &[])?;
-    let (Candidate { id, nonce, origin: own, .. }, store) = (candidate, layout.own().join(STORE));
-    let Charter { cluster, origin, urls, founders } = charter;
-    let is_founder = founders.contains_key(&id);
-    let keeps_state = is_founder && own.has_state_of(&origin);
-    log::info!(
-        "cluster {cluster} has been founded by {} of {} members",
-        founders.len(),
-        urls.len()
-    );
-    if !keeps_state {
-        log::info!("this member gets the cluster's data from the leader");
-        remove(&store)?;
-    } else if own.data.is_some() && !identity::has_store(&layout.own()) {
-        return Err(format!("{} is gone; restore a snapshot on all members", store.display()));
+/// Prepares a founder's store for the chosen charter.
+fn seed(
+    own: &Path,
+    Record { candidate, charter, .. }: Record,
+    keeps_state: bool,
+) -> Result<(), String> {
+    let Charter { cluster, origin, urls, founders } = charter.expect("it is chosen");
+    let disk = open_store(&own.join(STORE), candidate.id)?;
+    if keeps_state {
+        let member = |(id, url): (&u64, &HttpUrl)| match origin.voters.contains(id) {
+            true => (*id, Member { peer_url: url.to_string(), nonce: founders.get(id).copied() }),
+            false => (*id, Member::new(url.to_string(), Admission::Learner)),
+        };
+        let members = BTreeMap::from_iter(urls.iter().map(member));
+        Seeding::new(disk.clone())
+            .and_then(|it| it.finish(members, origin.voters, origin.removed))
+            .map_err(|error| error.to_string())?;
     }
-    if is_founder {
-        let disk = open_store(&store, id)?;
-        if keeps_state {
-            let member = |(id, url): (&u64, &HttpUrl)| match origin.voters.contains(id) {
-                true => {
-                    (*id, Member { peer_url: url.to_string(), nonce: founders.get(id).copied() })
-                }
-                false => (*id, Member::new(url.to_string(), Admission::Learner)),
-            };
-            let members = BTreeMap::from_iter(urls.iter().map(member));
-            Seeding::new(disk.clone())
-                .and_then(|it| it.finish(members, origin.voters, origin.removed))
-                .map_err(|error| error.to_string())?;
-        }
-        Seeding::belong(&disk, cluster, nonce).map_err(|error| error.to_string())?;
-        identity::note_joined(&layout.own());
-    }
-    let identity = Identity { id, members: urls, join: !is_founder };
-    identity.write(&layout.own()).map(|()| identity)
+    Seeding::belong(&disk, cluster, candidate.nonce).map_err(|error| error.to_string())?;
+    identity::note_joined(own);
+    Ok(())
 }

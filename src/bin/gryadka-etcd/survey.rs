@@ -1,133 +1,115 @@
-//! Decides whose data a directory holds. It never chooses between two candidates for that.
+//! Reads a directory into the facts that [`etcd_bootstrap::directory`] decides on.
 
 use std::fs;
 use std::path::Path;
 use std::time::{Duration, SystemTime};
 
 use disk::Disk;
-use etcd_bootstrap::agreement::{Candidate, Charter};
-use gryadka::config::HttpUrl;
+use etcd_bootstrap::directory::{Error, Facts, Inspection, Owner, Responses, owner};
 use gryadka::node::REPAIR_RECORD;
 use gryadka::raft::Seeding;
 use serde::de::DeserializeOwned;
-use serde::{Deserialize, Serialize};
 
 use crate::conversion::{Source, discard};
-use crate::identity::{self, Identity, STORE};
+use crate::identity::{self, JOINED, STORE};
 use crate::layout::{Layout, failed};
+use crate::plan::Member;
 
-/// The [`Record`].
 pub const RECORD: &str = "founding.json";
-/// What release 0.3.0 wrote instead, when it left etcd's files in place.
 pub const CONVERTED: &str = "converted.json";
 /// Small files that are copied without their times differ by less.
 const COPY_TIME: Duration = Duration::from_millis(500);
 
-/// An initial member's part in founding its cluster.
-#[derive(Serialize, Deserialize)]
-pub struct Record {
-    pub candidate: Candidate,
-    /// Once it is known to be chosen.
-    pub charter: Option<Charter>,
-    /// Where an empty member has seen members of an existing cluster.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub member_urls: Vec<HttpUrl>,
-}
-
-#[derive(Deserialize)]
-struct Converted {
-    id: u64,
-    members: std::collections::BTreeMap<u64, gryadka::config::HttpUrl>,
-    etcd_digest: u64,
-}
-
-/// What a start has to do with a directory.
-pub enum Found {
-    /// It belongs to a cluster, or is joining one.
-    Member,
-    /// The same, after a conversion by release 0.3.0. Any files of etcd are from before that.
-    Converted(Identity),
-    /// It goes on founding a cluster.
-    Candidate(Box<Record>),
-    /// etcd's files, and nothing of this server that anybody relies on.
-    Etcd,
-    Nothing,
-}
-
-impl Record {
-    /// Whether other members may rely on it.
-    fn is_binding(&self) -> bool {
-        self.charter.is_some() || self.candidate.promise != (0, 0)
-    }
+/// Changes nothing.
+pub fn read_facts(Member { layout, peer_url, .. }: &Member) -> Result<Facts, String> {
+    let own = layout.own();
+    let has = |name| own.join(name).exists();
+    Ok(Facts {
+        is_guarded: layout.is_guarded(),
+        is_half_guarded: layout.is_half_guarded(),
+        has_etcd_files: layout.has_etcd_files()?,
+        has_unfinished_conversion: layout.staged().exists(),
+        has_own_directory: own.exists(),
+        has_store_directory: has(STORE),
+        has_store: own.join(STORE).join("manifest").exists(),
+        has_joined: has(JOINED) || has(REPAIR_RECORD),
+        has_repair_record: has(REPAIR_RECORD),
+        identity: identity::read(&own).map_err(Error::Other),
+        recorded_identity: identity::recorded(&own, peer_url),
+        converted: read(&own.join(CONVERTED)).map_err(Error::Other),
+        record: read(&own.join(RECORD)).map_err(Error::Other),
+    })
 }
 
 /// Opening a store may write to it. With `is_dry`, it is taken to have served instead, and any
 /// change of etcd's database counts as newer data.
-pub fn survey(layout: &Layout, is_dry: bool) -> Result<Found, String> {
-    let (own, member, has_etcd_files) = (layout.own(), layout.member(), layout.has_etcd_files()?);
-    let has_served =
-        || if is_dry { Ok(own.join(STORE).exists()) } else { identity::has_joined(&own) };
-    let conflict = || {
-        format!(
-            "{0} holds both this server's data and newer files of etcd or of a restore, so each \
-             may hold writes that the other lacks. To serve etcd's data, move {0}/gryadka away on \
-             every member. To serve this server's, move {0}/snap and {1} away",
-            member.display(),
-            layout.wal().display()
-        )
-    };
-    let require_store = || match identity::has_store(&own) {
-        true => Ok(()),
-        false => Err(format!(
-            "{} is gone; put it back, or remove this member from the cluster, delete member/, and \
-             add it again",
-            own.join(STORE).display()
-        )),
-    };
-    if let Some(converted) = read::<Converted>(&own.join(CONVERTED))? {
-        require_store()?;
-        return match (has_served()?, has_etcd_files) {
-            (false, true) => Ok(Found::Etcd),
-            (false, false) => Err(unfinished(&member)),
-            (true, true) if !is_left_over(layout, converted.etcd_digest, is_dry)? => {
-                Err(conflict())
-            }
-            (true, _) => {
-                let Converted { id, members, .. } = converted;
-                Ok(Found::Converted(Identity { id, members, join: false }))
-            }
-        };
-    }
-    if let Some(identity) = Identity::read(&own)? {
-        // The cluster itself rejects an emptied member that asks to join it.
-        if !identity.join {
-            require_store()?;
+pub fn inspect(
+    layout: &Layout,
+    inspection: Inspection,
+    is_dry: bool,
+    responses: &mut Responses,
+) -> Result<(), String> {
+    match inspection {
+        Inspection::OpenStore if is_dry => {
+            responses.has_served = Some(layout.own().join(STORE).exists())
         }
-        return match has_etcd_files {
-            true if has_served()? => Err(conflict()),
-            true => Ok(Found::Etcd),
-            false if identity.join || has_served()? => Ok(Found::Member),
-            false => Ok(Found::Nothing),
-        };
-    }
-    match read::<Record>(&own.join(RECORD))? {
-        None if own.join(STORE).exists() => Err(Identity::unusable(&own, "missing")),
-        Some(record) if has_etcd_files && record.is_binding() => Err(conflict()),
-        _ if has_etcd_files => Ok(Found::Etcd),
-        Some(record) if record.is_binding() || record.candidate.origin.data.is_some() => {
-            Ok(Found::Candidate(record.into()))
+        Inspection::OpenStore => responses.has_served = Some(has_served(&layout.own())?),
+        Inspection::CompareEtcdFiles(digest) => {
+            responses.are_converted = Some(is_left_over(layout, digest, is_dry)?)
         }
-        _ if layout.staged().exists() => Err(unfinished(&member)),
-        _ => Ok(Found::Nothing),
+    }
+    Ok(())
+}
+
+/// Whether the store has been part of a cluster.
+pub fn has_served(own: &Path) -> Result<bool, String> {
+    let disk = Disk::open(&own.join(STORE)).map_err(|error| error.to_string())?;
+    let has_served = Seeding::has_served(&disk).map_err(|error| error.to_string())?;
+    if has_served {
+        identity::note_joined(own);
+    }
+    Ok(has_served)
+}
+
+/// The facts, and the owner that is known after all inspections.
+pub fn survey(member: &Member, is_dry: bool) -> Result<(Facts, Owner), String> {
+    let (facts, mut responses) = (read_facts(member)?, Responses::default());
+    loop {
+        match owner(&facts, &responses).map_err(|error| explain(&member.layout, error))? {
+            Owner::Unknown(inspection) => {
+                inspect(&member.layout, inspection, is_dry, &mut responses)?
+            }
+            known => return Ok((facts, known)),
+        }
     }
 }
 
-/// Whether it is known to be a member's directory, whatever has become of the store.
-pub fn can_be_repaired(layout: &Layout, peer_url: &HttpUrl) -> Result<bool, String> {
-    let own = layout.own();
-    Ok(own.join(REPAIR_RECORD).exists()
-        && !layout.has_etcd_files()?
-        && Identity::recover(&own, peer_url)?.is_some())
+/// The message, with its remedy.
+pub fn explain(layout: &Layout, error: Error) -> String {
+    let paths = [layout.member(), layout.own(), layout.own().join(STORE), layout.wal()];
+    let [member, own, store, wal] = paths.each_ref().map(|path| path.display());
+    match error {
+        Error::Conflict => format!(
+            "{member} holds both this server's data and newer files of etcd or of a restore, so \
+             each may hold writes that the other lacks. To serve etcd's data, move {own} away on \
+             every member. To serve this server's, move {member}/snap and {wal} away"
+        ),
+        Error::DirectoryGone => format!(
+            "{own} is gone, although this server has used the directory; put it back, finish \
+             `snapshot restore`, or delete {member} to start empty"
+        ),
+        Error::StoreGone => format!(
+            "{store} is gone; put it back, or remove this member from the cluster, delete \
+             member/, and add it again"
+        ),
+        Error::ConvertedStoreGone => format!("{store} is gone; restore a snapshot on all members"),
+        Error::Unfinished => format!(
+            "{member} holds an unfinished conversion, but etcd's files are gone; put them back, \
+             or delete the directory to start empty"
+        ),
+        Error::IdentityMissing => identity::unusable(&layout.own(), "missing"),
+        Error::Other(why) => why,
+    }
 }
 
 /// Whether etcd's files are still those that release 0.3.0 converted, perhaps defragmented.
@@ -181,14 +163,6 @@ fn is_after_last_use(moment: SystemTime, files: &[FileTimes]) -> bool {
     files.iter().all(|(_, modified)| *modified < moment)
         && files.iter().any(|(_, modified)| *modified + COPY_TIME < moment)
         && files.iter().any(is_original)
-}
-
-fn unfinished(member: &Path) -> String {
-    format!(
-        "{} holds an unfinished conversion, but etcd's files are gone; put them back, or delete \
-         the directory to start empty",
-        member.display()
-    )
 }
 
 /// `None` if the file does not exist.

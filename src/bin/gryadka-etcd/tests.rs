@@ -57,7 +57,7 @@ fn the_defaults_are_etcds() {
     assert!(plan.api.is_etcd && !plan.api.serves_v2 && plan.api.quota_bytes.is_none());
     assert!(plan.notes.is_empty() && plan.client_tls.is_none() && plan.peer_tls.is_none());
     // The ID in etcd's own documentation.
-    assert!(matches!(plan.bootstrap, Ok(Bootstrap::New { id: 0x8e9e05c52164694d, .. })));
+    assert!(matches!(plan.bootstrap, Ok(Bootstrap::New(it)) if it.own == 0x8e9e05c52164694d));
 }
 
 #[test]
@@ -345,7 +345,7 @@ fn no_other_key_weakens_a_security_section() {
 #[test]
 fn members_agree_on_their_ids_exactly_when_their_tokens_do() {
     let members = |rest: &str| match plan(rest).bootstrap.unwrap() {
-        Bootstrap::New { id, members } => (members[&id][0].to_string(), members),
+        Bootstrap::New(it) => (it.urls[&it.own][0].to_string(), it.urls),
         other => panic!("{other:?}"),
     };
     let a = "--name a --initial-advertise-peer-urls http://a:1 --initial-cluster a=http://a:1,b=http://b:1";

@@ -61,9 +61,7 @@ pub(super) async fn check_quorum(state: &ClientState, timeout: Duration) -> Resu
 pub(super) async fn check_store(state: &ClientState) -> Result<(), String> {
     let problem = || match &state.configuration {
         Configurations::Acceptors { acceptors, .. } => acceptors.own_problem(),
-        Configurations::Fixed(_) => {
-            state.service.v3()?.replica().doubt().map(|_| "its store is being repaired".into())
-        }
+        Configurations::Fixed(_) => state.service.v3()?.replica().why_not_ready().map(Into::into),
     };
     let began = Instant::now();
     while problem().is_some() && began.elapsed() < CONFIRMATION_TIME {

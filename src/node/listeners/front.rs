@@ -74,13 +74,12 @@ fn cluster_call(body: &Bytes) -> Option<ClusterCall> {
         return None;
     };
     let mut members = BTreeMap::new();
-    if let Call::Announce(announcement) =
-        calls.into_iter().find(|message| message.cluster.is_some())?.call
-    {
+    let (cluster, call) = calls.into_iter().find_map(|it| Some((it.cluster?, it.call)))?;
+    if let Call::Announce(announcement) = call {
         let nodes = announcement.members.nodes();
         members.extend(nodes.filter_map(|(id, member)| Some((*id, member.peer_url.parse().ok()?))));
     }
-    Some(ClusterCall { from, to, members })
+    Some(ClusterCall { cluster, from, to, members })
 }
 
 /// Listens until the result is dropped, while the member has no cluster and no replica yet. Peers

@@ -133,6 +133,26 @@ fn a_wiped_member_finds_its_id_although_its_flags_give_another() {
 }
 
 #[test]
+fn a_member_of_a_new_cluster_does_not_join_the_cluster_that_had_its_url() {
+    let site = Site::new();
+    let [_first, _second, third] = site.start_three("--self-repair");
+    drop(third);
+    site.shell("rm -r m3").unwrap();
+    // Both clusters have the default token, so the member's ID is the same too.
+    let start = |member: u8, all: &[u8]| {
+        let listed =
+            Vec::from_iter(all.iter().map(|n| format!("new{n}=http://HOST:1{n}380"))).join(",");
+        site.start(member, &format!("--self-repair --name=new{member} --initial-cluster={listed}"))
+    };
+    let early = start(3, &[3, 4, 5]);
+    wait_for_line(&early, "To join it on purpose");
+    let _others = [4, 5].map(|member| start(member, &[3, 4, 5]));
+    assert_eq!(site.get(3), Value::Null);
+    site.put(3, "bmV3");
+    assert_eq!([1, 4].map(|member| site.get(member)), ["b2xk", "bmV3"]);
+}
+
+#[test]
 fn a_copy_that_contradicts_the_restored_majority_exits_or_is_repaired() {
     let site = Site::new();
     drop(site.start_three(""));

@@ -188,19 +188,12 @@ fn move_member(cluster: &mut Cluster, load: &Load, node: usize) {
     load.expect_service(cluster, &[0, 1, 2]);
 }
 
-/// Copies the volumes one after another. Acceptors need a majority from one moment.
+/// Copies the volumes one after another.
 fn copy_volumes(cluster: &mut Cluster, era: usize) {
-    let [a, b, c] = [0, 1, 2].map(|node| (node + era) % 3);
-    let groups = match cluster.protocol {
-        Protocol::Raft => vec![vec![a], vec![b], vec![c]],
-        Protocol::Caspaxos => vec![vec![a], vec![b, c]],
-    };
-    for group in groups {
-        group.iter().for_each(|node| cluster.node(*node).signal("STOP"));
-        for &node in &group {
-            replace(&data(cluster, node), &cluster.dir.path().join(format!("volume{node}")));
-        }
-        group.iter().for_each(|node| cluster.node(*node).signal("CONT"));
+    for node in [0, 1, 2].map(|node| (node + era) % 3) {
+        cluster.node(node).signal("STOP");
+        replace(&data(cluster, node), &cluster.dir.path().join(format!("volume{node}")));
+        cluster.node(node).signal("CONT");
         std::thread::sleep(Duration::from_millis([20, 100, 700][era / 3 % 3]));
     }
 }

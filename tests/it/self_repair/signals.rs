@@ -34,6 +34,31 @@ fn a_node_whose_acceptor_is_lost_serves_but_is_not_ready() {
 }
 
 #[test]
+fn a_node_is_not_ready_until_the_running_peers_reach_its_acceptor() {
+    let mut cluster = start(Protocol::Caspaxos, false);
+    let (url, path) =
+        (format!("{}/readyz", cluster.url(2)), cluster.dir.path().join("deployment/p3.json"));
+    let file = fs::read_to_string(&path).unwrap();
+    let mut moved: serde_json::Value = serde_json::from_str(&file).unwrap();
+    moved["listen"]["peer"] = format!("{}:8199", cluster.address).into();
+    cluster.kill(2);
+    fs::write(&path, moved.to_string()).unwrap();
+    cluster.launch(2);
+    cluster.wait_ready(2);
+    wait_until("it gives the reason", || {
+        let ready = get(&url);
+        assert_eq!(ready.status, 503);
+        ready.text().contains("cannot reach it yet")
+    });
+    [0, 2].into_iter().for_each(|node| cluster.kill(node));
+    fs::write(&path, file).unwrap();
+    cluster.launch(2);
+    wait_until("it is ready beside a dead peer", || {
+        request("GET", &url, None).is_ok_and(|it| it.status == 200)
+    });
+}
+
+#[test]
 fn status_names_a_dead_redis_acceptor_without_admin_listeners() {
     let address = own_address();
     let mut file = file_at(&address, Protocol::Caspaxos, 3);

@@ -7,9 +7,11 @@
 
 use std::path::Path;
 
-use caspaxos::repair::stand_in;
+use caspaxos::repair::{stand_in, whole_in};
 use caspaxos::{AcceptorId, Bug, Call, MembershipRequest, RegisterRequest, Reply, Request, Token};
+use identity::start::{Flags, Mode, Response, Stage};
 use kv::Key;
+use seeds::volume::Volume;
 use store::{
     AcceptorIdentity, AcceptorStore, Disk, Durability, EmbeddedStore, SimulatedDirectory, Space,
 };
@@ -72,8 +74,9 @@ fn may_write(call: &Call) -> bool {
 pub struct SimAcceptor {
     /// Grows with each crash, so that the end of a group of an earlier life is told apart.
     pub life: u64,
+    pub volume: Volume,
     /// Whether a stand-in responds. The files are then those that replace the corrupt ones.
-    pub is_corrupt: bool,
+    has_stand_in: bool,
     flaw: Flaw,
     files: SimulatedDirectory,
     /// None while it is down.
@@ -87,6 +90,14 @@ pub struct SimAcceptor {
     groups: u64,
 }
 
+const FLAGS: Flags = Flags {
+    self_repair: true,
+    is_alone: false,
+    can_be_called: true,
+    joins: false,
+    replaces_cluster: false,
+};
+
 /// Gives a number below another one.
 pub type Dice<'a> = &'a mut dyn FnMut(usize) -> usize;
 
@@ -95,7 +106,8 @@ impl SimAcceptor {
     pub fn new(drawn: u64, flaw: Flaw) -> SimAcceptor {
         let mut acceptor = SimAcceptor {
             life: 0,
-            is_corrupt: false,
+            volume: Volume::default(),
+            has_stand_in: false,
             flaw,
             files: SimulatedDirectory::default(),
             running: None,
@@ -131,6 +143,8 @@ impl SimAcceptor {
         {
             store.plant(bug);
         }
+        let mode = self.volume.start(FLAGS, |_| store.membership().cluster.is_some());
+        self.has_stand_in = mode.expect("it can be repaired") == Mode::StandIn;
         self.running = Some((store, disk));
     }
 
@@ -218,11 +232,14 @@ impl SimAcceptor {
 
     /// Serves calls at once. An error is a broken invariant.
     pub fn serve(&mut self, calls: &[Call]) -> Result<Vec<Reply>, String> {
-        if self.is_corrupt {
+        if self.has_stand_in {
             let replies = Vec::from_iter(
                 calls.iter().map(|call| stand_in(None, self.stored.membership.nonce, call)),
             );
-            self.is_corrupt = !replies.contains(&None);
+            if replies.contains(&None) {
+                self.volume.handle(FLAGS, Response::QuorumConfirmed(None))?;
+                self.has_stand_in = self.volume.start(FLAGS, |_| false)? == Mode::StandIn;
+            }
             return Ok(replies.into_iter().map(|it| it.unwrap_or(Reply::NotAMember)).collect());
         }
         let replies = self.running().0.serve(calls).expect("the disk works");
@@ -230,11 +247,26 @@ impl SimAcceptor {
             return Ok(replies);
         }
         self.note_change(calls.iter().any(|call| call.request.is_wipe()))?;
+        if self.volume.record.stage == Stage::Replacing || self.volume.record.cluster.is_none() {
+            self.note_whole()?;
+        }
         let alarm = calls.iter().zip(&replies).find(|(call, reply)| self.is_alarm(call, reply));
         match alarm {
             Some((call, _)) => Err(format!("alarm: two values under one ballot: {call:?}")),
             None => Ok(replies),
         }
+    }
+
+    /// Records the cluster, and deletes what was set aside, once it needs no repair.
+    fn note_whole(&mut self) -> Result<(), String> {
+        let mut own = self.running().0.membership().clone();
+        // Every simulated store has the same name.
+        own.id = own.fence.configuration.as_ref().and_then(|it| it.acceptors().next().cloned());
+        let Some((cluster, _)) = whole_in(&own) else { return Ok(()) };
+        self.volume.handle(
+            FLAGS,
+            Response::Whole { cluster, members: Default::default(), was_admitted: false },
+        )
     }
 
     fn is_alarm(&self, call: &Call, reply: &Reply) -> bool {
@@ -267,7 +299,7 @@ impl SimAcceptor {
         self.next_group.clear();
         self.life += 1;
         if let Some((store, _)) =
-            self.running.as_mut().filter(|_| !interrupted.is_empty() && !self.is_corrupt)
+            self.running.as_mut().filter(|_| !interrupted.is_empty() && !self.has_stand_in)
         {
             self.files.fail_after(dice(4) as u64, false);
             let calls: Vec<Call> = interrupted.iter().map(|pending| pending.call.clone()).collect();

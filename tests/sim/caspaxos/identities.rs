@@ -9,10 +9,10 @@ use std::time::Duration;
 
 use caspaxos::bootstrap_guard::BootstrapGuard;
 use caspaxos::{
-    AcceptorId, Call, Configuration, Effect, Epoch, Event, Proposer, Reply, Settings, Token,
+    AcceptorId, Bug, Call, Configuration, Effect, Epoch, Event, Proposer, Reply, Settings, Token,
 };
 use identity::ClusterId;
-use identity::start::{self, Flags, Start, Store};
+use identity::start::Flags;
 use kv::{Command, Key, Outcome};
 use rand::rngs::SmallRng;
 use rand::seq::SliceRandom;
@@ -20,6 +20,8 @@ use rand::{Rng, SeedableRng};
 use store::{AcceptorIdentity, AcceptorStore, Disk, EmbeddedStore, SimulatedDirectory};
 
 use super::steps::next_step;
+
+mod resuming;
 
 /// How many seeds run without a planted bug. Each bug must be found among the same seeds.
 const SEEDS: u64 = 90;
@@ -33,6 +35,8 @@ enum Flaw {
     ProposerRepeatsCounters,
     /// A store opens although another acceptor has written it.
     AcceptorTrustsDirectory,
+    /// A bug in the resumption from copies.
+    Proposer(Bug),
 }
 
 /// What a node has on its disk.
@@ -106,14 +110,10 @@ impl World {
         let identity = AcceptorIdentity { cluster: "sim".into(), acceptor: name(node) };
         let (disk, drawn) = (Disk::simulated(files, 16 << 10), self.random.random());
         let opened = EmbeddedStore::new(disk, Path::new("simulated"), identity, drawn);
-        let found = match &opened {
-            Ok(store) if store.membership().cluster.is_some() => Store::Member,
-            Ok(_) => Store::New,
-            Err(_) => Store::Unusable,
-        };
-        if start::decide_locally(found, Flags::default()) == Start::Exit {
-            return;
-        }
+        let Ok(store) = opened else { return };
+        let mode = seeds::volume::Volume::default()
+            .start(Flags::default(), |_| store.membership().cluster.is_some());
+        mode.expect("an intact store starts");
         let (cluster, configuration) = kept.clone().unzip();
         let id = format!("p{node}").parse().expect("a short name");
         let settings = Settings { nearest: Some(name(node)), ..Settings::default() };
@@ -121,10 +121,13 @@ impl World {
         let mut proposer =
             Proposer::new(id, cluster, configuration, settings, self.random.random());
         proposer.confirm_cluster();
+        if let Some(Flaw::Proposer(bug)) = self.flaw {
+            proposer.plant(bug);
+        }
         if self.flaw != Some(Flaw::ProposerRepeatsCounters) {
             proposer.skip_ballots();
         }
-        let (store, guard) = (opened.expect("it may start"), BootstrapGuard::default());
+        let (store, guard) = (store, BootstrapGuard::default());
         self.processes[node] = Some(Process { store, guard, proposer, started: self.now });
         self.plan(node, Duration::ZERO, Happening::Event(Event::Started));
     }

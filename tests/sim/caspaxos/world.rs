@@ -256,7 +256,8 @@ impl World {
         }
         self.settle()?;
         // Who is served whatever its epoch need not learn another.
-        if self.flaw != Flaw::Acceptor(Bug::IgnoresEpochs) && self.statistics.quorums_lost == 0 {
+        let ignores_epochs = matches!(self.flaw, Flaw::Acceptor(bug) | Flaw::DuringRepairs(bug) if bug == Bug::IgnoresEpochs);
+        if !ignores_epochs && self.statistics.quorums_lost == 0 {
             self.check_configurations()?;
         }
         self.statistics.virtual_milliseconds = self.now / 1000;

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use kv::v2::{Event, Failure, Operation, Write};
 use kv::{Compare, RequestId};
-use raft::{MachineCommand, ReplicaId, to_event};
+use raft::{MachineCommand, ReplicaId, ShortcutBug, to_event};
 use rand::Rng;
 use rand::seq::IteratorRandom;
 use seeds::pick;
@@ -13,7 +13,9 @@ use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep};
 
 use super::leases::{Hold, TTL};
+use super::network::Cut;
 use super::parameters::Span;
+use super::replies::check_with;
 use super::world::World;
 
 const LOCK: &str = "locks/main";
@@ -100,6 +102,25 @@ fn with_ttl(mut write: Write) -> Write {
 pub async fn pause(world: &World, span: Span) {
     let pause = span.draw(&mut world.random());
     sleep(pause).await;
+}
+
+#[test]
+fn a_leader_that_nobody_can_call_lets_no_lock_expire() {
+    let script = async |world: &Rc<World>, [leader, a, b]: [ReplicaId; 3]| {
+        let lock = with_ttl(Write::new(LOCK, Operation::Create, "holder".into()));
+        assert!(send(world, lock).await.is_some());
+        sleep(TTL / 4).await;
+        world.network.cuts.replace([a, b].map(|from| Cut::calls(from, leader)).into());
+        while world.leads(leader) {
+            if !world.leases().expired.is_empty() {
+                return world.fail("a lock expires that nobody can renew".into());
+            }
+            sleep(Duration::from_millis(10)).await;
+        }
+        world.network.cuts.take();
+        settle(world, &[leader, a, b]).await;
+    };
+    check_with(false, ShortcutBug::ExpiresUncalled, "nobody can renew", script);
 }
 
 /// Any replica that believes in a leader, which may be a deposed one.

@@ -17,7 +17,7 @@ use super::healing::heal;
 use super::machine::{LONGEST_ELECTION, crash, start};
 use super::network::Cut;
 use super::parameters::Span;
-use super::replies::{LONG, ask, check_with, replica, separate, until};
+use super::replies::{LONG, ask, check_after, check_with, replica, separate, until};
 use super::runner::run_script;
 use super::world::World;
 
@@ -210,6 +210,77 @@ fn the_highest_priority_leads_whenever_its_member_is_healthy() {
         world.sync_times.take();
         sleep(4 * SECOND).await;
         until("3 leads again, although nobody writes", || world.leads(3)).await;
+    });
+}
+
+/// Member 3 has the highest priority, and leads.
+fn check_with_preferred(bug: ShortcutBug, sign: &str, script: impl AsyncFn(&Rc<World>) + Sync) {
+    let prefer = |world: &World| drop(world.priorities.replace([(2, 2), (3, 3)].into()));
+    check_after(prefer, bug, sign, async |world: &Rc<World>, _: [ReplicaId; 3]| {
+        until("3 leads", || world.leads(3)).await;
+        script(world).await;
+    });
+}
+
+#[test]
+fn leadership_does_not_go_to_a_member_that_another_cannot_reach() {
+    check_with_preferred(ShortcutBug::IgnoresReach, "is cut off", async |world| {
+        crash(world, 3);
+        sleep(5 * SECOND).await;
+        separate(world, &[1], &[3]);
+        start(world, 3);
+        sleep(8 * SECOND).await;
+        if !ask(world, 1, Command::Add(1), LONG).await {
+            world.fail("member 1 is cut off".into());
+        }
+        world.network.cuts.take();
+        sleep(4 * SECOND).await;
+        until("3 leads again", || world.leads(3)).await;
+    });
+}
+
+#[test]
+fn a_preferred_member_that_keeps_stalling_stops_leading() {
+    check_with_preferred(ShortcutBug::ForgetsFailures, "too often", async |world| {
+        let mut led = 0;
+        for _ in 0..5 {
+            led += usize::from(world.leads(3));
+            world.machines.borrow()[&3].life.as_ref().expect("it runs").pause(SECOND);
+            sleep(7 * SECOND).await;
+        }
+        if led > 2 {
+            world.fail("the sick member leads too often".into());
+        }
+    });
+}
+
+#[test]
+fn writes_and_renewals_outlast_resets_of_the_leaders_connections() {
+    with_priorities(&[1; 3], async |world, leader| {
+        world.network.parameters.borrow_mut().told = 1.0;
+        let resets = async {
+            for _ in 0..10 {
+                let calls = others(world, leader).into_iter().map(|from| Cut::calls(from, leader));
+                world.network.cuts.replace(calls.collect());
+                sleep(Duration::from_millis(20)).await;
+                world.network.cuts.take();
+                sleep(Duration::from_millis(200)).await;
+            }
+        };
+        let followers = others(world, leader);
+        let renewing = replica(world, followers[0]);
+        let (done, is_done) = oneshot::channel();
+        world.machines.borrow()[&followers[0]].life.as_ref().expect("it runs").spawn(async move {
+            let end = Instant::now() + 2 * SECOND;
+            while Instant::now() < end {
+                let renewed =
+                    renewing.execute_v3(&mvcc::Command::Renew(1), Instant::now() + LONG).await;
+                assert_eq!(renewed.map(|it| it.err()), Ok(Some(mvcc::Error::LeaseNotFound)));
+            }
+            _ = done.send(());
+        });
+        write_during(world, &followers, resets).await;
+        assert_eq!(is_done.await, Ok(()));
     });
 }
 

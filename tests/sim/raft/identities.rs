@@ -5,14 +5,15 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use kv::{Command, Key};
-use raft::{MemberChange, ReplicaId, ShortcutBug};
+use raft::{Admission, MemberChange, MemberRequest, ReplicaId, ShortcutBug};
 use rand::Rng;
 use rand::seq::SliceRandom;
 use tokio::time::{Instant, sleep};
 
 use super::clients::submit;
 use super::healing::heal;
-use super::machine::{crash, start, take_newest, url};
+use super::machine::{cluster_of, crash, start, take_newest, url};
+use super::parameters::Span;
 use super::repairs::{LOSS, copy, wipe};
 use super::replies::{LONG, ask, check_with, replica, until};
 use super::runner::run_script;
@@ -21,11 +22,8 @@ use super::world::World;
 #[test]
 fn a_wiped_first_member_returns_to_the_cluster_that_has_grown() {
     let script = async |world: &Rc<World>, [first]: [ReplicaId; 1]| {
-        let directory = world.machines.borrow()[&first].directory.with_file_name("");
         for id in [2, 3] {
-            world.add_machine(id, &directory, None);
-            let add = MemberChange::Add { id, peer_url: url(id) };
-            replica(world, first).change(add, Instant::now() + LONG).await.expect("it is added");
+            add(world, first, id).await;
             heal(world).await;
         }
         assert!(ask(world, first, Command::Add(1), LONG).await);
@@ -33,6 +31,77 @@ fn a_wiped_first_member_returns_to_the_cluster_that_has_grown() {
         wipe(world, first).await;
     };
     check_with(true, ShortcutBug::IgnoresCallers, LOSS, script);
+}
+
+#[test]
+fn a_member_of_a_new_cluster_does_not_join_the_cluster_that_had_its_url() {
+    let script = async |world: &Rc<World>, _: [ReplicaId; 3]| {
+        let set_founders = |ids: [ReplicaId; 3]| {
+            let founders = ids.map(|id| (id, url(id))).into();
+            world.machines.borrow_mut().get_mut(&3).expect("a member").founders = Some(founders);
+        };
+        set_founders([3, 4, 5]);
+        wipe(world, 3).await;
+        sleep(3 * LONG).await;
+        if cluster_of(world, 3).is_some() {
+            world.fail("it has joined another cluster".into());
+        }
+        set_founders([1, 2, 3]);
+        wipe(world, 3).await;
+    };
+    check_with(true, ShortcutBug::TrustsAnyCaller, "another cluster", script);
+}
+
+#[test]
+fn a_wiped_member_returns_after_all_its_peers_were_replaced() {
+    let script = async |world: &Rc<World>, _: [ReplicaId; 3]| {
+        for (old, new) in [(2, 4), (3, 5)] {
+            add(world, 1, new).await;
+            heal(world).await;
+            let remove = MemberChange::Remove { id: old };
+            replica(world, 1).change(remove, Instant::now() + LONG).await.expect("it is removed");
+            sleep(LONG).await;
+            crash(world, old);
+            world.machines.borrow_mut().get_mut(&old).expect("a member").has_left = true;
+        }
+        wipe(world, 1).await;
+        sleep(2 * LONG).await;
+        if !replica(world, 1).takes_part() {
+            world.fail("it has not returned".into());
+        }
+    };
+    check_with(true, ShortcutBug::IgnoresCallers, "has not returned", script);
+}
+
+/// Starts a new machine, and has a member add it.
+async fn add(world: &Rc<World>, through: ReplicaId, id: ReplicaId) {
+    let directory = world.machines.borrow()[&through].directory.with_file_name("");
+    world.add_machine(id, &directory, None);
+    let add = MemberChange::Add { id, peer_url: url(id) };
+    replica(world, through).change(add, Instant::now() + LONG).await.expect("it is added");
+}
+
+#[test]
+fn a_new_member_that_is_ready_makes_up_for_the_loss_of_another() {
+    let script = async |world: &Rc<World>, [leader, other]: [ReplicaId; 2]| {
+        // The promotion needs this member's disk.
+        world.sync_times.borrow_mut().insert(other, Span(300, 300));
+        let directory = world.machines.borrow()[&leader].directory.with_file_name("");
+        let add = MemberRequest::Add { id: 3, peer_url: url(3), admission: Admission::Voter };
+        replica(world, leader)
+            .request_change(add, Instant::now() + LONG)
+            .await
+            .expect("it is added");
+        world.add_machine(3, &directory, None);
+        start(world, 3);
+        let is_ready = |it: &raft::Replica| it.has_caught_up() && it.why_not_ready().is_none();
+        until("it is ready", || world.machines.borrow()[&3].replica().is_some_and(is_ready)).await;
+        crash(world, other);
+        if !ask(world, leader, Command::Add(1), 2 * LONG).await {
+            world.fail("the cluster has stopped".into());
+        }
+    };
+    check_with(false, ShortcutBug::IsReadyBeforeVoting, "has stopped", script);
 }
 
 #[test]

@@ -8,18 +8,19 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use identity::start::{self, Flags, Start};
 use identity::{ClusterId, Nonce, OwnCluster};
 use raft::{
-    Blocking, Clock, Doubt, End, Job, Jobs, Options, Profile, Remedy, ReplicaGenerations,
-    ReplicaId, SelfRepair, Settings, SharedLog, Snapshots, State, Store, Syncer,
+    Blocking, Clock, Doubt, End, Job, Jobs, Options, Profile, ReplicaGenerations, ReplicaId,
+    SelfRepair, Settings, SharedLog, Snapshots, State, Store, Syncer,
 };
 use rand::Rng;
+use seeds::volume::Volume;
 use store::{Disk, SimulatedDirectory, StoreError};
 use tokio::sync::{Notify, mpsc};
 use tokio::task::{AbortHandle, LocalSet};
 use tokio::time::{Instant, sleep};
 
+use super::directories;
 use super::inbox::Inbox;
 use super::network::{Caller, Line};
 use super::v3::Services;
@@ -44,8 +45,8 @@ pub struct Machine {
     pub newest: Option<(SimulatedDirectory, PathBuf)>,
     /// It was told that it is no member any more, and has ended.
     pub has_left: bool,
-    /// What its process knows of its store, beyond what the store says.
-    pub doubt: Option<(Doubt, Option<ClusterId>)>,
+    /// What its directory says about its store.
+    pub volume: Volume,
     /// It starts without self-repair.
     pub accepts_torn_tail: bool,
     /// Its directory is a copy of that member's.
@@ -97,7 +98,7 @@ impl Machine {
             generations: ReplicaGenerations::default(),
             newest: None,
             has_left: false,
-            doubt: None,
+            volume: Volume::default(),
             accepts_torn_tail: false,
             runs_as: None,
             has_latent_damage: false,
@@ -148,10 +149,17 @@ pub fn start(world: &Rc<World>, id: ReplicaId) {
     };
     let runner = tokio::task::spawn_local(run).abort_handle();
     let nonce = Nonce(world.random().random());
-    let (doubt, known_cluster) = machine.doubt.unzip();
-    let stand_in = (doubt == Some(Doubt::Damaged)).then(SimulatedDirectory::default);
-    let disk =
-        Disk::simulated(stand_in.as_ref().unwrap_or(&machine.files), world.segment_bytes.get());
+    let clock = Clock::with_rate(CLOCK_RATES[nonce.0 as usize % CLOCK_RATES.len()]);
+    let open = |files: &SimulatedDirectory| {
+        let disk = Disk::simulated(files, world.segment_bytes.get());
+        let store = Store::open_with_clock(disk.clone(), nonce, world.bug, clock);
+        (disk, store.expect("a disk is right after a crash"))
+    };
+    let (flags, mut opened) = (directories::flags(world, machine), None);
+    let mode =
+        machine.volume.start(flags, |_| opened.insert(open(&machine.files)).1.cluster().is_some());
+    let mode = mode.unwrap_or_else(|why| panic!("{id} cannot start: {why}"));
+    let (disk, mut store) = opened.unwrap_or_else(|| open(&SimulatedDirectory::default()));
     let mut options = Options::default();
     let repairs = world.repairs.get() && !machine.accepts_torn_tail;
     options.self_repair = if repairs { SelfRepair::On } else { SelfRepair::Off };
@@ -161,29 +169,16 @@ pub fn start(world: &Rc<World>, id: ReplicaId) {
     options.can_be_called = machine.lives > 1;
     world.count(|counts| counts.torn_tails += u64::from(disk.log().was_torn()));
     let number = machine.lives;
-    let clock = Clock::with_rate(CLOCK_RATES[nonce.0 as usize % CLOCK_RATES.len()]);
-    let store = Store::open_with_clock(disk.clone(), nonce, world.bug, clock);
-    let mut store = store.expect("a disk is right after a crash");
-    let found = match (doubt, store.cluster()) {
-        (Some(Doubt::Damaged), _) => start::Store::Damaged,
-        (_, Some(_)) => start::Store::Member,
-        (Some(_), None) => start::Store::Emptied,
-        (None, None) => start::Store::New,
-    };
-    let flags = Flags { self_repair: world.repairs.get(), ..Flags::default() };
-    options.doubt = match start::decide_locally(found, flags) {
-        Start::Repair => Some(Doubt::Damaged),
-        Start::Rejoin => Some(Doubt::Emptied),
-        Start::Resume | Start::AskPeers => None,
-        other => panic!("{id} has a store that it cannot start on: {other:?}"),
-    };
+    options.doubt = Doubt::in_mode(mode);
+    let record =
+        Some(machine.volume.record.clone()).filter(|_| options.doubt.is_some()).unwrap_or_default();
     let watcher = Watcher::new(store.state().clone(), world.leases.clone(), id.is_multiple_of(2));
     store.observe(watcher.clone());
     let v3 = world.parameters.uses_v3.then(|| Services::attach(world, &mut store, clock));
     check_v3(world, store.state());
     let (replica, storage) = (OnceCell::new(), (disk.clone(), watcher.clone()));
     let inbox = Inbox::default();
-    let cluster = OwnCluster::new(store.cluster().or(known_cluster.flatten()));
+    let cluster = OwnCluster::new(store.cluster().or(record.cluster));
     let life = Rc::new(Life {
         number,
         disk,
@@ -205,7 +200,8 @@ pub fn start(world: &Rc<World>, id: ReplicaId) {
     let caller = Caller { id, life: life.number };
     life.spawn(write(world.clone(), caller, store, storage, queue));
     let line = Line { from: caller, network: world.calls.clone() };
-    let settings = settings(world, machine.runs_as.unwrap_or(id), machine.founders.clone());
+    let mut settings = settings(world, machine.runs_as.unwrap_or(id), machine.founders.clone());
+    settings.members.extend(record.members.into_iter().filter(|(other, _)| *other != id));
     world.note(|| format!("{id} starts, life {}", life.number));
     let starting = {
         // What it does must not keep it: a life is over when its machine drops it.
@@ -234,7 +230,7 @@ pub fn start(world: &Rc<World>, id: ReplicaId) {
                         End::Removed => leave(&world, id),
                         End::Refused(why) => match replica.refusal().and_then(|(_, remedy)| remedy)
                         {
-                            Some(remedy) => apply(&world, id, remedy),
+                            Some(remedy) => directories::apply(&world, id, remedy),
                             None => refuse(&world, id, &why),
                         },
                         // What still runs when the power is cut finds no storage.
@@ -335,6 +331,7 @@ async fn write(
             world.check(|_| watcher.check());
         }
         world.observe(caller.id);
+        directories::note_whole(&world, caller.id);
     }
 }
 
@@ -435,30 +432,6 @@ fn refuse(world: &World, id: ReplicaId, why: &str) {
     world.note(|| format!("{id} is refused: {why}"));
     world.count(|counts| counts.refused += 1);
     crash(world, id);
-}
-
-/// Does what a process does for a replica that has ended in order to be repaired.
-fn apply(world: &Rc<World>, id: ReplicaId, remedy: Remedy) {
-    let cluster = cluster_of(world, id);
-    crash(world, id);
-    world.note(|| format!("{id} ends for {remedy:?}"));
-    let mut machines = world.machines.borrow_mut();
-    let is_intact = |it: &&Machine| it.doubt.is_none_or(|(doubt, _)| doubt != Doubt::Damaged);
-    if remedy == Remedy::SetAside
-        && 2 * machines.values().filter(is_intact).count() <= machines.len()
-    {
-        world.fail(format!("replica {id} discards its store although no majority is intact"));
-    }
-    let machine = machines.get_mut(&id).expect("the machine is there");
-    machine.doubt = Some((Doubt::Damaged, cluster));
-    if remedy == Remedy::SetAside {
-        (machine.files, machine.doubt) =
-            (SimulatedDirectory::default(), Some((Doubt::Emptied, cluster)));
-        world.count(|counts| counts.stores_set_aside += 1);
-    }
-    world.forget_votes(id);
-    // This task ends with its life, so another one starts the next.
-    world.restart(id);
 }
 
 /// The cluster that a running replica belongs to.

@@ -20,6 +20,7 @@
 mod batches;
 mod clients;
 mod coordination;
+mod directories;
 mod failover;
 mod faults;
 mod filling;
@@ -190,6 +191,15 @@ fn finds_requests_that_are_applied_once_more_when_they_come_again() {
 fn finds_forwarded_writes_that_are_sent_again_too_early() {
     is_found(
         ShortcutBug::ResendsEarly,
+        Focus::Only(Workload::Keys, Scenario::Forwarding),
+        &["not linearizable"],
+    );
+}
+
+#[test]
+fn finds_revoked_writes_that_are_still_appended() {
+    is_found(
+        ShortcutBug::IgnoresRevocations,
         Focus::Only(Workload::Keys, Scenario::Forwarding),
         &["not linearizable"],
     );

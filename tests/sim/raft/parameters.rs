@@ -173,7 +173,7 @@ impl Parameters {
             outage: Span(10, random.random_range(100..1_500)),
             crashes: random.random_range(0.2..0.8),
             voters_crash: 0.0,
-            other_disk: random.random_bool(0.2).then_some(Span(300, 1_500)),
+            other_disk: random.random_bool(0.4).then_some(Span(300, 1_500)),
             change: Span(100, random.random_range(300..1_500)),
             think: Span(1, *pick(random, &[5, 20, 100])),
             timeout: Span(50, *pick(random, &[200, 500, 1_000])),

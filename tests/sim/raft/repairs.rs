@@ -28,14 +28,16 @@ const MOMENT: Duration = Duration::from_millis(5);
 
 /// Gives a member other files, or with `None` corrupts its own, and starts it.
 async fn damage(world: &Rc<World>, id: ReplicaId, files: Option<SimulatedDirectory>) {
-    let cluster = cluster_of(world, id);
     crash(world, id);
     world.note(|| format!("{id} is damaged"));
     world.forget_votes(id);
     {
         let mut machines = world.machines.borrow_mut();
         let machine = machines.get_mut(&id).expect("it is a member");
-        machine.doubt = files.is_none().then_some((Doubt::Damaged, cluster));
+        if files.is_some() {
+            machine.volume.record = Default::default();
+        }
+        machine.volume.is_corrupt = files.is_none();
         machine.files = files.unwrap_or_default();
     }
     sleep(MOMENT).await;
@@ -62,7 +64,7 @@ async fn damage_in_turn(world: Rc<World>) {
     let mut last = None;
     loop {
         let pause = PAUSE.draw(&mut world.random());
-        let kind = world.random().random_range(0..5);
+        let kind = world.random().random_range(0..6).min(4);
         let any = world.machines.borrow().keys().copied().choose(&mut *world.random());
         let Some(id) = last.filter(|id| !is_whole(&world, *id)).or(any) else { return };
         let (old, count) = (copy(&world, id), world.machines.borrow()[&id].generations.own.count);
@@ -229,13 +231,11 @@ fn two_damaged_members_do_not_admit_each_other() {
             .await;
         assert!(ask(world, holder, Command::Add(1), LONG).await);
         separate(world, &[holder], &[old, a, b, c]);
-        let cluster = cluster_of(world, a);
         for id in [a, b] {
             crash(world, id);
             let mut machines = world.machines.borrow_mut();
             let machine = machines.get_mut(&id).expect("it is a member");
-            (machine.files, machine.doubt) =
-                (SimulatedDirectory::default(), Some((Doubt::Emptied, cluster)));
+            machine.files = SimulatedDirectory::default();
             world.forget_votes(id);
             world.restart(id);
         }
@@ -248,22 +248,46 @@ fn two_damaged_members_do_not_admit_each_other() {
 #[test]
 fn damaged_stores_are_kept_while_no_majority_is_intact() {
     let script = async |world: &Rc<World>, [_, a, b]: [ReplicaId; 3]| {
-        let set_doubts = |doubt: Option<Doubt>| {
+        let set_corrupt = |is_corrupt| {
             for id in [a, b] {
-                let cluster = cluster_of(world, id);
                 crash(world, id);
-                world.machines.borrow_mut().get_mut(&id).expect("a member").doubt =
-                    doubt.map(|it| (it, cluster));
+                world.machines.borrow_mut().get_mut(&id).expect("a member").volume.is_corrupt =
+                    is_corrupt;
                 world.restart(id);
             }
         };
-        set_doubts(Some(Doubt::Damaged));
+        set_corrupt(true);
         sleep(3 * LONG).await;
         assert!(replica(world, a).doubt().is_some_and(|(_, why)| why.is_some()));
         // An operator has put the stores right.
-        set_doubts(None);
+        set_corrupt(false);
     };
     check_with(true, ShortcutBug::DiscardsLastCopy, "no majority is intact", script);
+}
+
+#[test]
+fn a_crash_while_a_store_is_set_aside_never_brings_that_store_back() {
+    for is_planted in [false, true] {
+        let run = run_script(0, None, false, async |world, directory| {
+            world.repairs.set(true);
+            world.start_without_faults(directory, 3).await.expect("it starts");
+            sleep(LONG).await;
+            world
+                .machines
+                .borrow_mut()
+                .get_mut(&3)
+                .expect("a member")
+                .volume
+                .writes_before_moving = is_planted;
+            damage(world, 3, None).await;
+            sleep(LONG).await;
+            heal(world).await;
+        });
+        match run.result {
+            Ok(()) => assert!(!is_planted && run.statistics.stores_set_aside == 1),
+            Err(why) => assert!(is_planted && why.contains("does not finish the plan"), "{why}"),
+        }
+    }
 }
 
 /// Leaves a member an earlier copy, and one sector of the frame that followed it.

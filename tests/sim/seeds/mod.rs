@@ -4,6 +4,7 @@
 mod commands;
 pub mod restores;
 mod statistics;
+pub mod volume;
 
 use std::fmt::{Debug, Display};
 use std::io::Write;

@@ -145,6 +145,7 @@ impl Proposer {
             context.configuration = configuration.clone();
             context.restore_mark = configuration.restore_mark();
             context.index_floor = configuration.index_floor();
+            context.resumption = configuration.resumption();
             context.effects.push(Effect::Configured(configuration.clone()));
             // Who took note of an acceptor may know by now that another one has its name.
             self.confirmations.clear();

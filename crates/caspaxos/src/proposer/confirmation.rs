@@ -13,14 +13,18 @@
 //! long as a majority of the acceptors, with the one itself, has taken note; they
 //! are told later, for as long as it takes. So an old copy is found out if one of
 //! those that answer was told since it was copied: an acceptor that was away ever
-//! since knows nothing.
+//! since knows nothing. Neither does one that is an old copy itself, so none that the acceptor
+//! knows to be one counts towards that majority.
 //!
 //! Proposers also mark the acceptors they write to: the generation rises while
 //! they serve, so that a copy of a store that was in use is told too, if it is
 //! older than the last mark.
 
+use std::collections::BTreeMap;
+
 use rand::Rng;
 
+use super::super::planted::is_planted;
 use super::super::{
     AcceptorId, Configuration, Effect, MembershipRequest, OldCopy, Reply, Request, StoreClaim,
     StoreVersion, Token,
@@ -44,6 +48,10 @@ pub struct Confirmation {
     taught: Vec<AcceptorId>,
     /// One that knows a newer store version, and which that is.
     refuted: Option<(AcceptorId, StoreVersion)>,
+    /// What the acceptor knows of the others, and what those say of themselves. Both are asked for
+    /// only if some are silent.
+    known: Option<BTreeMap<AcceptorId, StoreVersion>>,
+    claims: BTreeMap<AcceptorId, StoreClaim>,
     /// Whether the acceptor serves.
     pub is_confirmed: bool,
     /// How often the silent were asked again.
@@ -76,6 +84,8 @@ impl Confirmation {
             lost: Vec::new(),
             taught: Vec::new(),
             refuted: None,
+            known: None,
+            claims: BTreeMap::new(),
             is_confirmed,
             retries: 0,
         };
@@ -94,6 +104,11 @@ impl Confirmation {
         let mut silent = self.others(&context.configuration);
         silent.retain(|id| !self.noted.contains(id));
         self.note(&silent, context);
+        if self.retries > 0 && !self.is_confirmed && self.refuted.is_none() && !silent.is_empty() {
+            for id in self.noted.iter().chain([&self.acceptor]) {
+                self.send(id, Request::Status, context);
+            }
+        }
         self.confirm(context);
         let step = context.settings.round_timeout / Self::RETRIES_BEFORE_LEAVING_OUT;
         let doublings = self.retries.saturating_sub(Self::RETRIES_BEFORE_LEAVING_OUT).min(6);
@@ -136,6 +151,12 @@ impl Confirmation {
                     let old = OldCopy { acceptor, told, witness, known };
                     context.effects.push(Effect::FoundOldCopy(old));
                 }
+                self.known.get_or_insert(status.known);
+                self.confirm(context);
+            }
+            Some(Reply::Status(status)) if !is_itself => {
+                self.claims.insert(from, status.claim);
+                self.confirm(context);
             }
             None if !is_itself => {
                 self.lost.push(from);
@@ -176,7 +197,14 @@ impl Confirmation {
         let others = self.others(&context.configuration);
         let count = |list: &[AcceptorId]| others.iter().filter(|id| list.contains(id)).count();
         let (all, noted) = (others.len(), count(&self.noted));
-        let is_majority = (noted + 1) * 2 > all + 1;
+        let is_witness = |id: &&AcceptorId| {
+            let both = self.claims.get(*id).zip(self.known.as_ref());
+            both.is_some_and(|(claim, known)| known.get(*id).is_none_or(|it| claim.continues(*it)))
+                || is_planted!(context.planted, TrustsOldWitness)
+        };
+        let witnesses =
+            others.iter().filter(|id| self.noted.contains(id)).filter(is_witness).count();
+        let is_majority = (witnesses + 1) * 2 > all + 1;
         // A connection may be lost once to one that is well.
         let is_known = self.retries > 0 && noted + count(&self.lost) >= all;
         let waits_for_silent = self.retries < Self::RETRIES_BEFORE_LEAVING_OUT && !is_known;

@@ -6,6 +6,7 @@ use std::time::Duration;
 use rand::rngs::SmallRng;
 
 use super::super::planted::{Bug, Planted};
+use super::super::resumption::Resumption;
 use super::super::{
     AcceptorId, Age, Annotation, Ballot, Caller, CommandId, Configuration, Effect, Failure, Fence,
     Instant, Leases, Quorum, RegisterValue, Request, Settings, Token, TombstoneFloor, Version,
@@ -57,6 +58,8 @@ pub struct Context {
     pub restore_mark: RestoreMark,
     /// Likewise.
     pub index_floor: u64,
+    /// Likewise.
+    pub resumption: Option<Resumption>,
     /// Up to where it knows of collected registers.
     pub age: Age,
     /// All ages after this one, up to `age`, were watermarks.

@@ -18,6 +18,8 @@
 
 use std::time::Duration;
 
+use bytes::Bytes;
+
 use super::super::{
     AcceptorId, Caller, CommandId, Configuration, Effect, Epoch, Failure, Fence, Instant,
     MembershipRequest, ReconfigurationError, RegisterRequest, Reply, Request, Token,
@@ -58,6 +60,8 @@ pub struct Reconfiguration {
     /// An earlier attempt proposed this step, and admitted its newcomers before that.
     is_inherited: bool,
     admission: Admission,
+    /// What the register is expected to hold.
+    expected: Option<Bytes>,
 }
 
 /// What a step needs next.
@@ -70,6 +74,10 @@ pub enum Progress {
     InForce(Fence),
     /// Nothing: it has failed, and was answered.
     Ended,
+}
+
+fn text(configuration: &Configuration) -> Bytes {
+    serde_json::to_vec(configuration).expect("a configuration can be written").into()
 }
 
 impl Reconfiguration {
@@ -98,6 +106,9 @@ impl Reconfiguration {
             found: None,
             is_inherited: false,
             admission: Admission::default(),
+            // Nobody has written the founding configuration down.
+            expected: (context.configuration.epoch != Epoch::FOUNDING)
+                .then(|| text(&context.configuration)),
         }
     }
 
@@ -332,6 +343,13 @@ impl Reconfiguration {
                     });
                     return self.ask(context);
                 }
+                // No quorum has decided a resumption, so the register holds what came before it.
+                None if self.old.resumption().is_some()
+                    && self.expected != outcome.before.value =>
+                {
+                    self.expected = outcome.before.value;
+                    return Progress::Decides(self.command(), self.deadline);
+                }
                 None => ReconfigurationError::Failed,
             },
             Err(Failure::Unknown) => ReconfigurationError::Unknown,
@@ -380,17 +398,9 @@ impl Reconfiguration {
 
     /// Turns the register from the old configuration to the wanted one.
     fn command(&self) -> Command {
-        let text = |configuration: &Configuration| -> bytes::Bytes {
-            let text = serde_json::to_vec(configuration);
-            text.expect("a configuration can be written").into()
-        };
-        match self.old.epoch {
-            // Nobody has written it down.
-            Epoch::FOUNDING => Command::Create(text(&self.wanted)),
-            Epoch(_) => {
-                let compare = Compare { value: Some(text(&self.old)), index: None };
-                Command::CompareAndSwap(compare, text(&self.wanted))
-            }
+        match self.expected.clone() {
+            None => Command::Create(text(&self.wanted)),
+            value => Command::CompareAndSwap(Compare { value, index: None }, text(&self.wanted)),
         }
     }
 

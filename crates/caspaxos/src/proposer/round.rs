@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use super::super::planted::Bug;
+use super::super::planted::{Bug, is_planted};
 use super::super::{
     AcceptorId, Ballot, Configuration, Effect, Observed, RegisterRequest, RegisterValue, Reply,
     Request, Token, Version,
@@ -60,7 +60,8 @@ impl Round<'_> {
         self.leap();
         let ballot = self.context.next_ballot();
         let (promised, highest, value) = (Vec::new(), Ballot::ZERO, RegisterValue::default());
-        self.work.phase = Phase::Preparing { ballot, promised, highest, value };
+        self.work.phase =
+            Phase::Preparing { ballot, promised, holders: Vec::new(), highest, value };
         self.start(RegisterRequest::Prepare { ballot });
     }
 
@@ -245,7 +246,12 @@ impl Round<'_> {
     fn on_prepared(&mut self, from: AcceptorId, accepted: Ballot, reported: RegisterValue) {
         let Round { work, context, .. } = self;
         let asked_at = work.asked_at(&from);
-        let Phase::Preparing { ballot, promised, highest, value } = &mut work.phase else { return };
+        let Phase::Preparing { ballot, promised, holders, highest, value } = &mut work.phase else {
+            return;
+        };
+        if context.resumption.is_some() && !accepted.is_zero() {
+            note(holders, from.clone());
+        }
         if accepted > *highest {
             (*highest, *value) = (accepted, reported);
         }
@@ -255,7 +261,11 @@ impl Round<'_> {
                 context.note_round_trip(asked_at);
             }
             let ballot = *ballot;
-            let base = match highest.is_zero() {
+            let is_ignored = context.resumption.as_ref().is_some_and(|it| {
+                it.ignores(&context.configuration, holders)
+                    && !is_planted!(context.planted, RevivesCollectedKeys)
+            });
+            let base = match highest.is_zero() || is_ignored {
                 true => context.floor.value(),
                 false => std::mem::take(value),
             };

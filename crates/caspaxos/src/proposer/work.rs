@@ -17,8 +17,15 @@ pub enum Phase {
     Idle,
     /// A read without a write (rule 10).
     Reading(Reading),
-    /// Phase one, with the highest ballot that was accepted so far and its value.
-    Preparing { ballot: Ballot, promised: Vec<AcceptorId>, highest: Ballot, value: RegisterValue },
+    /// Phase one, with the highest ballot that was accepted so far and its value. While the cluster
+    /// resumes from copies, `holders` are those that have accepted anything.
+    Preparing {
+        ballot: Ballot,
+        promised: Vec<AcceptorId>,
+        holders: Vec<AcceptorId>,
+        highest: Ballot,
+        value: RegisterValue,
+    },
     /// Phase two; an outcome for each of the first commands that wait.
     Accepting {
         next: Ballot,

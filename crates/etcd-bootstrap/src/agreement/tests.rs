@@ -40,7 +40,7 @@ fn shown(candidate: &Candidate) -> PeerStatus {
 
 fn running(charter: &Charter) -> PeerStatus {
     let (cluster, nonces) = (Some(charter.cluster), charter.founders.clone());
-    PeerStatus::Running { cluster, nonces, charter: Some(charter.clone().into()) }
+    PeerStatus::Running { cluster, nonces, charter: Some(charter.clone().into()), roster: None }
 }
 
 /// Members, and every status that each has shown.

@@ -37,6 +37,7 @@ pub struct ForwardedWrites {
 struct Batch {
     term: u64,
     may_be_in_snapshot: bool,
+    is_revoked: bool,
     outputs: Vec<Option<Indexed<Output>>>,
 }
 
@@ -50,7 +51,12 @@ impl ForwardedWrites {
     pub fn open(&mut self, term: u64, count: usize) -> WriteId {
         let number = self.next_number;
         self.next_number += count.max(1) as u64;
-        let batch = Batch { term, may_be_in_snapshot: false, outputs: vec![None; count] };
+        let batch = Batch {
+            term,
+            may_be_in_snapshot: false,
+            is_revoked: false,
+            outputs: vec![None; count],
+        };
         self.batches.insert(number, batch);
         WriteId { sender: self.sender, number, term }
     }
@@ -91,6 +97,12 @@ impl ForwardedWrites {
         }
     }
 
+    /// Records that the entry is applied which follows the [revocation](crate::serving::revoking) of
+    /// a batch.
+    pub fn note_revoked(&mut self, first: WriteId) {
+        self.batches.get_mut(&first.number).expect("the batch is open").is_revoked = true;
+    }
+
     /// Whether later entries can tell nothing more about the write at `offset` in a batch.
     pub fn is_settled(&self, first: WriteId, offset: usize) -> bool {
         let batch = &self.batches[&first.number];
@@ -102,7 +114,9 @@ impl ForwardedWrites {
         let batch = self.batches.get_mut(&first.number).expect("the batch is open");
         match batch.outputs[offset].take() {
             Some(output) => WriteOutcome::Applied(output.into()),
-            None if self.applied_term > batch.term && !batch.may_be_in_snapshot => {
+            None if (self.applied_term > batch.term || batch.is_revoked)
+                && !batch.may_be_in_snapshot =>
+            {
                 WriteOutcome::Lost
             }
             None if ShortcutBug::ResendsEarly.is_planted() => WriteOutcome::Lost,

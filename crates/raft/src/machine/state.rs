@@ -54,6 +54,8 @@ pub struct Expiry {
     pub timers: Timers,
     /// How many expiries it has applied since it started.
     pub expired: u64,
+    /// How often all countdowns have begun again.
+    pub restarts: u64,
 }
 
 /// What changes together when a commit becomes visible.
@@ -251,6 +253,17 @@ impl State {
     /// The time until the next countdown is due.
     pub(crate) fn next_countdown(&self) -> Option<Duration> {
         self.read().expiry.timers.next_due().map(|due| due.saturating_sub(self.clock.now()))
+    }
+
+    /// Gives each TTL its stored time again. The v3 leases follow [`State::countdown_restarts`].
+    pub(crate) fn restart_countdowns(&self) {
+        let expiry = &mut self.write().expiry;
+        expiry.timers.restart(self.clock.now());
+        expiry.restarts += 1;
+    }
+
+    pub(crate) fn countdown_restarts(&self) -> u64 {
+        self.read().expiry.restarts
     }
 
     /// The oldest countdowns that are due.

@@ -27,7 +27,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use futures::future::join_all;
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::discovery::MAX_ASKED;
@@ -44,7 +44,7 @@ use crate::transport::peers::End;
 use crate::types::{Member, Published};
 use disk::encode_at;
 use identity::signs::{Observation, Obstacle};
-use identity::start::{self, Flags, Peers, Responses, Start, Store};
+use identity::start::{Flags, Peers, Responses, Start, choose};
 use identity::{ClusterId, FeatureLevel, Founding, Nonce, ReplicaId, RestoreMark};
 
 /// How long another replica may take to tell its cluster, unless the election timeout is longer.
@@ -163,7 +163,7 @@ impl Replica {
 
     /// The digest of the members that it founds a cluster with; `None` when it
     /// joins one.
-    fn founding(&self, level: FeatureLevel) -> Option<u64> {
+    pub(super) fn founding(&self, level: FeatureLevel) -> Option<u64> {
         (!self.settings.joins).then(|| xxh3_64(&encode_at(level, &self.settings.members)))
     }
 
@@ -177,7 +177,10 @@ impl Replica {
 
     /// Takes note of a call in the name of a cluster, which is rejected.
     pub(crate) fn note_caller(&self, from: ReplicaId, cluster: ClusterId, call: &Call) {
-        if self.options.awaits_restore || ShortcutBug::IgnoresCallers.is_planted() {
+        if self.options.awaits_restore
+            || self.discovery.foreign(Instant::now()) == Some(cluster)
+            || ShortcutBug::IgnoresCallers.is_planted()
+        {
             return;
         }
         let own = self.peers.cluster().get();
@@ -214,7 +217,9 @@ impl Replica {
                 self.settings.id
             );
         }
-        self.identify(&self.seed_members()).await
+        let mut answers = self.identify(&self.seed_members()).await;
+        self.drop_strangers(&mut answers).await;
+        answers
     }
 
     /// Whether its cluster began without data, and has been neither restored nor recovered.
@@ -240,7 +245,7 @@ impl Replica {
         join_all(asked).await
     }
 
-    /// Asks the other members, and carries out what [`start::decide`] makes of their responses.
+    /// Asks the other members, and carries out what [`choose`] makes of their responses.
     async fn find_cluster(&self) -> Result<Belonging, NoCluster> {
         let me = self.settings.id;
         let mut answers = match self.settings.joins {
@@ -268,7 +273,7 @@ impl Replica {
         let signs = self.discovery.signs();
         let peers = Peers { responses, signs: &signs, listened: self.started.elapsed() };
         let objection = || objection.expect("a peer objects");
-        match (start::decide(Store::New, flags, Some(peers)), unsure) {
+        match (choose(flags, peers), unsure) {
             (Start::Resume, _) => Ok(belonging.expect("a peer knows its store")),
             (Start::Rejoin, _) => Err(NoCluster::Lost),
             (Start::Exit, _) => Err(NoCluster::Never(objection())),
@@ -283,7 +288,6 @@ impl Replica {
             (Start::Wait(obstacle), None) => {
                 self.found_with(&answers).and(Err(NoCluster::NotYet(obstacle.to_string())))
             }
-            (Start::Repair | Start::AskPeers, _) => unreachable!("the store is new, and has asked"),
         }
     }
 

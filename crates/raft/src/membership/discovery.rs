@@ -3,6 +3,8 @@
 use std::collections::BTreeMap;
 use std::sync::Mutex;
 
+use tokio::time::Instant;
+
 use crate::repair::reports::Position;
 use crate::support::lock::lock;
 use crate::types::{StoredMembership, position_of};
@@ -30,6 +32,8 @@ struct Learned {
     are_flags_outdated: bool,
     /// The newest membership that members of its own cluster have reported.
     reported: StoredMembership,
+    /// A cluster that shares only this replica's URL, and until when its calls are ignored.
+    foreign: Option<(ClusterId, Instant)>,
 }
 
 impl Discovery {
@@ -51,6 +55,16 @@ impl Discovery {
             learned.announced = members.map(|(id, it)| (*id, it.peer_url.clone())).collect();
             learned.source = Some((cluster, since));
         }
+    }
+
+    /// Forgets what callers have told, and ignores those of this cluster for a while.
+    pub fn disregard(&self, cluster: ClusterId, until: Instant) {
+        *lock(&self.0) = Learned { foreign: Some((cluster, until)), ..Learned::default() };
+    }
+
+    /// The cluster whose calls are ignored.
+    pub fn foreign(&self, now: Instant) -> Option<ClusterId> {
+        lock(&self.0).foreign.filter(|(_, until)| now < *until).map(|(cluster, _)| cluster)
     }
 
     pub fn announced(&self) -> Urls {

@@ -5,6 +5,7 @@ pub mod announcing;
 pub mod belonging;
 pub mod discovery;
 pub mod generations;
+mod kinship;
 pub mod members;
 pub mod participation;
 pub mod publishing;

@@ -1,17 +1,20 @@
 //! Decides when a working leader should hand over, and to whom. No I/O.
 //!
 //! There are two reasons: its disk is much slower than those of a majority, or a fit voter has a
-//! higher priority. Three rules keep leadership from moving back and forth:
+//! higher priority. These rules keep a hand-over from making things worse:
 //!
-//! - A reason must hold for some time, which doubles each time that a disk has been slow again.
+//! - A reason must hold for some time. That time doubles each time that the leader's disk has been
+//!   slow again, or that the preferred voter has lost the leadership again.
+//! - The successor is in contact with as many voters as the leader.
 //! - A voter counts as unfit well before it is slow enough to hand over as a leader.
 //! - Disks are compared with one another, never with a fixed limit.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use tokio::time::Instant;
 
+use crate::planted::ShortcutBug;
 use identity::ReplicaId;
 
 /// The priority of a member that was given none.
@@ -20,7 +23,7 @@ pub const DEFAULT_PRIORITY: u32 = 1;
 /// How long a reason must hold at first.
 const PATIENCE: Duration = Duration::from_secs(2);
 const MAX_DOUBLINGS: u32 = 6;
-/// Earlier handovers are forgotten once there has been none for this long.
+/// Earlier incidents are forgotten once there has been none for this long.
 const MEMORY: Duration = Duration::from_secs(600);
 /// A leader hands over at this factor and difference. A voter is unfit at half of each.
 const SLOW_FACTOR: u32 = 4;
@@ -37,6 +40,8 @@ pub struct Voter {
     pub distance: Duration,
     /// Whether it can call and be called by a quorum, and has disk space.
     pub is_eligible: bool,
+    /// With how many voters it has no contact in both directions.
+    pub unreached: u32,
     pub is_caught_up: bool,
     /// The index of the last entry that it is known to have.
     pub matched: Option<u64>,
@@ -85,8 +90,13 @@ impl Voters<'_> {
         (self.is_quorum)(&faster.map(|it| it.id).collect())
     }
 
+    fn reaches_as_many(&self, voter: &Voter) -> bool {
+        voter.unreached <= self.leader.unreached || ShortcutBug::IgnoresReach.is_planted()
+    }
+
     fn is_fit(&self, voter: &Voter) -> bool {
         voter.is_eligible
+            && self.reaches_as_many(voter)
             && voter.is_caught_up
             && voter.append_time.is_some()
             && !self.is_slow(voter, 2)
@@ -96,7 +106,14 @@ impl Voters<'_> {
     pub fn successor(&self) -> Option<&Voter> {
         let rank = |it: &&Voter| {
             let priority = if it.is_caught_up { it.priority } else { 0 };
-            (it.is_eligible, priority > 0, self.is_fit(it), priority, it.matched)
+            (
+                it.is_eligible,
+                self.reaches_as_many(it),
+                priority > 0,
+                self.is_fit(it),
+                priority,
+                it.matched,
+            )
         };
         self.followers.iter().max_by_key(rank)
     }
@@ -108,11 +125,42 @@ pub struct Policy {
     slow_since: Option<Instant>,
     /// A fit voter with a higher priority, and since when it is the best one.
     preferred: Option<(ReplicaId, Instant)>,
-    /// How often it has handed over because of its disk, and when it last did.
-    slow_handovers: Option<(u32, Instant)>,
+    /// Its own handovers because of its disk.
+    slow_handovers: Incidents,
+    leader: Option<ReplicaId>,
+    /// How often each member has lost the leadership, whatever the reason.
+    losses: BTreeMap<ReplicaId, Incidents>,
+}
+
+/// How often something has happened, and when it last did.
+#[derive(Clone, Copy, Default)]
+struct Incidents(Option<(u32, Instant)>);
+
+impl Incidents {
+    fn count(self, now: Instant) -> u32 {
+        self.0.filter(|(_, at)| now - *at < MEMORY).map_or(0, |(count, _)| count)
+    }
+
+    fn add(&mut self, now: Instant) {
+        self.0 = Some((self.count(now) + 1, now));
+    }
+
+    fn patience(self, now: Instant) -> Duration {
+        PATIENCE * (1 << self.count(now).min(MAX_DOUBLINGS))
+    }
 }
 
 impl Policy {
+    /// Every member counts the losses, because any of them may lead next.
+    pub fn note_leader(&mut self, now: Instant, leader: ReplicaId) {
+        if let Some(former) = self.leader.replace(leader).filter(|former| *former != leader)
+            && !ShortcutBug::ForgetsFailures.is_planted()
+        {
+            self.losses.retain(|_, losses| losses.count(now) > 0);
+            self.losses.entry(former).or_default().add(now);
+        }
+    }
+
     /// Forgets the current reasons, because this member does not lead or may not hand over.
     pub fn reset(&mut self) {
         (self.slow_since, self.preferred) = (None, None);
@@ -128,20 +176,24 @@ impl Policy {
         let known = self.preferred.filter(|(id, _)| Some(*id) == preferred);
         self.preferred = known.or(preferred.map(|id| (id, now)));
 
-        let earlier = self.slow_handovers.filter(|(_, at)| now - *at < MEMORY).map_or(0, |it| it.0);
-        let patience = PATIENCE * (1 << earlier.min(MAX_DOUBLINGS));
+        let patience = self.slow_handovers.patience(now);
+        let probation = |id| self.losses.get(&id).map_or(PATIENCE, |it| it.patience(now));
         // One slow sync before an idle period does not show a lasting problem.
         let stays_slow =
             self.slow_since.is_some_and(|it| voters.observed_at >= Some(it + patience));
         let is_doubtful = |it: &Voter| {
-            it.priority > leader.priority && it.is_eligible && it.is_caught_up && !voters.is_fit(it)
+            it.priority > leader.priority
+                && it.is_eligible
+                && it.is_caught_up
+                && voters.reaches_as_many(it)
+                && !voters.is_fit(it)
         };
         match (successor, self.preferred) {
             (Some(successor), _) if stays_slow => {
-                self.slow_handovers = Some((earlier + 1, now));
+                self.slow_handovers.add(now);
                 Advice::HandOver(successor.id, Reason::SlowDisk)
             }
-            (_, Some((id, since))) if now - since >= PATIENCE => {
+            (_, Some((id, since))) if now - since >= probation(id) => {
                 Advice::HandOver(id, Reason::Priority)
             }
             _ if voters.followers.iter().any(is_doubtful) => Advice::Measure,
@@ -164,6 +216,7 @@ mod tests {
             append_time: Some(Duration::from_millis(ms)),
             distance: Duration::ZERO,
             is_eligible: true,
+            unreached: 0,
             is_caught_up: true,
             matched: Some(10 - id),
         }));
@@ -219,6 +272,26 @@ mod tests {
             assert_eq!(voters.successor().map(|it| it.id), Some(2));
             assert_eq!(advice(&mut Policy::default(), voters).0, Advice::Stay);
         }
+    }
+
+    #[test]
+    fn a_voter_that_reaches_fewer_members_than_the_leader_does_not_take_over() {
+        for (of_leader, successor) in [(0, 2), (1, 3)] {
+            let mut voters = voters(&[(1, 1), (2, 1), (3, 1)]);
+            (voters.leader.unreached, voters.followers[1].unreached) = (of_leader, 1);
+            let expected = Advice::HandOver(successor, Reason::Priority);
+            assert_eq!(advice(&mut Policy::default(), voters).0, expected);
+        }
+    }
+
+    #[test]
+    fn a_preferred_voter_waits_twice_as_long_after_each_loss_of_the_leadership() {
+        let mut policy = Policy::default();
+        let seconds = [(); 3].map(|()| {
+            [3, 1].into_iter().for_each(|leader| policy.note_leader(Instant::now(), leader));
+            advice(&mut policy, voters(&[(1, 1), (1, 1), (2, 1)])).1
+        });
+        assert_eq!(seconds, [4, 8, 16]);
     }
 
     #[test]

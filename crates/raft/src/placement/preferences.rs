@@ -8,7 +8,7 @@ use tokio::time::Instant;
 use super::policy::DEFAULT_PRIORITY;
 use identity::ReplicaId;
 
-/// How often a follower repeats a priority other than the default, and how long that counts.
+/// How often a follower repeats an unusual standing, and how long that counts.
 const REPORT_INTERVAL: Duration = Duration::from_secs(1);
 const REPORT_LIFETIME: Duration = Duration::from_secs(4);
 /// A follower is caught up if it has what the leader had between one and two of these ago.
@@ -18,42 +18,55 @@ const PIN_TIME: Duration = Duration::from_secs(300);
 /// How long a member that has given up leadership reports priority 0. It may be stopping.
 const YIELD_TIME: Duration = Duration::from_secs(10);
 
+/// What a follower reports to its leader.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Standing {
+    pub priority: u32,
+    /// With how many voters it has no contact in both directions.
+    pub unreached: u32,
+}
+
+impl Standing {
+    /// It needs no report.
+    const USUAL: Standing = Standing { priority: DEFAULT_PRIORITY, unreached: 0 };
+}
+
 /// The facts behind a choice of the leader.
 #[derive(Default)]
 pub struct Preferences {
-    /// The priorities that followers have reported, and when.
-    priorities: BTreeMap<ReplicaId, (u32, Instant)>,
+    /// What followers have reported, and when.
+    standings: BTreeMap<ReplicaId, (Standing, Instant)>,
     /// The term that an operator has chosen this replica to lead, and when.
     pin: Option<(u64, Instant)>,
     yielded_at: Option<Instant>,
-    /// Its own last report: to whom, which priority, and when.
-    reported: Option<(ReplicaId, u32, Instant)>,
+    /// Its own last report: to whom, what, and when.
+    reported: Option<(ReplicaId, Standing, Instant)>,
     /// The leader's last index at two recent moments, older first, and the later moment.
     ends: Option<([Option<u64>; 2], Instant)>,
 }
 
 impl Preferences {
-    pub fn note_priority(&mut self, now: Instant, from: ReplicaId, priority: u32) {
-        self.priorities.retain(|_, (_, at)| now - *at < REPORT_LIFETIME);
-        self.priorities.insert(from, (priority, now));
+    pub fn note_standing(&mut self, now: Instant, from: ReplicaId, standing: Standing) {
+        self.standings.retain(|_, (_, at)| now - *at < REPORT_LIFETIME);
+        self.standings.insert(from, (standing, now));
     }
 
-    pub fn priority_of(&self, now: Instant, id: ReplicaId) -> u32 {
-        let reported = self.priorities.get(&id).filter(|(_, at)| now - *at < REPORT_LIFETIME);
-        reported.map_or(DEFAULT_PRIORITY, |(priority, _)| *priority)
+    pub fn standing_of(&self, now: Instant, id: ReplicaId) -> Standing {
+        let reported = self.standings.get(&id).filter(|(_, at)| now - *at < REPORT_LIFETIME);
+        reported.map_or(Standing::USUAL, |(standing, _)| *standing)
     }
 
-    /// Whether this follower should report its priority now. If so, it counts as reported.
-    pub fn take_report(&mut self, now: Instant, leader: ReplicaId, priority: u32) -> bool {
+    /// Whether this follower should report its standing now. If so, it counts as reported.
+    pub fn take_report(&mut self, now: Instant, leader: ReplicaId, standing: Standing) -> bool {
         let is_known = match self.reported {
-            Some((to, told, at)) if to == leader && told == priority => {
-                priority == DEFAULT_PRIORITY || now - at < REPORT_INTERVAL
+            Some((to, told, at)) if to == leader && told == standing => {
+                standing == Standing::USUAL || now - at < REPORT_INTERVAL
             }
             Some(_) => false,
-            None => priority == DEFAULT_PRIORITY,
+            None => standing == Standing::USUAL,
         };
         if !is_known {
-            self.reported = Some((leader, priority, now));
+            self.reported = Some((leader, standing, now));
         }
         !is_known
     }

@@ -8,8 +8,9 @@ use tokio::task::spawn_local;
 use tokio::time::{Instant, timeout, timeout_at};
 
 use super::policy::{Advice, DEFAULT_PRIORITY, Policy, Reason, Voter, Voters};
-use super::preferences::Preferences;
+use super::preferences::{Preferences, Standing};
 use crate::consensus::Consensus;
+use crate::envelope::PeerRequest;
 use crate::machine::command::{Command, LeadershipCall};
 use crate::machine::state::State;
 use crate::message::{Call, Lane, Reply};
@@ -72,6 +73,11 @@ impl Placement {
         self.entries_in_flight.read().await
     }
 
+    /// Waits until the entries that are in flight now have an outcome.
+    pub async fn await_entries_in_flight(&self) {
+        drop(self.entries_in_flight.write().await);
+    }
+
     /// Hands leadership to the best follower, if this replica leads, and waits for a new leader.
     pub async fn hand_over(&self, deadline: Instant) {
         lock(&self.preferences).note_yield(Instant::now());
@@ -94,7 +100,11 @@ impl Placement {
             self.pin(term);
         } else {
             log::info!("replica {me}: handing leadership to replica {to} on request");
-            let _ = timeout_at(deadline, self.tell(to, LeadershipCall::Pin(term + 1))).await;
+            let _ = timeout_at(
+                deadline,
+                self.tell(to, PeerRequest::Pin(term + 1), LeadershipCall::Pin(term + 1)),
+            )
+            .await;
         }
         self.transfer_to(to, deadline).await
     }
@@ -121,9 +131,9 @@ impl Placement {
         matched.is_some() && matched == metrics.last_log_index
     }
 
-    /// A follower has reported its priority.
-    pub fn note_priority(&self, from: ReplicaId, priority: u32) {
-        lock(&self.preferences).note_priority(Instant::now(), from, priority);
+    /// A follower has reported its standing.
+    pub fn note_standing(&self, from: ReplicaId, standing: Standing) {
+        lock(&self.preferences).note_standing(Instant::now(), from, standing);
     }
 
     /// An operator has chosen this replica to lead a term.
@@ -173,24 +183,33 @@ impl Placement {
         self.transfer_to(to, now + 2 * STEP_TIMEOUT + self.election_timeout).await
     }
 
-    /// Tells the leader this follower's priority, if that is due. A damaged member reports 0.
-    pub fn report_priority(&self, now: Instant, leader: ReplicaId, is_damaged: bool) {
+    /// Tells the leader this follower's standing, if that is due. A damaged member has priority 0.
+    pub fn report_standing(&self, now: Instant, leader: ReplicaId, is_damaged: bool) {
+        let unreached =
+            self.consensus.with_membership(|it| self.quorum.reachability.unreached(now, it));
         let mut preferences = lock(&self.preferences);
         let is_unwilling = is_damaged || preferences.has_yielded(now);
         let priority = if is_unwilling { 0 } else { self.priority };
-        if preferences.take_report(now, leader, priority) {
-            spawn_local(self.tell(leader, LeadershipCall::Priority(priority)));
+        if preferences.take_report(now, leader, Standing { priority, unreached }) {
+            let request = PeerRequest::Standing { priority, unreached };
+            spawn_local(self.tell(leader, request, LeadershipCall::Priority(priority)));
         }
     }
 
-    /// A failure is ignored: a priority is repeated, and a transfer works without its pin.
-    fn tell(&self, to: ReplicaId, call: LeadershipCall) -> impl Future<Output = ()> + use<> {
+    /// A failure is ignored: a standing is repeated, and a transfer works without its pin. Below
+    /// level 6, `call` takes the place of `request`.
+    fn tell(
+        &self,
+        to: ReplicaId,
+        request: PeerRequest,
+        call: LeadershipCall,
+    ) -> impl Future<Output = ()> + use<> {
         let (peers, url, level) =
             (self.peers.clone(), self.consensus.url_of(to), self.state.feature_level());
         async move {
             let Some(url) = url else { return };
             if level >= LEVEL_6 {
-                let _ = peers.request(to, &url, Lane::Control, &call.into(), STEP_TIMEOUT).await;
+                let _ = peers.request(to, &url, Lane::Control, &request, STEP_TIMEOUT).await;
             } else if level >= LEVEL_5 {
                 let call = Call::Execute { command: Command::Leadership(call), timeout_ms: 0 };
                 let _ = peers.call(to, &url, Lane::Control, call, STEP_TIMEOUT).await;
@@ -217,9 +236,11 @@ impl Placement {
         let (eligible, preferences) = (reachability.eligible(now), lock(&self.preferences));
         let follower = |id| {
             let matched = replication.get(&id).copied().flatten().map(|it| it.index);
+            let Standing { priority, unreached } = preferences.standing_of(now, id);
             Voter {
                 id,
-                priority: preferences.priority_of(now, id),
+                priority,
+                unreached,
                 append_time: self.thrifty.append_time(now, id, metrics.current_term),
                 distance: reachability.distance(id),
                 is_eligible: eligible.contains(&id) && reachability.is_responsive(now, id),
@@ -238,6 +259,7 @@ impl Placement {
             append_time,
             distance: Duration::ZERO,
             is_eligible: true,
+            unreached: reachability.unreached(now, membership),
             is_caught_up: true,
             matched: metrics.last_log_index,
         };

@@ -14,8 +14,12 @@
 //! and serves no client. `Stopped` is final: the process exits, or applies the [`Remedy`] and starts
 //! again in `Fenced`. The [module](super) has the safety argument.
 
+use serde::{Deserialize, Serialize};
+
 use super::cause::Cause;
 use super::reports::{Doubt, Position, SelfRepair};
+use identity::ClusterId;
+use identity::start::Response;
 
 /// What the process must do for a replica that has stopped.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -25,6 +29,16 @@ pub enum Remedy {
     Distrust,
     /// A quorum of the others is intact: set the store aside, and start on a new one.
     SetAside,
+}
+
+impl Remedy {
+    /// What the process has learned, for its [plan](identity::start::plan). `cluster` is the store's.
+    pub fn response(self, cluster: Option<ClusterId>) -> Response {
+        match self {
+            Remedy::Distrust => Response::Diverged,
+            Remedy::SetAside => Response::QuorumConfirmed(cluster),
+        }
+    }
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -75,6 +89,37 @@ pub struct InitialCondition {
     pub last: Option<Position>,
     /// The entry that admitted its store in place of another.
     pub admission: Option<Position>,
+}
+
+/// A doubt that outlasts restarts. Variants are stored by position.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum StoredDoubt {
+    Torn,
+    Emptied,
+    /// It has gone on from copies without self-repair, and counts as torn.
+    Resumed,
+}
+
+impl StoredDoubt {
+    /// The doubt of a store that has just been opened. `has_admission` says that its log has the entry
+    /// that admitted it.
+    pub fn at_start(
+        stored: Option<StoredDoubt>,
+        (is_torn, has_admission): (bool, bool),
+        heeds_tails: bool,
+    ) -> Option<StoredDoubt> {
+        let doubt = match stored {
+            Some(StoredDoubt::Emptied) if has_admission => Some(StoredDoubt::Torn),
+            None if is_torn => Some(StoredDoubt::Torn),
+            stored => stored,
+        };
+        // Turning self-repair off is how an operator accepts the risk.
+        doubt.filter(|it| heeds_tails || *it != StoredDoubt::Torn)
+    }
+
+    pub fn doubt(self) -> Doubt {
+        if self == StoredDoubt::Emptied { Doubt::Emptied } else { Doubt::Torn }
+    }
 }
 
 impl Condition {

@@ -187,7 +187,15 @@ impl Replica {
             .get_node(&me)
             .zip(present.url(me))
             .is_some_and(|(member, url)| member.is_at(url));
-        if !is_meant || !self.has_bootstrapped_empty(own) {
+        // A cluster that shares only this member's URL and ID is not its earlier one.
+        let given = &self.settings.members;
+        let is_listed = |(id, url): (&ReplicaId, &String)| {
+            listed.get_node(id).is_some_and(|it| *id != me && it.is_at(url))
+        };
+        // All clusters of `gryadka-etcd` have the same name.
+        let has_own_name = self.options.trusts_callers && !self.options.ignores_address;
+        let is_related = has_own_name || given.len() == 1 || given.iter().any(is_listed);
+        if !is_meant || !is_related || !self.has_bootstrapped_empty(own) {
             return;
         }
         let url = |id| Some((id, listed.get_node(&id)?.peer_url.clone()));

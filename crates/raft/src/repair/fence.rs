@@ -7,7 +7,7 @@ use futures::future::join_all;
 use tokio::time::{Instant, sleep};
 
 use super::cause::Cause;
-use super::condition::{Condition, Event, Remedy};
+use super::condition::{Condition, Event, Remedy, StoredDoubt};
 use super::reports::{
     Doubt, Position, RepairCall, RepairReply, Report, Reports, Resumption, Roster, SelfRepair,
     resumption,
@@ -206,9 +206,11 @@ impl Replica {
         // The storage thread first finishes the jobs that it already has.
         self.jobs.run(|done| Job::Note(Vec::new(), done)).await.map_err(|it| it.to_string())?;
         let disk = self.state.disk().clone();
-        let is_from_copies =
-            |it: &Doubt| *it == Doubt::Torn && self.options.self_repair == SelfRepair::Copies;
-        let doubt = doubt.map(|it| if is_from_copies(&it) { Doubt::Stale } else { it });
+        let doubt = doubt.map(|doubt| match (doubt, self.options.self_repair) {
+            (Doubt::Emptied, _) => StoredDoubt::Emptied,
+            (_, SelfRepair::Copies) => StoredDoubt::Resumed,
+            (_, _) => StoredDoubt::Torn,
+        });
         let write =
             move || write_doubt(&disk, doubt, generation, admission).map_err(std::io::Error::other);
         self.blocking.run(write).await.map_err(|it| it.to_string())?;
@@ -302,7 +304,7 @@ impl Replica {
         }
     }
 
-    pub(super) async fn ask(
+    pub(crate) async fn ask(
         &self,
         cluster: ClusterId,
         to: (ReplicaId, &str),

@@ -77,6 +77,9 @@ impl Replica {
     ) -> Result<Reply, NotLeader> {
         let served = match call {
             RepairCall::Report => Ok((RepairReply::Report(self.report(from).await.into()), None)),
+            RepairCall::Retired => {
+                Ok((RepairReply::Retired(self.state.members().retired.clone()), None))
+            }
             RepairCall::Scrub => {
                 self.repair.request_scrub(from);
                 Ok((RepairReply::Applied(true), None))

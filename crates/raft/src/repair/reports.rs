@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
+use identity::start::Mode;
 use identity::{Nonce, ReplicaId};
 
 /// The term and index of an entry. A log that ends at a higher one is more complete.
@@ -31,13 +32,22 @@ pub enum Doubt {
     Torn,
     /// It is new, and replaces one that is gone or set aside.
     Emptied,
-    /// It is an older copy. As a stored doubt: it has gone on from copies, and counts as torn.
+    /// It is an older copy.
     Stale,
     /// It cannot be used. The replica runs on a stand-in that is never written to a disk.
     Damaged,
 }
 
 impl Doubt {
+    /// The doubt of a replica whose process has started it in this way.
+    pub fn in_mode(mode: Mode) -> Option<Doubt> {
+        match mode {
+            Mode::StandIn => Some(Doubt::Damaged),
+            Mode::Rejoin => Some(Doubt::Emptied),
+            Mode::Resume | Mode::AskPeers => None,
+        }
+    }
+
     /// What follows "its store" in a message.
     pub(crate) fn describe(self) -> &'static str {
         match self {
@@ -70,6 +80,8 @@ pub enum RepairCall {
     Compare,
     /// For any member: verify your store, because a repair is about to read it.
     Scrub,
+    /// For any member: which members have been removed?
+    Retired,
 }
 
 /// The response to a [`RepairCall`].
@@ -82,6 +94,8 @@ pub enum RepairReply {
     Confirmed(Option<Nonce>, u64),
     /// Whether the entry took effect.
     Applied(bool),
+    /// To [`RepairCall::Retired`].
+    Retired(BTreeSet<ReplicaId>),
 }
 
 /// The newest members that a replica knows.

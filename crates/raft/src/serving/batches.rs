@@ -2,7 +2,7 @@
 //!
 //! Commands that arrive together share one future, one timer and one channel; a lone command is a
 //! batch of one. Each keeps its own outcome, and is sent again only if it cannot take effect any
-//! more.
+//! more, or is a keep-alive.
 
 use std::time::Duration;
 
@@ -113,7 +113,9 @@ impl Replica {
             true => vec![Err(NotAppended::no_leader(None)); commands.len()],
             false => self.attempt(leader, commands.to_vec(), is_authenticated, deadline).await,
         };
+        let mut is_in_doubt = false;
         while let Some(rejected) = attempts.iter().find_map(|attempt| attempt.as_ref().err()) {
+            is_in_doubt |= attempts.iter().any(|it| it.as_ref().is_err_and(|it| it.is_in_doubt));
             let is_keep_alive = commands.iter().all(Command::is_keep_alive);
             let pause = if is_keep_alive { KEEP_ALIVE_PAUSE } else { PAUSE };
             leader = self.next_leader(leader, rejected.hint, pause, deadline).await;
@@ -131,7 +133,11 @@ impl Replica {
             attempts.iter_mut().filter(|it| it.is_err()).zip(again).for_each(|(it, new)| *it = new);
         }
         let fail = |rejected: NotAppended| Err(Refusal::Failed(rejected.why));
-        attempts.into_iter().map(|attempt| attempt.unwrap_or_else(fail)).collect()
+        let end = |attempt: Attempt| match attempt.unwrap_or_else(fail) {
+            Err(refusal) if is_in_doubt => Err(Refusal::Unknown(refusal.to_string())),
+            executed => executed,
+        };
+        attempts.into_iter().map(end).collect()
     }
 
     /// Offers commands once: to `leader` if that is another replica, and otherwise to this one.

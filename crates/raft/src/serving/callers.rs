@@ -108,7 +108,10 @@ impl Replica {
                 format!("replica {from} sent a message on behalf of replica {id}")
             }),
             // The log here may be older than the member that asks.
-            Call::Execute { command: Command::Repair(RepairCall::Report), .. } => Ok(()),
+            Call::Execute {
+                command: Command::Repair(RepairCall::Report | RepairCall::Retired),
+                ..
+            } => Ok(()),
             // A member passes on to the leader whom it lets in.
             Call::ReadIndex
             | Call::Submit { .. }

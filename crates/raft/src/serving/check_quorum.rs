@@ -205,7 +205,10 @@ impl Replica {
                     "replica {me}: transferring leadership because no space is left on its disk"
                 ),
             }
-            self.hand_over(now + longest).await;
+            if is_uncalled {
+                self.restart_all_countdowns().await;
+            }
+            self.hand_over(Instant::now() + longest).await;
         }
     }
 }

@@ -15,8 +15,9 @@ use tokio::time::{Instant, timeout_at};
 
 use super::serve::{to_answer, unexpected};
 use crate::machine::command::{Command, Output};
-use crate::membership::admission::MemberRequest;
+use crate::membership::admission::{Admission, MemberRequest};
 use crate::message::{Call, ChangeError, Changed, Lane, MemberChange, Reply};
+use crate::planted::ShortcutBug;
 use crate::replica::Replica;
 use crate::support::levels::LEVEL_3;
 use identity::Raise;
@@ -130,6 +131,28 @@ impl Replica {
     /// state may be empty or belong to another cluster, so it must not serve stale reads.
     pub fn has_caught_up(&self) -> bool {
         self.participation.has_caught_up() && self.state.members().url(self.settings.id).is_some()
+    }
+
+    /// Why a member that has caught up cannot make up for the loss of another yet.
+    #[doc(hidden)]
+    pub fn why_not_ready(&self) -> Option<&'static str> {
+        let (id, members) = (self.settings.id, self.state.members());
+        let membership = members.membership.membership();
+        let stays_learner =
+            membership.get_node(&id).is_some_and(|it| it.admission() == Admission::Learner);
+        // During its promotion, the former voters still need a majority of their own.
+        let votes = membership.get_joint_config().iter().all(|voters| voters.contains(&id));
+        let is_promoted = membership.voter_ids().any(|voter| voter == id);
+        if self.doubt().is_some() {
+            Some("its store is being repaired")
+        } else if votes
+            || stays_learner && !is_promoted
+            || ShortcutBug::IsReadyBeforeVoting.is_planted()
+        {
+            None
+        } else {
+            Some("it is not a voter yet")
+        }
     }
 
     /// Waits until all that was done before now is applied here.

@@ -51,7 +51,11 @@ impl Replica {
 
     /// Proposes one round. Returns whether the next one should follow immediately.
     async fn count_down(&self) -> bool {
-        let (due, deadline) = (self.state.due_countdowns(MAX_COUNTDOWNS), Instant::now() + TIMEOUT);
+        let due = self.state.due_countdowns(MAX_COUNTDOWNS);
+        if due.iter().any(|it| it.remaining_ms == 0) && !self.may_expire().await {
+            return false;
+        }
+        let deadline = Instant::now() + TIMEOUT;
         let first = due.first().map(|countdown| countdown.index);
         let proposals = due.into_iter().map(|due| self.execute(Command::CountDown(due), deadline));
         if join_all(proposals).await.iter().any(Result::is_err) {

@@ -13,7 +13,7 @@ use crate::machine::command::{Command, Output};
 use crate::machine::forwarded_writes::WriteOutcome;
 use crate::machine::receipts::WriteId;
 use crate::machine::state::State;
-use crate::message::{Call, Reply};
+use crate::message::{Call, Lane, Reply};
 use crate::planted::ShortcutBug;
 use crate::replica::Replica;
 use crate::support::levels::LEVEL_5;
@@ -26,26 +26,32 @@ use kv::{Answer, LogPosition, Refusal};
 const APPLY_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long it waits at least for a write that a working leader may have received.
 const MIN_PATIENCE: Duration = Duration::from_secs(1);
-const LOST: &str = "the leader failed before it had committed the write";
+const LOST: &str = "the write was lost before the leader had committed it";
 
 /// The outcome of a command.
 pub type Executed = Result<Indexed<Output>, Refusal>;
 /// The outcome of one attempt.
 pub type Attempt = Result<Executed, NotAppended>;
 
-/// A command will certainly never be committed, and may be sent again.
+/// A command may be sent again, because it will never be committed or is harmless to repeat.
 #[derive(Clone)]
 pub struct NotAppended {
     /// The leader, according to the replica that was asked.
     pub hint: Option<ReplicaId>,
     /// What its client is told if there is no time for another attempt.
     pub why: String,
+    /// Whether it may have taken effect after all. Only a keep-alive is sent again then.
+    pub is_in_doubt: bool,
 }
 
 impl NotAppended {
     /// The replica that was asked does not lead.
     pub fn no_leader(hint: Option<ReplicaId>) -> Self {
-        NotAppended { hint, why: NO_LEADER.into() }
+        NotAppended::because(hint, NO_LEADER.into())
+    }
+
+    fn because(hint: Option<ReplicaId>, why: String) -> Self {
+        NotAppended { hint, why, is_in_doubt: false }
     }
 }
 
@@ -53,6 +59,12 @@ impl NotAppended {
 struct WriteIds<'a> {
     state: &'a State,
     first: WriteId,
+}
+
+impl WriteIds<'_> {
+    fn open(state: &State, term: u64, count: usize) -> WriteIds<'_> {
+        WriteIds { state, first: state.forwarded_writes().open(term, count) }
+    }
 }
 
 impl Drop for WriteIds<'_> {
@@ -72,12 +84,20 @@ impl Replica {
         let count = commands.len();
         let Some(url) = self.consensus.url_of(leader) else {
             let why = format!("member {leader} is the leader, but its address is not known yet");
-            return vec![Err(NotAppended { hint: None, why }); count];
+            return vec![Err(NotAppended::because(None, why)); count];
         };
         // Only linearizable reads show a keep-alive.
         let is_visible = !commands.iter().all(Command::is_keep_alive);
+        let needs_ids =
+            self.state.feature_level() >= LEVEL_5 && commands.iter().all(Command::needs_id);
+        let ids = match needs_ids {
+            false => None,
+            true => match self.term_of((leader, &url), deadline).await {
+                Ok(term) => Some(WriteIds::open(&self.state, term, count)),
+                Err(rejected) => return vec![Err(rejected); count],
+            },
+        };
         let timeout = deadline.saturating_duration_since(Instant::now());
-        let ids = self.issue_ids(leader, &commands);
         let calls = commands.into_iter().zip(0..).map(|(command, offset)| {
             let command = match &ids {
                 Some(WriteIds { first, .. }) => {
@@ -101,7 +121,13 @@ impl Replica {
         if let Some(WriteIds { first, .. }) =
             ids.as_ref().filter(|_| attempts.iter().any(is_unknown))
         {
-            Box::pin(self.look_up(*first, &mut attempts, deadline)).await;
+            Box::pin(self.look_up(leader, *first, &mut attempts, deadline)).await;
+        }
+        for attempt in attempts.iter_mut().filter(|_| !is_visible) {
+            if let Ok(Err(Refusal::Unknown(why))) = attempt {
+                *attempt =
+                    Err(NotAppended { hint: None, why: std::mem::take(why), is_in_doubt: true });
+            }
         }
         let positions = attempts.iter().flatten().flatten().filter_map(|output| output.position);
         if let Some(last) = positions.max_by_key(|position| position.index).filter(|_| is_visible) {
@@ -110,20 +136,33 @@ impl Replica {
         attempts
     }
 
-    /// An ID names the leader's term, so there is none for a leader that is only a hint.
-    fn issue_ids(&self, leader: ReplicaId, commands: &[Command]) -> Option<WriteIds<'_>> {
-        if self.state.feature_level() < LEVEL_5 || !commands.iter().all(Command::needs_id) {
-            return None;
-        }
+    /// The term for the IDs of writes. A leader that is only a hint is asked for it.
+    async fn term_of(
+        &self,
+        (leader, url): (ReplicaId, &str),
+        deadline: Instant,
+    ) -> Result<u64, NotAppended> {
         let vote = self.consensus.vote();
-        (vote.committed && vote.leader_id.voted_for == leader).then(|| {
-            let first = self.state.forwarded_writes().open(vote.leader_id.term, commands.len());
-            WriteIds { state: &self.state, first }
-        })
+        if vote.committed && vote.leader_id.voted_for == leader {
+            return Ok(vote.leader_id.term);
+        }
+        let timeout = deadline.saturating_duration_since(Instant::now());
+        let reply = self.peers.call(leader, url, Lane::Read, Call::ReadIndex, timeout);
+        match Box::pin(self.while_it_leads(leader, reply)).await {
+            Ok(Reply::ReadIndex(position)) => Ok(position.term),
+            Ok(Reply::NotLeader { leader }) => Err(NotAppended::no_leader(leader)),
+            Ok(_) | Err(_) => Err(NotAppended::no_leader(None)),
+        }
     }
 
     /// Replaces unknown outcomes with what the log shows by the deadline.
-    async fn look_up(&self, first: WriteId, attempts: &mut [Attempt], deadline: Instant) {
+    async fn look_up(
+        &self,
+        leader: ReplicaId,
+        first: WriteId,
+        attempts: &mut [Attempt],
+        deadline: Instant,
+    ) {
         let open = Vec::from_iter((0..attempts.len()).filter(|at| is_unknown(&attempts[*at])));
         let are_settled = || {
             let writes = self.state.forwarded_writes();
@@ -133,6 +172,7 @@ impl Replica {
             tokio::select! {
                 biased;
                 _ = timeout_at(deadline, self.state.applied_until(are_settled)) => {}
+                () = self.settle(leader, (first, attempts.len()), deadline) => {}
                 () = self.term_goes_on(first.term) => {}
             }
         }
@@ -142,7 +182,7 @@ impl Replica {
                 WriteOutcome::Applied(output) => attempts[offset] = Ok(admitted(*output)),
                 // The hint spares the next attempt its pause.
                 WriteOutcome::Lost => {
-                    attempts[offset] = Err(NotAppended { hint: self.leader(), why: LOST.into() });
+                    attempts[offset] = Err(NotAppended::because(self.leader(), LOST.into()));
                 }
                 WriteOutcome::Unknown => {}
             }
@@ -150,7 +190,7 @@ impl Replica {
     }
 
     /// Resolves once the leader of a term has outlived a failed call for some time. A write that has
-    /// not appeared by then was probably lost on its way, which the log cannot show in that term.
+    /// neither appeared nor been revoked by then stays unknown.
     async fn term_goes_on(&self, term: u64) {
         let patience = self.settings.election.1.max(MIN_PATIENCE);
         loop {
@@ -185,7 +225,7 @@ fn to_attempt(reply: Result<Reply, RpcError>) -> Attempt {
     match reply {
         Ok(Reply::NotLeader { leader }) => Err(NotAppended::no_leader(leader)),
         Ok(Reply::Refused(why)) | Err(RpcError::NotSent(why)) => {
-            Err(NotAppended { hint: None, why })
+            Err(NotAppended::because(None, why))
         }
         Err(RpcError::MaybeDelivered(why)) => Ok(Err(Refusal::Unknown(why))),
         Ok(Reply::Executed(result)) => Ok(result.map(|output| *output)),

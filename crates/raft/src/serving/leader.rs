@@ -188,7 +188,9 @@ impl Replica {
         let _in_flight = self.placement.delay_transfers().await;
         // Until this replica has applied the feature level, it may not store receipts.
         let term = (self.state.feature_level() >= LEVEL_5).then(|| self.term());
-        for expired in group.extract_if(.., |waiting| !waiting.fits_term(term)) {
+        for expired in
+            group.extract_if(.., |waiting| !waiting.is_valid(term, &self.queues.revocations()))
+        {
             let writer = (expired.written, expired.commands.len());
             respond(vec![writer], repeat(Err(NotLeader(self.consensus.elected()))));
         }

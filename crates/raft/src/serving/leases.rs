@@ -88,15 +88,22 @@ impl LeaseTimers {
     /// a restore, so its leases only start to count once it ends.
     async fn propose_expiries(&self, replica: &Replica) {
         let (mut has_failed, mut was_restoring) = (false, false);
+        let mut restarts = 0;
         loop {
             let is_restoring = replica.state.restore_mark().unfinished().is_some();
-            if std::mem::replace(&mut was_restoring, is_restoring) && !is_restoring {
+            let before = std::mem::replace(&mut restarts, replica.state.countdown_restarts());
+            if std::mem::replace(&mut was_restoring, is_restoring) && !is_restoring
+                || before != restarts
+            {
                 self.with(Lessor::restart);
             }
             // As in etcd, nothing is deleted from data that may be corrupt.
             let may_expire = !is_restoring && !replica.state.pin_v3().alarms().is_corrupt();
             let leads = may_expire && !has_failed && replica.leader() == Some(replica.settings.id);
             let due = self.with(|lessor, now| lessor.round(leads, now));
+            if due.iter().any(|it| it.remaining_ms == 0) && !replica.may_expire().await {
+                continue;
+            }
             let pause = match due.is_empty() {
                 true => self.with(|lessor, now| lessor.pause(IDLE_INTERVAL, now)),
                 false => Lessor::ROUND_INTERVAL,

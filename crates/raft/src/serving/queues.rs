@@ -1,12 +1,13 @@
 //! Where reads and writes wait to be batched.
 
-use std::sync::Mutex;
+use std::sync::{Mutex, MutexGuard};
 use std::time::Duration;
 
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
 
 use super::batch_delay::BatchDelay;
+use super::revoking::Revocations;
 use super::writes::WaitingWrite;
 use crate::support::lock::lock;
 use kv::{LogPosition, Refusal};
@@ -29,6 +30,7 @@ pub struct Queues {
     commands: mpsc::UnboundedSender<WaitingWrite>,
     renewals: mpsc::UnboundedSender<WaitingWrite>,
     delay: Mutex<BatchDelay>,
+    revocations: Mutex<Revocations>,
 }
 
 /// The receiving ends, each for a task of its own.
@@ -44,13 +46,24 @@ impl Queues {
         let (commands, command_receiver) = mpsc::unbounded_channel();
         let (renewals, renewal_receiver) = mpsc::unbounded_channel();
         (
-            Queues { reads, commands, renewals, delay: Mutex::default() },
+            Queues {
+                reads,
+                commands,
+                renewals,
+                delay: Mutex::default(),
+                revocations: Mutex::default(),
+            },
             Receivers {
                 reads: read_receiver,
                 commands: command_receiver,
                 renewals: renewal_receiver,
             },
         )
+    }
+
+    /// The forwarded writes that must not leave the queues for the log.
+    pub fn revocations(&self) -> MutexGuard<'_, Revocations> {
+        lock(&self.revocations)
     }
 
     pub fn push_read(&self, read: WaitingRead) {

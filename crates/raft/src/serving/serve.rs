@@ -9,6 +9,7 @@ use super::leader::PAUSE;
 use crate::envelope::{Envelope, PeerRequest, PeerResponse};
 use crate::machine::command::{Command, Output};
 use crate::message::{Announcement, Call, Lane, Reply};
+use crate::placement::preferences::Standing;
 use crate::replica::Replica;
 use crate::support::levels::LEVEL_3;
 use crate::support::lock::lock;
@@ -66,11 +67,12 @@ impl Replica {
                 Box::pin(self.serve_repair(from, call, deadline(timeout_ms))).await?
             }
             Call::Execute { command: Command::Leadership(call), .. } => {
-                self.serve_request(from, call.into());
+                self.serve_request(from, call.into(), Instant::now()).await?;
                 Reply::Noted
             }
-            Call::Execute { command: Command::Envelope(request), .. } => {
-                let response = self.serve_request(from, request.open().map_err(refused)?);
+            Call::Execute { command: Command::Envelope(request), timeout_ms } => {
+                let request = request.open().map_err(refused)?;
+                let response = self.serve_request(from, request, deadline(timeout_ms)).await?;
                 let output = Output::Envelope(Envelope::seal(&response));
                 Reply::Executed(Ok(Box::new(Indexed::new(output, 0, None))))
             }
@@ -104,12 +106,30 @@ impl Replica {
     }
 
     /// Serves a request that a member has sent in an envelope.
-    fn serve_request(&self, from: ReplicaId, request: PeerRequest) -> PeerResponse {
+    async fn serve_request(
+        &self,
+        from: ReplicaId,
+        request: PeerRequest,
+        deadline: Instant,
+    ) -> Result<PeerResponse, Reply> {
         match request {
-            PeerRequest::Priority(priority) => self.placement.note_priority(from, priority),
+            PeerRequest::Priority(priority) => {
+                self.placement.note_standing(from, Standing { priority, unreached: 0 });
+            }
+            PeerRequest::Standing { priority, unreached } => {
+                self.placement.note_standing(from, Standing { priority, unreached });
+            }
             PeerRequest::Pin(term) => self.placement.pin(term),
+            PeerRequest::Revoke(last) => {
+                let revoked = Box::pin(self.revoke_writes(last, deadline)).await;
+                return revoked.map(PeerResponse::Revoked).map_err(refused);
+            }
+            PeerRequest::CallBack => {
+                return Ok(PeerResponse::CalledBack(self.can_call(from).await));
+            }
+            PeerRequest::RestartCountdowns => self.state.restart_countdowns(),
         }
-        PeerResponse::Recorded
+        Ok(PeerResponse::Recorded)
     }
 
     /// The sender of a command waits to apply it, so its entries are not delayed.

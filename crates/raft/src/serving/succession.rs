@@ -36,7 +36,7 @@ impl Replica {
         Box::pin(self.placement.transfer_and_pin(to, deadline))
     }
 
-    /// Reports its priority while it follows, and looks for a better leader while it leads.
+    /// Reports its standing while it follows, and looks for a better leader while it leads.
     pub(crate) async fn keep_best_leader(self) {
         let mut policy = Policy::default();
         let (mut retry_at, mut measured_at) = (Instant::now(), Instant::now());
@@ -44,6 +44,7 @@ impl Replica {
         while !self.peers.has_ended() {
             self.tick(2 * self.settings.heartbeat).await;
             let (now, leader) = (Instant::now(), self.leader());
+            leader.into_iter().for_each(|leader| policy.note_leader(now, leader));
             let is_changing_members = self.changing.try_lock().is_err();
             let is_leading = leader == Some(self.settings.id);
             if is_leading {
@@ -76,7 +77,7 @@ impl Replica {
                 }
             }
             if let Some(leader) = leader.filter(|id| *id != self.settings.id) {
-                self.placement.report_priority(now, leader, self.repair.has_found_damage());
+                self.placement.report_standing(now, leader, self.repair.has_found_damage());
             }
         }
     }

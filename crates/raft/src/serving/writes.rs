@@ -13,6 +13,7 @@ use tokio::sync::{Semaphore, mpsc, oneshot};
 use tokio::time::{Instant, timeout, timeout_at};
 
 use super::gathering::Gatherer;
+use super::revoking::Revocations;
 use crate::machine::command::{Command, Output};
 use crate::machine::receipts::WriteId;
 use crate::message::NotLeader;
@@ -36,9 +37,9 @@ pub struct WaitingWrite {
 }
 
 impl WaitingWrite {
-    /// Whether all its IDs are for this term.
-    pub fn fits_term(&self, term: Option<u64>) -> bool {
-        self.ids.iter().flatten().all(|id| Some(id.term) == term)
+    /// Whether all its IDs are for this term, and none is revoked.
+    pub fn is_valid(&self, term: Option<u64>, revoked: &Revocations) -> bool {
+        self.ids.iter().flatten().all(|id| Some(id.term) == term && !revoked.contains(id))
     }
 }
 

@@ -147,6 +147,12 @@ impl Reachability {
         is_quorum(&callers.into_iter().chain([self.own]).collect(), membership)
     }
 
+    /// How many other voters have not said lately that they can call this replica.
+    pub fn unreached(&self, now: Instant, membership: &Membership) -> u32 {
+        let callers = self.said_lately(now, |said| said.reaches_prober);
+        membership.voter_ids().filter(|id| *id != self.own && !callers.contains(id)).count() as u32
+    }
+
     /// Who said lately that it cannot call this replica.
     pub fn cut_off(&self, now: Instant) -> BTreeSet<ReplicaId> {
         self.said_lately(now, |said| !said.reaches_prober)

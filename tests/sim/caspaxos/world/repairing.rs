@@ -121,7 +121,7 @@ impl World {
         self.repairing.destroyed.push((acceptor, version));
         self.cut_power(acceptor);
         self.acceptors[acceptor].exchange_disk(copy.unwrap_or_else(IdleDisk::empty));
-        self.acceptors[acceptor].is_corrupt = is_corrupt;
+        self.acceptors[acceptor].volume.is_corrupt = is_corrupt;
         self.restart_acceptor(acceptor)?;
         self.replay_admissions(acceptor);
         Ok(())
@@ -155,6 +155,7 @@ impl World {
                 self.repairing.planned_from = self.repairing.planned_from.max(Some(step.from));
                 return Ok(Some(Plan { needs_rescan: step.is_rescanned, step }));
             }
+            Next::Resume(_) => return Err("it resumes from copies without a restore".into()),
             Next::Nothing | Next::Wait(_) => {}
         }
         Ok(None)

@@ -4,8 +4,8 @@ use super::{fact, put_fact, read_fact};
 use crate::membership::generations::StoredGeneration;
 use crate::planted::ShortcutBug;
 use crate::repair::cause::Cause;
-use crate::repair::condition::{Condition, InitialCondition};
-use crate::repair::reports::{Doubt, Position, SelfRepair};
+use crate::repair::condition::{Condition, InitialCondition, StoredDoubt};
+use crate::repair::reports::{Position, SelfRepair};
 use crate::settings::Options;
 use crate::support::levels::REPAIR_LEVEL;
 use disk::{Disk, Durability, Space, StoreError, Writes};
@@ -22,21 +22,15 @@ pub fn first_condition(
     let admission: Option<Position> = read_fact(&disk.view(), fact::ADMISSION)?;
     let heeds_tails =
         options.self_repair == SelfRepair::On && !ShortcutBug::TrustsTornTail.is_planted();
-    let stored = match read_fact(&disk.view(), fact::DOUBT)? {
-        Some(Doubt::Emptied) if admission.is_some() && first_last >= admission => Some(Doubt::Torn),
-        stored => stored,
-    };
-    let doubt = match stored {
-        // Turning self-repair off is how an operator accepts the risk.
-        Some(Doubt::Torn) if !heeds_tails => write_doubt(disk, None, None, None).map(|()| None)?,
-        Some(Doubt::Stale) => Some(Doubt::Torn),
-        Some(stored) => Some(stored),
-        None if cluster.is_none() => options.doubt,
-        None if heeds_tails && disk.log().was_torn() && disk.feature_level()? >= REPAIR_LEVEL => {
-            write_doubt(disk, Some(Doubt::Torn), None, None).map(|()| Some(Doubt::Torn))?
-        }
-        None => None,
-    };
+    let stored: Option<StoredDoubt> = read_fact(&disk.view(), fact::DOUBT)?;
+    let is_torn = disk.log().was_torn() && disk.feature_level()? >= REPAIR_LEVEL;
+    let has_admission = admission.is_some() && first_last >= admission;
+    let next =
+        StoredDoubt::at_start(stored, (cluster.is_some() && is_torn, has_admission), heeds_tails);
+    if next.is_some() != stored.is_some() {
+        write_doubt(disk, next, None, None)?;
+    }
+    let doubt = next.map(StoredDoubt::doubt).or(options.doubt.filter(|_| cluster.is_none()));
     if heeds_tails {
         disk.log().guard_tail();
     }
@@ -64,7 +58,7 @@ pub fn write_superseded(
 /// Records a doubt or its end, durably, and gives the store a new generation.
 pub fn write_doubt(
     disk: &Disk,
-    doubt: Option<Doubt>,
+    doubt: Option<StoredDoubt>,
     own: Option<Generation>,
     admission: Option<Position>,
 ) -> Result<(), StoreError> {
@@ -89,6 +83,7 @@ mod tests {
     use disk::SimulatedDirectory;
 
     use super::*;
+    use crate::repair::reports::Doubt;
 
     #[test]
     fn a_new_store_whose_log_has_its_admission_counts_as_torn() {
@@ -100,7 +95,7 @@ mod tests {
             (SelfRepair::Off, admission, None),
         ] {
             let disk = Disk::simulated(&SimulatedDirectory::default(), 64 << 10);
-            write_doubt(&disk, Some(Doubt::Emptied), None, admission).unwrap();
+            write_doubt(&disk, Some(StoredDoubt::Emptied), None, admission).unwrap();
             let repair = first_condition(
                 &disk,
                 Options { self_repair, ..Options::default() },

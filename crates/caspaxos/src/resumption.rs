@@ -1,0 +1,126 @@
+//! How a cluster resumes when all acceptors have come back from copies of different moments.
+//!
+//! The newer copies refute the older ones, and too few are left to repair those. A write that was
+//! acknowledged before the earliest copy is on a quorum of the copies. A later one may be on only one.
+//!
+//! 1. Once **all** acceptors respond, a proposer derives a configuration from what they say, and raises
+//!    every fence to it. No quorum could decide it, so its epoch skips far ahead. Its prepare quorum is
+//!    all acceptors, so the newest value of any copy counts. Ballots and indices skip ahead too.
+//! 2. An acceptor takes that epoch for the one that admitted it. Nobody refutes it any more, and it is
+//!    confirmed as after a restart.
+//! 3. After a rescan, an ordinary step returns to the former prepare quorum.
+//!
+//! An early copy may hold a value whose tombstone was collected before the other copies were taken.
+//! So a value is ignored if the later copies that lack its key show that it cannot be current.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+use xxhash_rust::xxh3::xxh3_64;
+
+use super::{
+    AcceptorAddress, AcceptorId, AcceptorStatus, Age, CollectedKeys, Configuration,
+    ConfigurationStep, Epoch, Fence, Quorum,
+};
+use identity::Raise;
+
+/// The entry of [`Configuration::addresses`] that holds the [`Resumption`].
+/// `crates/store/src/lua/raise.lua` reads it too.
+pub(crate) const ENTRY: &str = "#resume";
+/// The epoch skips between this many and twice as many. Its exact value is a digest, so that proposers
+/// which have seen different copies do not give one epoch to two configurations.
+const SKIPPED_EPOCHS: u64 = 1 << 12;
+/// More than a key's indices, and so its fencing tokens, are taken to have risen since the copies.
+const SKIPPED_INDICES: u64 = 1 << 32;
+/// More than the ballots in a copy are above the counter that was published last.
+const SKIPPED_BALLOTS: u64 = 1 << 30;
+
+/// What a configuration says while the cluster resumes.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Resumption {
+    /// The epoch in which it began.
+    pub epoch: Epoch,
+    /// The size of the prepare quorum before.
+    pub(crate) prepare: usize,
+    /// The age that each copy had.
+    ages: BTreeMap<AcceptorId, Age>,
+}
+
+impl Configuration {
+    #[doc(hidden)]
+    pub fn resumption(&self) -> Option<Resumption> {
+        serde_json::from_str(&self.addresses.get(&ENTRY.into())?.0).ok()
+    }
+}
+
+impl Resumption {
+    /// Whether a value is to be ignored when all acceptors have promised, and only these hold its key.
+    /// The others then show that no accept quorum has it, so ignoring it is safe in any case.
+    pub(crate) fn ignores(&self, now: &Configuration, holders: &[AcceptorId]) -> bool {
+        let newest = holders.iter().filter_map(|id| self.ages.get(id)).max();
+        let later =
+            self.ages.iter().filter(|(_, age)| Some(*age) > newest).map(|(id, _)| id.clone());
+        let is_unchanged = now.held.len() == 1 && now.prepare.size == self.ages.len();
+        is_unchanged
+            && newest.is_some()
+            && now.accept.is_out_of_reach_without(&Vec::from_iter(later))
+    }
+
+    /// The step that ends it, after a rescan.
+    pub(crate) fn last_step(&self, now: &Configuration) -> ConfigurationStep {
+        let prepare = Quorum { size: self.prepare, ..now.prepare.clone() };
+        let (accept, addresses) = (now.accept.clone(), BTreeMap::new());
+        ConfigurationStep { from: now.epoch, prepare, accept, addresses, is_rescanned: true }
+    }
+}
+
+/// The newest of all that these acceptors know.
+pub(crate) fn newest_fence(copies: &BTreeMap<AcceptorId, AcceptorStatus>) -> Fence {
+    let mut fence = Fence::default();
+    copies.values().for_each(|status| fence.raise(&status.fence));
+    fence
+}
+
+/// The fence with which a cluster resumes from the copies of all its acceptors, or why it cannot.
+pub(crate) fn begin(copies: &BTreeMap<AcceptorId, AcceptorStatus>) -> Result<Fence, &'static str> {
+    let Fence { configuration, age, mut floor, .. } = newest_fence(copies);
+    let mut next = configuration.ok_or("no copy has a configuration")?;
+    let is_alike = |it: &Configuration| {
+        (it.is_settled() || it.resumption().is_some())
+            && it.patient().is_none()
+            && it.accept == next.accept
+    };
+    if !copies.values().all(|it| it.fence.configuration.as_ref().is_some_and(is_alike)) {
+        return Err("the acceptors changed while the copies were taken");
+    }
+    let earlier = next.resumption();
+    let prepare = earlier.as_ref().map_or(next.prepare.size, |it| it.prepare);
+    let ages = earlier.map_or_else(
+        || copies.iter().map(|(id, it)| (id.clone(), it.fence.age)).collect(),
+        |it| it.ages,
+    );
+    next.raise(Raise::IndexFloor(
+        next.index_floor().max(floor.index).saturating_add(SKIPPED_INDICES),
+    ));
+    next.prepare.size = next.prepare.acceptors.len();
+    next.held = vec![Quorum { size: 1, ..next.prepare.clone() }];
+    let digest =
+        xxh3_64(&serde_json::to_vec(&(&next, &ages)).expect("they have only plain values"));
+    next.epoch.0 += SKIPPED_EPOCHS + digest % SKIPPED_EPOCHS;
+    let (epoch, entry) =
+        (next.epoch, serde_json::to_string(&Resumption { epoch: next.epoch, prepare, ages }));
+    next.addresses
+        .insert(ENTRY.into(), AcceptorAddress(entry.expect("it has only plain values").into()));
+    if !next.is_usable() {
+        return Err("the indices cannot skip any further");
+    }
+    floor.counter = floor.counter.saturating_add(SKIPPED_BALLOTS);
+    // Running proposers take over the floor only with a new age.
+    Ok(Fence {
+        epoch,
+        configuration: Some(next),
+        age: age.next_in(epoch),
+        floor,
+        collected: CollectedKeys::default(),
+    })
+}

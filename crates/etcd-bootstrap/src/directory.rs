@@ -1,0 +1,300 @@
+//! Whose data a directory of `gryadka-etcd` holds, and what must be done before a node starts on it.
+//!
+//! The server reads the directory into [`Facts`], executes the actions of [`plan`], and repeats both
+//! until one is [`Action::Run`]. The node then has [its own plan](identity::start) for the store.
+//! The member's [`Identity`] is written last, so a crash repeats the rest. Nothing here ever chooses
+//! between two sets of data.
+
+#[cfg(test)]
+mod tests;
+
+use std::collections::BTreeMap;
+
+use config::HttpUrl;
+use identity::ReplicaId;
+use serde::{Deserialize, Serialize};
+
+use crate::agreement::{Candidate, Charter};
+
+/// Which member this is. The stored membership counts for more than `members`, once there is one.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Identity {
+    pub id: ReplicaId,
+    pub members: BTreeMap<ReplicaId, HttpUrl>,
+    pub join: bool,
+}
+
+/// An initial member's part in founding its cluster.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Record {
+    pub candidate: Candidate,
+    /// Once it is known to be chosen.
+    pub charter: Option<Charter>,
+    /// Where an empty member has seen members of an existing cluster.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub member_urls: Vec<HttpUrl>,
+}
+
+/// What release 0.3.0 wrote instead, when it left etcd's files in place.
+#[derive(Clone, Deserialize)]
+pub struct Converted {
+    pub id: ReplicaId,
+    pub members: BTreeMap<ReplicaId, HttpUrl>,
+    pub etcd_digest: u64,
+}
+
+/// What a directory holds. A file that cannot be read is an error only where it is needed.
+#[derive(Clone)]
+pub struct Facts {
+    /// Whether etcd is locked out, and whether that was interrupted.
+    pub is_guarded: bool,
+    pub is_half_guarded: bool,
+    /// Whether etcd or a restore has left anything that has not been set aside.
+    pub has_etcd_files: bool,
+    pub has_unfinished_conversion: bool,
+    pub has_own_directory: bool,
+    /// An empty directory is no store: it may be a mount point without its volume.
+    pub has_store_directory: bool,
+    pub has_store: bool,
+    /// Whether a file says that the store has been part of a cluster.
+    pub has_joined: bool,
+    pub has_repair_record: bool,
+    pub identity: Result<Option<Identity>, Error>,
+    /// According to the repair record, which lists the members.
+    pub recorded_identity: Option<Identity>,
+    pub converted: Result<Option<Converted>, Error>,
+    pub record: Result<Option<Record>, Error>,
+}
+
+/// What the operator has set.
+#[derive(Clone)]
+pub struct Flags {
+    pub self_repair: bool,
+    pub forces_new_cluster: bool,
+    /// Whether a member without data joins a cluster, or why the `initial-*` settings are invalid.
+    pub joins: Result<bool, String>,
+}
+
+/// What earlier actions of this start have found out.
+#[derive(Default)]
+pub struct Responses {
+    /// Whether the store has been part of a cluster. Until then it holds no vote and no entry.
+    pub has_served: Option<bool>,
+    /// Whether etcd's files are still those that release 0.3.0 converted.
+    pub are_converted: Option<bool>,
+    /// Who the cluster says that this member is.
+    pub listed: Option<Result<Identity, String>>,
+}
+
+/// What is too costly to read each time, and may write to the store.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Inspection {
+    OpenStore,
+    /// With the digest that etcd's database had when it was converted.
+    CompareEtcdFiles(u64),
+}
+
+/// Whose data a directory holds.
+#[derive(Debug, PartialEq, Eq)]
+pub enum Owner {
+    /// It belongs to a cluster, or is joining one.
+    Member(Identity),
+    /// The same, after a conversion by release 0.3.0. Any files of etcd are from before that.
+    Converted(Identity),
+    /// It goes on founding a cluster.
+    Candidate(Box<Record>),
+    /// etcd's files, and nothing of this server that anybody relies on.
+    Etcd,
+    Nobody,
+    Unknown(Inspection),
+}
+
+/// What a member brings to the bootstrap of a cluster.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Source {
+    /// etcd's files, which it converts first.
+    Etcd,
+    Recorded(Box<Candidate>),
+    Flags,
+}
+
+/// One step. Each is durable before the next begins.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Action {
+    Inspect(Inspection),
+    /// Sets etcd's files aside, and locks etcd out.
+    Guard,
+    /// Deletes all data of this server.
+    Discard,
+    DeleteStore,
+    /// Asks the peers in its flags who this member is.
+    LookUp,
+    /// Records the charter of a new cluster, or the identity of a member that has lost its data.
+    Bootstrap {
+        source: Source,
+        is_alone: bool,
+        member_urls: Vec<HttpUrl>,
+    },
+    /// Makes the store a founder's, with the first state of the cluster if it `keeps_state`.
+    Seed {
+        record: Box<Record>,
+        keeps_state: bool,
+    },
+    WriteIdentity(Identity),
+    DeleteConverted,
+    /// Renames the [`Record`], because founding must never be repeated on a store that has served.
+    RetireRecord,
+    Run {
+        identity: Identity,
+        has_data: bool,
+    },
+}
+
+/// Why only an operator may decide. The server adds the paths and the remedy.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Error {
+    /// Both this server and etcd may hold writes that the other lacks.
+    Conflict,
+    DirectoryGone,
+    StoreGone,
+    ConvertedStoreGone,
+    /// A conversion is unfinished, and etcd's files are gone.
+    Unfinished,
+    IdentityMissing,
+    /// A file, a setting or the cluster says why.
+    Other(String),
+}
+
+/// Decides whose data a directory holds.
+pub fn owner(facts: &Facts, responses: &Responses) -> Result<Owner, Error> {
+    let has_served = facts.has_joined.then_some(true).or(responses.has_served);
+    let has_etcd_files = facts.has_etcd_files;
+    if let Some(Converted { id, members, etcd_digest }) = facts.converted.clone()? {
+        return match (has_served, has_etcd_files, responses.are_converted) {
+            _ if !facts.has_store => Err(Error::StoreGone),
+            (None, ..) => Ok(Owner::Unknown(Inspection::OpenStore)),
+            (Some(false), true, _) => Ok(Owner::Etcd),
+            (Some(false), false, _) => Err(Error::Unfinished),
+            (_, true, None) => Ok(Owner::Unknown(Inspection::CompareEtcdFiles(etcd_digest))),
+            (_, true, Some(false)) => Err(Error::Conflict),
+            _ => Ok(Owner::Converted(Identity { id, members, join: false })),
+        };
+    }
+    if let Some(identity) = facts.identity.clone()? {
+        return match (has_served, has_etcd_files) {
+            // The cluster itself rejects an emptied member that asks to join it.
+            (_, false) if identity.join => Ok(Owner::Member(identity)),
+            _ if !facts.has_store && !identity.join => Err(Error::StoreGone),
+            (None, _) => Ok(Owner::Unknown(Inspection::OpenStore)),
+            (Some(true), true) => Err(Error::Conflict),
+            (Some(true), false) => Ok(Owner::Member(identity)),
+            (Some(false), true) => Ok(Owner::Etcd),
+            (Some(false), false) => Ok(Owner::Nobody),
+        };
+    }
+    // Other members may rely on such a record.
+    let is_binding = |it: &Record| it.charter.is_some() || it.candidate.promise != (0, 0);
+    match facts.record.clone()? {
+        None if facts.has_store_directory => Err(Error::IdentityMissing),
+        Some(record) if has_etcd_files && is_binding(&record) => Err(Error::Conflict),
+        _ if has_etcd_files => Ok(Owner::Etcd),
+        Some(record) if is_binding(&record) || record.candidate.origin.data.is_some() => {
+            Ok(Owner::Candidate(record.into()))
+        }
+        _ if facts.has_unfinished_conversion => Err(Error::Unfinished),
+        _ => Ok(Owner::Nobody),
+    }
+}
+
+/// Decides what a start does next.
+pub fn plan(facts: &Facts, flags: &Flags, responses: &Responses) -> Result<Vec<Action>, Error> {
+    use Action::{DeleteStore, Guard, Inspect, LookUp, WriteIdentity};
+    let stored = facts.identity.clone().ok().flatten();
+    // Such a directory is known to be a member's, whatever has become of the store.
+    let can_be_repaired = flags.self_repair
+        && !flags.forces_new_cluster
+        && facts.has_repair_record
+        && !facts.has_etcd_files;
+    let owner = match stored.clone().or(facts.recorded_identity.clone()).filter(|_| can_be_repaired)
+    {
+        Some(identity) => Owner::Member(identity),
+        None => owner(facts, responses)?,
+    };
+    let bootstrap = |source: Source| {
+        let record = facts.record.clone().ok().flatten();
+        let is_alone = flags.forces_new_cluster
+            && source != Source::Flags
+            && (facts.has_etcd_files || facts.has_store_directory);
+        vec![Action::Bootstrap {
+            source,
+            is_alone,
+            member_urls: record.map(|it| it.member_urls).unwrap_or_default(),
+        }]
+    };
+    let run = |mut actions: Vec<Action>, identity: Identity, has_data| {
+        actions.extend((facts.record != Ok(None)).then_some(Action::RetireRecord));
+        [actions, vec![Guard, Action::Run { identity, has_data }]].concat()
+    };
+    let has_data = facts.has_store_directory;
+    let actions = match owner {
+        Owner::Unknown(inspection) => return Ok(vec![Inspect(inspection)]),
+        Owner::Member(identity) if stored.is_none() => vec![WriteIdentity(identity)],
+        Owner::Member(identity) if facts.has_joined || flags.joins != Ok(true) => {
+            run(vec![], identity, has_data)
+        }
+        // It may have been started, and rejected, between its reset and `member add`.
+        Owner::Member(identity) => match (responses.has_served, &responses.listed) {
+            (None, None) => vec![Inspect(Inspection::OpenStore)],
+            (Some(false), None) => vec![LookUp],
+            (_, Some(Ok(new))) if new.id != identity.id => {
+                run(vec![DeleteStore, WriteIdentity(new.clone())], new.clone(), false)
+            }
+            _ => run(vec![], identity, has_data),
+        },
+        Owner::Converted(identity) => run(
+            vec![WriteIdentity(identity.clone()), Guard, Action::DeleteConverted],
+            identity,
+            true,
+        ),
+        Owner::Candidate(record) => match &record.charter {
+            None => bootstrap(Source::Recorded(record.candidate.into())),
+            Some(charter) => {
+                let Candidate { id, origin, .. } = &record.candidate;
+                let is_founder = charter.founders.contains_key(id);
+                let keeps_state = is_founder && origin.has_state_of(&charter.origin);
+                if keeps_state && origin.data.is_some() && !facts.has_store {
+                    return Err(Error::ConvertedStoreGone);
+                }
+                let identity =
+                    Identity { id: *id, members: charter.urls.clone(), join: !is_founder };
+                let seed = is_founder.then(|| Action::Seed { record: record.clone(), keeps_state });
+                let actions = [
+                    (!keeps_state).then_some(DeleteStore),
+                    seed,
+                    Some(WriteIdentity(identity.clone())),
+                ];
+                run(actions.into_iter().flatten().collect(), identity, has_data)
+            }
+        },
+        Owner::Etcd => bootstrap(Source::Etcd),
+        Owner::Nobody => {
+            let next = match (check_empty(facts, flags)?, responses.listed.clone()) {
+                (false, _) => bootstrap(Source::Flags),
+                (true, None) => vec![LookUp],
+                (true, Some(listed)) => vec![WriteIdentity(listed.map_err(Error::Other)?)],
+            };
+            facts.has_store_directory.then_some(Action::Discard).into_iter().chain(next).collect()
+        }
+    };
+    Ok(facts.is_half_guarded.then_some(Guard).into_iter().chain(actions).collect())
+}
+
+/// Fails unless a member without data may start with these flags. Returns whether it joins.
+pub fn check_empty(facts: &Facts, flags: &Flags) -> Result<bool, Error> {
+    match flags.joins.clone().map_err(Error::Other)? {
+        false if (facts.is_guarded || facts.is_half_guarded) && !facts.has_own_directory => {
+            Err(Error::DirectoryGone)
+        }
+        joins => Ok(joins),
+    }
+}

@@ -1,0 +1,107 @@
+//! What a member with a new store does, given its peers' responses.
+//!
+//! 1. **One peer cannot make a member exit**, because that peer may have the wrong directory itself.
+//! 2. **A member bootstraps only without any [sign](crate::signs) of an existing cluster.**
+
+use std::time::Duration;
+
+use super::Flags;
+use crate::signs::{Obstacle, Signs};
+
+/// How many peers say what about this member.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Responses {
+    /// How many were asked, including those that have not responded.
+    pub asked: usize,
+    /// Their cluster knows the random nonce of its present store.
+    pub know_this_store: usize,
+    /// Their cluster knows it with another nonce.
+    pub know_another_store: usize,
+    /// Their cluster does not list it.
+    pub exclude_it: usize,
+}
+
+/// What a member has learned from its peers.
+pub struct Peers<'a, Peer> {
+    pub responses: Responses,
+    pub signs: &'a Signs<Peer>,
+    /// How long it has listened for calls.
+    pub listened: Duration,
+}
+
+/// The ways in which a new store finds its cluster.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Start<Peer> {
+    /// A cluster already knows this store.
+    Resume,
+    /// It has its new store admitted in place of the lost one.
+    Rejoin,
+    /// It asks a running cluster to note it as the member that was added.
+    Join,
+    /// It takes part in the bootstrap of a new cluster.
+    Bootstrap,
+    Wait(Obstacle<Peer>),
+    /// Only an operator may decide about its data.
+    Exit,
+}
+
+/// A member asks this each time that it has heard from its peers.
+pub fn choose<Peer: Ord>(
+    flags: Flags,
+    Peers { responses, signs, listened }: Peers<'_, Peer>,
+) -> Start<&Peer> {
+    let objections = responses.know_another_store + responses.exclude_it;
+    if responses.know_another_store > 0 && flags.self_repair {
+        Start::Rejoin
+    } else if responses.know_this_store > 0 {
+        Start::Resume
+    } else if 2 * objections > responses.asked {
+        Start::Exit
+    } else if objections > 0 {
+        Start::Wait(Obstacle::Disputed)
+    } else if flags.joins {
+        Start::Join
+    } else if flags.replaces_cluster {
+        Start::Bootstrap
+    } else {
+        let listens = flags.is_alone && flags.can_be_called;
+        signs.obstacle(listens, listened).map_or(Start::Bootstrap, Start::Wait)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Start::*;
+    use super::*;
+    use crate::signs::Observation;
+
+    #[test]
+    fn a_new_store_bootstraps_only_without_an_objection_or_a_sign() {
+        let plain = Flags { can_be_called: true, ..Flags::default() };
+        let repairs = Flags { self_repair: true, ..plain };
+        let restores = Flags { replaces_cluster: true, ..plain };
+        let (quiet, mut called) = (Signs::default(), Signs::default());
+        called.observe(2, Observation::Member);
+        for (flags, [this, another, excluded], signs, expected) in [
+            (plain, [0, 0, 0], &quiet, Bootstrap),
+            (Flags { is_alone: true, ..plain }, [0, 0, 0], &quiet, Wait(Obstacle::Listening)),
+            (Flags { joins: true, ..plain }, [0, 0, 0], &called, Join),
+            (plain, [0, 0, 0], &called, Wait(Obstacle::Member(&2))),
+            (restores, [0, 0, 0], &called, Bootstrap),
+            (restores, [0, 1, 0], &called, Wait(Obstacle::Disputed)),
+            (plain, [0, 1, 1], &called, Exit),
+            (plain, [1, 1, 0], &called, Resume),
+            (repairs, [1, 1, 0], &called, Rejoin),
+            (repairs, [0, 0, 2], &called, Exit),
+        ] {
+            let responses = Responses {
+                asked: 2,
+                know_this_store: this,
+                know_another_store: another,
+                exclude_it: excluded,
+            };
+            let peers = Peers { responses, signs, listened: Duration::ZERO };
+            assert_eq!(choose(flags, peers), expected, "{flags:?} {responses:?}");
+        }
+    }
+}

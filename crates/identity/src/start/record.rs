@@ -1,0 +1,57 @@
+//! What a repair needs to know when the store cannot tell. Times are in seconds since 1970.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+use crate::{ClusterId, ReplicaId};
+
+/// A disk is given up if it has been found damaged in use this often within the period.
+const MAX_FAILURES: usize = 10;
+/// The same for stores that were set aside without a repair that ended.
+const MAX_ATTEMPTS: usize = 5;
+const PERIOD_SECONDS: u64 = 3600;
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Stage {
+    #[default]
+    Intact,
+    /// A checksum did not match.
+    Corrupt,
+    /// Its state differs from that of the others.
+    Diverged,
+    /// The files are moving into this directory.
+    SettingAside(String),
+    /// A new store is being filled.
+    Replacing,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Record {
+    pub cluster: Option<ClusterId>,
+    /// The peer URLs of replicas, or the names of acceptors.
+    pub members: BTreeMap<ReplicaId, String>,
+    pub stage: Stage,
+    /// What tells that cluster's store from others.
+    pub store_id: Option<u64>,
+    /// When a running member found damage.
+    pub(super) failures: Vec<u64>,
+    /// When stores were set aside since the last repair ended.
+    pub(super) attempts: Vec<u64>,
+}
+
+impl Record {
+    pub fn recent_failures(&self, now: u64) -> usize {
+        recent(&self.failures, now).count()
+    }
+
+    pub(super) fn keeps_failing(&self, now: u64) -> bool {
+        self.recent_failures(now) >= MAX_FAILURES
+            && matches!(self.stage, Stage::Corrupt | Stage::Diverged)
+            || recent(&self.attempts, now).count() > MAX_ATTEMPTS
+    }
+}
+
+pub(super) fn recent(times: &[u64], now: u64) -> impl Iterator<Item = u64> {
+    times.iter().copied().filter(move |at| now.abs_diff(*at) < PERIOD_SECONDS)
+}

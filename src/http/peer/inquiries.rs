@@ -1,0 +1,73 @@
+//! Responds to a CASPaxos node that has just started.
+
+use actix_web::{HttpRequest, HttpResponse, ResponseError, web};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use super::{NOT_A_NODE, PeerState};
+use crate::actors::{AcceptorAdmin, Countdowns};
+use crate::http::request::body;
+use crate::http::resources::otherwise;
+use crate::rpc::{BATCH_CONTENT_TYPE, COUNTDOWNS_PATH, REACH_PATH, decode, encode};
+use crate::tls::Caller;
+
+/// Enough for a key and the name of a cluster.
+const MAX_REQUEST_BYTES: usize = 64 << 10;
+
+/// Adds the routes to a peer listener.
+pub fn add(config: &mut web::ServiceConfig, acceptors: AcceptorAdmin) {
+    for (path, route) in
+        [(COUNTDOWNS_PATH, web::post().to(page)), (REACH_PATH, web::post().to(reach))]
+    {
+        let resource = web::resource(path).app_data(acceptors.clone()).route(route);
+        config.service(resource.default_service(otherwise("POST", BATCH_CONTENT_TYPE)));
+    }
+}
+
+async fn page(
+    request: HttpRequest,
+    payload: web::Payload,
+    state: web::Data<PeerState>,
+) -> HttpResponse {
+    respond(&request, payload, &state, async |acceptors, after| {
+        Countdowns::of(acceptors).page(after).await
+    })
+    .await
+}
+
+async fn reach(
+    request: HttpRequest,
+    payload: web::Payload,
+    state: web::Data<PeerState>,
+) -> HttpResponse {
+    respond(&request, payload, &state, async |acceptors, asked| acceptors.reaches(asked).await)
+        .await
+}
+
+/// `serve` returns `None` if this node cannot tell.
+async fn respond<Asked: DeserializeOwned, Response: Serialize>(
+    request: &HttpRequest,
+    payload: web::Payload,
+    state: &PeerState,
+    serve: impl AsyncFnOnce(&AcceptorAdmin, Asked) -> Option<Response>,
+) -> HttpResponse {
+    if request.conn_data::<Caller>().is_some_and(|caller| !caller.is_any_node()) {
+        return HttpResponse::Forbidden().body(NOT_A_NODE);
+    }
+    let (cluster, asked): (String, Asked) =
+        match body::read(payload, MAX_REQUEST_BYTES).await.map(|body| decode(&body)) {
+            Ok(Ok(asked)) => asked,
+            Ok(Err(error)) => return HttpResponse::BadRequest().body(format!("{error}\n")),
+            Err(error) => return error.error_response(),
+        };
+    if cluster != state.cluster {
+        return HttpResponse::Conflict().body("this node belongs to another cluster\n");
+    }
+    if state.chaos.is_cut() {
+        return HttpResponse::ServiceUnavailable().finish();
+    }
+    match serve(request.app_data().expect("the route has them"), asked).await {
+        Some(response) => HttpResponse::Ok().body(encode(&response)),
+        None => HttpResponse::ServiceUnavailable().finish(),
+    }
+}

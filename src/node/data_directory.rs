@@ -1,0 +1,42 @@
+//! Reads a data directory into the facts of a [start](crate::identity::start), and changes its files.
+//!
+//! A store is set aside within `store/`, which may be a mount point or a link.
+
+use std::path::Path;
+use std::time::SystemTime;
+use std::{fs, io};
+
+use crate::identity::start::{Facts, Record};
+use crate::store::sync_directory;
+
+/// The name of the record in the data directory. It exists once the member has joined.
+pub const REPAIR_RECORD: &str = "repair.json";
+
+/// Changes nothing. The record may be as damaged as the store, and then says nothing.
+pub fn read_facts(data_dir: &Path) -> Facts {
+    let read = |name| fs::read(data_dir.join(name)).unwrap_or_default();
+    let entries = fs::read_dir(data_dir.join("store")).into_iter().flatten().flatten();
+    let directories = entries.filter(|it| it.file_type().is_ok_and(|kind| kind.is_dir()));
+    let id = |manifest: Vec<u8>| Some(u64::from_le_bytes(*manifest.get(8..)?.first_chunk()?));
+    Facts {
+        record: serde_json::from_slice(&read(REPAIR_RECORD)).unwrap_or_default(),
+        store_id: id(read("store/manifest")),
+        set_aside: directories.filter_map(|it| it.file_name().into_string().ok()).collect(),
+        now: SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_secs(),
+    }
+}
+
+pub fn write_record(data_dir: &Path, record: &Record) -> io::Result<()> {
+    disk::replace_json(&data_dir.join(REPAIR_RECORD), record)
+}
+
+/// Moves the files of a store into a directory within it.
+pub fn move_files(store: &Path, target: &Path) -> io::Result<()> {
+    disk::create_directory(target)?;
+    for entry in fs::read_dir(store)?.collect::<io::Result<Vec<_>>>()? {
+        if !entry.file_type()?.is_dir() {
+            fs::rename(entry.path(), target.join(entry.file_name()))?;
+        }
+    }
+    sync_directory(target).and_then(|()| sync_directory(store))
+}

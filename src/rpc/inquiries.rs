@@ -1,0 +1,106 @@
+//! What a CASPaxos node asks the others after its start: their running countdowns, and whether they
+//! reach its acceptor. A node of a release that lacks a route responds with 404.
+
+use std::time::Duration;
+
+use actix_web::http::StatusCode;
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+
+use super::batch::{BATCH_CONTENT_TYPE, decode, encode};
+use super::pool::{Pool, raised};
+use crate::caspaxos::{AcceptorId, Countdown};
+use crate::chaos::{Chaos, Delivery};
+use crate::client::{ErrorKind, peer_url};
+use crate::identity::{ClusterId, Nonce};
+use crate::kv::Key;
+
+/// Where a peer listener takes the key after which a page starts. Each request is encoded like a
+/// batch, after the name of the cluster.
+pub const COUNTDOWNS_PATH: &str = "/peer/v1/countdowns";
+
+/// Where it takes a [`ReachRequest`].
+pub const REACH_PATH: &str = "/peer/v1/reach";
+
+/// The peer may wait for the acceptor in vain.
+const REACH_TIMEOUT: Duration = Duration::from_secs(4);
+/// The time in transit is added to each TTL, so a late page is requested again.
+const TIMEOUT: Duration = Duration::from_secs(2);
+const MAX_RESPONSE_BYTES: usize = 1 << 20;
+
+/// Countdowns in key order, and the key after which the next page starts.
+pub type CountdownPage = (Vec<Countdown>, Option<Key>);
+
+/// Asks whether the receiver can call an acceptor.
+#[derive(Serialize, Deserialize)]
+pub struct ReachRequest {
+    pub cluster: ClusterId,
+    pub acceptor: AcceptorId,
+    /// That of its store.
+    pub nonce: Nonce,
+}
+
+/// The way to one peer.
+pub struct InquiryClient {
+    cluster: String,
+    url: String,
+    chaos: Chaos,
+    pool: Pool,
+}
+
+impl InquiryClient {
+    pub fn new(cluster: &str, url: &str, chaos: Chaos) -> Self {
+        InquiryClient { cluster: cluster.into(), url: peer_url(url), chaos, pool: Pool::new() }
+    }
+
+    /// The page is empty if the peer has no countdowns to offer.
+    pub async fn page(&self, after: Option<Key>) -> Result<CountdownPage, String> {
+        Ok(self.ask(COUNTDOWNS_PATH, after, TIMEOUT).await?.unwrap_or_default())
+    }
+
+    /// Whether the peer responds, and says that it cannot call the acceptor.
+    pub async fn misses(&self, request: ReachRequest) -> bool {
+        self.ask(REACH_PATH, request, REACH_TIMEOUT).await == Ok(Some(false))
+    }
+
+    pub fn url(&self) -> &str {
+        &self.url
+    }
+
+    async fn ask<T: DeserializeOwned>(
+        &self,
+        path: &str,
+        request: impl Serialize,
+        timeout: Duration,
+    ) -> Result<Option<T>, String> {
+        let exchange = self.exchange(path, encode(&(&self.cluster, request)).into());
+        let response = tokio::time::timeout(raised(timeout), exchange).await;
+        response
+            .unwrap_or_else(|_| Err("no response in time".into()))
+            .map_err(|why| format!("{}: {why}", self.url))
+    }
+
+    async fn exchange<T: DeserializeOwned>(
+        &self,
+        path: &str,
+        body: bytes::Bytes,
+    ) -> Result<Option<T>, String> {
+        let url = Some(self.url.as_str());
+        let deliveries = [self.chaos.call_delivery(url), self.chaos.reply_delivery(url)];
+        if deliveries.iter().any(|delivery| matches!(delivery, Delivery::Drop)) {
+            return Err("dropped by fault injection".into());
+        }
+        let request = self.pool.post(&format!("{}{path}", self.url));
+        let sent = request.content_type(BATCH_CONTENT_TYPE).send_body(body).await;
+        let mut response = sent.map_err(|error| ErrorKind::from(error).to_string())?;
+        let body = response.body().limit(MAX_RESPONSE_BYTES).await;
+        match (response.status(), body.map_err(|error| error.to_string())?) {
+            (StatusCode::OK, body) => decode(&body).map(Some).map_err(|error| error.to_string()),
+            (StatusCode::NOT_FOUND, _) => Ok(None),
+            (status, _) => {
+                self.pool.disconnect();
+                Err(status.to_string())
+            }
+        }
+    }
+}
