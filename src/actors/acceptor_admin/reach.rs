@@ -68,8 +68,7 @@ impl AcceptorAdmin {
         if self.configuration().acceptors().all(|id| *id != acceptor) {
             // It may have missed the step that added the acceptor, and learns of it in this way.
             let own = self.view.store_problems.own().map(|(id, _)| id);
-            let mut others =
-                self.statuses().await.into_iter().filter(|(id, _)| Some(id) != own.as_ref());
+            let mut others = self.statuses().await.into_iter().filter(|(id, _)| Some(id) != own);
             return others
                 .any(|(_, it)| it.is_some_and(|it| it.cluster == Some(cluster)))
                 .then_some(false);
