@@ -86,6 +86,8 @@ impl Crowd {
                 if is_majority && (crowd.must_yield || newcomer.values[level] == value) {
                     crowd.spared_below = level + 1;
                 }
+            } else if crowd.must_yield && 2 * count > total {
+                crowd.spared_below = level + 1;
             }
         }
         crowd

@@ -294,13 +294,7 @@ impl Configuration {
         next.inherit_numbers(&self.addresses);
         next.inherit_numbers(&addresses);
         next.inherit_patient(self, &addresses);
-        // A resumption ends when the quorums change, or when the former ones return after a rescan.
-        let is_same = (&next.prepare, &next.accept) == (&self.prepare, &self.accept)
-            && !(is_rescanned
-                && self.resumption().is_some_and(|it| it.prepare == next.prepare.size));
-        let resumption = self.addresses.get_key_value(&crate::resumption::ENTRY.into());
-        next.addresses
-            .extend(resumption.filter(|_| is_same).map(|(name, it)| (name.clone(), it.clone())));
+        next.inherit_resumption(self, is_rescanned);
         Ok(next)
     }
 

@@ -26,7 +26,7 @@ use identity::Raise;
 
 /// The entry of [`Configuration::addresses`] that holds the [`Resumption`].
 /// `crates/store/src/lua/raise.lua` reads it too.
-pub(crate) const ENTRY: &str = "#resume";
+const ENTRY: &str = "#resume";
 /// The epoch skips between this many and twice as many. Its exact value is a digest, so that proposers
 /// which have seen different copies do not give one epoch to two configurations.
 const SKIPPED_EPOCHS: u64 = 1 << 12;
@@ -41,12 +41,21 @@ pub struct Resumption {
     /// The epoch in which it began.
     pub epoch: Epoch,
     /// The size of the prepare quorum before.
-    pub(crate) prepare: usize,
+    prepare: usize,
     /// The age that each copy had.
     ages: BTreeMap<AcceptorId, Age>,
 }
 
 impl Configuration {
+    /// A resumption ends when the quorums change, or when the former ones return after a rescan.
+    pub(crate) fn inherit_resumption(&mut self, before: &Configuration, is_rescanned: bool) {
+        let has_ended = (&self.prepare, &self.accept) != (&before.prepare, &before.accept)
+            || is_rescanned
+                && before.resumption().is_some_and(|it| it.prepare == self.prepare.size);
+        let entry = before.addresses.get_key_value(&ENTRY.into()).filter(|_| !has_ended);
+        self.addresses.extend(entry.map(|(name, it)| (name.clone(), it.clone())));
+    }
+
     #[doc(hidden)]
     pub fn resumption(&self) -> Option<Resumption> {
         serde_json::from_str(&self.addresses.get(&ENTRY.into())?.0).ok()
