@@ -55,7 +55,7 @@ pub enum Next {
     /// If the step says that all keys are rescanned, that is to be done first.
     Step(ConfigurationStep),
     Wipe(Patient),
-    /// All acceptors get this fence, so that the cluster [resumes](crate::resumption) from copies.
+    /// All acceptors get this fence, so that the cluster resumes from copies.
     Resume(Fence),
 }
 

@@ -11,7 +11,7 @@ from pathlib import Path
 
 import replaced_hosts
 from grpc_calls import GRANT, KEEP_ALIVE, PUT, RANGE, WATCH, Calls, encode, request
-from harness import figure, say, workspace
+from harness import figure, say, wait_for, workspace
 from modest_client import expect
 from stores import NODES, Store
 
@@ -94,6 +94,7 @@ def leader_faults(part: str, parent: Path, rounds: int) -> None:
     errors: list[str] = []
     steps: list[float] = []
     with Store("raft", parent) as store:
+        wait_for("the members' names", lambda: all("name" in it for it in store.v3("cluster/member/list")["members"]))
         for _ in range(rounds):
             leader = store.leader()
             followers = [store.ports[it] for it in NODES if it != leader]
