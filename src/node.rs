@@ -28,7 +28,7 @@ use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::Instant;
 
 #[doc(hidden)]
-pub use data_directory::REPAIR_RECORD;
+pub use data_directory::{REPAIR_RECORD, read_facts};
 pub use directories::{check_directories, is_volume, snapshot_dir};
 pub use error::StartError;
 #[doc(hidden)]
@@ -259,6 +259,7 @@ impl Node {
         if let Some(state) = clients.as_mut().filter(|_| options.await_restore) {
             state.await_restore();
         }
+        clients.iter().for_each(|state| state.require_users());
         let replacement = front.as_ref().map(|front| front.replacement.clone());
         let mut listeners = Vec::new();
         if let Some(front) = front {

@@ -47,10 +47,7 @@ pub(crate) async fn require_root(
     routes: Next<BoxBody>,
 ) -> actix_web::Result<ServiceResponse> {
     let Some(Gate { state, v3 }) = gate.as_deref() else { return routes.call(request).await };
-    let (has_users, is_enabled) = {
-        let auth = v3.auth();
-        (!auth.is_empty(), auth.is_enabled())
-    };
+    let (has_users, is_enabled) = (!v3.auth().is_empty(), v3.requires_login());
     let is_confirmed = !is_read(request.request()) && needs_quorum(request.request(), has_users);
     let client = (is_confirmed || is_enabled).then(|| acting_for(request.request(), v3, state));
     if let Some(Some(client)) = &client {

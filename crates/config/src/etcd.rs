@@ -1,5 +1,6 @@
 //! Settings of the v3 API that only `gryadka-etcd` can change.
 
+use std::path::PathBuf;
 use std::time::Duration;
 
 /// How a node serves etcd's API. The default is that of `gryadka` and `raftkvd`.
@@ -40,6 +41,9 @@ pub struct EtcdOptions {
     pub client_cert_auth: bool,
     /// Whether a node that stands in for etcd also serves the v2 API.
     pub serves_v2: bool,
+    /// Holds root's first password. With it, no other client is served while authentication is off.
+    #[doc(hidden)]
+    pub root_password_file: Option<PathBuf>,
 }
 
 impl Default for EtcdOptions {
@@ -61,6 +65,7 @@ impl Default for EtcdOptions {
             bcrypt_cost: 10,
             client_cert_auth: false,
             serves_v2: false,
+            root_password_file: None,
         }
     }
 }

@@ -37,6 +37,24 @@ impl V3 {
         self.replica().state().pin_v3().auth().clone()
     }
 
+    /// Whether this member must have users, and authentication is still off.
+    pub(crate) fn awaits_users(&self) -> bool {
+        self.0.etcd.root_password_file.is_some() && !self.auth().is_enabled()
+    }
+
+    pub(crate) fn requires_login(&self) -> bool {
+        self.0.etcd.root_password_file.is_some() || self.auth().is_enabled()
+    }
+
+    /// What `--root-password-file` holds now, without the newline that a file usually ends with.
+    pub(crate) fn root_password(&self) -> Result<String, String> {
+        let path = self.0.etcd.root_password_file.as_ref().ok_or("there is no password file")?;
+        let text = std::fs::read_to_string(path)
+            .map_err(|error| format!("{}: {error}", path.display()))?;
+        let password = Some(text.trim_end_matches('\n')).filter(|it| !it.is_empty());
+        password.map(String::from).ok_or_else(|| format!("{} is empty", path.display()))
+    }
+
     /// Signals when users or roles may have changed.
     pub(crate) fn auth_changes(&self) -> watch::Receiver<()> {
         self.0.feed.auth_changes.subscribe()
@@ -52,7 +70,13 @@ impl V3 {
 
     /// Whether the client still meets the requirement of its call, as far as this member knows.
     pub(crate) fn check_login(&self) -> Result<(), Error> {
-        self.1.as_ref().map_or(Ok(()), |login| login.check(&self.auth()))
+        match &self.1 {
+            Some(login) if self.awaits_users() => {
+                login.check_first_root(|| self.root_password().ok())
+            }
+            Some(login) => login.check(&self.auth()),
+            None => Ok(()),
+        }
     }
 
     /// Whether the client may read a range, as far as this member knows.
@@ -76,7 +100,7 @@ impl V3 {
 
     /// Admits a call, unless its client does not meet the requirement.
     pub(crate) async fn admit_login(&self) -> Result<(), Error> {
-        match self.1.as_deref().is_none_or(Login::is_optional) || !self.auth().is_enabled() {
+        match self.1.as_deref().is_none_or(Login::is_optional) || !self.requires_login() {
             true => Ok(()),
             false => Box::pin(self.confirm(V3::check_login)).await,
         }
@@ -84,7 +108,7 @@ impl V3 {
 
     /// Repeats the admission after this member has caught up.
     pub(crate) async fn readmit_login(&self) -> Result<(), Error> {
-        if self.1.as_deref().is_none_or(Login::is_optional) || !self.auth().is_enabled() {
+        if self.1.as_deref().is_none_or(Login::is_optional) || !self.requires_login() {
             return Ok(());
         }
         Box::pin(self.prove()).await?;

@@ -13,6 +13,7 @@ use mvcc::{Auth, Principal};
 use super::passwords::Passwords;
 use super::tokens::Tokens;
 use crate::clients;
+use crate::config::Token;
 use crate::rpc::clocks;
 
 static ANONYMOUS: LazyLock<Principal> = LazyLock::new(Principal::default);
@@ -64,6 +65,20 @@ impl Login {
             Requirement::User => auth.rights(self.principal()).map(drop),
             Requirement::Root => auth.rights(self.principal())?.check_root(),
         }
+    }
+
+    /// The same while there are no users yet, and only root's first password counts.
+    pub(super) fn check_first_root(
+        &self,
+        password: impl FnOnce() -> Option<String>,
+    ) -> Result<(), Error> {
+        if self.is_optional() {
+            return Ok(());
+        }
+        let given = self.credentials.as_deref().and_then(without_scheme).ok_or(Error::UserEmpty)?;
+        // Hashes are compared, so that the time tells nothing about the password.
+        let expected = password().map(|password| Token::of(&format!("root:{password}")));
+        if expected == Some(Token::of(&given)) { Ok(()) } else { Err(Error::AuthFailed) }
     }
 
     /// Verifies a token, `NAME:PASSWORD`, or either of them behind an HTTP scheme.

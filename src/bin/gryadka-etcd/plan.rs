@@ -277,6 +277,7 @@ fn api(given: &Given, notes: &mut Vec<Note>) -> Result<EtcdOptions, String> {
     };
     let mut api = EtcdOptions::default();
     api.is_etcd = true;
+    api.root_password_file = given.path("root-password-file");
     api.serves_v2 = given.is_on("enable-v2");
     if let Some((_, stage)) = given.iter().find(|(it, _)| it.name == "v2-deprecation")
         && api.serves_v2

@@ -113,6 +113,7 @@ pub const SETTINGS: &[Setting] = &[
     honoured("self-repair", Bool, "false", "Replace a store that is corrupt, missing or stale with the others' data; by default GRYADKA_SELF_REPAIR; etcd lacks this flag"),
     honoured("audit-log", Text, "", "Write a JSON line for each change and failed login to this file, or to standard output for -; by default GRYADKA_AUDIT_LOG; etcd lacks this flag"),
     honoured("await-restore", Bool, "false", "In a new cluster, reject clients until `gryadkactl restore` has finished; etcd lacks this flag"),
+    honoured("root-password-file", Text, "", "While authentication is off, reject clients, and turn it on for a user root with the password in this file; etcd lacks this flag"),
     honoured("corrupt-check-time", Time, "0", "Interval at which stored bytes are verified and the members compare their states; 0 verifies daily"),
     honoured("compact-hash-check-enabled", Bool, "false", "Have the members compare their states after compactions"),
     honoured("compact-hash-check-time", Time, "0", "Shortest interval of those comparisons; 0 means 1m"),

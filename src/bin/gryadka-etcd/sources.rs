@@ -39,11 +39,21 @@ pub fn read(
         let mut file = file.map_err(|why| format!("{}: {why}", path.display()))?;
         set_threads(given.text("threads").to_owned(), threads.as_deref(), &mut file)?;
         let switches = ["self-repair", "await-restore"].into_iter().filter(|it| given.is_on(it));
-        let valued = ["leader-priority", "audit-log"].into_iter().filter(|it| given.has(it));
+        let valued = ["leader-priority", "audit-log", "root-password-file"]
+            .into_iter()
+            .filter(|it| given.has(it));
         let overrides = switches.map(|name| (name, "true"));
         for (name, value) in overrides.chain(valued.map(|name| (name, given.text(name)))) {
             let setting = Setting::find(name).expect("it is in the table");
             file.set(setting, &format!("--{name}"), value)?;
+        }
+        // The file must not open a member that was meant to be protected.
+        if let Some(it) = variables.iter().find(|it| it.flag == "root-password-file") {
+            file.set(
+                Setting::find(&it.flag).expect("it is in the table"),
+                &it.name,
+                &it.value.to_string_lossy(),
+            )?;
         }
         let kept = [
             "config-file",
@@ -52,10 +62,14 @@ pub fn read(
             "await-restore",
             "leader-priority",
             "audit-log",
+            "root-password-file",
         ];
         let is_replaced = |flag: &&String| !kept.contains(&flag.as_str());
         let flags = spelled.iter().filter(is_replaced).map(|it| format!("--{it}"));
-        let known = |it: &&Variable| it.flag != "config-file" && Setting::find(&it.flag).is_some();
+        let known = |it: &&Variable| {
+            !["config-file", "root-password-file"].contains(&&*it.flag)
+                && Setting::find(&it.flag).is_some()
+        };
         let variables = variables.iter().filter(known).map(|it| it.name.clone());
         let ignored: Vec<_> = flags.chain(variables).collect();
         if !ignored.is_empty() {

@@ -50,6 +50,10 @@ pub async fn disable(
     call: Call,
     _: pb::AuthDisableRequest,
 ) -> Result<pb::AuthDisableResponse, Error> {
+    if call.state().etcd().root_password_file.is_some() {
+        let why = "authentication must stay on while a member runs with --root-password-file";
+        return Err(Error::new(Code::FailedPrecondition, why));
+    }
     Ok(pb::AuthDisableResponse { header: change(&call, AuthChange::SetEnabled(false)).await? })
 }
 

@@ -10,5 +10,6 @@ pub mod copies;
 pub mod load;
 pub mod page;
 pub mod restore;
+mod root_user;
 pub mod scrub;
 pub mod upgrade;

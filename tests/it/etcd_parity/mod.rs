@@ -7,6 +7,7 @@ mod directories;
 mod failures;
 mod limits;
 mod members;
+mod root_password;
 mod settings;
 
 use std::path::Path;

@@ -1,0 +1,70 @@
+//! `--root-password-file`: a member that should have users turns authentication on by itself.
+//!
+//! Until then it admits only root, with that password, so that root can restore a backup.
+
+use std::time::Duration;
+
+use etcd_proto::{AuthUserGrantRoleRequest, Error, User};
+use mvcc::AuthChange;
+
+use crate::actors::V3;
+use crate::http::ClientState;
+use crate::raft::AUTH_LEVEL;
+use crate::rpc::RepeatedWarning;
+
+const RETRY_AFTER: Duration = Duration::from_millis(200);
+const ROOT: &str = "root";
+
+impl ClientState {
+    /// Enables authentication whenever it is off, except during a restore.
+    pub(crate) fn require_users(&self) {
+        let Some(v3) = self.service.v3().filter(|_| self.etcd().root_password_file.is_some())
+        else {
+            return;
+        };
+        let (state, mut changes, mut warning) =
+            (self.clone(), v3.auth_changes(), RepeatedWarning::default());
+        actix::spawn(async move {
+            loop {
+                while v3.awaits_users() {
+                    if let Err(why) = state.enable_authentication(&v3).await {
+                        warning.say(&format!(
+                            "{}: clients are rejected until there are users: {why}",
+                            state.node
+                        ));
+                    }
+                    tokio::time::sleep(RETRY_AFTER).await;
+                }
+                let Ok(()) = changes.changed().await else { return };
+            }
+        });
+    }
+
+    /// Other members may do the same at the same time, so each step can be repeated.
+    async fn enable_authentication(&self, v3: &V3) -> Result<(), String> {
+        let (password, text) = (v3.root_password()?, |error: Error| error.to_string());
+        self.restore_mark().await.map_err(|refusal| refusal.to_string())?;
+        self.check_not_restoring().await.map_err(|refusal| refusal.to_string())?;
+        self.upgrader().require(AUTH_LEVEL).await.map_err(|error| error.to_string())?;
+        let hash = v3.password_hash(password.clone(), Vec::new()).await.map_err(text)?;
+        let is_set = v3.has_password(ROOT, &password, &hash).await.map_err(text)?;
+        let user = User { name: ROOT.into(), password: hash, ..User::default() };
+        let changes = [
+            Some(AuthChange::AddUser(user.clone())),
+            (!is_set && v3.auth().account(ROOT).is_ok()).then_some(AuthChange::SetPassword(user)),
+            Some(AuthChange::AddRole(ROOT.into())),
+            Some(AuthChange::GrantRole(AuthUserGrantRoleRequest {
+                user: ROOT.into(),
+                role: ROOT.into(),
+            })),
+            Some(AuthChange::SetEnabled(true)),
+        ];
+        for change in changes.into_iter().flatten().take_while(|_| v3.awaits_users()) {
+            match v3.execute(change.into()).await {
+                Ok(_) | Err(Error::UserExists | Error::RoleExists) => {}
+                Err(error) => return Err(text(error)),
+            }
+        }
+        Ok(())
+    }
+}
