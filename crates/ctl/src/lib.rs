@@ -42,6 +42,8 @@ pub mod plan;
 mod rebuild;
 mod recover;
 mod rescan;
+#[doc(hidden)]
+pub mod rollout;
 mod scrub;
 pub mod single;
 mod status;

@@ -16,6 +16,11 @@ use serde::{Deserialize, Serialize};
 
 use crate::agreement::{Candidate, Charter};
 
+/// Where this server keeps its data within etcd's data directory.
+pub const OWN_DIRECTORY: &str = "member/gryadka";
+/// The file in that directory that holds the [`Identity`].
+pub const IDENTITY_FILE: &str = "member.json";
+
 /// Which member this is. The stored membership counts for more than `members`, once there is one.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Identity {

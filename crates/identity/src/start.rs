@@ -12,12 +12,14 @@
 
 mod choice;
 mod record;
+mod standing;
 
 use std::collections::{BTreeMap, BTreeSet};
 
 pub use self::choice::{Peers, Responses, Start, choose};
 use self::record::recent;
 pub use self::record::{Record, Stage};
+pub use self::standing::{Listing, Place, Standing, Stored, standing};
 use crate::{ClusterId, ReplicaId};
 
 /// With a cluster's ID, it holds a store of that cluster until the repair is done.

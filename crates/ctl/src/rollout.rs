@@ -1,0 +1,303 @@
+//! The next step of an installation, a scale or an upgrade of the Helm chart. No I/O and no clock.
+//!
+//! A hook reads [`Facts`], asks [`next_step`], executes that step, and repeats. It stores nothing, so
+//! another hook goes on wherever one was killed. Members are known by their pod's ordinal.
+//!
+//! Members are removed last, because everything before that can still fail. Until then the
+//! StatefulSet keeps their pods.
+
+mod checks;
+mod removal;
+#[cfg(test)]
+mod tests;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+pub use self::checks::{Change, Verdict, check_change};
+pub use self::removal::next_removal;
+
+pub type Ordinal = u32;
+
+/// How long a pod may be unhealthy because it is just restarting.
+pub const PATIENCE: Duration = Duration::from_secs(30);
+
+/// The settings that the pods of a running cluster cannot change.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Kind {
+    pub is_raft: bool,
+    pub has_tls: bool,
+    /// They may be added, but not taken away.
+    pub has_users: bool,
+}
+
+/// What the values say.
+#[derive(Clone, Debug, Default)]
+pub struct Wanted {
+    pub name: String,
+    pub kind: Kind,
+    pub replicas: Ordinal,
+    pub min_ready: Duration,
+    /// The release whose upgrade is to be finished.
+    pub finished_release: String,
+}
+
+/// A pod, or the lack of one.
+#[derive(Clone, Debug, Default)]
+pub struct Pod {
+    /// Also false while it is being deleted.
+    pub exists: bool,
+    pub kind: Kind,
+    pub is_outdated: bool,
+    pub is_running: bool,
+    /// Whether its server has passed the startup probe.
+    pub has_started: bool,
+    pub has_restarted: bool,
+    /// According to Kubernetes, which lags.
+    pub is_ready: bool,
+    /// Whether it has the label that the clients' Service selects.
+    pub is_serving: bool,
+    /// Whether it has just passed `/readyz`.
+    pub is_healthy: bool,
+    /// For how long this hook has seen the same container with the same health.
+    pub since: Duration,
+    /// Its release and wire version, if it has responded.
+    pub version: Option<(String, u64)>,
+    /// The ID of its cluster, if it has told one.
+    pub cluster: Option<String>,
+    /// The size that its volume claim requests.
+    pub claim_bytes: u64,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Members {
+    /// Whether they come from a quorum.
+    pub are_confirmed: bool,
+    pub all: BTreeSet<Ordinal>,
+    /// Those of them that are being added or removed.
+    pub unsettled: BTreeSet<Ordinal>,
+    pub needs_rescan: bool,
+}
+
+#[derive(Clone, Debug, Default)]
+pub struct Facts {
+    /// Those of the StatefulSet.
+    pub replicas: Ordinal,
+    /// Whether a hook is recorded as the manager of that field, which would block Helm's next apply.
+    pub owns_replicas: bool,
+    /// By ordinal, for each wanted pod and each member.
+    pub pods: Vec<Pod>,
+    pub members: Members,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Step {
+    /// The reason is the error once the hook has waited for too long.
+    Wait(String),
+    Fail(String),
+    Scale(Ordinal),
+    DisownReplicas,
+    /// Adds a pod to the clients' Service, or takes it out.
+    Serve(Ordinal, bool),
+    /// Deletes a pod, and waits until its successor exists.
+    Replace(Ordinal, Reason),
+    /// Gives a pod's claim the size of another pod's.
+    Enlarge(Ordinal, Ordinal),
+    ApplyUsers,
+    Add(Ordinal),
+    Remove(Ordinal),
+    Rescan,
+    FinishUpgrade,
+    Done,
+}
+
+/// Why a pod is replaced.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Reason {
+    /// It is outdated and does not run, typically after a bad image.
+    IsDown,
+    /// It is outdated and no pod is ready, so no client can lose anything.
+    NoneIsReady,
+    /// It is no member, and may run on data that only a new start sets aside.
+    HasLeftovers,
+    /// A server that stops closes its clients' connections between two requests.
+    MovesClients,
+    /// An eviction respects the disruption budget, so it never coincides with the drain of a node.
+    Update { evicts: bool },
+}
+
+/// The steps that this hook has tried, and whether each has succeeded.
+pub type Tried = BTreeMap<Step, bool>;
+
+impl Facts {
+    fn pod(&self, n: Ordinal) -> &Pod {
+        &self.pods[n as usize]
+    }
+
+    /// How many replicas give each member a pod.
+    pub fn needed_replicas(&self) -> Ordinal {
+        self.members.all.last().map_or(0, |n| n + 1)
+    }
+
+    /// The releases of the members that have responded.
+    pub fn versions(&self) -> BTreeSet<&(String, u64)> {
+        self.members.all.iter().filter_map(|n| self.pod(*n).version.as_ref()).collect()
+    }
+
+    /// The members that stay and have an outdated pod.
+    fn outdated(&self, wanted: &Wanted) -> Vec<Ordinal> {
+        let staying = self.members.all.range(..wanted.replicas);
+        staying.copied().filter(|n| self.pod(*n).is_outdated).collect()
+    }
+}
+
+fn has_done(tried: &Tried, step: &Step) -> bool {
+    tried.get(step) == Some(&true)
+}
+
+/// Decides what the hook after an installation, an upgrade or a rollback does next.
+pub fn next_step(wanted: &Wanted, facts: &Facts, tried: &Tried) -> Step {
+    let applies_users = wanted.kind.is_raft && wanted.kind.has_users;
+    checks::check_pods(wanted, facts)
+        .or_else(|| scale(wanted, facts))
+        .or_else(|| mend_pods(wanted, facts))
+        .or_else(|| await_quorum(facts))
+        .or_else(|| Some(Step::ApplyUsers).filter(|it| applies_users && !has_done(tried, it)))
+        .or_else(|| finish_removal(wanted, facts))
+        .or_else(|| add(wanted, facts, tried))
+        .or_else(|| update(wanted, facts, tried))
+        .or_else(|| {
+            let is_healthy = (0..wanted.replicas).all(|n| facts.pod(n).is_healthy);
+            (!is_healthy).then(|| Step::Wait("not all members are healthy".into()))
+        })
+        .or_else(|| next_removal(wanted, wanted.replicas, facts, tried))
+        .or_else(|| {
+            let is_named = facts.versions().iter().all(|it| it.0 == wanted.finished_release);
+            let is_due = is_named && !wanted.finished_release.is_empty();
+            Some(Step::FinishUpgrade).filter(|it| is_due && !has_done(tried, it))
+        })
+        .unwrap_or(Step::Done)
+}
+
+fn scale(wanted: &Wanted, facts: &Facts) -> Option<Step> {
+    let (members, target) = (&facts.members, wanted.replicas.max(facts.needed_replicas()));
+    // A tool has deleted the pods of members. They come back unless their removal is all that is left.
+    let is_last_step = members.are_confirmed
+        && facts.outdated(wanted).is_empty()
+        && (0..wanted.replicas).all(|n| members.all.contains(&n));
+    let grows = facts.replicas < wanted.replicas || facts.replicas < target && !is_last_step;
+    let shrinks = facts.replicas > target && members.are_confirmed && !members.needs_rescan;
+    match facts.owns_replicas {
+        true => Some(Step::DisownReplicas),
+        false => (grows || shrinks).then_some(Step::Scale(target)),
+    }
+}
+
+fn mend_pods(wanted: &Wanted, facts: &Facts) -> Option<Step> {
+    (0..facts.replicas).find_map(|n| match facts.pod(n) {
+        Pod { exists: false, .. } => None,
+        // One that is to leave gets no new template, unless the quorum may need it.
+        _ if n >= wanted.replicas && facts.members.are_confirmed => None,
+        Pod { is_outdated: true, is_running: false, .. } => Some(Step::Replace(n, Reason::IsDown)),
+        Pod { is_serving: false, .. } if n < wanted.replicas => Some(Step::Serve(n, true)),
+        _ => None,
+    })
+}
+
+fn await_quorum(facts: &Facts) -> Option<Step> {
+    if facts.members.are_confirmed {
+        return None;
+    }
+    // Their settings may be at fault. An update that keeps a server from starting stops at one pod.
+    let is_stuck = |n| facts.pod(n).has_started && !facts.pod(n).is_ready;
+    let is_due = |n: &Ordinal| facts.pod(*n).is_outdated && facts.pod(*n).since >= PATIENCE;
+    Some(match (0..facts.replicas).find(is_due).filter(|_| (0..facts.replicas).all(is_stuck)) {
+        Some(n) => Step::Replace(n, Reason::NoneIsReady),
+        None => Step::Wait("the cluster has no quorum".into()),
+    })
+}
+
+/// Ends what an earlier hook has begun, or undoes it for a member that is not wanted any more.
+fn finish_removal(wanted: &Wanted, Facts { members, .. }: &Facts) -> Option<Step> {
+    let needs_rescan = members.needs_rescan && members.unsettled.is_empty();
+    let unwanted = members.unsettled.range(wanted.replicas..).next();
+    unwanted.map(|n| Step::Remove(*n)).or(needs_rescan.then_some(Step::Rescan))
+}
+
+fn add(wanted: &Wanted, facts: &Facts, tried: &Tried) -> Option<Step> {
+    let (members, is_raft) = (&facts.members, wanted.kind.is_raft);
+    let wait = |n, why| Some(Step::Wait(format!("{}-{n} {why}", wanted.name)));
+    let is_behind = |n: &&Ordinal| has_done(tried, &Step::Add(**n)) && !facts.pod(**n).is_healthy;
+    match (members.unsettled.first(), members.all.iter().find(is_behind)) {
+        (Some(n), _) if !is_raft => return Some(Step::Add(*n)),
+        (Some(n), _) | (_, Some(n)) if !is_updated(tried, *n) => {
+            return wait(n, "has not caught up yet; run the upgrade again");
+        }
+        _ => {}
+    }
+    let missing = Vec::from_iter((0..wanted.replicas).filter(|n| !members.all.contains(n)));
+    let has_leftovers = |n: &&Ordinal| {
+        let pod = facts.pod(**n);
+        // A Raft pod that waits to be added has no server yet, whereas a new acceptor must run first.
+        let runs_alone =
+            if is_raft { pod.has_started } else { tried.contains_key(&Step::Add(**n)) };
+        (pod.is_outdated || pod.has_restarted || runs_alone)
+            && !has_done(tried, &Step::Replace(**n, Reason::HasLeftovers))
+    };
+    if let Some(n) = missing.iter().find(has_leftovers) {
+        return Some(Step::Replace(*n, Reason::HasLeftovers));
+    }
+    let (n, pod) = missing.first().map(|n| (*n, facts.pod(*n)))?;
+    if !(if is_raft { pod.is_running } else { pod.has_started && pod.version.is_some() }) {
+        return wait(&n, "does not start, so it was not added");
+    }
+    // Acceptors must not be added between releases, so the members are updated first.
+    let has_other_release = facts.versions().iter().any(|it| Some(*it) != pod.version.as_ref());
+    if !is_raft && has_other_release && !facts.outdated(wanted).is_empty() {
+        return None;
+    }
+    // The claim template cannot change, so it has the size from before any enlargement.
+    let largest = members.all.iter().copied().max_by_key(|it| facts.pod(*it).claim_bytes);
+    let enlarge = largest.filter(|it| facts.pod(*it).claim_bytes > pod.claim_bytes);
+    let enlarge = enlarge.map(|like| Step::Enlarge(n, like)).filter(|it| !tried.contains_key(it));
+    enlarge.or(Some(Step::Add(n)))
+}
+
+fn is_updated(tried: &Tried, n: Ordinal) -> bool {
+    [true, false]
+        .iter()
+        .any(|&evicts| has_done(tried, &Step::Replace(n, Reason::Update { evicts })))
+}
+
+fn update(wanted: &Wanted, facts: &Facts, tried: &Tried) -> Option<Step> {
+    let (name, members, outdated) = (&wanted.name, &facts.members.all, facts.outdated(wanted));
+    for &n in members.range(..wanted.replicas) {
+        let pod = facts.pod(n);
+        // A hook that was killed may have updated it just now.
+        let may_be_new = !outdated.is_empty() && !pod.is_outdated && pod.is_healthy;
+        let is_stable = pod.is_healthy && pod.since >= wanted.min_ready;
+        if (is_updated(tried, n) || may_be_new) && !is_stable {
+            return Some(Step::Wait(format!(
+                "{name}-{n} does not stay healthy after its update, so no other pod was replaced; \
+                 see `helm rollback`"
+            )));
+        }
+    }
+    // An unhealthy pod goes first: no other may go before it, and the update may be its cure.
+    let next = *outdated.iter().find(|n| !facts.pod(**n).is_healthy).or(outdated.last())?;
+    // With the new template, it may be the update that keeps it down.
+    let is_lost = |pod: &Pod| (pod.is_outdated || !pod.exists) && pod.since >= PATIENCE;
+    let is_in_the_way = |n: &&Ordinal| **n != next && !facts.pod(**n).is_healthy;
+    Some(match members.iter().find(is_in_the_way) {
+        // A member that is lost anyway must not block the upgrade that gives it up.
+        Some(&n) if n >= wanted.replicas && is_lost(facts.pod(n)) => Step::Remove(n),
+        Some(_) => {
+            Step::Wait(format!("{name}-{next} is not replaced while another member is unhealthy"))
+        }
+        None => {
+            // A pod that is no member uses the budget up. It then blocks drains too.
+            let evicts = (0..facts.replicas).all(|n| members.contains(&n) || facts.pod(n).is_ready);
+            Step::Replace(next, Reason::Update { evicts })
+        }
+    })
+}

@@ -1,0 +1,104 @@
+//! The changes that a running cluster cannot make.
+
+use std::collections::BTreeSet;
+
+use super::{Facts, Kind, Ordinal, Step, Wanted};
+
+const HAS_USERS: &str = "the cluster has users, so auth.existingSecret must stay set";
+
+/// What an upgrade is about to do, compared with the installed release.
+#[derive(Clone, Debug, Default)]
+pub struct Change {
+    /// The protocol and whether it has TLS, in words, before and after.
+    pub identity: (String, String),
+    pub changes_storage: bool,
+    pub had_users: bool,
+    /// Whether a ready pod has rejected a request without a login, once one has responded.
+    pub requires_login: Option<bool>,
+    /// The replicas in the new manifest. They are more than the wanted ones if the tool that rendered
+    /// it could see the running StatefulSet.
+    pub rendered_replicas: Ordinal,
+    /// Whether other values change too, in a manifest that was rendered without that.
+    pub changes_more: bool,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Verdict {
+    Accept,
+    /// The manifest is about to delete the pods of members, so these must leave first.
+    RemoveFirst,
+    Reject(String),
+    /// The same, unless that changes within a restart of a pod.
+    RejectUnlessMended(String),
+}
+
+/// Judges an upgrade or a rollback before anything is applied.
+pub fn check_change(wanted: &Wanted, change: &Change, facts: &Facts) -> Verdict {
+    use Verdict::{Reject, RejectUnlessMended};
+    let ((before, after), members) = (&change.identity, &facts.members);
+    let (replicas, current) = (wanted.replicas, facts.replicas);
+    let mut staying = members.all.range(..replicas).peekable();
+    if before != after {
+        Reject(other_identity(before, after))
+    } else if change.changes_storage {
+        Reject("persistence cannot be changed; to enlarge the volumes, patch their claims".into())
+    } else if !wanted.kind.has_users && change.requires_login == Some(true) {
+        Reject(HAS_USERS.into())
+    } else if !wanted.kind.has_users && change.had_users && change.requires_login.is_none() {
+        // Users that never took effect may be rolled back.
+        let why = "the cluster may have users and no pod is ready to tell, so auth.existingSecret \
+                   must stay set";
+        RejectUnlessMended(why.into())
+    } else if replicas >= current {
+        Verdict::Accept
+    } else if !members.are_confirmed {
+        RejectUnlessMended(format!(
+            "the cluster has no quorum, so no member can be removed; keep replicas at {current} \
+             until it has one"
+        ))
+    } else if staying.peek().is_none() {
+        Reject(format!("{replicas} replicas would leave no member: they are {:?}", members.all))
+    } else if facts.needed_replicas() > replicas && !staying.all(|n| facts.pod(*n).is_healthy) {
+        RejectUnlessMended(format!(
+            "with {replicas} replicas the cluster could lose its quorum, because a member that \
+             would remain is not healthy"
+        ))
+    } else if facts.needed_replicas() <= change.rendered_replicas {
+        Verdict::Accept
+    } else if change.changes_more {
+        Reject(
+            "this tool needs the members to be removed before the other changes, which could still \
+             fail; change the other values first, and then lower replicas on its own"
+                .into(),
+        )
+    } else {
+        Verdict::RemoveFirst
+    }
+}
+
+/// The same from the running pods, for a tool that applies the manifests without asking first.
+pub(super) fn check_pods(wanted: &Wanted, facts: &Facts) -> Option<Step> {
+    let identity = |kind: Kind| {
+        let protocol = if kind.is_raft { "raft" } else { "caspaxos" };
+        format!("{protocol} {} TLS", if kind.has_tls { "with" } else { "without" })
+    };
+    let healthy = facts.pods.iter().filter(|pod| pod.is_healthy);
+    let clusters = BTreeSet::from_iter(healthy.filter_map(|pod| pod.cluster.as_ref()));
+    if clusters.len() > 1 {
+        return Some(Step::Fail(format!(
+            "the pods serve different clusters, {clusters:?}; find out with `ctl.sh status` which \
+             pods have the data, and delete the claims and pods of the others"
+        )));
+    }
+    let why = facts.pods.iter().filter(|pod| pod.is_ready).find_map(|pod| {
+        match (identity(pod.kind), identity(wanted.kind)) {
+            (before, after) if before != after => Some(other_identity(&before, &after)),
+            _ => (pod.kind.has_users && !wanted.kind.has_users).then(|| HAS_USERS.into()),
+        }
+    })?;
+    Some(Step::Fail(format!("{why}. Apply the previous values again before a pod restarts")))
+}
+
+fn other_identity(before: &str, after: &str) -> String {
+    format!("this cluster runs {before}. For {after}, restore a backup into a new installation")
+}

@@ -1,0 +1,108 @@
+//! The step before [`plan`](super::plan) where volumes outlive their members, as in Kubernetes.
+//!
+//! A volume belongs to a member by that member's ID. URLs change, so they prove nothing here.
+
+use std::collections::BTreeSet;
+
+use crate::{ClusterId, ReplicaId};
+
+/// What a data directory says about its member. A part that cannot be read is `None`.
+#[derive(Clone, Copy, Debug)]
+pub struct Stored {
+    pub cluster: Option<ClusterId>,
+    pub id: Option<ReplicaId>,
+    pub has_store: bool,
+}
+
+/// What a quorum has confirmed.
+#[derive(Clone, Debug)]
+pub struct Listing {
+    pub cluster: ClusterId,
+    /// The members whose data it may still count on.
+    pub ids: BTreeSet<ReplicaId>,
+    pub place: Place,
+}
+
+/// What the cluster lists under the name of this host.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Place {
+    Nothing,
+    /// A member that has never run.
+    Added,
+    Started,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Standing {
+    /// The server starts on the directory as it is, and its own plan decides the rest.
+    Resume,
+    /// The same for an empty directory, while no cluster responds.
+    Bootstrap,
+    Join,
+    /// The cluster has to add it first.
+    Wait,
+    /// The directory is set aside, and may be deleted once the new member is healthy.
+    Former,
+    /// The directory is set aside for good, because it may be another cluster's.
+    Foreign,
+}
+
+/// Decides what the directory is to the cluster. Without a listing, nothing is moved.
+pub fn standing(stored: Option<Stored>, listing: Option<&Listing>) -> Standing {
+    let (stored, Listing { cluster, ids, place }) = match (stored, listing) {
+        (None, None) => return Standing::Bootstrap,
+        (Some(_), None) => return Standing::Resume,
+        (None, Some(listing)) if listing.place == Place::Nothing => return Standing::Wait,
+        (None, Some(_)) => return Standing::Join,
+        (Some(stored), Some(listing)) => (stored, listing),
+    };
+    let is_own = stored.cluster == Some(*cluster);
+    let is_listed = stored.id.is_some_and(|id| ids.contains(&id));
+    let was_removed = is_own && stored.id.is_some() && !is_listed;
+    if is_listed && (is_own || stored.cluster.is_none()) || *place == Place::Started && !was_removed
+    {
+        Standing::Resume
+    } else if was_removed || !stored.has_store {
+        Standing::Former
+    } else {
+        Standing::Foreign
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Place::{Added, Nothing, Started};
+    use super::Standing::{Bootstrap, Foreign, Former, Join, Resume, Wait};
+    use super::*;
+
+    #[test]
+    fn a_volume_is_judged_by_its_member_id() {
+        // The cluster has the ID 7 and the members 1 and 2. A 0 stands for what cannot be read.
+        for (what, stored, place, expected) in [
+            ("a first start", None, None, Bootstrap),
+            ("a restart of all", Some((7, 3)), None, Resume),
+            ("a restart", Some((7, 1)), Some(Started), Resume),
+            ("a new URL or name", Some((7, 1)), Some(Nothing), Resume),
+            ("a restart while it joins", Some((0, 1)), Some(Added), Resume),
+            ("a lost volume", None, Some(Started), Join),
+            ("a new pod", None, Some(Nothing), Wait),
+            ("the same, once added", None, Some(Added), Join),
+            ("a removed member", Some((7, 3)), Some(Nothing), Former),
+            ("the same, added again", Some((7, 3)), Some(Added), Former),
+            ("an old copy of such a volume", Some((7, 3)), Some(Started), Former),
+            ("a member's unreadable files", Some((7, 0)), Some(Started), Resume),
+            ("unreadable files of nobody", Some((7, 0)), Some(Nothing), Foreign),
+            ("the time before a recovery", Some((8, 1)), Some(Nothing), Foreign),
+            ("a member on the wrong volume", Some((8, 3)), Some(Started), Resume),
+        ] {
+            let stored = stored.map(|(cluster, id)| Stored {
+                cluster: ClusterId::new(cluster),
+                id: Some(id).filter(|id| *id != 0),
+                has_store: true,
+            });
+            let cluster = ClusterId::new(7).unwrap();
+            let listing = place.map(|place| Listing { cluster, ids: [1, 2].into(), place });
+            assert_eq!(standing(stored, listing.as_ref()), expected, "{what}");
+        }
+    }
+}
