@@ -86,6 +86,9 @@ auth:
   # The users other than root, such as {name: shop, role: write, prefix: shop}.
   # The role is `read` or `write`. Without a prefix, it applies to all keys.
   users: []
+  # With `caspaxos`, pods do not start without the Secret on volumes that had users. This lets them,
+  # and serves the data to everybody.
+  forgetUsers: false
 
 networkPolicy:
   # Only the release's own pods may reach the peer and admin ports.
@@ -130,6 +133,7 @@ backup:
 restore:
   # The file name of a backup at the place above, or `latest` for the newest one of this release
   # name and namespace. A new installation serves no client until it has restored that backup.
+  # The same file is restored again only with another `bumpIndex`.
   from: ""
   # How far revisions and fencing tokens continue above the backup's. Add another 1000000000 for
   # each restore or recovery that has happened since the backup was taken.
@@ -139,12 +143,16 @@ restore:
 hooks:
   # Without them, the membership is fixed and you delete each pod yourself to update it.
   enabled: true
-  # The tag of the image for all jobs. The default is `image.tag`; it must be 0.5.0 or later.
+  # The tag of the image for all jobs. The default is `image.tag`. If that names a release before this
+  # chart's, the chart's appVersion is used instead.
   tag: ""
   # How long to wait for one member to become healthy. Raise it for a large store, together with
   # Helm's --timeout.
   waitSeconds: 240
   # How long an updated member must stay healthy before the next pod is replaced.
   minReadySeconds: 10
+  # For the pods of all jobs, such as what a service mesh needs.
+  podLabels: {}
+  podAnnotations: {}
   resources:
     requests: {cpu: 100m, memory: 128Mi}

@@ -33,3 +33,16 @@ tests:
           - exp_labels: {namespace: shop, cronjob: main-gryadka-backup}
             exp_annotations:
               summary: "gryadka/shop/main-gryadka: the backup's CronJob is gone, or kube-state-metrics does not run"
+  - name: all pods go away
+    interval: 1m
+    input_series:
+      - series: up{job="gryadka/shop/main-gryadka",instance="main-gryadka-0"}
+        values: 1+0x30
+    alert_rule_test:
+      - {eval_time: 30m, alertname: GryadkaNoMembers, exp_alerts: []}
+      - eval_time: 60m
+        alertname: GryadkaNoMembers
+        exp_alerts:
+          - exp_labels: {job: gryadka/shop/main-gryadka}
+            exp_annotations:
+              summary: "gryadka/shop/main-gryadka: no pod is running; see whether the pods can be scheduled"

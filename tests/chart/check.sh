@@ -32,7 +32,7 @@ users='auth.existingSecret=passwords,auth.users[0].name=ann,auth.users[0].role=r
 s3=backup.enabled=true,backup.s3.path=bucket,backup.s3.existingSecret=keys
 for protocol in raft caspaxos; do
   p=protocol=$protocol
-  renders "$p" 'replicas: 3' "PROTOCOL=$protocol" 'kind: NetworkPolicy' 'helm.sh/hook: test'
+  renders "$p" 'replicas: 3' "PROTOCOL=$protocol" 'kind: NetworkPolicy' 'argocd.argoproj.io/hook: Sync'
   renders "$p,replicas=1,spread.hosts=none,spread.zones=none" 'replicas: 1'
   renders "$p,replicas=7,spread.hosts=require,spread.zones=require" requiredDuring DoNotSchedule
   renders "$p,$tls,$users" SCHEME=https 'secretName: "certificate"' 'ann read ""'
@@ -46,6 +46,12 @@ promtool test rules "$work/alerts.yml" >"$work/error" 2>&1 || fail "$(<"$work/er
 renders "$tls,tls.clientCertAuth=true" '- --client-cert-auth'
 renders "nodeSelector.disk=ssd,tolerations[0].key=db,imagePullSecrets[0].name=hub,extraArgs={--log-level=warn}" \
   'disk: ssd' 'key: db' 'name: hub' '"--log-level=warn"'
+renders 'hooks.podLabels.mesh=on,hooks.podAnnotations.linkerd\.io/inject=enabled' 'mesh: "on"' 'inject: enabled'
+renders image.tag=0.4.0 'image: gryadka:0.4.0' 'name: tools'
+helm template "$chart" --is-upgrade --values - <<<'raft: {autoCompactionRetention: 1000000}' >"$work/rendered"
+grep -q 'retention=1000000$' "$work/rendered" || fail "a large number is not rendered in digits"
+grep -q 'helm.sh/hook: test' "$work/rendered" || fail "Helm gets no test"
+(($(cat "$chart"/scripts/* | wc -l) <= 435)) || fail "its shell has grown; decisions belong into gryadkactl"
 
 rejects replicas=8 replicas
 rejects replica=3 replica

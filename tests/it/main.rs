@@ -10,6 +10,7 @@ mod backup;
 mod bench;
 mod bulk;
 mod chaos;
+mod chart;
 mod client;
 mod collection;
 mod command_line;

@@ -5,5 +5,4 @@
 # shellcheck source=configs/chart/scripts/common.sh
 source "$(dirname "$0")/common.sh"
 
-mapfile -t replicas < <(seq 0 $((REPLICAS - 1)))
-GRYADKA_ENDPOINTS=$(endpoints "${replicas[@]}") ctl "$@"
+chart ctl -- "$@"

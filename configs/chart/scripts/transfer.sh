@@ -14,21 +14,53 @@ list() {
     sort /tmp/list
 }
 
+# prune KEEP [NAME]: deletes this cluster's backups other than NAME and the newest KEEP.
+prune() {
+  for old in $(list "$cluster" backup | grep -vxF "${2:-none}" | sort -r | tail -n "+$(($1 + 1))"); do
+    rclone deletefile "$PLACE/$old" || return
+  done
+}
+
+free_kib() { df -Pk "$PLACE" | awk 'END { print $4 }'; }
+
+# Deletes the oldest backups on a volume that is too full, if that helps. The newest always stays.
+make_room() {
+  needed=$(($(wc -c </tmp/backup) / 1000 + 64))
+  [ "$(free_kib)" -lt "$needed" ] || return 0
+  older=$(list "$cluster" backup | sed '$d')
+  possible=$(free_kib)
+  for old in $older; do possible=$((possible + $(du -k "$PLACE/$old" | cut -f1))); done
+  [ "$possible" -ge "$needed" ] || { echo "error: $PLACE has no room for two backups; enlarge it" && return 1; }
+  for old in $older; do
+    [ "$(free_kib)" -lt "$needed" ] || break
+    echo "warning: deleting $old, because $PLACE has no room for backup.keep backups"
+    rclone deletefile "$PLACE/$old"
+  done
+}
+
 upload() {
-  cluster=$(cat /tmp/cluster-id)
   name=$OWNER.$(date -u +%Y%m%dT%H%M%SZ).$cluster
+  for old in $(list '*' 'unverified*'); do rclone deletefile "$PLACE/$old" || true; done
+  prune "$1" || true
+  [ ! -d "$PLACE" ] || make_room
   # A file gets the name of a backup only after it has been read back.
   rclone copyto /tmp/backup "$PLACE/$name.unverified"
   rclone cat "$PLACE/$name.unverified" | cmp - /tmp/backup
   rclone moveto "$PLACE/$name.unverified" "$PLACE/$name.backup"
   # rclone does not sync a local file.
-  [ "$PLACE" != /backups ] || sync "$PLACE/$name.backup" "$PLACE"
+  [ ! -d "$PLACE" ] || sync "$PLACE/$name.backup" "$PLACE"
   echo "saved $name.backup"
-  backups=$(list "$cluster" backup)
-  unverified=$(list "$cluster" unverified)
-  for old in $(echo "$backups" | grep -vxF "$name.backup" | sort -r | tail -n "+$1") $unverified; do
-    rclone deletefile "$PLACE/$old"
-  done
+  prune $(($1 - 1)) "$name.backup"
+}
+
+# The file that holds the ID of the cluster into which a backup was restored.
+record() { echo "$PLACE/restored.$OWNER.${1##*/}.$BUMP"; }
+
+restored_into() { rclone cat "$(record "$1")" 2>/dev/null || true; }
+
+note_restore() {
+  [ -n "$(restored_into "$1")" ] || rclone copyto --retries 1 /tmp/cluster-id "$(record "$1")" ||
+    echo "warning: cannot record this restore in $PLACE; unset restore.from afterwards"
 }
 
 download() {
@@ -40,13 +72,23 @@ download() {
     [ "$(echo "$name" | wc -l)" -eq 1 ] ||
       { printf 'several clusters have left backups; name one. The newest of each is:\n%s\n' "$name" && return 1; }
   fi
+  earlier=$(restored_into "$name")
+  if [ "${earlier:-$cluster}" != "$cluster" ]; then
+    echo "$name was restored before, into cluster $earlier, whose later writes it lacks. Name a newer"
+    echo "backup in restore.from, or add 1000000000 to restore.bumpIndex to restore this one again."
+    return 1
+  fi
   echo "downloading $name from $PLACE"
-  rclone copyto "$PLACE/$name" /tmp/backup && [ -f /tmp/backup ]
+  rclone copyto "$PLACE/$name" /tmp/backup && [ -f /tmp/backup ] && note_restore "$name"
 }
 
+cluster=$(cat /tmp/cluster-id 2>/dev/null) || true
 if [ "$1" = upload ]; then
   upload "$2"
 elif [ -e /tmp/wanted ]; then
   # Helm shows no output of an init container, so backup.sh reports a failure.
   download "$2" >/tmp/download.log 2>&1 || rm -rf /tmp/backup
+elif [ -e /tmp/restored ]; then
+  # The chart of release 0.5.0 kept no record.
+  case $2 in latest | *."$cluster".backup) ;; *) note_restore "$2" ;; esac
 fi

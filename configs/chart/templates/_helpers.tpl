@@ -64,6 +64,41 @@ labels:
 {{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}
 {{- end }}
 
+{{/* The scripts need the gryadkactl of this chart's release, so a tag of an earlier one is passed over. */}}
+{{- define "gryadka.hooksImage" -}}
+{{- $tag := .Values.hooks.tag | default .Values.image.tag | default .Chart.AppVersion | toString }}
+{{- $release := regexFind `^v?\d+\.\d+\.\d+` $tag | default .Chart.AppVersion }}
+{{- .Values.image.repository }}:{{ semverCompare (print "<" .Chart.AppVersion) $release | ternary .Chart.AppVersion $tag }}
+{{- end }}
+
+{{/* Not empty under `helm template`, which Argo CD uses too. Even an empty list has fields. */}}
+{{- define "gryadka.isOffline" -}}
+{{ if and .Release.IsInstall (not (lookup "batch/v1" "Job" .Release.Namespace "")) }}true{{ end }}
+{{- end }}
+
+{{/* The StatefulSet keeps its pods until a hook has removed their members, and then scales it down. */}}
+{{- define "gryadka.renderedReplicas" -}}
+{{- $running := dict }}
+{{- if .Values.hooks.enabled }}
+{{- $running = lookup "apps/v1" "StatefulSet" .Release.Namespace (include "gryadka.fullname" .) }}
+{{- end }}
+{{- dig "spec" "replicas" 0 $running | min 7 | max .Values.replicas }}
+{{- end }}
+
+{{/* By these digests, a hook knows whether the StatefulSet has its values, or differs only in size. */}}
+{{- define "gryadka.values" -}}
+{{ list .Chart.Version .Values (include "gryadka.renderedReplicas" .) | toJson | sha256sum | trunc 16 }}
+{{- end }}
+
+{{- define "gryadka.otherValues" -}}
+{{ list .Chart.Version (omit .Values "replicas" "hooks") (omit .Values.hooks "waitSeconds" "minReadySeconds") | toJson | sha256sum | trunc 16 }}
+{{- end }}
+
+{{/* Helm reads each number of a values file as a float, and would print a large one as 1e+06. */}}
+{{- define "gryadka.text" -}}
+{{ if and (kindIs "float64" .) (eq (floor .) .) }}{{ int64 . }}{{ else }}{{ . }}{{ end }}
+{{- end }}
+
 {{/* What all pods have in common. */}}
 {{- define "gryadka.pod" -}}
 enableServiceLinks: false
@@ -76,15 +111,16 @@ securityContext: {{- toYaml .Values.podSecurityContext | nindent 2 }}
 {{- end }}
 
 {{- define "gryadka.volumes" -}}
+{{- $optional := empty .isOptional | ternary "" ", optional: true" -}}
 - {name: tmp, emptyDir: {}}
 {{- if .Values.hooks.enabled }}
-- {name: chart, configMap: {name: {{ include "gryadka.fullname" . }}}}
+- {name: chart, configMap: {name: {{ include "gryadka.fullname" . }}{{ $optional }}}}
 {{- end }}
 {{- with .Values.tls.existingSecret }}
-- {name: tls, secret: {secretName: {{ quote . }}, defaultMode: 288}}
+- {name: tls, secret: {secretName: {{ quote . }}, defaultMode: 288{{ $optional }}}}
 {{- end }}
 {{- with .Values.auth.existingSecret }}
-- {name: passwords, secret: {secretName: {{ quote . }}, defaultMode: 288}}
+- {name: passwords, secret: {secretName: {{ quote . }}, defaultMode: 288{{ $optional }}}}
 {{- end }}
 {{- end }}
 

@@ -1,27 +1,44 @@
-{{/* Takes the context, the events and the weight. */}}
-{{- define "gryadka.hook" -}}
-annotations:
-  helm.sh/hook: {{ index . 1 }}
-  helm.sh/hook-weight: {{ index . 2 | quote }}
-  helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
-  helm.sh/hook-output-log-policy: hook-failed
-{{- end }}
+{{/*
+A hook's metadata and the start of its spec. Takes the context, the name, Helm's events and weight,
+and Argo CD's wave.
 
-{{/* A job that fails says why and is not repeated, unless Kubernetes has taken its pod away. */}}
-{{- define "gryadka.once" -}}
-backoffLimit: 0
-podFailurePolicy:
-  rules:
-    - action: Ignore
-      onPodConditions: [{type: DisruptionTarget, status: "True"}]
+Argo CD would run a later hook only once all pods are ready, which they may need that hook for. So
+there the hooks are part of the sync. `kubectl apply` runs only a job whose name is new.
+
+A job that fails says why and is not repeated, unless Kubernetes has taken its pod away.
+*/}}
+{{- define "gryadka.hook" -}}
+{{- $isOffline := include "gryadka.isOffline" (first .) }}
+{{- $suffix := empty $isOffline | ternary "" (print "-" (randAlphaNum 5 | lower)) -}}
+apiVersion: batch/v1
+kind: Job
+metadata:
+  {{- include "gryadka.metadata" (list (first .) (print "-" (index . 1) $suffix)) | nindent 2 }}
+  annotations:
+    helm.sh/hook: {{ index . 2 }}
+    helm.sh/hook-weight: {{ index . 3 | quote }}
+    helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
+    helm.sh/hook-output-log-policy: hook-failed
+    argocd.argoproj.io/hook: Sync
+    argocd.argoproj.io/sync-wave: {{ index . 4 | quote }}
+spec:
+  {{- if $isOffline }}
+  ttlSecondsAfterFinished: 86400
+  {{- end }}
+  backoffLimit: 0
+  podFailurePolicy:
+    rules:
+      - action: Ignore
+        onPodConditions: [{type: DisruptionTarget, status: "True"}]
 {{- end }}
 
 {{/* The start of a job's pod template. A list of further volumes may follow it. */}}
 {{- define "gryadka.jobPod" -}}
 metadata:
-  labels: {{- include "gryadka.jobLabels" . | nindent 4 }}
+  labels: {{- merge (include "gryadka.jobLabels" . | fromYaml) (.Values.hooks.podLabels | default dict) | toYaml | nindent 4 }}
   # A sidecar would keep the job from completing.
-  annotations: {sidecar.istio.io/inject: "false", linkerd.io/inject: disabled}
+  {{- $noSidecar := dict "sidecar.istio.io/inject" "false" "linkerd.io/inject" "disabled" }}
+  annotations: {{- mergeOverwrite $noSidecar (.Values.hooks.podAnnotations | default dict) | toYaml | nindent 4 }}
 spec:
   restartPolicy: Never
   terminationGracePeriodSeconds: 2
@@ -34,9 +51,20 @@ spec:
 {{- define "gryadka.script" -}}
 {{- $root := index . 0 -}}
 - name: {{ index . 1 }}
-  image: {{ $root.Values.image.repository }}:{{ $root.Values.hooks.tag | default $root.Values.image.tag | default $root.Chart.AppVersion }}
+  image: {{ include "gryadka.hooksImage" $root }}
   imagePullPolicy: {{ $root.Values.image.pullPolicy }}
+  {{- if eq (index . 1) "prepare" }}
+  {{- /* Its script is the installed release's, if there is one, so this checks the new image. */}}
+  command:
+    - bash
+    - -c
+    - |
+      gryadkactl chart --help &>/dev/null || { echo "error: set hooks.tag to the image of this chart's release" && exit 1; }
+      [[ ! -e $0 ]] || exec bash "$0" "$@"
+    - /etc/gryadka/chart/{{ index . 2 }}
+  {{- else }}
   command: [bash, /etc/gryadka/chart/{{ index . 2 }}]
+  {{- end }}
   args: {{ slice . 3 | toStrings | toJson }}
   resources: {{- toYaml $root.Values.hooks.resources | nindent 4 }}
   securityContext: {{- toYaml $root.Values.securityContext | nindent 4 }}
@@ -67,6 +95,7 @@ spec:
     - {name: HOME, value: /tmp}
     - {name: RCLONE_CONFIG, value: /dev/null}
     - {name: OWNER, value: "{{ $root.Release.Namespace }}.{{ include "gryadka.fullname" $root }}"}
+    - {name: BUMP, value: "{{ int64 $root.Values.restore.bumpIndex }}"}
     {{- if $backup.existingClaim }}
     - {name: PLACE, value: /backups}
     {{- else }}

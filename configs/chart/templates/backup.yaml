@@ -16,22 +16,16 @@ spec:
           initContainers:
             {{- include "gryadka.script" (list . "save" "backup.sh" "save") | nindent 12 }}
           containers:
-            {{- include "gryadka.rclone" (list . "upload" .Values.backup.keep) | nindent 12 }}
+            {{- include "gryadka.rclone" (list . "upload" (int64 .Values.backup.keep)) | nindent 12 }}
 {{- end }}
 {{- if .Values.restore.from }}
 ---
-apiVersion: batch/v1
-kind: Job
-metadata:
-  {{- include "gryadka.metadata" (list . "-restore") | nindent 2 }}
-  {{- include "gryadka.hook" (list . "post-install,post-upgrade" 0) | nindent 2 }}
-spec:
-  {{- include "gryadka.once" . | nindent 2 }}
+{{ include "gryadka.hook" (list . "restore" "post-install,post-upgrade" 0 0) }}
   template:
     {{- include "gryadka.jobPod" . | nindent 4 }}
       {{- include "gryadka.rclonePod" . | replace "\n" "\n    " }}
       initContainers:
-        {{- include "gryadka.script" (list . "check" "backup.sh" "check" .Values.hooks.waitSeconds) | nindent 8 }}
+        {{- include "gryadka.script" (list . "check" "backup.sh" "check" (int64 .Values.hooks.waitSeconds)) | nindent 8 }}
         {{- include "gryadka.rclone" (list . "download" .Values.restore.from) | nindent 8 }}
       containers:
         {{- include "gryadka.script" (list . "restore" "backup.sh" "restore" (int64 .Values.restore.bumpIndex)) | nindent 8 }}

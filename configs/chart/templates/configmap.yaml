@@ -13,6 +13,7 @@ data:
     REPLICAS={{ .Values.replicas }}
     HAS_USERS={{ not (empty .Values.auth.existingSecret) }}
     STORAGE='{{ .Values.persistence.size }}/{{ .Values.persistence.storageClass }}'
+    FORGETS_USERS={{ not (empty .Values.auth.forgetUsers) }}
     RESTORES={{ not (empty .Values.restore.from) }}
   # The name, role and prefix of each user, with the prefix as a JSON string.
   users: |

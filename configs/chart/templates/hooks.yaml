@@ -2,6 +2,9 @@
 {{- $name := include "gryadka.fullname" . }}
 {{- $hooks := .Values.hooks }}
 {{- $storage := printf "%s/%s" .Values.persistence.size .Values.persistence.storageClass }}
+{{- $isOffline := include "gryadka.isOffline" . }}
+{{- $wait := int64 $hooks.waitSeconds }}
+{{- $metadata := print (include "gryadka.metadata" (list . "-hooks")) "\nannotations: {argocd.argoproj.io/sync-wave: \"-2\"}" | nindent 2 }}
 {{- /*
 An upgrade of a parent chart may be this chart's installation, before which no hook can start.
 Every namespace has kube-root-ca.crt, so finding it shows that `lookup` reaches a cluster.
@@ -9,52 +12,52 @@ Every namespace has kube-root-ca.crt, so finding it shows that `lookup` reaches 
 {{- $isNew := and .Release.IsUpgrade (lookup "v1" "ConfigMap" .Release.Namespace "kube-root-ca.crt") (not (lookup "v1" "ConfigMap" .Release.Namespace $name)) -}}
 apiVersion: v1
 kind: ServiceAccount
-metadata: {{- include "gryadka.metadata" (list . "-hooks") | nindent 2 }}
+metadata: {{- $metadata }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
-metadata: {{- include "gryadka.metadata" (list . "-hooks") | nindent 2 }}
+metadata: {{- $metadata }}
 rules:
-  - {apiGroups: [apps], resources: [statefulsets], resourceNames: [{{ $name }}], verbs: [get]}
+  - {apiGroups: [apps], resources: [statefulsets], resourceNames: [{{ $name }}], verbs: [get, patch]}
+  # The upgrade from release 0.5.0 runs that release's prepare.sh.
   - {apiGroups: [batch], resources: [jobs], resourceNames: [{{ $name }}-apply], verbs: [get, delete]}
   {{- $pods := list }}
-  {{- range $n := until 7 }}{{ $pods = append $pods (printf "%s-%d" $name $n) }}{{ end }}
+  {{- $claims := list }}
+  {{- range $n := until 7 }}
+  {{- $pods = append $pods (printf "%s-%d" $name $n) }}
+  {{- $claims = append $claims (printf "data-%s-%d" $name $n) }}
+  {{- end }}
+  - {apiGroups: [""], resources: [persistentvolumeclaims], resourceNames: {{ toJson $claims }}, verbs: [get, patch]}
   - {apiGroups: [""], resources: [pods], resourceNames: {{ toJson $pods }}, verbs: [get, patch, delete]}
   - {apiGroups: [""], resources: [pods/eviction], resourceNames: {{ toJson $pods }}, verbs: [create]}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
-metadata: {{- include "gryadka.metadata" (list . "-hooks") | nindent 2 }}
+metadata: {{- $metadata }}
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: {{ $name }}-hooks}
 subjects: [{kind: ServiceAccount, name: {{ $name }}-hooks, namespace: {{ .Release.Namespace | quote }}}]
 ---
-apiVersion: batch/v1
-kind: Job
-metadata:
-  {{- include "gryadka.metadata" (list . "-prepare") | nindent 2 }}
-  {{- include "gryadka.hook" (list . (empty $isNew | ternary "pre-upgrade,pre-rollback" "pre-rollback") 0) | nindent 2 }}
-spec:
+{{ include "gryadka.hook" (list . "prepare" (empty $isNew | ternary "pre-upgrade,pre-rollback" "pre-rollback") 0 -1) }}
   # It must not remove members long after Helm has given up, such as when its image appears.
   activeDeadlineSeconds: {{ mul $hooks.waitSeconds 6 | max 300 }}
-  {{- include "gryadka.once" . | nindent 2 }}
+  {{- /* Argo CD also runs it before the first installation, when there is no script or Secret yet. */}}
+  {{- $context := dict "Values" .Values "Release" .Release "Chart" .Chart "isOptional" $isOffline }}
+  {{- $arguments := list (include "gryadka.renderedReplicas" .) $wait (include "gryadka.identity" .) (include "gryadka.image" .) $storage .Values.replicas (include "gryadka.values" .) }}
+  {{- if $isOffline }}{{ $arguments = append $arguments (include "gryadka.otherValues" .) }}{{ end }}
   template:
-    {{- include "gryadka.jobPod" . | nindent 4 }}
+    {{- include "gryadka.jobPod" $context | nindent 4 }}
       serviceAccountName: {{ $name }}-hooks
       containers:
-        {{- include "gryadka.script" (list . "prepare" "prepare.sh" .Values.replicas $hooks.waitSeconds (include "gryadka.identity" .) (include "gryadka.image" .) $storage) | nindent 8 }}
+        {{- include "gryadka.script" (concat (list $context "prepare" "prepare.sh") $arguments) | nindent 8 }}
 ---
-apiVersion: batch/v1
-kind: Job
-metadata:
-  {{- include "gryadka.metadata" (list . "-apply") | nindent 2 }}
-  {{- include "gryadka.hook" (list . "post-install,post-upgrade,post-rollback" 1) | nindent 2 }}
-spec:
-  {{- include "gryadka.once" . | nindent 2 }}
+{{ include "gryadka.hook" (list . "apply" "post-install,post-upgrade,post-rollback" 1 0) }}
   template:
     {{- include "gryadka.jobPod" . | nindent 4 }}
       serviceAccountName: {{ $name }}-hooks
       containers:
-        {{- include "gryadka.script" (list . "apply" "apply.sh" .Values.replicas $hooks.waitSeconds $hooks.minReadySeconds .Values.finishUpgrade) | nindent 8 }}
+        {{- include "gryadka.script" (list . "apply" "apply.sh" .Values.replicas $wait (int64 $hooks.minReadySeconds) .Values.finishUpgrade (include "gryadka.values" .)) | nindent 8 }}
+{{- /* `kubectl apply` would run it at once, and could not change it later. */}}
+{{- if not $isOffline }}
 ---
 apiVersion: v1
 kind: Pod
@@ -71,4 +74,5 @@ spec:
   automountServiceAccountToken: false
   containers:
     {{- include "gryadka.script" (list . "test" "test.sh") | nindent 4 }}
+{{- end }}
 {{- end }}

@@ -42,6 +42,14 @@ spec:
   groups:
     {{- $alerts := .Files.Get "prometheus-alerts.yml" | replace `job=~"gryadka.*"` (printf "job=%q" $job) }}
     {{- toYaml (fromYaml $alerts).groups | nindent 4 }}
+    - name: gryadka-release
+      rules:
+        - alert: GryadkaNoMembers
+          # The other alerts need a pod with an address.
+          expr: absent(up{job={{ quote $job }}})
+          for: 5m
+          annotations:
+            summary: "{{ $job }}: no pod is running; see whether the pods can be scheduled"
     {{- if .Values.backup.enabled }}
     {{- $cronJob := printf "{namespace=%q,cronjob=\"%s-backup\"}" .Release.Namespace $name }}
     - name: gryadka-backup

@@ -4,10 +4,20 @@
 {{- $probe := $isRaft | ternary "port: metrics" (printf "port: client, scheme: %s" (upper $scheme)) -}}
 apiVersion: apps/v1
 kind: StatefulSet
+{{- $replicas := include "gryadka.renderedReplicas" . }}
 metadata: {{- include "gryadka.metadata" (list . "") | nindent 2 }}
+  {{- if .Values.hooks.enabled }}
+  annotations:
+    gryadka/values: {{ include "gryadka.values" . | quote }}
+    gryadka/other-values: {{ include "gryadka.otherValues" . | quote }}
+    {{- if ne (int $replicas) (int .Values.replicas) }}
+    # Flux must not undo it when the hook lowers the replicas.
+    helm.toolkit.fluxcd.io/driftDetection: disabled
+    {{- end }}
+  {{- end }}
 spec:
   serviceName: {{ $name }}
-  replicas: {{ .Values.replicas }}
+  replicas: {{ $replicas }}
   # No member is ready without the others.
   podManagementPolicy: Parallel
   # Kubernetes' own rollout would delete a ready pod while another one is down.
@@ -56,6 +66,16 @@ spec:
           labelSelector:
             matchLabels: {{- include "gryadka.memberLabels" . | nindent 14 }}
       {{- end }}
+      {{- if and .Values.hooks.enabled (ne (include "gryadka.image" .) (include "gryadka.hooksImage" .)) }}
+      initContainers:
+        - name: tools
+          image: {{ include "gryadka.hooksImage" . }}
+          imagePullPolicy: {{ .Values.image.pullPolicy }}
+          command: [bash, -c, 'install -D "$(command -v gryadkactl)" /tmp/tools/gryadkactl']
+          resources: {{- toYaml .Values.hooks.resources | nindent 12 }}
+          securityContext: {{- toYaml .Values.securityContext | nindent 12 }}
+          volumeMounts: [{name: tmp, mountPath: /tmp}]
+      {{- end }}
       containers:
         - name: gryadka
           image: {{ include "gryadka.image" . }}
@@ -102,14 +122,14 @@ spec:
             - --peer-trusted-ca-file=/etc/gryadka/tls/ca.crt
             - --peer-client-cert-auth
             {{- end }}
-            - --auto-compaction-retention={{ .Values.raft.autoCompactionRetention }}
+            - --auto-compaction-retention={{ include "gryadka.text" .Values.raft.autoCompactionRetention }}
             {{- else }}
             - gryadka
             {{- end }}
             - --self-repair
             - --threads={{ .Values.threads }}
             {{- range .Values.extraArgs }}
-            - {{ quote . }}
+            - {{ include "gryadka.text" . | quote }}
             {{- end }}
           ports:
             - {name: client, containerPort: 2379}

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::{fs, io};
 
-use etcd_bootstrap::directory::Identity;
+use etcd_bootstrap::directory::{IDENTITY_FILE, Identity};
 use gryadka::config::HttpUrl;
 use gryadka::identity::ReplicaId;
 use gryadka::node::REPAIR_RECORD;
@@ -13,12 +13,11 @@ use serde::Deserialize;
 use crate::layout::{create_private, failed};
 
 pub const STORE: &str = "store";
-const FILE: &str = "member.json";
 /// An optional empty file, which saves opening the store twice.
 pub const JOINED: &str = "joined";
 
 pub fn read(directory: &Path) -> Result<Option<Identity>, String> {
-    let path = directory.join(FILE);
+    let path = directory.join(IDENTITY_FILE);
     match fs::read(&path) {
         Ok(bytes) => parse(&bytes).map(Some).ok_or_else(|| unusable(directory, "corrupt")),
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
@@ -40,7 +39,7 @@ pub fn recorded(directory: &Path, peer_url: &HttpUrl) -> Option<Identity> {
 
 pub fn write(identity: &Identity, directory: &Path) -> Result<(), String> {
     let (path, text) =
-        (directory.join(FILE), serde_json::to_vec(identity).expect("numbers and text"));
+        (directory.join(IDENTITY_FILE), serde_json::to_vec(identity).expect("numbers and text"));
     create_private(directory)?;
     files::replace(&path, &text, 0o600)
         .map_err(|error| format!("{}: cannot be written: {error}", path.display()))
@@ -49,7 +48,7 @@ pub fn write(identity: &Identity, directory: &Path) -> Result<(), String> {
 /// The error about a file that is `missing` or `corrupt`.
 pub fn unusable(directory: &Path, state: &str) -> String {
     let remedy = "remove this member from the cluster, delete member/, and add it again";
-    format!("{}: {state}; {remedy}", directory.join(FILE).display())
+    format!("{}: {state}; {remedy}", directory.join(IDENTITY_FILE).display())
 }
 
 pub fn note_joined(directory: &Path) {
@@ -71,8 +70,8 @@ mod tests {
     fn the_file_keeps_its_format_and_the_repair_record_can_replace_it() {
         let (root, first) = (tempfile::tempdir().unwrap(), parse(STORED.as_bytes()).unwrap());
         write(&first, root.path()).unwrap();
-        assert_eq!(fs::read_to_string(root.path().join(FILE)).unwrap(), STORED);
-        fs::write(root.path().join(FILE), &STORED[..30]).unwrap();
+        assert_eq!(fs::read_to_string(root.path().join(IDENTITY_FILE)).unwrap(), STORED);
+        fs::write(root.path().join(IDENTITY_FILE), &STORED[..30]).unwrap();
         assert!(read(root.path()).unwrap_err().contains("member.json: corrupt"));
         fs::write(root.path().join(REPAIR_RECORD), STORED).unwrap();
         let recorded = |url: &str| recorded(root.path(), &url.parse().unwrap());

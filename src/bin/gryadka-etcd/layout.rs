@@ -15,6 +15,7 @@ use std::io::{self, ErrorKind};
 use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 
+use etcd_bootstrap::directory::OWN_DIRECTORY;
 use gryadka::store::sync_directory;
 
 const SET_ASIDE: &str = "before-gryadka";
@@ -44,7 +45,7 @@ impl Layout {
     }
 
     pub fn own(&self) -> PathBuf {
-        self.member().join("gryadka")
+        self.data_dir.join(OWN_DIRECTORY)
     }
 
     pub fn staged(&self) -> PathBuf {

@@ -4,6 +4,7 @@ mod acceptors;
 mod backup;
 mod certificates;
 mod chaos;
+mod chart;
 mod check;
 mod clients;
 mod coordination;
@@ -88,6 +89,7 @@ enum Command {
         #[structopt(long, name = "DIR", parse(try_from_str = named_path))]
         out: Option<PathBuf>,
     },
+    Chart(chart::Arguments),
     Check(check::Arguments),
     Certs(certificates::Certificates),
     User(user::Arguments),
@@ -261,6 +263,7 @@ fn main() {
         Command::Deploy { cluster, names, out } => {
             deploy(cluster, &names, out.unwrap_or_else(|| "deployment".into()));
         }
+        Command::Chart(arguments) => chart::run(arguments),
         Command::Check(arguments) => check::run(arguments),
         Command::Certs(arguments) => certificates::run(arguments),
         Command::User(arguments) => user::run(arguments),

@@ -1,0 +1,124 @@
+//! `gryadkactl chart`: what the scripts of the Helm chart run in its pods and jobs.
+
+mod backups;
+mod caspaxos_files;
+mod hooks;
+mod kubernetes;
+mod members;
+mod pod;
+mod release;
+mod users;
+
+use std::ffi::OsString;
+use std::time::Duration;
+
+use gryadka::ctl::rollout::Ordinal;
+use gryadka::ctl::say;
+use structopt::StructOpt;
+use structopt::clap::AppSettings;
+use tokio::time::{Instant, sleep};
+
+use self::release::Release;
+
+type Result<T = ()> = std::result::Result<T, String>;
+
+const POLL: Duration = Duration::from_secs(1);
+
+/// For the scripts of the Helm chart only
+#[derive(StructOpt)]
+#[structopt(setting = AppSettings::Hidden)]
+pub struct Arguments {
+    #[structopt(flatten)]
+    release: Release,
+    #[structopt(subcommand)]
+    command: Command,
+}
+
+#[derive(StructOpt)]
+enum Command {
+    /// Start a pod's server
+    Start {
+        ordinal: Ordinal,
+        server: Vec<OsString>,
+    },
+    /// Run beside a pod's server, whose credentials had this digest at its start
+    Attend {
+        ordinal: Ordinal,
+        credentials: u64,
+    },
+    /// Have a pod restart as the only member of a new cluster
+    Recover {
+        #[structopt(long)]
+        yes_i_lose: bool,
+    },
+    /// Run gryadkactl with the cluster's addresses and credentials
+    Ctl {
+        words: Vec<String>,
+    },
+    /// Write a key, and read it through every member
+    Test,
+    Prepare(hooks::Prepare),
+    Apply(hooks::Apply),
+    Backup(backups::Command),
+}
+
+pub fn run(Arguments { release, command }: Arguments) -> ! {
+    let work = async {
+        release.secure()?;
+        match command {
+            Command::Start { ordinal, server } => pod::start(&release, ordinal, &server).await,
+            Command::Attend { ordinal, credentials } => {
+                pod::attend(&release, ordinal, credentials).await
+            }
+            Command::Recover { yes_i_lose } => pod::recover(&release, yes_i_lose).await,
+            Command::Ctl { words } => {
+                let status =
+                    release.gryadkactl(0..release.replicas).await?.args(words).status().await;
+                std::process::exit(status.map_err(|error| error.to_string())?.code().unwrap_or(1))
+            }
+            Command::Test => test(&release).await,
+            Command::Prepare(arguments) => hooks::prepare(&release, arguments).await,
+            Command::Apply(arguments) => hooks::apply(&release, arguments).await,
+            Command::Backup(command) => backups::run(&release, command).await,
+        }
+    };
+    let work = async { work.await.map_err(|why| format!("error: {why}")) };
+    super::run(work, |_| 1, "stopped")
+}
+
+/// Repeats an attempt until it succeeds. Returns its last error.
+async fn within<T>(time: Duration, attempt: impl AsyncFn() -> Result<T>) -> Result<T> {
+    let deadline = Instant::now() + time;
+    loop {
+        match attempt().await {
+            Err(_) if Instant::now() < deadline => sleep(POLL).await,
+            result => return result,
+        }
+    }
+}
+
+async fn test(release: &Release) -> Result {
+    let members = members::confirmed(release).await?.members.all;
+    let keyspace = release.is_raft().then_some("v3");
+    let (key, value) =
+        (format!("helm-test/{}", rand::random::<u32>()), rand::random::<u64>().to_string());
+    let ask = async |words: &[&str]| {
+        let output = release.gryadkactl([]).await?.args(keyspace).args(words).output().await;
+        let output = output.map_err(|error| error.to_string())?;
+        let text = |bytes| String::from_utf8_lossy(bytes).trim().to_owned();
+        if output.status.success() { Ok(text(&output.stdout)) } else { Err(text(&output.stderr)) }
+    };
+    ask(&["put", "--endpoints", &release.service(), "--ttl", "60s", &key, &value]).await?;
+    for n in &members {
+        let found = ask(&["get", "--endpoints", &release.url(*n), &key]).await?;
+        if found != value {
+            return Err(format!("{} has {found:?} in {key} instead of {value:?}", release.pod(*n)));
+        }
+    }
+    say(&format!("wrote {key} and read it through {} members", members.len()));
+    release.run(members.iter().copied(), &["status"]).await?;
+    match members.len() == release.replicas as usize {
+        true => Ok(()),
+        false => Err(format!("there are {} replicas; run `helm upgrade` again", release.replicas)),
+    }
+}

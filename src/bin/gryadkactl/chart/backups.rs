@@ -1,0 +1,103 @@
+//! The steps of a backup and a restore that call the cluster. `transfer.sh` moves the file, and they
+//! exchange the files below in the pod's scratch directory.
+
+use std::fs;
+use std::time::Duration;
+
+use gryadka::ctl::rollout::PATIENCE;
+use gryadka::ctl::say;
+use serde_json::Value;
+use structopt::StructOpt;
+
+use super::release::{Release, TIMEOUT, failed};
+use super::{Result, members, within};
+
+const BACKUP: &str = "backup";
+const CLUSTER_ID: &str = "cluster-id";
+const STATUS: &str = "status";
+/// Exists if the cluster waits for a restore.
+const WANTED: &str = "wanted";
+/// Exists if the cluster has been restored before.
+const RESTORED: &str = "restored";
+const DOWNLOAD_LOG: &str = "download.log";
+
+/// Back up or restore
+#[derive(StructOpt)]
+pub enum Command {
+    /// Save and verify a backup
+    Save,
+    /// Find out whether the cluster waits for a restore
+    Check { seconds: u64 },
+    /// Restore the downloaded backup, if it is wanted
+    Restore { bump: String },
+}
+
+pub async fn run(release: &Release, command: Command) -> Result {
+    let path = |name| release.scratch.join(name);
+    let write = |name, text: String| fs::write(path(name), text).map_err(failed(&path(name)));
+    let (all, backup) = (0..release.replicas, path(BACKUP).display().to_string());
+    match command {
+        Command::Save => {
+            release.run(all, &["backup", &backup]).await?;
+            let view = within(PATIENCE, async || members::confirmed(release).await);
+            write(CLUSTER_ID, view.await?.cluster.to_string())
+        }
+        Command::Check { seconds } => {
+            // If the cluster does not respond, its pods may need the next hook, which must still run.
+            let found =
+                within(Duration::from_secs(seconds), async || restore_status(release).await);
+            let Ok((status, cluster)) = found.await.inspect_err(|why| say(why)) else {
+                return Ok(());
+            };
+            write(CLUSTER_ID, cluster)?;
+            write(STATUS, String::new())?;
+            match (
+                status["awaited"] == true || !status["unfinished"].is_null(),
+                status["mark"] == 0,
+            ) {
+                (true, _) => write(WANTED, String::new()),
+                (false, false) => write(RESTORED, String::new()),
+                (false, true) => Ok(()),
+            }
+        }
+        Command::Restore { bump } if path(WANTED).exists() => {
+            say(fs::read_to_string(path(DOWNLOAD_LOG)).unwrap_or_default().trim_end());
+            if !path(BACKUP).exists() {
+                return Err(
+                    "the backup was not downloaded; check restore.from and the values in backup"
+                        .into(),
+                );
+            }
+            release.run(all, &["restore", "--bump-index", &bump, &backup]).await
+        }
+        Command::Restore { .. } => {
+            say(match (path(STATUS).exists(), path(RESTORED).exists()) {
+                (false, _) => "the cluster has not responded, so nothing was restored",
+                (true, true) => {
+                    "the cluster does not wait for a restore, so restore.from has no effect"
+                }
+                (true, false) => {
+                    return Err("the cluster already has data, so the backup was not restored; unset \
+                                restore.from, or uninstall the release, delete its volume claims and \
+                                install it again"
+                        .into());
+                }
+            });
+            Ok(())
+        }
+    }
+}
+
+/// With the cluster's ID. A cluster that waits for a restore is not behind the Service.
+async fn restore_status(release: &Release) -> Result<(Value, String)> {
+    let ask = async |n| {
+        let node = release.as_root(&release.url(n)).await?;
+        let get = async |path| node.get(path, TIMEOUT).await.map_err(|error| error.to_string());
+        let (status, version) = (get("/v2/admin/restore").await?, get("/version").await?);
+        Result::Ok((
+            status,
+            version["clusterId"].as_str().ok_or("it has no cluster yet")?.to_owned(),
+        ))
+    };
+    Ok(futures::future::select_ok((0..release.replicas).map(|n| Box::pin(ask(n)))).await?.0)
+}

@@ -1,0 +1,347 @@
+//! The hooks before and after a change. They read facts, and execute what [`rollout`] decides.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use futures::future::join_all;
+use gryadka::client::Operator;
+use gryadka::ctl::rollout::{
+    self, Change, Facts, Ordinal, PATIENCE, Reason, Step, Tried, Verdict, Wanted,
+};
+use gryadka::ctl::say;
+use serde_json::Value;
+use structopt::StructOpt;
+use tokio::time::{Instant, sleep};
+
+use super::kubernetes::{self, Kubernetes, StatefulSet};
+use super::members::{self, View};
+use super::release::{MAX_REPLICAS, Release, TIMEOUT, is_ready, requires_login};
+use super::{POLL, Result, caspaxos_files, users, within};
+
+/// How long a Service may take to stop sending connections to a pod.
+const SERVICE_DELAY: Duration = Duration::from_secs(3);
+
+/// Reject a change that the cluster cannot make. It has the installed release's settings
+#[derive(StructOpt)]
+pub struct Prepare {
+    /// The installed release's protocol and TLS, its volumes, and whether it has users
+    installed_identity: String,
+    installed_storage: String,
+    #[structopt(parse(try_from_str))]
+    had_users: bool,
+    /// The new release's arguments. Release 0.5.0 passes and reads the first five
+    rendered_replicas: Ordinal,
+    wait_seconds: u64,
+    identity: String,
+    _image: String,
+    storage: String,
+    replicas: Option<Ordinal>,
+    values: Option<String>,
+    /// The digest of all values but replicas, from a tool that cannot see the running StatefulSet
+    other_values: Option<String>,
+}
+
+/// Make the members match the values
+#[derive(StructOpt)]
+pub struct Apply {
+    replicas: Ordinal,
+    wait_seconds: u64,
+    min_ready_seconds: u64,
+    finished_release: String,
+    /// The digest of the values
+    values: String,
+}
+
+struct Hook<'a> {
+    release: &'a Release,
+    kubernetes: Kubernetes<'a>,
+    wanted: Wanted,
+    /// How long it waits for one step.
+    wait: Duration,
+    /// The incarnation and the health of each pod, and since when it has them.
+    seen: BTreeMap<Ordinal, ((String, bool), Instant)>,
+}
+
+/// The facts, and what their steps need.
+struct Survey {
+    facts: Facts,
+    set: StatefulSet,
+    pods: Vec<Value>,
+    view: Result<View>,
+}
+
+pub async fn prepare(release: &Release, arguments: Prepare) -> Result {
+    let Prepare { rendered_replicas, had_users, .. } = arguments;
+    let replicas = arguments.replicas.unwrap_or(rendered_replicas);
+    let mut hook = Hook::new(release, replicas, arguments.wait_seconds);
+    // An optional Secret that does not exist yet is an empty directory.
+    if release
+        .passwords()
+        .read_dir()
+        .is_ok_and(|mut it| it.any(|it| it.is_ok_and(|it| it.path().is_file())))
+    {
+        release.password("root")?;
+    }
+    let disown = async || match hook.kubernetes.stateful_set().await? {
+        Some(set) if set.owns_replicas() => {
+            hook.kubernetes.disown_replicas(&set).await.map(|()| Some(set))
+        }
+        set => Ok(set),
+    };
+    let set = within(PATIENCE, disown).await?;
+    if set.as_ref().zip(arguments.values).is_some_and(|(set, values)| set.has_values(&values)) {
+        // With `kubectl apply`, this hook runs after the change and beside the other one.
+        return Ok(());
+    }
+    let mut change = Change {
+        identity: (arguments.installed_identity, arguments.identity),
+        changes_storage: set.is_some() && arguments.installed_storage != arguments.storage,
+        had_users,
+        requires_login: None,
+        rendered_replicas,
+        changes_more: set
+            .as_ref()
+            .zip(arguments.other_values)
+            .is_some_and(|(set, it)| !set.has_other_values(&it)),
+    };
+    let deadline = Instant::now() + hook.wait.min(PATIENCE);
+    loop {
+        if !hook.wanted.kind.has_users {
+            change.requires_login = requires_login(&Operator::new(&release.service())).await;
+        }
+        let facts = match set.as_ref().is_some_and(|it| replicas < it.replicas()) {
+            true => hook.survey_patiently().await?.facts,
+            false => Facts::default(),
+        };
+        match rollout::check_change(&hook.wanted, &change, &facts) {
+            Verdict::Accept => return Ok(()),
+            Verdict::RemoveFirst => break,
+            Verdict::RejectUnlessMended(_) if Instant::now() < deadline => sleep(POLL).await,
+            Verdict::Reject(why) | Verdict::RejectUnlessMended(why) => return Err(why),
+        }
+    }
+    let decide = |wanted: &Wanted, facts: &Facts, tried: &Tried| {
+        let unfinished = match facts.members.are_confirmed {
+            true => facts.members.needs_rescan.then_some(Step::Rescan),
+            false => Some(Step::Wait("the cluster has no quorum".into())),
+        };
+        rollout::next_removal(wanted, rendered_replicas, facts, tried)
+            .or(unfinished)
+            .unwrap_or(Step::Done)
+    };
+    hook.run(None, decide).await.map(drop)
+}
+
+pub async fn apply(release: &Release, arguments: Apply) -> Result {
+    let mut hook = Hook::new(release, arguments.replicas, arguments.wait_seconds);
+    hook.wanted.min_ready = Duration::from_secs(arguments.min_ready_seconds);
+    hook.wanted.finished_release = arguments.finished_release;
+    if hook.wanted.kind.has_users {
+        // A running CASPaxos node keeps its users if the new ones are invalid, but would not start again.
+        release.password("root")?;
+        release.users()?.iter().try_for_each(|user| release.password(&user.name).map(drop))?;
+        if !release.is_raft() {
+            caspaxos_files::write_users(release)?;
+        }
+    }
+    let is_applied = async || match hook.kubernetes.stateful_set().await? {
+        Some(set) if set.has_values(&arguments.values) => Ok(()),
+        _ => Err("the StatefulSet does not have these values, so no member was changed".into()),
+    };
+    within(hook.wait.min(PATIENCE), is_applied).await?;
+    let facts = hook.run(Some(&arguments.values), rollout::next_step).await?;
+    let (releases, finished) =
+        (Vec::from_iter(facts.versions().iter().map(|it| &*it.0)), &hook.wanted.finished_release);
+    if !finished.is_empty() && releases.iter().any(|it| it != finished) {
+        let releases = releases.join(" and ");
+        say(&format!(
+            "the feature level stays: finishUpgrade is {finished}, and the members run {releases}"
+        ));
+    }
+    say(&format!("all {} members are healthy", arguments.replicas));
+    Ok(())
+}
+
+impl<'a> Hook<'a> {
+    fn new(release: &'a Release, replicas: Ordinal, wait_seconds: u64) -> Self {
+        let wanted = Wanted {
+            name: release.name.clone(),
+            kind: release.kind(),
+            replicas,
+            ..Wanted::default()
+        };
+        let (kubernetes, wait) = (Kubernetes(release), Duration::from_secs(wait_seconds));
+        Hook { release, kubernetes, wanted, wait, seen: BTreeMap::new() }
+    }
+
+    /// Executes steps until all is done, or until none has been new for the time that it waits.
+    async fn run(
+        &mut self,
+        values: Option<&str>,
+        decide: impl Fn(&Wanted, &Facts, &Tried) -> Step,
+    ) -> Result<Facts> {
+        let id = format!("{:016x}", rand::random::<u64>());
+        within(PATIENCE, async || self.kubernetes.claim(&id).await).await?;
+        let (mut tried, mut deadline) = (Tried::new(), Instant::now() + self.wait);
+        loop {
+            let survey = self.survey_patiently().await?;
+            // A hook goes on after Helm has stopped waiting for it.
+            if !survey.set.is_claimed_by(&id) || values.is_some_and(|it| !survey.set.has_values(it))
+            {
+                return Err("a later upgrade has taken over".into());
+            }
+            let problem = match decide(&self.wanted, &survey.facts, &tried) {
+                Step::Done => return Ok(survey.facts),
+                Step::Fail(why) => return Err(why),
+                Step::Wait(why) => match &survey.view {
+                    Err(cause) => format!("{why}: {cause}"),
+                    Ok(_) => why,
+                },
+                step => {
+                    let result = self.execute(&step, &survey, !tried.contains_key(&step)).await;
+                    if tried.insert(step, result.is_ok()) != Some(true) && result.is_ok() {
+                        deadline = Instant::now() + self.wait;
+                        continue;
+                    }
+                    result
+                        .err()
+                        .unwrap_or_else(|| "a step had to be repeated again and again".into())
+                }
+            };
+            if Instant::now() >= deadline {
+                survey.pods.iter().filter_map(kubernetes::describe).for_each(|line| say(&line));
+                if self.release.restores && !survey.facts.members.are_confirmed {
+                    say("if the cluster still waits for its restore, see the restore's job");
+                }
+                return Err(problem);
+            }
+            sleep(POLL).await;
+        }
+    }
+
+    async fn survey_patiently(&mut self) -> Result<Survey> {
+        let mut survey = within(self.wait, async || self.survey().await).await?;
+        for ((n, pod), json) in (0..).zip(&mut survey.facts.pods).zip(&survey.pods) {
+            let state = (kubernetes::incarnation(json), pod.is_healthy);
+            let before = self.seen.get(&n).filter(|(before, _)| *before == state);
+            let began = before.map_or_else(Instant::now, |(_, began)| *began);
+            pod.since = began.elapsed();
+            self.seen.insert(n, (state, began));
+        }
+        Ok(survey)
+    }
+
+    async fn survey(&self) -> Result<Survey> {
+        let (release, kubernetes) = (self.release, &self.kubernetes);
+        let set = kubernetes.stateful_set().await?.ok_or("the StatefulSet does not exist")?;
+        let revision = set.revision().ok_or("Kubernetes has not processed the StatefulSet")?;
+        let read_pod = async |n| {
+            let json = if n < set.replicas() { kubernetes.pod(n).await? } else { Value::Null };
+            let mut pod = kubernetes::parse_pod(&json, Some(revision));
+            if pod.is_running {
+                pod.is_healthy = is_ready(&release.url(n)).await;
+                let version = Operator::new(&release.url(n))
+                    .get("/version", TIMEOUT)
+                    .await
+                    .unwrap_or_default();
+                pod.cluster = version["clusterId"].as_str().map(String::from);
+                pod.version =
+                    version["gryadka"].as_str().map(String::from).zip(version["wire"].as_u64());
+            }
+            Result::Ok((json, pod))
+        };
+        let found = join_all((0..MAX_REPLICAS).map(read_pod)).await.into_iter();
+        let (pods, mut parsed): (Vec<_>, Vec<_>) = found.collect::<Result<_>>()?;
+        // The lowest pod is the last to leave, so it also takes the requests for changes.
+        let mut view = Err("no pod is running".into());
+        for are_confirmed in [true, false] {
+            for (n, pod) in (0..).zip(&parsed) {
+                if view.is_err() && pod.version.is_some() && (pod.is_healthy || !are_confirmed) {
+                    view = members::read(release, n, are_confirmed).await;
+                }
+            }
+        }
+        let mut members = view.as_ref().map(|it| it.members.clone()).unwrap_or_default();
+        members.all.retain(|n| *n < MAX_REPLICAS);
+        if members.are_confirmed && (0..self.wanted.replicas).any(|n| !members.all.contains(&n)) {
+            for (n, pod) in (0..set.replicas()).zip(&mut parsed) {
+                pod.claim_bytes =
+                    kubernetes::bytes(&kubernetes.claimed_size(n).await.unwrap_or_default());
+            }
+        }
+        let replicas = set.replicas().min(MAX_REPLICAS);
+        let facts = Facts { replicas, owns_replicas: set.owns_replicas(), pods: parsed, members };
+        Ok(Survey { facts, set, pods, view })
+    }
+
+    async fn execute(&self, step: &Step, survey: &Survey, is_new: bool) -> Result {
+        let (release, kubernetes) = (self.release, &self.kubernetes);
+        let view = survey.view.as_ref().map_err(Clone::clone);
+        let announce = |line: String| is_new.then(|| say(&line));
+        match *step {
+            Step::Scale(replicas) => {
+                announce(format!("scaling the StatefulSet to {replicas} pods"));
+                kubernetes.scale(replicas).await
+            }
+            Step::DisownReplicas => kubernetes.disown_replicas(&survey.set).await,
+            Step::Serve(n, serves) => {
+                kubernetes.set_serving(n, serves).await?;
+                sleep(if serves { Duration::ZERO } else { SERVICE_DELAY }).await;
+                Ok(())
+            }
+            Step::Replace(n, reason) => {
+                announce(format!("replacing {}, {}", release.pod(n), explain(reason)));
+                let replaced = self.replace(n, &survey.pods[n as usize], reason).await;
+                replaced.map_err(|why| format!("{} was not replaced: {why}", release.pod(n)))
+            }
+            Step::Enlarge(n, like) => {
+                let size = kubernetes.claimed_size(like).await?;
+                announce(format!("enlarging the volume of {} to {size}", release.pod(n)));
+                kubernetes
+                    .claim_size(n, size)
+                    .await
+                    .inspect_err(|why| say(&format!("warning: {why}")))
+            }
+            Step::ApplyUsers => {
+                let applied = users::apply(release, &view?.url).await;
+                applied.map_err(|why| format!("the users were not updated: {why}"))
+            }
+            Step::Add(n) => {
+                announce(format!("adding {} to the members", release.pod(n)));
+                let added = members::add(release, view?, n).await;
+                added.map_err(|why| format!("{} was not added: {why}", release.pod(n)))
+            }
+            Step::Remove(n) => {
+                announce(format!("removing {} from the members", release.pod(n)));
+                let removed = members::remove(release, view?, n).await;
+                removed.map_err(|why| format!("{} was not removed: {why}", release.pod(n)))
+            }
+            Step::Rescan => members::change_acceptors(release, view?, "rescan", None).await,
+            Step::FinishUpgrade => {
+                release.run(0..self.wanted.replicas, &["upgrade", "finish"]).await
+            }
+            Step::Wait(_) | Step::Fail(_) | Step::Done => Ok(()),
+        }
+    }
+
+    async fn replace(&self, n: Ordinal, pod: &Value, reason: Reason) -> Result {
+        self.kubernetes.delete_pod(n, pod, reason == Reason::Update { evicts: true }).await?;
+        let has_successor = async || match &self.kubernetes.pod(n).await?["metadata"]["uid"] {
+            uid if uid.is_null() || *uid == pod["metadata"]["uid"] => {
+                Err("it has no successor".into())
+            }
+            _ => Ok(()),
+        };
+        within(self.wait, has_successor).await
+    }
+}
+
+fn explain(reason: Reason) -> &'static str {
+    match reason {
+        Reason::IsDown => "which is outdated and does not run",
+        Reason::NoneIsReady => "which is outdated, because no pod is ready",
+        Reason::HasLeftovers => "which may run on the data of a former member",
+        Reason::MovesClients => "so that its clients move to the others",
+        Reason::Update { .. } => "which is outdated",
+    }
+}

@@ -1,0 +1,218 @@
+//! A hook's calls to the Kubernetes API, which `kubernetes.sh` makes.
+
+use gryadka::ctl::rollout::{Kind, Ordinal, Pod};
+use serde_json::{Value, json};
+use tokio::process::Command;
+
+use super::Result;
+use super::release::Release;
+
+/// The member's container. An admission webhook may put others before it.
+const CONTAINER: &str = "gryadka";
+const SERVING_LABEL: &str = "gryadka-serving";
+/// Annotations of the StatefulSet: the digests of its values with and without replicas, and the only hook that may act.
+const VALUES: &str = "gryadka/values";
+const OTHER_VALUES: &str = "gryadka/other-values";
+const HOOK: &str = "gryadka/hook";
+const FIELD_MANAGER: &str = "gryadka-hook";
+
+pub struct Kubernetes<'a>(pub &'a Release);
+
+pub struct StatefulSet(Value);
+
+impl StatefulSet {
+    pub fn replicas(&self) -> Ordinal {
+        self.0["spec"]["replicas"].as_u64().unwrap_or_default() as Ordinal
+    }
+
+    pub fn has_values(&self, digest: &str) -> bool {
+        self.0["metadata"]["annotations"][VALUES] == digest
+    }
+
+    pub fn has_other_values(&self, digest: &str) -> bool {
+        self.0["metadata"]["annotations"][OTHER_VALUES] == digest
+    }
+
+    pub fn is_claimed_by(&self, hook: &str) -> bool {
+        self.0["metadata"]["annotations"][HOOK] == hook
+    }
+
+    /// The revision of new pods, once the controller has seen the latest template.
+    pub fn revision(&self) -> Option<&str> {
+        let is_current = self.0["status"]["observedGeneration"] == self.0["metadata"]["generation"];
+        self.0["status"]["updateRevision"].as_str().filter(|_| is_current)
+    }
+
+    pub fn owns_replicas(&self) -> bool {
+        items(&self.0["metadata"]["managedFields"]).any(is_own_spec)
+    }
+}
+
+fn is_own_spec(fields: &Value) -> bool {
+    fields["manager"] == FIELD_MANAGER && fields["fieldsV1"]["f:spec"].is_object()
+}
+
+fn items(list: &Value) -> impl Iterator<Item = &Value> {
+    list.as_array().into_iter().flatten()
+}
+
+fn named<'a>(list: &'a Value, name: &str) -> &'a Value {
+    items(list).find(|it| it["name"] == name).unwrap_or(&Value::Null)
+}
+
+fn container(pod: &Value) -> &Value {
+    named(&pod["status"]["containerStatuses"], CONTAINER)
+}
+
+/// What Kubernetes says about a pod, which may be null.
+pub fn parse_pod(pod: &Value, revision: Option<&str>) -> Pod {
+    let (metadata, status) = (&pod["metadata"], container(pod));
+    if !metadata.is_object() || !metadata["deletionTimestamp"].is_null() {
+        return Pod::default();
+    }
+    let has_volume = |name| !named(&pod["spec"]["volumes"], name).is_null();
+    let is_raft = named(&named(&pod["spec"]["containers"], CONTAINER)["ports"], "redis").is_null();
+    Pod {
+        exists: true,
+        kind: Kind { is_raft, has_tls: has_volume("tls"), has_users: has_volume("passwords") },
+        is_outdated: revision
+            .is_some_and(|it| metadata["labels"]["controller-revision-hash"] != it),
+        is_running: status["state"]["running"].is_object(),
+        has_started: status["started"] == true,
+        has_restarted: status["restartCount"].as_u64() > Some(0),
+        is_ready: status["ready"] == true,
+        is_serving: metadata["labels"][SERVING_LABEL] == "true",
+        ..Pod::default()
+    }
+}
+
+/// What changes whenever a pod's server starts again.
+pub fn incarnation(pod: &Value) -> String {
+    format!("{} {}", pod["metadata"]["uid"], container(pod)["restartCount"])
+}
+
+/// Why a pod may not be healthy.
+pub fn describe(pod: &Value) -> Option<String> {
+    let (name, phase) = (pod["metadata"]["name"].as_str()?, pod["status"]["phase"].as_str()?);
+    let states = [&container(pod)["state"]["waiting"]]
+        .into_iter()
+        .chain(items(&pod["status"]["conditions"]));
+    let reason = |it: &Value| {
+        Some(format!("; {} {}", it["reason"].as_str()?, it["message"].as_str().unwrap_or_default()))
+    };
+    Some(format!("{name} is {phase}{}", String::from_iter(states.filter_map(reason))))
+}
+
+/// The bytes of a quantity such as `10Gi`, in the API server's canonical form.
+pub fn bytes(quantity: &Value) -> u64 {
+    let text = quantity.as_str().unwrap_or_default();
+    let (number, unit) =
+        text.split_at(text.find(|it: char| !it.is_ascii_digit()).unwrap_or(text.len()));
+    let power = ["k", "m", "g", "t", "p"].iter().position(|it| unit.to_lowercase().starts_with(it));
+    let factor = match (unit, power) {
+        ("m", _) => return number.parse::<u64>().unwrap_or_default() / 1000,
+        (_, Some(power)) => {
+            (if unit.ends_with('i') { 1024_u64 } else { 1000 }).pow(power as u32 + 1)
+        }
+        (_, None) => 1,
+    };
+    number.parse::<u64>().unwrap_or_default().saturating_mul(factor)
+}
+
+impl Kubernetes<'_> {
+    /// The response is null if the object does not exist.
+    async fn call(&self, method: &str, path: &str, body: Option<Value>) -> Result<Value> {
+        let mut script = Command::new("bash");
+        script
+            .arg(self.0.files.join("kubernetes.sh"))
+            .args([method, path])
+            .args(body.map(|it| it.to_string()));
+        let output = script.output().await.map_err(|error| error.to_string())?;
+        let response: Value = serde_json::from_slice(&output.stdout).unwrap_or_default();
+        match response["message"].as_str() {
+            _ if output.status.success() => Ok(response),
+            _ if response["reason"] == "NotFound" => Ok(Value::Null),
+            Some(message) => Err(message.into()),
+            None => Err(String::from_utf8_lossy(&output.stderr).trim().into()),
+        }
+    }
+
+    async fn patch(&self, path: &str, patch: Value) -> Result {
+        self.call("PATCH", &format!("{path}?fieldManager={FIELD_MANAGER}"), Some(patch))
+            .await
+            .map(drop)
+    }
+
+    fn set_path(&self) -> String {
+        format!("apis/apps/v1/namespaces/{}/statefulsets/{}", self.0.namespace, self.0.name)
+    }
+
+    fn pod_path(&self, n: Ordinal) -> String {
+        format!("api/v1/namespaces/{}/pods/{}", self.0.namespace, self.0.pod(n))
+    }
+
+    fn claim_path(&self, n: Ordinal) -> String {
+        format!(
+            "api/v1/namespaces/{}/persistentvolumeclaims/data-{}",
+            self.0.namespace,
+            self.0.pod(n)
+        )
+    }
+
+    pub async fn stateful_set(&self) -> Result<Option<StatefulSet>> {
+        let set = self.call("GET", &self.set_path(), None).await?;
+        Ok(set.is_object().then_some(StatefulSet(set)))
+    }
+
+    /// Stops any other hook before its next step.
+    pub async fn claim(&self, hook: &str) -> Result {
+        self.patch(&self.set_path(), json!({ "metadata": { "annotations": { HOOK: hook } } })).await
+    }
+
+    pub async fn scale(&self, replicas: Ordinal) -> Result {
+        self.patch(&self.set_path(), json!({ "spec": { "replicas": replicas } })).await
+    }
+
+    pub async fn disown_replicas(&self, StatefulSet(set): &StatefulSet) -> Result {
+        let others = items(&set["metadata"]["managedFields"]).filter(|it| !is_own_spec(it));
+        let version = &set["metadata"]["resourceVersion"];
+        let metadata =
+            json!({ "managedFields": Vec::from_iter(others), "resourceVersion": version });
+        self.patch(&self.set_path(), json!({ "metadata": metadata })).await
+    }
+
+    pub async fn pod(&self, n: Ordinal) -> Result<Value> {
+        self.call("GET", &self.pod_path(n), None).await
+    }
+
+    pub async fn set_serving(&self, n: Ordinal, serves: bool) -> Result {
+        let labels = json!({ SERVING_LABEL: serves.to_string() });
+        self.patch(&self.pod_path(n), json!({ "metadata": { "labels": labels } })).await
+    }
+
+    /// Never deletes the pod's successor.
+    pub async fn delete_pod(&self, n: Ordinal, pod: &Value, evicts: bool) -> Result {
+        let options = json!({ "preconditions": { "uid": pod["metadata"]["uid"] } });
+        let eviction = json!({
+            "apiVersion": "policy/v1", "kind": "Eviction", "metadata": { "name": self.0.pod(n) },
+            "deleteOptions": options,
+        });
+        let deleted = match evicts {
+            true => {
+                self.call("POST", &format!("{}/eviction", self.pod_path(n)), Some(eviction)).await
+            }
+            false => self.call("DELETE", &self.pod_path(n), Some(options)).await,
+        };
+        deleted.map(drop)
+    }
+
+    pub async fn claimed_size(&self, n: Ordinal) -> Result<Value> {
+        let claim = self.call("GET", &self.claim_path(n), None).await?;
+        Ok(claim["spec"]["resources"]["requests"]["storage"].clone())
+    }
+
+    pub async fn claim_size(&self, n: Ordinal, size: Value) -> Result {
+        let patch = json!({ "spec": { "resources": { "requests": { "storage": size } } } });
+        self.patch(&self.claim_path(n), patch).await
+    }
+}

@@ -1,0 +1,143 @@
+//! Reads and changes the members of a release's cluster.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use futures::future::select_ok;
+use gryadka::client::Operator;
+use gryadka::ctl::rollout::{Members, Ordinal};
+use gryadka::identity::start::{Listing, Place};
+use gryadka::identity::{ClusterId, ReplicaId};
+use serde_json::{Value, json};
+
+use super::release::{MAX_REPLICAS, Release, TIMEOUT, is_ready};
+use super::{Result, caspaxos_files};
+
+/// What one node says.
+pub struct View {
+    /// The node's client URL.
+    pub url: String,
+    pub cluster: ClusterId,
+    pub members: Members,
+    /// All members of a Raft cluster, also those that are no pod of this release.
+    pub replicas: BTreeMap<ReplicaId, Replica>,
+}
+
+pub struct Replica {
+    /// Empty until it has caught up for the first time.
+    pub name: String,
+    pub peer_url: String,
+    pub ordinal: Option<Ordinal>,
+}
+
+impl View {
+    /// The ID of an acceptor is its ordinal.
+    pub fn listing(&self, own: Ordinal) -> Listing {
+        let Members { all, unsettled, needs_rescan, .. } = &self.members;
+        let is_raft = !self.replicas.is_empty();
+        // An acceptor that was removed stays untouched until the others have rescanned its keys.
+        let acceptors = all.iter().chain(needs_rescan.then_some(&own)).map(|n| u64::from(*n));
+        let ids =
+            if is_raft { self.replicas.keys().copied().collect() } else { acceptors.collect() };
+        let place = match all.contains(&own) {
+            true if is_raft && unsettled.contains(&own) => Place::Added,
+            true => Place::Started,
+            false => Place::Nothing,
+        };
+        Listing { cluster: self.cluster, ids, place }
+    }
+}
+
+/// The members according to a quorum. Pods above the wanted replicas may still be members.
+pub async fn confirmed(release: &Release) -> Result<View> {
+    let ask = async |n| match is_ready(&release.url(n)).await {
+        true => read(release, n, true).await,
+        false => Err("no pod is ready".into()),
+    };
+    Ok(select_ok((0..MAX_REPLICAS).map(|n| Box::pin(ask(n)))).await?.0)
+}
+
+/// The members according to any pod that belongs to a cluster.
+pub async fn unconfirmed(release: &Release) -> Result<View> {
+    Ok(select_ok((0..MAX_REPLICAS).map(|n| Box::pin(read(release, n, false)))).await?.0)
+}
+
+/// Asks one pod. A CASPaxos node that has just passed `/readyz` has the newest configuration.
+pub async fn read(release: &Release, n: Ordinal, are_confirmed: bool) -> Result<View> {
+    let (url, mut members) = (release.url(n), Members { are_confirmed, ..Members::default() });
+    let mut replicas = BTreeMap::new();
+    if release.is_raft() {
+        let request = json!({ "linearizable": are_confirmed });
+        let list = call(&Operator::new(&url), "cluster/member/list", request).await?;
+        for member in list["members"].as_array().into_iter().flatten() {
+            let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
+            let (name, peer_url) = (text(&member["name"]), text(&member["peerURLs"][0]));
+            // Only a member that has never run has to be recognized by its URL.
+            let host = peer_url.split(['/', '.', ':']).nth(3).unwrap_or_default();
+            let ordinal = release.ordinal(if name.is_empty() { host } else { &name });
+            members.all.extend(ordinal);
+            members.unsettled.extend(ordinal.filter(|_| name.is_empty()));
+            let id =
+                text(&member["ID"]).parse().map_err(|_| format!("{url}: invalid member ID"))?;
+            replicas.insert(id, Replica { name, peer_url, ordinal });
+        }
+    }
+    let node = if release.is_raft() { Operator::new(&url) } else { release.as_root(&url).await? };
+    let get = async |path| node.get(path, TIMEOUT).await.map_err(|error| error.to_string());
+    if !release.is_raft() {
+        let configuration = get("/configuration").await?;
+        let ordinal = |node: &Value| node["id"].as_str()?.strip_prefix('a')?.parse().ok();
+        let [accept, prepare]: [BTreeSet<Ordinal>; 2] = ["accept", "prepare"].map(|list| {
+            configuration[list]["nodes"]
+                .as_array()
+                .into_iter()
+                .flatten()
+                .filter_map(ordinal)
+                .collect()
+        });
+        (members.all, members.unsettled) = (&accept | &prepare, &accept ^ &prepare);
+        members.needs_rescan = configuration["rescanNeeded"] == true;
+    }
+    let cluster = get("/version").await?["clusterId"].as_str().and_then(|id| id.parse().ok());
+    Ok(View {
+        cluster: cluster.ok_or(format!("{url} has no cluster yet"))?,
+        url,
+        members,
+        replicas,
+    })
+}
+
+/// Calls etcd's JSON gateway.
+pub async fn call(node: &Operator, method: &str, request: Value) -> Result<Value> {
+    let response = node.post(&format!("/v3/{method}"), &request, 4 * TIMEOUT).await;
+    response.map_err(|error| format!("{method}: {error}"))
+}
+
+pub async fn add(release: &Release, view: &View, n: Ordinal) -> Result {
+    if !release.is_raft() {
+        return change_acceptors(release, view, "grow", Some(n)).await;
+    }
+    let request = json!({ "peerURLs": [release.peer_url(n)] });
+    call(&release.as_root(&view.url).await?, "cluster/member/add", request).await.map(drop)
+}
+
+pub async fn remove(release: &Release, view: &View, n: Ordinal) -> Result {
+    let Some((id, _)) = view.replicas.iter().find(|(_, it)| it.ordinal == Some(n)) else {
+        return change_acceptors(release, view, "shrink", Some(n)).await;
+    };
+    let request = json!({ "ID": id.to_string() });
+    call(&release.as_root(&view.url).await?, "cluster/member/remove", request).await.map(drop)
+}
+
+/// Runs `gryadkactl acceptors` through the members other than the one that changes.
+pub async fn change_acceptors(
+    release: &Release,
+    view: &View,
+    verb: &str,
+    changing: Option<Ordinal>,
+) -> Result {
+    let (members, changed) = (&view.members.all, BTreeSet::from_iter(changing));
+    let file = caspaxos_files::write_cluster(release, &changed, &(members - &changed), members)?;
+    let (file, acceptor) = (file.display().to_string(), changing.map(|n| format!("a{n}")));
+    let words = ["acceptors", verb, "--cluster", &file].into_iter().chain(acceptor.as_deref());
+    release.run([], &Vec::from_iter(words)).await
+}

@@ -1,0 +1,319 @@
+//! Starts a pod's server, as [`standing`] decides from its volume and the cluster's members.
+
+use std::collections::BTreeSet;
+use std::ffi::OsString;
+use std::net::TcpStream;
+use std::os::unix::process::CommandExt;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::time::{Duration, SystemTime};
+use std::{env, fs};
+
+use etcd_bootstrap::directory::{IDENTITY_FILE, Identity, OWN_DIRECTORY};
+use gryadka::ctl::rollout::Ordinal;
+use gryadka::ctl::warn;
+use gryadka::identity::ClusterId;
+use gryadka::identity::start::{Place, Stage, Standing, Stored, standing};
+use gryadka::node::read_facts;
+use gryadka::store::{StoredConfiguration, read_configuration, sync_directory};
+use rustix::process::{Pid, Signal, getppid, kill_process};
+use tokio::time::sleep;
+use xxhash_rust::xxh3::xxh3_64;
+
+use super::members::{self, View};
+use super::release::{MAX_REPLICAS, Release, failed, is_ready};
+use super::{POLL, Result, caspaxos_files, within};
+
+/// Empty files on the volume.
+const RECOVERS: &str = "recover";
+const AWAITS_RESTORE: &str = "awaits-restore";
+const HAD_USERS: &str = "had-users";
+
+/// A pod's volume.
+struct Volume<'a>(&'a Release);
+
+impl Volume<'_> {
+    /// The server's directory.
+    fn data(&self, is_raft: bool) -> PathBuf {
+        if is_raft { self.0.volume.join("etcd") } else { caspaxos_files::data_dir(self.0) }
+    }
+
+    /// The directory with the store.
+    fn node(&self) -> PathBuf {
+        let data = self.data(self.0.is_raft());
+        if self.0.is_raft() { data.join(OWN_DIRECTORY) } else { data }
+    }
+
+    fn has(&self, marker: &str) -> bool {
+        self.0.volume.join(marker).exists()
+    }
+
+    fn mark(&self, marker: &str, is_set: bool) -> Result {
+        let path = self.0.volume.join(marker);
+        let changed = match (self.has(marker), is_set) {
+            (false, true) => fs::write(&path, ""),
+            (true, false) => fs::remove_file(&path),
+            _ => return Ok(()),
+        };
+        changed.and_then(|()| sync_directory(&self.0.volume)).map_err(failed(&path))
+    }
+
+    fn configuration(&self) -> Option<StoredConfiguration> {
+        read_configuration(&self.node().join("configuration.json")).ok()?
+    }
+
+    fn stored(&self, own: Ordinal) -> Option<Stored> {
+        let (node, is_raft) = (self.node(), self.0.is_raft());
+        let cluster =
+            read_facts(&node).record.cluster.or_else(|| Some(self.configuration()?.cluster));
+        let identity = || serde_json::from_slice(&fs::read(node.join(IDENTITY_FILE)).ok()?).ok();
+        let id = if is_raft { identity().map(|it: Identity| it.id) } else { Some(own.into()) };
+        // The files of an etcd that has not been converted count as a store.
+        let has_store = node.join("store").exists() || !node.exists();
+        self.data(is_raft).exists().then_some(Stored { cluster, id, has_store })
+    }
+
+    fn set_aside(&self, prefix: &str) -> Result<PathBuf> {
+        let time = humantime::format_rfc3339_seconds(SystemTime::now()).to_string();
+        let target = self.0.volume.join(format!("{prefix}{}", time.replace(['-', ':'], "")));
+        let moved = fs::rename(self.data(self.0.is_raft()), &target);
+        moved.and_then(|()| sync_directory(&self.0.volume)).map_err(failed(&target))?;
+        Ok(target)
+    }
+
+    fn directories(&self, prefix: &str) -> Vec<PathBuf> {
+        let entries = fs::read_dir(&self.0.volume).into_iter().flatten().flatten();
+        let named = entries.filter(|it| it.file_name().to_string_lossy().starts_with(prefix));
+        named.map(|it| it.path()).collect()
+    }
+
+    /// Fails if the pod would serve the data without its users, or an empty store in its place.
+    async fn check_settings(&self, own: Ordinal) -> Result {
+        let (kind, other) = (self.0.kind(), self.data(!self.0.is_raft()));
+        if other.exists() && !self.data(kind.is_raft).exists() {
+            return Err(format!(
+                "{} holds the data of the other protocol; set protocol back, or delete this \
+                 volume's claim",
+                other.display()
+            ));
+        }
+        // An upgrade that adds users may be rolled back while the others still serve without them.
+        let is_open = async || {
+            let cluster = self.stored(own).and_then(|it| it.cluster);
+            members::confirmed(self.0).await.is_ok_and(|it| Some(it.cluster) == cluster)
+        };
+        if self.has(HAD_USERS) && !kind.has_users && !self.0.forgets_users && !is_open().await {
+            return Err(
+                "this volume's data was protected by users; set auth.existingSecret, or set \
+                        auth.forgetUsers=true to serve the data to everybody"
+                    .into(),
+            );
+        }
+        // Raft has its users in the store. A full disk must not keep a protected server down.
+        self.mark(HAD_USERS, kind.has_users && !kind.is_raft).unwrap_or_else(warn);
+        Ok(())
+    }
+}
+
+/// How the directories of a cluster's former members begin.
+fn former(cluster: Option<ClusterId>) -> String {
+    format!("former-member-{}", cluster.map_or(String::new(), |id| format!("{id}-")))
+}
+
+/// Replaces this process with the server.
+pub async fn start(release: &Release, own: Ordinal, server: &[OsString]) -> Result {
+    let (volume, (program, flags)) = (Volume(release), server.split_first().ok_or("no command")?);
+    volume.check_settings(own).await?;
+    let command = || {
+        let mut command = Command::new(program);
+        command.args(flags);
+        // Unlike a flag, a variable does not stop an earlier release.
+        let is_protected = release.is_raft() && release.kind().has_users;
+        command.envs(
+            is_protected.then(|| ("ETCD_ROOT_PASSWORD_FILE", release.passwords().join("root"))),
+        );
+        command
+    };
+    let recovers = volume.has(RECOVERS);
+    let view = if recovers { None } else { settle(&volume, own).await? };
+    let (mut server, credentials) = (command(), digest_of_credentials(release));
+    server.args((release.restores && volume.has(AWAITS_RESTORE)).then_some("--await-restore"));
+    let mut wanted = BTreeSet::from_iter((0..release.replicas).chain([own]));
+    if view.is_none() && volume.stored(own).is_none() {
+        // After an unfinished shrink, it must not found a cluster without the members that are to leave.
+        wanted
+            .extend(members::unconfirmed(release).await.into_iter().flat_map(|it| it.members.all));
+    }
+    if release.is_raft() {
+        if recovers {
+            recover_replica(&volume, command(), own).await?;
+        }
+        server.args(initial_cluster(release, own, view.as_ref(), wanted));
+    } else {
+        // Until the first change of the acceptors, every node must list those that founded the cluster.
+        let stored = volume.configuration().map(|it| {
+            it.configuration
+                .acceptors()
+                .filter_map(|id| id.to_string().get(1..)?.parse().ok())
+                .collect()
+        });
+        let initial = stored.or(view.map(|it| it.members.all)).unwrap_or(wanted);
+        let file = caspaxos_files::write_all(release, own, &initial)?;
+        if recovers {
+            volume.mark(RECOVERS, false)?;
+            release.run([], &["recover", &file.display().to_string(), "--yes-i-lose"]).await?;
+        }
+        server.arg(file);
+    }
+    if reloads(release) || !volume.directories(&former(None)).is_empty() {
+        let settings = env::args_os().skip(1).take_while(|word| word != "start");
+        let mut attendant = Command::new(env::current_exe().map_err(|error| error.to_string())?);
+        attendant.args(settings).args(["attend", &own.to_string(), &credentials.to_string()]);
+        attendant.spawn().map_err(|error| error.to_string())?;
+    }
+    Err(failed(Path::new(program))(server.exec()))
+}
+
+/// Waits until the server may start, and returns the members if a quorum has confirmed them.
+async fn settle(volume: &Volume<'_>, own: Ordinal) -> Result<Option<View>> {
+    let release = volume.0;
+    let ask = async || members::confirmed(release).await;
+    let (mut view, mut has_told) = (within(POLL, &ask).await.ok(), false);
+    loop {
+        let cluster = view.as_ref().map(|it| it.cluster);
+        match standing(volume.stored(own), view.as_ref().map(|it| it.listing(own)).as_ref()) {
+            Standing::Former => warn(format!(
+                "this volume has the data of a former member; moved it to {} until this pod is a \
+                 healthy member again",
+                volume.set_aside(&former(cluster))?.display()
+            )),
+            Standing::Foreign => warn(format!(
+                "this volume's data may be another cluster's; moved it to {}",
+                volume.set_aside("other-cluster-")?.display()
+            )),
+            // A new acceptor must run before it can be added.
+            Standing::Wait if release.is_raft() => {
+                if !std::mem::replace(&mut has_told, true) {
+                    warn("waiting until the chart's hook adds this pod to the members");
+                }
+                sleep(POLL).await;
+                view = ask().await.ok().or(view);
+            }
+            Standing::Bootstrap if release.restores => {
+                return volume.mark(AWAITS_RESTORE, true).map(|()| None);
+            }
+            Standing::Resume | Standing::Bootstrap | Standing::Join | Standing::Wait => {
+                return Ok(view);
+            }
+        }
+    }
+}
+
+/// A member with data ignores these flags. An empty one without a `view` needs all others empty too.
+fn initial_cluster(
+    release: &Release,
+    own: Ordinal,
+    view: Option<&View>,
+    wanted: BTreeSet<Ordinal>,
+) -> Vec<String> {
+    let of_pod = |n| format!("{}={}", release.pod(n), release.peer_url(n));
+    let members = match view.filter(|it| it.members.all.contains(&own)) {
+        None => Vec::from_iter(wanted.into_iter().map(of_pod)),
+        Some(view) => Vec::from_iter(view.replicas.iter().map(|(id, it)| match it.ordinal {
+            Some(n) if n == own => of_pod(n),
+            Some(n) => format!("{}={}", release.pod(n), it.peer_url),
+            None if it.name.is_empty() => format!("{id:x}={}", it.peer_url),
+            None => format!("{}={}", it.name, it.peer_url),
+        })),
+    };
+    let joins =
+        (view.is_some() && members.len() > 1).then(|| "--initial-cluster-state=existing".into());
+    [format!("--initial-cluster={}", members.join(","))].into_iter().chain(joins).collect()
+}
+
+/// Runs the server once with `--force-new-cluster`.
+async fn recover_replica(volume: &Volume<'_>, mut server: Command, own: Ordinal) -> Result {
+    server.args(initial_cluster(volume.0, own, None, [own].into())).arg("--force-new-cluster");
+    let mut child = server.spawn().map_err(|error| error.to_string())?;
+    while !is_ready("http://127.0.0.1:2381").await {
+        if !matches!(child.try_wait(), Ok(None)) {
+            return volume.mark(RECOVERS, false).and(Err("the recovery has failed".into()));
+        }
+        sleep(POLL).await;
+    }
+    volume.mark(RECOVERS, false)?;
+    kill_process(Pid::from_child(&child), Signal::TERM).map_err(|error| error.to_string())?;
+    child.wait().map(drop).map_err(|error| error.to_string())
+}
+
+/// Unlike gryadka-etcd, gryadka reads its certificates and users again only on SIGHUP.
+fn reloads(release: &Release) -> bool {
+    !release.is_raft() && (release.kind().has_tls || release.kind().has_users)
+}
+
+fn digest_of_credentials(release: &Release) -> u64 {
+    let secrets = [release.tls(), release.passwords()].into_iter().flat_map(fs::read_dir).flatten();
+    let files = secrets.flatten().map(|it| it.path()).chain([release.files.join("users")]);
+    let contents = BTreeSet::from_iter(files).into_iter().flat_map(fs::read);
+    xxh3_64(&Vec::from_iter(contents).join(&0))
+}
+
+/// Has the server reload its credentials, and deletes what was set aside once it can do without it.
+pub async fn attend(release: &Release, own: Ordinal, mut loaded: u64) -> Result {
+    let (volume, server) = (Volume(release), getppid().ok_or("the server has ended")?);
+    let has_leftovers = || !volume.directories(&former(None)).is_empty();
+    while getppid() == Some(server) && (reloads(release) || has_leftovers()) {
+        let digest = digest_of_credentials(release);
+        // The server takes the signal only once it listens.
+        if reloads(release) && digest != loaded && TcpStream::connect("127.0.0.1:2379").is_ok() {
+            let reload = |()| kill_process(server, Signal::HUP).map_err(|error| error.to_string());
+            caspaxos_files::write_users(release).and_then(reload).unwrap_or_else(warn);
+            loaded = digest;
+        }
+        if has_leftovers()
+            && is_ready(&release.url(own)).await
+            && let Ok(view) = members::read(release, own, true).await
+            && view.listing(own).place == Place::Started
+            && view.members.unsettled.is_empty()
+        {
+            for path in volume.directories(&former(Some(view.cluster))) {
+                warn(format!(
+                    "deleting {}, because this member is healthy without it",
+                    path.display()
+                ));
+                fs::remove_dir_all(&path).map_err(failed(&path)).unwrap_or_else(warn);
+            }
+        }
+        sleep(5 * POLL).await;
+    }
+    Ok(())
+}
+
+/// Has the next start make a new cluster of this pod's data, and ends the container.
+pub async fn recover(release: &Release, is_confirmed: bool) -> Result {
+    if !is_confirmed {
+        let why = "writes that this member has not stored would be lost; to accept that, add --yes-i-lose";
+        return Err(why.into());
+    }
+    let find_ready = async || {
+        let probe =
+            |n| Box::pin(async move { is_ready(&release.url(n)).await.then_some(n).ok_or("") });
+        Ok(futures::future::select_ok((0..MAX_REPLICAS).map(probe)).await?.0)
+    };
+    if let Ok(n) = within(Duration::from_secs(10), find_ready).await {
+        return Err(format!(
+            "the cluster has a quorum, and repairs itself: {} is ready",
+            release.pod(n)
+        ));
+    }
+    let volume = Volume(release);
+    let record = read_facts(&volume.node()).record;
+    if record.cluster.is_none() || record.stage != Stage::Intact {
+        return Err("this pod has no intact data; choose another one, or restore a backup".into());
+    }
+    volume.mark(RECOVERS, true)?;
+    warn(
+        "this pod restarts as a new cluster; run `helm upgrade --reuse-values` to add the other pods",
+    );
+    kill_process(Pid::INIT, Signal::TERM).map_err(|error| error.to_string())
+}

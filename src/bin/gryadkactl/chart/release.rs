@@ -1,0 +1,204 @@
+//! The settings of a Helm release, and the addresses and credentials that follow from them.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use gryadka::client::{Operator, OperatorError, Security, secure};
+use gryadka::config::Role;
+use gryadka::ctl::rollout::{Kind, Ordinal};
+use gryadka::tls::{Files, Tls};
+use structopt::StructOpt;
+use tokio::process::Command;
+
+use super::Result;
+
+/// The chart allows no more.
+pub const MAX_REPLICAS: Ordinal = 7;
+/// For a request that needs no more than a quorum.
+pub const TIMEOUT: Duration = Duration::from_secs(5);
+
+#[derive(StructOpt)]
+pub struct Release {
+    #[structopt(long)]
+    pub name: String,
+    #[structopt(long)]
+    pub namespace: String,
+    #[structopt(long, possible_values = &["raft", "caspaxos"])]
+    protocol: String,
+    #[structopt(long, possible_values = &["http", "https"])]
+    scheme: String,
+    #[structopt(long)]
+    pub replicas: Ordinal,
+    #[structopt(long, parse(try_from_str))]
+    pub restores: bool,
+    #[structopt(long, parse(try_from_str))]
+    pub forgets_users: bool,
+    /// Where the ConfigMap is mounted
+    #[structopt(long)]
+    pub files: PathBuf,
+    /// Where the Secrets `tls` and `passwords` are mounted
+    #[structopt(long)]
+    secrets: PathBuf,
+    #[structopt(long)]
+    pub volume: PathBuf,
+    /// A directory that the pod's containers share
+    #[structopt(long)]
+    pub scratch: PathBuf,
+}
+
+/// One of `auth.users`.
+pub struct User {
+    pub name: String,
+    pub role: Role,
+    pub prefix: String,
+}
+
+pub fn failed(path: &Path) -> impl Fn(std::io::Error) -> String {
+    move |error| format!("{}: {error}", path.display())
+}
+
+impl Release {
+    pub fn is_raft(&self) -> bool {
+        self.protocol == "raft"
+    }
+
+    /// A pod has users if it has their Secret, whatever the values say by now.
+    pub fn kind(&self) -> Kind {
+        let (has_tls, has_users) = (self.scheme == "https", self.passwords().is_dir());
+        Kind { is_raft: self.is_raft(), has_tls, has_users }
+    }
+
+    pub fn pod(&self, n: Ordinal) -> String {
+        format!("{}-{n}", self.name)
+    }
+
+    /// The inverse of [`Release::pod`].
+    pub fn ordinal(&self, pod: &str) -> Option<Ordinal> {
+        (0..MAX_REPLICAS).find(|n| self.pod(*n) == pod)
+    }
+
+    pub fn host(&self, n: Ordinal) -> String {
+        format!("{}.{}.{}.svc", self.pod(n), self.name, self.namespace)
+    }
+
+    pub fn url(&self, n: Ordinal) -> String {
+        format!("{}://{}:2379", self.scheme, self.host(n))
+    }
+
+    pub fn peer_url(&self, n: Ordinal) -> String {
+        format!("{}://{}:2380", self.scheme, self.host(n))
+    }
+
+    /// It leads only to pods that are ready.
+    pub fn service(&self) -> String {
+        format!("{}://{}-client.{}.svc:2379", self.scheme, self.name, self.namespace)
+    }
+
+    pub fn tls(&self) -> PathBuf {
+        self.secrets.join("tls")
+    }
+
+    pub fn passwords(&self) -> PathBuf {
+        self.secrets.join("passwords")
+    }
+
+    /// Without the newline that a file usually ends with.
+    pub fn password(&self, key: &str) -> Result<String> {
+        let text = fs::read_to_string(self.passwords().join(key)).unwrap_or_default();
+        match text.trim_end_matches('\n') {
+            "" => Err(format!("the Secret in auth.existingSecret has no key {key}")),
+            password => Ok(password.into()),
+        }
+    }
+
+    /// Each line of the file has a name, a role, and a prefix as a JSON string.
+    pub fn users(&self) -> Result<Vec<User>> {
+        let path = self.files.join("users");
+        let parse = |line: &str| {
+            let (name, rest) = line.split_once(' ')?;
+            let (role, prefix) = rest.split_once(' ')?;
+            let prefix = serde_json::from_str(prefix).ok()?;
+            Some(User { name: name.into(), role: role.parse().ok()?, prefix })
+        };
+        let text = fs::read_to_string(&path).map_err(failed(&path))?;
+        let lines = text.lines().filter(|line| !line.is_empty());
+        lines.map(|line| parse(line).ok_or(format!("auth.users: {line:?} is invalid"))).collect()
+    }
+
+    fn tls_files(&self) -> Option<Files> {
+        let file = |name| self.tls().join(name);
+        // Whatever the values say now, a Raft pod that has not been replaced yet may require one.
+        let own = self.is_raft().then(|| (file("tls.crt"), file("tls.key")));
+        // A hook that rejects a change of TLS has the new Secrets and the former settings.
+        let is_mounted = self.kind().has_tls && file("ca.crt").exists();
+        is_mounted.then(|| Files { authorities: file("ca.crt"), own })
+    }
+
+    /// Gives this process the release's certificates.
+    pub fn secure(&self) -> Result {
+        let tls = self.tls_files().map(Tls::load).transpose().map_err(|error| error.to_string())?;
+        secure(Security { tls, token: None });
+        Ok(())
+    }
+
+    /// Root's token at a node. After a change in the Secret, the node may still have the former one.
+    async fn token(&self, url: &str) -> Result<Option<String>> {
+        if !self.kind().has_users {
+            return Ok(None);
+        }
+        let name = if self.is_raft() { "root:" } else { "" };
+        let token = |key| self.password(key).map(|password| format!("{name}{password}"));
+        let (current, previous) = (token("root")?, token("root-previous").ok());
+        let node = Operator::new(url).on_behalf_of(Some(&format!("Bearer {current}")));
+        let is_outdated = previous.is_some() && requires_login(&node).await == Some(true);
+        Ok(previous.filter(|_| is_outdated).or(Some(current)))
+    }
+
+    pub async fn as_root(&self, url: &str) -> Result<Operator> {
+        let header = self.token(url).await?.map(|token| format!("Bearer {token}"));
+        Ok(Operator::new(url).on_behalf_of(header.as_deref()))
+    }
+
+    /// This program, with root's credentials and these pods as its endpoints.
+    pub async fn gryadkactl(&self, pods: impl IntoIterator<Item = Ordinal>) -> Result<Command> {
+        let mut command = Command::new(std::env::current_exe().map_err(|it| it.to_string())?);
+        let urls = Vec::from_iter(pods.into_iter().map(|n| self.url(n)));
+        command
+            .kill_on_drop(true)
+            .envs((!urls.is_empty()).then(|| ("GRYADKA_ENDPOINTS", urls.join(","))));
+        if let Some(Files { authorities, own }) = self.tls_files() {
+            command.env("GRYADKA_CACERT", authorities);
+            command.envs(
+                own.into_iter().flat_map(|it| [("GRYADKA_CERT", it.0), ("GRYADKA_KEY", it.1)]),
+            );
+        }
+        if let Some(token) = self.token(&self.service()).await? {
+            command.env("GRYADKA_TOKEN", token).env("GRYADKA_PLAINTEXT_TOKEN", "1");
+        }
+        Ok(command)
+    }
+
+    /// Runs such a command, which prints its own errors.
+    pub async fn run(&self, pods: impl IntoIterator<Item = Ordinal>, words: &[&str]) -> Result {
+        let status = self.gryadkactl(pods).await?.args(words).status().await;
+        match status.map_err(|error| error.to_string())?.success() {
+            true => Ok(()),
+            false => Err(format!("`gryadkactl {}` has failed", words.join(" "))),
+        }
+    }
+}
+
+/// Whether a node rejects the caller's credentials or their lack. `None` if it has not told.
+pub async fn requires_login(node: &Operator) -> Option<bool> {
+    match node.get("/v2/members", TIMEOUT).await {
+        Ok(_) => Some(false),
+        Err(OperatorError::Refused { status: 401, .. }) => Some(true),
+        Err(_) => None,
+    }
+}
+
+/// A probe needs no credentials.
+pub async fn is_ready(url: &str) -> bool {
+    Operator::new(url).download("/readyz", TIMEOUT, |_| Ok(())).await.is_ok()
+}

@@ -1,0 +1,53 @@
+//! The Helm chart's start command on a pod's volume. The namespace is no valid name, so no peer is ever asked.
+
+use std::fs;
+use std::path::Path;
+use std::process::Command;
+
+use crate::support::{directory, program};
+
+/// Starts a pod whose server is `echo`, and returns what it prints.
+fn start(pod: &Path, protocol: &str, forgets_users: bool) -> Result<String, String> {
+    fs::write(pod.join("users"), "").unwrap();
+    let settings = format!(
+        "chart --name=g --namespace=^ --protocol={protocol} --scheme=http --replicas=1 \
+         --restores=false --forgets-users={forgets_users} --files=. --secrets=. --volume=. \
+         --scratch=. start 0 -- sh -c"
+    );
+    let mut command = Command::new(program("gryadkactl"));
+    command.args(settings.split(' ')).args(["echo $ETCD_ROOT_PASSWORD_FILE $@", "sh"]);
+    let output = command.current_dir(pod).output().unwrap();
+    let text = |bytes| String::from_utf8(bytes).unwrap();
+    if output.status.success() { Ok(text(output.stdout)) } else { Err(text(output.stderr)) }
+}
+
+fn mount_passwords(pod: &Path) {
+    fs::create_dir(pod.join("passwords")).unwrap();
+    fs::write(pod.join("passwords/root"), "secret").unwrap();
+}
+
+#[test]
+fn a_raft_pod_with_users_has_its_server_require_them() {
+    let pod = directory();
+    mount_passwords(pod.path());
+    assert!(
+        start(pod.path(), "raft", false)
+            .unwrap()
+            .starts_with("./passwords/root --initial-cluster=g-0=")
+    );
+}
+
+#[test]
+fn a_volume_is_served_only_with_its_users_and_its_protocol() {
+    let pod = directory();
+    mount_passwords(pod.path());
+    // A pod that may start goes on to its cluster file, which cannot have this namespace.
+    let may_start =
+        |forgets| start(pod.path(), "caspaxos", forgets).unwrap_err().contains("not a host");
+    assert!(may_start(false));
+    fs::remove_dir_all(pod.path().join("passwords")).unwrap();
+    assert!(start(pod.path(), "caspaxos", false).unwrap_err().contains("auth.forgetUsers"));
+    assert!(may_start(true));
+    fs::create_dir(pod.path().join("caspaxos")).unwrap();
+    assert!(start(pod.path(), "raft", false).unwrap_err().contains("the other protocol"));
+}
