@@ -3,9 +3,13 @@
 #
 #   bin/campaign helm [VARIANT...]
 #
-# A variant is raft or caspaxos, followed by any of +tls and +users. The variants run side by side,
-# against a real API server and controller manager; lib/kubelet.py stands in for the rest of
-# Kubernetes. It needs root. GRYADKA_BEFORE names a directory with the previous release's programs.
+# A variant is raft or caspaxos, followed by any of +tls and +users, and then by +argo or +kubectl
+# to deploy with Argo CD's sync library or with `kubectl apply`. In each step, a hook is killed at a
+# random moment, and the command is repeated.
+#
+# The variants run side by side, against a real API server and controller manager; lib/kubelet.py
+# stands in for the rest of Kubernetes. It needs root, and Go for +argo. GRYADKA_BEFORE names a
+# directory with the previous release's programs.
 #
 # Examples:
 #
@@ -17,9 +21,9 @@ source "$(dirname "${BASH_SOURCE[0]}")/lib/run.sh"
 source "$lib/images.sh"
 
 help_if_asked "${1:-}"
-(($#)) || set -- raft caspaxos+tls+users raft+tls+users
+(($#)) || set -- raft+tls+users caspaxos+tls+users raft+users+argo caspaxos+argo raft+kubectl
 for variant; do
-  [[ $variant =~ ^(raft|caspaxos)(\+tls)?(\+users)?$ ]] || refuse "there is no variant \"$variant\""
+  [[ $variant =~ ^(raft|caspaxos)(\+tls)?(\+users)?(\+argo|\+kubectl)?$ ]] || refuse "there is no variant \"$variant\""
 done
 ((EUID == 0)) || refuse "run it as root"
 "$python" -c 'import redis, yaml' 2>/dev/null || install_packages python3-redis:python3-redis python3-yaml:python3-yaml
@@ -28,6 +32,17 @@ install_from_conda helm:kubernetes-helm=4.2.0 rclone:rclone=1.73.3 weed:seaweedf
 build_previous_release
 
 prepare_images
+rm -rf "$images/previous-chart"
+mkdir "$images/previous-chart"
+git -C "$root" archive "$previous_release:configs/chart" | tar -x -C "$images/previous-chart"
+[[ $* != *+argo* || $images/argo-sync -nt $lib/argo-sync/main.go ]] || (
+  engine=github.com/argoproj/gitops-engine@v0.7.3
+  mkdir -p "$images/argo" && cd "$images/argo" && rm -f go.mod && cp "$lib/argo-sync/main.go" .
+  go mod init argo-sync && go mod edit -require "$engine" && go mod download "$engine"
+  # Kubernetes' modules resolve only with the library's own replacements.
+  sed -n '/^replace (/,/^)/p' "$(go env GOMODCACHE)/$engine/go.mod" >>go.mod
+  go mod tidy && go vet && go build -o ../argo-sync
+) >&2
 build_image current "$(dirname "$(binary gryadka)")" "$root/configs/Dockerfile"
 git -C "$root" show "$previous_release:configs/Dockerfile" >"$images/Dockerfile"
 build_image previous "$GRYADKA_BEFORE" "$images/Dockerfile"

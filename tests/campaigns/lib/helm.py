@@ -18,8 +18,8 @@ from types import SimpleNamespace
 import yaml
 from containers import GATEWAY, Engine, Image
 from harness import figure, say, wait_for, workspace
-from helm_client import ERRORS, PREFIX, Client
-from helm_release import NAME, Release
+from helm_client import ERRORS, PREFIX, Client, Stranger
+from helm_release import NAME, Release, RenderedRelease
 from kube_control_plane import ControlPlane
 from kubelet import Kubelet
 
@@ -53,13 +53,16 @@ class Life:
         release = self.release
         if release.values == {"protocol": "raft"}:
             with self.step("install without values", is_outage=True):
-                release.helm("install", NAME, release.chart)
+                release.apply()
                 release.test(3)
                 release.delete_everything()
-        release.values["hooks"] = {"tag": self.version, "minReadySeconds": 2}
+        release.values["hooks"] = {"minReadySeconds": 2}
         with self.step("install the previous release", is_outage=True):
-            release.apply("install", image={"tag": "previous"})
+            release.install_previous_release()
             self.client = Client(release.connect)
+        stranger = Stranger(release)
+        if release.login:
+            stranger.start()
         self.upgrade()
         self.scale()
         self.roll_out_bad_images()
@@ -70,6 +73,25 @@ class Life:
         with s3_server(release.kube) if uses_s3 else nullcontext():
             self.back_up_and_restore(uses_s3)
         self.recover()
+        if release.login:
+            self.lose_all_volumes()
+            stranger.is_stopped.set()
+            figure(f"{release.namespace}: requests without a login", stranger.attempts)
+            assert not stranger.served, f"a client without a login was served: {stranger.served[:5]}"
+        figure(f"{release.namespace}: hooks killed", release.killed_hooks)
+
+    def lose_all_volumes(self):
+        release = self.release
+        with self.step("stay closed without the volumes or the users", is_outage=True):
+            pods = [release.pod(n) for n in range(3)]
+            release.apply(restore={"from": ""})
+            wait_for("the pods' new settings", lambda: all("RESTORES=false" in (it.volumes["chart"] / "settings.sh").read_text() for it in pods))
+            self.lose_volumes(0, 1, 2)
+            self.wait_for_new_pods(pods)
+            if release.protocol == "caspaxos":
+                release.uninstall()
+                release.is_rejected("no quorum", auth={}, hooks={"waitSeconds": 10})
+                assert "auth.forgetUsers" in release.pod(0).log(NAME).read_text()
 
     def upgrade(self):
         release = self.release
@@ -80,38 +102,43 @@ class Life:
         # A member of the previous release fails some requests while it stops.
         with self.step("upgrade", allowed_failures=None):
             before = level()
-            release.apply(image={"tag": self.version}, finishUpgrade="0.0.1")
+            release.apply(20, image={"tag": self.version}, finishUpgrade="0.0.1")
             assert release.images() == [self.version] * 3 and level() == before
             release.apply(finishUpgrade=self.version)
             assert level() != before
 
     def scale(self):
         release = self.release
-        with self.step("scale from 3 to 5, interrupted"):
-            first, helm = release.pod(0), release.start_helm(*release.arguments("upgrade", replicas=5))
-            wait_for("the first addition", lambda: "adding" in self.hook_log())
-            release.kubectl(f"delete job {NAME}-apply")
-            helm.terminate()
-            helm.communicate()
-            release.apply(replicas=5)
+        # `kubectl apply` asks no hook before it deletes pods or changes their template.
+        is_blind = "kubectl" in release.options
+        with self.step("scale from 3 to 5"):
+            first = release.pod(0)
+            release.apply(12, replicas=5)
             release.test(5)
             assert release.pod(0) is first
+        if not is_blind:
+            self.reject_unsafe_changes()
+        with self.step("scale from 5 to 1", is_outage=is_blind), nullcontext() if is_blind else self.pod_is_down(1, returns=False):
+            release.apply(25, replicas=1)
+            release.test(1)
+        with self.step("scale from 1 to 3, on leftover volumes"):
+            release.apply(12, replicas=3)
+            release.test(3)
+            assert "former member" in release.pod(1).log(NAME).read_text()
+            wait_for("the deletion of the leftovers", lambda: not list(release.pod(1).volumes["data"].glob("former-*")))
+
+    def reject_unsafe_changes(self):
+        release = self.release
+        with self.step("remove no member in an upgrade that fails"):
+            # The API server rejects this label, after the first hook.
+            release.is_rejected("on its own" if "argo" in release.options else "labels", replicas=3, podLabels={"a": "-"})
+            release.roll_back()
+            release.test(5)
         with self.step("reject what would lose the quorum"), self.pod_is_down(0):
-            release.is_rejected("could lose its quorum", replicas=1)
+            release.is_rejected("could lose its quorum", replicas=1, hooks={"waitSeconds": 5})
             release.is_rejected("persistence cannot be changed", persistence={"size": "1Gi"})
             other = "caspaxos" if release.protocol == "raft" else "raft"
             release.is_rejected("restore a backup into a new installation", protocol=other, tls={})
-        with self.step("scale from 5 to 1, with a member down"), self.pod_is_down(1, returns=False):
-            release.apply(replicas=1)
-            release.test(1)
-        with self.step("scale from 1 to 3, on leftover volumes"):
-            release.apply(replicas=3)
-            release.test(3)
-            assert "former member" in release.pod(1).log(NAME).read_text()
-
-    def hook_log(self):
-        log = self.release.pod("apply").log("apply")
-        return log.read_text() if log.exists() else ""
 
     @contextmanager
     def pod_is_down(self, *ordinals, returns=True):
@@ -125,14 +152,13 @@ class Life:
 
     def roll_out_bad_images(self):
         release = self.release
-        impatient = release.values["hooks"] | {"waitSeconds": 20}
+        impatient = release.values["hooks"] | {"tag": self.version, "waitSeconds": 20}
         for tag in ("bad", "missing"):
             with self.step(f"roll out a {tag} image and go back"):
-                good = str(json.loads(release.helm("status", NAME, "-ojson"))["version"])
                 untouched = [release.pod(0), release.pod(1)]
                 release.is_rejected("no other pod was replaced", image={"tag": tag}, hooks=impatient)
                 assert release.images() == [self.version, self.version, tag]
-                release.helm("rollback", NAME, good)
+                release.roll_back()
                 assert release.images() == [self.version] * 3 and [release.pod(0), release.pod(1)] == untouched
         with self.step("replace no pod while another is down"), self.pod_is_down(0):
             untouched = [release.pod(1), release.pod(2)]
@@ -159,7 +185,7 @@ class Life:
         if release.login:
             with self.step("keep the users while no pod is ready", is_outage=True), self.pod_is_down(0, 1):
                 wait_for("the loss of the quorum", lambda: not release.kubelet.addresses(release.service))
-                release.is_rejected("no pod is ready to tell", auth={})
+                release.is_rejected("no pod is ready to tell", auth={}, hooks={"waitSeconds": 5})
         with self.step("restart all pods at once", is_outage=True):
             pods = [release.pod(n) for n in range(3)]
             release.kubectl("delete pods --selector app.kubernetes.io/component=member")
@@ -204,6 +230,8 @@ class Life:
                         raise AssertionError(f"{login[0]} may write {key}")
                 release.passwords |= {"root-previous": release.passwords["root"], "root": "another"}
                 release.put_secret("users", release.passwords)
+                saved = release.execute(0, "backup.sh", "save")
+                assert saved.returncode == 0, saved
                 release.apply(auth=release.values["auth"] | {"users": release.values["auth"]["users"][:1]})
                 for it in addresses:
                     wait_for("the users", lambda it=it: is_accepted(it, ("root", "another")) and not is_accepted(it, guest))
@@ -229,7 +257,7 @@ class Life:
         with self.step("delete everything and restore", is_outage=True):
             release.delete_everything()
             # The client goes on. It would lose its lock to a cluster that served too early.
-            release.helm(*release.arguments("install", restore={"from": "nothing"}), fails_with="was not downloaded")
+            release.is_rejected("was not downloaded", restore={"from": "nothing"})
             assert not release.kubelet.addresses(release.service)
             with suppress(*ERRORS):
                 release.connect(release.pod(0).address).get(f"{PREFIX}lock")
@@ -239,6 +267,13 @@ class Life:
             client.acknowledged |= saved
             client.check(saved)
             release.test(3)
+        with self.step("restore no file a second time unnoticed", is_outage=True):
+            release.delete_everything()
+            release.is_rejected("was restored before")
+            client.acknowledged.clear()
+            release.apply(restore={"from": "latest", "bumpIndex": 2_000_000_000})
+            client.acknowledged |= saved
+            client.check(saved)
         with self.step("keep the former cluster's backups", is_outage=True):
             self.back_up("restored")
             assert set(kept) < set(self.backups())
@@ -319,7 +354,8 @@ def main():
 
             def passes(variant):
                 try:
-                    release = Release(variant, kubelet, chart)
+                    tool = RenderedRelease if variant.endswith(("+argo", "+kubectl")) else Release
+                    release = tool(variant, kubelet, chart, built)
                     Life(release, version).run()
                     release.delete_everything()
                     return True

@@ -11,6 +11,7 @@ import socket
 import ssl
 import threading
 import time
+from contextlib import suppress
 
 from harness import b64
 
@@ -156,3 +157,22 @@ class Client:
         lost = [key for key, value in written.items() if store.get(key) != value]
         self.check_lock(store)
         assert not lost and not self.violations, (len(lost), lost[:5], self.violations[:5])
+
+
+class Stranger(threading.Thread):
+    """Tries to read and write without a login at every member, whether that is ready or not."""
+
+    def __init__(self, release):
+        super().__init__(daemon=True)
+        self.release, self.attempts, self.served, self.is_stopped = release, 0, [], threading.Event()
+
+    def run(self):
+        while not self.is_stopped.wait(0.3):
+            for address in self.release.member_addresses():
+                store = self.release.connect(address, ())
+                for attempt, arguments in ((store.get, [f"{PREFIX}lock"]), (store.put, [f"{PREFIX}stranger", "here"])):
+                    self.attempts += 1
+                    with suppress(*ERRORS):
+                        attempt(*arguments)
+                        self.served.append(f"{time.strftime('%T')} {address}")
+                store.close()

@@ -101,8 +101,10 @@ class Pod(threading.Thread):
         if self.is_deleted.wait(seconds):
             raise Deleted
 
-    def get(self, kind, name):
+    def get(self, kind, name, is_optional=False):
         status, thing = self.kube.call("GET", f"{self.space}/{kind}/{name}")
+        if status == 404 and is_optional:
+            return {"kind": kind}
         if status != 200 or (kind == "persistentvolumeclaims" and "deletionTimestamp" in thing["metadata"]):
             raise Missing(f"{kind}/{name}")
         return thing
@@ -134,9 +136,9 @@ class Pod(threading.Thread):
 
     def refresh(self, volume):
         if source := volume.get("secret"):
-            files = contents(self.get("secrets", source["secretName"]))
+            files = contents(self.get("secrets", source["secretName"], source.get("optional")))
         elif source := volume.get("configMap"):
-            files = contents(self.get("configmaps", source["name"]))
+            files = contents(self.get("configmaps", source["name"], source.get("optional")))
         if source and self.projected.get(volume["name"]) != files:
             self.projected[volume["name"]] = files
             project(self.directory / volume["name"], files, source["defaultMode"], self.group)
