@@ -29,6 +29,7 @@ done
 "$python" -c 'import redis, yaml' 2>/dev/null || install_packages python3-redis:python3-redis python3-yaml:python3-yaml
 install_kubernetes
 install_from_conda helm:kubernetes-helm=4.2.0 rclone:rclone=1.73.3 weed:seaweedfs=4.18
+PATH=$kube_bin:$PATH "$root/tests/chart/full-volume.sh"
 build_previous_release
 
 prepare_images

@@ -17,8 +17,8 @@ fn start(pod: &Path, protocol: &str, forgets_users: bool) -> Result<String, Stri
     let mut command = Command::new(program("gryadkactl"));
     command.args(settings.split(' ')).args(["echo $ETCD_ROOT_PASSWORD_FILE $@", "sh"]);
     let output = command.current_dir(pod).output().unwrap();
-    let text = |bytes| String::from_utf8(bytes).unwrap();
-    if output.status.success() { Ok(text(output.stdout)) } else { Err(text(output.stderr)) }
+    let text = String::from_utf8(output.stdout).unwrap();
+    if output.status.success() { Ok(text) } else { Err(text) }
 }
 
 fn mount_passwords(pod: &Path) {

@@ -9,7 +9,7 @@ source "$files/settings.sh"
 PATH=/tmp/tools:$PATH
 
 fail() {
-  echo "error: $*" >&2
+  echo "error: $*"
   exit 1
 }
 

@@ -92,7 +92,7 @@ impl Lookout {
         let lost = || "it was a member of a running cluster, but its data is gone".into();
         let start = if is_empty { choose(flags, peers) } else { Start::Bootstrap };
         let foreign = self.foreign.iter().next().filter(|_| self.own.is_none()).map(|(url, cluster)| {
-            if self.namesake == Some(*cluster) {
+            if self.namesake == Some(*cluster) && !self.is_bootstrapping {
                 return format!(
                     "cluster {cluster} at {url} lists this member's name and URL, but has another \
                      token. This member joins it if no peer in its settings responds for \

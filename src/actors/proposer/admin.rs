@@ -125,7 +125,10 @@ impl Proposer {
         match remedy
             .filter(|_| before.is_some_and(|(count, at)| count < now && at.elapsed() < RECENT))
         {
-            None => said.cause.say(&format_args!("acceptor {id} is refused: it {why}")),
+            None => said.cause.say(&format_args!(
+                "acceptor {id} is refused: it {why}. While there is no quorum, keep its data, and \
+                 start any acceptor that is down"
+            )),
             Some(remedy) => said.remedy.say(&format_args!(
                 "acceptor {id} is refused: it {why}; the others keep serving without it. {remedy}"
             )),

@@ -82,7 +82,8 @@ pub fn run(Arguments { release, command }: Arguments) -> ! {
             Command::Backup(command) => backups::run(&release, command).await,
         }
     };
-    let work = async { work.await.map_err(|why| format!("error: {why}")) };
+    // The chart's scripts report their errors on standard output.
+    let work = async { work.await.map_err(|why| say(&format!("error: {why}"))).map_err(|()| "") };
     super::run(work, |_| 1, "stopped")
 }
 

@@ -42,8 +42,13 @@ impl ClientState {
 
     /// Other members may do the same at the same time, so each step can be repeated.
     async fn enable_authentication(&self, v3: &V3) -> Result<(), String> {
-        let (password, text) = (v3.root_password()?, |error: Error| error.to_string());
         self.restore_mark().await.map_err(|refusal| refusal.to_string())?;
+        // The member has caught up now, and may have found authentication on.
+        if !v3.awaits_users() {
+            return Ok(());
+        }
+        let password = v3.root_password().map_err(|why| format!("--root-password-file: {why}"))?;
+        let text = |error: Error| error.to_string();
         self.check_not_restoring().await.map_err(|refusal| refusal.to_string())?;
         self.upgrader().require(AUTH_LEVEL).await.map_err(|error| error.to_string())?;
         let hash = v3.password_hash(password.clone(), Vec::new()).await.map_err(text)?;

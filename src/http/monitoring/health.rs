@@ -54,7 +54,9 @@ pub(super) async fn check_quorum(state: &ClientState, timeout: Duration) -> Resu
     state.service.check_quorum(timeout).await?;
     state.check_no_restore_began(true)?;
     if state.service.v3().is_some_and(|v3| v3.awaits_users()) {
-        return Err(Refusal::Failed("clients are rejected until authentication is on".into()));
+        return Err(Refusal::Failed(
+            "clients are rejected until --root-password-file has been applied".into(),
+        ));
     }
     let unlisted = || Refusal::Failed("the members do not show this node's client URL yet".into());
     state.service.is_shown().then_some(()).ok_or_else(unlisted)

@@ -188,7 +188,7 @@ class Life:
                 release.is_rejected("no pod is ready to tell", auth={}, hooks={"waitSeconds": 5})
         with self.step("restart all pods at once", is_outage=True):
             pods = [release.pod(n) for n in range(3)]
-            release.kubectl("delete pods --selector app.kubernetes.io/component=member")
+            release.kubectl("delete pods --wait=false --selector app.kubernetes.io/component=member")
             self.wait_for_new_pods(pods)
         self.client.check(dict(self.client.acknowledged))
 
@@ -292,7 +292,8 @@ class Life:
     def recover(self):
         release, client = self.release, self.client
         with self.step("recover from a lost quorum", is_outage=True):
-            assert "has a quorum" in release.execute(2, "recover.sh", "--yes-i-lose").stdout
+            refused = release.execute(2, "recover.sh", "--yes-i-lose")
+            assert refused.returncode and "has a quorum" in refused.stdout + refused.stderr, refused
             # A write that has not reached the survivor would be lost, as documented.
             client.stop()
             time.sleep(2)

@@ -38,7 +38,7 @@ fn an_empty_member_serves_nobody_until_it_has_turned_authentication_on() {
     let site = Site::new();
     let member = site.start(1, FLAGS);
     site.call(1, "cluster/member/list", &json!({ "linearizable": true }));
-    wait_until("it says why", || member.log().contains("until there are users: password:"));
+    wait_until("it says why", || member.log().contains("--root-password-file: password:"));
     assert_is_closed(&site);
     assert!(!is_ready(&site));
 
