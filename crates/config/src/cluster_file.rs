@@ -72,7 +72,7 @@ pub(super) struct TlsDirectory {
 }
 
 fn unnamed() -> String {
-    original::CLUSTER.to_owned()
+    super::deployment::ORIGINAL_CLUSTER.to_owned()
 }
 
 #[derive(Default, Deserialize)]

@@ -17,6 +17,11 @@ use super::listen::Listen;
 use super::names;
 use super::raft::RaftActor;
 
+/// The cluster that files without a cluster's name belong to.
+pub(super) const ORIGINAL_CLUSTER: &str = "gryadka";
+/// The cluster that all members of `raftkvd` belong to.
+pub(super) const RAFTKV_CLUSTER: &str = "raftkv";
+
 /// Everything a node needs to know.
 #[derive(Debug, Clone, PartialEq, Serialize)]
 pub struct Deployment {
@@ -84,7 +89,7 @@ impl Deployment {
     /// Whether other clusters are likely to have the same name.
     #[doc(hidden)]
     pub fn has_default_name(&self) -> bool {
-        [super::original::CLUSTER, super::raftkv::CLUSTER].contains(&self.cluster.as_str())
+        [ORIGINAL_CLUSTER, RAFTKV_CLUSTER].contains(&self.cluster.as_str())
     }
 
     /// A node that does nothing yet.

@@ -12,15 +12,12 @@ use super::address::{self, RedisAddress};
 use super::check::{check_acceptors, check_quorum};
 use super::collection::CollectionSettings;
 use super::deployment::{
-    AcceptorPlace, AcceptorRef, Actors, Deployment, ProposerActor, QuorumSizes,
+    AcceptorPlace, AcceptorRef, Actors, Deployment, ORIGINAL_CLUSTER, ProposerActor, QuorumSizes,
 };
 use super::error::Problem;
 use super::json;
 use super::listen::Listen;
 use super::names::{self, GivenProposerId};
-
-/// The cluster that files without a cluster's name belong to.
-pub(super) const CLUSTER: &str = "gryadka";
 
 /// Where the original's proposers listen unless their file has a host.
 pub(super) const DEFAULT_HOST: IpAddr = IpAddr::V4(std::net::Ipv4Addr::LOCALHOST);
@@ -77,7 +74,7 @@ pub(super) fn read_proposer(text: &[u8]) -> Result<Deployment, Problem> {
         // The original knows nothing else, and its file has no word for it.
         insecure: true,
         actors: Actors { proposer: Some(proposer), ..Actors::default() },
-        ..Deployment::new(CLUSTER, &node)
+        ..Deployment::new(ORIGINAL_CLUSTER, &node)
     };
     deployment.fill_in();
     deployment.check()?;

@@ -8,13 +8,10 @@ use std::path::{Path, PathBuf};
 use identity::ReplicaId;
 
 use super::address::{BadUrl, HttpUrl};
-use super::deployment::{Actors, Deployment, TlsFiles};
+use super::deployment::{Actors, Deployment, RAFTKV_CLUSTER, TlsFiles};
 use super::error::{ConfigError, Problem, listed};
 use super::listen::Listen;
 use super::raft::{RaftActor, RaftSettings, parse_replica_id};
-
-/// The cluster that all members belong to.
-pub(super) const CLUSTER: &str = "raftkv";
 
 /// `--id` from its text. The error says what is wrong, as with the other two.
 pub fn parse_id(text: &str) -> Result<ReplicaId, String> {
@@ -102,7 +99,7 @@ fn of(line: CommandLine) -> Result<Deployment, Problem> {
         users: line.users,
         insecure: line.insecure,
         actors: Actors { raft: Some(raft), ..Actors::default() },
-        ..Deployment::new(CLUSTER, &node)
+        ..Deployment::new(RAFTKV_CLUSTER, &node)
     };
     deployment.fill_in();
     deployment.check().map_err(|problem| problem.map_path(option_of))?;

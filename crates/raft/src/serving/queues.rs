@@ -7,7 +7,7 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
 
 use super::batch_delay::BatchDelay;
-use super::revoking::Revocations;
+use super::revocations::Revocations;
 use super::writes::WaitingWrite;
 use crate::support::lock::lock;
 use kv::{LogPosition, Refusal};

@@ -13,7 +13,7 @@ use tokio::sync::{Semaphore, mpsc, oneshot};
 use tokio::time::{Instant, timeout, timeout_at};
 
 use super::gathering::Gatherer;
-use super::revoking::Revocations;
+use super::revocations::Revocations;
 use crate::machine::command::{Command, Output};
 use crate::machine::receipts::WriteId;
 use crate::message::NotLeader;
