@@ -264,7 +264,7 @@ fn who_does_not_answer_is_named(protocol: Protocol) {
             |id: &&str| answer.text().contains(&format!("{kind} {id} has not answered for"));
         silent.iter().all(names)
     });
-    assert!(cluster.log(0).contains("slow: PUT /k took "), "{}", cluster.log(0));
+    wait_until("the log says so", || cluster.log(0).contains("slow: PUT /k took "));
     let checks = get(&format!("{}/readyz?verbose", cluster.url(0)));
     assert_eq!(checks.status, 503);
     for id in silent {

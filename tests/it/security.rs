@@ -227,7 +227,7 @@ fn nodes_and_users_are_known_by_certificates_and_tokens(protocol: Protocol) {
     assert_eq!(ask(&eve_asks, 0, "/k").0, "200");
     cluster.node(0).signal("HUP");
     wait_until("it has read them", || cluster.log(0).contains("2 users in users.json"));
-    assert!(cluster.log(0).contains("the certificate expires soon"), "{}", cluster.log(0));
+    wait_until("the log says so", || cluster.log(0).contains("the certificate expires soon"));
     let ask = |who: &str, index: usize, path: &str| {
         curl(directory, &format!("{TRUST} {who}"), &format!("{}{path}", cluster.url(index)))
     };

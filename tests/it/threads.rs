@@ -44,7 +44,7 @@ fn four_threads_share_the_connections_and_the_limits_of_their_node() {
         node
     };
     let mut cluster = Cluster::with_command(Protocol::Raft, &file, address, limited).started();
-    assert!(cluster.log(0).contains("threads: 4 (configured"), "{}", cluster.log(0));
+    wait_until("the log says so", || cluster.log(0).contains("threads: 4 (configured"));
     let sockets = || per_thread(&cluster, "connections");
     wait_until("the probes have left", || sockets() == [0.0; 4]);
 

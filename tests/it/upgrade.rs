@@ -154,7 +154,7 @@ fn upgrade(previous: &Path, protocol: Protocol, on_redis: bool) {
         assert_eq!(put(&format!("{}/k", cluster.url(0)), b"v").status, 503);
     } else {
         assert!(!wait_for_end(cluster.node(0)).success());
-        assert!(cluster.log(0).contains("format 10"), "{}", cluster.log(0));
+        wait_until("the log says so", || cluster.log(0).contains("format 10"));
     }
     // The previous release opens the store before it rejects the stamp, which must do no harm.
     cluster.kill(0);

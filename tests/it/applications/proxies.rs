@@ -179,9 +179,9 @@ fn waiting_ends_when_the_cluster_is_replaced(protocol: Protocol) {
     wait_until("the standby waits", || watches.load(Ordering::Relaxed) > 0);
     let _new = replace(&mut old);
     assert_eq!(wait_for_end(&mut leader).code(), Some(75), "{}", leader.log());
-    assert!(leader.log().contains("rejected"), "{}", leader.log());
+    wait_until("the log says so", || leader.log().contains("rejected"));
     for mut process in [standby, observer, watch] {
         assert_eq!(wait_for_end(&mut process).code(), Some(1), "{}", process.log());
-        assert!(process.log().contains("cluster ID mismatch"), "{}", process.log());
+        wait_until("the log says so", || process.log().contains("cluster ID mismatch"));
     }
 }

@@ -32,6 +32,6 @@ fn a_leader_sends_a_snapshot_again_until_the_receiver_has_space() {
     fs::remove_file(ballast(&mut cluster, follower)).unwrap();
     let url = cluster.url(follower);
     wait_until("it has caught up", || get(&format!("{url}/last")).status == 200);
-    assert!(cluster.log(follower).contains("is installed"));
+    wait_until("the log says so", || cluster.log(follower).contains("is installed"));
     wait_until("it has the values", || get(&format!("{url}/39")).body == vec![79; 1_000_000]);
 }

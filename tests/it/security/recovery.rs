@@ -114,7 +114,7 @@ fn a_member_on_a_volume_is_rebuilt_with_its_certificate() {
     wait_until("it is replaced", || {
         // An election interrupts it, and a rerun resumes.
         if successor.ended().is_some() {
-            assert!(successor.log().contains("resumes here"), "{}", successor.log());
+            wait_until("the log says so", || successor.log().contains("resumes here"));
             successor.start().unwrap();
         }
         successor.log().contains(" from now on")
