@@ -143,8 +143,8 @@ class Life:
     @contextmanager
     def pod_is_down(self, *ordinals, returns=True):
         release, count = self.release, self.release.values.get("replicas", 3)
-        release.kubelet.held[release.namespace] = pods = [f"{NAME}-{n}" for n in ordinals]
-        release.kubectl(f"delete pods {' '.join(pods)}")
+        release.kubelet.held[release.namespace] = [f"{NAME}-{n}" for n in ordinals]
+        self.delete_pods(*ordinals)
         yield
         del release.kubelet.held[release.namespace]
         if returns:
@@ -199,7 +199,14 @@ class Life:
 
     def lose_volumes(self, *ordinals):
         self.release.kubectl(f"delete --wait=false pvc {' '.join(f'data-{NAME}-{n}' for n in ordinals)}")
-        self.release.kubectl(f"delete pods {' '.join(f'{NAME}-{n}' for n in ordinals)}")
+        self.delete_pods(*ordinals)
+
+    def delete_pods(self, *ordinals):
+        """kubectl's own wait may hang if one of several pods is replaced too fast."""
+        pods = [self.release.pod(n) for n in ordinals]
+        self.release.kubectl(f"delete pods --wait=false {' '.join(f'{NAME}-{n}' for n in ordinals)}")
+        for pod in pods:
+            pod.join()
 
     def change_credentials(self):
         release = self.release
