@@ -13,7 +13,6 @@ use tokio::time::{Instant, sleep};
 use super::clients::submit;
 use super::healing::heal;
 use super::machine::{cluster_of, crash, start, take_newest, url};
-use super::parameters::Span;
 use super::repairs::{LOSS, copy, wipe};
 use super::replies::{LONG, ask, check_with, replica, until};
 use super::runner::run_script;
@@ -84,8 +83,6 @@ async fn add(world: &Rc<World>, through: ReplicaId, id: ReplicaId) {
 #[test]
 fn a_new_member_that_is_ready_makes_up_for_the_loss_of_another() {
     let script = async |world: &Rc<World>, [leader, other]: [ReplicaId; 2]| {
-        // The promotion needs this member's disk.
-        world.sync_times.borrow_mut().insert(other, Span(300, 300));
         let directory = world.machines.borrow()[&leader].directory.with_file_name("");
         let add = MemberRequest::Add { id: 3, peer_url: url(3), admission: Admission::Voter };
         replica(world, leader)
@@ -94,10 +91,14 @@ fn a_new_member_that_is_ready_makes_up_for_the_loss_of_another() {
             .expect("it is added");
         world.add_machine(3, &directory, None);
         start(world, 3);
-        let is_ready = |it: &raft::Replica| it.has_caught_up() && it.why_not_ready().is_none();
+        let is_ready = |it: &raft::Replica| {
+            it.state().members().url(3).is_some() && it.why_not_ready().is_none()
+        };
         until("it is ready", || world.machines.borrow()[&3].replica().is_some_and(is_ready)).await;
-        crash(world, other);
-        if !ask(world, leader, Command::Add(1), 2 * LONG).await {
+        // Only the leader could still promote it.
+        crash(world, leader);
+        sleep(LONG).await;
+        if !ask(world, other, Command::Add(1), LONG).await {
             world.fail("the cluster has stopped".into());
         }
     };
