@@ -33,7 +33,7 @@ use super::support::lock::lock;
 use super::support::runtime::Runtime;
 use super::transport::network::Network;
 use super::transport::peers::{End, OwnPeers, Peers};
-use super::types::Published;
+use super::types::{Member, Published};
 use identity::{OwnCluster, ReplicaId};
 
 /// How often a replica looks after itself.
@@ -195,9 +195,8 @@ impl Replica {
         self.failover.replace_dead_leaders(async || self.prepare_campaign(true).await).await;
     }
 
-    /// Refuses a replica whose own address is not the one that its log names. Only its
-    /// removal ends that: it would call the others, be elected by them, and be called
-    /// by nobody.
+    /// Refuses a replica whose own address is not the one that the cluster knows: it would call
+    /// the others, be elected by them, and be called by nobody.
     async fn check_address(&self) -> Result<(), StartError> {
         let id = self.settings.id;
         let members = self.newest_members().await;
@@ -205,10 +204,21 @@ impl Replica {
         let known = members.membership().get_node(&id);
         match (self.settings.members.get(&id), known) {
             (Some(own), Some(known)) if !known.is_at(own) => {
-                Err(StartError::Moved { id, own: own.clone(), known: known.peer_url.clone() })
+                let known = self.reported_address().await.unwrap_or_else(|| known.clone());
+                match known.is_at(own) {
+                    true => Ok(()),
+                    false => Err(StartError::Moved { id, own: own.clone(), known: known.peer_url }),
+                }
             }
             _ => Ok(()),
         }
+    }
+
+    /// This replica's address in the newest membership that it or a peer knows. The entry that
+    /// moves a member may never reach it, because a leader may call the new address first.
+    async fn reported_address(&self) -> Option<Member> {
+        let (mut roster, _) = self.gather_reports(self.peers.cluster().get()?).await;
+        Some(Member { peer_url: roster.urls.remove(&self.settings.id)?, nonce: None })
     }
 
     /// Looks after the replica and, while it leads, after the members.

@@ -172,6 +172,15 @@ fn move_member(cluster: &mut Cluster, load: &Load, node: usize) {
         }
         return;
     }
+    load.excuse_all();
+    register_port(cluster, node, &switch_port(cluster, node));
+    cluster.kill(node);
+    cluster.launch(node);
+    load.expect_service(cluster, &[0, 1, 2]);
+}
+
+/// Writes the other peer port into a replica's deployment file, and returns the new address.
+fn switch_port(cluster: &Cluster, node: usize) -> String {
     let path = cluster.dir.path().join(format!("deployment/p{}.json", node + 1));
     let file = fs::read_to_string(&path).unwrap();
     let mut places = [8101, 8111].map(|port| format!("{}:{}", cluster.address, port + node));
@@ -179,13 +188,37 @@ fn move_member(cluster: &mut Cluster, load: &Load, node: usize) {
         places.reverse();
     }
     let [old, new] = places;
-    load.excuse_all();
-    let body = json!({ "peerURLs": [format!("http://{new}")] }).to_string();
-    change_members(cluster, "PUT", &format!("/v2/members/{}", node + 1), &body, &[204]);
-    cluster.kill(node);
     fs::write(path, file.replace(&old, &new)).unwrap();
-    cluster.launch(node);
-    load.expect_service(cluster, &[0, 1, 2]);
+    new
+}
+
+fn register_port(cluster: &Cluster, node: usize, address: &str) {
+    let body = json!({ "peerURLs": [format!("http://{address}")] }).to_string();
+    change_members(cluster, "PUT", &format!("/v2/members/{}", node + 1), &body, &[204]);
+}
+
+#[test]
+fn a_member_starts_at_a_new_address_that_only_its_peers_know() {
+    let mut cluster = super::start(Protocol::Raft, true);
+    let copy = cluster.dir.path().join("copy");
+    super::wait_for_records(&cluster);
+    cluster.kill(1);
+    replace(&data(&cluster, 1), &copy);
+    let address = switch_port(&cluster, 1);
+    cluster.launch(1);
+    wait_until("it is refused", || cluster.log(1).contains("but the cluster knows it as"));
+    cluster.kill(1);
+    switch_port(&cluster, 1);
+    cluster.launch(1);
+    cluster.wait_ready(1);
+
+    register_port(&cluster, 1, &address);
+    cluster.kill(1);
+    replace(&copy, &data(&cluster, 1));
+    switch_port(&cluster, 1);
+    cluster.launch(1);
+    cluster.wait_ready(1);
+    write(&format!("{}/k", cluster.url(1)), b"v");
 }
 
 /// Copies the volumes one after another.
