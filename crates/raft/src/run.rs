@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::future::LocalBoxFuture;
+use futures::future::{LocalBoxFuture, join};
 use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
 use tokio::task::spawn_local;
@@ -56,9 +56,10 @@ pub enum StartError {
     Settings(String),
     /// The others call it at another address.
     #[error(
-        "its peer address is configured as {own}, but the cluster knows it as {known}: start it \
-         at {known}, or remove it (curl -X DELETE http://ANOTHER-MEMBER/{id}) and add a new \
-         member at {own} with an id that was never used"
+        "its peer address is configured as {own}, but the cluster knows it as {known}. If you \
+         have updated its address, stop the process at {known}, and start this one again while \
+         its peers are running. Otherwise start it at {known}, or remove it (curl -X DELETE \
+         http://ANOTHER-MEMBER/{id}) and add a new member at {own} with an id that was never used"
     )]
     Moved {
         /// The replica.
@@ -203,22 +204,27 @@ impl Replica {
         let members = members.ok_or_else(|| StartError::Raft("it has stopped".into()))?;
         let known = members.membership().get_node(&id);
         match (self.settings.members.get(&id), known) {
-            (Some(own), Some(known)) if !known.is_at(own) => {
-                let known = self.reported_address().await.unwrap_or_else(|| known.clone());
-                match known.is_at(own) {
-                    true => Ok(()),
-                    false => Err(StartError::Moved { id, own: own.clone(), known: known.peer_url }),
-                }
+            (Some(own), Some(known)) if !known.is_at(own) && !self.has_moved(known, own).await => {
+                Err(StartError::Moved { id, own: own.clone(), known: known.peer_url.clone() })
             }
             _ => Ok(()),
         }
     }
 
-    /// This replica's address in the newest membership that it or a peer knows. The entry that
-    /// moves a member may never reach it, because a leader may call the new address first.
-    async fn reported_address(&self) -> Option<Member> {
-        let (mut roster, _) = self.gather_reports(self.peers.cluster().get()?).await;
-        Some(Member { peer_url: roster.urls.remove(&self.settings.id)?, nonce: None })
+    /// Whether its peers know this replica at `url`, and nobody runs as this member at the address
+    /// in its log. The entry that moves a member may never reach it, because a leader may call the
+    /// new address first. Or the entry may have reached only this member, and been overwritten.
+    async fn has_moved(&self, in_log: &Member, url: &str) -> bool {
+        let (id, Some(cluster)) = (self.settings.id, self.peers.cluster().get()) else {
+            return false;
+        };
+        let original = self.report_of(cluster, (id, &in_log.peer_url), self.report_timeout());
+        let (original, (newest, reports)) = join(original, self.gather_reports(cluster)).await;
+        let peers = reports.iter().filter(|(peer, it)| **peer != id && it.applied >= newest.since);
+        let roster = peers.max_by_key(|(_, it)| it.applied).map_or(&newest, |(_, it)| &it.roster);
+        let is_at_url = |known: &String| Member { peer_url: known.clone(), nonce: None }.is_at(url);
+        original.is_none_or(|it| it.life == self.settings.seed)
+            && roster.urls.get(&id).is_some_and(is_at_url)
     }
 
     /// Looks after the replica and, while it leads, after the members.

@@ -173,7 +173,9 @@ fn move_member(cluster: &mut Cluster, load: &Load, node: usize) {
         return;
     }
     load.excuse_all();
-    register_port(cluster, node, &switch_port(cluster, node));
+    let body =
+        json!({ "peerURLs": [format!("http://{}", switch_port(cluster, node))] }).to_string();
+    change_members(cluster, "PUT", &format!("/v2/members/{}", node + 1), &body, &[204]);
     cluster.kill(node);
     cluster.launch(node);
     load.expect_service(cluster, &[0, 1, 2]);
@@ -192,33 +194,35 @@ fn switch_port(cluster: &Cluster, node: usize) -> String {
     new
 }
 
-fn register_port(cluster: &Cluster, node: usize, address: &str) {
-    let body = json!({ "peerURLs": [format!("http://{address}")] }).to_string();
-    change_members(cluster, "PUT", &format!("/v2/members/{}", node + 1), &body, &[204]);
-}
-
 #[test]
 fn a_member_starts_at_a_new_address_that_only_its_peers_know() {
     let mut cluster = super::start(Protocol::Raft, true);
-    let copy = cluster.dir.path().join("copy");
-    super::wait_for_records(&cluster);
-    cluster.kill(1);
-    replace(&data(&cluster, 1), &copy);
-    let address = switch_port(&cluster, 1);
-    cluster.launch(1);
-    wait_until("it is refused", || cluster.log(1).contains("but the cluster knows it as"));
-    cluster.kill(1);
-    switch_port(&cluster, 1);
-    cluster.launch(1);
-    cluster.wait_ready(1);
+    let leader = cluster.leader().unwrap();
+    let node = (leader + 1) % 3;
+    let address = switch_port(&cluster, node);
+    cluster.kill(node);
+    cluster.launch(node);
+    wait_until("it is refused", || cluster.log(node).contains("but the cluster knows it as"));
+    cluster.kill(node);
+    switch_port(&cluster, node);
+    cluster.launch(node);
 
-    register_port(&cluster, 1, &address);
-    cluster.kill(1);
-    replace(&copy, &data(&cluster, 1));
-    switch_port(&cluster, 1);
-    cluster.launch(1);
-    cluster.wait_ready(1);
-    write(&format!("{}/k", cluster.url(1)), b"v");
+    // A member that has only just stopped still counts as running, but misses the entry.
+    let url = format!("{}/v2/members/{}", cluster.url(leader), node + 1);
+    let body = json!({ "peerURLs": [format!("http://{address}")] }).to_string();
+    wait_until("the address is changed", || {
+        cluster.node(node).signal("CONT");
+        cluster.wait_ready(node);
+        write(&format!("{}/k", cluster.url(node)), b"before");
+        cluster.node(node).signal("STOP");
+        let _ = request("PUT", &url, Some(("application/json", body.as_bytes())));
+        get(&format!("{}/v2/members", cluster.url(leader))).text().contains(&address)
+    });
+    cluster.kill(node);
+    switch_port(&cluster, node);
+    cluster.launch(node);
+    cluster.wait_ready(node);
+    write(&format!("{}/k", cluster.url(node)), b"after");
 }
 
 /// Copies the volumes one after another.

@@ -249,8 +249,9 @@ impl Replica {
         self.commit_change(MembershipChange::RemoveVoters(BTreeSet::from([id])), deadline).await
     }
 
-    /// Changes an address. A member that starts only at the address in its own log must be
-    /// running to receive the entry. The others must be a quorum until it has moved.
+    /// Changes an address. A member that checks its address must be running to receive the entry,
+    /// because before release 0.6.0 it looks only at its own log. The others must be a quorum until
+    /// it has moved.
     async fn update(
         &self,
         id: ReplicaId,
@@ -299,8 +300,8 @@ impl Replica {
             self.commit_change(MembershipChange::SetNodes([(id, moved)].into()), deadline).await?;
         if changed.is_ok() && must_learn_it && !self.receives_applied(id, deadline).await {
             let why = format!(
-                "the address was changed, but member {id} may not have learned it; if it does not \
-                 start at {peer_url}, remove it and add a new member"
+                "the address was changed, but member {id} may not have learned it; restart it at \
+                 {peer_url} while the other members are running"
             );
             return Ok(Err(Refusal::Unknown(why).into()));
         }

@@ -248,7 +248,7 @@ impl Replica {
         }
     }
 
-    pub(super) fn report_timeout(&self) -> Duration {
+    pub(crate) fn report_timeout(&self) -> Duration {
         REPORT_TIMEOUT.max(self.settings.election.1)
     }
 
@@ -286,7 +286,7 @@ impl Replica {
         (roster, reports)
     }
 
-    pub(super) async fn report_of(
+    pub(crate) async fn report_of(
         &self,
         cluster: ClusterId,
         member: (ReplicaId, &str),
