@@ -47,6 +47,8 @@ const LEADERLESS: Duration = Duration::from_millis(500);
 /// How long the leader may take to note a member, and how long it takes at most until
 /// that is applied here.
 const PUBLISH_TIMEOUT: Duration = Duration::from_secs(1);
+/// How often a replica asks whether it has moved, because its peers may be slow or starting.
+const MOVE_CHECKS: usize = 10;
 
 /// Why a replica does not start.
 #[derive(Debug, thiserror::Error)]
@@ -202,13 +204,17 @@ impl Replica {
         let id = self.settings.id;
         let members = self.newest_members().await;
         let members = members.ok_or_else(|| StartError::Raft("it has stopped".into()))?;
-        let known = members.membership().get_node(&id);
-        match (self.settings.members.get(&id), known) {
-            (Some(own), Some(known)) if !known.is_at(own) && !self.has_moved(known, own).await => {
-                Err(StartError::Moved { id, own: own.clone(), known: known.peer_url.clone() })
+        let addresses = self.settings.members.get(&id).zip(members.membership().get_node(&id));
+        let Some((own, known)) = addresses.filter(|(own, known)| !known.is_at(own)) else {
+            return Ok(());
+        };
+        for _ in 0..MOVE_CHECKS {
+            if self.has_moved(known, own).await {
+                return Ok(());
             }
-            _ => Ok(()),
+            sleep(TICK).await;
         }
+        Err(StartError::Moved { id, own: own.clone(), known: known.peer_url.clone() })
     }
 
     /// Whether its peers know this replica at `url`, and nobody runs as this member at the address
@@ -223,7 +229,7 @@ impl Replica {
         let peers = reports.iter().filter(|(peer, it)| **peer != id && it.applied >= newest.since);
         let roster = peers.max_by_key(|(_, it)| it.applied).map_or(&newest, |(_, it)| &it.roster);
         let is_at_url = |known: &String| Member { peer_url: known.clone(), nonce: None }.is_at(url);
-        original.is_none_or(|it| it.life == self.settings.seed)
+        original.is_none_or(|it| it.life == self.settings.seed || it.last.is_none())
             && roster.urls.get(&id).is_some_and(is_at_url)
     }
 

@@ -216,6 +216,8 @@ fn a_member_starts_at_a_new_address_that_only_its_peers_know() {
         write(&format!("{}/k", cluster.url(node)), b"before");
         cluster.node(node).signal("STOP");
         let _ = request("PUT", &url, Some(("application/json", body.as_bytes())));
+        // An entry that was appended is applied before this write.
+        write(&format!("{}/k", cluster.url(leader)), b"between");
         get(&format!("{}/v2/members", cluster.url(leader))).text().contains(&address)
     });
     cluster.kill(node);
