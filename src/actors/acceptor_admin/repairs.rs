@@ -138,7 +138,10 @@ impl AcceptorAdmin {
 
     /// What this node knows of a repair, for `/debug`.
     pub(crate) fn describe_repair(&self) -> Value {
-        self.view.store_problems.repair()
+        let surveyed = self.view.store_problems.repair();
+        // The repair may have ended since the last survey, and its node be ready.
+        let has_ended = !surveyed["acceptor"].is_null() && self.configuration().patient().is_none();
+        if has_ended { Value::Null } else { surveyed }
     }
 
     async fn survey(&self, now: &Configuration) -> Statuses {
