@@ -55,7 +55,7 @@ pub(crate) trait Keyspace: Send + Sync {
         admission: Admission,
     ) -> Reply<'_, Vec<Error>>;
 
-    /// Likewise for an import into the v3 keyspace. Returns the number of written keys.
+    /// Likewise for an import or a merge into the v3 keyspace. Returns the number of written keys.
     fn import(
         &self,
         run: RestoreMark,

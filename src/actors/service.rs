@@ -2,6 +2,7 @@
 //! takes, what can be read without one, and how much may be under way.
 
 mod admission;
+mod importing;
 mod nodes;
 mod probing;
 mod registers;

@@ -83,6 +83,11 @@ impl WatchHub {
         shared.actors.values().for_each(|(actor, _)| actor.do_send(EndWatchers));
     }
 
+    /// Continues above an index floor. Watchers miss nothing, so they go on.
+    pub fn skip_to(&self, index: u64) {
+        lock(&self.0).history.skip_to(index);
+    }
+
     /// Adds a watcher to the calling thread's actor, and returns the current index.
     pub async fn watch(&self, watch: Watch, sink: Sink) -> Result<Indexed<()>, Failure> {
         let added = self.own_actor().send(AddWatcher { watch, sink }).await;

@@ -23,6 +23,8 @@ pub fn all() -> Vec<Method> {
             Keys(Write), kv::delete_range_reserved),
         unary("/etcdserverpb.KV/Compact", &["kv/compaction"], Keys(Write), kv::compact),
 
+        unary(etcd_proto::times::PATH, &[], Keys(Read), kv::times),
+
         // As in etcd, each create request is checked instead.
         duplex("/etcdserverpb.Watch/Watch", &["watch"], Keys(Read), watch::watch)
             .requiring(Requirement::Anyone),

@@ -5,6 +5,8 @@
 //! suit binary formats.
 
 mod error;
+#[doc(hidden)]
+pub mod times;
 
 macro_rules! packages {
     ($($package:ident),*) => {$(

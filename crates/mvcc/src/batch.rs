@@ -8,6 +8,7 @@ mod leases;
 mod replay;
 
 use bytes::Bytes;
+use etcd_proto::times::TimeMark;
 use etcd_proto::{Error, Event};
 
 pub use self::replay::{Logged, Replay};
@@ -33,6 +34,7 @@ pub struct Batch<'a, R> {
     next: Position,
     row_bytes: usize,
     event_bytes: usize,
+    time_rows: Vec<RowWrite>,
     changes: Changes,
 }
 
@@ -68,13 +70,14 @@ impl<'a, R: Rows> Batch<'a, R> {
             next: Position::default(),
             row_bytes: 0,
             event_bytes: 0,
+            time_rows: Vec::new(),
             changes: Changes { events: Some(Vec::new()), has_previous, ..Changes::default() },
         }
     }
 
     /// Roughly what its rows and events take.
     pub fn size_bytes(&self) -> usize {
-        self.row_bytes + self.event_bytes
+        self.row_bytes + self.event_bytes + ROW_BYTES * self.time_rows.len()
     }
 
     /// The rows to commit atomically, and what changed; `None` if nothing did.
@@ -84,12 +87,14 @@ impl<'a, R: Rows> Batch<'a, R> {
         assert!(compacted >= self.before.compacted, "compacted revisions stay compacted");
         let controls = self.machine.controls.writes_since(&self.controls_before);
         let has_changed_access = !controls.is_empty();
-        if meta == self.before && self.changes.leases.is_empty() && !has_changed_access {
+        let has_other_rows = !self.changes.leases.is_empty() || !self.time_rows.is_empty();
+        if meta == self.before && !has_other_rows && !has_changed_access {
             return None;
         }
         let mut writes = self.rows.history;
         writes.extend(self.changes.leases.iter().map(|(id, lease)| write_lease(*id, *lease)));
         writes.extend(controls);
+        writes.extend(self.time_rows);
         writes.push(meta.write());
         Some((writes, Changes { revision, compacted, has_changed_access, ..self.changes }))
     }
@@ -104,6 +109,17 @@ impl<'a, R: Rows> Batch<'a, R> {
         self.rows.history.push((row, value));
         self.machine.meta.revision = self.next.revision;
         self.next.sub += 1;
+    }
+
+    /// Records the time of the next revision.
+    fn mark_time(&mut self, time_ms: i64) {
+        let mark = TimeMark { revision: self.next.revision, time_ms };
+        self.machine.index.write().times.push(mark, &mut self.time_rows);
+        self.trim_times();
+    }
+
+    fn trim_times(&mut self) {
+        self.machine.index.write().times.trim(self.machine.meta.compacted, &mut self.time_rows);
     }
 
     fn set_lease(&mut self, id: i64, lease: Option<Lease>) {

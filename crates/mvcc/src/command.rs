@@ -34,6 +34,9 @@ const PRINCIPAL_KEY: u8 = 14 << 3 | 2;
 const OVERSIZED: [u8; 2] = [13 << 3, 1];
 /// The protobuf keys of [`Command::Auth`] and [`Command::Alarm`].
 const CONTROL_KEYS: [u8; 2] = [11 << 3 | 2, 12 << 3 | 2];
+/// The protobuf keys of [`Command::Time`] and [`Command::Floor`], which take two bytes.
+const TIME_KEY: [u8; 2] = [0x80, 1];
+const FLOOR_KEY: [u8; 2] = [0x88, 1];
 
 /// A change to the keyspace. The Raft log stores it as protobuf.
 #[derive(Clone, PartialEq, Oneof)]
@@ -75,11 +78,20 @@ pub enum Command {
     /// Raises or clears an alarm.
     #[prost(message, tag = "12")]
     Alarm(AlarmRequest),
+    /// Gives the following revisions this time, in milliseconds since the Unix epoch.
+    #[doc(hidden)]
+    #[prost(int64, tag = "16")]
+    Time(i64),
+    /// Makes the next write skip the revisions up to this one. Unlike a [`Command::Skip`], it keeps
+    /// the history, and the current revision always has an event.
+    #[doc(hidden)]
+    #[prost(int64, tag = "17")]
+    Floor(i64),
 }
 
 #[derive(Message)]
 struct Envelope {
-    #[prost(oneof = "Command", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12")]
+    #[prost(oneof = "Command", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 16, 17")]
     command: Option<Command>,
 }
 
@@ -172,6 +184,8 @@ impl Command {
             Command::CountDown(_)
                 | Command::Import(_)
                 | Command::Skip(_)
+                | Command::Time(_)
+                | Command::Floor(_)
                 | Command::Auth(AuthCommand {
                     change: Some(AuthChange::Stage(_) | AuthChange::OfferTokenKey(_))
                 })
@@ -191,7 +205,9 @@ impl Command {
             Command::Grant(grant) => check_grant(grant.id, grant.ttl)?,
             Command::Import(import) => import.check()?,
             Command::Skip(count) => check_number("revision bump", *count, 1)?,
+            Command::Floor(floor) => check_number("revision", *floor, 1)?,
             Command::Compact(_)
+            | Command::Time(_)
             | Command::Revoke(_)
             | Command::Renew(_)
             | Command::CountDown(_)
@@ -290,6 +306,18 @@ impl Proposal {
         &self.split().1[self.tag().map_or(0, |tag| 1 + size_of_val(&tag))..]
     }
 
+    /// Whether it is a [`Command::Time`].
+    #[doc(hidden)]
+    pub fn is_time(&self) -> bool {
+        self.encoded.starts_with(&TIME_KEY)
+    }
+
+    /// Whether it is a [`Command::Floor`].
+    #[doc(hidden)]
+    pub fn is_floor(&self) -> bool {
+        self.encoded.starts_with(&FLOOR_KEY)
+    }
+
     /// Whether it is a [`Command::Renew`].
     pub fn is_renewal(&self) -> bool {
         let Some(mut id) = self.split().1.strip_prefix(&[RENEW_KEY]) else { return false };
@@ -346,6 +374,12 @@ impl Output {
     /// Whether the comparisons of the outermost transaction held, or an alarm has changed.
     pub fn succeeded(&self) -> bool {
         self.branches.first() == Some(&true)
+    }
+
+    /// How many nested transactions found their comparisons true.
+    #[doc(hidden)]
+    pub fn nested_successes(&self) -> u64 {
+        self.branches.iter().skip(1).filter(|it| **it).count() as u64
     }
 }
 

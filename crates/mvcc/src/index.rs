@@ -14,6 +14,7 @@ use crate::command::Lease;
 use crate::counts::{Counts, Transition};
 use crate::key_range::Span;
 use crate::rows::{Attributes, Position, Version};
+use crate::times::Times;
 use crate::work;
 
 /// How many keys are handled under one lock. Unit tests cross chunk boundaries with few keys.
@@ -37,6 +38,7 @@ pub struct Index {
     /// The keys that each deletion of a range removed, in order. Its row does not list them.
     pub range_deletions: BTreeMap<Position, Arc<[Key]>>,
     pub leases: BTreeMap<i64, Lease>,
+    pub times: Times,
     /// The live keys that have a lease, by lease.
     attached: BTreeSet<(i64, Key)>,
     pub version_count: u64,

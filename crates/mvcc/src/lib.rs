@@ -40,6 +40,7 @@ mod seed;
 #[cfg(test)]
 mod tests;
 mod timeline;
+mod times;
 mod txn;
 mod validation;
 pub mod watch;

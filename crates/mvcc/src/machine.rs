@@ -14,6 +14,7 @@ use crate::key_range::Span;
 use crate::planted::{Bug, is_planted};
 use crate::reclaim::Pass;
 use crate::rows::{Change, Meta, Position, RowWrite, Rows, history, load_leases};
+use crate::times::Times;
 
 /// Revisions and counts. Operations are counted since the replica started.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -41,6 +42,20 @@ pub struct Status {
     pub txns: u64,
     /// Leases that expired.
     pub expired_leases: u64,
+    floor: i64,
+    skipped: i64,
+}
+
+impl Status {
+    /// Corrects a revision that was found by counting back, for those that merges have skipped. It
+    /// may then be too low, until the count no longer reaches any gap.
+    #[doc(hidden)]
+    pub fn discount_skipped(&self, revision: i64) -> i64 {
+        match revision <= self.floor && self.floor < self.revision {
+            true => revision - self.skipped,
+            false => revision,
+        }
+    }
 }
 
 /// The keyspace between two batches. While it is held, the revisions that were readable then,
@@ -131,6 +146,7 @@ impl Machine {
         let (index, meta) = (SharedIndex::default(), Meta::load(rows)?);
         index.write().leases = load_leases(rows)?.into_iter().map(|it| (it.id, it)).collect();
         index.write().floor = meta.compacted;
+        index.write().times = Times::load(rows)?;
         let mut reclaims_from = Position::after(meta.revision);
         for stored in history(rows, Position::default()..reclaims_from) {
             let stored = stored?;
@@ -169,7 +185,7 @@ impl Machine {
 
     /// The current state. Readers may have it once the rows of all batches are committed.
     pub fn moment(&mut self) -> Moment {
-        let Meta { revision, compacted, .. } = self.meta;
+        let Meta { revision, compacted, floor, skipped, .. } = self.meta;
         if self.pins.back().is_none_or(|pin| **pin != compacted) {
             self.pins.push_back(Arc::new(compacted));
         }
@@ -177,6 +193,8 @@ impl Machine {
         let status = Status {
             revision,
             compacted,
+            floor,
+            skipped,
             reclaimed: self.reclaimed,
             keys: index.live.len() as u64,
             versions: index.version_count,

@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use etcd_proto::Error;
+use etcd_proto::times::{TimesRequest, TimesResponse};
 
 use crate::auth::{Auth, AuthData, Slot};
 use crate::command::Lease;
@@ -51,6 +52,12 @@ impl Reader {
     /// The keys of a lease in order, as recent as [`Reader::lease`].
     pub fn lease_keys(&self, id: i64) -> Vec<Bytes> {
         self.moment.index().attached(id).into_iter().map(|key| key.into_vec().into()).collect()
+    }
+
+    /// The times of its revisions. A later compaction may have removed the oldest ones.
+    #[doc(hidden)]
+    pub fn times(&self, request: TimesRequest) -> TimesResponse {
+        self.moment.index().read().times.find(request, self.compacted(), self.revision())
     }
 
     /// The users and roles of its moment.

@@ -7,6 +7,7 @@
 //! | `0xf7`, [`Position`], [`Change`] | the value of a put |
 //! | `0xf8`, ... | users and roles; see `auth/rows.rs` |
 //! | `0xf9` | the alarms |
+//! | `0xfa`, `t`, revision, time | nothing; see `times.rs` |
 //!
 //! The store keeps row keys in memory, so loading the index and filtering history read nothing
 //! from disk. A change that is too long for a row key precedes the value instead.
@@ -26,6 +27,7 @@ const LEASE: u8 = 0xf6;
 const HISTORY: u8 = 0xf7;
 pub const AUTH: u8 = 0xf8;
 pub const ALARMS: u8 = 0xf9;
+pub const TIMES: [u8; 2] = [0xfa, b't'];
 /// The rows that differ between replicas until each has reclaimed what is compacted.
 pub const HISTORY_ROWS: Range<&[u8]> = &[HISTORY]..&[HISTORY + 1];
 
@@ -91,10 +93,16 @@ pub struct Meta {
     /// The latest stamp of any lease.
     #[prost(uint64, tag = "3")]
     pub stamp: u64,
+    /// New revisions are above this.
+    #[prost(int64, tag = "4")]
+    pub floor: i64,
+    /// How many revisions up to the floor are unused, apart from gaps that were compacted before.
+    #[prost(int64, tag = "5")]
+    pub skipped: i64,
 }
 
 impl Meta {
-    pub const INITIAL: Meta = Meta { revision: 1, compacted: -1, stamp: 0 };
+    pub const INITIAL: Meta = Meta { revision: 1, compacted: -1, stamp: 0, floor: 0, skipped: 0 };
 
     pub fn load(rows: &dyn Rows) -> Result<Self, Error> {
         rows.get(&[META])?.map_or(Ok(Self::INITIAL), Self::decode).map_err(|_| corrupt(&[META]))

@@ -167,9 +167,9 @@ pub use storage::store::Store;
 #[doc(hidden)]
 pub use storage::store::{Remains, Seeding, Syncer};
 pub use support::clock::Clock;
-#[doc(hidden)]
-pub use support::levels::OVERSIZE_LEVEL;
 pub use support::levels::{AUTH_LEVEL, LEARNER_LEVEL};
+#[doc(hidden)]
+pub use support::levels::{LEVEL_6, OVERSIZE_LEVEL};
 pub use support::runtime::Runtime;
 #[doc(hidden)]
 pub use support::{lock::lock, throttle::Throttle};

@@ -66,6 +66,9 @@ pub struct Options {
     /// Has openraft assert that no follower's log shrinks, for simulations in which none can.
     #[doc(hidden)]
     pub asserts_log_growth: bool,
+    /// The time that it gives to revisions, for simulations, whose logs must be repeatable.
+    #[doc(hidden)]
+    pub fixed_time: Option<std::time::SystemTime>,
 }
 
 impl Options {

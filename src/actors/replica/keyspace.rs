@@ -73,6 +73,10 @@ impl Observer for Feed {
         self.hub.reset(index);
     }
 
+    fn raised_to(&mut self, index: u64) {
+        self.hub.skip_to(index);
+    }
+
     fn needs_previous(&mut self) -> bool {
         if self.has_new_watch.swap(false, Relaxed) || self.hub.has_watchers() {
             self.watched_at = Some(Instant::now());
@@ -188,7 +192,8 @@ impl Keyspace for ReplicaKeyspace {
         admission: Admission,
     ) -> Reply<'_, u64> {
         self.restore(run, RestoreBatch::V3(import), admission, |output| match output {
-            MachineOutput::V3(Ok(output)) => Ok(output.imported),
+            MachineOutput::V3(Ok(output)) => Ok(output.imported + output.nested_successes()),
+            MachineOutput::V3(Err(error)) => Err(Refusal::Failed(error.to_string())),
             other => Err(Refusal::Unknown(format!("unexpected output: {other:?}"))),
         })
     }

@@ -60,19 +60,6 @@ impl Service {
         Ok(self.keyspace()?.load(run, writes, admission).await?.value)
     }
 
-    /// See [`Keyspace::import`]. The caller has checked the feature level.
-    pub(crate) async fn import(
-        &self,
-        run: RestoreMark,
-        import: mvcc::Import,
-    ) -> Result<u64, Failure> {
-        let import =
-            mvcc::Proposal::within(&mvcc::Command::Import(import), mvcc::RequestLimits::HIGHEST);
-        let import = import.map_err(|error| Refusal::Failed(error.to_string()))?;
-        let admission = self.admit(import.size_bytes()).await?;
-        Ok(self.keyspace()?.import(run, import, admission).await?.value)
-    }
-
     /// Makes the client APIs reject requests until the cluster has had a restore.
     pub(crate) fn await_restore(&mut self) {
         self.awaits_restore = true;
@@ -198,7 +185,7 @@ impl Service {
         self.keyspace.as_ref().map(|keyspace| keyspace.ttl_counts()).unwrap_or_default()
     }
 
-    async fn admit(&self, bytes: usize) -> Result<Admission, Refusal> {
+    pub(super) async fn admit(&self, bytes: usize) -> Result<Admission, Refusal> {
         let (permit, timeout) = self.admit_command(bytes, Self::timeout_for(bytes)).await?;
         Ok(Admission { timeout, permit, connection: 0 })
     }
@@ -207,7 +194,7 @@ impl Service {
         self.keyspace.as_deref().filter(|keyspace| keyspace.is_enabled())
     }
 
-    fn keyspace(&self) -> Result<&dyn Keyspace, Refusal> {
+    pub(super) fn keyspace(&self) -> Result<&dyn Keyspace, Refusal> {
         let missing = || Refusal::Failed("this node has no TTLs, directories or watches".into());
         self.keyspace.as_deref().ok_or_else(missing)
     }

@@ -122,7 +122,7 @@ impl V3 {
     }
 
     /// Names the principal only while that matters, so other clusters send and store nothing new.
-    pub(super) fn signed(&self, proposal: &Proposal) -> Proposal {
+    pub(crate) fn signed(&self, proposal: &Proposal) -> Proposal {
         match self.auth().is_enabled() {
             true => proposal.signed(self.principal()),
             false => proposal.clone(),

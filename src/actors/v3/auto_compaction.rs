@@ -17,7 +17,10 @@ impl V3 {
         let started = Instant::now();
         loop {
             let status = self.status();
-            if let Some(revision) = compactor.tick(started.elapsed(), status.revision)
+            let is_counted = matches!(setting, AutoCompaction::Revision(_));
+            let due = compactor.tick(started.elapsed(), status.revision);
+            if let Some(revision) =
+                due.map(|it| if is_counted { status.discount_skipped(it) } else { it })
                 && revision > status.compacted
                 && self.replica().leader() == Some(self.0.id)
             {

@@ -1,5 +1,6 @@
 //! The KV service: checks permissions and passes the request on.
 
+use etcd_proto::times::{TimesRequest, TimesResponse};
 use etcd_proto::{
     CompactionRequest, CompactionResponse, DeleteRangeRequest, DeleteRangeResponse, Error,
     PutRequest, PutResponse, RangeRequest, RangeResponse, TxnRequest, TxnResponse,
@@ -63,4 +64,9 @@ pub async fn delete_range(
 
 pub async fn txn(call: Call, request: TxnRequest) -> Result<TxnResponse, Error> {
     Ok(txn_reserved(call, request).await?.value)
+}
+
+/// It needs no quorum, because the caller has had the revisions that it asks about from this member.
+pub async fn times(call: Call, request: TimesRequest) -> Result<TimesResponse, Error> {
+    Ok(call.v3().replica().state().v3().times(request))
 }

@@ -27,6 +27,9 @@ struct Options {
     run: Option<RestoreMark>,
     /// Without `run`: the restore that holds clients off, if there is one.
     backup: Option<NonZeroU32>,
+    /// Makes the releases reject the request that would compact in a merge.
+    #[serde(default, rename = "merge")]
+    _merge: bool,
 }
 
 /// A batch, sorted by how it is written.
@@ -69,6 +72,12 @@ pub async fn batch(
     let mark = state.restore_mark().await?;
     if options.run.map_or(mark.unfinished() != options.backup, |run| run != mark) {
         return Err(ApiError::Conflict("this restore has ended, or another has begun".into()));
+    }
+    let has_alarm = state.service.v3().is_some_and(|v3| !v3.alarms().is_empty());
+    if has_alarm && work.v3.is_some() && mark.admits(None) {
+        return Err(ApiError::Conflict(
+            "an alarm blocks v3 writes; see `etcdctl alarm list`".into(),
+        ));
     }
     if let Some(auth) = work.auth.take() {
         if request.conn_data::<Authorization>().is_some() {

@@ -13,7 +13,7 @@ use crate::http::{ApiError, ClientState};
 use crate::identity::{Raise, RestoreMark, RestoreStep};
 use crate::kv::v2::{Page, PageRequest};
 use crate::kv::{Consistency, Refusal};
-use crate::raft::AUTH_LEVEL;
+use crate::raft::{AUTH_LEVEL, LEVEL_6};
 
 /// Each step is safe to repeat. Those that name only a backup cannot tell its runs apart.
 #[derive(Deserialize)]
@@ -56,6 +56,10 @@ pub async fn status(
     status["unfinished"] = json!(backup_of(mark));
     status["awaited"] = json!(state.with_awaited(mark) == RestoreMark::AWAITED);
     status["mark"] = json!(mark);
+    if let Some(v3) = state.service.v3() {
+        let can_skip = state.upgrader().known_level() >= LEVEL_6;
+        status["merges"] = json!({ "revision": v3.status().revision, "canSkip": can_skip });
+    }
     if let Some(v3) = state.service.v3().filter(|_| state.upgrader().known_level() >= AUTH_LEVEL) {
         status["authentication"] = json!(match request.conn_data::<Authorization>() {
             Some(_) => "usersFile",

@@ -165,6 +165,7 @@ pub fn start(world: &Rc<World>, id: ReplicaId) {
     options.self_repair = if repairs { SelfRepair::On } else { SelfRepair::Off };
     options.priority = world.priorities.borrow().get(&id).copied();
     options.asserts_log_growth = !world.repairs.get();
+    options.fixed_time = Some(std::time::UNIX_EPOCH);
     // Nobody can call at the first start, where listening would only use up the period of faults.
     options.can_be_called = machine.lives > 1;
     world.count(|counts| counts.torn_tails += u64::from(disk.log().was_torn()));

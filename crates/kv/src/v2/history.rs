@@ -1,6 +1,7 @@
 //! The most recent events, from which a watch can catch up.
 
 use std::collections::VecDeque;
+use std::ops::RangeInclusive;
 use std::time::SystemTime;
 
 use super::{Error, ErrorCode, Event};
@@ -12,6 +13,8 @@ pub struct History {
     bytes: usize,
     /// Every event above this index is present.
     cleared_index: u64,
+    /// The indices that floors have skipped, oldest first.
+    gaps: VecDeque<RangeInclusive<u64>>,
 }
 
 impl History {
@@ -22,12 +25,22 @@ impl History {
 
     /// An empty history of a store that has reached `index`.
     pub fn new(index: u64) -> Self {
-        History { events: VecDeque::new(), bytes: 0, cleared_index: index }
+        History { events: VecDeque::new(), bytes: 0, cleared_index: index, gaps: VecDeque::new() }
     }
 
     /// The index of the latest change.
     pub fn index(&self) -> u64 {
-        self.events.back().map_or(self.cleared_index, |(event, _)| event.node.modified_index)
+        let last = self.events.back().map(|(event, _)| event.node.modified_index);
+        last.max(self.gaps.back().map(|gap| *gap.end())).unwrap_or(0).max(self.cleared_index)
+    }
+
+    /// Continues above an index floor, and keeps the events.
+    #[doc(hidden)]
+    pub fn skip_to(&mut self, floor: u64) {
+        self.gaps.push_back(self.index() + 1..=floor);
+        if self.gaps.len() > Self::MAX_EVENTS {
+            *self = History::new(floor);
+        }
     }
 
     /// Appends the latest event, with the time from which its TTLs count.
@@ -44,8 +57,11 @@ impl History {
 
     /// The events at or above `index`, or error 401 if some are no longer kept.
     pub fn since(&self, index: u64) -> Result<impl Iterator<Item = &(Event, SystemTime)>, Error> {
-        if index <= self.cleared_index {
-            let oldest = self.cleared_index + 1;
+        // Whoever has seen an index in a gap has seen changes that this cluster has lost.
+        let gap = self.gaps.iter().find(|gap| *gap.start() < index && index <= *gap.end());
+        let cleared_index = self.cleared_index.max(gap.map_or(0, |gap| *gap.end()));
+        if index <= cleared_index {
+            let oldest = cleared_index + 1;
             let cause = format!("the requested history has been cleared [{oldest}/{index}]");
             return Err(Error::new(ErrorCode::EventIndexCleared, cause, self.index()));
         }

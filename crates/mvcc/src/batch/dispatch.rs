@@ -34,7 +34,8 @@ impl<R: Rows> Batch<'_, R> {
 
     pub(super) fn execute(&mut self, command: &Command) -> Result<Output, Error> {
         let mut output = Output { base: self.machine.meta.revision, ..Output::default() };
-        self.next = Position::after(output.base);
+        let base = output.base.max(self.machine.meta.floor);
+        self.next = Position::after(base);
         match command {
             Command::Txn(txn) => self.txn(txn, &mut output)?,
             Command::Put(put) => {
@@ -45,6 +46,7 @@ impl<R: Rows> Batch<'_, R> {
             Command::Compact(revision) => {
                 check_revision(*revision, self.machine.meta.compacted + 1, output.base)?;
                 self.machine.meta.compacted = *revision;
+                self.trim_times();
             }
             Command::Grant(grant) => output.ttl = self.grant(grant)?,
             Command::Revoke(id) => self.revoke(*id)?,
@@ -52,10 +54,15 @@ impl<R: Rows> Batch<'_, R> {
             Command::CountDown(countdown) => self.count_down(*countdown)?,
             Command::Import(import) => output.imported = self.import(import),
             Command::Skip(count) => self.skip(*count),
+            Command::Time(time_ms) => self.mark_time(*time_ms),
+            Command::Floor(floor) => self.raise_floor(*floor),
             Command::Auth(command) => self.change_auth(command)?,
             Command::Alarm(request) => output.branches.push(self.change_alarm(*request)?),
         }
         output.revision = self.machine.meta.revision;
+        if output.revision > output.base {
+            output.base = base;
+        }
         Ok(output)
     }
 }

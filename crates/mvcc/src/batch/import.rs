@@ -35,7 +35,17 @@ impl<R: Rows> Batch<'_, R> {
     }
 
     pub(super) fn skip(&mut self, count: i64) {
-        self.jump_to((self.machine.meta.revision + count).min(MAX_REVISION));
+        let highest = self.machine.meta.revision.max(self.machine.meta.floor);
+        self.jump_to((highest + count).min(MAX_REVISION));
+    }
+
+    pub(super) fn raise_floor(&mut self, floor: i64) {
+        let meta = &mut self.machine.meta;
+        let highest = meta.revision.max(meta.floor);
+        if floor > highest {
+            let earlier = if meta.compacted < meta.floor { meta.skipped } else { 0 };
+            (meta.floor, meta.skipped) = (floor, earlier + floor - highest);
+        }
     }
 
     /// Compacts beyond the command's own revision, which watchers wait for, so that they all end.

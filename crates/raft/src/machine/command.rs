@@ -155,6 +155,7 @@ impl Command {
             _ if mark.admits(None) => true,
             Command::Repair(_) | Command::Receipts(_) => true,
             Command::Submit(_, submission) => submission.is_read(),
+            Command::V3(proposal) if proposal.is_time() => true,
             // A recovery skips revisions even if a restore is unfinished.
             Command::V3(proposal) => matches!(proposal.command(), Ok(mvcc::Command::Skip(_))),
             _ => false,
@@ -229,13 +230,26 @@ impl Command {
 
     /// Whether it is a v3 command beyond etcd's default limits.
     pub(crate) fn is_oversized(&self) -> bool {
-        matches!(self, Command::V3(it) | Command::Restore(_, RestoreBatch::V3(it)) if it.is_oversized())
+        self.as_v3().is_some_and(mvcc::Proposal::is_oversized)
+    }
+
+    /// Whether the v3 keyspace may have a new revision after it.
+    pub(crate) fn may_add_revision(&self) -> bool {
+        self.as_v3().is_some_and(|proposal| !proposal.is_renewal())
+    }
+
+    fn as_v3(&self) -> Option<&mvcc::Proposal> {
+        match self {
+            Command::V3(it) | Command::Restore(_, RestoreBatch::V3(it)) => Some(it),
+            _ => None,
+        }
     }
 
     /// The feature level that a release needs to store and apply it.
     pub(crate) fn feature_level(&self) -> FeatureLevel {
         match self {
             Command::Submit(..) => FeatureLevel::BASE,
+            _ if self.as_v3().is_some_and(|it| it.is_time() || it.is_floor()) => LEVEL_6,
             _ if self.is_oversized() => OVERSIZE_LEVEL,
             Command::Restore(..) => LEVEL_3,
             Command::V3(proposal) if proposal.needs_access_control() => AUTH_LEVEL,
@@ -344,6 +358,12 @@ pub trait Observer: Send + Sync {
 
     /// The changes up to `index` are not reported: a snapshot or an index floor skipped them.
     fn skipped_to(&mut self, index: u64);
+
+    /// An index floor has skipped the indices up to `index`. This cluster has no changes there.
+    #[doc(hidden)]
+    fn raised_to(&mut self, index: u64) {
+        self.skipped_to(index);
+    }
 
     /// Whether the next events need their previous node even if that costs a disk read.
     fn needs_previous(&mut self) -> bool;

@@ -2,7 +2,7 @@
 //!
 //! A record stands under its key as it is. No key, being UTF-8, begins with one
 //! of the bytes that stand in front of the other rows, and these are behind all
-//! records. The bytes `0xf5` to `0xf9` belong to [`mvcc`].
+//! records. The bytes `0xf5` to `0xf9` belong to [`mvcc`], and so does the extended row `t`.
 //!
 //! All one-byte prefixes are taken. A new kind of row is an *extended row*: its prefix is `0xfa` and
 //! a second byte of its own, which leaves room for 256 kinds. It needs feature level 6 or later. No

@@ -196,7 +196,10 @@ impl Replica {
         }
         let Some(deadline) = group.iter().map(|waiting| waiting.deadline).max() else { return 0 };
         let count = group.iter().map(|it| it.commands.len()).sum();
-        let (mut commands, mut receipts) = (Vec::with_capacity(count + 1), Receipts::default());
+        let (mut commands, mut receipts) = (Vec::with_capacity(count + 2), Receipts::default());
+        let (time, timed) = self.time_for(&group).unzip();
+        commands.extend(time);
+        let own_commands = commands.len();
         let split = |waiting: WaitingWrite| {
             for (id, position) in waiting.ids.into_iter().zip(commands.len()..) {
                 id.into_iter().for_each(|id| receipts.push(position, id));
@@ -215,7 +218,8 @@ impl Replica {
         };
         match proposed {
             Ok(Ok(response)) => {
-                respond_with_outputs(writers, response);
+                timed.into_iter().for_each(|timed| self.queues.note_time(timed));
+                respond_with_outputs(writers, own_commands, response);
                 return count;
             }
             Ok(Err(refusal)) => respond(writers, repeat(Ok(Err(refusal)))),
@@ -253,10 +257,14 @@ impl Replica {
     }
 }
 
-fn respond_with_outputs(writers: Vec<Writer>, Committed { position, response }: Committed) {
+/// The first `own_commands` of the entry are the leader's, and have no writer.
+fn respond_with_outputs(writers: Vec<Writer>, own_commands: usize, committed: Committed) {
+    let Committed { position, response } = committed;
     let done = |(output, index)| Ok(admitted(Indexed::new(output, index, Some(position))));
     match response {
-        Response::Executed(outputs) => respond(writers, outputs.into_iter().map(done)),
+        Response::Executed(outputs) => {
+            respond(writers, outputs.into_iter().skip(own_commands).map(done))
+        }
         Response::Applied(outcomes) => {
             let outputs = outcomes.into_iter().map(|(it, index)| (Output::Submitted(it), index));
             respond(writers, outputs.map(done));

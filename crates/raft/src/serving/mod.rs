@@ -24,6 +24,7 @@ pub mod reads;
 pub mod receiving;
 pub mod reserve;
 pub mod restoring;
+mod revision_times;
 pub mod revocations;
 pub mod revoking;
 pub mod serve;

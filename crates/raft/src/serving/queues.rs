@@ -23,6 +23,11 @@ pub enum WriteQueue {
     Renewals,
 }
 
+/// The term and moment in which an entry got a time. Until that entry is committed, it may be
+/// lost, so the following entries get times too.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Timed(pub u64, pub Instant);
+
 /// The sending ends. Once the replica has stopped, what is queued is dropped, and its sender
 /// notices that.
 pub struct Queues {
@@ -31,6 +36,7 @@ pub struct Queues {
     renewals: mpsc::UnboundedSender<WaitingWrite>,
     delay: Mutex<BatchDelay>,
     revocations: Mutex<Revocations>,
+    last_time: Mutex<Option<Timed>>,
 }
 
 /// The receiving ends, each for a task of its own.
@@ -52,6 +58,7 @@ impl Queues {
                 renewals,
                 delay: Mutex::default(),
                 revocations: Mutex::default(),
+                last_time: Mutex::default(),
             },
             Receivers {
                 reads: read_receiver,
@@ -64,6 +71,16 @@ impl Queues {
     /// The forwarded writes that must not leave the queues for the log.
     pub fn revocations(&self) -> MutexGuard<'_, Revocations> {
         lock(&self.revocations)
+    }
+
+    /// Of the last committed entry with a time.
+    pub fn last_time(&self) -> Option<Timed> {
+        *lock(&self.last_time)
+    }
+
+    pub fn note_time(&self, committed: Timed) {
+        let last = &mut *lock(&self.last_time);
+        *last = Some(committed).max(*last);
     }
 
     pub fn push_read(&self, read: WaitingRead) {

@@ -32,6 +32,6 @@ pub const REPAIR_LEVEL: FeatureLevel = LEVEL_4;
 /// - Members tell the leader their priorities, and a leader learns that an operator chose it.
 pub const LEVEL_5: FeatureLevel = FeatureLevel::new(5);
 
-/// From this level on, replicas send [envelopes](crate::envelope), and the state may have
-/// [extended rows](crate::machine::rows).
+/// From this level on, replicas send envelopes, and the state may have
+/// extended rows.
 pub const LEVEL_6: FeatureLevel = FeatureLevel::new(6);

@@ -79,7 +79,7 @@ impl Store {
         if let Some(observer) = &mut self.observer {
             observer.changed(events);
             if has_skipped {
-                observer.skipped_to(index);
+                observer.raised_to(index);
             }
         }
         if let Some((observer, changes)) = self.v3_observer.as_mut().zip(v3_changes) {
