@@ -61,6 +61,7 @@ mod ten_nodes;
 mod threads;
 mod tutorial;
 mod two_clusters;
+mod undo;
 mod upgrade;
 mod v3_commands;
 mod v3_faults;

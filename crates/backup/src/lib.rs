@@ -37,6 +37,7 @@ mod batch;
 mod entry;
 mod etcd_heading;
 mod item;
+mod segment;
 mod trailer;
 mod v3;
 
@@ -56,6 +57,8 @@ pub use self::etcd_heading::EtcdHeading;
 #[doc(hidden)]
 pub use self::item::Format;
 pub use self::item::Item;
+#[doc(hidden)]
+pub use self::segment::{ARCHIVE_FORMAT, Segment};
 use self::trailer::Check;
 #[doc(hidden)]
 pub use self::trailer::Trailer;

@@ -11,7 +11,7 @@ use client::{Endpoint, Security, Watcher};
 use config::Cluster;
 use futures::future::LocalBoxFuture;
 
-use crate::backup::{EtcdSource, Merge};
+use crate::backup::{ArchiveHealth, EtcdSource, Merge, Retention};
 use crate::dump::Format;
 use crate::error::ControlError;
 use crate::import::Import;
@@ -21,7 +21,8 @@ use crate::operate::{AcceptorControl, At, Pace};
 use crate::plan::Operation;
 use crate::single::SingleStep;
 use crate::status::StatusOptions;
-use crate::v3_keys::V3Keys;
+use crate::v3_data::when::When;
+use crate::v3_keys::{HistoryQuery, Revert, V3Keys};
 
 type Done = Result<(), ControlError>;
 type Counted = Result<u64, ControlError>;
@@ -51,8 +52,10 @@ boxed! {
     back_up_listed(endpoint: &'a Endpoint, path: &'a Path) -> Counted = crate::back_up_listed;
     export_etcd(nodes: &'a [Endpoint], path: &'a Path)
         -> Result<i64, ControlError> = crate::export_etcd;
-    restore_with_bump(path: &'a Path, are_lines: bool, nodes: &'a [Endpoint],
-        merge: Option<Merge>, bump: u64) -> Counted = crate::restore_with_bump;
+    restore_at(path: &'a Path, are_lines: bool, at: Option<When>, nodes: &'a [Endpoint],
+        merge: Option<Merge>, bump: Option<u64>) -> Counted = crate::backup::restore_at;
+    follow(nodes: &'a [Endpoint], path: &'a Path, retention: Retention, health: &'a ArchiveHealth)
+        -> Done = crate::backup::follow;
     abort_restore(nodes: &'a [Endpoint]) -> Done = crate::abort_restore;
     import(import: Import, nodes: &'a [Endpoint], timeout: Duration) -> Done = Import::perform;
     connect_to_etcd(endpoint: &'a Endpoint, security: &'a Security, login: Option<(&'a str,
@@ -81,6 +84,10 @@ boxed! {
     hint_at_v3(nodes: &'a [Endpoint], key: &'a str) -> Option<String> = crate::hint_at_v3;
     v3_keys(nodes: &'a [Endpoint], timeout: Duration, format: KeyFormat)
         -> Result<V3Keys, KeyError> = V3Keys::new;
+    v3_resolve(keys: &'a mut V3Keys, prefix: Bytes, when: When)
+        -> Result<i64, KeyError> = V3Keys::resolve;
+    v3_history(keys: V3Keys, query: HistoryQuery) -> KeyDone = V3Keys::history;
+    v3_revert(keys: V3Keys, revert: Revert) -> KeyDone = V3Keys::revert;
     v3_get(keys: V3Keys, key: Bytes, revision: i64) -> KeyDone = V3Keys::get;
     v3_list(keys: V3Keys, prefix: Bytes, revision: i64, limit: Option<u64>)
         -> KeyDone = V3Keys::list;

@@ -51,6 +51,16 @@ impl KeyError {
     }
 }
 
+impl From<crate::ControlError> for KeyError {
+    /// For work that has changed nothing.
+    fn from(error: crate::ControlError) -> Self {
+        match error {
+            crate::ControlError::NotNow(why) => KeyError::Failed(why),
+            other => KeyError::Arguments(other.to_string()),
+        }
+    }
+}
+
 impl From<ClientError> for KeyError {
     fn from(error: ClientError) -> Self {
         match Trial::from(error) {

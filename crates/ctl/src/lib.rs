@@ -51,11 +51,12 @@ mod stored;
 mod survey;
 mod top;
 mod upgrade;
+mod v3_data;
 mod v3_keys;
 mod watch;
 
 #[doc(hidden)]
-pub use backup::export_etcd;
+pub use backup::{ArchiveHealth, Retention, export_etcd, verify_archive};
 pub use backup::{
     EtcdSource, Merge, abort_restore, back_up, back_up_listed, how_to_go_on, restore,
     restore_with_bump, verify as verify_backup,
@@ -93,5 +94,9 @@ pub use top::show_top;
 #[doc(hidden)]
 pub use top::{show_top_at, show_top_of};
 pub use upgrade::{finish_upgrade, show_upgrade};
+#[doc(hidden)]
+pub use v3_data::{selection::Selection, when::When};
 pub use v3_keys::V3Keys;
+#[doc(hidden)]
+pub use v3_keys::{HistoryQuery, Revert};
 pub use watch::{show_changes, show_leaders};

@@ -1,7 +1,7 @@
 //! Redis's glob patterns, for `SCAN` and `PSUBSCRIBE`.
 
 /// Whether `pattern` matches all of `text`. It takes at most the product of their lengths.
-pub(crate) fn matches(mut pattern: &[u8], mut text: &[u8]) -> bool {
+pub fn matches(mut pattern: &[u8], mut text: &[u8]) -> bool {
     // Where to continue if the latest `*` must take another byte.
     let mut retry = None;
     loop {

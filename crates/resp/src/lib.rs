@@ -13,7 +13,8 @@ mod batch;
 mod command;
 mod commit;
 mod draft;
-mod glob;
+#[doc(hidden)]
+pub mod glob;
 mod handshake;
 mod inspection;
 mod key;

@@ -4,40 +4,52 @@ use std::path::{Path, PathBuf};
 
 use gryadka::client::Endpoint;
 use gryadka::ctl::{
-    ControlError, FileKind, Merge, boxed, how_to_go_on, is_stream, say, verify_backup, warn,
+    ControlError, FileKind, Merge, When, boxed, how_to_go_on, is_stream, say, verify_archive,
+    verify_backup, warn,
 };
-use gryadka::kv::DEFAULT_INDEX_BUMP;
 use structopt::StructOpt;
 
+use super::follow;
 use super::nodes::{Chosen, Nodes, Prefer};
 
 /// Back up all keys of a running cluster to a file
 ///
 /// On Raft the backup is a point-in-time snapshot. On CASPaxos each key has a value it held at
 /// some time during the backup. The file is zstd-compressed, with one JSON line per key.
+///
+/// With --follow, it keeps running and maintains an archive of full backups and all v3 changes.
 #[derive(StructOpt)]
 #[structopt(after_help = "EXAMPLES:
     gryadkactl backup --cluster cluster.json monday.backup
     gryadkactl backup --endpoints 127.0.0.1:2379 - | ssh vault 'cat >monday'
     gryadkactl backup --verify monday.backup
         checks the file for corruption
+    gryadkactl backup --follow archive --keep 48h
+    gryadkactl backup --verify archive
+        lists the periods that can be restored
     gryadkactl backup --etcd 127.0.0.1:2379 old.backup
 
 EXIT CODES:
     0  the backup is complete and intact
     1  no node could list its keys, or the file could not be written
     2  invalid arguments, a corrupt file, or FILE exists and is not a backup
-    3  the nodes belong to different clusters")]
+    3  the nodes belong to different clusters; with --follow, also rejected
+       credentials, or another process that writes the archive")]
 pub struct Backup {
     #[structopt(flatten)]
     nodes: Nodes,
     /// Back up this gryadka or raftkvd node, or the v2 keys of this etcd server, instead
     #[structopt(long, value_name = "HOST:PORT", conflicts_with_all = &["verify", "endpoints"])]
     etcd: Option<Endpoint>,
-    /// Verify an existing backup instead of creating one
+    /// Verify an existing backup or archive instead of creating one
     #[structopt(long)]
     verify: bool,
-    /// The backup file; - is standard output, or standard input with --verify
+    /// Keep an archive in the directory FILE up to date, until stopped
+    #[structopt(long, conflicts_with = "verify")]
+    follow: bool,
+    #[structopt(flatten)]
+    following: follow::Options,
+    /// The backup file or the archive's directory; - is standard output, or standard input with --verify
     #[structopt(name = "FILE", parse(from_os_str))]
     file: PathBuf,
 }
@@ -64,7 +76,7 @@ pub struct ExportEtcd {
     file: PathBuf,
 }
 
-/// Restore a backup or an etcd snapshot into a running cluster
+/// Restore a backup, an archive or an etcd snapshot into a running cluster
 ///
 /// The target cluster may have different nodes and use either protocol. TTLs restart with the
 /// time they had left (from a restarted CASPaxos node: up to the full TTL).
@@ -73,6 +85,7 @@ pub struct ExportEtcd {
 #[derive(StructOpt)]
 #[structopt(after_help = "EXAMPLES:
     gryadkactl restore --cluster new.json monday.backup
+    gryadkactl restore --cluster new.json archive --at '2026-12-30 14:05'
     gryadkactl restore --cluster cluster.json monday.backup --merge keep
         restores only keys that are missing from the cluster
     zstdcat monday.backup | grep '^{\"key\":\"shop/' |
@@ -103,7 +116,10 @@ pub struct Restore {
     /// bump that this data missed; with 0, indices may be reused (default: 1000000000)
     #[structopt(long, value_name = "N", parse(try_from_str = gryadka::ctl::parse_index_bump))]
     bump_index: Option<u64>,
-    /// The backup file or a pipe; - is standard input
+    /// Restore an archive as of this revision or time (default: its end)
+    #[structopt(long, value_name = "WHEN", conflicts_with = "lines")]
+    at: Option<When>,
+    /// The backup file, a pipe, or the archive's directory; - is standard input
     #[structopt(name = "FILE", parse(from_os_str))]
     file: PathBuf,
 }
@@ -130,7 +146,14 @@ pub struct AbortRestore {
 }
 
 /// Saves all keys, or checks a file, and ends the process.
-pub fn run(Backup { nodes, etcd, verify, file }: Backup) -> ! {
+pub fn run(Backup { nodes, etcd, verify, follow, following, file }: Backup) -> ! {
+    if follow {
+        follow::run(&nodes.or_only(etcd), &file, following);
+    }
+    if verify && file.is_dir() {
+        let verified = super::in_background(move || verify_archive(&file));
+        super::run(verified, ControlError::exit_status, "interrupted");
+    }
     let save = async |path: &Path| match etcd {
         Some(etcd) => boxed::back_up_listed(&etcd, path).await,
         None => boxed::back_up(&sources(&nodes), path).await,
@@ -175,17 +198,10 @@ pub fn run_export(ExportEtcd { nodes, file }: ExportEtcd) -> ! {
 }
 
 /// Writes all keys back, and ends the process.
-pub fn run_restore(Restore { nodes, etcd, merge, lines, bump_index, file }: Restore) -> ! {
+pub fn run_restore(Restore { nodes, etcd, merge, lines, bump_index, at, file }: Restore) -> ! {
     let endpoints = nodes.or_only(etcd);
     let done = async {
-        let written = boxed::restore_with_bump(
-            &file,
-            lines,
-            &endpoints,
-            merge,
-            bump_index.unwrap_or(DEFAULT_INDEX_BUMP),
-        )
-        .await?;
+        let written = boxed::restore_at(&file, lines, at, &endpoints, merge, bump_index).await?;
         say(&format!("{written} keys written"));
         Ok(())
     };

@@ -8,6 +8,7 @@ mod chart;
 mod check;
 mod clients;
 mod coordination;
+mod follow;
 mod import;
 mod import_etcd;
 mod inspect;
@@ -333,6 +334,11 @@ fn run<E: Display>(
 ) -> ! {
     let command = command.map_err(|error| (exit_status(&error), error.to_string()));
     run_boxed(command.boxed_local(), interrupted)
+}
+
+/// Runs work that blocks, so that Ctrl-C is still noticed.
+async fn in_background<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
+    tokio::task::spawn_blocking(work).await.expect("a panic ends the process")
 }
 
 /// Not generic, so that the runtime is compiled once for all commands.

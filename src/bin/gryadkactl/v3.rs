@@ -1,11 +1,12 @@
 //! `gryadkactl v3`: the key commands for the etcd v3 keyspace.
 
 use std::ffi::OsStr;
+use std::path::PathBuf;
 use std::time::Duration;
 
 use bytes::Bytes;
 use gryadka::config::EXIT_BAD_CONFIG;
-use gryadka::ctl::{KeyError, KeyFormat, V3Keys, boxed};
+use gryadka::ctl::{HistoryQuery, KeyError, KeyFormat, Revert, Selection, V3Keys, When, boxed};
 use gryadka::process::fail;
 use mvcc::MAX_REQUEST_BYTES;
 use structopt::StructOpt;
@@ -14,15 +15,17 @@ use structopt::clap::{AppSettings, ArgMatches};
 use super::coordination::parse_ttl;
 use super::keys::{Target, run_with_hint, value_up_to};
 
-/// Read, write and watch etcd v3 keys (Raft only)
+/// Read, write, watch and revert etcd v3 keys (Raft only)
 ///
 /// v3 keys are separate from the keys of the other commands. A write whose response is lost is
-/// not retried, and exits with code 5.
+/// not retried, and exits with code 5. Wherever a command takes a revision, it also takes a time,
+/// such as "10m ago" or "2026-12-30 14:05".
 #[derive(StructOpt)]
 #[structopt(after_help = "EXAMPLES:
     gryadkactl v3 put /config/color green
     gryadkactl v3 ls /registry/pods/
-    gryadkactl v3 watch --prefix /config/")]
+    gryadkactl v3 watch --prefix /config/
+    gryadkactl v3 revert --prefix /config/ --to '10m ago'")]
 pub enum Command {
     /// Get the value of a key
     Get {
@@ -82,9 +85,9 @@ pub enum Command {
         /// Watch the keys that start with KEY
         #[structopt(long)]
         prefix: bool,
-        /// Start at this revision (default: the next one)
-        #[structopt(long, value_name = "REVISION", parse(try_from_str = parse_revision))]
-        rev: Option<i64>,
+        /// Start at this revision, or after this time (default: now)
+        #[structopt(long, value_name = "WHEN")]
+        rev: Option<When>,
         /// Exit after N events
         #[structopt(long, value_name = "N")]
         count: Option<usize>,
@@ -93,9 +96,76 @@ pub enum Command {
     Compact {
         #[structopt(flatten)]
         options: Options,
-        /// The oldest revision to keep, or `current`
-        #[structopt(name = "REVISION", parse(try_from_str = parse_revision))]
-        revision: i64,
+        /// The oldest revision or time to keep, or `current`
+        #[structopt(name = "REVISION")]
+        revision: When,
+    },
+    /// List the past changes of a key with their revisions and times, oldest first
+    #[structopt(after_help = "EXAMPLES:
+    gryadkactl v3 history --prefix /shop/ --since '1h ago'
+    gryadkactl v3 history /shop/price --from /backups/archive")]
+    History {
+        #[structopt(flatten)]
+        options: Options,
+        /// The key
+        #[structopt(name = "KEY", parse(from_os_str = bytes))]
+        key: Bytes,
+        /// List the changes of the keys that start with KEY
+        #[structopt(long)]
+        prefix: bool,
+        /// Start at this revision, or after this time (default: the oldest revision)
+        #[structopt(long, value_name = "WHEN")]
+        since: Option<When>,
+        /// End at this revision or time
+        #[structopt(long, default_value = "current", value_name = "WHEN")]
+        until: When,
+        /// List at most N changes
+        #[structopt(long, value_name = "N")]
+        limit: Option<usize>,
+        /// Read this archive instead of the cluster
+        #[structopt(long, value_name = "DIR", parse(from_os_str))]
+        from: Option<PathBuf>,
+    },
+    /// Put keys back as they were at a revision or time
+    ///
+    /// Without --yes, it only shows what it would create, change and delete. It leaves keys with
+    /// leases alone, and keys that change while it runs. If it is interrupted, run it again with
+    /// the revision that it was reverting to.
+    #[structopt(after_help = "EXAMPLES:
+    gryadkactl v3 revert --prefix /shop/ --to '10m ago'
+    gryadkactl v3 revert --prefix /shop/ --to 41 --deleted-only --yes
+    gryadkactl v3 revert --pattern '/registry/*/shop/*' --from archive --to 14:05
+    gryadkactl v3 revert --prefix /shop/ --from monday.backup
+
+EXIT CODES:
+    0  the keys are reverted, or the changes are shown
+    1  incomplete: the message says how to go on
+    2  invalid arguments, a compacted revision, or a damaged source; nothing was
+       written
+    4  some keys changed meanwhile, and are listed; all others are reverted
+    5  incomplete, and the outcome of the last writes is unknown")]
+    Revert {
+        #[structopt(flatten)]
+        target: Target,
+        /// Revert the keys that start with PREFIX; may be repeated
+        #[structopt(long, value_name = "PREFIX", number_of_values = 1, parse(from_os_str = bytes))]
+        #[structopt(required_unless = "pattern")]
+        prefix: Vec<Bytes>,
+        /// Revert the keys that match PATTERN, in which * stands for any text; may be repeated
+        #[structopt(long, value_name = "PATTERN", number_of_values = 1, parse(from_os_str = bytes))]
+        pattern: Vec<Bytes>,
+        /// The revision or time to go back to
+        #[structopt(long, value_name = "WHEN", required_unless = "from")]
+        to: Option<When>,
+        /// Take the keys from this archive, backup or etcd snapshot, not from the history
+        #[structopt(long, value_name = "PATH", parse(from_os_str))]
+        from: Option<PathBuf>,
+        /// Only bring back deleted keys, and leave all existing keys alone
+        #[structopt(long)]
+        deleted_only: bool,
+        /// Make the changes
+        #[structopt(long)]
+        yes: bool,
     },
 }
 
@@ -116,41 +186,44 @@ pub struct ReadOptions {
     /// table
     #[structopt(short = "w", long, value_name = "FORMAT")]
     write: Option<KeyFormat>,
-    /// Read at this revision
-    #[structopt(long, default_value = "current", value_name = "REVISION", parse(try_from_str = parse_revision))]
-    rev: i64,
+    /// Read at this revision or time
+    #[structopt(long, default_value = "current", value_name = "WHEN")]
+    rev: When,
 }
 
 /// The key of a `v3` command: the only argument that may contain arbitrary bytes.
 pub fn binary_key<'a>(matches: &'a ArgMatches<'a>) -> Option<&'a str> {
     let command = matches.subcommand_matches("v3")?.subcommand().1?;
-    command.value_of("KEY").or(command.value_of("PREFIX"))
+    command.value_of("KEY").or(command.value_of("PREFIX")).or(command.value_of("prefix"))
 }
 
 fn bytes(argument: &OsStr) -> Bytes {
     Bytes::copy_from_slice(argument.as_encoded_bytes())
 }
 
-fn parse_revision(text: &str) -> Result<i64, String> {
-    match text.parse() {
-        Ok(revision @ 1..) => Ok(revision),
-        _ if text == "current" => Ok(0),
-        _ => Err(format!("{text:?} is not a revision; use a positive number or `current`")),
-    }
-}
-
 /// Runs the command, then exits.
 pub fn run(command: Command) -> ! {
     match command {
         Command::Get { options: ReadOptions { target, write, rev }, key } => {
-            Options { target, write }.run(READING, |keys| boxed::v3_get(keys, key, rev))
+            Options { target, write }.run(READING, async |mut keys| {
+                let revision = boxed::v3_resolve(&mut keys, key.clone(), rev).await?;
+                boxed::v3_get(keys, key, revision).await
+            })
         }
         Command::Ls { options: ReadOptions { target, write, rev }, prefix, limit } => {
-            Options { target, write }
-                .run(READING, |keys| boxed::v3_list(keys, prefix.unwrap_or_default(), rev, limit))
+            Options { target, write }.run(READING, async |mut keys| {
+                let prefix = prefix.unwrap_or_default();
+                let revision = boxed::v3_resolve(&mut keys, prefix.clone(), rev).await?;
+                boxed::v3_list(keys, prefix, revision, limit).await
+            })
         }
         Command::Watch { options, key, prefix, rev, count } => {
-            options.run(READING, |keys| boxed::v3_watch(keys, key, prefix, rev.unwrap_or(0), count))
+            options.run(READING, async |mut keys| {
+                let when = rev.unwrap_or(When::Current);
+                let revision = boxed::v3_resolve(&mut keys, key.clone(), when).await?;
+                let start = revision + i64::from(matches!(when, When::Time(_)));
+                boxed::v3_watch(keys, key, prefix, start, count).await
+            })
         }
         Command::Put { options, key, value, ttl } => {
             let value = value_up_to(MAX_REQUEST_BYTES, "VALUE", &value);
@@ -165,8 +238,26 @@ pub fn run(command: Command) -> ! {
         Command::Del { options, key, .. } => {
             options.run(WRITING, |keys| boxed::v3_delete(keys, key))
         }
-        Command::Compact { options, revision } => {
-            options.run(WRITING, |keys| boxed::v3_compact(keys, revision))
+        Command::Compact { options, revision } => options.run(WRITING, async |mut keys| {
+            let revision = boxed::v3_resolve(&mut keys, Bytes::new(), revision).await?;
+            boxed::v3_compact(keys, revision).await
+        }),
+        Command::History { options, key, prefix: is_prefix, since, until, limit, from } => {
+            let count = limit.unwrap_or(usize::MAX);
+            let query = HistoryQuery { key, is_prefix, since, until, count };
+            let Some(path) = from else {
+                options.run(READING, |keys| boxed::v3_history(keys, query))
+            };
+            let format = options.write.unwrap_or(KeyFormat::Simple);
+            let list = super::in_background(move || query.of_archive(&path, format));
+            super::run(list, KeyError::exit_status, READING)
+        }
+        Command::Revert { target, prefix, pattern, to, from, deleted_only, yes } => {
+            let selection = Selection { prefixes: prefix, patterns: pattern };
+            let revert =
+                Revert { selection, to, from, is_deleted_only: deleted_only, is_confirmed: yes };
+            let interrupted = if yes { REVERTING } else { READING };
+            Options { target, write: None }.run(interrupted, |keys| boxed::v3_revert(keys, revert))
         }
     }
 }
@@ -174,6 +265,7 @@ pub fn run(command: Command) -> ! {
 // What Ctrl-C prints.
 const READING: &str = "interrupted";
 const WRITING: &str = "interrupted; the outcome is unknown";
+const REVERTING: &str = "interrupted; some keys may be reverted. To go on, repeat the command with the revision that it was reverting to";
 
 impl Options {
     fn run(

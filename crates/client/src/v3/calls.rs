@@ -69,6 +69,15 @@ impl Client {
         Ok(self)
     }
 
+    /// The user name and password, if its token has the form `NAME:PASSWORD`. gryadka accepts such
+    /// a token as it is, whereas etcd needs a [login](Client::authenticate).
+    #[doc(hidden)]
+    pub fn login(&self) -> Option<(String, String)> {
+        let header = str::from_utf8(self.metadata.get("authorization")?.as_bytes()).ok()?;
+        let (name, password) = header.strip_prefix("Bearer ")?.split_once(':')?;
+        Some((name.into(), password.into()))
+    }
+
     /// Limits each unary call and the opening of each stream (default: 30 s).
     pub fn with_timeout(self, timeout: Duration) -> Client {
         Client { timeout, ..self }

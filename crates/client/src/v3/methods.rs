@@ -53,6 +53,11 @@ methods! {
     "Auth/Authenticate": AuthenticateRequest => AuthenticateResponse,
 }
 
+impl Unary for pb::times::TimesRequest {
+    const PATH: &'static str = pb::times::PATH;
+    type Response = pb::times::TimesResponse;
+}
+
 methods! {
     Bidirectional;
     "Watch/Watch": WatchRequest => WatchResponse,

@@ -36,7 +36,11 @@ pub async fn back_up(admins: &[String], path: &Path) -> Result<u64, ControlError
             sent => sent,
         };
         // A response that broke off may seem to have ended.
-        match sent.map_err(ControlError::from).and_then(|()| backup.finish()) {
+        let saved = match sent {
+            Ok(()) => backup.finish_in_background().await,
+            Err(error) => Err(error.into()),
+        };
+        match saved {
             Ok(keys) => return Ok(keys),
             Err(error) => last = error,
         }
@@ -53,7 +57,7 @@ async fn is_admin(node: &Operator) -> bool {
 pub async fn download(
     node: &Operator,
     route: &str,
-    backup: &mut Unfinished<'_>,
+    backup: &mut Unfinished,
 ) -> Result<Result<(), OperatorError>, ControlError> {
     let style = ProgressStyle::with_template("{spinner} {bytes} {elapsed}").expect("a constant");
     let progress =

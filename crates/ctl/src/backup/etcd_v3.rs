@@ -3,29 +3,28 @@
 //! The keys are read at one revision, and then brought up to date by watching until the writers
 //! have stopped. A copy succeeds only if no client has written by the time that it is complete.
 
-mod changes;
-mod pager;
-mod spool;
-
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 use std::io::Write;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
+use etcd_proto::event::EventType;
 use etcd_proto::{KeyValue, LeaseLeasesRequest, LeaseTimeToLiveRequest, ResponseHeader};
 use futures::{StreamExt, stream};
+use tokio::time::timeout;
 
-use self::changes::{Changes, header};
-use self::pager::Pager;
-use self::spool::Spool;
-use super::input::Input;
+use super::input::{Ceiling, Input};
 use super::output::{COMPRESSION, Unfinished, unwritten};
 use super::restoring::restore_input;
 use super::writes::Merge;
 use crate::ControlError;
 use crate::output::warn;
+use crate::v3_data::changes::{Changes, EVENT_TIMEOUT, WatchEnd, header, state_after};
+use crate::v3_data::pager::Pager;
+use crate::v3_data::sorter::Sorter;
+use crate::v3_data::spool::explain;
 use ::backup::{Entry, Format, Writer};
-use client::v3::{Client, Status, Unary};
+use client::v3::{Client, Status, Unary, prefix_range};
 use client::{Endpoint, Security};
 
 /// The keys between two checksums of the backup.
@@ -40,11 +39,55 @@ const WRITERS_TIMEOUT: Duration = Duration::from_secs(30);
 /// The IDs of the leases seen so far, and whether each still existed.
 type Leases = HashMap<i64, bool>;
 
-/// The keys of one revision, and what has changed since.
+/// The keys of one revision.
+#[derive(Default)]
 struct Keys {
     cluster_id: u64,
-    spool: Spool,
-    changes: Changes,
+    revision: i64,
+    sorter: Sorter,
+}
+
+impl Keys {
+    /// Catches up with the source's current revision. Returns whether clients wrote: keys that end
+    /// with their lease do not count, because they would end in a copy too.
+    async fn catch_up(&mut self, client: &Client) -> Result<bool, Status> {
+        let latest = header(client, &prefix_range("").0).await?.revision;
+        if latest < self.revision {
+            return Err(Status::aborted("its revision went back"));
+        } else if latest == self.revision {
+            return Ok(false);
+        }
+        let mut changes = Changes::open(client, prefix_range(""), self.revision + 1, true).await?;
+        // The leases whose end may have caused the events; 0 for any other cause.
+        let mut leases = BTreeSet::new();
+        while self.revision < latest {
+            let response = timeout(EVENT_TIMEOUT, changes.next()).await;
+            let response = response.unwrap_or(Err(WatchEnd::stalled())).map_err(|end| {
+                let why = match &end {
+                    WatchEnd::Compacted(_) => "the revision has been compacted",
+                    WatchEnd::Failed(status) => status.message(),
+                };
+                Status::aborted(format!("cannot watch its changes: {why}"))
+            })?;
+            for event in response.events {
+                let deleted =
+                    event.prev_kv.as_ref().filter(|_| event.r#type() == EventType::Delete);
+                leases.insert(deleted.map_or(0, |previous| previous.lease));
+                let change = state_after(event)?;
+                self.revision = change.mod_revision;
+                self.sorter.push(change).map_err(|error| Status::internal(explain(error)))?;
+            }
+        }
+        if leases.contains(&0) {
+            return Ok(true);
+        }
+        for id in leases {
+            if client.call(LeaseTimeToLiveRequest { id, keys: false }).await?.granted_ttl > 0 {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
 }
 
 /// What a copy contains.
@@ -80,7 +123,7 @@ impl EtcdSource {
     pub async fn back_up(&self, path: &Path) -> Result<u64, ControlError> {
         let mut backup = Unfinished::new(path)?;
         let mut keys = self.read().await?;
-        self.catch_up(&mut keys.changes).await?;
+        self.catch_up(&mut keys).await?;
         let copied = self.export(keys, &mut |lines| backup.write(lines)).await?;
         let (revision, count) = (copied.revision, backup.finish()?);
         self.check_unchanged(copied).await.map(|()| count).map_err(|why| {
@@ -99,7 +142,7 @@ impl EtcdSource {
         bump: u64,
     ) -> Result<u64, ControlError> {
         let mut keys = self.read().await?;
-        if !self.catch_up(&mut keys.changes).await? {
+        if !self.catch_up(&mut keys).await? {
             return Err(ControlError::NotNow(format!(
                 "{} is still being written; stop all writers and run the command again. Nothing \
                  was written",
@@ -114,8 +157,10 @@ impl EtcdSource {
             self.export(keys, &mut |lines| file.write_all(lines).map_err(&unwritten)).await?;
         let (name, file) = (self.name.as_str().into(), file.finish().map_err(&unwritten)?);
         let input = Input { name, file, are_lines: false };
-        let (revision, count) =
-            (copied.revision, restore_input(input, endpoints, merge, bump).await?);
+        let (revision, count) = (
+            copied.revision,
+            restore_input(input, endpoints, merge, Some(bump), Ceiling::default()).await?,
+        );
         self.check_unchanged(copied).await.map(|()| count).map_err(|why| {
             ControlError::Refused(format!(
                 "the keys were imported as of revision {revision}, but {why}; do not switch \
@@ -127,21 +172,24 @@ impl EtcdSource {
     /// Reads all keys at the current revision.
     async fn read(&self) -> Result<Keys, ControlError> {
         let ResponseHeader { revision, cluster_id, .. } =
-            header(&self.client).await.map_err(failed(&self.name))?;
-        let (directory, mut pager) = (std::env::temp_dir(), Pager::new());
-        let mut spool = Spool::new(COMPRESSION).map_err(unwritten(&directory))?;
+            header(&self.client, &prefix_range("").0).await.map_err(failed(&self.name))?;
+        let (directory, mut pager) = (std::env::temp_dir(), Pager::new(prefix_range("")));
+        let mut sorter = Sorter::default();
         while let Some(request) = pager.request(revision) {
             let page = self.call(request).await?;
             pager.advance(&page);
-            spool.push(&page).map_err(unwritten(&directory))?;
+            page.kvs
+                .into_iter()
+                .try_for_each(|pair| sorter.push(pair))
+                .map_err(unwritten(&directory))?;
         }
-        Ok(Keys { cluster_id, spool, changes: Changes::after(revision) })
+        Ok(Keys { cluster_id, revision, sorter })
     }
 
     /// Follows the source until its writers have stopped. False if they have not in time.
-    async fn catch_up(&self, changes: &mut Changes) -> Result<bool, ControlError> {
+    async fn catch_up(&self, keys: &mut Keys) -> Result<bool, ControlError> {
         let mut deadline = None;
-        while changes.catch_up(&self.client).await.map_err(failed(&self.name))? {
+        while keys.catch_up(&self.client).await.map_err(failed(&self.name))? {
             let deadline = *deadline.get_or_insert_with(|| {
                 let seconds = WRITERS_TIMEOUT.as_secs();
                 warn(format!("the source has changed; following it for up to {seconds} s"));
@@ -158,15 +206,14 @@ impl EtcdSource {
     /// The same keys yield the same bytes, so that an interrupted import can resume.
     async fn export(
         &self,
-        Keys { cluster_id, spool, changes }: Keys,
+        Keys { cluster_id, revision, sorter }: Keys,
         write: &mut dyn FnMut(&[u8]) -> Result<(), ControlError>,
     ) -> Result<Copied, ControlError> {
         let (mut writer, heading) =
             Writer::begin_at("etcd", format!("{cluster_id:x}"), "etcd", None, Format::Extended);
-        write(&[heading, writer.entries([Entry::Revision(changes.revision)])].concat())?;
+        write(&[heading, writer.entries([Entry::Revision(revision)])].concat())?;
         let (directory, mut leases) = (std::env::temp_dir(), Leases::new());
-        let mut keys =
-            changes.overlay(spool.into_keys().map_err(unwritten(&directory))?).peekable();
+        let mut keys = sorter.finish().map_err(unwritten(&directory))?.peekable();
         let (mut part, mut bytes) = (Vec::new(), 0);
         while let Some(pair) = keys.next() {
             let pair = pair.map_err(unwritten(&directory))?;
@@ -186,7 +233,7 @@ impl EtcdSource {
                 .entries(self.new_leases(all.iter().map(|it| it.id).collect(), &mut leases).await?),
         )?;
         write(&writer.end(None))?;
-        Ok(Copied { revision: changes.revision, leases })
+        Ok(Copied { revision, leases })
     }
 
     /// Fails, with the reason, unless the copy has every write that the source has acknowledged.
@@ -194,7 +241,10 @@ impl EtcdSource {
         let check = async {
             let all = self.client.call(LeaseLeasesRequest {}).await?.leases;
             let has_new_lease = all.iter().any(|it| !leases.contains_key(&it.id));
-            Ok::<_, Status>(has_new_lease || Changes::after(revision).catch_up(&self.client).await?)
+            Ok::<_, Status>(
+                has_new_lease
+                    || Keys { revision, ..Keys::default() }.catch_up(&self.client).await?,
+            )
         };
         match check.await {
             Ok(false) => Ok(()),

@@ -7,11 +7,11 @@ use serde_json::Value;
 
 use super::run::{ROUTE, Run};
 use super::users::Authentication;
-use super::writes::Target;
+use super::writes::{START_TIMEOUT, Target};
 use crate::output::say;
 use crate::upgrade::{ask, retry};
 use crate::{ControlError, require_one_cluster};
-use client::{Endpoint, OperatorError};
+use client::{Endpoint, Operator, OperatorError};
 use identity::RestoreMark;
 
 /// The IDs under which the restore of one backup holds clients off.
@@ -42,15 +42,37 @@ pub struct Status {
     pub authentication: Option<Authentication>,
     /// `None` if the server's release gives runs no identity.
     mark: Option<RestoreMark>,
+    /// `None` if the server has no v3 keys, or its release would compact them in a merge.
+    pub merges: Option<Merges>,
     /// Whether no key was found before `next`.
     empty: bool,
     next: Option<String>,
+}
+
+/// What a merge of v3 keys must know of its target.
+#[derive(Clone, Copy, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Merges {
+    pub revision: i64,
+    /// Whether it can skip revisions without a compaction.
+    pub can_skip: bool,
 }
 
 impl Status {
     /// The run that would follow.
     pub fn run(&self, target: &Target) -> Run {
         Run::new(target, self.mark, self.unfinished)
+    }
+
+    /// Asks the other Raft nodes about merges. During an upgrade, only some tell.
+    pub async fn find_merges(&mut self, target: &Target<'_>) {
+        for endpoint in target.endpoints {
+            if self.merges.is_none() && self.authentication.is_some() {
+                let node = Operator::new(endpoint.url()).with_pin(&target.pin);
+                let status = node.get(ROUTE, START_TIMEOUT).await.ok();
+                self.merges = status.and_then(|it| Status::parse(it).ok()?.merges);
+            }
+        }
     }
 
     /// Finishes the search for a key, which takes many requests after a large delete.

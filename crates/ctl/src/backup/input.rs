@@ -5,14 +5,25 @@ use std::io::{self, BufRead, BufReader, BufWriter, Read, Seek, Write};
 use std::path::{Path, PathBuf};
 
 use etcd_files::is_snapshot;
+use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
 
 use super::etcd_snapshot::to_backup;
 use crate::ControlError;
+use crate::v3_data::selection::Selection;
+use crate::v3_data::sorter::Sorter;
+use crate::v3_data::spool::explain;
 use ::backup::{BackupError, Entry, Origin, Reader};
 
 const ZSTD_MAGIC: &[u8] = &[0x28, 0xb5, 0x2f, 0xfd];
 const UTF8_MARK: &[u8] = "\u{feff}".as_bytes();
 const BUFFER_BYTES: usize = 128 << 10;
+
+/// The highest numbers that the source of a backup is known to have used, also after the backup.
+#[derive(Clone, Copy, Default)]
+pub struct Ceiling {
+    pub index: u64,
+    pub revision: i64,
+}
 
 /// A backup, an etcd snapshot or plain lines, compressed or not, that can be read repeatedly.
 pub struct Input {
@@ -37,7 +48,7 @@ impl Input {
             let start = start_of(&file)?;
             match utf16_order(&start) {
                 Some(order) if are_lines => from_utf16(file, order),
-                _ if !are_lines && is_snapshot(&start) => to_backup(&file),
+                _ if !are_lines && is_snapshot(&start) => to_backup(&file, "etcd"),
                 _ => Ok(file),
             }
         };
@@ -59,6 +70,39 @@ impl Input {
         };
         Ok(Entries { name: &self.name, reader: begin().map_err(|error| bad(&self.name, error))? })
     }
+
+    /// Adds the selected v3 keys to a sorter, and passes all other entries to `take`. Returns the
+    /// v3 revision, or 0 if there is none.
+    pub(super) fn sort_keys(
+        &mut self,
+        selection: &Selection,
+        sorter: &mut Sorter,
+        take: &mut dyn FnMut(Entry) -> io::Result<()>,
+    ) -> Result<i64, ControlError> {
+        let (mut revision, progress) = (0, reading_progress());
+        for entry in progress.wrap_iter(self.entries()?) {
+            match entry? {
+                Entry::KeyValue(pair) if selection.contains(&pair.key) => sorter.push(pair),
+                Entry::KeyValue(_) => Ok(()),
+                Entry::Revision(found) => {
+                    revision = found;
+                    Ok(())
+                }
+                other => take(other),
+            }
+            .map_err(unspooled)?;
+        }
+        Ok(revision)
+    }
+}
+
+pub(super) fn reading_progress() -> ProgressBar {
+    let style = ProgressStyle::with_template("{spinner} reading, {elapsed}").expect("a constant");
+    ProgressBar::new_spinner().with_style(style).with_finish(ProgressFinish::AndClear)
+}
+
+pub(super) fn unspooled(error: io::Error) -> ControlError {
+    ControlError::NotNow(explain(error))
 }
 
 /// One pass over an [`Input`].

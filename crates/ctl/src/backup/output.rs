@@ -2,7 +2,7 @@
 
 use std::fs::File;
 use std::io::{self, Write};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use files::Replacement;
 
@@ -13,23 +13,28 @@ use ::backup::Trailer;
 pub const COMPRESSION: i32 = 1;
 
 /// A compressed file that gets its name only once it is complete and was read back.
-pub struct Unfinished<'a> {
-    path: &'a Path,
+pub struct Unfinished {
+    path: PathBuf,
     file: zstd::Encoder<'static, Replacement>,
 }
 
-impl<'a> Unfinished<'a> {
-    pub fn new(path: &'a Path) -> Result<Self, ControlError> {
+impl Unfinished {
+    pub fn new(path: &Path) -> Result<Self, ControlError> {
         if path.exists() && !path.is_file() {
             return Err(ControlError::Arguments(format!("{}: not a regular file", path.display())));
         }
         let file =
             Replacement::begin(path, 0o600).and_then(|it| zstd::Encoder::new(it, COMPRESSION));
-        Ok(Unfinished { path, file: file.map_err(unwritten(path))? })
+        Ok(Unfinished { path: path.into(), file: file.map_err(unwritten(path))? })
     }
 
     pub fn write(&mut self, lines: &[u8]) -> Result<(), ControlError> {
-        self.file.write_all(lines).map_err(unwritten(self.path))
+        self.file.write_all(lines).map_err(unwritten(&self.path))
+    }
+
+    /// As [`Unfinished::finish`], without blocking other work while the file is read back.
+    pub async fn finish_in_background(self) -> Result<u64, ControlError> {
+        tokio::task::spawn_blocking(|| self.finish()).await.expect("finishing does not panic")
     }
 
     /// Returns the number of keys.
@@ -41,7 +46,7 @@ impl<'a> Unfinished<'a> {
             let keys = trailer.keys().ok_or_else(incomplete)?;
             file.commit().map(|()| keys)
         };
-        finish().map_err(unwritten(self.path))
+        finish().map_err(unwritten(&self.path))
     }
 }
 

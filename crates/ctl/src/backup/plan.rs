@@ -113,7 +113,7 @@ impl Plan {
         report(self.leased_keys, &format!("v3 keys with a lease are left out of a merge: {why}"));
         self.keys -= self.leased_keys;
         self.leases.clear();
-        // An unused v3 keyspace is no reason to compact the target's history.
+        // An unused v3 keyspace is no reason to skip revisions.
         if self.revision == 1 && self.v3_keys == 0 {
             self.revision = 0;
         }

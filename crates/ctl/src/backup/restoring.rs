@@ -2,15 +2,17 @@
 
 use std::path::Path;
 
+use super::archive::Archive;
 use super::batched::Loader;
-use super::hold::{self, Ids, Status};
-use super::input::Input;
+use super::hold::{self, Ids, Merges, Status};
+use super::input::{Ceiling, Input};
 use super::plan::Plan;
 use super::users::Authentication;
 use super::writes::{Merge, START_TIMEOUT, Target};
 use super::{directories, one_by_one};
 use crate::output::warn;
 use crate::upgrade::raise_index_floor;
+use crate::v3_data::when::When;
 use crate::{ControlError, require_one_cluster};
 use ::backup::Origin;
 use client::{Endpoint, Operator};
@@ -26,7 +28,7 @@ pub async fn restore(
     endpoints: &[Endpoint],
     merge: Option<Merge>,
 ) -> Result<u64, ControlError> {
-    restore_with_bump(path, are_lines, endpoints, merge, DEFAULT_INDEX_BUMP).await
+    restore_at(path, are_lines, None, endpoints, merge, None).await
 }
 
 /// As [`restore`]. Indices continue `bump` above the highest of the backup; 0 leaves them alone.
@@ -37,19 +39,47 @@ pub async fn restore_with_bump(
     merge: Option<Merge>,
     bump: u64,
 ) -> Result<u64, ControlError> {
+    restore_at(path, are_lines, None, endpoints, merge, Some(bump)).await
+}
+
+/// As [`restore_with_bump`]. An archive is restored as of `at`, by default as of its end.
+pub async fn restore_at(
+    path: &Path,
+    are_lines: bool,
+    at: Option<When>,
+    endpoints: &[Endpoint],
+    merge: Option<Merge>,
+    bump: Option<u64>,
+) -> Result<u64, ControlError> {
     let path = path.to_owned();
     // A pipe may block, which must not keep Ctrl-C from being noticed.
-    let input = tokio::task::spawn_blocking(move || Input::open(&path, are_lines));
-    restore_input(input.await.expect("opening does not panic")?, endpoints, merge, bump).await
+    let opened = tokio::task::spawn_blocking(move || match at {
+        _ if path.is_dir() && !are_lines => {
+            let archive = Archive::open(&path)?;
+            Ok((archive.to_backup(at.unwrap_or(When::Current))?, archive.ceiling()))
+        }
+        None => Ok((Input::open(&path, are_lines)?, Ceiling::default())),
+        Some(_) => Err(ControlError::Arguments(format!(
+            "{}: --at needs the directory of an archive; see `gryadkactl backup --follow`",
+            path.display()
+        ))),
+    });
+    let (input, ceiling) = opened.await.expect("opening does not panic")?;
+    restore_input(input, endpoints, merge, bump, ceiling).await
 }
 
 pub async fn restore_input(
     mut input: Input,
     endpoints: &[Endpoint],
     merge: Option<Merge>,
-    bump: u64,
+    bump: Option<u64>,
+    ceiling: Ceiling,
 ) -> Result<u64, ControlError> {
     let mut plan = Plan::read(&mut input)?;
+    plan.origin.highest_index = plan.origin.highest_index.max(ceiling.index);
+    if plan.revision > 0 {
+        plan.revision = plan.revision.max(ceiling.revision);
+    }
     let pin = require_one_cluster(endpoints.iter().map(Endpoint::url)).await?;
     let target = Target { endpoints, pin };
     let ids = Ids::of(plan.origin.digest);
@@ -57,7 +87,10 @@ pub async fn restore_input(
     if let Err(Some(why)) = &status {
         warn(format!("warning: clients are not held off during this restore: {why}"));
     }
-    let status = status.ok();
+    let mut status = status.ok();
+    if let Some(status) = status.as_mut().filter(|_| merge.is_some()) {
+        status.find_merges(&target).await;
+    }
     let method = Method::choose(&target, status.as_ref(), ids, merge).await?;
     match method {
         Method::OneByOne => plan.without_v3()?,
@@ -73,12 +106,16 @@ pub async fn restore_input(
         directories::check(&mut target.connect(0), &mut plan).await?;
     }
     let origin = &plan.origin;
+    // Lines do not name their cluster. Merging them is how part of a backup is put back.
+    let is_same = (input.are_lines && merge.is_some()) || is_same_cluster(origin, endpoints).await;
+    let merges_v3 = method == Method::Online && plan.revision > 0;
+    if let Some(status) = status.as_ref().filter(|_| merges_v3) {
+        plan.revision = merge_floor(plan.revision, status.merges, is_same, bump)?;
+    }
+    let bump = bump.unwrap_or(DEFAULT_INDEX_BUMP);
     // The same cluster needs it too: its data directories may have been put back.
     if bump > 0 && (origin.cluster_id.is_some() || origin.highest_index > 0) {
         let floor = origin.highest_index.saturating_add(bump);
-        // Lines do not name their cluster. Merging them is how part of a backup is put back.
-        let is_same =
-            (input.are_lines && merge.is_some()) || is_same_cluster(origin, endpoints).await;
         raise_index_floor(endpoints, &target.pin, floor, is_same).await?;
     }
     if plan.revision > 0 {
@@ -88,6 +125,7 @@ pub async fn restore_input(
         None => one_by_one::write(&target, &mut input, &plan, merge).await?,
         Some(status) => {
             let mut run = status.run(&target);
+            run.merges_v3 = merges_v3;
             match method {
                 Method::Hold | Method::ResumeCheck => run = hold::begin(&target, run, ids).await?,
                 Method::Resume => run.start(Some(ids.writing)).await?,
@@ -107,6 +145,32 @@ pub async fn restore_input(
         (lost, _) => warn(format!("warning: the leases of {lost} keys expired during the restore")),
     }
     Ok(written)
+}
+
+/// The revision of a backup, or 0 if a merge need not continue above it. The cluster's own earlier
+/// backup needs no jump, unless a bump is asked for.
+fn merge_floor(
+    revision: i64,
+    target: Option<Merges>,
+    is_same_cluster: bool,
+    bump: Option<u64>,
+) -> Result<i64, ControlError> {
+    let Some(target) = target else {
+        return Err(ControlError::Refused(
+            "this server's release would compact the history and end all watches in a merge of v3 \
+             keys. No key was written. Upgrade it, or use `gryadkactl v3 revert --from`"
+                .into(),
+        ));
+    };
+    let floor = revision.saturating_add_unsigned(bump.unwrap_or(DEFAULT_INDEX_BUMP));
+    let is_own_past = is_same_cluster && revision <= target.revision && bump.is_none();
+    if is_own_past || floor <= target.revision {
+        return Ok(0);
+    }
+    if !target.can_skip {
+        warn("warning: revisions are not raised above the backup's; that needs feature level 6");
+    }
+    Ok(revision)
 }
 
 #[derive(Clone, Copy, PartialEq)]
@@ -132,6 +196,7 @@ impl Method {
     ) -> Result<Method, ControlError> {
         const NOT_EMPTY: &str = "the cluster is not empty; to handle existing keys, pass --merge \
                                  keep or --merge replace";
+        let has_history = |it: &Status| !it.awaited && it.merges.is_some_and(|it| it.revision > 1);
         let why = match status {
             Some(Status { unfinished: Some(it), .. }) if *it == ids.checking => {
                 return Ok(Method::ResumeCheck);
@@ -144,7 +209,16 @@ impl Method {
                  abort-restore`"
             }
             Some(status) => match status.finds_no_key(target).await? {
-                true => return Ok(Method::Hold),
+                // A mistake may have deleted every key. A hold would discard their history.
+                true if merge.is_some() && has_history(status) => return Ok(Method::Online),
+                true => {
+                    if has_history(status) {
+                        warn(
+                            "warning: without --merge, a restore discards the cluster's v3 history",
+                        );
+                    }
+                    return Ok(Method::Hold);
+                }
                 false if status.awaited => {
                     "clients wrote to the cluster before it awaited a restore; wipe it and start \
                      every node with --await-restore, or run `gryadkactl abort-restore` and merge"

@@ -32,13 +32,22 @@ pub struct Run {
     backup: Option<NonZeroU32>,
     /// Whether its next step ends it and enables authentication, so that a repetition is rejected.
     pub ends_own_access: bool,
+    /// Whether it merges v3 data, for which earlier releases would compact.
+    pub merges_v3: bool,
 }
 
 impl Run {
     /// A run that has not started, on a cluster that has reported this mark and this hold.
     pub fn new(target: &Target, mark: Option<RestoreMark>, backup: Option<NonZeroU32>) -> Run {
         let nodes = target.endpoints.iter().map(|it| Operator::new(it.url()).with_pin(&target.pin));
-        Run { nodes: nodes.collect(), is_identified: false, mark, backup, ends_own_access: false }
+        Run {
+            nodes: nodes.collect(),
+            is_identified: false,
+            mark,
+            backup,
+            ends_own_access: false,
+            merges_v3: false,
+        }
     }
 
     /// Ends every earlier run. With a `backup`, clients are held off.
@@ -102,7 +111,8 @@ impl Run {
                 (None, Some(backup)) => format!("&backup={backup}"),
                 (None, None) => String::new(),
             };
-            let route = format!("{ROUTE}/keys?keep={keep}{identity}");
+            let merge = if self.merges_v3 { "&merge=true" } else { "" };
+            let route = format!("{ROUTE}/keys?keep={keep}{identity}{merge}");
             let result = match self.node().await {
                 Ok(node) => node.post_bytes(&route, lines.clone(), REQUEST_TIMEOUT).await,
                 Err(error) => Err(error),
@@ -179,8 +189,10 @@ impl Run {
     async fn moves_on(&mut self, result: &Result<Value, OperatorError>, began: Instant) -> bool {
         let may_pass = match result {
             Err(OperatorError::Silent { .. }) => true,
-            // During a rolling upgrade, some nodes do not know runs.
-            Err(OperatorError::Refused { status: 400, message, .. }) => message.contains("`run`"),
+            // During a rolling upgrade, some nodes do not know runs or merges.
+            Err(OperatorError::Refused { status: 400, message, .. }) => {
+                message.contains("`run`") || message.contains("`merge`")
+            }
             Err(OperatorError::Refused { status, .. }) => matches!(status, 408 | 429 | 503 | 504),
             Ok(_) => false,
         };

@@ -10,10 +10,14 @@ use etcd_proto::{
 use serde::Serialize;
 
 use super::format::{show_json, show_keys, text};
-use super::nodes::Nodes;
+use super::history::HistoryQuery;
+use super::revert::Revert;
 use super::watch::Watch;
 use crate::keys::directory::confirm;
 use crate::output::{is_output_closed, print, print_value, say};
+use crate::v3_data::nodes::Nodes;
+use crate::v3_data::times::resolve;
+use crate::v3_data::when::When;
 use crate::{KeyError, KeyFormat};
 use client::Endpoint;
 use client::v3::prefix_range;
@@ -36,6 +40,22 @@ impl V3Keys {
         format: KeyFormat,
     ) -> Result<V3Keys, KeyError> {
         Ok(V3Keys { nodes: Nodes::new(endpoints, timeout).await?, format })
+    }
+
+    /// The revision at a point in the history, found with the permission for keys that start with
+    /// `prefix`.
+    pub async fn resolve(&mut self, prefix: Bytes, when: When) -> Result<i64, KeyError> {
+        resolve(&mut self.nodes, &prefix_range(prefix).0, when, "").await
+    }
+
+    /// Lists past changes.
+    pub async fn history(mut self, query: HistoryQuery) -> Result<(), KeyError> {
+        query.of_cluster(&mut self.nodes, self.format).await
+    }
+
+    /// Puts keys back as they were.
+    pub async fn revert(mut self, revert: Revert) -> Result<(), KeyError> {
+        revert.run(&mut self.nodes).await
     }
 
     /// Prints a key's value.

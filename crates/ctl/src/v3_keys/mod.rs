@@ -1,8 +1,11 @@
-//! `gryadkactl v3`: reads, writes and watches the etcd v3 keyspace.
+//! `gryadkactl v3`: reads, writes, watches and reverts the etcd v3 keyspace.
 
 mod commands;
 mod format;
-mod nodes;
+mod history;
+mod revert;
 mod watch;
 
 pub use commands::V3Keys;
+pub use history::HistoryQuery;
+pub use revert::Revert;

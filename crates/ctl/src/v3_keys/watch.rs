@@ -3,8 +3,8 @@
 use etcd_proto::WatchCreateRequest;
 
 use super::format::show_event;
-use super::nodes::{Nodes, is_temporary};
 use crate::output::{is_output_closed, warn};
+use crate::v3_data::nodes::Nodes;
 use crate::{KeyError, KeyFormat};
 use client::v3::Status;
 
@@ -29,7 +29,7 @@ impl Watch {
 
     pub(super) async fn run(mut self, nodes: &mut Nodes) -> Result<(), KeyError> {
         while let Err(status) = self.follow(nodes).await {
-            if !is_temporary(&status) {
+            if !nodes.may_retry(&status) {
                 return Err(nodes.failure(&status));
             }
             if !std::mem::replace(&mut self.has_warned, true) {

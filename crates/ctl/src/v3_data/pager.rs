@@ -1,4 +1,4 @@
-//! Chooses the requests that read all of etcd's keys.
+//! Chooses the requests that read all keys of a range.
 //!
 //! etcd counts every key in a range, whatever the limit, so pages that all end at the last key take
 //! quadratic time. Instead, each range ends with a block: the keys that share their first bits with
@@ -23,6 +23,7 @@ const OPEN: &[u8] = b"\0";
 pub struct Pager {
     /// `None` after the last page.
     start: Option<Bytes>,
+    end: Bytes,
     limit: i64,
     /// How many leading bits the keys of the block share.
     bits: usize,
@@ -33,14 +34,14 @@ pub struct Pager {
 }
 
 impl Pager {
-    pub fn new() -> Pager {
-        Pager { start: Some(OPEN.into()), limit: FIRST_PAGE_KEYS, bits: 0, block_keys: 0, gaps: 0 }
+    pub fn new((start, end): (Bytes, Bytes)) -> Pager {
+        Pager { start: Some(start), end, limit: FIRST_PAGE_KEYS, bits: 0, block_keys: 0, gaps: 0 }
     }
 
     /// The request for the next page, if there is one.
     pub fn request(&self, revision: i64) -> Option<RangeRequest> {
         let key = self.start.clone()?;
-        let range_end = end_of_block(&key, self.bits).unwrap_or(OPEN.into());
+        let range_end = self.next_block(&key).unwrap_or_else(|| self.end.clone());
         Some(RangeRequest { key, range_end, revision, limit: self.limit, ..Default::default() })
     }
 
@@ -58,11 +59,16 @@ impl Pager {
             self.start = Some([&last.key[..], b"\0"].concat().into());
             return;
         }
-        self.start = self.start.take().and_then(|start| end_of_block(&start, self.bits));
+        self.start = self.start.take().and_then(|start| self.next_block(&start));
         self.gaps = if self.block_keys == 0 { self.gaps + 1 } else { 0 };
         if std::mem::take(&mut self.block_keys) < FEW_KEYS {
             self.bits = self.bits.saturating_sub(GROWTH_BITS << (self.gaps / 8).min(24));
         }
+    }
+
+    /// Where the block after that of `key` starts, if the range goes on there.
+    fn next_block(&self, key: &[u8]) -> Option<Bytes> {
+        end_of_block(key, self.bits).filter(|next| self.end == OPEN || *next < self.end)
     }
 }
 
@@ -91,7 +97,8 @@ mod tests {
     /// Reads all keys as etcd would serve them. Returns the requests, and the keys that it counted.
     fn read(mut keys: Vec<Bytes>) -> (usize, usize) {
         keys.sort();
-        let (mut pager, mut read, mut requests, mut counted) = (Pager::new(), 0, 0, 0);
+        let (mut pager, mut read, mut requests, mut counted) =
+            (Pager::new((OPEN.into(), OPEN.into())), 0, 0, 0);
         while let Some(RangeRequest { key, range_end, limit, .. }) = pager.request(1) {
             let from = keys.partition_point(|it| *it < key);
             let to = keys.partition_point(|it| range_end == OPEN || *it < range_end);

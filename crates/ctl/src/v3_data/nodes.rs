@@ -7,54 +7,67 @@ use bytes::Bytes;
 use etcd_proto::{Error, RangeRequest, RangeResponse};
 use tokio::time::{Instant, sleep, timeout_at};
 
+use super::changes::header;
 use crate::{KeyError, one_cluster};
 use client::v3::{Client, Code, Status, Unary};
 use client::{ClusterPin, Endpoint, Operator};
 
 const RETRY_AFTER: Duration = Duration::from_millis(100);
 
-pub(super) struct Nodes {
+pub struct Nodes {
     /// The first one is in use.
     urls: Vec<String>,
     client: Option<Client>,
     pin: ClusterPin,
     timeout: Duration,
+    /// Whether the nodes take a password only in a login, as etcd does.
+    needs_login: bool,
 }
 
 impl Nodes {
-    pub(super) async fn new(endpoints: &[Endpoint], timeout: Duration) -> Result<Nodes, KeyError> {
+    pub async fn new(endpoints: &[Endpoint], timeout: Duration) -> Result<Nodes, KeyError> {
         let urls: Vec<String> = endpoints.iter().map(|each| each.url().to_owned()).collect();
         let (pin, check_timeout) = (ClusterPin::default(), one_cluster::TIMEOUT.min(timeout / 10));
         one_cluster::check(&pin, &urls, check_timeout).await.map_err(KeyError::Failed)?;
-        Ok(Nodes { urls, client: None, pin, timeout })
+        Ok(Nodes { urls, client: None, pin, timeout, needs_login: false })
     }
 
     /// Reads from the first node that responds within its share of the timeout.
-    pub(super) async fn read(&mut self, range: &RangeRequest) -> Result<RangeResponse, KeyError> {
-        let deadline = Instant::now() + self.timeout;
-        let share = self.timeout / self.urls.len().min(3) as u32;
+    pub async fn attempt<T>(
+        &mut self,
+        read: impl AsyncFn(&Client) -> Result<T, Status>,
+    ) -> Result<T, Status> {
+        let (deadline, share) = (Instant::now() + self.timeout, self.share());
         loop {
-            let attempt = async { self.client().await?.call(range.clone()).await };
+            let attempt = async { read(&self.client().await?).await };
             let status = match timeout_at(deadline.min(Instant::now() + share), attempt).await {
                 Ok(Ok(response)) => return Ok(response),
                 Ok(Err(status)) => status,
                 Err(_) => Status::deadline_exceeded("no response"),
             };
-            if !is_temporary(&status) || Instant::now() + RETRY_AFTER >= deadline {
-                return Err(self.failure(&status));
+            if !self.may_retry(&status) || Instant::now() + RETRY_AFTER >= deadline {
+                return Err(status);
             }
             self.fail_over().await;
         }
     }
 
+    pub async fn try_read(&mut self, range: &RangeRequest) -> Result<RangeResponse, Status> {
+        self.attempt(async |client| client.call(range.clone()).await).await
+    }
+
+    pub async fn read(&mut self, range: &RangeRequest) -> Result<RangeResponse, KeyError> {
+        self.try_read(range).await.map_err(|status| self.failure(&status))
+    }
+
     /// The current revision, read with the permission for `key`.
-    pub(super) async fn revision(&mut self, key: &Bytes) -> Result<i64, KeyError> {
-        let probe = RangeRequest { key: key.clone(), count_only: true, ..Default::default() };
-        Ok(self.read(&probe).await?.header.unwrap_or_default().revision)
+    pub async fn revision(&mut self, key: &Bytes) -> Result<i64, KeyError> {
+        let header = self.attempt(async |client| header(client, key).await).await;
+        Ok(header.map_err(|status| self.failure(&status))?.revision)
     }
 
     /// Sends a write to a node that has just shown, by reading `key`, that it has a quorum.
-    pub(super) async fn write<Q: Unary>(
+    pub async fn write<Q: Unary>(
         &mut self,
         key: &Bytes,
         request: Q,
@@ -68,31 +81,61 @@ impl Nodes {
     }
 
     /// The connection to the node in use, which is opened if necessary.
-    pub(super) async fn client(&mut self) -> Result<Client, Status> {
+    pub async fn client(&mut self) -> Result<Client, Status> {
         if let Some(client) = &self.client {
             return Ok(client.clone());
         }
         let url = &self.urls[0];
-        let client = Client::connect(url).await?.with_timeout(self.timeout);
+        let mut client = Client::connect(url).await?.with_timeout(self.timeout);
         let id = Operator::new(url).cluster_id(self.timeout).await;
         if let Some(id) = id.map_err(|error| Status::unavailable(error.to_string()))? {
             self.pin.check(url, &id).map_err(Status::failed_precondition)?;
         }
+        if let Some((name, password)) = client.login().filter(|_| self.needs_login) {
+            client = client.authenticate(&name, &password).await?;
+        }
         Ok(self.client.insert(client).clone())
     }
 
-    pub(super) async fn fail_over(&mut self) {
+    /// The URL of the node in use.
+    pub fn url(&self) -> &str {
+        &self.urls[0]
+    }
+
+    pub fn timeout(&self) -> Duration {
+        self.timeout
+    }
+
+    /// How long one node may take, so that there is time left for others.
+    pub fn share(&self) -> Duration {
+        self.timeout / self.urls.len().min(3) as u32
+    }
+
+    /// Lets the nodes belong to another cluster than before.
+    pub fn unpin(&mut self) {
+        self.pin = ClusterPin::default();
+    }
+
+    /// Whether a new connection may do better. A password is then also tried in a login.
+    pub fn may_retry(&mut self, status: &Status) -> bool {
+        let has_password = self.client.as_ref().and_then(Client::login).is_some();
+        let wants_login = etcd_error(status) == Error::InvalidAuthToken;
+        self.needs_login |= wants_login && has_password;
+        is_temporary(status) || wants_login && self.needs_login
+    }
+
+    pub async fn fail_over(&mut self) {
         self.client = None;
         self.urls.rotate_left(1);
         sleep(RETRY_AFTER).await;
     }
 
-    pub(super) fn describe(&self, status: &Status) -> String {
+    pub fn describe(&self, status: &Status) -> String {
         format!("{}: {}", self.urls[0], status.message())
     }
 
     /// The error for a request that changed nothing.
-    pub(super) fn failure(&self, status: &Status) -> KeyError {
+    pub fn failure(&self, status: &Status) -> KeyError {
         match status.code() {
             Code::InvalidArgument | Code::OutOfRange => KeyError::Arguments(self.describe(status)),
             _ => KeyError::Failed(self.describe(status)),
@@ -101,12 +144,12 @@ impl Nodes {
 }
 
 /// Whether another node, or the same one later, may succeed.
-pub(super) fn is_temporary(status: &Status) -> bool {
+fn is_temporary(status: &Status) -> bool {
     !is_rejection(status) || matches!(etcd_error(status), Error::NoLeader | Error::TooManyRequests)
 }
 
 /// Whether the request certainly had no effect.
-fn is_rejection(status: &Status) -> bool {
+pub fn is_rejection(status: &Status) -> bool {
     match status.code() {
         Code::InvalidArgument
         | Code::NotFound
@@ -121,6 +164,6 @@ fn is_rejection(status: &Status) -> bool {
     }
 }
 
-fn etcd_error(status: &Status) -> Error {
+pub fn etcd_error(status: &Status) -> Error {
     Error::new(i32::from(status.code()).into(), status.message())
 }

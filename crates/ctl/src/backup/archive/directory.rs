@@ -1,0 +1,139 @@
+//! The files of an archive. Each appears whole, and never changes.
+
+use std::fs::{self, DirBuilder, File, TryLockError};
+use std::io::{self, ErrorKind, Read};
+use std::os::unix::fs::DirBuilderExt;
+use std::path::{Path, PathBuf};
+
+use serde_json::{Value, json};
+
+use super::catalog::FileName;
+use crate::ControlError;
+use crate::backup::output::{COMPRESSION, unwritten};
+use ::backup::{ARCHIVE_FORMAT, Segment};
+
+/// The file that names the format.
+const MARKER: &str = "archive.json";
+/// How the names of files start that are still being written.
+const TEMPORARY: &str = ".tmp";
+/// One revision has at most the size of a gRPC message.
+const MAX_SEGMENT_BYTES: u64 = 2 << 30;
+
+#[derive(Clone)]
+pub struct Directory(PathBuf);
+
+impl Directory {
+    pub fn open(path: &Path) -> Result<Directory, ControlError> {
+        let directory = Directory(path.into());
+        let mut marker = Vec::new();
+        let read =
+            File::open(path.join(MARKER)).and_then(|it| it.take(4096).read_to_end(&mut marker));
+        read.map_err(|error| match error.kind() {
+            ErrorKind::NotFound => {
+                directory.invalid(&format!("not an archive: it has no {MARKER}"))
+            }
+            _ => directory.invalid(&error.to_string()),
+        })?;
+        match serde_json::from_slice::<Value>(&marker).unwrap_or_default()["archive"].as_u64() {
+            Some(format) if format == u64::from(ARCHIVE_FORMAT) => Ok(directory),
+            Some(format) => Err(directory.invalid(&format!(
+                "it is in archive format {format}, and this program reads only {ARCHIVE_FORMAT}"
+            ))),
+            None => Err(directory.invalid(&format!("{MARKER} is damaged"))),
+        }
+    }
+
+    /// Creates the archive if necessary. No other process can write it while the file is open.
+    pub fn open_for_writing(path: &Path) -> Result<(Directory, File), ControlError> {
+        let invalid = |error: io::Error| Directory(path.into()).invalid(&error.to_string());
+        DirBuilder::new().recursive(true).mode(0o700).create(path).map_err(invalid)?;
+        let lock = File::open(path).map_err(invalid)?;
+        lock.try_lock().map_err(|error| match error {
+            TryLockError::WouldBlock => {
+                ControlError::Refused(format!("another process is writing {}", path.display()))
+            }
+            TryLockError::Error(error) => invalid(error),
+        })?;
+        if !path.join(MARKER).exists() {
+            let marker = format!("{}\n", json!({ "archive": ARCHIVE_FORMAT }));
+            files::replace(&path.join(MARKER), marker.as_bytes(), 0o600).map_err(invalid)?;
+        }
+        Ok((Directory::open(path)?, lock))
+    }
+
+    pub fn root(&self) -> &Path {
+        &self.0
+    }
+
+    pub fn path(&self, name: &FileName) -> PathBuf {
+        self.0.join(name.to_string())
+    }
+
+    pub fn invalid(&self, why: &str) -> ControlError {
+        ControlError::Arguments(format!("{}: {why}", self.0.display()))
+    }
+
+    /// In order.
+    pub fn list(&self) -> Result<Vec<FileName>, ControlError> {
+        let mut files = Vec::from_iter(self.names()?.iter().filter_map(|it| FileName::parse(it)));
+        files.sort_unstable();
+        Ok(files)
+    }
+
+    fn names(&self) -> Result<Vec<String>, ControlError> {
+        let name =
+            |entry: io::Result<fs::DirEntry>| Ok(entry?.file_name().to_string_lossy().into_owned());
+        let names = fs::read_dir(&self.0).and_then(|entries| entries.map(name).collect());
+        names.map_err(|error| self.invalid(&error.to_string()))
+    }
+
+    pub fn read_segment(&self, name: &FileName) -> Result<Segment, ControlError> {
+        let (path, mut bytes) = (self.path(name), Vec::new());
+        let file = File::open(&path).and_then(zstd::Decoder::new);
+        let read = file.and_then(|file| file.take(MAX_SEGMENT_BYTES).read_to_end(&mut bytes));
+        let why = match read.map(|_| Segment::parse(bytes.into())) {
+            Ok(Ok(segment)) if (segment.after, segment.last()) == (name.after, name.last) => {
+                return Ok(segment);
+            }
+            Ok(Ok(_)) => "it is damaged: it has other revisions than its name".into(),
+            Ok(Err(why)) => format!("it is damaged: {why}"),
+            Err(error) if error.raw_os_error().is_none() => format!("it is damaged: {error}"),
+            Err(error) => format!("it cannot be read: {error}"),
+        };
+        Err(ControlError::Arguments(format!("{}: {why}", path.display())))
+    }
+
+    pub fn write_segment(&self, name: &FileName, segment: &Segment) -> Result<(), ControlError> {
+        let path = self.path(name);
+        let bytes = zstd::bulk::compress(&segment.to_bytes(), COMPRESSION);
+        bytes.and_then(|bytes| files::replace(&path, &bytes, 0o600)).map_err(unwritten(&self.0))
+    }
+
+    /// An empty file, which is deleted unless it is [added](Directory::add).
+    pub fn stage(&self) -> Result<tempfile::TempPath, ControlError> {
+        let file = tempfile::Builder::new().prefix(TEMPORARY).tempfile_in(&self.0);
+        Ok(file.map_err(unwritten(&self.0))?.into_temp_path())
+    }
+
+    /// Gives a complete and synced file its name.
+    pub fn add(&self, staged: tempfile::TempPath, name: &FileName) -> Result<(), ControlError> {
+        let renamed = staged.persist(self.path(name)).map_err(io::Error::from);
+        renamed.and_then(|()| File::open(&self.0)?.sync_all()).map_err(unwritten(&self.0))
+    }
+
+    pub fn remove(&self, names: &[FileName]) -> Result<(), ControlError> {
+        names
+            .iter()
+            .try_for_each(|name| fs::remove_file(self.path(name)))
+            .map_err(unwritten(&self.0))
+    }
+
+    /// Removes what a crash has left half written.
+    pub fn remove_temporary_files(&self) -> Result<(), ControlError> {
+        // The temporary files' library adds six random characters.
+        let is_ours =
+            |name: &String| name.starts_with(TEMPORARY) && name.len() == TEMPORARY.len() + 6;
+        let mut names = self.names()?.into_iter().filter(is_ours);
+        names.try_for_each(|name| fs::remove_file(self.0.join(name))).map_err(unwritten(&self.0))
+    }
+}

@@ -1,0 +1,91 @@
+//! The changes from a revision on, found by watching.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use etcd_proto::event::EventType;
+use etcd_proto::watch_request::RequestUnion;
+use etcd_proto::{
+    Event, KeyValue, RangeRequest, ResponseHeader, WatchCreateRequest, WatchProgressRequest,
+    WatchRequest, WatchResponse,
+};
+
+use client::v3::{Client, Duplex, Status};
+
+/// How long a watch may be silent although it has events to send.
+pub const EVENT_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// Why a watch has ended.
+pub enum WatchEnd {
+    /// The history now starts at this revision.
+    Compacted(i64),
+    Failed(Status),
+}
+
+impl From<Status> for WatchEnd {
+    fn from(status: Status) -> Self {
+        WatchEnd::Failed(status)
+    }
+}
+
+impl WatchEnd {
+    pub fn stalled() -> WatchEnd {
+        Status::unavailable("its watch has stalled").into()
+    }
+}
+
+/// The events of one revision arrive together. Among all keys, the current revision has an event
+/// unless it is the compacted one.
+pub struct Changes(Duplex<WatchRequest>);
+
+impl Changes {
+    pub async fn open(
+        client: &Client,
+        (key, range_end): (Bytes, Bytes),
+        start_revision: i64,
+        prev_kv: bool,
+    ) -> Result<Changes, Status> {
+        // A partitioned node then ends the stream instead of stalling it.
+        let client = client.clone().with_metadata("hasleader", "true");
+        let create =
+            WatchCreateRequest { key, range_end, start_revision, prev_kv, ..<_>::default() };
+        client.watch(create).await.map(Changes)
+    }
+
+    /// Waits without a timeout. Cancel-safe.
+    pub async fn next(&mut self) -> Result<WatchResponse, WatchEnd> {
+        let response = self.0.next().await?;
+        match response.compact_revision {
+            oldest @ 1.. => Err(WatchEnd::Compacted(oldest)),
+            _ if response.canceled => {
+                Err(Status::failed_precondition(response.cancel_reason).into())
+            }
+            _ => Ok(response),
+        }
+    }
+
+    /// Asks for a response without events, which follows all events up to its revision.
+    pub async fn request_progress(&mut self) -> Result<(), Status> {
+        let request_union = Some(RequestUnion::ProgressRequest(WatchProgressRequest {}));
+        self.0.send(WatchRequest { request_union }).await
+    }
+}
+
+/// The state of a key after an event. A deleted key has version 0.
+pub fn state_after(event: Event) -> Result<KeyValue, Status> {
+    let is_put = event.r#type() == EventType::Put;
+    let pair = event.kv.ok_or_else(|| Status::internal("an event has no key"))?;
+    Ok(KeyValue { version: if is_put { pair.version } else { 0 }, ..pair })
+}
+
+/// The inverse of [`state_after`].
+pub fn event_of(pair: KeyValue) -> Event {
+    let kind = if pair.version == 0 { EventType::Delete } else { EventType::Put };
+    Event { r#type: kind.into(), kv: Some(pair), prev_kv: None }
+}
+
+/// The header of a linearizable read, which needs the permission for `key`.
+pub async fn header(client: &Client, key: &Bytes) -> Result<ResponseHeader, Status> {
+    let probe = RangeRequest { key: key.clone(), count_only: true, ..Default::default() };
+    Ok(client.call(probe).await?.header.unwrap_or_default())
+}

@@ -1,0 +1,102 @@
+//! The times of a cluster's revisions.
+
+use bytes::Bytes;
+use etcd_proto::times::{TimeMark, TimesRequest, TimesResponse};
+
+use super::changes::header;
+use super::nodes::Nodes;
+use super::when::{Time, When};
+use crate::KeyError;
+use client::v3::{Client, Code, Status};
+
+const NO_TIMES: &str = "this cluster has no times for its revisions; etcd keeps none, and gryadka \
+                        starts at feature level 6. Give a revision instead";
+
+/// `None` from etcd, and from releases that keep no times.
+pub async fn ask(client: &Client, request: TimesRequest) -> Result<Option<TimesResponse>, Status> {
+    match client.call(request).await {
+        Err(status) if status.code() == Code::Unimplemented => Ok(None),
+        response => response.map(Some),
+    }
+}
+
+/// The revision that was current at a time. The inner error is the first mark, if that is later.
+pub async fn find(
+    nodes: &mut Nodes,
+    key: &Bytes,
+    time: Time,
+) -> Result<Result<i64, TimeMark>, KeyError> {
+    let request = TimesRequest { revision: 0, time_ms: Some(time.0) };
+    let found =
+        nodes.attempt(async |client| header(client, key).await.and(ask(client, request).await));
+    let found = found.await.map_err(|status| nodes.failure(&status))?;
+    found.and_then(|it| revision_at(&it, time)).ok_or_else(|| KeyError::Arguments(NO_TIMES.into()))
+}
+
+/// The revision that an operator means; 0 for the current one. `advice` ends the error for a time
+/// before the history.
+pub async fn resolve(
+    nodes: &mut Nodes,
+    key: &Bytes,
+    when: When,
+    advice: &str,
+) -> Result<i64, KeyError> {
+    match when {
+        When::Current => Ok(0),
+        When::Revision(revision) => Ok(revision),
+        When::Time(time) => {
+            let found = find(nodes, key, time).await?.inspect(|revision| time.report(*revision));
+            found.map_err(|first| {
+                KeyError::Arguments(format!(
+                    "the history does not reach back to {}; the earliest time is {}{advice}",
+                    time.with_zone(),
+                    Time(first.time_ms).rounded_up()
+                ))
+            })
+        }
+    }
+}
+
+/// Says where a compacted history starts, if the cluster tells.
+pub async fn describe_start(nodes: &mut Nodes) -> Option<String> {
+    let request = TimesRequest::default();
+    let times = nodes.attempt(async |client| ask(client, request).await).await.ok()??;
+    let earliest = |first: &TimeMark| {
+        format!(", and the earliest time is {}", Time(first.time_ms).rounded_up())
+    };
+    let earliest = times.marks.first().map(earliest).unwrap_or_default();
+    Some(format!("; the oldest revision is {}{earliest}", times.compacted))
+}
+
+fn revision_at(times: &TimesResponse, time: Time) -> Option<Result<i64, TimeMark>> {
+    // Before its first write, a cluster has always been at revision 1.
+    let is_whole = times.compacted <= 1;
+    match times.marks[..] {
+        [] => (times.revision == 1).then_some(Ok(1)),
+        [first, ..] if first.time_ms > time.0 && first.revision == 2 && is_whole => Some(Ok(1)),
+        [first, ..] if first.time_ms > time.0 => Some(Err(first)),
+        [_] => Some(Ok(times.revision)),
+        [_, next, ..] => Some(Ok(next.revision - 1)),
+    }
+}
+
+/// Looks up the times of rising revisions, a page of marks at a time.
+#[derive(Default)]
+pub struct TimeCursor(TimesResponse);
+
+impl TimeCursor {
+    /// The mark that covers a revision that this node has sent.
+    pub async fn mark_of(
+        &mut self,
+        client: &Client,
+        revision: i64,
+    ) -> Result<Option<TimeMark>, Status> {
+        let last = self.0.marks.last().filter(|_| self.0.more);
+        if revision > last.map_or(self.0.revision, |mark| mark.revision) {
+            let never = TimesResponse { revision: i64::MAX, ..TimesResponse::default() };
+            self.0 = ask(client, TimesRequest { revision, time_ms: None }).await?.unwrap_or(never);
+        }
+        let covering = self.0.marks.partition_point(|mark| mark.revision <= revision);
+        Ok(covering.checked_sub(1).map(|at| self.0.marks[at]))
+    }
+}

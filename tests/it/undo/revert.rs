@@ -1,0 +1,140 @@
+//! `gryadkactl v3 history` and `v3 revert`.
+
+use std::io::{BufRead, BufReader, Read};
+use std::process::{Command, Stdio};
+
+use etcd_proto::request_op::Request;
+use etcd_proto::{LeaseGrantRequest, LeaseRevokeRequest, PutRequest, RequestOp, TxnRequest};
+
+use super::{call, command, contents, exits, has, keys, put, run, time_between_writes};
+use crate::support::{Cluster, Protocol, require};
+
+/// Writes good keys and then makes a mistake. Returns the revision and a time between the two.
+fn make_mistake(cluster: &Cluster) -> (i64, String) {
+    let [ended, live] = [1, 2].map(|id| call(cluster, LeaseGrantRequest { id, ttl: 3600 }).id);
+    for key in ["/a/changed", "/a/deleted", "/b/x/1", "/b/y/1"] {
+        put(cluster, key, "good", 0);
+    }
+    let good = put(cluster, "/a/old-lock", "held", ended);
+    let time = time_between_writes();
+    put(cluster, "/a/changed", "bad", 0);
+    put(cluster, "/a/created", "bad", 0);
+    put(cluster, "/a/new-lock", "held", live);
+    call(cluster, LeaseRevokeRequest { id: ended });
+    run(cluster, "v3 del /a/deleted");
+    run(cluster, "v3 del --prefix --yes /b/");
+    (good, time)
+}
+
+const BAD: &str = "/a/changed=bad /a/created=bad /a/new-lock=held";
+const REVERTED: &str = "/a/changed=good /a/deleted=good /a/new-lock=held /b/x/1=good";
+const REVERT: &str = "v3 revert --prefix /a/ --pattern /b/x/*";
+
+#[test]
+fn keys_go_back_to_a_time_and_forward_again() {
+    let mut cluster = Cluster::start(Protocol::Raft, 1);
+    let (good, time) = make_mistake(&cluster);
+    cluster.kill(0);
+    cluster = cluster.started();
+
+    let history = run(&cluster, &format!("v3 history --prefix /a/ --since {time}"));
+    has(&history, &format!("+00:00 (UTC) is revision {good}"));
+    let rows = Vec::from_iter(history.lines().map(|it| Vec::from_iter(it.split('\t'))));
+    let changes = rows
+        .iter()
+        .filter(|row| row.len() > 1)
+        .map(|row| format!("{} {}", row[0], row[2..].join(" ")));
+    let expected = "7 set /a/changed bad|8 set /a/created bad|9 set /a/new-lock held|\
+                    10 delete /a/old-lock|11 delete /a/deleted";
+    assert_eq!(Vec::from_iter(changes).join("|"), expected);
+    assert!(rows[0][1][..19] >= time[..19], "{history}");
+    has(&run(&cluster, &format!("v3 get /a/deleted --rev {time}")), "good\n");
+    has(&run(&cluster, &format!("v3 watch /a/changed --count 1 --rev {time}")), "bad\n");
+
+    let plan = run(&cluster, &format!("{REVERT} --to {time}"));
+    has(&plan, "change\t/a/changed\ndelete\t/a/created\ncreate\t/a/deleted\ncreate\t/b/x/1\n");
+    has(&plan, "skipped 2 keys that have or had a lease\nwould create 2, change 1 and delete 1");
+    assert_eq!(contents(&cluster), BAD);
+    has(
+        &run(&cluster, &format!("{REVERT} --to {time} --yes")),
+        "to undo this, revert to revision 12",
+    );
+    assert_eq!(contents(&cluster), REVERTED);
+    has(&run(&cluster, &format!("{REVERT} --to {good} --yes")), "nothing to revert");
+    run(&cluster, "backup reverted");
+    run(&cluster, &format!("{REVERT} --to 12 --yes"));
+    assert_eq!(contents(&cluster), BAD);
+    run(&cluster, &format!("v3 revert --prefix /a/ --to {good} --deleted-only --yes"));
+    assert_eq!(
+        contents(&cluster),
+        "/a/changed=bad /a/created=bad /a/deleted=good /a/new-lock=held"
+    );
+
+    run(&cluster, "v3 compact current");
+    for when in [good.to_string(), time] {
+        let error = exits(&cluster, &format!("{REVERT} --to {when} --yes"), 2);
+        assert!(error.contains("the earliest time is 2") && error.contains("--from"), "{error}");
+    }
+    has(&exits(&cluster, &format!("{REVERT} --to 999"), 2), "does not exist");
+    has(&exits(&cluster, &format!("{REVERT} --from reverted --to 1m+ago"), 2), "only revision 16");
+    run(&cluster, &format!("{REVERT} --from reverted --yes"));
+    assert_eq!(contents(&cluster), REVERTED);
+}
+
+#[test]
+fn a_real_etcd_is_reverted_from_its_history_and_its_snapshot() {
+    let etcd = Cluster::etcd(1);
+    let etcdctl = |line: &str| {
+        let mut command = Command::new(require("etcdctl"));
+        command.env("ETCDCTL_API", "3").env("ETCDCTL_ENDPOINTS", etcd.url(0));
+        command.args(["--command-timeout=100s", "--dial-timeout=100s"]).args(line.split(' '));
+        assert!(command.current_dir(&etcd.dir).output().unwrap().status.success(), "{line}");
+    };
+    let (good, time) = make_mistake(&etcd);
+    etcdctl("snapshot save bad.db");
+    assert_eq!(
+        run(&etcd, "v3 history /a/deleted"),
+        "3\t-\tset\t/a/deleted\tgood\n11\t-\tdelete\t/a/deleted\n"
+    );
+    has(&exits(&etcd, &format!("{REVERT} --to {time}"), 2), "no times");
+    run(&etcd, &format!("{REVERT} --to {good} --yes"));
+    assert_eq!(contents(&etcd), REVERTED);
+
+    for line in ["user add root:secret", "user grant-role root root", "auth enable"] {
+        etcdctl(line);
+    }
+    let mut revert = command(&etcd, &format!("{REVERT} --from bad.db --yes"));
+    let output = revert.env("GRYADKA_TOKEN", "root:secret").output().unwrap();
+    assert!(output.status.success(), "{output:?}");
+    etcdctl("--user root:secret auth disable");
+    assert_eq!(contents(&etcd), BAD);
+}
+
+#[test]
+fn a_key_that_changes_during_a_revert_is_left_alone_and_listed() {
+    let cluster = Cluster::start(Protocol::Raft, 1);
+    let name = |number| format!("/{number:03}{}", "x".repeat(2000));
+    let put_request = |number| {
+        let put =
+            PutRequest { key: name(number).into(), value: "old".into(), ..Default::default() };
+        RequestOp { request: Some(Request::RequestPut(put)) }
+    };
+    call(
+        &cluster,
+        TxnRequest { success: (0..100).map(put_request).collect(), ..Default::default() },
+    );
+    run(&cluster, "v3 del --prefix --yes /");
+
+    // The list of steps does not fit into the pipe, so the command waits before its first write.
+    let mut revert = command(&cluster, "v3 revert --prefix / --to 2 --yes");
+    let mut revert = revert.stdout(Stdio::piped()).stderr(Stdio::null()).spawn().unwrap();
+    let (mut output, mut text) = (BufReader::new(revert.stdout.take().unwrap()), String::new());
+    output.read_line(&mut text).unwrap();
+    put(&cluster, &name(7), "newer", 0);
+    output.read_to_string(&mut text).unwrap();
+
+    assert_eq!(revert.wait().unwrap().code(), Some(4));
+    assert!(text.ends_with(&format!("conflict\t{}\n99 keys reverted\n", name(7))));
+    let values = keys(&cluster, 0).into_iter().map(|pair| pair.value);
+    assert!(values.eq((0..100).map(|number| if number == 7 { "newer" } else { "old" })));
+}
