@@ -130,6 +130,17 @@ backup:
     tag: 1.73.3
     pullPolicy: IfNotPresent
 
+# A pod that keeps full backups and every v3 change, for `gryadkactl v3 revert` and `restore --at`.
+archive:
+  # The pod runs if this names a PersistentVolumeClaim.
+  existingClaim: ""
+  # How far back the archive reaches.
+  keep: 24h
+  # The time between full backups. The default is a quarter of `keep`.
+  fullEvery: ""
+  # The alert fires if the archive is further behind than this.
+  maxLagSeconds: 60
+
 restore:
   # The file name of a backup at the place above, or `latest` for the newest one of this release
   # name and namespace. A new installation serves no client until it has restored that backup.

@@ -33,6 +33,28 @@ tests:
           - exp_labels: {namespace: shop, cronjob: main-gryadka-backup}
             exp_annotations:
               summary: "gryadka/shop/main-gryadka: the backup's CronJob is gone, or kube-state-metrics does not run"
+  - name: the archive falls behind, catches up, and loses its pod
+    interval: 1m
+    input_series:
+      - series: gryadka_archive_lag_seconds{job="gryadka-archive/shop/main-gryadka"}
+        values: 1+0x30 60+60x30 1+0x30
+      - series: gryadka_archive_full_backup_delay_seconds{job="gryadka-archive/shop/main-gryadka"}
+        values: 0+60x90
+    alert_rule_test:
+      - {eval_time: 30m, alertname: GryadkaArchiveBehind, exp_alerts: []}
+      - eval_time: 60m
+        alertname: GryadkaArchiveBehind
+        exp_alerts: &behind
+          - exp_annotations:
+              summary: "gryadka/shop/main-gryadka: the archive is missing recent changes; see the log of main-gryadka-archive"
+      - {eval_time: 80m, alertname: GryadkaArchiveBehind, exp_alerts: []}
+      - {eval_time: 120m, alertname: GryadkaArchiveBehind, exp_alerts: *behind}
+      - {eval_time: 50m, alertname: GryadkaArchiveFullBackupLate, exp_alerts: []}
+      - eval_time: 70m
+        alertname: GryadkaArchiveFullBackupLate
+        exp_alerts:
+          - exp_annotations:
+              summary: "gryadka/shop/main-gryadka: the archive's full backup is an hour late; see the log of main-gryadka-archive"
   - name: all pods go away
     interval: 1m
     input_series:

@@ -37,8 +37,8 @@ for protocol in raft caspaxos; do
   renders "$p,replicas=7,spread.hosts=require,spread.zones=require" requiredDuring DoNotSchedule
   renders "$p,$tls,$users" SCHEME=https 'secretName: "certificate"' 'ann read ""'
   renders "$p,backup.enabled=true,backup.existingClaim=disk,restore.from=latest" 'claimName: "disk"' '"download","latest"'
-  renders "$p,$tls,$users,$s3,serviceMonitor.enabled=true,serviceMonitor.labels.release=x" \
-    ':s3:bucket' 'kind: ServiceMonitor' 'up{job="gryadka/shop/main-gryadka"}'
+  renders "$p,$tls,$users,$s3,archive.existingClaim=changes,serviceMonitor.enabled=true,serviceMonitor.labels.release=x" \
+    ':s3:bucket' 'kind: ServiceMonitor' 'claimName: "changes"' 'up{job="gryadka/shop/main-gryadka"}'
 done
 sed -n '/^kind: PrometheusRule/,/^---/p' "$work/rendered" | sed -n '/^  groups:/,$p' | grep '^  ' >"$work/rules.yml"
 cp tests/chart/alerts.yml "$work"
@@ -56,6 +56,7 @@ grep -q 'helm.sh/hook: test' "$work/rendered" || fail "Helm gets no test"
 rejects replicas=8 replicas
 rejects replica=3 replica
 rejects protocol=paxos protocol
+rejects archive.keep=week keep
 rejects backup.enabled=true 'exactly one of'
 rejects "$s3,backup.existingClaim=disk" 'exactly one of'
 rejects 'auth.users[0].name=ann,auth.users[0].role=read' 'needs auth.existingSecret'

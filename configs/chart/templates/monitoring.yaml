@@ -50,6 +50,23 @@ spec:
           for: 5m
           annotations:
             summary: "{{ $job }}: no pod is running; see whether the pods can be scheduled"
+    {{- $archive := .Values.archive | default dict }}
+    {{- if $archive.existingClaim }}
+    {{- $series := printf "{job=\"gryadka-archive/%s/%s\"}" .Release.Namespace $name }}
+    - name: gryadka-archive
+      rules:
+        - alert: GryadkaArchiveBehind
+          expr: >-
+            max(gryadka_archive_lag_seconds{{ $series }}) > {{ $archive.maxLagSeconds | default 60 | int64 }}
+            or max(absent(gryadka_archive_lag_seconds{{ $series }}))
+          for: 2m
+          annotations:
+            summary: "{{ $job }}: the archive is missing recent changes; see the log of {{ $name }}-archive"
+        - alert: GryadkaArchiveFullBackupLate
+          expr: max(gryadka_archive_full_backup_delay_seconds{{ $series }}) > 3600
+          annotations:
+            summary: "{{ $job }}: the archive's full backup is an hour late; see the log of {{ $name }}-archive"
+    {{- end }}
     {{- if .Values.backup.enabled }}
     {{- $cronJob := printf "{namespace=%q,cronjob=\"%s-backup\"}" .Release.Namespace $name }}
     - name: gryadka-backup

@@ -24,7 +24,7 @@
 {{- if and .tls.clientCertAuth (not (and $isRaft .tls.existingSecret)) }}
 {{- fail "tls.clientCertAuth needs tls.existingSecret and protocol=raft" }}
 {{- end }}
-{{- if and (not .hooks.enabled) (or (not $isRaft) .auth.existingSecret .backup.enabled .restore.from .finishUpgrade) }}
-{{- fail "protocol=caspaxos, auth, backup, restore and finishUpgrade need hooks.enabled" }}
+{{- if and (not .hooks.enabled) (or (not $isRaft) .auth.existingSecret .backup.enabled (.archive | default dict).existingClaim .restore.from .finishUpgrade) }}
+{{- fail "protocol=caspaxos, auth, backup, archive, restore and finishUpgrade need hooks.enabled" }}
 {{- end }}
 {{- end }}

@@ -26,7 +26,7 @@ from kubelet import Kubelet
 S3 = f"http://{GATEWAY}:8333"
 S3_KEYS = {"AWS_ACCESS_KEY_ID": "campaign", "AWS_SECRET_ACCESS_KEY": "campaign-secret"}
 S3_LOCK = threading.Lock()
-CONTROLLERS = """statefulset,job,cronjob,disruption,garbagecollector,endpointslice,serviceaccount,\
+CONTROLLERS = """statefulset,deployment,replicaset,job,cronjob,disruption,garbagecollector,endpointslice,serviceaccount,\
 persistentvolumeclaim-protection-controller"""
 
 
@@ -41,8 +41,9 @@ class Life:
         failures.clear()
         yield
         if self.client and not self.client.is_stopped.is_set():
-            count = len(self.client.acknowledged)
-            wait_for("further writes", lambda: len(self.client.acknowledged) > count + 8)
+            # A request that hangs must fail in the step in which it has begun.
+            before = list(self.client.writes)
+            wait_for("further writes", lambda: all(now > then + 1 for now, then in zip(self.client.writes, before, strict=True)))
         say(f"PASS {self.release.namespace}: {what} ({time.monotonic() - began:.0f} s)")
         if not is_outage:
             figure(f"{self.release.namespace}: failed requests: {what}", len(failures), allowed_failures)
@@ -67,7 +68,8 @@ class Life:
         self.scale()
         self.roll_out_bad_images()
         self.lose_pods()
-        self.change_credentials()
+        with self.archive():
+            self.change_credentials()
         # One variant covers backups to a volume.
         uses_s3 = not (release.protocol == "raft" and release.tls)
         with s3_server(release.kube) if uses_s3 else nullcontext():
@@ -208,6 +210,41 @@ class Life:
         for pod in pods:
             pod.join()
 
+    @contextmanager
+    def archive(self):
+        """Keeps an archive meanwhile, and then undoes a deletion from it."""
+        release = self.release
+
+        def ctl(line):
+            return release.execute("archive", "ctl.sh", *line.split())
+
+        def verify():
+            with suppress(IndexError, AttributeError):
+                return ctl("backup --verify /archive/data").returncode == 0
+
+        self.create_claim("archive")
+        with self.step("start an archive"):
+            release.apply(archive={"existingClaim": "archive"})
+            wait_for("a full backup", verify, 1)
+        yield
+        with self.step("use the archive"):
+            if release.protocol == "raft":
+                key = next(iter(dict(self.client.acknowledged)))
+                wait_for("a deletion", lambda: release.execute(0, "ctl.sh", "v3", "del", key).returncode in (0, 3), 1)
+                history = f"v3 history {key} --from /archive/data"
+                deletion = int(wait_for("the archived deletion", lambda: verify() and ctl(history).stdout.split(), 1)[0])
+                reverted = ctl(f"v3 revert --pattern {key} --from /archive/data --to {deletion - 1} --yes")
+                assert "1 keys reverted" in reverted.stdout, reverted
+                self.client.check({key: self.client.acknowledged[key]})
+            wait_for("an intact archive", verify, 1)
+            release.apply(archive={"existingClaim": ""})
+            # `kubectl apply` removes nothing.
+            release.kubectl(f"delete deployment {NAME}-archive --ignore-not-found")
+
+    def create_claim(self, name):
+        claim = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}
+        self.release.kube.api("POST", f"{self.release.space}/persistentvolumeclaims", {"metadata": {"name": name}, "spec": claim})
+
     def change_credentials(self):
         release = self.release
         containers = [release.pod(n).container for n in range(3)]
@@ -249,8 +286,7 @@ class Life:
         # The schedule leaves it to the campaign when backups run.
         backup = {"enabled": True, "schedule": "0 0 29 2 *", "keep": 2}
         if not uses_s3:
-            claim = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}
-            release.kube.api("POST", f"{release.space}/persistentvolumeclaims", {"metadata": {"name": "backups"}, "spec": claim})
+            self.create_claim("backups")
             backup["existingClaim"] = "backups"
         else:
             release.put_secret("s3", S3_KEYS)

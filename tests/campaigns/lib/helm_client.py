@@ -118,7 +118,7 @@ class Client:
 
     def __init__(self, connect):
         self.connect, self.acknowledged, self.failures, self.violations = connect, {}, [], []
-        self.is_stopped = threading.Event()
+        self.is_stopped, self.writes = threading.Event(), [0] * self.CONNECTIONS
         assert connect().acquire(f"{PREFIX}lock", "holder")
         self.threads = [threading.Thread(target=self.run, args=[n], daemon=True) for n in range(self.CONNECTIONS)]
         for thread in self.threads:
@@ -132,6 +132,7 @@ class Client:
             try:
                 store.put(key, value)
                 self.acknowledged[key] = value
+                self.writes[number] += 1
                 if count % 10 == 0:
                     self.check_lock(store)
                     if store.get(key) != value:

@@ -11,9 +11,10 @@ from harness import figure, say, workspace
 from kube_checks import CHECKS
 from kube_control_plane import ControlPlane
 from kube_leader_kills import count_errors
+from kube_undo import undo_deletion
 from stores import Store
 
-SCENARIOS = ["plain", "leader-kill", "mutual-tls", "ten-leader-kills"]
+SCENARIOS = ["plain", "leader-kill", "mutual-tls", "ten-leader-kills", "undo"]
 FAILURES = (
     AssertionError,
     LookupError,
@@ -43,6 +44,8 @@ def run(kind: str, scenario: str, directory: Path, binaries: Path) -> int:
     """Returns the number of failed checks."""
     if scenario == "ten-leader-kills":
         return count_errors(kind, directory, binaries)
+    if scenario == "undo":
+        return undo_deletion(kind, directory, binaries)
     with (
         Store(kind, directory, mutual_tls=scenario == "mutual-tls") as store,
         ExitStack() as faults,
