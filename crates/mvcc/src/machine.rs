@@ -51,8 +51,9 @@ impl Status {
     /// may then be too low, until the count no longer reaches any gap.
     #[doc(hidden)]
     pub fn discount_skipped(&self, revision: i64) -> i64 {
-        match revision <= self.floor && self.floor < self.revision {
-            true => revision - self.skipped,
+        let pending = (self.floor - self.revision).max(0);
+        match revision <= self.floor {
+            true => revision - (self.skipped - pending),
             false => revision,
         }
     }

@@ -40,6 +40,8 @@ const RETRY_AFTER: Duration = Duration::from_secs(1);
 const HOUSEKEEPING: Duration = Duration::from_secs(60);
 /// How long the first full backup of an archive may keep failing.
 const PATIENCE: Duration = Duration::from_secs(20);
+/// The pause after a failed full backup, if nothing else protects recent writes.
+const FIRST_FULL_PAUSE: Duration = Duration::from_secs(3);
 const POLL: Duration = Duration::from_millis(50);
 
 #[derive(Clone, Copy)]
@@ -55,7 +57,7 @@ struct Follower<'a> {
     endpoints: &'a [Endpoint],
     retention: Retention,
     health: &'a ArchiveHealth,
-    /// When the last full backup began, unless it has succeeded. It outlasts a session, which that
+    /// When the last full backup began or failed, unless it has succeeded. It outlasts a session, which that
     /// backup may have ended by filling the disk.
     attempted: Cell<Option<Instant>>,
 }
@@ -222,7 +224,7 @@ impl Follower<'_> {
             recording.set_restorable(
                 files.iter().any(|it| it.is_full() && it.timeline == recording.timeline()),
             );
-            let pause = if recording.is_restorable() { HOUSEKEEPING } else { 3 * RETRY_AFTER };
+            let pause = if recording.is_restorable() { HOUSEKEEPING } else { FIRST_FULL_PAUSE };
             wait = wait.max(
                 self.attempted
                     .get()
@@ -231,6 +233,7 @@ impl Follower<'_> {
             if wait.is_zero()
                 && let Err(error) = self.take_full(recording, source).await
             {
+                self.attempted.set(Some(Instant::now()));
                 if !recording.is_restorable() {
                     return Err(error.into());
                 }
@@ -291,6 +294,9 @@ impl Follower<'_> {
             warn(
                 "note: this cluster has no v3 keys to follow, so the archive gets only full backups",
             );
+        }
+        if self.attempted.replace(Some(Instant::now())).is_some() {
+            sleep(FIRST_FULL_PAUSE).await;
         }
         let staged = self.directory.stage()?;
         back_up(&Vec::from_iter(self.endpoints.iter().map(|it| it.url().to_owned())), &staged)

@@ -88,7 +88,7 @@ pub async fn restore_input(
         warn(format!("warning: clients are not held off during this restore: {why}"));
     }
     let mut status = status.ok();
-    if let Some(status) = status.as_mut().filter(|_| merge.is_some()) {
+    if let Some(status) = &mut status {
         status.find_merges(&target).await;
     }
     let method = Method::choose(&target, status.as_ref(), ids, merge).await?;

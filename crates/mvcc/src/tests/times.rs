@@ -66,5 +66,6 @@ fn the_next_write_skips_to_a_floor_with_events_and_keeps_the_history() {
     store.batch(&[Command::Floor(5000), Command::Put(put("k", "v"))]);
     assert_eq!(store.machine.moment().status().discount_skipped(4998), 2);
     store.run(Command::Floor(9000)).unwrap();
+    assert_eq!(store.machine.moment().status().discount_skipped(4998), 2);
     assert_eq!(store.run(Command::Skip(100)).unwrap().revision, 9100);
 }
