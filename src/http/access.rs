@@ -169,7 +169,7 @@ mod tests {
         }
     }
 
-    /// Prints what docs/security.md tells in short.
+    /// Prints what docs/run/security.md tells in short.
     #[test]
     fn each_route_wants_its_role() {
         const METHODS: [Method; 4] = [Method::GET, Method::PUT, Method::POST, Method::DELETE];

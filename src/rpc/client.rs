@@ -38,7 +38,7 @@ const BAD_CERTIFICATE: &str = "invalid peer certificate";
 /// How etcd's peer listener responds to a batch.
 const ETCD_NOT_FOUND: &str = "404 page not found";
 const IS_ETCD: &str = "it responds like a member of etcd, and gryadka cannot share a cluster with \
-                       etcd; replace all members together, as docs/replacing-etcd.md describes";
+                       etcd; replace all members together, as docs/run/from-etcd.md describes";
 
 /// The way to the peer listener of another node. Clones share its connections,
 /// which are enough for one link.

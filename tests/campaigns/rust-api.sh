@@ -3,7 +3,7 @@
 #
 #   bin/campaign rust-api
 #
-# It accepts only the enum variants that docs/upgrade.md lists. Unless cargo-semver-checks is on
+# It accepts only the enum variants that docs/run/upgrade.md lists. Unless cargo-semver-checks is on
 # the PATH, the first run compiles it. Everything is kept in RUST_API_DIR (target/rust-api).
 set -euo pipefail
 # shellcheck source=tests/campaigns/lib/run.sh
@@ -37,4 +37,4 @@ for release in f643916 0b5c327 ac5bc9ee c28f14d8 16a23950; do
   document "$work/src-$release" "$release"
 done
 document "$root" current
-"$python" -B "$lib/rust_api.py" "$work" docs/upgrade.md
+"$python" -B "$lib/rust_api.py" "$work" docs/run/upgrade.md

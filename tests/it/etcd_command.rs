@@ -48,7 +48,7 @@ fn the_documented_commands_replace_etcd_and_bring_it_back() {
     let commands = |text: &str| -> String {
         text.split("```").filter_map(|block| block.strip_prefix("sh\n")).collect()
     };
-    let page = include_str!("../../docs/replacing-etcd.md");
+    let page = include_str!("../../docs/run/from-etcd.md");
     let (there, back) = page.split_once("## Back to etcd").unwrap();
     let (there, back) = (commands(there), commands(back));
     let script = format!("{SYSTEM}{there}write b\n{back}write c\nsystemctl stop etcd")

@@ -1,4 +1,4 @@
-//! docs/tutorial.md: its `console` blocks run in one shell, and print what the page shows.
+//! docs/start/tutorial.md: its `console` blocks run in one shell, and print what the page shows.
 
 use std::fs;
 
@@ -75,7 +75,7 @@ fn the_commands_print_what_the_page_shows() {
     let mut file: Value = serde_json::from_str(&file).unwrap();
     file["raft"] = json!({});
     fs::write(dir.path().join("cluster.json"), with_long_timeouts(file).to_string()).unwrap();
-    let page = include_str!("../../docs/tutorial.md").replace("127.0.0.1", &address);
+    let page = include_str!("../../docs/start/tutorial.md").replace("127.0.0.1", &address);
     let script = format!("{STEP}{}", steps(&page));
     let path = format!("{}:{}", program("").display(), std::env::var("PATH").unwrap());
     let mut shell = ends_with_stdin("bash");

@@ -129,7 +129,7 @@ pub fn restore(member: &Member, file: &Path, drops_later_writes: bool) -> Result
             (None, Some(_)) => {
                 return Err(format!(
                     "etcd has run on {}, and no gryadka-etcd cluster has since; see the table of \
-                     failures in docs/replacing-etcd.md",
+                     failures in docs/run/from-etcd.md",
                     layout.data_dir.display()
                 ));
             }
