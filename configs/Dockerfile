@@ -1,4 +1,4 @@
-# The programs in a container (docs/run/kubernetes.md):
+# The programs in a container (docs/run/containers.md):
 #
 #   docker build -f configs/Dockerfile -t gryadka:0.5.0 .
 ARG BASE=debian:bookworm-slim

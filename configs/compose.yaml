@@ -1,4 +1,4 @@
-# Two clusters of three nodes, without authentication (docs/run/kubernetes.md):
+# Two clusters of three nodes, without authentication (docs/run/containers.md):
 #
 #   docker build -f configs/Dockerfile -t gryadka:0.5.0 .
 #   docker compose -f configs/compose.yaml up

@@ -1,7 +1,8 @@
 //! **gryadka**: a replicated key-value server built from actix actors.
 //!
 //! A node is one process, and its deployment file says which actors it runs. Start reading at
-//! [`node`], which assembles them; `docs/internals/architecture.md` follows a request through the code.
+//! [`node`], which assembles them; `docs/internals/architecture.md` follows a request through the
+//! code.
 //!
 //! The table lists the layers from the lowest to the highest. A module may import only from the
 //! rows above its own. `perseus` and the rows from `kv` to `ctl` are separate crates.

@@ -123,6 +123,8 @@ pub fn backlog_budget(path: &str) -> &'static Budget {
 
 /// The error for a gRPC or gateway path that is not in the table.
 pub fn unimplemented(path: &str) -> Error {
-    let why = format!("unknown method {path:.100}; docs/reference/etcd-v3.md lists the supported methods");
+    let why = format!(
+        "unknown method {path:.100}; docs/reference/etcd-v3.md lists the supported methods"
+    );
     Error::new(Code::Unimplemented, why)
 }

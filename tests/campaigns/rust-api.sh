@@ -3,8 +3,9 @@
 #
 #   bin/campaign rust-api
 #
-# It accepts only the enum variants that docs/run/upgrade.md lists. Unless cargo-semver-checks is on
-# the PATH, the first run compiles it. Everything is kept in RUST_API_DIR (target/rust-api).
+# It accepts only the enum variants that docs/history/older-releases.md lists. Unless
+# cargo-semver-checks is on the PATH, the first run compiles it. Everything is kept in RUST_API_DIR
+# (target/rust-api).
 set -euo pipefail
 # shellcheck source=tests/campaigns/lib/run.sh
 source "$(dirname "${BASH_SOURCE[0]}")/lib/run.sh"
@@ -37,4 +38,4 @@ for release in f643916 0b5c327 ac5bc9ee c28f14d8 16a23950; do
   document "$work/src-$release" "$release"
 done
 document "$root" current
-"$python" -B "$lib/rust_api.py" "$work" docs/run/upgrade.md
+"$python" -B "$lib/rust_api.py" "$work" docs/history/older-releases.md

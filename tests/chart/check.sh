@@ -79,7 +79,7 @@ done
 
 {
   echo "# Three members that serve etcd v3 at gryadka-client:2379, without authentication. The membership"
-  echo "# is fixed, and a pod is updated when you delete it (docs/run/kubernetes.md)."
+  echo "# is fixed, and a pod is updated when you delete it (docs/run/containers.md)."
   echo "#"
   echo "#   kubectl apply -f configs/statefulset.yaml"
   echo "#"

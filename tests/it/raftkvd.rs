@@ -1,4 +1,4 @@
-//! raftexample's and raftkv's transcripts: the commands of docs/internals/raft.md, run as
+//! raftexample's and raftkv's transcripts: the commands of docs/start/raftexample.md, run as
 //! they stand there, but on an address of the test's own.
 
 use std::collections::BTreeMap;
@@ -10,7 +10,7 @@ use crate::support::{
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-const GUIDE: &str = include_str!("../../docs/internals/raft.md");
+const GUIDE: &str = include_str!("../../docs/start/raftexample.md");
 const PROCFILE: &str = include_str!("../../configs/Procfile");
 
 /// What an operator has: a checkout, and terminals in which members run.

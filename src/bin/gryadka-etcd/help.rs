@@ -23,7 +23,7 @@ unless all members get --drop-later-writes. Give each the member's usual flags.
 Each flag is also a variable (--data-dir is ETCD_DATA_DIR) and a key of
 --config-file, where TLS settings belong in client-transport-security and
 peer-transport-security. Any flag may have the prefix experimental-. Lists are
-separated by commas. See docs/run/from-etcd.md.
+separated by commas. See docs/reference/gryadka-etcd.md.
 ";
 
 const END: &str = "

@@ -40,7 +40,7 @@ echo CipherString=DEFAULT@SECLEVEL=0 >>lax.cnf
 enum Verdict {
     Admitted,
     Rejected,
-    /// docs/run/from-etcd.md names these. Some releases of etcd reject them too.
+    /// docs/reference/gryadka-etcd.md names these. Some releases of etcd reject them too.
     OnlyEtcd,
 }
 use crate::support::require;

@@ -72,7 +72,7 @@ fn replace_store(
         // A second conversion would bring the member back without its later writes.
         (false, true) => {
             return Err(
-                "the migrated store is missing; replace this member (docs/run/members.md)".into()
+                "the migrated store is missing; replace this member (docs/run/disasters.md)".into(),
             );
         }
         (false, false) => return Err(NO_STORE.into()),
