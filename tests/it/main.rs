@@ -48,6 +48,7 @@ mod raw_conditions;
 mod recover;
 mod redis;
 mod redis_pipelines;
+mod reference;
 mod releases;
 mod remote;
 mod replica_api;

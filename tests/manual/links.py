@@ -1,6 +1,7 @@
 """Checks the manual's links, in the checkout and in the Debian package.
 
-It also checks that an index lists each page, and that each page that a source file names exists.
+It also checks that an index lists each page, that each page that a source file names exists, and
+that the source has each metric of the reference.
 """
 
 import re
@@ -65,6 +66,12 @@ def problems() -> Iterator[tuple[Path, str]]:
         for path, anchor in re.findall(r"\b(docs/[\w/-]+\.md)(?:#([\w-]+))?", text):
             if not (ROOT / path).exists() or (anchor and anchor not in anchors(ROOT / path)):
                 yield source, f"{path}{anchor and '#'}{anchor} does not exist"
+
+    metrics = DOCS / "reference/metrics.md"
+    code = "".join(it.read_text() for it in sources if it.suffix == ".rs" and "src" in it.parts)
+    for name in re.findall(r"`((?:gryadka|etcd|grpc)_\w+)`", metrics.read_text()):
+        if f'"{name}"' not in code:
+            yield metrics, f"the source has no metric {name}"
 
 
 if __name__ == "__main__":
