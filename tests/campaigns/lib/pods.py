@@ -200,6 +200,8 @@ class Pod(threading.Thread):
                     self.container.stop(signal.SIGKILL)
                 elif not failures[kind]:
                     status["started"] = True
+            if not {"startupProbe", "readinessProbe"} & self.definition.keys():
+                self.is_ready = status["ready"] = status["started"] = True
             if time.monotonic() >= due.get("volumes", 0):
                 due["volumes"] = time.monotonic() + 3
                 self.refresh_volumes()
