@@ -1,12 +1,12 @@
 # Two clusters of three nodes, without authentication (docs/run/containers.md):
 #
-#   docker build -f configs/Dockerfile -t gryadka:0.5.0 .
 #   docker compose -f configs/compose.yaml up
 #
 # p1 to p3 serve Redis locks on localhost:6379 to 6381, v2 on 8001 to 8003, and a dashboard on 8201.
 # e1 to e3 serve etcd v3 on localhost:2379, 22379 and 32379.
 x-node: &node
   image: gryadka:0.5.0
+  build: {context: .., dockerfile: configs/Dockerfile}
   # Unlike on-failure, this also starts the nodes after the engine or the machine has restarted.
   restart: unless-stopped
   stop_grace_period: 15s
@@ -17,6 +17,9 @@ x-caspaxos: &caspaxos
   <<: *node
   # The command is the node's name.
   entrypoint: [sh, -c, 'gryadkactl deploy /etc/gryadka/cluster.json --out /tmp && exec gryadka "/tmp/$$0.json"']
+  environment:
+    # With "key", pipelined commands on different keys commit concurrently.
+    GRYADKA_REDIS_ORDER: ${GRYADKA_REDIS_ORDER:-}
 
 x-etcd: &etcd
   <<: *node

@@ -1,1 +1,97 @@
-chart/prometheus-alerts.yml
+# Alerts for gryadka clusters. List this file under rule_files in prometheus.yml.
+# They apply to jobs named gryadka*, one per cluster, scraped at least once a minute.
+groups:
+  - name: gryadka
+    rules:
+      - alert: GryadkaNodeDown
+        expr: up{job=~"gryadka.*"} == 0
+        for: 30s
+        annotations:
+          summary: "{{ $labels.instance }} is unreachable"
+      - alert: GryadkaNoLeader
+        expr: etcd_server_has_leader{job=~"gryadka.*"} == 0
+        for: 10s
+        annotations:
+          summary: "{{ $labels.instance }} has no leader and cannot serve writes or linearizable reads"
+      - alert: GryadkaNoQuorum
+        expr: gryadka_fault_tolerance{job=~"gryadka.*"} < 0
+        for: 1m
+        annotations:
+          summary: "{{ $labels.instance }} has no quorum"
+      - alert: GryadkaNoFaultTolerance
+        # A cluster of one node is not expected to have any.
+        expr: min by (job) (gryadka_fault_tolerance{job=~"gryadka.*"} >= 0) == 0 and count by (job) (up{job=~"gryadka.*"}) > 1
+        for: 5m
+        annotations:
+          summary: "{{ $labels.job }}: the next failure stops the cluster"
+      - alert: GryadkaMemberNotServing
+        expr: min by (job, member) (gryadka_member_serving{job=~"gryadka.*"} and on (job, instance) gryadka_fault_tolerance{job=~"gryadka.*"} >= 0) == 0
+        for: 2m
+        annotations:
+          summary: "{{ $labels.job }}: member {{ $labels.member }} is not serving; see gryadkactl status"
+      - alert: GryadkaWritesStalled
+        # A leader that was cut off and replaced does not count.
+        expr: max by (job, replica) (gryadka_replica_blocks_writes{job=~"gryadka.*"} and on (job, instance) (gryadka_raft_term{job=~"gryadka.*"} == on (job) group_left () max by (job) (gryadka_raft_term{job=~"gryadka.*"}))) == 1
+        for: 10s
+        annotations:
+          summary: "{{ $labels.job }}: writes have waited for over 10 s; check the link to replica {{ $labels.replica }} and its disk"
+      - alert: GryadkaAcceptorBlocksWrites
+        expr: max by (job, instance, acceptor) (gryadka_acceptor_blocks_writes{job=~"gryadka.*"}) == 1
+        annotations:
+          summary: "{{ $labels.instance }}: writes have failed for over 10 s; check the link to acceptor {{ $labels.acceptor }} and its disk"
+      - alert: GryadkaAcceptorSilent
+        expr: max by (job, acceptor) (gryadka_acceptor_silent_seconds{job=~"gryadka.*"}) > 30
+        annotations:
+          summary: "acceptor {{ $labels.acceptor }} has not responded for 30 s"
+      - alert: GryadkaUnknownOutcomes
+        expr: sum by (job, instance) (rate(gryadka_request_duration_seconds_count{job=~"gryadka.*",outcome=~"unknown|failed"}[3m])) > 0
+        for: 4m
+        annotations:
+          summary: "{{ $labels.instance }} has requests that fail or time out waiting for a quorum"
+      - alert: GryadkaDiskFull
+        expr: gryadka_disk_full{job=~"gryadka.*"} == 1
+        annotations:
+          summary: "{{ $labels.instance }} is rejecting writes: its disk is full"
+      - alert: GryadkaAlarm
+        expr: max by (job, alarm) (gryadka_alarm_active{job=~"gryadka.*"}) == 1
+        annotations:
+          summary: "{{ $labels.job }} is rejecting v3 writes: the {{ $labels.alarm }} alarm is active"
+      - alert: GryadkaTombstoneBacklog
+        # Raise the ten minutes if collection.retain_ms is longer than five.
+        expr: max by (job) (gryadka_deleted_keys{job=~"gryadka.*"}) > 10000 and max by (job) (gryadka_deleted_keys_oldest_seconds{job=~"gryadka.*"}) > 600
+        annotations:
+          summary: "{{ $labels.job }}: {{ $value }} deleted keys are not being collected; see GET /collector"
+      - alert: GryadkaHistoryNotCompacted
+        expr: max by (job) (gryadka_v3_versions{job=~"gryadka.*"} - gryadka_v3_keys) > 1000000 and max by (job) (changes(etcd_debugging_mvcc_compact_revision{job=~"gryadka.*"}[6h])) == 0
+        for: 30m
+        annotations:
+          summary: "{{ $labels.job }} keeps {{ $value }} old versions of keys, and nobody compacts them; turn on automatic compaction"
+      - alert: GryadkaMemoryExhausted
+        expr: sum by (job, instance) (rate(gryadka_memory_rejected_total{job=~"gryadka.*"}[5m])) > 0
+        for: 10m
+        annotations:
+          summary: "{{ $labels.instance }} is rejecting requests for lack of memory; `gryadkactl clients` shows whose"
+      - alert: GryadkaRestoreUnfinished
+        expr: min by (job) (gryadka_restoring{job=~"gryadka.*"}) == 1
+        for: 15m
+        annotations:
+          summary: "{{ $labels.job }} is rejecting clients: a restore is unfinished"
+      - alert: GryadkaSlowDisk
+        expr: histogram_quantile(0.99, sum by (job, instance, le) (rate(etcd_disk_wal_fsync_duration_seconds_bucket{job=~"gryadka.*"}[5m]))) > 0.1
+        for: 5m
+        annotations:
+          summary: "{{ $labels.instance }}: p99 fsync latency exceeds 100 ms"
+      - alert: GryadkaStoreDamaged
+        expr: gryadka_repair_under_way{job=~"gryadka.*"} + gryadka_scrub_found_damage > 0
+        for: 10m
+        annotations:
+          summary: "{{ $labels.instance }}: the store is damaged and has not been repaired"
+      - alert: GryadkaCertificateEnds
+        expr: gryadka_certificate_end_timestamp_seconds{job=~"gryadka.*"} - time() < 14 * 86400
+        annotations:
+          summary: "{{ $labels.instance }}: the certificate expires in less than two weeks"
+      - alert: GryadkaChaosInForce
+        expr: gryadka_chaos_in_force{job=~"gryadka.*"} == 1
+        for: 1h
+        annotations:
+          summary: "{{ $labels.instance }} has had fault injection active for an hour"

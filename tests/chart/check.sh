@@ -71,6 +71,10 @@ template() { helm template "$chart" --show-only templates/statefulset.yaml --set
 [[ $(template replicas=3) == "$(template "replicas=5,$s3,restore.from=latest,finishUpgrade=1.0.0")" ]] ||
   fail "the pod template depends on replicas, backup, restore or finishUpgrade"
 
+# A chart can read only its own files, and a link would not survive being copied to a host.
+cmp configs/prometheus-alerts.yml "$chart/prometheus-alerts.yml" || fail "its copy of the alert rules differs"
+[[ -z $(find configs -type l) ]] || fail "configs/ has a symbolic link"
+
 version=$(sed -n 's/^version = "\(.*\)"$/\1/p' Cargo.toml)
 [[ $(grep -cxE "(version|appVersion): $version" "$chart/Chart.yaml") == 2 ]] || fail "its versions are not $version"
 for file in configs/{compose.yaml,kubeadm-patches/etcd.yaml}; do

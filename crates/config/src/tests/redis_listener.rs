@@ -3,7 +3,7 @@
 use serde_json::json;
 
 use super::{Edit, assert_message, edited};
-use crate::{Cluster, Deployment, write_deployment};
+use crate::{Cluster, Deployment, RedisOrder, write_deployment};
 
 const RAFT: &str = include_str!("../../../../configs/raft-cluster.json");
 const CASPAXOS: &str = include_str!("../../../../configs/gryadka-cluster.json");
@@ -29,6 +29,20 @@ fn only_the_node_that_has_it_is_deployed_differently() {
         assert_eq!(node.open_listeners_with(options), Vec::from_iter(options.redis));
         let as_before = serde_json::to_string_pretty(&node).unwrap() + "\n";
         assert_eq!(std::fs::read_to_string(file).unwrap() == as_before, node.node != "p2");
+    }
+}
+
+#[test]
+fn only_the_shipped_file_for_locks_has_the_key_order() {
+    let locks = include_str!("../../../../configs/gryadka-locks-cluster.json");
+    let compose = include_str!("../../../../configs/compose-cluster.json");
+    for (text, order) in [(locks, RedisOrder::Key), (compose, RedisOrder::Connection)] {
+        let out = tempfile::tempdir().unwrap();
+        for file in write_deployment(&cluster(text, &[]).unwrap(), &[], out.path()).unwrap() {
+            let (_, options) = Deployment::load_with_options(&file).unwrap();
+            assert!(options.redis.is_some());
+            assert_eq!(options.redis_order, order);
+        }
     }
 }
 
