@@ -78,7 +78,7 @@ pub(crate) use proposer::countdowns::Countdowns;
 pub(crate) use proposer::keyspace::ProposerKeyspace;
 pub use proposer::{LinkTo, Preempted, Proposer};
 pub(crate) use quorum_monitor::{OutageWatch, QuorumMonitor};
-pub(crate) use redis::{Delivery, RedisQueues, WriteOrder};
+pub(crate) use redis::{Delivery, RedisQueues};
 pub(crate) use replica::keyspace::{Feed, ReplicaKeyspace};
 pub(crate) use replica::standby::track_learner;
 pub use replica::{Replica, start_replica_storage};

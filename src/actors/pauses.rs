@@ -7,6 +7,7 @@ use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::SeqCst;
 use std::time::Duration;
 
+use resp::pipeline::Pause;
 use rustix::time::{ClockId, clock_gettime};
 use tokio::sync::Notify;
 
@@ -14,7 +15,7 @@ const TICK: Duration = Duration::from_millis(250);
 /// The shortest gap between ticks that counts as a pause.
 const PAUSE_MS: u64 = 1000;
 /// How long the system may take to deliver what was sent during a pause.
-pub(crate) const BACKLOG: Duration = TICK;
+const BACKLOG: Duration = TICK;
 
 static TICKED_MS: AtomicU64 = AtomicU64::new(0);
 static RESUMED_MS: AtomicU64 = AtomicU64::new(0);
@@ -32,14 +33,26 @@ impl Moment {
 
     /// Whether the process has been paused since.
     pub fn precedes_pause(self) -> bool {
-        resumed_ms() > self.0
+        resumed_ms(now_ms()) > self.0
     }
 
     /// Whether it has been paused since, or within `margin` before.
     pub fn is_near_pause(self, margin: Duration) -> bool {
-        let resumed = resumed_ms();
+        let resumed = resumed_ms(now_ms());
         resumed > 0 && resumed + margin.as_millis() as u64 > self.0
     }
+}
+
+/// The time on the clock of [`Moment`].
+pub(crate) fn now() -> Duration {
+    let time = clock_gettime(ClockId::Boottime);
+    Duration::new(time.tv_sec as u64, time.tv_nsec as u32)
+}
+
+/// The latest pause before `now`, if there was one.
+pub(crate) fn latest(now: Duration) -> Option<Pause> {
+    let resumed_at = Duration::from_millis(resumed_ms(now.as_millis() as u64));
+    (!resumed_at.is_zero()).then_some(Pause { resumed_at, settled_at: resumed_at + BACKLOG })
 }
 
 /// Resolves when [`BACKLOG`] has passed after a pause.
@@ -67,8 +80,7 @@ static HAS_TICKS: LazyLock<bool> = LazyLock::new(|| {
 });
 
 /// When the latest pause ended. Other threads may wake up before the one that ticks.
-fn resumed_ms() -> u64 {
-    let now = now_ms();
+fn resumed_ms(now: u64) -> u64 {
     match *HAS_TICKS && now.saturating_sub(TICKED_MS.load(SeqCst)) > PAUSE_MS {
         true => now,
         false => RESUMED_MS.load(SeqCst),
@@ -76,6 +88,5 @@ fn resumed_ms() -> u64 {
 }
 
 fn now_ms() -> u64 {
-    let time = clock_gettime(ClockId::Boottime);
-    time.tv_sec as u64 * 1000 + time.tv_nsec as u64 / 1_000_000
+    now().as_millis() as u64
 }

@@ -12,6 +12,7 @@ pub(super) mod shards;
 mod slow_links;
 mod stalls;
 pub(super) mod sweeps;
+mod wall_time;
 mod watchers;
 
 use std::collections::{BTreeMap, HashMap};
@@ -23,6 +24,7 @@ use tokio::sync::oneshot;
 
 use self::messages::{Lister, Published, Watcher};
 use self::stalls::WriteStalls;
+use self::wall_time::ClockReader;
 use super::admin::{ConfigurationKeeper, Follow, MAX_TRANSFER_TIME, ProposerView};
 use super::pauses::Moment;
 use super::service::Permit;
@@ -104,6 +106,8 @@ pub struct Proposer {
     serial: u64,
     /// The core times TTLs with it. A wake-up that comes early by this clock is set again.
     clock: Clock,
+    /// Present on the shard that expires keys.
+    clock_reader: Option<ClockReader>,
     timers: Timers<CallId>,
     /// Those of long-lived tasks, which would keep spent timers behind them from being dropped.
     task_timers: Timers<Token>,
@@ -163,6 +167,7 @@ impl Proposer {
                 listings: HashMap::new(),
                 serial: 0,
                 clock: Clock::default(),
+                clock_reader: None,
                 timers: Timers::default(),
                 task_timers: Timers::default(),
                 refusing: HashMap::new(),
@@ -222,6 +227,7 @@ impl Proposer {
         for event in events {
             self.core.handle(now, event, &mut effects);
         }
+        self.read_clocks(now, &mut effects);
         // A call may stand before the effect that tells of its acceptor.
         for effect in &effects {
             if let Effect::Seeks(configuration) | Effect::Configured(configuration) = effect {

@@ -5,19 +5,18 @@
 //! queue is empty. [`resp::commit()`] makes the decisions.
 
 mod guesses;
-mod order;
 mod register;
 mod scripts;
 
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Instant;
 
+use resp::pipeline::{Ended, Turn};
 use resp::{Batch, Committed, Failed, MAX_REPLY_BYTES, Queues, Reply, Request, ScriptCache, State};
 use tokio::sync::oneshot;
+use tokio::time::timeout_at;
 
 use self::guesses::Guesses;
-use self::order::Turn;
-pub(crate) use self::order::WriteOrder;
 use self::register::KeyRegister;
 use self::scripts::Scripts;
 use super::memory::{READ_RESPONSES, Reservation, SMALL_BYTES};
@@ -26,24 +25,26 @@ use crate::clients::Requester;
 use crate::kv::{Key, Refusal};
 
 /// A request's result, on its way to the connection.
-pub(crate) enum Delivery {
-    /// With a reservation if it is large and may have to wait for earlier ones.
-    Result(Result<Reply, Refusal>, Option<Reservation>),
-    /// The request ran, but there was no memory to keep its reply.
-    Dropped,
+pub(crate) struct Delivery {
+    pub ended: Ended,
+    /// Present if the reply is large and may have to wait for earlier ones.
+    pub memory: Option<Reservation>,
 }
 
 impl Delivery {
     pub fn stopped() -> Delivery {
-        Delivery::Result(Err(Refusal::Unknown("the node stopped during the request".into())), None)
+        let unknown = Refusal::Unknown("the node stopped during the request".into());
+        Delivery { ended: Err(unknown).into(), memory: None }
     }
 
-    fn reserved(reply: Reply) -> Delivery {
+    /// Reserves memory for a large reply, or drops the reply.
+    fn reserve(&mut self) {
+        let Some(Ok(reply)) = &self.ended.result else { return };
         // The replies of a group's reads share one value.
         let bytes = reply.size_bytes().min(MAX_REPLY_BYTES);
-        match (bytes > SMALL_BYTES).then(|| READ_RESPONSES.try_reserve(bytes)) {
-            Some(None) => Delivery::Dropped,
-            memory => Delivery::Result(Ok(reply), memory.flatten()),
+        if bytes > SMALL_BYTES {
+            self.memory = READ_RESPONSES.try_reserve(bytes);
+            self.ended.result.take_if(|_| self.memory.is_none());
         }
     }
 }
@@ -60,13 +61,15 @@ struct Waiter {
 }
 
 impl Waiter {
-    fn respond(self, result: Result<Reply, Refusal>) {
-        self.turn.iter().for_each(|turn| turn.end());
+    fn respond(self, result: Result<Reply, Refusal>, value_bytes: usize) {
+        self.turn.iter().for_each(|turn| turn.end(result.as_ref().err()));
+        let ended = Ended { result: Some(result), value_bytes };
+        let mut delivery = Delivery { ended, memory: None };
+        if self.is_concurrent {
+            delivery.reserve();
+        }
         // The client may have disconnected.
-        let _ = self.reply.send(match result {
-            Ok(reply) if self.is_concurrent => Delivery::reserved(reply),
-            result => Delivery::Result(result, None),
-        });
+        let _ = self.reply.send(delivery);
     }
 }
 
@@ -117,10 +120,8 @@ impl RedisQueues {
                 requester: Requester::current(),
             },
         )?;
-        match result.await.unwrap_or_else(|_| Delivery::stopped()) {
-            Delivery::Result(result, _) => result,
-            Delivery::Dropped => unreachable!("only replies to concurrent requests are dropped"),
-        }
+        let delivery = result.await.unwrap_or_else(|_| Delivery::stopped());
+        delivery.ended.result.expect("only replies to concurrent requests are dropped")
     }
 
     /// Queues a request on a key at once, and commits it in another task. A write has a `turn`.
@@ -132,15 +133,9 @@ impl RedisQueues {
         let (key, (reply, result)) =
             (request.key().expect("it has a key").clone(), oneshot::channel());
         let deadline = Instant::now() + Service::timeout();
-        let waiter = Waiter {
-            reply,
-            deadline,
-            is_concurrent: true,
-            turn: turn.clone(),
-            requester: Requester::current(),
-        };
-        let queued = self.enqueue(key, request, waiter);
-        queued.inspect_err(|_| turn.iter().for_each(|turn| turn.end())).map(|()| result)
+        let waiter =
+            Waiter { reply, deadline, is_concurrent: true, turn, requester: Requester::current() };
+        self.enqueue(key, request, waiter).map(|()| result)
     }
 
     fn enqueue(
@@ -215,14 +210,15 @@ impl Committer {
     /// Commits one batch and responds.
     async fn commit(&self, mut requests: Vec<Request>, mut waiters: Vec<Waiter>) {
         if let Some(Waiter { turn: Some(turn), deadline, .. }) = waiters.first() {
-            turn.wait(*deadline).await;
+            // If the time runs out, the request is overdue below.
+            let _ = timeout_at((*deadline).into(), turn.wait()).await;
         }
         let now = Instant::now();
         let overdue = waiters.iter().take_while(|waiter| waiter.deadline <= now).count();
         requests.drain(..overdue);
         for waiter in waiters.drain(..overdue) {
             let why = "the request timed out behind earlier ones on its key";
-            waiter.respond(Err(Refusal::Failed(why.into())));
+            waiter.respond(Err(Refusal::Failed(why.into())), 0);
         }
         let Some(deadline) = waiters.last().map(|waiter| waiter.deadline) else { return };
         let batch = Batch::new(requests);
@@ -235,10 +231,12 @@ impl Committer {
         }
         match result {
             Ok(replies) => {
-                waiters.into_iter().zip(replies).for_each(|(each, reply)| each.respond(Ok(reply)));
+                for (waiter, reply) in waiters.into_iter().zip(replies) {
+                    waiter.respond(Ok(reply), batch.found_bytes());
+                }
             }
             Err(Failed { refusal, .. }) => {
-                waiters.into_iter().for_each(|each| each.respond(Err(refusal.clone())));
+                waiters.into_iter().for_each(|each| each.respond(Err(refusal.clone()), 0));
             }
         }
     }
@@ -249,7 +247,7 @@ impl Drop for Committer {
     fn drop(&mut self) {
         if !self.is_done {
             let waiters = self.node.lock().abandon(&self.key);
-            waiters.into_iter().for_each(|waiter| waiter.respond(Err(Refusal::Stopping)));
+            waiters.into_iter().for_each(|waiter| waiter.respond(Err(Refusal::Stopping), 0));
         }
     }
 }

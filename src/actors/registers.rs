@@ -44,11 +44,34 @@ pub(crate) enum RegisterCondition {
     Index(u64),
 }
 
+/// When a key expires.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) struct RegisterTtl {
+    pub ms: u64,
+    /// In milliseconds since 1970, if the client gave an absolute time.
+    pub deadline_ms: Option<u64>,
+}
+
+impl RegisterTtl {
+    pub fn relative(ms: u64) -> RegisterTtl {
+        RegisterTtl { ms, deadline_ms: None }
+    }
+
+    fn lifetime(self, is_refresh: bool) -> Lifetime {
+        let ttl = Duration::from_millis(self.ms);
+        match self.deadline_ms {
+            Some(unix_ms) => Lifetime::Deadline { ttl, unix_ms, is_refresh },
+            None if is_refresh => Lifetime::Refresh(ttl),
+            None => Lifetime::Ttl(ttl),
+        }
+    }
+}
+
 /// The TTL that a write leaves.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum RegisterLifetime {
     Permanent,
-    Millis(u64),
+    Ttl(RegisterTtl),
     /// The running countdown, if there is one.
     Keep,
 }
@@ -57,16 +80,18 @@ pub(crate) enum RegisterLifetime {
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) enum RegisterWrite {
     Set(Bytes, RegisterLifetime),
-    /// Gives an existing key this TTL in milliseconds and keeps its value, like a v2 refresh.
-    Renew(u64),
+    /// Gives an existing key this TTL and keeps its value, like a v2 refresh.
+    Renew(RegisterTtl),
     Delete,
+    /// Gives an absent key a new index, as if it had been created and deleted.
+    Tombstone,
 }
 
 impl RegisterWrite {
     pub(super) fn value_bytes(&self) -> usize {
         match self {
             RegisterWrite::Set(value, _) => value.len(),
-            RegisterWrite::Renew(_) | RegisterWrite::Delete => 0,
+            RegisterWrite::Renew(_) | RegisterWrite::Delete | RegisterWrite::Tombstone => 0,
         }
     }
 
@@ -74,13 +99,10 @@ impl RegisterWrite {
     pub(super) fn into_command(self, condition: RegisterCondition) -> (Command, Lifetime) {
         use RegisterCondition::{Absent, Always, Index};
         let lifetime = match self {
-            RegisterWrite::Set(_, RegisterLifetime::Millis(ms)) => {
-                Lifetime::Ttl(Duration::from_millis(ms))
-            }
+            RegisterWrite::Set(_, RegisterLifetime::Ttl(ttl)) => ttl.lifetime(false),
             RegisterWrite::Set(_, RegisterLifetime::Keep) => Lifetime::Keep,
-            RegisterWrite::Renew(ms) if condition != Absent => {
-                Lifetime::Refresh(Duration::from_millis(ms))
-            }
+            RegisterWrite::Renew(ttl) if condition != Absent => ttl.lifetime(true),
+            RegisterWrite::Tombstone if condition == Always => Lifetime::Transient,
             _ => Lifetime::Permanent,
         };
         let at = |index| Compare { value: None, index: Some(index) };
@@ -94,7 +116,10 @@ impl RegisterWrite {
             (RegisterWrite::Renew(_), Index(index)) => {
                 Command::CompareAndSwap(at(index), Bytes::new())
             }
-            (RegisterWrite::Delete, Always) => Command::Delete,
+            (RegisterWrite::Delete | RegisterWrite::Tombstone, Always) => Command::Delete,
+            (RegisterWrite::Tombstone, Absent | Index(_)) => {
+                unreachable!("only a change function writes a tombstone")
+            }
             (RegisterWrite::Delete, Index(index)) => Command::CompareAndDelete(at(index)),
             // Neither changes an absent key.
             (RegisterWrite::Renew(_) | RegisterWrite::Delete, Absent) => Command::Get,

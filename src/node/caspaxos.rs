@@ -27,6 +27,7 @@ use crate::identity::start::Flags;
 use crate::kv::Consistency;
 use crate::rpc::{
     AcceptorDestination, AcceptorLink, AcceptorRoute, InquiryClient, PeerClient, ServeAcceptor,
+    clocks,
 };
 use crate::store::{
     AcceptorIdentity, AcceptorStore, ConfigurationFileError, EmbeddedStore, RedisError, RedisStore,
@@ -147,7 +148,8 @@ pub fn start_proposer(
     let deployed = peers.chain(founding_addresses).collect();
     let acceptors = AcceptorAdmin::new(proposer.id, shards, view, service.clone(), deployed)
         .with_founders(links.founding);
-    let keyspace = ProposerKeyspace::start(acceptors.clone(), links.own.is_some());
+    let own_acceptor = links.own.as_ref().map(|(id, _)| id.clone());
+    let keyspace = ProposerKeyspace::start(acceptors.clone(), own_acceptor);
     let service = service.with_handoffs(keyspace.open_inboxes()).with_keyspace(Arc::new(keyspace));
     ask_peers(deployment, &acceptors, chaos);
     let collector = CollectorView::default();
@@ -308,7 +310,13 @@ impl Links {
             }
             // Redis is no node, so nothing happens to what is said to it.
             (None, Some(Ok(Location::Redis { address, is_transient }))) => {
-                let store = RedisStore::new(address, &self.cluster, id, is_transient);
+                let mut store = RedisStore::new(address, &self.cluster, id, is_transient);
+                let name = clocks::acceptor_name(id);
+                store.report_clock(Box::new(move |unix_ms, requested| {
+                    if let Some(reading) = clocks::Reading::new(unix_ms, Some(requested)) {
+                        clocks::note(name.clone(), reading);
+                    }
+                }));
                 let route = match Acceptor::start_over(id, self.problems.observe(id, store)) {
                     Ok((acceptor, _)) => AcceptorRoute::Local(acceptor.recipient()),
                     Err(error) => {

@@ -31,9 +31,8 @@ impl Subject {
         Subject { name, register: register.cloned(), action: None.into() }
     }
 
-    /// Forgets a command that will be taken again.
-    pub fn discard(self) {
-        self.action.take();
+    pub fn may_write(&self) -> bool {
+        self.action.get().is_some()
     }
 
     /// Names its key in the log lines that follow.
@@ -100,13 +99,13 @@ impl Accounting {
         lock(self.state()).name = String::from_utf8_lossy(name).into();
     }
 
-    pub fn record(&self, subject: &Subject, outcome: Outcome, began: Instant, took: Duration) {
+    pub fn record(&self, subject: &Subject, outcome: Outcome, ended: Instant, took: Duration) {
         if took >= slow_log::THRESHOLD {
             slow_log::add(subject.name, subject.key().as_ref().map(|(_, key)| &key[..]), took);
         }
         subject.end(outcome, took);
         let mut state = lock(self.state());
-        (state.last_command, state.active_at) = (subject.name, began + took);
+        (state.last_command, state.active_at) = (subject.name, ended);
     }
 
     pub fn record_failed_login(&self, user: Option<&[u8]>) {

@@ -2,23 +2,21 @@
 
 mod backlog;
 mod commands;
-mod pipeline;
 mod requests;
 
 use std::future::pending;
 use std::io;
 use std::rc::Rc;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
 
 use bytes::Bytes;
+use resp::pipeline::Pipeline;
 use resp::{Parser, Reply, Session};
 use tokio::sync::broadcast::Receiver;
 use tokio::time::{Instant, sleep_until};
 
 use self::backlog::Backlog;
-use self::pipeline::Pipeline;
+use self::requests::{InFlight, Tag};
 use super::accounting::Accounting;
 use super::errors::{REVOKED, explain};
 use super::login::Login;
@@ -26,7 +24,7 @@ use super::peers::Announcement;
 use super::server::Server;
 use super::socket::Socket;
 use crate::actors::OutageWatch;
-use crate::actors::pauses::{self, BACKLOG, Moment};
+use crate::actors::pauses;
 use crate::clients;
 use crate::http::Stream;
 use crate::http::connection::connections::Connection;
@@ -63,26 +61,29 @@ pub(crate) async fn serve(
         outages: server.api.service.quorum().watch(),
         announcements: None,
         since: Since::now(),
-        has_gone: Arc::default(),
-        fresh_since: Some(Moment::now()),
         deadline: None,
         unsent_since: None,
-        pipeline: Pipeline::new(server.api.pipelined.clone()),
+        pipeline: Pipeline::new(server.api.node.clone()),
+        in_flight: InFlight::default(),
         has_parsed_ahead: false,
         backlog: Backlog::default(),
         slot,
         server,
     };
-    let closed = match client.run().await {
-        Ok(()) => client.socket.close().await,
+    let ran = client.run().await;
+    let Client { socket, pipeline, server, .. } = client;
+    pipeline.on_client_gone();
+    let closed = match ran {
+        Ok(()) => socket.close().await,
         Err(error) => {
-            client.has_gone.store(true, Relaxed);
+            drop(socket);
             Err(error)
         }
     };
     if let Err(error) = closed {
         log::debug!("a Redis connection ended: {error}");
     }
+    Box::pin(requests::retry(pipeline.into_retries(), &server.api)).await;
 }
 
 struct Client {
@@ -98,26 +99,31 @@ struct Client {
     /// Present while it has subscriptions.
     announcements: Option<Receiver<Announcement>>,
     since: Since,
-    /// Whether the client has stopped waiting. Its queued request shares it.
-    has_gone: Arc<AtomicBool>,
-    /// Unless the process has paused since, no input has waited while the node was away.
-    fresh_since: Option<Moment>,
     /// When the client must have sent what the node is waiting for.
     deadline: Option<Instant>,
     /// When the first command finished whose reply is being held back.
     unsent_since: Option<Instant>,
-    pipeline: Pipeline,
+    pipeline: Pipeline<Tag>,
+    in_flight: InFlight,
     /// Whether a command has left the input and waits for the groups before it.
     has_parsed_ahead: bool,
     backlog: Backlog,
 }
 
 /// Once the client has gone, that holds for the rest of its pipeline too.
-fn has_gone(is_known: &AtomicBool, socket: &Socket, since: Since) -> bool {
+fn has_gone(pipeline: &Pipeline<Tag>, socket: &Socket, since: Since) -> bool {
     if socket.has_closed() && since.is_old() {
-        is_known.store(true, Relaxed);
+        pipeline.on_client_gone();
     }
-    is_known.load(Relaxed)
+    pipeline.has_client_gone()
+}
+
+/// Resolves at a time, and never without one.
+async fn sleep_if(until: Option<Instant>) {
+    match until {
+        Some(until) => sleep_until(until).await,
+        None => pending().await,
+    }
 }
 
 enum Next {
@@ -171,7 +177,7 @@ impl Client {
     }
 
     fn has_gone(&self) -> bool {
-        has_gone(&self.has_gone, &self.socket, self.since)
+        has_gone(&self.pipeline, &self.socket, self.since)
     }
 
     fn is_authenticated(&self) -> bool {
@@ -186,11 +192,7 @@ impl Client {
     /// Sends the replies so far, and waits for more input.
     async fn receive(&mut self) -> io::Result<Next> {
         let is_incomplete = !self.socket.input.is_empty() || self.parser.held_bytes() > 0;
-        // After an absence, input is fresh again once all that was waiting has been read.
-        let now = Moment::now();
-        let is_fresh = self.fresh_since.is_some_and(|since| !since.is_near_pause(BACKLOG))
-            || !(is_incomplete || self.socket.has_input());
-        self.fresh_since = is_fresh.then_some(now);
+        let asks_again = self.pipeline.on_waiting(|| is_incomplete || self.socket.has_input());
         let is_sent = self.socket.try_send().await?;
         self.unsent_since = None;
         let is_authenticated = self.is_authenticated();
@@ -204,16 +206,7 @@ impl Client {
         let is_awaited = is_incomplete || holds_memory || !is_authenticated;
         self.deadline =
             is_awaited.then(|| self.deadline.unwrap_or_else(|| Instant::now() + RECEIVE_TIMEOUT));
-        let deadline = self.deadline;
-        let expired = async {
-            match deadline {
-                Some(deadline) => sleep_until(deadline).await,
-                None => pending().await,
-            }
-        };
-        if is_idle && !is_incomplete && self.pipeline.has_writes() && !self.socket.has_input() {
-            self.pipeline.forget_writes();
-        }
+        let expired = sleep_if(self.deadline);
         if is_authenticated && is_idle {
             // Pools keep thousands of idle connections, for which only the watchers' cap has room.
             self.slot.join_watchers_if_free();
@@ -234,10 +227,13 @@ impl Client {
                 let reply = Reply::error(format!("ERR timed out waiting for {awaited}"));
                 return Ok(self.close_with(reply).await);
             }
-            () = self.pipeline.first_ended() => return self.write_replies().await.map(|()| Next::Continue),
+            ended = self.in_flight.next() => {
+                return self.write_replies(Some(ended)).await.map(|()| Next::Continue);
+            }
             read = self.socket.read() => read?,
             () = self.outages.must_leave(), if is_sent && is_idle && !is_incomplete => 0,
             () = pauses::settled() => return Ok(Next::Continue),
+            () = sleep_if(asks_again.map(|after| Instant::now() + after)) => return Ok(Next::Continue),
             announcement = announced => {
                 // A client that has missed some learns more by connecting again.
                 let Ok(announcement) = announcement else { return Ok(Next::Close) };
@@ -265,6 +261,7 @@ impl Client {
         let may_rename = words.first().is_some_and(|name| {
             ["client", "hello"].iter().any(|it| name.eq_ignore_ascii_case(it.as_bytes()))
         });
+        self.session.set_time(self.server.api.service.register_time_ms());
         let task = self.session.task(words, self.is_authenticated());
         let next = self.perform(task).await?;
         if may_rename {

@@ -3,18 +3,36 @@
 use std::cell::RefCell;
 use std::rc::Rc;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
 
 use resp::Session;
+use resp::pipeline::{Clock, Node, Pause};
 
 use super::discovery::{Discovery, Identity};
 use super::metrics::CommandMetrics;
 use super::peers::Peers;
 use super::scan::Scans;
-use crate::actors::{RedisQueues, Service};
+use crate::actors::{RedisQueues, Service, pauses};
 use crate::config::{RedisOrder, Users};
 use crate::http::{ClientState, Metrics};
 use crate::raft::Throttle;
+
+struct ProcessClock;
+
+impl Clock for ProcessClock {
+    fn now(&self) -> Duration {
+        pauses::now()
+    }
+
+    fn latest_pause(&self, now: Duration) -> Option<Pause> {
+        pauses::latest(now)
+    }
+
+    fn timeout_for(&self, bytes: usize) -> Duration {
+        Service::timeout_for(bytes)
+    }
+}
 
 /// A node's Redis API.
 pub(crate) struct Api {
@@ -26,9 +44,8 @@ pub(crate) struct Api {
     /// How many connections there have been.
     pub(super) sessions: AtomicU64,
     pub(super) order: RedisOrder,
-    /// The weight of all connections' commands that have started and have no reply yet.
-    pub(super) pipelined: Arc<AtomicUsize>,
-    pub(super) backlog_warnings: Throttle,
+    pub(super) node: Arc<Node>,
+    pub(super) warnings: Throttle,
 }
 
 impl Api {
@@ -48,8 +65,8 @@ impl Api {
             metrics: state.metrics.clone(),
             sessions: AtomicU64::new(0),
             order,
-            pipelined: Arc::default(),
-            backlog_warnings: Throttle::default(),
+            node: Node::new(ProcessClock, order == RedisOrder::Key, Service::MAX_COMMANDS),
+            warnings: Throttle::default(),
         })
     }
 

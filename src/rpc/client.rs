@@ -182,7 +182,7 @@ impl PeerClient {
             self.clock.reading.take().filter(|_| responder == Responder::Expected)
         {
             match calls {
-                BatchCalls::Acceptor { to, .. } => clocks::note(format!("acceptor {to}"), reading),
+                BatchCalls::Acceptor { to, .. } => clocks::note(clocks::acceptor_name(to), reading),
                 BatchCalls::Replica { from, to, .. } if from == to => {}
                 BatchCalls::Replica { to, .. } => clocks::note(clocks::replica_name(*to), reading),
             }

@@ -1,7 +1,7 @@
 //! The wall clocks of the other members, as their batches and responses show them.
 //!
-//! No protocol decision depends on a wall clock. Tokens carry a date, though, and an operator
-//! wants to know when the times in the members' logs disagree.
+//! Consensus and TTLs need no wall clock. But tokens carry a date, Redis keys may have an absolute
+//! deadline, and an operator wants to know when the times in the members' logs disagree.
 
 use std::collections::BTreeMap;
 use std::sync::Mutex;
@@ -9,7 +9,8 @@ use std::time::{Duration, Instant, SystemTime};
 
 use actix_web::http::header::HeaderMap;
 
-use crate::raft::{ReplicaId, lock};
+use crate::caspaxos::AcceptorId;
+use crate::raft::{self, ReplicaId, lock};
 
 /// The sender's wall clock in milliseconds since 1970. A response has it if the request had it.
 pub const HEADER: &str = "gryadka-clock";
@@ -45,10 +46,13 @@ struct Clock {
 
 impl Reading {
     pub fn of(headers: &HeaderMap, requested: Option<Instant>) -> Option<Reading> {
+        Reading::new(headers.get(HEADER)?.to_str().ok()?.parse().ok()?, requested)
+    }
+
+    /// A reading that has just arrived.
+    pub fn new(unix_ms: i64, requested: Option<Instant>) -> Option<Reading> {
         // 48 bits leave room for the arithmetic below.
-        let unix_ms =
-            headers.get(HEADER)?.to_str().ok()?.parse().ok().filter(|ms: &i64| ms >> 48 == 0)?;
-        Some(Reading { unix_ms, received: Instant::now(), requested })
+        (unix_ms >> 48 == 0).then(|| Reading { unix_ms, received: Instant::now(), requested })
     }
 
     /// The least that the clock shows now, since the reading took time to arrive.
@@ -82,6 +86,17 @@ pub fn own() -> i64 {
 
 pub fn replica_name(id: ReplicaId) -> String {
     format!("{REPLICA}{id}")
+}
+
+pub fn acceptor_name(id: &AcceptorId) -> String {
+    format!("acceptor {id}")
+}
+
+/// The time since 1970 that an acceptor's clock has reached, unless it was set back just now.
+pub fn of_acceptor(id: &AcceptorId) -> Option<Duration> {
+    let reading = lock(&CLOCKS).get(&acceptor_name(id))?.readings[1];
+    let age = reading.received.elapsed().div_f64(raft::Clock::MAX_RATE);
+    Some(Duration::from_millis(reading.unix_ms as u64) + age)
 }
 
 fn replica_id(name: &str) -> Option<ReplicaId> {

@@ -25,6 +25,17 @@ const MASTER: &str = "SENTINEL GET-MASTER-ADDR-BY-NAME gryadka";
 
 /// Nodes that listen for Redis clients, not yet started.
 pub fn prepare(count: usize, flags: &[&str], edit: impl FnOnce(&mut Value, &str)) -> Cluster {
+    prepare_with(count, edit, |command| {
+        command.args(flags);
+    })
+}
+
+/// The same, and `adjust` gets the command of each node in turn.
+pub fn prepare_with(
+    count: usize,
+    edit: impl FnOnce(&mut Value, &str),
+    adjust: impl Fn(&mut Command),
+) -> Cluster {
     let address = own_address();
     let mut file = file_at(&address, Protocol::Caspaxos, count);
     for node in 0..count {
@@ -34,7 +45,7 @@ pub fn prepare(count: usize, flags: &[&str], edit: impl FnOnce(&mut Value, &str)
     edit(&mut file, &address);
     Cluster::with_command(Protocol::Caspaxos, &file, address, || {
         let mut command = Command::new(program("gryadka"));
-        command.args(flags);
+        adjust(&mut command);
         command
     })
 }

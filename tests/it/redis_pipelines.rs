@@ -1,6 +1,8 @@
 //! Clients that send many commands over one Redis connection.
 
+mod deadlines_and_clocks;
 mod faults;
+mod outages;
 
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{Shutdown, TcpStream};
@@ -121,6 +123,34 @@ fn keys_commit_concurrently_up_to_a_bound() {
 }
 
 #[test]
+fn few_commands_start_at_once_if_each_moves_a_large_value() {
+    let mut cluster = start(3, "key");
+    let mut client = Client::to(&cluster, 0);
+    let set = |key| format!("EVAL \"redis.call('set', KEYS[1], ('x'):rep(4e5))\" 1 k{key}");
+    (0..30).for_each(|key| assert_eq!(client.ask(&[set(key)]), ["$-1"]));
+    assert_eq!(client.ask(&["EXPIRE k0 6000"]), [":1"]);
+    [1, 2].into_iter().for_each(|node| cluster.node(node).signal("STOP"));
+    client.send(&Vec::from_iter((0..30).map(|key| format!("EXPIRE k{key} 7000"))));
+    let in_flight = |cluster: &Cluster| metric(cluster, "gryadka_commands_under_way");
+    wait_until("some are in flight", || in_flight(&cluster) >= 8);
+    assert!(in_flight(&cluster) <= 14);
+    [1, 2].into_iter().for_each(|node| cluster.node(node).signal("CONT"));
+    assert!((0..30).all(|_| client.read().unwrap() == ":1"));
+}
+
+#[test]
+fn watch_notices_a_key_that_was_created_and_deleted_in_one_commit() {
+    let cluster = start(1, "key");
+    let (mut watcher, mut other) = (Client::to(&cluster, 0), Client::to(&cluster, 0));
+    let script = "EVAL \"redis.call('set', KEYS[1], 1) redis.call('del', KEYS[1])\" 1 job";
+    for commands in [&["SET job other NX PX 30000", "DEL job"][..], &[script]] {
+        watcher.ask(&["WATCH job"]);
+        other.ask(commands);
+        assert_eq!(watcher.ask(&["MULTI", "SET job mine", "EXEC", "GET job"])[2..], ["*-1", "$-1"]);
+    }
+}
+
+#[test]
 fn a_release_waits_for_the_writes_before_it() {
     let cluster = start(1, "key");
     let (mut holder, mut rival) = (Client::to(&cluster, 0), Client::to(&cluster, 0));
@@ -180,7 +210,7 @@ fn a_client_that_has_closed_loses_only_what_could_do_harm() {
         (&redis, "SETNX new me\r\nPEXPIRE new 3600000".into(), ":1"),
         (&redis, "INCR a\r\nINCR b\r\nEXPIRE a 6000\r\nEXPIRE b 6000".into(), ":1"),
         (&redis, "DEL lock\r\nSET lock you NX".into(), "-TRYAGAIN"),
-        (&redis, "EXPIRE jobs 1".into(), "-TRYAGAIN"),
+        (&redis, "EXPIRE jobs 6000".into(), ":1"),
         (&redis, "PEXPIRE lock 7200000".into(), ":1"),
         (&redis, "PEXPIRE lock 1".into(), "-TRYAGAIN"),
         (&redis, format!("{RELEASE} lock me"), "-TRYAGAIN"),
@@ -209,7 +239,13 @@ fn a_client_that_has_closed_loses_only_what_could_do_harm() {
         while client.read().is_some() {}
     }
     assert_eq!(
-        Client::to(&cluster, 0).ask(&["GET lock", "PERSIST new", "PERSIST a", "PERSIST b"]),
-        ["kept", ":1", ":1", ":1"]
+        Client::to(&cluster, 0).ask(&[
+            "GET lock",
+            "PERSIST new",
+            "PERSIST a",
+            "PERSIST b",
+            "PERSIST jobs"
+        ]),
+        ["kept", ":1", ":1", ":1", ":1"]
     );
 }

@@ -1,5 +1,6 @@
 //! What a value records about its last change from feature level 2 on: the action and the TTL.
 
+use std::num::NonZeroU64;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
@@ -15,7 +16,8 @@ use kv::{Command, Outcome, Record, RequestTable, Submission, apply};
 /// are unique (rule 5). Writes with [`Lifetime::Keep`] pass both on.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Lease {
-    ttl_ms: u64,
+    #[serde(rename = "ttl_ms")]
+    term: Term,
     /// The ballot under which the change that started the countdown was first proposed.
     pub(crate) ballot: Ballot,
     /// The index of that change.
@@ -24,10 +26,36 @@ pub struct Lease {
     written_index: u64,
 }
 
+/// How long a lease lasts. It is stored as one number with the deadline in its upper half, so
+/// that a term without a deadline has the encoding of a plain TTL.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(from = "u128", into = "u128")]
+struct Term {
+    ttl_ms: u64,
+    deadline_ms: Option<NonZeroU64>,
+}
+
+impl From<u128> for Term {
+    fn from(number: u128) -> Term {
+        Term { ttl_ms: number as u64, deadline_ms: NonZeroU64::new((number >> 64) as u64) }
+    }
+}
+
+impl From<Term> for u128 {
+    fn from(term: Term) -> u128 {
+        u128::from(term.deadline_ms.map_or(0, NonZeroU64::get)) << 64 | u128::from(term.ttl_ms)
+    }
+}
+
 impl Lease {
     /// The full time to live.
     pub fn ttl(&self) -> Duration {
-        Duration::from_millis(self.ttl_ms)
+        Duration::from_millis(self.term.ttl_ms)
+    }
+
+    /// The time since 1970 at which it ends, even if its countdown has been restarted.
+    pub(crate) fn deadline(&self) -> Option<Duration> {
+        self.term.deadline_ms.map(|ms| Duration::from_millis(ms.get()))
     }
 
     /// The index of the change that started the countdown.
@@ -70,6 +98,13 @@ pub enum Lifetime {
     /// A write leaves the countdown running on every node; a key without one stays permanent.
     /// It needs feature level 3, because older proposers would count from the start again.
     Keep,
+    /// As `Ttl` or `Refresh`, and the key also ends once a majority's clocks have passed a
+    /// deadline. It needs feature level 6, because older nodes cannot read such a lease.
+    #[doc(hidden)]
+    Deadline { ttl: Duration, unix_ms: u64, is_refresh: bool },
+    /// The write creates an absent key and deletes it again, which leaves a new tombstone.
+    #[doc(hidden)]
+    Transient,
 }
 
 /// The leases of a key around a command.
@@ -116,14 +151,25 @@ impl Version {
         index: u64,
         ballot: Ballot,
     ) -> (Outcome, Option<Annotation>) {
+        let deadline_ms = match lifetime {
+            Lifetime::Deadline { unix_ms, .. } => NonZeroU64::new(unix_ms),
+            _ => None,
+        };
         let lease = |ttl: Duration, written_index| {
             let ttl_ms = ttl.as_nanos().div_ceil(1_000_000).try_into().unwrap_or(u64::MAX);
-            Some(Lease { ttl_ms, ballot, index, written_index })
+            Some(Lease { term: Term { ttl_ms, deadline_ms }, ballot, index, written_index })
         };
         let (command, action, lease) = match lifetime {
             Lifetime::Permanent => (command, action_of(command), None),
-            Lifetime::Ttl(ttl) => (command, action_of(command), lease(ttl, index)),
-            Lifetime::Refresh(ttl) => {
+            Lifetime::Transient => {
+                let after = Record { value: None, created_index: index, modified_index: index };
+                let before = self.record.clone();
+                return (Outcome { verdict: kv::Verdict::Done, before, after }, None);
+            }
+            Lifetime::Ttl(ttl) | Lifetime::Deadline { ttl, is_refresh: false, .. } => {
+                (command, action_of(command), lease(ttl, index))
+            }
+            Lifetime::Refresh(ttl) | Lifetime::Deadline { ttl, is_refresh: true, .. } => {
                 (&self.refresh(command), self.action(), lease(ttl, self.written_index()))
             }
             Lifetime::Keep => {
@@ -187,14 +233,23 @@ fn action_of(command: &Command) -> Action {
 }
 
 impl Lifetime {
+    /// Whether the write keeps the value.
+    #[doc(hidden)]
+    pub fn is_refresh(self) -> bool {
+        matches!(self, Lifetime::Refresh(_) | Lifetime::Deadline { is_refresh: true, .. })
+    }
+
     /// The request as a [`RequestTable`] fingerprints it, if that differs from `submission`.
     /// Reusing its id with another TTL must be rejected.
     pub(crate) fn fingerprinted(self, submission: &Submission) -> Option<Submission> {
         let id = submission.id_to_remember()?;
         let options = match self {
-            Lifetime::Permanent => return None,
+            Lifetime::Permanent | Lifetime::Transient => return None,
             Lifetime::Ttl(ttl) => (ttl, false),
             Lifetime::Refresh(ttl) => (ttl, true),
+            Lifetime::Deadline { unix_ms, is_refresh, .. } => {
+                (Duration::from_millis(unix_ms), is_refresh)
+            }
             // No lease can hold this TTL.
             Lifetime::Keep => (Duration::MAX, false),
         };
@@ -218,16 +273,14 @@ impl Lifetime {
             return Some(outcome);
         }
         let index = outcome.after.modified_index;
-        let command = match (self, &submission.command) {
+        let command = match (self.is_refresh(), &submission.command) {
             // The table does not keep long values.
-            (Lifetime::Refresh(_), _) if current.written_index() < index => {
+            (true, _) if current.written_index() < index => {
                 Command::Update(current.record.value.clone().unwrap_or_default())
             }
-            (Lifetime::Refresh(_), _) => {
-                Command::Update(outcome.before.value.clone().unwrap_or_default())
-            }
-            (_, Command::CompareAndSwap(_, value)) => Command::Update(value.clone()),
-            (_, command) => command.clone(),
+            (true, _) => Command::Update(outcome.before.value.clone().unwrap_or_default()),
+            (false, Command::CompareAndSwap(_, value)) => Command::Update(value.clone()),
+            (false, command) => command.clone(),
         };
         outcome.after = apply(&outcome.before, &command, index).after;
         Some(outcome)

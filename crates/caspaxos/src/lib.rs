@@ -20,7 +20,7 @@
 //! reads need no write (rule 10). And each value carries a [`Lineage`], a record of its recent
 //! changes, from which a proposer learns whether a partly rejected accept took effect.
 //!
-//! "Rule N" in comments refers to the numbered rules in `docs/architecture.md`.
+//! "Rule N" in comments refers to the numbered rules in `docs/internals/architecture.md`.
 //!
 //! # The cluster
 //!

@@ -1,5 +1,6 @@
 //! Evaluates the requests that wait for one key, in order, on a copy of its value.
 
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, MutexGuard};
 
 use bytes::Bytes;
@@ -20,6 +21,7 @@ struct Shared {
     requests: Vec<Request>,
     /// The states that the current change has met, each with its one evaluation.
     trials: Mutex<Vec<(State, Result<Evaluation, TooLong>)>>,
+    found_bytes: AtomicUsize,
 }
 
 /// The reply to a request that was withdrawn.
@@ -44,7 +46,7 @@ pub struct TooLong;
 impl Batch {
     /// A batch of these requests, in the order of their arrival.
     pub fn new(requests: Vec<Request>) -> Batch {
-        Batch(Arc::new(Shared { requests, trials: Mutex::default() }))
+        Batch(Arc::new(Shared { requests, trials: Mutex::default(), found_bytes: 0.into() }))
     }
 
     /// Its requests.
@@ -69,6 +71,12 @@ impl Batch {
             Step::Eval(_) | Step::Load(_) => 0,
         });
         sizes.fold(scripted, usize::max)
+    }
+
+    /// The size of the largest value on which it has been evaluated.
+    #[doc(hidden)]
+    pub fn found_bytes(&self) -> usize {
+        self.0.found_bytes.load(Relaxed)
     }
 
     /// A batch without scripts as CASPaxos's change function.
@@ -119,9 +127,14 @@ impl Batch {
                 if self.requests().iter().any(Request::reads_ttl) =>
             {
                 // Only `before` has the remaining time.
-                let as_before = |position, _| match replies.get(position) {
+                let as_before = |position, effect| match replies.get(position) {
                     None => Verdict::Wait,
                     Some(reply) if *reply == WITHDRAWN => Verdict::Withdraw,
+                    Some(Reply::Array(each))
+                        if each.last() == Some(&WITHDRAWN) && effect != Effect::AddsTtl =>
+                    {
+                        Verdict::Withdraw
+                    }
                     Some(_) => Verdict::Run,
                 };
                 Some(self.evaluate_with(before, None, as_before).ok()?.replies)
@@ -162,38 +175,35 @@ impl Batch {
         mut lua: Option<&mut Interpreter>,
         decide: impl Fn(usize, Effect) -> Verdict,
     ) -> Result<Evaluation, TooLong> {
+        self.0.found_bytes.fetch_max(state.value.as_ref().map_or(0, Bytes::len), Relaxed);
         let (mut draft, mut replies) =
             (Draft::new(state), Vec::with_capacity(self.requests().len()));
         let end = lua.as_ref().map(|lua| lua.now() + lua.budget().batch_time);
         for (position, request) in self.requests().iter().enumerate() {
-            let mut lua = lua.as_deref_mut().filter(|_| request.has_script());
-            let (mut changed, mut reply) = (draft.clone(), WITHDRAWN);
-            let mut verdict = decide(position, Effect::Harmless);
-            if verdict == Verdict::Run {
-                if position > 0 && lua.as_ref().is_some_and(|lua| Some(lua.now()) > end) {
-                    break;
-                }
-                let mut run = |member| run_member(member, &mut changed, lua.as_deref_mut());
-                reply = match request.is_group() {
-                    true => Reply::Array(request.members().map(run).collect::<Result<_, _>>()?),
-                    false => run(request)?,
-                };
+            let lua = lua.as_deref_mut().filter(|_| request.has_script());
+            if position > 0 && lua.as_ref().is_some_and(|lua| Some(lua.now()) > end) {
+                break;
             }
-            let effect = draft.effect_of(&changed);
-            if effect != Effect::Harmless {
-                verdict = decide(position, effect);
-            }
-            match verdict {
-                Verdict::Withdraw => replies.push(WITHDRAWN),
+            let mut changed = draft.clone();
+            let mut first_ttl = None;
+            let mut reply = match request.is_group() {
+                true => run_group(request, &mut changed, &mut first_ttl, lua)?,
+                false => run_member(request, &mut changed, lua)?,
+            };
+            match decide(position, draft.effect_of(&changed)) {
+                Verdict::Run => draft = changed,
                 Verdict::Wait => break,
-                // Creating and deleting a key in one batch would write nothing, so `WATCH` would
-                // miss a value that other clients have seen.
-                Verdict::Run if effect == Effect::Deletes && state.value.is_none() => break,
-                Verdict::Run => {
-                    draft = changed;
-                    replies.push(reply);
-                }
+                Verdict::Withdraw => match (first_ttl, &mut reply) {
+                    (Some((count, kept)), Reply::Array(each))
+                        if decide(position, Effect::AddsTtl) == Verdict::Run =>
+                    {
+                        each[count..].fill(WITHDRAWN);
+                        draft = kept;
+                    }
+                    _ => reply = WITHDRAWN,
+                },
             }
+            replies.push(reply);
         }
         Ok(Evaluation { replies, write: draft.into_write(state) })
     }
@@ -203,6 +213,25 @@ impl Batch {
 fn is_same(one: &State, other: &State) -> bool {
     (one.index, &one.value, one.ttl_ms.is_some())
         == (other.index, &other.value, other.ttl_ms.is_some())
+}
+
+/// Runs all members of a group. `first_ttl` receives how many of them together only give the key
+/// its first TTL, and the draft after those.
+fn run_group(
+    group: &Request,
+    draft: &mut Draft,
+    first_ttl: &mut Option<(usize, Draft)>,
+    mut lua: Option<&mut Interpreter>,
+) -> Result<Reply, TooLong> {
+    let before = draft.clone();
+    let mut replies = Vec::new();
+    for member in group.members() {
+        replies.push(run_member(member, draft, lua.as_deref_mut())?);
+        if before.effect_of(draft) == Effect::AddsTtl {
+            *first_ttl = Some((replies.len(), draft.clone()));
+        }
+    }
+    Ok(Reply::Array(replies))
 }
 
 /// Runs a request without the rest of its group.

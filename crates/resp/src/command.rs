@@ -2,11 +2,8 @@
 
 use bytes::Bytes;
 
-use crate::draft::{Draft, Lifetime};
+use crate::draft::{Draft, Expiry};
 use crate::reply::Reply;
-
-/// The lifetime of a deadline that has passed. A command that would set it deletes the key.
-pub(crate) const EXPIRED: Lifetime = Lifetime::Millis(0);
 
 /// A validated command.
 ///
@@ -19,8 +16,8 @@ pub(crate) enum Command {
     Get,
     /// With the first and the last offset. Negative ones count from the end.
     GetRange(i64, i64),
-    /// Reads, and gives an existing key this lifetime. Redis checks the TTL only if there is one.
-    GetEx(Result<Lifetime, Reply>),
+    /// Reads, and gives an existing key this expiry. Redis checks the TTL only if there is one.
+    GetEx(Result<Expiry, Reply>),
     Type,
     /// With the number of times that the key was named.
     MGet(usize),
@@ -32,14 +29,14 @@ pub(crate) enum Command {
         value: Bytes,
         /// Whether the key must exist (`XX`) or must not (`NX`).
         if_exists: Option<bool>,
-        lifetime: Lifetime,
+        expiry: Expiry,
         returns: SetReply,
     },
     GetDel,
     Del,
     Add(i64),
     Expire {
-        ms: i64,
+        expiry: Expiry,
         /// Whether the key must have a TTL (`XX`) or must not (`NX`).
         if_expiring: Option<bool>,
     },
@@ -92,10 +89,21 @@ impl Command {
         matches!(
             self,
             Del | GetDel
-                | Expire { ms: ..=0, .. }
-                | GetEx(Ok(EXPIRED))
-                | Set { lifetime: EXPIRED, .. }
+                | Expire { expiry: Expiry::PAST, .. }
+                | GetEx(Ok(Expiry::PAST))
+                | Set { expiry: Expiry::PAST, .. }
         )
+    }
+
+    /// Whether it may give an existing key a TTL.
+    pub fn may_set_ttl(&self) -> bool {
+        let expiry = match self {
+            Command::Set { if_exists: Some(false), .. } => return false,
+            Command::Set { expiry, .. } | Command::Expire { expiry, .. } => expiry,
+            Command::GetEx(Ok(expiry)) => expiry,
+            _ => return false,
+        };
+        matches!(expiry, Expiry::After(1..) | Expiry::At { .. })
     }
 
     pub fn returns_value(&self) -> bool {
@@ -131,12 +139,14 @@ impl Command {
             }
             Command::GetEx(_) if !exists => Reply::Null,
             Command::GetEx(Err(error)) => error.clone(),
-            Command::GetEx(Ok(EXPIRED)) => bulk(draft.delete()),
-            Command::GetEx(Ok(lifetime)) => {
-                match lifetime {
-                    Lifetime::Keep => {}
-                    Lifetime::Permanent if draft.ttl_ms().is_none() => {}
-                    Lifetime::Permanent | Lifetime::Millis(_) => draft.set_lifetime(*lifetime),
+            Command::GetEx(Ok(Expiry::PAST)) => bulk(draft.delete()),
+            Command::GetEx(Ok(expiry)) => {
+                match expiry {
+                    Expiry::Keep => {}
+                    Expiry::Never if draft.ttl_ms().is_none() => {}
+                    Expiry::Never | Expiry::After(_) | Expiry::At { .. } => {
+                        draft.set_expiry(*expiry)
+                    }
                 }
                 bulk(draft.value().cloned())
             }
@@ -150,7 +160,7 @@ impl Command {
                 None if exists => -1,
                 None => -2,
             }),
-            Command::Set { value, if_exists, lifetime, returns } => {
+            Command::Set { value, if_exists, expiry, returns } => {
                 let is_done = if_exists.is_none_or(|wanted| wanted == exists);
                 let reply = match returns {
                     SetReply::Status if is_done => Reply::OK,
@@ -158,21 +168,21 @@ impl Command {
                     SetReply::Count => count(is_done),
                     SetReply::Previous => bulk(draft.value().cloned()),
                 };
-                if is_done && *lifetime == EXPIRED {
+                if is_done && *expiry == Expiry::PAST {
                     draft.delete();
                 } else if is_done {
-                    draft.set(value.clone(), *lifetime);
+                    draft.set(value.clone(), *expiry);
                 }
                 reply
             }
             Command::GetDel => bulk(draft.delete()),
             Command::Del => count(draft.delete().is_some()),
             Command::Add(step) => add(*step, draft),
-            Command::Expire { ms, if_expiring } => {
+            Command::Expire { expiry, if_expiring } => {
                 let is_expiring = draft.ttl_ms().is_some();
                 let is_done = exists && if_expiring.is_none_or(|wanted| wanted == is_expiring);
-                if is_done && *ms > 0 {
-                    draft.set_lifetime(Lifetime::Millis(*ms as u64));
+                if is_done && *expiry != Expiry::PAST {
+                    draft.set_expiry(*expiry);
                 } else if is_done {
                     draft.delete();
                 }
@@ -181,7 +191,7 @@ impl Command {
             Command::Persist => {
                 let is_done = draft.ttl_ms().is_some();
                 if is_done {
-                    draft.set_lifetime(Lifetime::Permanent);
+                    draft.set_expiry(Expiry::Never);
                 }
                 count(is_done)
             }
@@ -206,7 +216,7 @@ fn add(step: i64, draft: &mut Draft) -> Reply {
     let Some(sum) = number.checked_add(step) else {
         return Reply::error("ERR increment or decrement would overflow");
     };
-    draft.set(sum.to_string().into(), Lifetime::Keep);
+    draft.set(sum.to_string().into(), Expiry::Keep);
     Reply::Integer(sum)
 }
 

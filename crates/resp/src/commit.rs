@@ -123,7 +123,7 @@ async fn commit_together(
             // A guess predates the requests, and only a write would validate it.
             None => read(register).await.map_err(all)?,
             // Between distant nodes, a compare-and-swap on a busy key would nearly always lose.
-            Some(Write::Set(..)) if register.changes_with_scripts() => {
+            Some(ref it) if needs_change(it, &state) && register.changes_with_scripts() => {
                 batch.expect(state, Evaluation { replies, write });
                 let (before, state) = register.change(batch).await.map_err(tried)?;
                 match batch.replies_at(&before) {
@@ -148,6 +148,11 @@ async fn commit_together(
         is_current = true;
     }
     Err(all(Refusal::Overloaded))
+}
+
+/// Whether a write stores a value, or the trace of one that a script has created and deleted.
+fn needs_change(write: &Write, state: &State) -> bool {
+    matches!(write, Write::Set(..)) || state.value.is_none()
 }
 
 /// A read changes nothing, so its failure is always definite.

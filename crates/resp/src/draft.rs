@@ -36,6 +36,43 @@ pub enum Lifetime {
     Keep,
 }
 
+/// Marks the milliseconds of a [`Write`] as an absolute deadline. No TTL is that long.
+const DEADLINE: u64 = 1 << 63;
+
+/// The time since 1970 that the milliseconds of a [`Write`] stand for, unless they are a TTL. Only
+/// a session that was [given the time](crate::Session::set_time) writes deadlines.
+#[doc(hidden)]
+pub fn deadline_of(ms: u64) -> Option<u64> {
+    (ms & DEADLINE != 0).then_some(ms & !DEADLINE)
+}
+
+/// When a command lets its key expire.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub(crate) enum Expiry {
+    #[default]
+    Never,
+    /// After this many milliseconds.
+    After(u64),
+    /// At a deadline, which was `left_ms` away when the command arrived.
+    At { unix_ms: u64, left_ms: u64 },
+    /// When the running countdown ends.
+    Keep,
+}
+
+impl Expiry {
+    /// A time that has passed. A command that would set it deletes the key.
+    pub const PAST: Expiry = Expiry::After(0);
+
+    fn lifetime(self) -> Lifetime {
+        match self {
+            Expiry::Never => Lifetime::Permanent,
+            Expiry::After(ms) => Lifetime::Millis(ms),
+            Expiry::At { unix_ms, .. } => Lifetime::Millis(unix_ms | DEADLINE),
+            Expiry::Keep => Lifetime::Keep,
+        }
+    }
+}
+
 /// A change to a register.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Write {
@@ -43,7 +80,8 @@ pub enum Write {
     Set(Bytes, Lifetime),
     /// Keeps the value, and starts a TTL of this many milliseconds.
     Renew(u64),
-    /// Removes the key.
+    /// Removes the key. If the key is absent, the batch has created and deleted it, and its index
+    /// should change so that `WATCH` notices.
     Delete,
 }
 
@@ -62,12 +100,19 @@ pub enum Effect {
     Recreates,
 }
 
+impl Effect {
+    /// Whether it may end a lock.
+    pub fn is_release(self) -> bool {
+        matches!(self, Effect::Shortens | Effect::Deletes | Effect::Recreates)
+    }
+}
+
 /// A key with the changes that are not committed yet.
 #[derive(Clone, Default)]
 pub(crate) struct Draft {
     value: Option<Bytes>,
-    lifetime: Lifetime,
-    /// What [`Lifetime::Keep`] stands for.
+    expiry: Expiry,
+    /// What [`Expiry::Keep`] stands for.
     kept_ms: Option<u64>,
     /// `None` once the draft is changed.
     version: Option<Version>,
@@ -77,10 +122,10 @@ pub(crate) struct Draft {
 impl Draft {
     pub fn new(state: &State) -> Draft {
         let kept_ms = state.ttl_ms.filter(|_| state.value.is_some());
-        let lifetime = if kept_ms.is_some() { Lifetime::Keep } else { Lifetime::Permanent };
+        let expiry = if kept_ms.is_some() { Expiry::Keep } else { Expiry::Never };
         Draft {
             value: state.value.clone(),
-            lifetime,
+            expiry,
             kept_ms,
             version: Some(state.version()),
             deletions: 0,
@@ -97,21 +142,21 @@ impl Draft {
     }
 
     pub fn ttl_ms(&self) -> Option<u64> {
-        match self.lifetime {
-            Lifetime::Permanent => None,
-            Lifetime::Millis(ms) => Some(ms),
-            Lifetime::Keep => self.kept_ms,
+        match self.expiry {
+            Expiry::Never => None,
+            Expiry::After(ms) | Expiry::At { left_ms: ms, .. } => Some(ms),
+            Expiry::Keep => self.kept_ms,
         }
     }
 
-    pub fn set(&mut self, value: Bytes, lifetime: Lifetime) {
+    pub fn set(&mut self, value: Bytes, expiry: Expiry) {
         self.value = Some(value);
-        self.set_lifetime(lifetime);
+        self.set_expiry(expiry);
     }
 
-    pub fn set_lifetime(&mut self, lifetime: Lifetime) {
-        if lifetime != Lifetime::Keep {
-            self.lifetime = lifetime;
+    pub fn set_expiry(&mut self, expiry: Expiry) {
+        if expiry != Expiry::Keep {
+            self.expiry = expiry;
         }
         self.version = None;
     }
@@ -120,7 +165,7 @@ impl Draft {
     pub fn delete(&mut self) -> Option<Bytes> {
         let value = self.value.take()?;
         self.deletions += 1;
-        self.set_lifetime(Lifetime::Permanent);
+        self.set_expiry(Expiry::Never);
         Some(value)
     }
 
@@ -138,9 +183,9 @@ impl Draft {
 
     /// The write that turns `before`, which the draft began with, into the draft.
     pub fn into_write(self, before: &State) -> Option<Write> {
-        match (self.value, self.lifetime) {
+        match (self.value, self.expiry.lifetime()) {
             _ if self.version.is_some() => None,
-            (None, _) => before.value.is_some().then_some(Write::Delete),
+            (None, _) => Some(Write::Delete),
             (value, Lifetime::Millis(ms)) if value == before.value => Some(Write::Renew(ms)),
             (Some(value), lifetime) => Some(Write::Set(value, lifetime)),
         }

@@ -6,8 +6,8 @@
 //! with one write.
 //!
 //! Replies and errors are those of Redis 7.0. Only strings exist, and a command, script or
-//! transaction has at most one key. Nothing here opens a socket. Only a session reads a clock of its
-//! own, to convert an absolute deadline to a TTL.
+//! transaction has at most one key. Nothing here opens a socket. Only a session that is not given
+//! the time reads a clock, to convert an absolute deadline to a TTL.
 
 mod batch;
 mod command;
@@ -20,6 +20,8 @@ mod inspection;
 mod key;
 mod limits;
 mod parser;
+#[doc(hidden)]
+pub mod pipeline;
 mod queues;
 mod reply;
 mod request;
@@ -33,7 +35,7 @@ mod tests;
 
 pub use batch::{Batch, Evaluation, TooLong, WITHDRAWN};
 pub use commit::{Committed, Failed, Register, Swap, commit};
-pub use draft::{Effect, Lifetime, State, Write};
+pub use draft::{Effect, Lifetime, State, Write, deadline_of};
 pub use handshake::{Login, REDIS_VERSION, Sentinel};
 #[doc(hidden)]
 pub use inspection::{ClientFilter, Inspection};

@@ -14,6 +14,7 @@ use crate::limits::{
 };
 use crate::reply::Reply;
 use crate::script::cache::Script;
+use crate::syntax::Time;
 
 /// One command of a request.
 #[derive(Clone, Debug)]
@@ -37,8 +38,8 @@ pub(crate) struct Eval {
     pub keys: Vec<Bytes>,
     pub arguments: Vec<Bytes>,
     pub database: u8,
-    /// When it arrived, in milliseconds since 1970. All evaluations convert deadlines alike.
-    pub now_ms: i64,
+    /// All evaluations convert deadlines alike.
+    pub now: Time,
 }
 
 /// Whether a request may have an effect now.
@@ -103,21 +104,8 @@ impl Request {
         }
     }
 
-    /// Keeps the request from running on any state of its key that is found after `condition` has
-    /// become true. A late release could otherwise free the lock of the next holder.
-    #[doc(hidden)]
-    pub fn withdraw_when(
-        &mut self,
-        condition: impl Fn() -> bool + Send + Sync + RefUnwindSafe + 'static,
-    ) {
-        self.decide_with(move |effect| match effect == Effect::Harmless && condition() {
-            true => Verdict::Withdraw,
-            false => Verdict::Run,
-        });
-    }
-
-    /// Has each evaluation ask `condition`: first about [`Effect::Harmless`], and then about any
-    /// other effect that the request turns out to have.
+    /// Has each evaluation ask `condition` about the effect that the request turns out to have. If
+    /// a group is withdrawn, it may be asked again about the part that gives the key its first TTL.
     #[doc(hidden)]
     pub fn decide_with(
         &mut self,
@@ -135,19 +123,56 @@ impl Request {
     /// `next` if it has another key or does not fit.
     #[doc(hidden)]
     pub fn join(&mut self, next: Request) -> Option<Request> {
-        let scripts = || self.members().filter(|member| member.runs_lua()).count();
-        // A limit must not part a write from the command that gives it a TTL.
-        let is_expiry = matches!(next.steps[..], [Step::Command(Command::Expire { .. })]);
-        let (slack, bytes) = (usize::from(is_expiry), size_of::<Request>() + next.size_bytes);
-        let fits = self.followers.len() + 1 < MAX_TRANSACTION_COMMANDS + slack
-            && self.size_bytes() + (1 - slack) * bytes <= MAX_REQUEST_BYTES
-            && (!next.runs_lua() || scripts() < MAX_GROUP_SCRIPTS);
-        if self.key.is_none() || self.key != next.key || !fits {
+        if !self.can_join(&next) {
             return Some(next);
         }
-        self.follower_bytes += bytes;
+        self.follower_bytes += size_of::<Request>() + next.size_bytes;
         self.followers.push(next);
         None
+    }
+
+    pub(crate) fn can_join(&self, next: &Request) -> bool {
+        if self.key.is_none() || self.key != next.key {
+            return false;
+        }
+        let scripts = || self.members().filter(|member| member.runs_lua()).count();
+        // A limit must not part a write from the command that gives it a TTL.
+        let slack = usize::from(next.is_expire());
+        let bytes = size_of::<Request>() + next.size_bytes;
+        self.followers.len() + 1 < MAX_TRANSACTION_COMMANDS + slack
+            && self.size_bytes() + (1 - slack) * bytes <= MAX_REQUEST_BYTES
+            && (!next.runs_lua() || scripts() < MAX_GROUP_SCRIPTS)
+    }
+
+    fn is_expire(&self) -> bool {
+        matches!(self.steps[..], [Step::Command(Command::Expire { .. })])
+    }
+
+    /// Whether it may give an existing key a TTL. Any script may.
+    pub(crate) fn may_set_ttl(&self) -> bool {
+        self.all_steps().any(|step| !matches!(step, Step::Command(it) if !it.may_set_ttl()))
+    }
+
+    /// Its first command like `EXPIRE`, unless that may be meant for a value which an earlier
+    /// command of the request stores, or depends on `WATCH`.
+    pub(crate) fn repeatable_expire(&self) -> Option<Request> {
+        let keeps_value = |step: &&Step| match step {
+            Step::Command(command) => !matches!(command, Command::Set { .. }),
+            Step::Eval(_) | Step::Load(_) => false,
+        };
+        let sets_ttl = |step: &&Step| matches!(step, Step::Command(it) if it.may_set_ttl());
+        let unwatched = self.members().take_while(|member| member.watched.is_none());
+        let steps = unwatched.flat_map(|member| &member.steps);
+        let step = steps.take_while(keeps_value).find(sets_ttl)?;
+        Some(Request::new("expire", self.key.clone(), step.clone(), &[]))
+    }
+
+    /// Whether it transfers the value that its key holds, however large that is. A counter is
+    /// small, and `SET` is weighed by its own value.
+    pub(crate) fn moves_stored_value(&self) -> bool {
+        let first = self.steps.first();
+        self.key.is_some()
+            && !matches!(first, Some(Step::Command(Command::Set { .. } | Command::Add(_))))
     }
 
     #[doc(hidden)]

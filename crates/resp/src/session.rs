@@ -22,7 +22,7 @@ use crate::request::{Request, Step};
 use crate::scan::Scan;
 use crate::script::cache::ScriptCache;
 use crate::subscriptions::Subscriptions;
-use crate::syntax::{self, Rejection, is};
+use crate::syntax::{self, Rejection, Time, is};
 
 /// What the caller does about a command.
 pub enum Action {
@@ -97,6 +97,8 @@ pub struct Session {
     has_begun: bool,
     is_sentinel: bool,
     scripts: Arc<ScriptCache>,
+    /// In milliseconds since 1970, if the server provides it.
+    time_ms: Option<i64>,
 }
 
 impl Session {
@@ -112,6 +114,23 @@ impl Session {
             has_begun: false,
             is_sentinel: false,
             scripts,
+            time_ms: None,
+        }
+    }
+
+    /// Sets the time of the next commands, in milliseconds since 1970. Their writes then keep
+    /// absolute deadlines, which the server reads with [`deadline_of`](crate::deadline_of).
+    #[doc(hidden)]
+    pub fn set_time(&mut self, unix_ms: i64) {
+        self.time_ms = Some(unix_ms);
+    }
+
+    fn now(&self) -> Time {
+        // Rounded down, so that a key with a deadline does not expire early.
+        let own_ms = || UNIX_EPOCH.elapsed().unwrap_or_default().as_millis() as i64;
+        Time {
+            unix_ms: self.time_ms.unwrap_or_else(own_ms),
+            keeps_deadlines: self.time_ms.is_some(),
         }
     }
 
@@ -370,7 +389,7 @@ impl Session {
             self.eval(name, words)?
         } else {
             let (command, key) =
-                syntax::parse(name, words, (self.database.unwrap_or(DATABASES), unix_ms()))?;
+                syntax::parse(name, words, (self.database.unwrap_or(DATABASES), self.now()))?;
             (Step::Command(command), key)
         };
         let key = key.map(|key| self.register(key)).transpose()?;
@@ -403,9 +422,4 @@ impl Session {
         }
         Ok(Reply::Status(Bytes::from_static(b"QUEUED")))
     }
-}
-
-/// Rounded down, so that a key with a deadline does not expire early.
-fn unix_ms() -> i64 {
-    UNIX_EPOCH.elapsed().unwrap_or_default().as_millis() as i64
 }

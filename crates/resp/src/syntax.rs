@@ -3,8 +3,8 @@
 use bytes::Bytes;
 use kv::MAX_VALUE_BYTES;
 
-use crate::command::{Command, EXPIRED, SetReply, not_an_integer, parse_integer};
-use crate::draft::Lifetime;
+use crate::command::{Command, SetReply, not_an_integer, parse_integer};
+use crate::draft::Expiry;
 use crate::limits::MAX_TTL_MS;
 use crate::reply::{Reply, quoted};
 
@@ -65,6 +65,14 @@ const COMMANDS: &[(&str, usize, usize)] = &[
     ("unwatch", 1, 1),
     ("watch", 2, ANY),
 ];
+
+/// When a command arrived.
+#[derive(Clone, Copy, PartialEq, Debug, Default)]
+pub(crate) struct Time {
+    pub unix_ms: i64,
+    /// Whether an absolute deadline is written as such, or as the time that is left.
+    pub keeps_deadlines: bool,
+}
 
 /// Why words are not a command. The kinds differ in what becomes of a transaction or script.
 pub(crate) enum Rejection {
@@ -128,11 +136,10 @@ pub(crate) fn identify(words: &[Bytes]) -> Result<&'static str, Rejection> {
 }
 
 /// Parses the words that [`identify`] has named. Returns the command and its key in `database`.
-/// An absolute deadline becomes the time that is left at `now_ms`.
 pub(crate) fn parse<'a>(
     name: &'static str,
     words: &'a [Bytes],
-    (database, now_ms): (u8, i64),
+    (database, now): (u8, Time),
 ) -> Result<(Command, Option<&'a Bytes>), Rejection> {
     let constant = |reply| Ok((Command::Constant(reply), None));
     let command = match (name, &words[1..]) {
@@ -147,8 +154,8 @@ pub(crate) fn parse<'a>(
         }
         ("get", _) => Command::Get,
         ("getrange", [_, first, last]) => Command::GetRange(integer(first)?, integer(last)?),
-        ("getex", [_, options @ ..]) => get_with_lifetime(options, now_ms)?,
-        ("getset", [_, value]) => set(value, None, Lifetime::Permanent, SetReply::Previous)?,
+        ("getex", [_, options @ ..]) => get_with_expiry(options, now)?,
+        ("getset", [_, value]) => set(value, None, Expiry::Never, SetReply::Previous)?,
         ("type", _) => Command::Type,
         ("mset", pairs) => set_pairs(name, pairs, None, SetReply::Status)?,
         ("msetnx", pairs) => set_pairs(name, pairs, Some(false), SetReply::Count)?,
@@ -156,13 +163,13 @@ pub(crate) fn parse<'a>(
         ("mget", keys) => single_key(keys).map(|_| Command::MGet(keys.len()))?,
         ("exists", keys) => single_key(keys).map(|_| Command::Exists(keys.len()))?,
         ("del" | "unlink", keys) => single_key(keys).map(|_| Command::Del)?,
-        ("set", [_, value, options @ ..]) => set_with_options(value, options, now_ms)?,
-        ("setnx", [_, value]) => set(value, Some(false), Lifetime::Permanent, SetReply::Count)?,
+        ("set", [_, value, options @ ..]) => set_with_options(value, options, now)?,
+        ("setnx", [_, value]) => set(value, Some(false), Expiry::Never, SetReply::Count)?,
         ("setex", [_, ttl, value]) => {
-            set(value, None, lifetime(name, ttl, Unit::SECONDS)?, SetReply::Status)?
+            set(value, None, positive_expiry(name, ttl, Unit::SECONDS)?, SetReply::Status)?
         }
         ("psetex", [_, ttl, value]) => {
-            set(value, None, lifetime(name, ttl, Unit::MILLIS)?, SetReply::Status)?
+            set(value, None, positive_expiry(name, ttl, Unit::MILLIS)?, SetReply::Status)?
         }
         ("incr", _) => Command::Add(1),
         ("decr", _) => Command::Add(-1),
@@ -177,10 +184,10 @@ pub(crate) fn parse<'a>(
         ("expire", [_, ttl, options @ ..]) => expire(name, ttl, Unit::SECONDS, options)?,
         ("pexpire", [_, ttl, options @ ..]) => expire(name, ttl, Unit::MILLIS, options)?,
         ("expireat", [_, at, options @ ..]) => {
-            expire(name, at, Unit::SECONDS.absolute(now_ms), options)?
+            expire(name, at, Unit::SECONDS.absolute(now), options)?
         }
         ("pexpireat", [_, at, options @ ..]) => {
-            expire(name, at, Unit::MILLIS.absolute(now_ms), options)?
+            expire(name, at, Unit::MILLIS.absolute(now), options)?
         }
         _ => {
             let text = format!("ERR '{name}' is not supported in a transaction or script");
@@ -206,14 +213,14 @@ pub(crate) fn integer(word: &[u8]) -> Result<i64, Rejection> {
 fn set(
     value: &Bytes,
     if_exists: Option<bool>,
-    lifetime: Lifetime,
+    expiry: Expiry,
     returns: SetReply,
 ) -> Result<Command, Rejection> {
     if value.len() > MAX_VALUE_BYTES {
         let text = format!("ERR the value is larger than {MAX_VALUE_BYTES} bytes");
         return Err(Rejection::unsupported(text));
     }
-    Ok(Command::Set { value: value.clone(), if_exists, lifetime, returns })
+    Ok(Command::Set { value: value.clone(), if_exists, expiry, returns })
 }
 
 fn set_pairs(
@@ -228,16 +235,16 @@ fn set_pairs(
     if pairs.iter().step_by(2).any(|key| *key != pairs[0]) {
         return Err(Rejection::SecondKey);
     }
-    set(&pairs[pairs.len() - 1], if_exists, Lifetime::Permanent, returns)
+    set(&pairs[pairs.len() - 1], if_exists, Expiry::Never, returns)
 }
 
-fn get_with_lifetime(options: &[Bytes], now_ms: i64) -> Result<Command, Rejection> {
+fn get_with_expiry(options: &[Bytes], now: Time) -> Result<Command, Rejection> {
     Ok(Command::GetEx(match options {
-        [] => Ok(Lifetime::Keep),
-        [option] if is(option, "persist") => Ok(Lifetime::Permanent),
+        [] => Ok(Expiry::Keep),
+        [option] if is(option, "persist") => Ok(Expiry::Never),
         [option, time] => {
-            let unit = Unit::of_option(option, now_ms).ok_or_else(syntax_error)?;
-            lifetime("getex", time, unit).map_err(Rejection::into_reply)
+            let unit = Unit::of_option(option, now).ok_or_else(syntax_error)?;
+            positive_expiry("getex", time, unit).map_err(Rejection::into_reply)
         }
         _ => return Err(syntax_error()),
     }))
@@ -247,7 +254,7 @@ pub(crate) fn syntax_error() -> Rejection {
     Rejection::argument("ERR syntax error")
 }
 
-fn set_with_options(value: &Bytes, options: &[Bytes], now_ms: i64) -> Result<Command, Rejection> {
+fn set_with_options(value: &Bytes, options: &[Bytes], now: Time) -> Result<Command, Rejection> {
     let (mut if_exists, mut returns) = (None, SetReply::Status);
     let (mut keeps_ttl, mut ttl) = (false, None::<(&Bytes, Unit)>);
     let mut options = options.iter();
@@ -260,7 +267,7 @@ fn set_with_options(value: &Bytes, options: &[Bytes], now_ms: i64) -> Result<Com
             returns = SetReply::Previous;
         } else if is(option, "keepttl") && ttl.is_none() {
             keeps_ttl = true;
-        } else if let Some(unit) = Unit::of_option(option, now_ms) {
+        } else if let Some(unit) = Unit::of_option(option, now) {
             if keeps_ttl || ttl.is_some_and(|(_, earlier)| earlier != unit) {
                 return Err(syntax_error());
             }
@@ -269,12 +276,12 @@ fn set_with_options(value: &Bytes, options: &[Bytes], now_ms: i64) -> Result<Com
             return Err(syntax_error());
         }
     }
-    let lifetime = match ttl {
-        Some((ttl, unit)) => lifetime("set", ttl, unit)?,
-        None if keeps_ttl => Lifetime::Keep,
-        None => Lifetime::Permanent,
+    let expiry = match ttl {
+        Some((ttl, unit)) => positive_expiry("set", ttl, unit)?,
+        None if keeps_ttl => Expiry::Keep,
+        None => Expiry::Never,
     };
-    set(value, if_exists, lifetime, returns)
+    set(value, if_exists, expiry, returns)
 }
 
 fn expire(name: &str, ttl: &[u8], unit: Unit, options: &[Bytes]) -> Result<Command, Rejection> {
@@ -293,50 +300,56 @@ fn expire(name: &str, ttl: &[u8], unit: Unit, options: &[Bytes]) -> Result<Comma
         return Err(Rejection::argument(text));
     }
     let if_expiring = (!options.is_empty()).then(|| has("xx"));
-    Ok(Command::Expire { ms: milliseconds(name, ttl, unit)?, if_expiring })
+    Ok(Command::Expire { expiry: expiry(name, ttl, unit)?, if_expiring })
 }
 
 /// How a command gives the time of an expiry.
 #[derive(Clone, Copy, PartialEq)]
 struct Unit {
     ms: i64,
-    /// For a deadline, the present time. Both count from 1970.
-    now_ms: Option<i64>,
+    /// Present for a deadline, which counts from 1970.
+    now: Option<Time>,
 }
 
 impl Unit {
-    const SECONDS: Unit = Unit { ms: 1000, now_ms: None };
-    const MILLIS: Unit = Unit { ms: 1, now_ms: None };
+    const SECONDS: Unit = Unit { ms: 1000, now: None };
+    const MILLIS: Unit = Unit { ms: 1, now: None };
 
-    fn absolute(self, now_ms: i64) -> Unit {
-        Unit { now_ms: Some(now_ms), ..self }
+    fn absolute(self, now: Time) -> Unit {
+        Unit { now: Some(now), ..self }
     }
 
-    fn of_option(option: &[u8], now_ms: i64) -> Option<Unit> {
+    fn of_option(option: &[u8], now: Time) -> Option<Unit> {
         let (seconds, millis) = (Unit::SECONDS, Unit::MILLIS);
         let units = [
             ("ex", seconds),
             ("px", millis),
-            ("exat", seconds.absolute(now_ms)),
-            ("pxat", millis.absolute(now_ms)),
+            ("exat", seconds.absolute(now)),
+            ("pxat", millis.absolute(now)),
         ];
         units.into_iter().find(|(name, _)| is(option, name)).map(|(_, unit)| unit)
     }
 }
 
-fn lifetime(name: &str, time: &[u8], unit: Unit) -> Result<Lifetime, Rejection> {
-    match milliseconds(name, time, unit)? {
-        ms @ 1.. => Ok(Lifetime::Millis(ms as u64)),
-        _ if unit.now_ms.is_some() && integer(time)? > 0 => Ok(EXPIRED),
-        _ => Err(invalid_ttl(name)),
+/// The expiry of a command that rejects a time of zero or less.
+fn positive_expiry(name: &str, time: &[u8], unit: Unit) -> Result<Expiry, Rejection> {
+    match expiry(name, time, unit)? {
+        Expiry::PAST if integer(time)? <= 0 => Err(invalid_ttl(name)),
+        expiry => Ok(expiry),
     }
 }
 
-/// The time until the expiry.
-fn milliseconds(name: &str, time: &[u8], unit: Unit) -> Result<i64, Rejection> {
-    let ms = integer(time)?.checked_mul(unit.ms);
-    let left = ms.map(|ms| unit.now_ms.map_or(ms, |now| ms.saturating_sub(now).min(MAX_TTL_MS)));
-    left.filter(|ms| *ms <= MAX_TTL_MS).ok_or_else(|| invalid_ttl(name))
+fn expiry(name: &str, time: &[u8], unit: Unit) -> Result<Expiry, Rejection> {
+    let ms = integer(time)?.checked_mul(unit.ms).ok_or_else(|| invalid_ttl(name))?;
+    let left_ms = unit.now.map_or(ms, |now| ms.saturating_sub(now.unix_ms).min(MAX_TTL_MS));
+    match left_ms {
+        ..=0 => Ok(Expiry::PAST),
+        _ if left_ms > MAX_TTL_MS => Err(invalid_ttl(name)),
+        _ if unit.now.is_some_and(|now| now.keeps_deadlines) => {
+            Ok(Expiry::At { unix_ms: ms as u64, left_ms: left_ms as u64 })
+        }
+        _ => Ok(Expiry::After(left_ms as u64)),
+    }
 }
 
 fn invalid_ttl(name: &str) -> Rejection {

@@ -3,6 +3,7 @@
 mod commands;
 mod commits;
 mod groups;
+mod pipelines;
 mod protocol;
 mod scripts;
 mod sessions;

@@ -10,6 +10,7 @@
 //! What it leaves out: Sentinel and Redis Cluster failover. They promote
 //! replicas that may have missed acknowledged writes.
 
+mod clock;
 mod connection;
 mod durability;
 mod original;
@@ -25,6 +26,7 @@ use std::time::{Duration, Instant};
 use redis::{Connection, RedisResult, ServerErrorKind, Value};
 use resolver::Responder;
 
+use self::clock::{OnReading, ServerClock};
 pub use self::connection::RedisError;
 use self::connection::{TIMEOUT, connect, connect_to_any, name, reason, unreachable};
 use self::durability::Durability;
@@ -66,6 +68,7 @@ pub struct RedisStore {
     timeout: Duration,
     /// What Redis replied to the latest write that it had no room for.
     why_full: String,
+    clock: ServerClock,
 }
 
 /// The state of the connection.
@@ -99,7 +102,14 @@ impl RedisStore {
             unconfirmed: None,
             timeout: TIMEOUT,
             why_full: String::new(),
+            clock: ServerClock::default(),
         }
+    }
+
+    /// Reports the server's clock about once a second, for as long as calls are served.
+    #[doc(hidden)]
+    pub fn report_clock(&mut self, on_reading: OnReading) {
+        self.clock.on_reading = Some(on_reading);
     }
 
     /// Sets how long later connections wait for the server, for tests on a loaded machine.
@@ -302,7 +312,8 @@ impl AcceptorStore for RedisStore {
                 calls => replies.extend(self.serve_on(&mut connection, calls)?),
             }
         }
-        if self.is_right_server(calls, &replies) {
+        if self.is_right_server(calls, &replies) && self.clock.read_if_due(&mut connection).is_ok()
+        {
             self.link = Link::Up(connection);
         }
         Ok(replies)

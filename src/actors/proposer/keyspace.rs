@@ -14,7 +14,7 @@ use crate::actors::keyspace::{Admission, Keyspace, Registers, Reply, TtlCounts};
 use crate::actors::registers::RegisterOperation;
 use crate::actors::service::Submit;
 use crate::actors::subscription::Sink;
-use crate::caspaxos::{Leases, ObserverSettings};
+use crate::caspaxos::{AcceptorId, Leases, ObserverSettings};
 use crate::identity::{FeatureLevel, RestoreMark};
 use crate::kv::v2::{
     Action, Error, ErrorCode, Event, Failure, Indexed, Listing, Node, Operation, Page, PageRequest,
@@ -37,13 +37,13 @@ pub(crate) struct ProposerKeyspace {
 
 impl ProposerKeyspace {
     /// Makes the first shard expire keys and serve watches.
-    pub fn start(acceptors: AcceptorAdmin, has_own_acceptor: bool) -> Self {
+    pub fn start(acceptors: AcceptorAdmin, own_acceptor: Option<AcceptorId>) -> Self {
         let (shards, published) = (acceptors.shards().proposers, Arc::<Published>::default());
         let mut settings = ObserverSettings::default();
         // The proposer's clock already allows for drift.
         settings.drift_ppm = 0;
-        settings.is_notified = has_own_acceptor && shards.len() == 1;
-        shards[0].do_send(StartObserving { settings, published: published.clone() });
+        settings.is_notified = own_acceptor.is_some() && shards.len() == 1;
+        shards[0].do_send(StartObserving { settings, own_acceptor, published: published.clone() });
         let handoffs = acceptors.shards().open_inboxes().into();
         ProposerKeyspace { acceptors, handoffs, published }
     }
@@ -221,6 +221,10 @@ impl Keyspace for ProposerKeyspace {
 impl Registers for ProposerKeyspace {
     fn feature_level(&self) -> FeatureLevel {
         self.acceptors.feature_level()
+    }
+
+    fn unix_ms(&self) -> i64 {
+        self.published.time.unix_ms()
     }
 
     fn catch_up(&self) -> LocalBoxFuture<'_, Result<(), Refusal>> {

@@ -59,6 +59,7 @@ pub(super) struct Published {
     pub expires_soon: AtomicBool,
     /// For how long the oldest expiry has waited to start.
     pub expiry_lag_ms: AtomicU64,
+    pub time: super::wall_time::MajorityTime,
 }
 
 /// Makes a proposer expire keys and serve watches.
@@ -66,6 +67,7 @@ pub(super) struct Published {
 #[rtype(result = "()")]
 pub(super) struct StartObserving {
     pub settings: ObserverSettings,
+    pub own_acceptor: Option<crate::caspaxos::AcceptorId>,
     pub published: Arc<Published>,
 }
 

@@ -96,6 +96,7 @@ impl Handler<StartObserving> for Proposer {
     fn handle(&mut self, message: StartObserving, ctx: &mut Context<Self>) {
         self.core.observe(message.settings);
         self.published = message.published;
+        self.clock_reader = Some(super::ClockReader::new(message.own_acceptor));
         self.publish_level();
         // Any event starts the observer.
         self.handle_events([Event::MarkDue], ctx);

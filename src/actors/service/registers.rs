@@ -11,7 +11,8 @@ use std::sync::Arc;
 use super::Service;
 use crate::actors::keyspace::{Admission, Registers};
 use crate::actors::registers::{
-    RegisterCondition, RegisterOperation, RegisterOutcome, RegisterState, RegisterWrite,
+    RegisterCondition, RegisterOperation, RegisterOutcome, RegisterState, RegisterTtl,
+    RegisterWrite,
 };
 use crate::caspaxos::{ChangeFunction, Leases, Lifetime};
 use crate::identity::{FeatureLevel, RestoreMark};
@@ -19,6 +20,8 @@ use crate::kv::{Command, Key, MAX_VALUE_BYTES, Outcome, Refusal, Verdict};
 
 /// Older proposers would restart a countdown at every write that keeps it.
 const NEEDED_LEVEL: FeatureLevel = FeatureLevel::new(3);
+/// Older nodes cannot read a lease that has a deadline.
+const DEADLINE_LEVEL: FeatureLevel = FeatureLevel::new(6);
 
 impl Service {
     /// Where this node listens for Redis clients. The other nodes ask for it.
@@ -28,6 +31,21 @@ impl Service {
 
     pub(crate) fn set_redis_address(&mut self, address: Option<SocketAddr>) {
         self.redis_address = address;
+    }
+
+    /// The time in milliseconds since 1970 by which absolute deadlines are judged.
+    pub(crate) fn register_time_ms(&self) -> i64 {
+        self.registers().map_or(0, Registers::unix_ms)
+    }
+
+    /// Converts absolute deadlines as of now.
+    pub(crate) fn deadline_converter(&self) -> impl Fn(u64) -> RegisterTtl + use<> {
+        let now_ms = self.register_time_ms() as u64;
+        let is_stored = self.registers().is_ok_and(|it| it.feature_level() >= DEADLINE_LEVEL);
+        move |deadline_ms| RegisterTtl {
+            ms: deadline_ms.saturating_sub(now_ms).max(1),
+            deadline_ms: is_stored.then_some(deadline_ms),
+        }
     }
 
     /// A linearizable read.
@@ -126,7 +144,9 @@ impl Service {
             return Err(Refusal::Failed("keys that start with a NUL byte are reserved".into()));
         }
         let admission = match operation {
-            RegisterOperation::Command(_, Lifetime::Refresh(_)) => self.admit_refresh().await?,
+            RegisterOperation::Command(_, lifetime) if lifetime.is_refresh() => {
+                self.admit_refresh().await?
+            }
             _ => {
                 let (permit, timeout) = self.admit_command(bytes, Self::timeout_for(bytes)).await?;
                 Admission { timeout, permit, connection: 0 }

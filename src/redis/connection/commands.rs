@@ -1,12 +1,11 @@
 //! Runs the commands that concern the connection or the node, and records all outcomes.
 
 use std::io;
+use std::time::{Duration, Instant};
 
 use resp::{Action, Protocol, Reply, Request, Scan, State, Task, WITHDRAWN};
-use tokio::time::Instant;
 
 use super::{Client, Next};
-use crate::actors::Service;
 use crate::clients;
 use crate::config::{Role, User};
 use crate::http::connection::presence;
@@ -135,7 +134,7 @@ impl Client {
         self.conclude(&Subject::of_read(name, None), began, result)
     }
 
-    /// Records the outcome of a command, and returns its reply.
+    /// Ends a command that ran outside of the pipeline, and returns its reply.
     pub(super) fn conclude(
         &mut self,
         subject: &Subject,
@@ -143,12 +142,18 @@ impl Client {
         result: Result<Reply, Refusal>,
     ) -> Reply {
         let took = began.elapsed();
-        if took >= Service::timeout() / 2
-            && (result.is_err() || result == Ok(WITHDRAWN))
-            && (self.socket.has_input() || self.has_parsed_ahead)
-        {
-            self.fresh_since = None;
-        }
+        self.pipeline.on_other_reply(&result, took);
+        self.record(subject, began + took, took, result)
+    }
+
+    /// Records the outcome of a command, and returns its reply.
+    pub(super) fn record(
+        &mut self,
+        subject: &Subject,
+        ended: Instant,
+        took: Duration,
+        result: Result<Reply, Refusal>,
+    ) -> Reply {
         let (outcome, reply) = match result {
             Ok(reply) if reply == WITHDRAWN => (Outcome::Failed, reply),
             Ok(reply) if reply.is_error() => (Outcome::Refused, reply),
@@ -158,7 +163,7 @@ impl Client {
         self.outages.record(matches!(outcome, Outcome::Failed | Outcome::Unknown));
         subject.note_key();
         self.server.metrics.record(subject.name, outcome, took);
-        self.accounting.record(subject, outcome, began.into_std(), took);
+        self.accounting.record(subject, outcome, ended, took);
         reply
     }
 

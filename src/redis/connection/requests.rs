@@ -1,32 +1,69 @@
-//! Runs a connection's commands on keys, and writes their replies in order.
-//!
-//! Many libraries release a lock with a plain `DEL`, which frees the next holder's lock if it runs
-//! late. So a write is withdrawn once the process has been paused or its time is up, and if it was
-//! waiting behind a command that timed out. Once its client has gone, it is withdrawn only if it
-//! would delete its key or shorten the key's life.
+//! Drives a connection's [`Pipeline`](resp::pipeline::Pipeline): commits the requests that it
+//! starts, and writes its replies.
 
+use std::collections::VecDeque;
+use std::future::pending;
 use std::io;
-use std::sync::atomic::Ordering::Relaxed;
+use std::time::Instant;
 
 use futures::FutureExt;
-use resp::{Effect, Reply, Request, Verdict, WITHDRAWN};
-use tokio::time::Instant;
+use resp::pipeline::{Output, Response, Retries, Start};
+use resp::{Protocol, Reply, Request};
+use tokio::sync::oneshot;
 
-use super::pipeline::{Part, Progress, Started};
 use super::{Client, has_gone};
-use crate::actors::pauses::BACKLOG;
-use crate::actors::{Delivery, Service};
+use crate::actors::Delivery;
 use crate::config::RedisOrder;
 use crate::http::connection::presence;
 use crate::kv::Refusal;
 use crate::redis::accounting::Subject;
+use crate::redis::server::Api;
 
 const SLOW_CONNECTION: &str = "commands on a Redis connection wait for more than a second, because \
     they commit one after another; set \"redis_order\": \"key\" or GRYADKA_REDIS_ORDER=key \
-    (docs/redis.md#order)";
+    (docs/use/redis-clients.md#order)";
 
-fn ended(result: Result<Reply, Refusal>) -> Progress {
-    Progress::Ended(Delivery::Result(result, None))
+/// What a reply needs besides its contents.
+pub(super) struct Tag {
+    /// `None` if the command has been recorded already, or is not recorded.
+    subject: Option<Subject>,
+    /// `HELLO` may change the protocol in the middle of a pipeline.
+    protocol: Protocol,
+}
+
+/// The concurrent requests whose results the pipeline has not got yet, with their numbers.
+#[derive(Default)]
+pub(super) struct InFlight(VecDeque<(u64, oneshot::Receiver<Delivery>)>);
+
+impl InFlight {
+    /// Resolves with the first result, and never if there is no request. It can be canceled.
+    pub async fn next(&mut self) -> (u64, Delivery) {
+        let Some((number, receiver)) = self.0.front_mut() else { return pending().await };
+        let next = (*number, receiver.await.unwrap_or_else(|_| Delivery::stopped()));
+        self.0.pop_front();
+        next
+    }
+
+    /// Forgets the requests before `awaited`, or all of them.
+    fn skip_to(&mut self, awaited: Option<u64>) {
+        let is_obsolete = |(number, _): &(u64, _)| awaited.is_none_or(|first| *number < first);
+        self.0.drain(..self.0.partition_point(is_obsolete));
+    }
+}
+
+/// Runs what a connection has left to do after its end.
+pub(super) async fn retry(mut retries: Retries, api: &Api) {
+    while let Some(request) = retries.current() {
+        let pause = retries.on_ended(&api.queues.run(request).await);
+        if !pause.is_zero() {
+            tokio::time::sleep(pause).await;
+        }
+    }
+    if retries.has_given_up() && api.warnings.is_due("no TTL") {
+        log::warn!(
+            "a Redis client has gone while its EXPIRE was failing, so a key may be left without a TTL"
+        );
+    }
 }
 
 impl Client {
@@ -36,11 +73,11 @@ impl Client {
             let reply = self.conclude(&Subject::of(&request), Instant::now(), Ok(denial));
             return self.enqueue_reply(reply).await;
         }
-        let mut rest = self.pipeline.add(request, self.session.protocol());
-        while let Some(request) = rest {
+        if !self.pipeline.takes(&request) {
             self.start_group().await?;
-            rest = self.pipeline.add(request, self.session.protocol());
         }
+        let tag = Tag { subject: Some(Subject::of(&request)), protocol: self.session.protocol() };
+        self.pipeline.add(request, tag);
         Ok(())
     }
 
@@ -51,7 +88,7 @@ impl Client {
             self.push(reply, protocol, false).await;
             return self.note_reply().await;
         }
-        match self.pipeline.add_reply(reply, protocol) {
+        match self.pipeline.add_reply(reply, Tag { subject: None, protocol }) {
             true => Box::pin(self.start_group()).await,
             false => Ok(()),
         }
@@ -85,76 +122,40 @@ impl Client {
         while !self.pipeline.has_room() {
             self.await_replies().await?;
         }
-        let (mut group, began) = (self.pipeline.take_open_group(), Instant::now());
-        let Some(request) = group.request.take() else {
-            self.pipeline.push(group, None, began, ended(Ok(Reply::Null)));
-            return self.write_replies().await;
-        };
-        self.socket.shrink_input(request.size_bytes() + self.parser.held_bytes());
-        let key = request.key().filter(|_| self.server.api.order == RedisOrder::Key).cloned();
-        group.request = (key.is_some() && request.is_read_only()).then(|| request.clone());
-        let written = request.key().filter(|_| !request.is_read_only()).cloned();
-        let progress = self.start(request, key.is_some(), began).await;
-        // A lone command on a connection whose client is still there needs no record.
-        let is_pipelined = self.has_parsed_ahead || key.is_some() || self.socket.has_closed();
-        if let Some(written) = written.filter(|_| is_pipelined) {
-            self.pipeline.note_write(written);
+        self.socket.shrink_input(self.pipeline.open_bytes() + self.parser.held_bytes());
+        self.has_gone();
+        match self.pipeline.start() {
+            None => {}
+            Some(Start::Alone(number, _) | Start::Concurrent(number, ..))
+                if self.outages.is_failing() =>
+            {
+                let why = "this node cannot serve commands; use another one";
+                self.pipeline.on_ended(number, Err(Refusal::Failed(why.into())).into());
+            }
+            Some(Start::Alone(number, request)) => self.run_alone(number, request).await,
+            Some(Start::Concurrent(number, request, turn)) => {
+                match self.server.api.queues.submit(request, turn) {
+                    Ok(receiver) => self.in_flight.0.push_back((number, receiver)),
+                    Err(refusal) => self.pipeline.on_ended(number, Err(refusal).into()),
+                }
+            }
         }
-        if key.is_none() && matches!(progress, Progress::Ended(Delivery::Result(Ok(_), _))) {
-            self.watch_backlog();
-        }
-        self.pipeline.push(group, key, began, progress);
-        self.write_replies().await
+        self.write_replies(None).await
     }
 
-    async fn start(&self, mut request: Request, is_concurrent: bool, began: Instant) -> Progress {
-        if self.outages.is_failing() {
-            return ended(Err(Refusal::Failed(
-                "this node cannot serve commands; use another one".into(),
-            )));
-        }
-        let (mut turn, queues) = (None, &self.server.api.queues);
-        let written = request.key().filter(|_| !request.is_read_only());
-        let may_write = written.is_some();
-        if let Some(key) = written {
-            let Some(since) = self.fresh_since.filter(|it| !it.is_near_pause(BACKLOG)) else {
-                return ended(Ok(WITHDRAWN));
-            };
-            turn = is_concurrent.then(|| self.pipeline.writes.append(key, request.is_deletion()));
-            let follows_write = self.pipeline.has_written(key);
-            let deadline = began + Service::timeout_for(request.size_bytes());
-            let (has_gone, turn) = (self.has_gone.clone(), turn.clone());
-            self.has_gone();
-            request.decide_with(move |effect| match effect {
-                Effect::Harmless if Instant::now() > deadline || since.precedes_pause() => {
-                    Verdict::Withdraw
-                }
-                Effect::Harmless => Verdict::Run,
-                // Withdrawing this would leave the connection's own counter or lock without a TTL.
-                Effect::AddsTtl if follows_write => Verdict::Run,
-                _ if has_gone.load(Relaxed) => Verdict::Withdraw,
-                Effect::Deletes | Effect::Recreates
-                    if turn
-                        .as_ref()
-                        .is_some_and(|turn| !turn.may_delete(effect == Effect::Deletes)) =>
-                {
-                    Verdict::Wait
-                }
-                _ => Verdict::Run,
-            });
-        }
-        if is_concurrent {
-            return queues
-                .submit(request, turn)
-                .map_or_else(|why| ended(Err(why)), Progress::Waiting);
-        }
+    async fn run_alone(&mut self, number: u64, request: Request) {
+        let may_write = !request.is_read_only();
         // The request may be committing for other connections too, so it must run to its end.
-        let watch = presence::until(|| self.has_gone()).then(|()| std::future::pending());
-        tokio::select! {
+        let watch = presence::until(|| self.has_gone()).then(|()| pending());
+        let result = tokio::select! {
             biased;
-            result = queues.run(request) => ended(result),
+            result = self.server.api.queues.run(request) => result,
             never = watch, if may_write => never,
+        };
+        if result.is_ok() {
+            self.watch_backlog();
         }
+        self.pipeline.on_ended(number, result.into());
     }
 
     fn watch_backlog(&mut self) {
@@ -163,8 +164,8 @@ impl Client {
             && !socket.input.is_empty()
             && self
                 .backlog
-                .is_long(socket.parsed_bytes(), Instant::now(), || socket.waiting_bytes())
-            && api.backlog_warnings.is_due("")
+                .is_long(socket.parsed_bytes(), Instant::now().into(), || socket.waiting_bytes())
+            && api.warnings.is_due("backlog")
         {
             log::warn!("{SLOW_CONNECTION}");
         }
@@ -172,59 +173,63 @@ impl Client {
 
     /// Waits for the end of the first group, and appends the replies that are then complete.
     async fn await_replies(&mut self) -> io::Result<()> {
-        if self.pipeline.first_ended().now_or_never().is_none() {
-            self.socket.try_send().await?;
-            let has_gone = || has_gone(&self.has_gone, &self.socket, self.since);
-            has_gone();
-            tokio::select! {
-                biased;
-                () = self.pipeline.first_ended() => {}
-                never = presence::until(has_gone).then(|()| std::future::pending()) => never,
-            }
+        if let Some(ended) = self.in_flight.next().now_or_never() {
+            return self.write_replies(Some(ended)).await;
         }
-        self.write_replies().await
+        self.socket.try_send().await?;
+        let has_gone = || has_gone(&self.pipeline, &self.socket, self.since);
+        has_gone();
+        let ended = tokio::select! {
+            biased;
+            ended = self.in_flight.next() => ended,
+            never = presence::until(has_gone).then(|()| pending()) => never,
+        };
+        self.write_replies(Some(ended)).await
     }
 
     /// Appends the replies of the groups that have ended, up to the first that has not.
-    pub(super) async fn write_replies(&mut self) -> io::Result<()> {
-        while let Some(Started { parts, began, progress, key, read, .. }) =
-            self.pipeline.pop_ended()
-        {
-            let result = match (progress, read) {
-                (Progress::Ended(Delivery::Result(result, _reservation)), _) => Some(result),
-                (_, Some(read)) if self.pipeline.repeat_reads(key.as_ref()) => {
-                    Some(Box::pin(self.server.api.queues.run(read)).await)
-                }
-                _ => None,
-            };
-            let is_command = |(part, _): &&(Part, _)| matches!(part, Part::Command { .. });
-            // A group that did not run has one result for all of its commands.
-            let (mut own, common) = match result {
-                Some(Ok(Reply::Array(each))) if parts.iter().filter(is_command).count() > 1 => {
-                    (each.into_iter(), None)
-                }
-                common => (Vec::new().into_iter(), common),
-            };
-            for (part, protocol) in parts {
-                match (part, own.len() > 0 || common.is_some()) {
-                    (Part::Known(reply), _) => self.push(reply, protocol, false).await,
-                    (Part::Command { may_write, .. }, false) => {
-                        self.push_no_memory(protocol, may_write).await
-                    }
-                    (Part::Command { subject, may_write, may_return_value }, true) => {
-                        let result =
-                            own.next().map(Ok).or_else(|| common.clone()).expect("it has one");
-                        let reply = self.conclude(&subject, began, result);
-                        if may_return_value {
-                            self.pipeline.note_value(&reply);
-                        }
-                        self.push(reply, protocol, may_write).await;
-                    }
-                }
-                self.socket.make_room(self.is_authenticated()).await?;
+    pub(super) async fn write_replies(
+        &mut self,
+        mut next: Option<(u64, Delivery)>,
+    ) -> io::Result<()> {
+        loop {
+            let _memory = next.and_then(|(number, Delivery { ended, memory })| {
+                self.pipeline.on_ended(number, ended);
+                memory
+            });
+            while let Some(output) = self.pipeline.next_output() {
+                self.carry_out(output).await?;
             }
-            self.note_reply().await?;
+            self.in_flight.skip_to(self.pipeline.awaited());
+            next = self.in_flight.next().now_or_never();
+            if next.is_none() {
+                return Ok(());
+            }
         }
-        Ok(())
+    }
+
+    async fn carry_out(&mut self, output: Output<Tag>) -> io::Result<()> {
+        let replies = match output {
+            Output::Replies(replies) => replies,
+            Output::Repeat(number, read) => {
+                Box::pin(self.run_alone(number, read)).await;
+                return Ok(());
+            }
+        };
+        let (ended, took) = (Instant::now(), replies.took);
+        for (Tag { subject, protocol }, response) in replies {
+            let may_write = subject.as_ref().is_some_and(Subject::may_write);
+            match response {
+                Response::Known(reply) => self.push(reply, protocol, false).await,
+                Response::Dropped => self.push_no_memory(protocol, may_write).await,
+                Response::Result(result) => {
+                    let subject = subject.expect("a request has a subject");
+                    let reply = self.record(&subject, ended, took, result);
+                    self.push(reply, protocol, may_write).await;
+                }
+            }
+            self.socket.make_room(self.is_authenticated()).await?;
+        }
+        self.note_reply().await
     }
 }

@@ -1,12 +1,11 @@
 //! What clients and operators get from a member that is alone, stalls, or has a wrong clock.
 
-use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use serde_json::json;
 
 use super::{Site, wait_until_ready};
-use crate::support::{get, program, request_with, require, wait_until};
+use crate::support::{get, program, request_with, wait_until, with_fake_wall_clock};
 
 const THREE: &str =
     "--initial-cluster=m1=http://HOST:11380,m2=http://HOST:12380,m3=http://HOST:13380";
@@ -38,16 +37,6 @@ fn a_lone_restarted_member_gives_its_status_and_a_snapshot() {
     assert!(error["code"] == 14 && texts.contains(&error["message"].as_str().unwrap()), "{error}");
 }
 
-/// The library lies beside the installed program, or in the tree that `bin/check` has unpacked.
-fn libfaketime() -> PathBuf {
-    let prefix = require("faketime").parent().and_then(Path::parent).unwrap().to_owned();
-    let file = format!("lib/{}-linux-gnu/faketime/libfaketimeMT.so.1", std::env::consts::ARCH);
-    let found = [prefix.join(&file), prefix.join("tree/usr").join(&file)]
-        .into_iter()
-        .find(|it| it.exists());
-    found.expect("cannot run here: libfaketime is not installed")
-}
-
 #[test]
 fn tokens_work_on_all_members_whatever_their_clocks_say() {
     crate::support::deadlines::lengthen();
@@ -55,8 +44,7 @@ fn tokens_work_on_all_members_whatever_their_clocks_say() {
     let members = [(1, "+0"), (2, "-10m"), (3, "+10m")].map(|(member, offset)| {
         let mut command =
             site.command(&program("gryadka-etcd"), member, &format!("{THREE} --bcrypt-cost=4"));
-        command.env("LD_PRELOAD", libfaketime()).env("FAKETIME", offset);
-        command.env("FAKETIME_DONT_FAKE_MONOTONIC", "1").env("FAKETIME_FORCE_MONOTONIC_FIX", "0");
+        with_fake_wall_clock(&mut command).env("FAKETIME", offset);
         site.launch(member, command)
     });
     members.iter().for_each(wait_until_ready);

@@ -64,3 +64,15 @@ pub fn require_ptrace() {
     let is_allowed = scope.trim().parse().unwrap_or(0) <= highest;
     assert!(is_allowed, "cannot run here: kernel.yama.ptrace_scope forbids tracing");
 }
+
+/// Lets libfaketime's variables set the wall clock of a program. The library lies beside the
+/// installed `faketime`, or in the tree that `bin/check` has unpacked.
+pub fn with_fake_wall_clock(command: &mut Command) -> &mut Command {
+    let prefix = require("faketime").parent().and_then(Path::parent).unwrap().to_owned();
+    let file = format!("lib/{}-linux-gnu/faketime/libfaketimeMT.so.1", std::env::consts::ARCH);
+    let found = [prefix.join(&file), prefix.join("tree/usr").join(&file)]
+        .into_iter()
+        .find(|it| it.exists());
+    command.env("LD_PRELOAD", found.expect("cannot run here: libfaketime is not installed"));
+    command.env("FAKETIME_DONT_FAKE_MONOTONIC", "1").env("FAKETIME_FORCE_MONOTONIC_FIX", "0")
+}

@@ -31,6 +31,14 @@ pub enum Flaw {
     ForgetsEvaluations,
     /// A Redis transaction commits whatever became of the key that it watched.
     IgnoresWatch,
+    /// An `EXPIRE` is withdrawn once its client has gone, even if the key has no TTL.
+    DropsFirstTtl,
+    /// A connection's rules take an unknown outcome for a failure.
+    ReleasesAfterUnknown,
+    /// An absolute deadline is stored as a plain TTL.
+    ForgetsDeadlines,
+    /// One acceptor's wall clock decides whether a deadline has passed.
+    TrustsOneClock,
     /// A bug of self-repair.
     Repairer(Bug),
     /// A repaired acceptor promises without a rescan.
@@ -41,7 +49,7 @@ pub enum Flaw {
 
 impl Flaw {
     /// All of them.
-    pub const ALL: [Flaw; 42] = [
+    pub const ALL: [Flaw; 46] = [
         Flaw::Repairer(Bug::RepairsTwoAtOnce),
         Flaw::Repairer(Bug::DiscardsLastCopy),
         Flaw::VotesBeforeFetching,
@@ -83,6 +91,10 @@ impl Flaw {
         Flaw::HidesUnknownCommits,
         Flaw::ForgetsEvaluations,
         Flaw::IgnoresWatch,
+        Flaw::DropsFirstTtl,
+        Flaw::ReleasesAfterUnknown,
+        Flaw::ForgetsDeadlines,
+        Flaw::TrustsOneClock,
         Flaw::Proposer(Bug::WithdrawalHidesAttempts),
     ];
 
@@ -112,6 +124,10 @@ impl Flaw {
             Flaw::HidesUnknownCommits | Flaw::ForgetsEvaluations | Flaw::IgnoresWatch => {
                 Focus::Coordination
             }
+            Flaw::DropsFirstTtl
+            | Flaw::ReleasesAfterUnknown
+            | Flaw::ForgetsDeadlines
+            | Flaw::TrustsOneClock => Focus::RedisConnections,
             Flaw::Proposer(Bug::ChecksHoldOnReceipt | Bug::ChecksBatchOnReceipt) => Focus::Restores,
             Flaw::Repairer(_) | Flaw::VotesBeforeFetching | Flaw::DuringRepairs(_) => {
                 Focus::Repairs

@@ -370,6 +370,26 @@ fn finds_a_redis_transaction_that_ignores_its_watch() {
 }
 
 #[test]
+fn finds_a_first_ttl_that_is_dropped_with_its_client() {
+    shows(Flaw::DropsFirstTtl, &["left without its TTL"]);
+}
+
+#[test]
+fn finds_a_release_that_overtakes_an_unknown_write() {
+    shows(Flaw::ReleasesAfterUnknown, &["the write before it is unknown"]);
+}
+
+#[test]
+fn finds_a_deadline_that_a_restart_forgets() {
+    shows(Flaw::ForgetsDeadlines, &["outlives its deadline"]);
+}
+
+#[test]
+fn finds_a_deadline_that_one_wrong_clock_ends() {
+    shows(Flaw::TrustsOneClock, &["ends before its deadline"]);
+}
+
+#[test]
 fn finds_a_withdrawn_command_that_fails_and_takes_effect() {
     is_found(Flaw::Proposer(Bug::WithdrawalHidesAttempts));
 }

@@ -68,6 +68,8 @@ pub enum Focus {
     /// The same without counters, Redis clients and learned countdowns, whose checks fail first.
     /// Deleted keys are collected batch by batch, which lets an unchosen value's index come again.
     OnlyLocks,
+    /// Redis connections that are shared, pipelined and closed, and keys with absolute deadlines.
+    RedisConnections,
     /// Restores and merges, whose requests may be delivered late.
     Restores,
     /// Damaged acceptors are repaired, at times amid changes or restores.
@@ -101,6 +103,7 @@ pub struct Parameters {
     pub loses_a_disk: bool,
     pub coordinates: bool,
     pub has_only_locks: bool,
+    pub has_connections: bool,
     pub restores: bool,
     pub repairs: bool,
     pub think: Span,
@@ -164,6 +167,7 @@ impl Parameters {
             | Focus::Changes
             | Focus::DiskLoss
             | Focus::Coordination
+            | Focus::RedisConnections
             | Focus::Repairs
             | Focus::Restores => random.random_bool(0.35),
         };
@@ -195,7 +199,11 @@ impl Parameters {
             outage: Span(500, random.random_range(5_000..100_000)),
             only_acceptors_crash: false,
             loses_a_disk: focus == Focus::DiskLoss,
-            coordinates: matches!(focus, Focus::Coordination | Focus::OnlyLocks),
+            coordinates: matches!(
+                focus,
+                Focus::Coordination | Focus::OnlyLocks | Focus::RedisConnections
+            ),
+            has_connections: focus == Focus::RedisConnections,
             has_only_locks: focus == Focus::OnlyLocks,
             restores: focus == Focus::Restores
                 || (focus == Focus::Repairs && random.random_bool(0.15)),
@@ -242,7 +250,7 @@ impl Parameters {
     fn keep_to(&mut self, focus: Focus, random: &mut SmallRng) {
         match focus {
             Focus::Anything | Focus::BallotsComeAgain => {}
-            Focus::Coordination | Focus::OnlyLocks | Focus::Restores => {
+            Focus::Coordination | Focus::OnlyLocks | Focus::RedisConnections | Focus::Restores => {
                 // One ordinary client, which sets the length of the run.
                 (self.clients, self.keys, self.operations) = (1, 1, 10);
                 (self.think, self.deadline) = (Span(30_000, 100_000), Span(10_000, 50_000));
@@ -338,7 +346,10 @@ impl Parameters {
 
     fn draw_changes(random: &mut SmallRng, focus: Focus) -> Option<Changes> {
         let sizes = match focus {
-            Focus::BallotsComeAgain | Focus::Collections | Focus::Sweeps => return None,
+            Focus::BallotsComeAgain
+            | Focus::Collections
+            | Focus::RedisConnections
+            | Focus::Sweeps => return None,
             Focus::Anything | Focus::Coordination | Focus::OnlyLocks | Focus::Restores
                 if random.random_bool(0.55) =>
             {
@@ -369,6 +380,7 @@ impl Parameters {
             | Focus::Sweeps
             | Focus::Coordination
             | Focus::OnlyLocks
+            | Focus::RedisConnections
             | Focus::Restores => 0.3,
         };
         Some(Changes { sizes, uneven, pause: Span(500, *pick(random, &[2_000, 10_000, 50_000])) })

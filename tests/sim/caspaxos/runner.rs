@@ -17,13 +17,14 @@ pub struct Run {
 }
 
 /// The focuses that [`focus_of`] never chooses.
-pub const RARE_FOCUSES: [Focus; 6] = [
+pub const RARE_FOCUSES: [Focus; 7] = [
     Focus::BallotsComeAgain,
     Focus::Changes,
     Focus::UnevenQuorums,
     Focus::FromFiveToThree,
     Focus::Collections,
     Focus::OnlyLocks,
+    Focus::RedisConnections,
 ];
 
 /// The focus of a seed in the main run, which has no planted bug.

@@ -74,6 +74,7 @@ seeds::statistics! {
     /// Countdowns that a peer reported.
     countdowns_learned,
     redis_replies,
+    pipelined_replies,
     watches_started,
     events_watched,
     expiries_watched,

@@ -76,6 +76,7 @@ enum Happening {
     LockerWakes(usize),
     CounterWakes(usize),
     RedisClientWakes(usize),
+    ConnectionsTick,
     WatcherWakes(usize),
     CountdownsAreAsked,
     CountdownsArrive(usize, Vec<Countdown>),
@@ -245,7 +246,9 @@ impl World {
         self.plan_collection();
         self.plan_marks();
         self.plan_damage();
-        if self.parameters.coordinates {
+        if self.parameters.has_connections {
+            self.plan(0, Happening::ConnectionsTick);
+        } else if self.parameters.coordinates {
             self.plan_coordination();
         }
         if self.parameters.restores {
@@ -303,7 +306,9 @@ impl World {
                 self.settle_read(proposer, &key)?;
             }
         }
-        if self.parameters.coordinates {
+        if self.parameters.has_connections {
+            self.settle_connections()?;
+        } else if self.parameters.coordinates {
             self.settle_coordination()?;
         }
         Ok(())
@@ -372,6 +377,7 @@ impl World {
             return Err(format!("nothing happens any more; {} wait", self.running.len()));
         };
         self.now = at;
+        self.set_redis_clocks();
         self.step += 1;
         let happening = self.happenings.remove(&number).expect("it was planned");
         match happening {
@@ -395,6 +401,7 @@ impl World {
             Happening::CountdownsAreAsked => self.on_countdowns_asked(),
             Happening::CountdownsArrive(to, page) => self.on_countdowns(to, page),
             Happening::RedisClientWakes(client) => self.on_redis_client(client),
+            Happening::ConnectionsTick => self.on_connections_tick(),
             Happening::WriterWakes => self.on_writer(),
             Happening::RestorerWakes { turn } => self.on_restorer(turn),
             Happening::OperatorWakes { attempt } => self.on_operator(attempt),

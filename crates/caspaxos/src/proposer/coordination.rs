@@ -6,7 +6,8 @@ use super::Proposer;
 use super::observer::{Countdown, Notice, Observer, ObserverSettings, WatcherId};
 use super::waiting::{Asker, Intent, Pending};
 use crate::{
-    Age, ChangeFunction, CommandId, Effect, Event, Instant, Lease, Leases, Lifetime, Version,
+    AcceptorId, Age, ChangeFunction, CommandId, Effect, Event, Instant, Lease, Leases, Lifetime,
+    Version,
 };
 use identity::RestoreMark;
 use kv::v2::{self, Cursor, Indexed, Node, Ttl, Watch};
@@ -136,6 +137,26 @@ impl Proposer {
             page.into_iter().for_each(|it| observer.expiry.on_countdown(it, context));
             observer.has_news = true;
         });
+    }
+
+    /// Takes a lower bound of the time since 1970 on each acceptor's wall clock, as far as one is
+    /// known. Returns the time that a majority has reached, which ends absolute deadlines.
+    #[doc(hidden)]
+    pub fn read_clocks(
+        &mut self,
+        now: Instant,
+        clock_of: impl Fn(&AcceptorId) -> Option<Duration>,
+        effects: &mut Vec<Effect>,
+    ) -> Option<Duration> {
+        let mut clocks = Vec::from_iter(self.context.configuration.acceptors().map(clock_of));
+        clocks.sort_unstable();
+        let time = (*clocks.get(clocks.len().checked_sub(1)? / 2)?)?;
+        self.step(now, effects, |Proposer { observer, .. }| {
+            if let Some(observer) = observer {
+                observer.has_news |= observer.expiry.on_majority_time(now, time);
+            }
+        });
+        Some(time)
     }
 
     /// The leases that an answered command found and left.

@@ -128,8 +128,8 @@ impl Pending {
     }
 
     fn adds_data(&self, current: &Version) -> bool {
-        let adds = |command: &Command, lifetime| {
-            !matches!(lifetime, Lifetime::Refresh(_))
+        let adds = |command: &Command, lifetime: Lifetime| {
+            !lifetime.is_refresh()
                 && !matches!(command, Command::Get | Command::Delete | Command::CompareAndDelete(_))
         };
         match &self.intent {
@@ -268,8 +268,7 @@ impl Waiting {
     /// Whether one of them ends or renews a TTL, or is another task of the proposer itself.
     pub fn has_urgent(&self) -> bool {
         self.0.iter().any(|pending| {
-            !matches!(pending.asker, Asker::Client(_))
-                || matches!(pending.lifetime(), Lifetime::Refresh(_))
+            !matches!(pending.asker, Asker::Client(_)) || pending.lifetime().is_refresh()
         })
     }
 

@@ -14,7 +14,7 @@ use super::{bit, json};
 use crate::command::Access;
 use crate::draft::Draft;
 use crate::reply::{Reply, quoted};
-use crate::syntax::{self, Rejection};
+use crate::syntax::{self, Rejection, Time};
 
 /// What a `redis.call` or a search counts besides its bytes.
 const CALL_INSTRUCTIONS: u64 = 20;
@@ -25,7 +25,7 @@ pub(super) struct Context {
     pub draft: Draft,
     key: Option<Bytes>,
     /// Its database, and the time of its arrival.
-    setting: (u8, i64),
+    setting: (u8, Time),
     rights: Access,
     has_written: bool,
     /// Whether it has tried a command that this server lacks. If it then fails, it changes nothing.
@@ -35,7 +35,7 @@ pub(super) struct Context {
 }
 
 impl Context {
-    pub fn new(draft: Draft, key: Option<Bytes>, setting: (u8, i64), rights: Access) -> Context {
+    pub fn new(draft: Draft, key: Option<Bytes>, setting: (u8, Time), rights: Access) -> Context {
         Context {
             draft,
             key,

@@ -64,7 +64,7 @@ impl Interpreter {
         let lua = Lua::new_with(StdLib::STRING | StdLib::TABLE | StdLib::MATH, LuaOptions::new())?;
         let meter = Rc::new(Meter::new(clock));
         let (draft, rights) = (Draft::default(), Access::ALL);
-        let context = Context::new(draft, None, (0, 0), rights);
+        let context = Context::new(draft, None, Default::default(), rights);
         let context = Rc::new(RefCell::new(context));
         let prelude = lua.load(include_str!("prelude.lua")).set_name("=redis");
         let (environment, globals, protected_call) = prelude.call(host(&lua, &meter, &context)?)?;
@@ -140,7 +140,7 @@ impl Interpreter {
             Ok(function) => function,
             Err(error) => return Ok(error),
         };
-        let (key, setting) = (eval.keys.first().cloned(), (eval.database, eval.now_ms));
+        let (key, setting) = (eval.keys.first().cloned(), (eval.database, eval.now));
         self.context.replace(Context::new(draft.clone(), key, setting, rights));
         let result = self.call(function, eval);
         let changed = std::mem::take(&mut self.context.borrow_mut().draft);

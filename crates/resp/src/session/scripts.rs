@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 
-use super::{Action, Session, Transaction, unix_ms};
+use super::{Action, Session, Transaction};
 use crate::limits::MAX_SCRIPT_BYTES;
 use crate::reply::Reply;
 use crate::request::{Eval, Request, Step};
@@ -28,7 +28,7 @@ impl Session {
             })?,
         };
         let (keys, arguments) = (keys.to_vec(), arguments.to_vec());
-        let eval = Eval { script, keys, arguments, database: self.database()?, now_ms: unix_ms() };
+        let eval = Eval { script, keys, arguments, database: self.database()?, now: self.now() };
         Ok((Step::Eval(Box::new(eval)), key))
     }
 

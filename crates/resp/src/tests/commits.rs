@@ -209,7 +209,9 @@ fn a_script_that_is_too_long_for_the_proposer_is_not_tried_there_again() {
 fn a_withdrawn_release_leaves_the_next_holder_alone() {
     let has_gone = Arc::new(AtomicBool::new(false));
     let (mut release, shared) = (request("DEL k"), has_gone.clone());
-    release.withdraw_when(move || shared.load(Ordering::Relaxed));
+    release.decide_with(move |_| {
+        if shared.load(Ordering::Relaxed) { Verdict::Withdraw } else { Verdict::Run }
+    });
     let held = |by: &'static str, index| State { value: Some(by.into()), index, ttl_ms: Some(9) };
     let attempts = || {
         has_gone.store(false, Ordering::Relaxed);

@@ -75,3 +75,37 @@ fn a_batch_ends_before_a_deletion_that_must_wait() {
     );
     assert_eq!(evaluate(vec![release], &held(None)), (Vec::new(), None));
 }
+
+#[test]
+fn a_key_that_is_created_and_deleted_at_once_leaves_a_trace() {
+    let script = "EVAL \"redis.call('set', KEYS[1], 1) redis.call('del', KEYS[1])\" 1 k";
+    for (requests, expected) in [
+        (vec![group("SET k 1 NX; DEL k")], Some(Write::Delete)),
+        (vec![group("SET k 1 NX"), group("DEL k")], Some(Write::Delete)),
+        (vec![group(script)], Some(Write::Delete)),
+        (vec![group("SET k 1 XX; DEL k")], None),
+    ] {
+        assert_eq!(evaluate(requests, &State::default()).1, expected);
+    }
+}
+
+#[test]
+fn a_write_keeps_an_absolute_deadline_until_a_ttl_replaces_it() {
+    let deadline_after = |lines: &str| {
+        let mut session = Session::new(1, Arc::default());
+        session.set_time(1_000_000);
+        let requests = lines.split("; ").map(|line| match session.handle(words(line), true) {
+            Action::Run(request) => request,
+            _ => panic!("{line} is not a request"),
+        });
+        match evaluate(requests.collect(), &held(None)).1 {
+            Some(Write::Set(_, Lifetime::Millis(ms)) | Write::Renew(ms)) => deadline_of(ms),
+            other => panic!("{lines}: {other:?}"),
+        }
+    };
+    let script = "EVAL \"redis.call('pexpireat', KEYS[1], 2000000)\" 1 k";
+    for lines in ["SET k 2 EXAT 2000", "EXPIREAT k 2000; INCR k", "GETEX k PXAT 2000000", script] {
+        assert_eq!(deadline_after(lines), Some(2_000_000), "{lines}");
+    }
+    assert_eq!(deadline_after("EXPIREAT k 2000; EXPIRE k 1000"), None);
+}

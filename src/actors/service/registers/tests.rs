@@ -11,7 +11,8 @@ use resp::{Action, Reply, Request, Session};
 use tokio::time::timeout;
 
 use crate::actors::registers::RegisterCondition::{Absent, Always, Index};
-use crate::actors::registers::RegisterLifetime::{Keep, Millis, Permanent};
+use crate::actors::registers::RegisterLifetime::{Keep, Permanent, Ttl};
+use crate::actors::registers::RegisterTtl;
 use crate::actors::registers::RegisterWrite::{Delete, Renew, Set};
 use crate::actors::registers::{RegisterOutcome, RegisterState};
 use crate::actors::{
@@ -57,7 +58,10 @@ fn start(level: u8) -> (Service, AcceptorAdmin) {
     let submit = shards.iter().map(|shard| shard.clone().recipient()).collect();
     let service = Service::new(submit, shards[0].clone().recipient());
     let admin = AcceptorAdmin::new(name, shards.into(), views[0].clone(), service.clone(), vec![]);
-    (service.with_keyspace(Arc::new(ProposerKeyspace::start(admin.clone(), true))), admin)
+    (
+        service.with_keyspace(Arc::new(ProposerKeyspace::start(admin.clone(), Some("a1".into())))),
+        admin,
+    )
 }
 
 fn key_of_shard(shard: usize) -> Key {
@@ -84,19 +88,23 @@ async fn conditions_decide_and_a_conflict_shows_the_current_state() {
     let set = |value: &'static str| Set(value.into(), Permanent);
     let absent = done(write(Always, Delete).await);
     assert_eq!(done(write(Absent, Delete).await), absent);
-    let failing =
-        [(Index(0), set("a")), (Index(0), Delete), (Always, Renew(1)), (Absent, Renew(1))];
+    let failing = [
+        (Index(0), set("a")),
+        (Index(0), Delete),
+        (Always, Renew(RegisterTtl::relative(1))),
+        (Absent, Renew(RegisterTtl::relative(1))),
+    ];
     for (condition, change) in failing {
         assert_eq!(write(condition, change).await, Ok(RegisterOutcome::Conflict(absent.clone())));
     }
     let first = done(write(Absent, set("a")).await);
     for condition in [Absent, Index(first.index + 1)] {
-        for change in [set("b"), Renew(1), Delete] {
+        for change in [set("b"), Renew(RegisterTtl::relative(1)), Delete] {
             let conflict = RegisterOutcome::Conflict(first.clone());
             assert_eq!(write(condition, change).await, Ok(conflict));
         }
     }
-    let renewed = done(write(Index(first.index), Renew(HOUR_MS)).await);
+    let renewed = done(write(Index(first.index), Renew(RegisterTtl::relative(HOUR_MS))).await);
     assert_eq!((&renewed.value, renewed.ttl_ms), (&first.value, Some(HOUR_MS)));
     let deleted = done(write(Index(renewed.index), Delete).await);
     let second = done(write(Always, Set("b".into(), Keep)).await);
@@ -114,7 +122,15 @@ async fn conditions_decide_and_a_conflict_shows_the_current_state() {
 async fn a_key_that_is_rewritten_without_pause_expires_in_any_shard() {
     let (service, _) = start(3);
     for key in [key_of_shard(0), key_of_shard(1)] {
-        done(service.write_register(key.clone(), Absent, Set("a".into(), Millis(100))).await);
+        done(
+            service
+                .write_register(
+                    key.clone(),
+                    Absent,
+                    Set("a".into(), Ttl(RegisterTtl::relative(100))),
+                )
+                .await,
+        );
         let rewrite =
             |state: RegisterState, _| state.ttl_ms.and(state.value).map(|it| Set(it, Keep));
         let expiry = async {
@@ -136,7 +152,7 @@ async fn a_key_that_is_rewritten_without_pause_expires_in_any_shard() {
 async fn watchers_and_backups_see_a_write_that_keeps_the_longest_countdown() {
     let ((service, admin), key) = (start(3), key_of_shard(1));
     let write = async |write| done(service.write_register(key.clone(), Always, write).await);
-    let created = write(Set("a".into(), Millis(u64::MAX))).await;
+    let created = write(Set("a".into(), Ttl(RegisterTtl::relative(u64::MAX)))).await;
     let watch = Watch::new(key.as_str(), false, Since::Now);
     let subscription = service.watch(watch).await.unwrap().value;
     while service.read_register(key.clone()).await.unwrap().ttl_ms == created.ttl_ms {}

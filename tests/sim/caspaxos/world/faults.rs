@@ -93,7 +93,7 @@ impl World {
         Ok(())
     }
 
-    fn crash_proposer(&mut self, proposer: usize, outage: u64) -> Result<(), String> {
+    pub(super) fn crash_proposer(&mut self, proposer: usize, outage: u64) -> Result<(), String> {
         if self.proposers[proposer].is_down {
             return Ok(());
         }

@@ -120,7 +120,9 @@ impl World {
             }
             Effect::Answer { id, result } => {
                 self.proposers[proposer].serving.remove(&id);
-                self.counting.note_leases(id, self.proposers[proposer].core().take_leases(id));
+                let leases = self.proposers[proposer].core().take_leases(id);
+                self.counting.note_leases(id, leases);
+                self.redis.latest_leases = leases;
                 self.on_answer(id, result)
             }
             Effect::Identified(cluster) => {

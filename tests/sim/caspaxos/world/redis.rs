@@ -3,129 +3,45 @@
 //! They increment and read one counter. Each increment must return another number, no reply may
 //! be older than one that preceded its request, and a failed increment must not count. Some
 //! increments are transactions with `WATCH`, and some requests are withdrawn between two attempts.
+//!
+//! Other seeds have whole [`connections`] instead, which their [`clients`] share and close.
 
-use std::cell::RefCell;
+mod clients;
+mod connections;
+mod model;
+mod register;
+
 use std::collections::{BTreeMap, BTreeSet};
-use std::future::poll_fn;
-use std::rc::Rc;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
-use std::sync::{Arc, LazyLock};
-use std::task::{Context, Poll, Waker};
-use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use caspaxos::{ChangeFunction, CommandId, Event, Failure, Lifetime};
-use futures::future::LocalBoxFuture;
-use kv::{Command, Compare, Key, Outcome, Record, Refusal, Verdict};
+use caspaxos::{ChangeFunction, CommandId, Leases};
+use kv::Refusal;
 use rand::Rng;
-use resp::{
-    Action, Batch, Budget, Committed, Evaluation, Failed, Interpreter, Register, Reply, Request,
-    ScriptCache, Session, State, Swap, WITHDRAWN, Write,
-};
+use resp::{Action, Batch, Committed, Failed, Reply, Request, Session, State, Verdict, WITHDRAWN};
 
+use self::clients::Clients;
+use self::connections::{Connections, Waiter};
+use self::register::{Commit, SCRIPTS};
 use super::{Flaw, Happening, World};
 
 const CLIENTS: usize = 2;
 const SCRIPT: &str = "local n = (redis.call('get', KEYS[1]) or 0) + 1 \
                       redis.call('set', KEYS[1], n) return n";
 
-thread_local! {
-    static SCRIPTS: Arc<ScriptCache> = Arc::default();
-    static LUA: RefCell<Interpreter> =
-        Interpreter::new(Budget::FULL, SCRIPTS.with(Arc::clone), stopped_clock).into();
+/// Whose batch is being committed.
+pub enum Purpose {
+    Counter(CounterBatch),
+    Connections(Vec<Waiter>),
 }
 
-/// Scripts take no time, so that a seed repeats itself.
-fn stopped_clock() -> Instant {
-    static ORIGIN: LazyLock<Instant> = LazyLock::new(Instant::now);
-    *ORIGIN
-}
-
-/// What a commit asks of a proposer, and the result.
-#[derive(Default)]
-struct Exchange {
-    asked: Option<(Command, Option<ChangeFunction>)>,
-    result: Option<Result<Outcome, Refusal>>,
-    is_overdue: bool,
-}
-
-#[derive(Clone)]
-struct SimRegister(Rc<RefCell<Exchange>>, Flaw);
-
-impl SimRegister {
-    async fn run(
-        &self,
-        command: Command,
-        function: Option<ChangeFunction>,
-    ) -> Result<Outcome, Refusal> {
-        self.0.borrow_mut().asked = Some((command, function));
-        poll_fn(|_| self.0.borrow_mut().result.take().map_or(Poll::Pending, Poll::Ready)).await
-    }
-}
-
-fn state_of(record: Record) -> State {
-    State { value: record.value, index: record.modified_index, ttl_ms: None }
-}
-
-fn value_of(write: Write) -> Bytes {
-    let Write::Set(value, _) = write else { panic!("no request renews or deletes: {write:?}") };
-    value
-}
-
-impl Register for SimRegister {
-    async fn read(&self) -> Result<State, Refusal> {
-        Ok(state_of(self.run(Command::Get, None).await?.after))
-    }
-
-    async fn change(&self, batch: &Batch) -> Result<(State, State), Refusal> {
-        let (batch, remembers) = (batch.clone(), self.changes_with_scripts());
-        let function = ChangeFunction::new(move |current| {
-            let evaluate = |state: &State| LUA.with_borrow_mut(|lua| batch.evaluate(state, lua));
-            let write = match remembers {
-                true => batch.change_at(state_of(current.record.clone()), 0, evaluate)?,
-                false => batch.change(current.record.value.as_ref(), false)?,
-            };
-            Some((Command::Set(value_of(write)), Lifetime::Permanent))
-        });
-        let Outcome { before, after, .. } = self.run(Command::Delete, Some(function)).await?;
-        Ok((state_of(before), state_of(after)))
-    }
-
-    async fn swap(&self, expected: Option<u64>, write: Write) -> Result<Swap, Refusal> {
-        let command = match expected {
-            None => Command::Create(value_of(write)),
-            index => Command::CompareAndSwap(Compare { value: None, index }, value_of(write)),
-        };
-        let Outcome { verdict, after, .. } = self.run(command, None).await?;
-        let swap = if verdict == Verdict::Done { Swap::Done } else { Swap::Conflict };
-        Ok(swap(state_of(after)))
-    }
-
-    async fn evaluate(&self, batch: &Batch, state: &State) -> Result<Evaluation, Refusal> {
-        Ok(LUA.with_borrow_mut(|lua| batch.evaluate(state, lua)).expect("the budget is final"))
-    }
-
-    fn is_overdue(&self) -> bool {
-        self.0.borrow().is_overdue
-    }
-
-    fn changes_with_scripts(&self) -> bool {
-        self.1 != Flaw::ForgetsEvaluations
-    }
-}
-
-/// A batch that is being committed.
-struct Commit {
+pub struct CounterBatch {
     client: usize,
-    /// The proposer, and its life.
-    node: (usize, u64),
     /// Which of the requests are increments.
     increments: Vec<bool>,
     /// The highest reply before it began.
     least: i64,
-    deadline: u64,
-    register: SimRegister,
-    future: LocalBoxFuture<'static, Result<Committed, Failed>>,
 }
 
 #[derive(Default)]
@@ -138,6 +54,10 @@ pub struct Redis {
     possible: i64,
     highest: i64,
     returned: BTreeSet<i64>,
+    /// Those of the command that is being answered.
+    pub latest_leases: Leases,
+    pub connections: Connections,
+    clients: Clients,
 }
 
 impl Redis {
@@ -219,75 +139,45 @@ impl World {
         }
         for request in &mut requests {
             let (asked, patience) = (AtomicU32::new(0), self.random.random_range(1..12));
-            request.withdraw_when(move || asked.fetch_add(1, Ordering::Relaxed) >= patience);
+            request.decide_with(move |_| match asked.fetch_add(1, Ordering::Relaxed) >= patience {
+                true => Verdict::Withdraw,
+                false => Verdict::Run,
+            });
         }
         let increments: Vec<bool> = requests.iter().map(|it| !it.is_read_only()).collect();
         self.redis.possible += increments.iter().filter(|it| **it).count() as i64;
         let batch = Batch::new(requests);
         let guess = self.redis.guesses.remove(&proposer);
-        let register = SimRegister(Rc::default(), self.flaw);
-        let shared = register.clone();
         let deadline = self.now + self.random.random_range(10_000..100_000);
-        self.continue_commit(Commit {
-            client,
-            node: (proposer, self.proposers[proposer].life),
-            increments,
-            least: self.redis.highest,
-            deadline,
-            register,
-            future: Box::pin(async move { resp::commit(&batch, guess, &shared).await }),
-        })
-    }
-
-    pub(super) fn on_redis_answer(
-        &mut self,
-        id: CommandId,
-        result: Result<Outcome, Failure>,
-    ) -> Result<(), String> {
-        let (commit, _) = self.redis.commits.remove(&id).expect("it is awaited");
-        commit.register.0.borrow_mut().result = Some(result.map_err(|failure| match failure {
-            Failure::Unknown if self.flaw != Flaw::HidesUnknownCommits => {
-                Refusal::Unknown(String::new())
-            }
-            _ => Refusal::Failed(String::new()),
-        }));
-        self.continue_commit(commit)
-    }
-
-    fn continue_commit(&mut self, mut commit: Commit) -> Result<(), String> {
-        commit.register.0.borrow_mut().is_overdue = self.now >= commit.deadline;
-        let polled = commit.future.as_mut().poll(&mut Context::from_waker(Waker::noop()));
-        if let Poll::Ready(result) = polled {
-            return self.end_commit(&commit, result);
-        }
-        let asked = commit.register.0.borrow_mut().asked.take();
-        let (command, function) = asked.expect("it waits only for the register");
-        self.commands += 1;
-        let (id, (proposer, life)) = (self.commands, commit.node);
-        let deadline = Duration::from_micros(commit.deadline);
-        self.redis.commits.insert(id, (commit, function));
-        if self.proposers[proposer].life != life {
-            return self.on_redis_answer(id, Err(Failure::Failed));
-        }
-        self.proposers[proposer].serving.insert(id);
-        let key = Key::try_from("redis/n").expect("it is short");
-        self.give(
-            proposer,
-            life,
-            Event::Submitted { id, key, submission: command.into(), deadline },
-        )
+        let purpose =
+            Purpose::Counter(CounterBatch { client, increments, least: self.redis.highest });
+        self.begin_commit(purpose, proposer, batch, guess, deadline)
     }
 
     fn end_commit(
         &mut self,
-        commit: &Commit,
+        commit: Commit,
+        result: Result<Committed, Failed>,
+    ) -> Result<(), String> {
+        match commit.purpose {
+            Purpose::Counter(batch) => self.end_counter_batch(&batch, commit.node.0, result),
+            Purpose::Connections(waiters) => {
+                self.end_connection_batch(commit.node, &commit.batch, waiters, result)
+            }
+        }
+    }
+
+    fn end_counter_batch(
+        &mut self,
+        commit: &CounterBatch,
+        proposer: usize,
         result: Result<Committed, Failed>,
     ) -> Result<(), String> {
         let pause = self.random.random_range(0..40_000);
         self.plan(pause, Happening::RedisClientWakes(commit.client));
         let (replies, uncertain) = match result {
             Ok(Committed { replies, state }) => {
-                self.redis.guesses.insert(commit.node.0, state);
+                self.redis.guesses.insert(proposer, state);
                 (replies, 0)
             }
             Err(Failed { requests, refusal: Refusal::Unknown(_) }) => (Vec::new(), requests),

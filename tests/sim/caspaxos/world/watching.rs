@@ -147,7 +147,7 @@ impl World {
         covering.map(|watcher| watcher.values.get(key).cloned()).collect()
     }
 
-    fn run_for(&mut self, time: u64) -> Result<(), String> {
+    pub(super) fn run_for(&mut self, time: u64) -> Result<(), String> {
         let end = self.now + time;
         while self.queue.peek().is_some_and(|Reverse((at, _))| *at < end) {
             self.advance()?;

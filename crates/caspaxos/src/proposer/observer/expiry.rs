@@ -1,4 +1,4 @@
-//! Expiry without wall clocks.
+//! Expiry by countdowns, which need no wall clock.
 //!
 //! A lease is timed from the moment this proposer first sees it, which is after its client sent
 //! the request. The delete applies only if the key still has that lease, so timing a lease that
@@ -10,8 +10,10 @@
 //!
 //! A client's command does not wait for the timer of an overdue key: the delete joins its round.
 //! A proposer that restarts takes over the time that its peers have counted ([`countdowns`]).
+//! A lease with an absolute deadline also ends by the clocks of a majority ([`deadlines`]).
 
 mod countdowns;
+mod deadlines;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
@@ -19,6 +21,7 @@ use std::time::Duration;
 
 use rand::Rng;
 
+use self::deadlines::Deadlines;
 use super::commands::{Commands, pending};
 use super::recent::Recent;
 use super::settings::ObserverSettings;
@@ -53,6 +56,8 @@ struct Candidate {
     overdue_at: Instant,
     /// When its timer fires; `None` without a lease.
     due: Option<Instant>,
+    /// The deadline of its lease, until the timer takes that into account.
+    deadline: Option<Duration>,
     /// Whether this proposer wrote the lease.
     is_own: bool,
     /// The highest ballot under which it was reported.
@@ -62,6 +67,13 @@ struct Candidate {
 }
 
 impl Candidate {
+    /// Makes it overdue at this time, unless it is so earlier.
+    fn shorten_to(&mut self, overdue_at: Instant) {
+        let gain = self.overdue_at.saturating_sub(overdue_at);
+        self.overdue_at -= gain;
+        self.due = self.due.map(|due| due.saturating_sub(gain));
+    }
+
     fn has_countdown_of(&self, lease: Lease) -> bool {
         self.lease.is_some_and(|own| own.countdown() == lease.countdown())
     }
@@ -89,6 +101,10 @@ impl Tracked {
     fn due(&self) -> Option<(Instant, bool)> {
         let timers = self.candidates.iter().filter_map(|each| Some((each.due?, each.is_own)));
         timers.min().filter(|_| self.running == 0)
+    }
+
+    fn first_deadline(&self) -> Option<Duration> {
+        self.candidates.iter().filter_map(|each| each.deadline).min()
     }
 
     fn choose(&mut self, index: u64, lease: Option<Lease>) {
@@ -123,6 +139,7 @@ pub struct Expiry {
     keys: BTreeMap<Key, Tracked>,
     /// Those for the leases of other proposers, and those for its own.
     timers: [BTreeSet<(Instant, Key)>; 2],
+    deadlines: Deadlines,
     running: BTreeMap<u64, (Key, Lease)>,
     /// Limits `running`. It grows with each delete that succeeds, and shrinks with each that fails.
     window: usize,
@@ -133,9 +150,9 @@ pub struct Expiry {
 
 impl Expiry {
     pub fn new(settings: ObserverSettings) -> Self {
-        let (keys, timers, running) = Default::default();
+        let (keys, timers, deadlines, running) = Default::default();
         let (window, ended) = (MAX_RUNNING, Recent::new(ENDED_BYTES));
-        Expiry { settings, keys, timers, running, window, ended, expired: 0 }
+        Expiry { settings, keys, timers, deadlines, running, window, ended, expired: 0 }
     }
 
     pub fn counts(&self) -> (u64, u64) {
@@ -146,7 +163,13 @@ impl Expiry {
     pub fn ends_at(&self, key: &Key, lease: Lease) -> Option<Instant> {
         let mut candidates = self.keys.get(key)?.candidates.iter();
         let candidate = candidates.find(|each| each.has_countdown_of(lease))?;
-        Some(candidate.overdue_at.saturating_sub(self.margin(lease)))
+        let ends_at = candidate.overdue_at.saturating_sub(self.margin(lease));
+        let passes_at = lease.deadline().and_then(|deadline| self.deadlines.passes_at(deadline));
+        Some(match (passes_at, candidate.deadline) {
+            (Some(passes_at), Some(_)) => passes_at.min(ends_at),
+            (Some(passes_at), None) => passes_at.min(candidate.overdue_at),
+            (None, _) => ends_at,
+        })
     }
 
     pub fn first_due(&self) -> Option<Instant> {
@@ -244,11 +267,15 @@ impl Expiry {
         };
         let (overdue_at, accepted) = (context.now + wait, Ballot::ZERO);
         let due = lease.map(|_| overdue_at + stagger);
-        Some(Candidate { index, lease, overdue_at, due, is_own, accepted, holders: 0 })
+        let deadline = lease.and_then(|lease| lease.deadline());
+        let mut candidate =
+            Candidate { index, lease, overdue_at, due, deadline, is_own, accepted, holders: 0 };
+        self.deadlines.apply_if_near(&mut candidate, &self.settings);
+        Some(candidate)
     }
 
     fn margin(&self, lease: Lease) -> Duration {
-        (lease.ttl() / 1_000_000).saturating_mul(self.settings.drift_ppm)
+        self.settings.margin(lease.ttl())
     }
 
     /// Starts the deletes that are due, while the proposer works on `works` keys. Returns when the
@@ -334,8 +361,10 @@ impl Expiry {
             ..Tracked::default()
         });
         let before = tracked.due();
+        let deadline_before = tracked.first_deadline();
         change(tracked);
         let after = tracked.due();
+        self.deadlines.replace(key, deadline_before, tracked.first_deadline());
         if before != after {
             if let Some((due, is_own)) = before {
                 self.timers[usize::from(is_own)].remove(&(due, key.clone()));

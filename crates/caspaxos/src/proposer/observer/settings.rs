@@ -26,6 +26,13 @@ pub struct ObserverSettings {
     pub linger: Duration,
 }
 
+impl ObserverSettings {
+    /// How much longer than `time` a timer must run, in case the clock is fast.
+    pub(super) fn margin(&self, time: Duration) -> Duration {
+        (time / 1_000_000).saturating_mul(self.drift_ppm)
+    }
+}
+
 impl Default for ObserverSettings {
     fn default() -> Self {
         ObserverSettings {

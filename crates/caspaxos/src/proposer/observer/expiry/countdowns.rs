@@ -62,10 +62,9 @@ impl Expiry {
         let Some(new) = self.candidate(&key, index, Some(lease), context) else { return };
         let overdue_at = context.now.saturating_add(left);
         self.update(&key, |tracked| {
-            let Some(candidate) = tracked.add(new) else { return };
-            let gain = candidate.overdue_at.saturating_sub(overdue_at);
-            candidate.overdue_at -= gain;
-            candidate.due = candidate.due.map(|due| due.saturating_sub(gain));
+            if let Some(candidate) = tracked.add(new) {
+                candidate.shorten_to(overdue_at);
+            }
         });
     }
 }

@@ -1,0 +1,397 @@
+//! A connection's commands on keys, from their arrival to their replies.
+//!
+//! This is a state machine without I/O, which the server and the simulator both drive. They report
+//! what the client and the node do, and carry out each [`Start`] and [`Output`].
+//!
+//! Neighbouring commands on one key form a group, which commits as one request. A group starts when
+//! a command on another key follows or the input runs out, and when the [`window`] has room for it.
+//! The [`rules`] decide whether its write takes effect. Replies leave in the order of the commands.
+
+mod order;
+mod retries;
+mod rules;
+mod window;
+
+use std::collections::VecDeque;
+use std::panic::RefUnwindSafe;
+use std::sync::Arc;
+use std::sync::atomic::AtomicUsize;
+use std::time::Duration;
+use std::vec;
+
+use kv::{Key, Refusal};
+
+pub use self::order::Turn;
+pub use self::retries::Retries;
+use self::rules::Rules;
+use self::window::{Weight, Window};
+use crate::{Reply, Request, WITHDRAWN};
+
+/// What the rules know about time. Requests consult it on the threads that evaluate them.
+pub trait Clock: Send + Sync + RefUnwindSafe {
+    /// The time since any fixed moment. It also passes while the process is paused.
+    fn now(&self) -> Duration;
+
+    /// The latest pause of the whole process, as of `now`.
+    fn latest_pause(&self, now: Duration) -> Option<Pause>;
+
+    /// How long a request of this size may take.
+    fn timeout_for(&self, bytes: usize) -> Duration;
+}
+
+/// A time during which the process did not run.
+#[derive(Clone, Copy, Debug)]
+pub struct Pause {
+    /// When it ended.
+    pub resumed_at: Duration,
+    /// By then, the system has delivered what was sent during the pause.
+    pub settled_at: Duration,
+}
+
+/// What all connections of a node share.
+pub struct Node {
+    clock: Box<dyn Clock>,
+    /// Whether a connection's commands on different keys commit concurrently.
+    is_key_order: bool,
+    /// The weight of all groups that have started and have no reply yet.
+    weight: AtomicUsize,
+    /// Above this, each connection may have only little in flight.
+    max_weight: usize,
+}
+
+impl Node {
+    /// A node that admits `max_commands` small commands at once.
+    pub fn new(clock: impl Clock + 'static, is_key_order: bool, max_commands: usize) -> Arc<Node> {
+        let clock = Box::new(clock);
+        Arc::new(Node { clock, is_key_order, weight: 0.into(), max_weight: max_commands })
+    }
+}
+
+/// A request to commit. Its result goes to [`Pipeline::on_ended`] with its number.
+pub enum Start {
+    /// It must end before another one starts.
+    Alone(u64, Request),
+    /// It joins the queue of its key at once, and others may start meanwhile. A write has a turn,
+    /// which must be awaited before it is the first of a batch, and ended with its result.
+    Concurrent(u64, Request, Option<Arc<Turn>>),
+}
+
+/// What to do about the first group.
+pub enum Output<Tag> {
+    /// Runs this read again, alone, because its reply was dropped.
+    Repeat(u64, Request),
+    /// Sends these.
+    Replies(Replies<Tag>),
+}
+
+/// How a request has ended.
+pub struct Ended {
+    /// `None` if it ran, but there was no memory to keep its reply.
+    pub result: Option<Result<Reply, Refusal>>,
+    /// The size of the value that it found.
+    pub value_bytes: usize,
+}
+
+impl From<Result<Reply, Refusal>> for Ended {
+    fn from(result: Result<Reply, Refusal>) -> Ended {
+        Ended { result: Some(result), value_bytes: 0 }
+    }
+}
+
+/// Commands on one key, and the replies between them that need no key, such as `QUEUED`.
+struct Group<Tag> {
+    request: Option<Request>,
+    parts: Vec<(Tag, Option<Reply>)>,
+    weight: Weight,
+    loads_script: bool,
+}
+
+impl<Tag> Default for Group<Tag> {
+    fn default() -> Self {
+        Group { request: None, parts: Vec::new(), weight: Weight::default(), loads_script: false }
+    }
+}
+
+/// A group whose request has been handed out.
+struct Started<Tag> {
+    parts: Vec<(Tag, Option<Reply>)>,
+    weight: Weight,
+    loads_script: bool,
+    began: Duration,
+    may_write: bool,
+    /// Present if it runs concurrently.
+    key: Option<Key>,
+    turn: Option<Arc<Turn>>,
+    /// The whole of a concurrent read, in case its reply is dropped.
+    read: Option<Request>,
+    /// The `EXPIRE` of a write, in case it fails after its client has gone.
+    expire: Option<Request>,
+    ended: Option<Ended>,
+}
+
+/// The commands of one connection that have no reply yet. Each carries a `Tag` of the caller.
+pub struct Pipeline<Tag> {
+    node: Arc<Node>,
+    open: Group<Tag>,
+    started: VecDeque<Started<Tag>>,
+    /// The number of the first group in `started`.
+    first: u64,
+    /// How many groups in `started` put a script in the cache.
+    loading: usize,
+    window: Window,
+    rules: Rules,
+    retries: Retries,
+}
+
+impl<Tag> Pipeline<Tag> {
+    /// The pipeline of a new connection.
+    pub fn new(node: Arc<Node>) -> Self {
+        Pipeline {
+            open: Group::default(),
+            started: VecDeque::new(),
+            first: 1,
+            loading: 0,
+            window: Window::new(node.clone()),
+            rules: Rules::new(node.clone()),
+            retries: Retries::new(node.clone()),
+            node,
+        }
+    }
+
+    /// Whether there is a group to [start](Pipeline::start).
+    pub fn has_open_group(&self) -> bool {
+        !self.open.parts.is_empty()
+    }
+
+    /// Whether a group has started and has no replies yet.
+    pub fn has_started(&self) -> bool {
+        !self.started.is_empty()
+    }
+
+    /// The size of the open group.
+    pub fn open_bytes(&self) -> usize {
+        self.open.request.as_ref().map_or(0, Request::size_bytes)
+    }
+
+    /// Whether the open group puts a script in the cache.
+    pub fn open_group_loads_script(&self) -> bool {
+        self.open.loads_script
+    }
+
+    /// Whether any group does.
+    pub fn loads_script(&self) -> bool {
+        self.open.loads_script || self.loading > 0
+    }
+
+    /// Whether a request can be added. Otherwise the open group must start first.
+    pub fn takes(&self, request: &Request) -> bool {
+        self.open.request.as_ref().is_none_or(|first| first.can_join(request))
+    }
+
+    /// Adds a request that it [takes](Pipeline::takes) to the open group.
+    pub fn add(&mut self, request: Request, tag: Tag) {
+        self.open.loads_script |= request.loads_script();
+        self.open.weight.add_request(&request, self.open.request.is_none());
+        self.open.parts.push((tag, None));
+        match &mut self.open.request {
+            Some(first) => assert!(first.join(request).is_none(), "the group takes the request"),
+            None => self.open.request = Some(request),
+        }
+    }
+
+    /// Adds a reply that only waits for the earlier ones. Returns whether the open group is full.
+    pub fn add_reply(&mut self, reply: Reply, tag: Tag) -> bool {
+        self.open.weight.add_reply(&reply);
+        self.open.parts.push((tag, Some(reply)));
+        self.open.weight.is_full()
+    }
+
+    /// Whether the open group may start. The first one always may.
+    pub fn has_room(&self) -> bool {
+        let runs_alone = |last: &Started<Tag>| last.key.is_none() && last.ended.is_none();
+        self.started
+            .back()
+            .is_none_or(|last| !runs_alone(last) && self.window.takes(self.open.weight))
+    }
+
+    /// Starts the open group. Returns its request, unless it has ended without one.
+    pub fn start(&mut self) -> Option<Start> {
+        let Group { request, parts, mut weight, loads_script } = std::mem::take(&mut self.open);
+        let began = self.node.clock.now();
+        let number = self.first + self.started.len() as u64;
+        self.window.on_started(&mut weight, began);
+        self.loading += usize::from(loads_script);
+        self.started.push_back(Started {
+            parts,
+            weight,
+            loads_script,
+            began,
+            may_write: false,
+            key: None,
+            turn: None,
+            read: None,
+            expire: None,
+            ended: None,
+        });
+        let group = self.started.back_mut().expect("it was just added");
+        let Some(mut request) = request else {
+            group.ended = Some(Ok(Reply::Null).into());
+            return None;
+        };
+        group.key = request.key().filter(|_| self.node.is_key_order).cloned();
+        group.may_write = request.key().is_some() && !request.is_read_only();
+        if group.may_write {
+            if self.rules.withdraws_unseen(&request, began) {
+                group.ended = Some(Ok(WITHDRAWN).into());
+                return None;
+            }
+            group.expire = request.repeatable_expire();
+            group.turn = self.rules.govern(&mut request, number, began);
+        } else if group.key.is_some() {
+            group.read = Some(request.clone());
+        }
+        Some(match group.key {
+            Some(_) => Start::Concurrent(number, request, group.turn.clone()),
+            None => Start::Alone(number, request),
+        })
+    }
+
+    /// The number of the request for which the next replies wait.
+    pub fn awaited(&self) -> Option<u64> {
+        self.started.front().filter(|first| first.ended.is_none()).map(|_| self.first)
+    }
+
+    /// Takes the result of a request. One that is no longer awaited is ignored.
+    pub fn on_ended(&mut self, number: u64, mut ended: Ended) {
+        let group = number.checked_sub(self.first).and_then(|at| self.started.get_mut(at as usize));
+        let Some(group) = group.filter(|group| group.ended.is_none()) else { return };
+        if let Some(Err(refusal)) = &mut ended.result
+            && let Some(expire) = group.expire.take().filter(|_| self.rules.has_client_gone())
+        {
+            self.retries.take_over(expire, refusal);
+        }
+        let refusal = ended.result.as_ref().and_then(|result| result.as_ref().err());
+        if group.may_write {
+            self.rules.on_write_ended(number, group.turn.as_deref(), refusal);
+        }
+        group.ended = Some(ended);
+    }
+
+    /// What to do next about the first group, if it has ended.
+    pub fn next_output(&mut self) -> Option<Output<Tag>> {
+        if self.started.front()?.ended.as_ref()?.result.is_none()
+            && let Some(read) = self.repeat_first()
+        {
+            return Some(Output::Repeat(self.first, read));
+        }
+        let group = self.started.pop_front()?;
+        let ended = group.ended?;
+        let now = self.node.clock.now();
+        let took = now.saturating_sub(group.began);
+        self.window.on_ended(group.weight, &ended, now);
+        self.loading -= usize::from(group.loads_script);
+        if let Some(result) = &ended.result {
+            self.rules.on_reply(result, took);
+            if group.may_write {
+                self.rules.on_reply_to_write(self.first, result, now);
+            }
+        }
+        self.first += 1;
+        Some(Output::Replies(Replies::new(group.parts, ended.result, took)))
+    }
+
+    /// Returns the first group's read, if running it again keeps the order of its key. Later reads
+    /// are then repeated too, but a later write cannot be taken back.
+    fn repeat_first(&mut self) -> Option<Request> {
+        let read = self.started[0].read.take()?;
+        let has_key = |group: &Started<Tag>| group.key.as_ref() == read.key();
+        if self.started.iter().any(|group| has_key(group) && group.may_write) {
+            return None;
+        }
+        for group in self.started.iter_mut().filter(|group| has_key(group)) {
+            group.ended = Some(Ended { result: None, value_bytes: 0 });
+        }
+        self.started[0].ended = None;
+        Some(read)
+    }
+
+    /// Takes the result of a command that ran outside of the pipeline, such as `WATCH`.
+    pub fn on_other_reply(&mut self, result: &Result<Reply, Refusal>, took: Duration) {
+        self.rules.on_reply(result, took);
+    }
+
+    /// The connection is about to wait for input. `has_input` tells whether some has arrived that is
+    /// not in the pipeline yet. Returns after how long this must be reported again, if it still
+    /// waits then. It must also be reported again when a pause has settled.
+    pub fn on_waiting(&mut self, has_input: impl Fn() -> bool) -> Option<Duration> {
+        let has_open_group = self.has_open_group();
+        self.rules.on_waiting(|| has_open_group || has_input())
+    }
+
+    /// The client no longer waits for any reply.
+    pub fn on_client_gone(&self) {
+        self.rules.on_client_gone();
+    }
+
+    /// Whether that has been reported.
+    pub fn has_client_gone(&self) -> bool {
+        self.rules.has_client_gone()
+    }
+
+    /// What is left to do after the connection has ended.
+    pub fn into_retries(self) -> Retries {
+        self.retries
+    }
+}
+
+/// The reply to one command.
+pub enum Response {
+    /// It was given to [`Pipeline::add_reply`].
+    Known(Reply),
+    /// The result of a request.
+    Result(Result<Reply, Refusal>),
+    /// The request ran, but there was no memory to keep its reply.
+    Dropped,
+}
+
+/// The responses of a group, each with its tag.
+pub struct Replies<Tag> {
+    /// The time since the group started.
+    pub took: Duration,
+    parts: vec::IntoIter<(Tag, Option<Reply>)>,
+    own: vec::IntoIter<Reply>,
+    /// A single command's result, or the one that all commands of a group share if it did not run.
+    common: Option<Result<Reply, Refusal>>,
+}
+
+impl<Tag> Replies<Tag> {
+    fn new(
+        parts: Vec<(Tag, Option<Reply>)>,
+        result: Option<Result<Reply, Refusal>>,
+        took: Duration,
+    ) -> Self {
+        let commands = || parts.iter().filter(|(_, known)| known.is_none()).count();
+        let (own, common) = match result {
+            Some(Ok(Reply::Array(each))) if commands() > 1 => (each, None),
+            common => (Vec::new(), common),
+        };
+        Replies { took, parts: parts.into_iter(), own: own.into_iter(), common }
+    }
+}
+
+impl<Tag> Iterator for Replies<Tag> {
+    type Item = (Tag, Response);
+
+    fn next(&mut self) -> Option<(Tag, Response)> {
+        let (tag, known) = self.parts.next()?;
+        if let Some(reply) = known {
+            return Some((tag, Response::Known(reply)));
+        }
+        let result = match self.own.next() {
+            Some(reply) => Some(Ok(reply)),
+            None if self.parts.len() == 0 => self.common.take(),
+            None => self.common.clone(),
+        };
+        Some((tag, result.map_or(Response::Dropped, Response::Result)))
+    }
+}

@@ -1,0 +1,175 @@
+//! Decides whether a write runs, waits or is withdrawn.
+//!
+//! Many libraries release a lock with a plain `DEL`, which frees the next holder's lock if it runs
+//! late. Others take a lock or count a request with one command, and set the TTL with a second. The
+//! first of these rules that applies decides:
+//!
+//! 1. A write that gives its key the first TTL runs, because the key would otherwise stay forever.
+//! 2. A stale write is withdrawn. A write is stale if its time is up, if the process was paused
+//!    after it may have been sent, or if it waited behind a command that timed out.
+//! 3. A release, which deletes its key or shortens its TTL, is withdrawn if its client has gone.
+//! 4. A deletion waits for the earlier writes of its connection.
+//! 5. A release is withdrawn if one of those has an unknown outcome, since it may yet take effect
+//!    under the next holder's lock. That holds until the client has had time to learn of it.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::time::Duration;
+
+use kv::Refusal;
+
+use super::Node;
+use super::order::{Turn, WriteOrder, is_unknown};
+use crate::{Effect, Reply, Request, Verdict, WITHDRAWN};
+
+/// A client has this part of the timeout to learn of an unknown outcome.
+const LEARNING_FRACTION: u32 = 3;
+
+/// What the writes in flight need to know about their connection.
+struct Shared {
+    node: Arc<Node>,
+    has_client_gone: AtomicBool,
+    order: Arc<WriteOrder>,
+}
+
+/// The facts about one write that are fixed when it starts.
+struct Write {
+    shared: Arc<Shared>,
+    /// It was sent after this time. `None` if it is stale from the start.
+    fresh_since: Option<Duration>,
+    deadline: Duration,
+    /// See [`Rules::learned`].
+    learned: u64,
+    turn: Option<Arc<Turn>>,
+}
+
+impl Write {
+    fn verdict(&self, effect: Effect) -> Verdict {
+        if effect == Effect::AddsTtl {
+            return Verdict::Run;
+        }
+        if self.is_stale() {
+            return Verdict::Withdraw;
+        }
+        if !effect.is_release() {
+            return Verdict::Run;
+        }
+        if self.shared.has_client_gone.load(Relaxed) {
+            return Verdict::Withdraw;
+        }
+        if let Some(turn) = self.turn.as_ref().filter(|_| effect != Effect::Shortens) {
+            turn.note_deletion(effect == Effect::Deletes);
+            if !turn.is_first() {
+                return Verdict::Wait;
+            }
+        }
+        match self.shared.order.latest_unknown() > self.learned {
+            true => Verdict::Withdraw,
+            false => Verdict::Run,
+        }
+    }
+
+    fn is_stale(&self) -> bool {
+        let Some(since) = self.fresh_since else { return true };
+        let clock = &self.shared.node.clock;
+        let now = clock.now();
+        now > self.deadline || clock.latest_pause(now).is_some_and(|it| it.resumed_at > since)
+    }
+}
+
+/// The state of the rules on one connection.
+pub(super) struct Rules {
+    shared: Arc<Shared>,
+    /// Input that is not in the pipeline yet was sent after this time, unless the process has been
+    /// paused. `None` while it may have waited through a pause or behind a timeout.
+    fresh_since: Option<Duration>,
+    /// The number of the latest write whose unknown outcome the client knew of when it sent that
+    /// input.
+    learned: u64,
+    /// A later such write, and when the client will know of it.
+    learning: Option<(u64, Duration)>,
+}
+
+impl Rules {
+    pub fn new(node: Arc<Node>) -> Rules {
+        let fresh_since = Some(node.clock.now());
+        let shared = Shared { node, has_client_gone: false.into(), order: Arc::default() };
+        Rules { shared: Arc::new(shared), fresh_since, learned: 0, learning: None }
+    }
+
+    fn fresh_since(&self, now: Duration) -> Option<Duration> {
+        let pause = self.shared.node.clock.latest_pause(now);
+        self.fresh_since.filter(|since| pause.is_none_or(|pause| pause.settled_at <= *since))
+    }
+
+    /// Whether a write is withdrawn whatever its key holds.
+    pub fn withdraws_unseen(&self, request: &Request, now: Duration) -> bool {
+        self.fresh_since(now).is_none() && !request.may_set_ttl()
+    }
+
+    /// Makes each evaluation of a write follow the rules. Returns its turn, in key order.
+    pub fn govern(&self, request: &mut Request, number: u64, now: Duration) -> Option<Arc<Turn>> {
+        let Shared { node, order, .. } = &*self.shared;
+        let key = request.key().filter(|_| node.is_key_order);
+        let turn = key.map(|key| order.append(number, key, request.is_deletion()));
+        let write = Write {
+            shared: self.shared.clone(),
+            fresh_since: self.fresh_since(now),
+            deadline: now + node.clock.timeout_for(request.size_bytes()),
+            learned: self.learned,
+            turn: turn.clone(),
+        };
+        request.decide_with(move |effect| write.verdict(effect));
+        turn
+    }
+
+    pub fn on_write_ended(&self, number: u64, turn: Option<&Turn>, refusal: Option<&Refusal>) {
+        match turn {
+            Some(turn) => turn.end(refusal),
+            None => self.shared.order.note_outcome(number, refusal),
+        }
+    }
+
+    pub fn on_reply(&mut self, result: &Result<Reply, Refusal>, took: Duration) {
+        let has_failed = result.as_ref().map_or(true, |reply| *reply == WITHDRAWN);
+        if has_failed && took >= self.shared.node.clock.timeout_for(0) / 2 {
+            self.fresh_since = None;
+        }
+    }
+
+    pub fn on_reply_to_write(
+        &mut self,
+        number: u64,
+        result: &Result<Reply, Refusal>,
+        now: Duration,
+    ) {
+        if result.as_ref().is_err_and(is_unknown) {
+            let learning_time = self.shared.node.clock.timeout_for(0) / LEARNING_FRACTION;
+            self.learning = Some((number, now + learning_time));
+        }
+    }
+
+    /// Returns after how long the client will know of an unknown outcome.
+    pub fn on_waiting(&mut self, has_input: impl Fn() -> bool) -> Option<Duration> {
+        let now = self.shared.node.clock.now();
+        let is_fresh = self.fresh_since(now).is_some() || !has_input();
+        self.fresh_since = is_fresh.then_some(now);
+        let (number, learns_at) = self.learning?;
+        if now < learns_at {
+            return Some(learns_at - now);
+        }
+        if !has_input() {
+            self.learned = number;
+            self.learning = None;
+        }
+        None
+    }
+
+    pub fn on_client_gone(&self) {
+        self.shared.has_client_gone.store(true, Relaxed);
+    }
+
+    pub fn has_client_gone(&self) -> bool {
+        self.shared.has_client_gone.load(Relaxed)
+    }
+}

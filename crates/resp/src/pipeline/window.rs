@@ -1,0 +1,131 @@
+//! Bounds the work that a connection has in flight.
+//!
+//! A command weighs 1, and more for the bytes that it brings or may return. Most commands also move
+//! the value that they find, as `EXPIRE` does, and its size is unknown beforehand. So it is taken to
+//! be like the latest ones. Until there are any, only a few such commands start, and their number
+//! then doubles with each round trip, as in TCP's slow start.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
+use std::time::Duration;
+
+use super::{Ended, Node};
+use crate::{Reply, Request};
+
+const BYTES_PER_WEIGHT: usize = 4 << 10;
+/// What one connection may have in flight.
+const MAX_WEIGHT: usize = 1024;
+/// What it may have while the node has more in flight than it admits at once.
+const MIN_WEIGHT: usize = 16;
+/// The least weight of a command that may return a value.
+const READ_WEIGHT: usize = 4;
+/// How many groups may move values of unknown size at first.
+const FIRST_MOVERS: usize = 16;
+/// After this long without commands, earlier values say nothing about the next ones.
+const IDLE_TIME: Duration = Duration::from_secs(1);
+
+/// The weight of a group.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Weight {
+    own: usize,
+    moves_value: bool,
+    /// What it counts for on the node, once it has started.
+    on_node: usize,
+}
+
+impl Weight {
+    pub fn add_request(&mut self, request: &Request, is_first: bool) {
+        let least = if request.may_return_value() { READ_WEIGHT } else { 1 };
+        self.own += least + request.size_bytes() / BYTES_PER_WEIGHT;
+        self.moves_value |= is_first && request.moves_stored_value();
+    }
+
+    pub fn add_reply(&mut self, reply: &Reply) {
+        self.own += 1 + reply.size_bytes() / BYTES_PER_WEIGHT;
+    }
+
+    pub fn is_full(self) -> bool {
+        self.own >= MAX_WEIGHT
+    }
+}
+
+/// The groups of one connection that have started and have no reply yet.
+pub(super) struct Window {
+    node: Arc<Node>,
+    own: usize,
+    on_node: usize,
+    /// How many of them move a stored value, and how many may.
+    movers: usize,
+    max_movers: usize,
+    /// The expected size of such a value. It rises at once, and falls gradually.
+    value_bytes: usize,
+    ended_at: Duration,
+}
+
+impl Window {
+    pub fn new(node: Arc<Node>) -> Window {
+        Window {
+            node,
+            own: 0,
+            on_node: 0,
+            movers: 0,
+            max_movers: FIRST_MOVERS,
+            value_bytes: 0,
+            ended_at: Duration::ZERO,
+        }
+    }
+
+    /// Whether a group may start beside the others.
+    pub fn takes(&self, weight: Weight) -> bool {
+        let movers = self.movers + usize::from(weight.moves_value);
+        let total = self.own + weight.own + movers * (self.value_bytes / BYTES_PER_WEIGHT);
+        let is_node_busy = || self.node.weight.load(Relaxed) >= self.node.max_weight;
+        movers <= self.max_movers && (total <= MIN_WEIGHT || total <= MAX_WEIGHT && !is_node_busy())
+    }
+
+    pub fn on_started(&mut self, weight: &mut Weight, now: Duration) {
+        if self.own == 0 && now.saturating_sub(self.ended_at) >= IDLE_TIME {
+            self.max_movers = FIRST_MOVERS;
+        }
+        let movers = usize::from(weight.moves_value);
+        weight.on_node = weight.own + movers * (self.value_bytes / BYTES_PER_WEIGHT);
+        self.own += weight.own;
+        self.movers += movers;
+        // In connection order, nothing waits for room, and the counter would only be contended.
+        if self.node.is_key_order {
+            self.on_node += weight.on_node;
+            self.node.weight.fetch_add(weight.on_node, Relaxed);
+        }
+    }
+
+    pub fn on_ended(&mut self, weight: Weight, ended: &Ended, now: Duration) {
+        if weight.moves_value {
+            if let Some(Ok(_)) | None = ended.result {
+                self.learn(ended);
+            }
+            self.movers -= 1;
+        }
+        self.own -= weight.own;
+        self.ended_at = now;
+        if self.node.is_key_order {
+            self.on_node -= weight.on_node;
+            self.node.weight.fetch_sub(weight.on_node, Relaxed);
+        }
+    }
+
+    fn learn(&mut self, ended: &Ended) {
+        let reply = ended.result.as_ref().and_then(|result| result.as_ref().ok());
+        let bytes = ended.value_bytes.max(reply.map_or(0, Reply::size_bytes));
+        self.value_bytes = bytes.max(self.value_bytes - self.value_bytes / 8);
+        // A limit that is far from being reached has not been tested, and must not grow.
+        if 2 * self.movers > self.max_movers {
+            self.max_movers += 1;
+        }
+    }
+}
+
+impl Drop for Window {
+    fn drop(&mut self) {
+        self.node.weight.fetch_sub(self.on_node, Relaxed);
+    }
+}

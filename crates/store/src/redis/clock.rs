@@ -1,0 +1,43 @@
+//! Reads a Redis server's wall clock from time to time.
+
+use std::time::{Duration, Instant};
+
+use redis::{Connection, RedisResult};
+
+const INTERVAL: Duration = Duration::from_secs(1);
+
+/// Takes the server's time in milliseconds since 1970, and when that was requested.
+pub type OnReading =
+    Box<dyn Fn(i64, Instant) + Send + Sync + std::panic::RefUnwindSafe + std::panic::UnwindSafe>;
+
+#[derive(Default)]
+pub struct ServerClock {
+    pub on_reading: Option<OnReading>,
+    requested: Option<Instant>,
+}
+
+impl ServerClock {
+    /// After an error, the connection must not be used again.
+    pub fn read_if_due(&mut self, connection: &mut Connection) -> RedisResult<()> {
+        let Some(on_reading) = &self.on_reading else { return Ok(()) };
+        if self.requested.is_some_and(|at| at.elapsed() < INTERVAL) {
+            return Ok(());
+        }
+        let requested = *self.requested.insert(Instant::now());
+        match redis::cmd("TIME").query::<(u32, u32)>(connection) {
+            Ok((seconds, micros)) => {
+                on_reading(i64::from(seconds) * 1000 + i64::from(micros) / 1000, requested);
+            }
+            Err(error) if matches!(error.code(), Some("NOPERM" | "ERR")) => {
+                log::warn!(
+                    "a Redis acceptor rejects TIME, so a restart may extend keys beyond their \
+                     absolute deadlines: {error}"
+                );
+                self.on_reading = None;
+            }
+            Err(error) if error.code().is_some() => {}
+            Err(error) => return Err(error),
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,62 @@
+//! Tells the proposer, and the node's Redis clients, what the acceptors' wall clocks show.
+
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::time::Duration;
+
+use super::Proposer;
+use crate::caspaxos::{AcceptorId, Effect};
+use crate::raft::Clock;
+use crate::rpc::clocks;
+
+/// The least time between two readings. They happen only along with other events.
+const INTERVAL: Duration = Duration::from_millis(50);
+
+/// The time that the clocks of a majority of the acceptors have reached.
+#[derive(Default)]
+pub(super) struct MajorityTime {
+    clock: Clock,
+    /// That time in microseconds since 1970 when `clock` was at zero; 0 while it is unknown.
+    origin_us: AtomicU64,
+}
+
+impl MajorityTime {
+    /// In milliseconds since 1970. While too few clocks are known, it is this node's time.
+    pub fn unix_ms(&self) -> i64 {
+        match self.origin_us.load(Relaxed) {
+            0 => clocks::own(),
+            origin_us => (Duration::from_micros(origin_us) + self.clock.now()).as_millis() as i64,
+        }
+    }
+
+    fn set(&self, time: Duration) {
+        self.origin_us.store(time.saturating_sub(self.clock.now()).as_micros() as u64, Relaxed);
+    }
+}
+
+/// What the shard that expires keys needs in order to read the clocks.
+pub(super) struct ClockReader {
+    own_acceptor: Option<AcceptorId>,
+    next_at: Duration,
+}
+
+impl ClockReader {
+    pub fn new(own_acceptor: Option<AcceptorId>) -> ClockReader {
+        ClockReader { own_acceptor, next_at: Duration::ZERO }
+    }
+}
+
+impl Proposer {
+    pub(super) fn read_clocks(&mut self, now: Duration, effects: &mut Vec<Effect>) {
+        let Some(reader) = self.clock_reader.as_mut().filter(|it| it.next_at <= now) else {
+            return;
+        };
+        reader.next_at = now + INTERVAL;
+        let clock_of = |id: &AcceptorId| match reader.own_acceptor.as_ref() == Some(id) {
+            true => std::time::UNIX_EPOCH.elapsed().ok(),
+            false => clocks::of_acceptor(id),
+        };
+        if let Some(time) = self.core.read_clocks(self.clock.now(), clock_of, effects) {
+            self.published.time.set(time);
+        }
+    }
+}
