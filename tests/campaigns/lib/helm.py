@@ -308,6 +308,8 @@ class Life:
             client.acknowledged.clear()
             release.apply(restore={"from": "latest"})
             client.acknowledged |= saved
+            # The pods join the Service at their first probe after the restore.
+            release.wait_until_ready(3)
             client.check(saved)
             release.test(3)
         with self.step("restore no file a second time unnoticed", is_outage=True):
@@ -316,6 +318,8 @@ class Life:
             client.acknowledged.clear()
             release.apply(restore={"from": "latest", "bumpIndex": 2_000_000_000})
             client.acknowledged |= saved
+            # The pods join the Service at their first probe after the restore.
+            release.wait_until_ready(3)
             client.check(saved)
         with self.step("keep the former cluster's backups", is_outage=True):
             self.back_up("restored")
