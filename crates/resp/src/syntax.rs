@@ -66,6 +66,10 @@ const COMMANDS: &[(&str, usize, usize)] = &[
     ("watch", 2, ANY),
 ];
 
+/// The commands on hashes with which libraries begin to take a lock or to count.
+const HASH_COMMANDS: [&str; 7] =
+    ["hexists", "hget", "hgetall", "hincrby", "hmget", "hmset", "hsetnx"];
+
 /// When a command arrived.
 #[derive(Clone, Copy, PartialEq, Debug, Default)]
 pub(crate) struct Time {
@@ -127,6 +131,13 @@ pub(crate) fn identify(words: &[Bytes]) -> Result<&'static str, Rejection> {
     match COMMANDS.iter().find(|(name, ..)| is(first, name)) {
         Some((name, least, most)) if (*least..=*most).contains(&words.len()) => Ok(name),
         Some((name, ..)) => Err(Rejection::Arity(name)),
+        None if HASH_COMMANDS.iter().any(|name| is(first, name)) => {
+            Err(Rejection::unsupported(format!(
+                "ERR unknown command {}: this server does not support hashes, so libraries that \
+                 need them, such as Redisson, do not work; use one that needs only strings",
+                quoted(first)
+            )))
+        }
         None => Err(Rejection::unsupported(format!(
             "ERR unknown command {}: this server supports only locks, counters and strings on \
              single keys",

@@ -22,7 +22,9 @@ const WRONG_PASSWORD: &str = "WRONGPASS invalid username-password pair or user i
 const NO_USERS: &str = "ERR AUTH <password> called without any password configured for the \
                         default user. Are you sure your configuration is correct?";
 /// Liveness probes take this code for a server that runs, and readiness probes for a failure.
-const NOT_SERVING: &str = "MASTERDOWN this node cannot serve commands; use another one";
+/// The Go library rueidis panics unless the error names the command in this way.
+const NOT_SERVING: &str =
+    "MASTERDOWN this node cannot serve commands; use another one (in reply to 'ping')";
 
 impl Client {
     /// Does what a command asks for, or queues it.

@@ -295,3 +295,11 @@ fn a_script_may_probe_for_what_is_lacking_before_it_writes() {
         return redis.call('get', KEYS[1]) => $1 3",
     );
 }
+
+#[test]
+fn redissons_lock_is_told_that_hashes_are_missing() {
+    let reply = Server::new().eval("redis.call('hincrby', KEYS[1], ARGV[1], 1)");
+    assert!(
+        reply.starts_with("-ERR unknown command 'hincrby'") && reply.contains("support hashes")
+    );
+}
